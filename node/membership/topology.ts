@@ -1,8 +1,11 @@
 /**
- * The present view as a node sees it: which partitions are its own, and each partition's replica group with its quorums.
+ * A view as a node sees it: which partitions are its own, and each partition's replica group with its quorums.
  *
  * Groups are interned by their members: partitions placed on the same nodes share one `Group` object, so the quorums
  * of a transaction are counted once per distinct group however many partitions it touches.
+ *
+ * A transaction lives with the groups of the view in which it began, until it is decided and forgotten: majorities of two
+ * views need not share a member. So the topology of the present view leads to those of the earlier ones, by their epochs.
  */
 import { Placement } from '../../client/wire/placement.ts';
 import type { Key } from '../../client/wire/transaction.ts';
@@ -16,18 +19,24 @@ export interface Group {
   readonly majority: number;
 }
 
+/** A topology for those who hold transactions: it tells no group unless they say which view they mean. */
+export type Views = Pick<Topology, 'self' | 'partitionOf' | 'present' | 'at' | 'knows' | 'keeps' | 'allGroups'>;
+
 export class Topology {
   readonly self: string;
   readonly view: View;
   readonly #placement: Placement;
   readonly #groups: Group[] = [];
   readonly #mine: boolean[] = [];
+  readonly #earlier: readonly Topology[];
 
-  constructor(view: View, self: string) {
+  /** `earlier`: the views before this one in which a transaction may have begun that is not forgotten yet. */
+  constructor(view: View, self: string, earlier: readonly Topology[] = []) {
+    this.#earlier = earlier;
     this.view = view;
     this.self = self;
     this.#placement = new Placement(view);
-    const interned = new Map<string, Group>();
+    const interned = new Map(earlier.flatMap(({ allGroups }) => allGroups).map((group) => [group.members.join(' '), group]));
     for (let partition = 0; partition < view.partitions; partition++) {
       const members = [...this.#placement.groupOf(partition)].sort();
       const name = members.join(' ');
@@ -46,28 +55,43 @@ export class Topology {
     return this.view.epoch;
   }
 
+  /** The view in which transactions begin, and in which this node votes. */
+  get present(): Topology {
+    return this;
+  }
+
+  /** To be asked before `at`, of every epoch that a client or a peer names. */
+  knows(epoch: number): boolean {
+    return epoch === this.epoch || this.#earlier.some((topology) => topology.epoch === epoch);
+  }
+
+  at(epoch: number): Topology {
+    const known = epoch === this.epoch ? this : this.#earlier.find((topology) => topology.epoch === epoch);
+    invariant(known !== undefined, 'a transaction of a view that is not kept', epoch, this.epoch);
+    return known;
+  }
+
+  /** Is this node a replica of the partition in any of the views? So long it has the rows, and applies outcomes to them. */
+  keeps(partition: number): boolean {
+    if (this.isMine(partition)) return true;
+    for (const topology of this.#earlier) if (topology.isMine(partition)) return true;
+    return false;
+  }
+
+  /** The distinct groups of all the views. */
+  get allGroups(): Group[] {
+    return [...new Set([this, ...this.#earlier].flatMap((topology) => topology.#groups))];
+  }
+
   readonly partitionOf = (key: Key): number => this.#placement.partitionOf(key);
 
-  /** Does this node keep a replica of the partition? */
+  /** Is this node a replica of the partition in this view? */
   isMine(partition: number): boolean {
     return this.#mine[partition] === true;
   }
 
   groupOf(partition: number): Group {
     return this.#groups[partition] as Group;
-  }
-
-  /** These partitions, and one of each group that none of them belongs to. */
-  withAllGroups(partitions: readonly number[]): number[] {
-    const groups = new Set(this.groupsOf(partitions));
-    const all = [...partitions];
-    for (let partition = 0; partition < this.view.partitions; partition++) {
-      const group = this.groupOf(partition);
-      if (groups.has(group)) continue;
-      groups.add(group);
-      all.push(partition);
-    }
-    return all;
   }
 
   /** The distinct groups of these partitions, in the order of their first appearance. */

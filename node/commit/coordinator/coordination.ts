@@ -2,7 +2,7 @@
 import { AbortReason, Vote } from '../../../client/wire/messages.ts';
 import { ABORT, UNDECIDED, type Decision, type Key, type TxnId } from '../../../client/wire/transaction.ts';
 import { invariant } from '../../invariant.ts';
-import { membersOf, type Group, type Topology } from '../../membership/topology.ts';
+import { membersOf, type Group, type Views } from '../../membership/topology.ts';
 import type { ParsedBody } from '../body.ts';
 import type { CommitProtocol, Patience } from '../protocols/protocol.ts';
 
@@ -42,6 +42,7 @@ export type MemberVote = Vote | typeof absent;
 export interface Coordination {
   readonly request: CoordinationRequest;
   readonly id: TxnId;
+  /** Of the view in which it began. Its groups are that view's to the end. */
   readonly epoch: number;
   readonly groups: readonly Group[];
   /** A majority of each must accept what is proposed. */
@@ -89,14 +90,15 @@ export function isNo(vote: MemberVote): boolean {
 }
 
 export function newCoordination(
-  request: CoordinationRequest, topology: Topology, incarnation: number, startedAtMs: number, dataLosses: number,
+  request: CoordinationRequest, topology: Views, incarnation: number, startedAtMs: number, dataLosses: number,
 ): Coordination {
-  const groups = topology.groupsOf(request.body.partitions);
+  const { present } = topology;
+  const groups = present.groupsOf(request.body.partitions);
   const members = membersOf(groups);
   return {
     request,
     id: { node: topology.self, incarnation, number: request.number },
-    epoch: topology.epoch,
+    epoch: present.epoch,
     groups,
     acceptors: request.protocol.acceptors(topology.self, groups),
     tallies: groups.map(({ members: { length }, majority }) => ({ size: length, majority, ok: 0, no: 0, absent: 0 })),

@@ -1,6 +1,6 @@
 /** Transactions that wait for nodes that are away, as operators and waiting clients are told of them. */
 import { formatTxnId, type Key } from '../../../client/wire/transaction.ts';
-import type { Topology } from '../../membership/topology.ts';
+import type { Views } from '../../membership/topology.ts';
 import type { Ledger } from '../replica/ledger.ts';
 import type { BlockedTransaction } from './recovery-attempt.ts';
 import type { Recovery } from './recovery.ts';
@@ -21,13 +21,13 @@ export interface BlockedStatus {
 const shownMax = 20;
 
 export class BlockedView {
-  readonly #topology: Topology;
+  readonly #topology: Views;
   readonly #ledger: Ledger;
   readonly #recovery: Pick<Recovery, 'blocked' | 'blockedAt'>;
   readonly #nowMs: () => number;
 
   constructor({ topology, ledger, recovery, nowMs }: {
-    topology: Topology;
+    topology: Views;
     ledger: Ledger;
     recovery: Pick<Recovery, 'blocked' | 'blockedAt'>;
     nowMs: () => number;
@@ -73,7 +73,7 @@ export class BlockedView {
     if (record === undefined || record.timestamp === 0 || record.body === null) return 0;
     const { readKeys, readPartitions, writeKeys, writePartitions } = this.#ledger.parse(record.body);
     const mine = (keys: readonly Key[], partitions: readonly number[]) =>
-      keys.filter((_key, i) => this.#topology.isMine(partitions[i] as number));
+      keys.filter((_key, i) => this.#topology.at(record.epoch).isMine(partitions[i] as number));
     return new Set([...mine(readKeys, readPartitions), ...mine(writeKeys, writePartitions)]).size;
   }
 }

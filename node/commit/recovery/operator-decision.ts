@@ -23,7 +23,7 @@ import {
 import { fieldsOf } from '../../../client/wire/fields.ts';
 import { ABORT, formatTxnId, UNDECIDED, type Decision, type TxnId } from '../../../client/wire/transaction.ts';
 import type { Outbox } from '../../membership/outbox.ts';
-import type { Group, Topology } from '../../membership/topology.ts';
+import type { Group, Views } from '../../membership/topology.ts';
 import type { Log } from '../../runtime/runtime.ts';
 import { Kind } from '../../store/records.ts';
 import type { Store } from '../../store/store.ts';
@@ -36,7 +36,7 @@ import type { Recovery } from './recovery.ts';
 import type { HeuristicOutcome } from '../replica/heuristic-outcomes.ts';
 
 export interface OperatorDecisionOptions {
-  readonly topology: Topology;
+  readonly topology: Views;
   readonly store: Pick<Store, 'whenDurable'>;
   readonly ledger: Ledger;
   readonly outbox: Outbox;
@@ -162,7 +162,8 @@ export class OperatorDecision {
     const record = ledger.find(id);
     if (record?.accepted?.ballot.round !== 0 || record.accepted.decision === decision || record.body === null) return false;
     // Where our acceptance was all it took, it was decided; only an operator can have come to something else.
-    const acceptors = protocols[record.protocol]?.acceptors(topology.self, topology.groupsOf(ledger.parse(record.body).partitions)) ?? [];
+    const groups = topology.at(record.epoch).groupsOf(ledger.parse(record.body).partitions);
+    const acceptors = protocols[record.protocol]?.acceptors(topology.self, groups) ?? [];
     if (isQuorum(acceptors, (member) => member === topology.self)) this.#stop(id, record.accepted.decision, decision, `node ${from} says that it is ${inWords(decision)}, which only an operator can have decided`);
     return false;
   }
@@ -250,7 +251,7 @@ export class OperatorDecision {
     const { topology, outbox } = this.#options;
     const { id: { node, incarnation, number }, client, request, proposal, body } = resolution;
     this.#resolutions.delete(formatTxnId(resolution.id));
-    for (const member of topology.view.members) if (member.id !== topology.self) this.#tell(member.id, settlement);
+    for (const member of topology.present.view.members) if (member.id !== topology.self) this.#tell(member.id, settlement);
     // To ourselves: the recovery that waits here spreads it.
     outbox.send(topology.self, [Tag.decide, node, incarnation, number, proposal, body]);
     client.send(proposal === ABORT ? [Tag.aborted, request, AbortReason.superseded, null, null, 0, null] : [Tag.committed, request, proposal, false]);

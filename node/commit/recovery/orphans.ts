@@ -6,13 +6,13 @@
  * hear the outcome.
  */
 import type { Outbox } from '../../membership/outbox.ts';
-import type { Topology } from '../../membership/topology.ts';
+import type { Views } from '../../membership/topology.ts';
 import type { Ledger } from '../replica/ledger.ts';
 import type { Recovery } from './recovery.ts';
 import type { TxnRecord } from '../replica/record.ts';
 
 export interface OrphansOptions {
-  readonly topology: Topology;
+  readonly topology: Views;
   readonly ledger: Ledger;
   readonly outbox: Outbox;
   readonly recovery: Recovery;
@@ -47,13 +47,13 @@ export class Orphans {
     }
   }
 
-  #delayMs({ id, body }: TxnRecord): number {
+  #delayMs({ id, epoch, body }: TxnRecord): number {
     const { topology, ledger, outbox, incarnation, coordinator, recoveryDelayMs, orphanRecoveryDelayMs } = this.#options;
     const own = id.node === topology.self && id.incarnation === incarnation;
     if (own && coordinator.isRunning(id.number)) return Number.POSITIVE_INFINITY;
     const newest = ledger.histories.latestOf(id.node)?.incarnation ?? 0;
     const alive = own || (id.node !== topology.self && outbox.isUp(id.node) && newest <= id.incarnation);
-    const home = topology.groupOf(body === null ? 0 : (ledger.parse(body).partitions[0] as number));
+    const home = topology.at(epoch).groupOf(body === null ? 0 : (ledger.parse(body).partitions[0] as number));
     const live = home.members.filter((member) => outbox.isUp(member));
     const rank = live.indexOf(topology.self) < 0 ? live.length : live.indexOf(topology.self);
     return alive ? recoveryDelayMs * (1 + rank / 2) : orphanRecoveryDelayMs * (1 + rank);

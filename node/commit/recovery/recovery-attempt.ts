@@ -1,6 +1,6 @@
 /** What a recovery knows and where it stands: of which transaction, whom it asks, in which ballot, and what it heard. */
 import { UNDECIDED, type Decision, type TxnId } from '../../../client/wire/transaction.ts';
-import { membersOf, type Group, type Topology } from '../../membership/topology.ts';
+import { membersOf, type Group, type Views } from '../../membership/topology.ts';
 import type { CommitProtocol, Witness } from '../protocols/protocol.ts';
 
 /** What a transaction is asked for by name, and everything needed to recover it. */
@@ -46,7 +46,7 @@ export interface RecoveryAttempt {
   protocol: CommitProtocol | null;
   /**
    * Protocol and partitions are known; or it is claimed, and not confirmed by any record yet; or it does not matter, for all
-   * groups there are take part.
+   * groups of all views take part.
    */
   scope: 'known' | 'claimed' | 'everywhere';
   partitions: readonly number[];
@@ -87,10 +87,11 @@ export function newAttempt(
   };
 }
 
-/** Whom it asks from now on, given what the transaction touches and its protocol, as far as that is known. */
-export function chooseMembers(attempt: RecoveryAttempt, topology: Topology, partitions: readonly number[]): void {
-  const { protocol, id } = attempt;
-  const groups = topology.groupsOf(partitions);
+/** Whom it asks from now on, given the transaction's view, what it touches and its protocol, as far as that is known. */
+export function chooseMembers(attempt: RecoveryAttempt, topology: Views, partitions: readonly number[]): void {
+  const { protocol, id, epoch, scope } = attempt;
+  const touched = topology.at(epoch).groupsOf(partitions);
+  const groups = scope === 'everywhere' ? [...new Set([...touched, ...topology.allGroups])] : touched;
   attempt.partitions = partitions;
   attempt.groups = groups;
   attempt.witnessing = withHome(protocol?.witnesses(id.node, groups) ?? groups, groups);

@@ -18,7 +18,7 @@
  * outcome on the way adopts it. Whoever is told that the transaction is finished needs no decision any more, only the
  * answer, which a majority of the home group can give.
  *
- * All of that is right only for the protocol of the transaction, and the groups that it touches. A client that names a
+ * All of that is right only for the protocol of the transaction, and the groups that it touches in its own view. A client that names a
  * transaction may be wrong about the groups, and others would pay for it; the protocol it can't even know. So its word is
  * where to begin; what counts is the record of some replica. If none shows one, a majority of every group there is must
  * have said so: then no group can ever vote for it, and under every protocol it is aborted.
@@ -30,7 +30,7 @@ import {
 } from '../../../client/wire/messages.ts';
 import { ABORT, formatTxnId, UNDECIDED, type Decision, type TxnId } from '../../../client/wire/transaction.ts';
 import type { Outbox } from '../../membership/outbox.ts';
-import { membersOf, type Topology } from '../../membership/topology.ts';
+import { membersOf, type Views } from '../../membership/topology.ts';
 import { invariant } from '../../invariant.ts';
 import type { Log } from '../../runtime/runtime.ts';
 import {
@@ -43,7 +43,7 @@ import type { Ledger } from '../replica/ledger.ts';
 import { highestAccepted, isQuorum, type CommitProtocol } from '../protocols/protocol.ts';
 
 export interface RecoveryOptions {
-  readonly topology: Topology;
+  readonly topology: Views;
   readonly outbox: Outbox;
   readonly nowMs: () => number;
   readonly randomUint32: () => number;
@@ -140,6 +140,8 @@ export class Recovery {
     const { acceptedRound, acceptedProposer, acceptedDecision } = fieldsOf(message);
     const attempt = this.#current(node, incarnation, number, round, proposer);
     if (attempt === undefined || attempt.phase !== 'promising') return;
+    // Without its view nobody can tell whose votes count. As if this answer were lost: a node that has the view decides it.
+    if (vote === Vote.ok && !this.#options.topology.knows(epoch)) return;
     attempt.body ??= body;
     if (vote === Vote.ok && body !== null) {
       const { partitions } = parseBody(body, this.#options.topology.partitionOf);
@@ -176,7 +178,7 @@ export class Recovery {
    */
   onBatched([, node, incarnation, number, batch, epoch, protocolNumber, partitions]: Batched): void {
     const attempt = this.#attempts.get(`${node}:${incarnation}:${number}`);
-    if (attempt === undefined) return;
+    if (attempt === undefined || !this.#options.topology.knows(epoch)) return;
     this.#attempts.delete(formatTxnId(attempt.id));
     this.#options.trace?.note(EventKind.batched, node, incarnation, number, 0, null, batch);
     this.start({ id: { node, incarnation, number: batch }, epoch, protocolNumber, partitions }, 'a part of it is asked for', (decision) =>
@@ -272,14 +274,14 @@ export class Recovery {
   #askEverywhere(attempt: RecoveryAttempt): void {
     const { topology } = this.#options;
     attempt.scope = 'everywhere';
-    const everywhere = topology.withAllGroups(attempt.partitions);
-    if (everywhere.length === attempt.partitions.length) return this.#evaluate(attempt);
-    this.#begin(attempt, everywhere);
+    if (topology.allGroups.length === attempt.groups.length) return this.#evaluate(attempt);
+    this.#begin(attempt, attempt.partitions);
   }
 
-  /** Protocol and partitions are known from now on. If they are something else than was thought, it begins again, and says so. */
+  /** View, protocol and partitions are known from now on. If they are something else than was thought, it begins again, and says so. */
   #learnScope(attempt: RecoveryAttempt, epoch: number, protocol: CommitProtocol, partitions: readonly number[]): boolean {
     const wasKnown = attempt.scope === 'known';
+    const wasWidened = attempt.groups.length > this.#options.topology.at(attempt.epoch).groupsOf(attempt.partitions).length;
     invariant(!wasKnown || attempt.protocol === protocol, 'a transaction of two protocols', attempt.id);
     attempt.scope = 'known';
     attempt.epoch = epoch;
@@ -289,7 +291,7 @@ export class Recovery {
       partitions.length === attempt.partitions.length &&
       partitions.every((partition) => attempt.partitions.includes(partition));
     if (wasKnown && same) return false;
-    const asked = same && attempt.phase === 'promising' ? attempt.members : [];
+    const asked = same && !wasWidened && attempt.phase === 'promising' ? attempt.members : [];
     chooseMembers(attempt, this.#options.topology, partitions);
     if (attempt.members.every((member) => asked.includes(member))) return false;
     this.#ask(attempt);

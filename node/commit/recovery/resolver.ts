@@ -2,7 +2,7 @@
 import { AbortReason, Tag, type Resolve } from '../../../client/wire/messages.ts';
 import { ABORT, formatTxnId, UNDECIDED, type Decision, type TxnId } from '../../../client/wire/transaction.ts';
 import { limits } from '../../../client/wire/limits.ts';
-import type { Topology } from '../../membership/topology.ts';
+import type { Views } from '../../membership/topology.ts';
 import type { BlockedView } from './blocked.ts';
 import type { Client } from '../client.ts';
 import type { Ledger } from '../replica/ledger.ts';
@@ -15,7 +15,7 @@ import type { Recovery } from './recovery.ts';
 const unmetIncarnationsMax = 1_000;
 
 export interface ResolverOptions {
-  readonly topology: Topology;
+  readonly topology: Views;
   readonly ledger: Ledger;
   readonly recovery: Recovery;
   readonly blocked: Pick<BlockedView, 'inWords'>;
@@ -56,15 +56,16 @@ export class Resolver {
     const id = { node, incarnation, number };
     const known = ledger.find(id)?.outcome ?? UNDECIDED;
     if (known !== UNDECIDED) return answer(client, request, known);
-    if (epoch !== topology.epoch) {
-      return client.send([Tag.failed, request, 'wrong-view', `the view is of epoch ${topology.epoch}, not ${epoch}`]);
+    if (!topology.knows(epoch)) {
+      return client.send([Tag.failed, request, 'wrong-view', `the view is of epoch ${topology.present.epoch}, not ${epoch}`]);
     }
-    const isMember = topology.view.members.some((member) => member.id === node);
+    const { view } = topology.at(epoch);
+    const isMember = view.members.some((member) => member.id === node);
     if (
       !isMember ||
       incarnation === 0 ||
       partitions.length === 0 ||
-      partitions.some((partition) => partition >= topology.view.partitions)
+      partitions.some((partition) => partition >= view.partitions)
     ) {
       return client.send([Tag.failed, request, 'invalid-argument', 'a transaction of no member, of no life of one, or of no partition']);
     }

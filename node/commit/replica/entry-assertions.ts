@@ -6,7 +6,7 @@
  */
 import { ABORT, UNDECIDED, type Key, type TxnId } from '../../../client/wire/transaction.ts';
 import { invariant } from '../../invariant.ts';
-import type { Topology } from '../../membership/topology.ts';
+import type { Topology, Views } from '../../membership/topology.ts';
 import { Kind } from '../../store/records.ts';
 import { compareBallots } from '../ballot.ts';
 import type { ParsedBody } from '../body.ts';
@@ -23,7 +23,7 @@ export interface ReplicaMemory {
   readWatermark(partition: number): number;
 }
 
-export function assertMayEnter(memory: ReplicaMemory, topology: Topology, record: TransactionRecord): void {
+export function assertMayEnter(memory: ReplicaMemory, topology: Views, record: TransactionRecord): void {
   const [kind, node, incarnation, number] = record;
   const id = { node, incarnation, number };
   const known = memory.find(id);
@@ -40,9 +40,9 @@ export function assertMayEnter(memory: ReplicaMemory, topology: Topology, record
   }
   invariant(known === undefined || known.outcome === UNDECIDED, 'a vote or promise on a decided transaction', id, known?.outcome);
   if (kind === Kind.prepared) {
-    const { timestamp, body } = readPrepared(record);
+    const { epoch, timestamp, body } = readPrepared(record);
     assertMayVote(known, id);
-    assertFollowsAll(memory, topology, memory.parse(body), timestamp, id);
+    assertFollowsAll(memory, topology.at(epoch), memory.parse(body), timestamp, id);
   } else if (known !== undefined && known.promised.round > 0) {
     const ballot = readBallot(record);
     invariant(compareBallots(ballot, known.promised) >= 0, 'a ballot below the one promised', id, ballot.round, known.promised.round);

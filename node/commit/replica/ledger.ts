@@ -14,7 +14,7 @@
  */
 import { Vote } from '../../../client/wire/messages.ts';
 import { ABORT, UNDECIDED, type Decision, type Key, type TxnId } from '../../../client/wire/transaction.ts';
-import type { Topology } from '../../membership/topology.ts';
+import type { Views } from '../../membership/topology.ts';
 import { invariant } from '../../invariant.ts';
 import type { SyncState } from '../../store/sync-state.ts';
 import { Kind, type JournalRecord } from '../../store/records.ts';
@@ -44,7 +44,7 @@ export type Objection =
   | { readonly vote: typeof Vote.conflict; readonly key: Key; readonly holder: TxnRecord };
 
 export interface LedgerOptions {
-  readonly topology: Topology;
+  readonly topology: Views;
   readonly store: LedgerStore;
   readonly clock: HybridClock;
   readonly nowMs: () => number;
@@ -57,7 +57,7 @@ export class Ledger implements JournalOwner {
   readonly undecided = new Set<TxnRecord>();
   readonly histories = new CoordinatorHistories();
   readonly heuristicOutcomes = new HeuristicOutcomes();
-  readonly #topology: Topology;
+  readonly #topology: Views;
   readonly #store: LedgerStore;
   readonly #clock: HybridClock;
   readonly #nowMs: () => number;
@@ -70,7 +70,7 @@ export class Ledger implements JournalOwner {
     this.#clock = clock;
     this.#nowMs = nowMs;
     this.#retained = new RetainedOutcomes(outcomeRetentionMs);
-    this.#readWatermarks = new ReadWatermarks(topology.view.partitions);
+    this.#readWatermarks = new ReadWatermarks(topology.present.view.partitions);
   }
 
   /** Applies a record to memory and queues it for the journal. Whoever tells others of it does so in `store.whenDurable`. */
@@ -143,7 +143,7 @@ export class Ledger implements JournalOwner {
   /** Why this replica can't vote OK, or null if it can: the newer version held, or who is in the way. */
   objection(body: ParsedBody): Objection | null {
     for (let i = 0; i < body.readKeys.length; i++) {
-      if (!this.#topology.isMine(body.readPartitions[i] as number)) continue;
+      if (!this.#topology.present.isMine(body.readPartitions[i] as number)) continue;
       const key = body.readKeys[i] as Key;
       const holder = this.locks.holderOf(key, false);
       if (holder !== null) return { vote: Vote.conflict, key, holder };
@@ -151,7 +151,7 @@ export class Ledger implements JournalOwner {
       if (version > 0) return { vote: Vote.stale, key, version };
     }
     for (let i = 0; i < body.writeKeys.length; i++) {
-      if (!this.#topology.isMine(body.writePartitions[i] as number)) continue;
+      if (!this.#topology.present.isMine(body.writePartitions[i] as number)) continue;
       const key = body.writeKeys[i] as Key;
       const holder = this.locks.holderOf(key, true);
       if (holder !== null) return { vote: Vote.conflict, key, holder };
@@ -161,7 +161,7 @@ export class Ledger implements JournalOwner {
 
   /** May this replica vote OK at all, on what the transaction touches here? */
   isInSync({ partitions }: ParsedBody): boolean {
-    return partitions.every((partition) => !this.#topology.isMine(partition) || this.#store.syncState.isInSync(partition));
+    return partitions.every((partition) => !this.#topology.present.isMine(partition) || this.#store.syncState.isInSync(partition));
   }
 
   /**
@@ -169,16 +169,16 @@ export class Ledger implements JournalOwner {
    * must follow here.
    */
   timestampFor(body: ParsedBody, proposed: number): number {
+    const { present } = this.#topology;
     let timestamp = proposed;
     for (let i = 0; i < body.readKeys.length; i++) {
       const partition = body.readPartitions[i] as number;
-      if (this.#topology.isMine(partition)) timestamp = Math.max(timestamp, this.latestVersion(partition, body.readKeys[i] as Key) + 1);
+      if (present.isMine(partition)) timestamp = Math.max(timestamp, this.latestVersion(partition, body.readKeys[i] as Key) + 1);
     }
     for (let i = 0; i < body.writeKeys.length; i++) {
       const partition = body.writePartitions[i] as number;
-      if (this.#topology.isMine(partition)) {
-        timestamp = Math.max(timestamp, this.latestVersion(partition, body.writeKeys[i] as Key) + 1, this.readWatermark(partition) + 1);
-      }
+      if (!present.isMine(partition)) continue;
+      timestamp = Math.max(timestamp, this.latestVersion(partition, body.writeKeys[i] as Key) + 1, this.readWatermark(partition) + 1);
     }
     return timestamp;
   }
@@ -337,12 +337,13 @@ export class Ledger implements JournalOwner {
   }
 
   #lock(txn: TxnRecord, body: ParsedBody): void {
+    const began = this.#topology.at(txn.epoch);
     this.undecided.add(txn);
     for (let i = 0; i < body.readKeys.length; i++) {
-      if (this.#topology.isMine(body.readPartitions[i] as number)) this.locks.lockShared(body.readKeys[i] as Key, txn);
+      if (began.isMine(body.readPartitions[i] as number)) this.locks.lockShared(body.readKeys[i] as Key, txn);
     }
     for (let i = 0; i < body.writeKeys.length; i++) {
-      if (this.#topology.isMine(body.writePartitions[i] as number)) this.locks.lockExclusive(body.writeKeys[i] as Key, txn);
+      if (began.isMine(body.writePartitions[i] as number)) this.locks.lockExclusive(body.writeKeys[i] as Key, txn);
     }
   }
 
@@ -367,15 +368,15 @@ export class Ledger implements JournalOwner {
     this.#clock.observe(timestamp);
     for (let i = 0; i < body.writeKeys.length; i++) {
       const partition = body.writePartitions[i] as number;
-      if (this.#topology.isMine(partition)) {
+      if (this.#topology.keeps(partition)) {
         this.#store.install(partition, body.writeKeys[i] as Key, timestamp, body.writeValues[i] as Uint8Array | null);
       }
     }
     for (const partition of body.readPartitions) {
-      if (this.#topology.isMine(partition)) this.raiseReadWatermark(partition, timestamp);
+      if (this.#topology.keeps(partition)) this.raiseReadWatermark(partition, timestamp);
     }
     const [home] = body.partitions;
-    if (home === undefined || !this.#topology.isMine(home)) return;
+    if (home === undefined || !this.#topology.keeps(home)) return;
     this.#retained.add(id, timestamp, this.#nowMs());
     for (const number of body.others) this.#retained.add({ ...id, number }, timestamp, this.#nowMs());
   }

@@ -10,7 +10,7 @@ import {
 } from '../../../client/wire/messages.ts';
 import { ABORT, formatTxnId, UNDECIDED, type TxnId } from '../../../client/wire/transaction.ts';
 import type { Outbox } from '../../membership/outbox.ts';
-import type { Topology } from '../../membership/topology.ts';
+import type { Views } from '../../membership/topology.ts';
 import { invariant } from '../../invariant.ts';
 import { Kind } from '../../store/records.ts';
 import type { Store } from '../../store/store.ts';
@@ -27,7 +27,7 @@ export type ParticipantStore = Pick<Store, 'full' | 'whenNotFull' | 'whenDurable
 };
 
 export interface ParticipantOptions {
-  readonly topology: Topology;
+  readonly topology: Views;
   readonly store: ParticipantStore;
   readonly ledger: Ledger;
   readonly clock: HybridClock;
@@ -46,7 +46,7 @@ export interface ParticipantOptions {
 }
 
 export class Participant {
-  readonly #topology: Topology;
+  readonly #topology: Views;
   readonly #store: ParticipantStore;
   readonly #ledger: Ledger;
   readonly #clock: HybridClock;
@@ -97,7 +97,8 @@ export class Participant {
     const known = this.#ledger.find(id);
     const newest = this.#ledger.histories.latestOf(node)?.incarnation ?? 0;
     if ((known !== undefined && known.promised.round > 0) || incarnation < newest) return this.#voteNo(from, id, Vote.superseded, 0);
-    if (epoch !== this.#topology.epoch) return this.#voteNo(from, id, Vote.wrongView, this.#topology.epoch);
+    const { present } = this.#topology;
+    if (epoch !== present.epoch) return this.#voteNo(from, id, Vote.wrongView, present.epoch);
     // There was no OK vote since data was lost, for nobody asked. But before that, this node may have promised never to give one.
     if (this.#ledger.hasForgotten(id)) return this.#voteNo(from, id, Vote.unsure, 0);
     if (told !== undefined && this.#gate?.isOpenTo(told) === false) return this.#voteNo(from, id, Vote.unsure, 0);

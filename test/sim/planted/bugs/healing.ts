@@ -30,10 +30,10 @@ export const healingBugs: readonly PlantedBug[] = [
     patches: [{
       module: 'node/commit/replica/ledger.ts',
       find: 'this.$lock($txn, $body);',
-      where: ['const $body = this.parse($vote.body);', '$topology: Topology', '$store: LedgerStore'],
+      where: ['const $body = this.parse($vote.body);', '$topology: Views', '$store: LedgerStore'],
       replace: `this.$lock($txn, $body);
     for (const [plantedAt, plantedIn] of $body.writePartitions.entries()) {
-      if (!this.$topology.isMine(plantedIn)) continue;
+      if (!this.$topology.keeps(plantedIn)) continue;
       this.$store.install(plantedIn, $body.writeKeys[plantedAt]!, $txn.timestamp, $body.writeValues[plantedAt]!);
     }`,
     }],
