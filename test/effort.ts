@@ -8,6 +8,7 @@ const efforts = {
   // Whole clusters under virtual time.
   'covering seeds': [16, 90],
   'fresh seeds': [0, 1_000],
+  'seeds for each size of cluster': [1, 15],
   'seeds that are run again': [2, 10],
   'seeds with rotten disks': [2, 60],
   'protocols beside that of a lost coordinator': [1, 4],

@@ -1,5 +1,6 @@
 /** A few seeds that together have as much as can be had of everything: each workload with each fault, on each size of cluster. */
 import { drawPlan, type Plan } from './plan/plan.ts';
+import { largeCluster } from './plan/shape.ts';
 
 /** Chosen among the first so many. */
 const candidatesMax = 500;
@@ -9,7 +10,9 @@ const essentialWeight = 20;
 
 /** Always the next one that adds the most of what is missing (the greedy answer to set cover). */
 export function coveringSeeds(count: number): number[] {
-  const left = new Map(Array.from({ length: candidatesMax }, (_, i) => [i + 1, featuresOf(drawPlan({ seed: i + 1 }))]));
+  const plans = Array.from({ length: candidatesMax }, (_, i) => drawPlan({ seed: i + 1 }));
+  // Large clusters take long, and have their own runs in sizes.test.ts.
+  const left = new Map(plans.filter(({ shape }) => shape.nodes < largeCluster.nodes).map((plan) => [Number(plan.seed), featuresOf(plan)]));
   const covered = new Set<string>();
   const chosen: number[] = [];
   while (chosen.length < count && left.size > 0) {

@@ -7,7 +7,7 @@ import { UsageError } from './cli/options.ts';
 import { Pool } from './cli/pool.ts';
 import type { Summary } from './cli/summary.ts';
 import { Tally } from './cli/tally.ts';
-import { drawPlan, type Plan } from './plan/plan.ts';
+import { drawPlan, type Plan, type PlanOptions } from './plan/plan.ts';
 import { count, planInWords } from './plan/words.ts';
 import { runPlan } from './run.ts';
 import { kindsOf, shrink } from './shrink.ts';
@@ -31,8 +31,8 @@ function clearProgress(): void {
 }
 
 /** Runs all seeds that were asked for. */
-async function judge({ subject, workload, faults, protocols, releases, jobs, keepGoing }: Arguments): Promise<Ending> {
-  const choice = { workload, faults, protocols, releases };
+async function judge({ subject, workload, faults, protocols, releases, nodes, jobs, keepGoing }: Arguments): Promise<Ending> {
+  const choice = { workload, faults, protocols, releases, nodes };
   const flags = flagsOf(choice);
   if (subject.kind === 'plan') return judgeOne(readPlan(subject.file));
   const seeds = subject.kind === 'seeds' ? subject.seeds : Array.from({ length: subject.count }, (_, i) => String(subject.from + i));
@@ -75,18 +75,20 @@ async function judgeOne(plan: Plan): Promise<Ending> {
   return failures.length === 0 ? 'passed' : 'failed';
 }
 
-function flagsOf({ workload, faults, protocols, releases }: Pick<Arguments, 'workload' | 'faults' | 'protocols' | 'releases'>): string {
+function flagsOf({ workload, faults, protocols, releases, nodes }: Omit<PlanOptions, 'seed'>): string {
   return [
     ...(workload === undefined ? [] : [` --workload ${workload}`]),
     ...(faults === undefined ? [] : [` --fault ${faults.join(',') || 'none'}`]),
     ...(protocols === undefined ? [] : [` --protocol ${protocols.join(',')}`]),
     ...(releases === undefined ? [] : [` --release ${releases}`]),
+    ...(nodes === undefined ? [] : [` --nodes ${nodes}`]),
   ].join('');
 }
 
-function planOf({ subject, workload, faults, protocols, releases }: Arguments): Plan {
+function planOf({ subject, workload, faults, protocols, releases, nodes }: Arguments): Plan {
   if (subject.kind === 'plan') return readPlan(subject.file);
-  return drawPlan({ seed: subject.kind === 'seeds' ? subject.seeds[0] as string : subject.from, workload, faults, protocols, releases });
+  const seed = subject.kind === 'seeds' ? subject.seeds[0] as string : subject.from;
+  return drawPlan({ seed, workload, faults, protocols, releases, nodes });
 }
 
 /** The plan, all that happened, and the verdict. */

@@ -1,5 +1,6 @@
 /** What the simulation is asked to do, from its command line. */
 import os from 'node:os';
+import { limits } from '../../../client/wire/limits.ts';
 import { commitProtocols, type CommitProtocolName } from '../../../client/wire/protocols.ts';
 import { faults } from '../faults/registry.ts';
 import { clashOf } from '../plan/plan.ts';
@@ -14,6 +15,7 @@ export interface Arguments {
   readonly faults: readonly string[] | undefined;
   readonly protocols: readonly CommitProtocolName[] | undefined;
   readonly releases: Mixture | undefined;
+  readonly nodes: number | undefined;
   readonly jobs: number;
   readonly keepGoing: boolean;
   readonly task: 'judge' | 'trace' | 'shrink';
@@ -28,6 +30,7 @@ const options = {
   'fault': { type: 'string', multiple: true },
   'protocol': { type: 'string', multiple: true },
   'release': { type: 'string' },
+  'nodes': { type: 'string' },
   'jobs': { type: 'string' },
   'keep-going': { type: 'boolean', default: false },
   'trace': { type: 'boolean', default: false },
@@ -49,6 +52,7 @@ ${wrapped([...faults.keys()], 84).map((line) => `                      ${line}`)
                       or none
   --protocol <names>  commit by these, separated by commas; of ${commitProtocols.join(', ')}; unless told each seed has its own
   --release <name>    nodes and clients are of the ${mixtures.join(' or the ')}; unless told each seed has its own
+  --nodes <count>     the cluster has so many, up to ${limits.membersMax}; unless told each seed has its own
   --jobs <count>      processes to run seeds in, one for each core unless told
   --keep-going        go on after a failure
   --trace             tell the whole story of one seed or plan
@@ -70,14 +74,15 @@ export function readArguments(words: readonly string[]): Arguments | null {
   if (clash !== null) throw new UsageError(clash);
   const releases = mixtures.find((name) => name === values.release);
   if (releases !== values.release) throw new UsageError(`unknown release ${values.release}; there are ${mixtures.join(', ')}`);
+  const nodes = values.nodes === undefined ? undefined : nodeCountOf(values.nodes);
   const subject = subjectOf(values);
   const task = values.trace ? 'trace' : values.shrink ? 'shrink' : 'judge';
   const isOne = subject.kind === 'plan' || (subject.kind === 'seeds' && subject.seeds.length === 1);
   if (task !== 'judge' && !isOne) throw new UsageError(`--${task} is for one --seed or --plan`);
-  if (subject.kind === 'plan' && (workload ?? wanted ?? protocols ?? releases) !== undefined) {
-    throw new UsageError('--plan says all: no --workload, --fault, --protocol or --release beside it');
+  if (subject.kind === 'plan' && (workload ?? wanted ?? protocols ?? releases ?? nodes) !== undefined) {
+    throw new UsageError('--plan says all: no --workload, --fault, --protocol, --release or --nodes beside it');
   }
-  return { subject, workload, faults: wanted, protocols, releases, jobs: wholeNumber('jobs', values.jobs, 1, os.availableParallelism()), keepGoing: values['keep-going'], task };
+  return { subject, workload, faults: wanted, protocols, releases, nodes, jobs: wholeNumber('jobs', values.jobs, 1, os.availableParallelism()), keepGoing: values['keep-going'], task };
 }
 
 function subjectOf({ seed, seeds, from, plan }: ReturnType<typeof parseOptions<typeof options>>): Arguments['subject'] {
@@ -86,6 +91,13 @@ function subjectOf({ seed, seeds, from, plan }: ReturnType<typeof parseOptions<t
   if (plan !== undefined) return { kind: 'plan', file: plan };
   if (seed !== undefined) return { kind: 'seeds', seeds: seed };
   return { kind: 'range', from: wholeNumber('from', from, 0, 1), count: wholeNumber('seeds', seeds, 1, seedsDefault) };
+}
+
+/** Throws UsageError. */
+export function nodeCountOf(given: string): number {
+  const nodes = wholeNumber('nodes', given, 1, 0);
+  if (nodes > limits.membersMax) throw new UsageError(`--nodes takes ${limits.membersMax} at most, as a cluster does, not ${given}`);
+  return nodes;
 }
 
 /** Throws UsageError. */

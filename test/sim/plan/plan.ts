@@ -15,8 +15,8 @@ import { workloads } from '../workloads/registry.ts';
 import { clientName, drawClients, type ClientPlan } from './clients.ts';
 import { drawConditions, longLatencyMs, slownessOf, type Conditions } from './conditions.ts';
 import { drawCrowds, type CrowdPlan } from './crowds.ts';
-import { drawReleases, type Mixture } from './releases.ts';
-import { drawShape, nodeIds, type ClusterShape } from './shape.ts';
+import { drawMixture, drawReleases, type Mixture } from './releases.ts';
+import { drawShape, largeCluster, nodeIds, type ClusterShape } from './shape.ts';
 
 export interface Plan {
   readonly seed: string;
@@ -44,6 +44,7 @@ export interface PlanOptions {
   readonly protocols?: readonly CommitProtocolName[] | undefined;
   /** Of which release nodes and clients are. */
   readonly releases?: Mixture | undefined;
+  readonly nodes?: number | undefined;
 }
 
 /** A run shall have a few injections of each class rather than a hail in which nothing is ever done. */
@@ -63,13 +64,17 @@ export function clashOf(protocols: readonly CommitProtocolName[], classes: Itera
 }
 
 /** Throws RangeError with the valid ones for a workload or fault that there is not. Precondition: the protocols named bear the faults named. */
-export function drawPlan({ seed, workload, faults: classes, protocols: named, releases }: PlanOptions): Plan {
+export function drawPlan({ seed, workload, faults: classes, protocols: named, releases, nodes }: PlanOptions): Plan {
   const random = new Random(String(seed));
   const name = workload ?? random.fork('workload').pick(Object.keys(workloads));
   if (!Object.hasOwn(workloads, name)) throw new RangeError(`unknown workload ${name}; there are ${Object.keys(workloads).join(', ')}`);
-  const drawn = drawShape(random.fork('shape'));
+  const ofReleases = random.fork('releases');
+  const mixture = releases ?? drawMixture(ofReleases);
+  // The seeds that are known to catch planted bugs are of the first release, and stand for small clusters.
+  const isLarge = mixture !== 'first' && random.fork('large').chance(largeCluster.chance);
+  const drawn = drawShape(random.fork('shape'), nodes ?? (isLarge ? largeCluster.nodes : undefined));
   const conditions = drawConditions(random.fork('conditions'), nodeIds(drawn.nodes));
-  const shape = { ...withPatience(drawn, conditions), releases: drawReleases(random.fork('releases'), drawn.nodes, releases) };
+  const shape = { ...withPatience(drawn, conditions), releases: drawReleases(ofReleases, drawn.nodes, mixture) };
   const lengthMs = Math.round(slownessOf(conditions) * durationMs.least * (durationMs.most / durationMs.least) ** random.fork('duration').float());
   const clients = drawClients(random.fork('clients'), shape, lengthMs);
   const scene = { nodes: nodeIds(shape.nodes), dispensable: drawDispensable(random.fork('dispensable'), shape), clients: clients.map(({ number }) => clientName(number)), moments: drawMoments(random.fork('moments')), exchanged: shape.releases.exchanged, hasLine: shape.releases.nodes.some((release) => release !== 'first') };

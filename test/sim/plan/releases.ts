@@ -40,7 +40,11 @@ export function allOf(release: ReleaseName, nodes: number): ReleasesPlan {
   return { nodes: Array.from({ length: nodes }, () => release), clients: release, exchanged: [], raiseEveryMs: null };
 }
 
-export function drawReleases(random: Random, nodes: number, mixture = random.pick(drawn)): ReleasesPlan {
+export function drawMixture(random: Random): Mixture {
+  return random.pick(drawn);
+}
+
+export function drawReleases(random: Random, nodes: number, mixture: Mixture): ReleasesPlan {
   if (mixture !== 'both') return allOf(mixture, nodes);
   const exchanged = random.pick(exchanges);
   return {

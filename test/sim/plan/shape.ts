@@ -21,6 +21,8 @@ const KiB = 1_024;
 
 /** Three nodes are what most people run, and the least where a majority is not everybody; with more, not all of them are told of everything. */
 export const nodeCounts = [1, 2, 3, 3, 3, 4, 5, 5, 6, 7] as const;
+/** Here most pairs of nodes share no replica group. Seldom drawn, for a run takes several times as long. */
+export const largeCluster = { nodes: 12, chance: 0.04 } as const;
 /** Of five, more than one may differ from the majority. */
 const replicationFactors = [1, 2, 3, 3, 3, 3, 4, 5] as const;
 
@@ -32,8 +34,10 @@ export function urlOf(id: string): string {
   return `ws://${id}:7100`;
 }
 
-export function drawShape(random: Random): ClusterShape {
-  const nodes = random.pick(nodeCounts);
+/** With a number of nodes that is told, all else is drawn as without. */
+export function drawShape(random: Random, told?: number): ClusterShape {
+  const drawn = random.pick(nodeCounts);
+  const nodes = told ?? drawn;
   const replicationFactor = Math.min(nodes, random.pick(replicationFactors));
   // Where not everybody keeps everything, keys shall lie in several groups, so that transactions meet in more than one place; and several keys
   // in each, for what read one of them matters to who writes another.
