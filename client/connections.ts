@@ -17,6 +17,7 @@ import { Placement } from './wire/placement.ts';
 import { releaseOf } from './wire/release.ts';
 import { Session, type SessionEnd } from './wire/session.ts';
 import { validateView } from './wire/view-check.ts';
+import { isSameList, type View } from './wire/view.ts';
 
 /** While no node is connected, the given addresses are looked up this often. */
 const seekIntervalMs = 1_000;
@@ -159,9 +160,10 @@ export class Connections {
 
   #up(line: Line, session: Session): void {
     line.failure = null;
-    this.#learn(session.welcome);
+    line.view = this.#learn(session.welcome);
     if (this.#lines.has(line)) this.#claim(line, session);
     if (!this.#lines.has(line)) return; // Its node has left, or is reached by another link.
+    this.#followMost();
     line.peer?.up(session, this.#background.clock.monotonicMs());
     this.#dialMissing();
     this.#handlers.changed();
@@ -171,6 +173,8 @@ export class Connections {
 
   #down(line: Line, end: SessionEnd): void {
     line.failure = end;
+    line.view = null;
+    this.#followMost();
     if ([...this.#peers.values()].every((peer) => peer === line.peer || peer.session === null)) this.#handlers.disconnected();
     line.peer?.down(end.message);
     if (this.#phase === 'open') this.#dialMissing();
@@ -179,12 +183,12 @@ export class Connections {
   }
 
   /** Takes over the view that a node welcomed us with, if it is newer than ours, and in any case the addresses in it. */
-  #learn(welcome: Welcome): void {
+  #learn(welcome: Welcome): View | null {
     const { clusterId, nodeId, view: told } = fieldsOf(welcome);
     const view = validateView(told);
-    if (typeof view === 'string') return;
+    if (typeof view === 'string') return null;
     this.#addresses.told(nodeId, view);
-    if (this.#placement !== null && view.epoch <= this.#placement.view.epoch) return;
+    if (this.#placement !== null && view.epoch <= this.#placement.view.epoch) return view;
     this.#cluster = clusterId;
     this.#placement = new Placement(view);
     const urls = new Map(view.members.map(({ id, url }) => [id, url]));
@@ -192,6 +196,19 @@ export class Connections {
     for (const id of this.#peers.keys()) if (!urls.has(id)) this.#peers.delete(id);
     for (const id of urls.keys()) if (!this.#peers.has(id)) this.#peers.set(id, new Peer(id));
     if (this.#phase !== 'opening') this.#dialMissing();
+    return view;
+  }
+
+  /**
+   * A node without data may tell another placement than the cluster's, until it meets the others; then it ends its sessions. So what most
+   * of the open sessions were told is right in the end, and until then a wrong one costs only detours.
+   */
+  #followMost(): void {
+    const ours = this.#placement?.view;
+    if (ours === undefined) return;
+    const told = [...this.#lines].flatMap(({ view }) => (view?.epoch === ours.epoch ? [view] : []));
+    const others = told.filter((view) => !isSameList(view, ours));
+    if (2 * others.length > told.length) this.#placement = new Placement(others[0] as View);
   }
 
   /** An address has turned out to be this member's: it becomes the link to it, and the only one, unless there is a working one. */

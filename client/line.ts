@@ -1,6 +1,7 @@
 import type { Peer } from './peer.ts';
 import type { Link } from './wire/link.ts';
 import type { SessionEnd } from './wire/session.ts';
+import type { View } from './wire/view.ts';
 
 /** A link, and the member it leads to. */
 export class Line {
@@ -8,6 +9,8 @@ export class Line {
   peer: Peer | null;
   /** Why there is no session; null while there is one, or while the first is being opened. */
   failure: SessionEnd | null = null;
+  /** With which the present session was welcomed; null while there is none. */
+  view: View | null = null;
   readonly link: Link;
 
   constructor(peer: Peer | null, open: (line: Line) => Link) {

@@ -73,6 +73,14 @@ const ofAntiEntropy = ({ exchange, collection }: Parts): PeerHandlers => ({
   [Tag.collect]: (from, message) => collection.onCollect(from, message),
 });
 
+const ofAudits = ({ auditRelay }: Parts): PeerHandlers => ({
+  [Tag.audit]: (from, message) => auditRelay.onQuestion(from, message),
+  [Tag.auditKeys]: (from, message) => auditRelay.onQuestion(from, message),
+  [Tag.audited]: (from, message) => auditRelay.onAnswer(from, message),
+  [Tag.auditedKeys]: (from, message) => auditRelay.onAnswer(from, message),
+  [Tag.failed]: (from, message) => auditRelay.onAnswer(from, message),
+});
+
 const ofClients = ({ clientReads, commits, resolver }: Parts): ClientHandlers => ({
   [Tag.get]: (client, message) => clientReads.onGet(client, message),
   [Tag.read]: (client, message) => clientReads.onRead(client, message),
@@ -82,7 +90,7 @@ const ofClients = ({ clientReads, commits, resolver }: Parts): ClientHandlers =>
 });
 
 const ofOperators = (
-  { core: { operatorDecision }, audits, recoveryPoints, status, levels }: Parts, trace: TraceRecorder, restart: () => void,
+  { core: { operatorDecision }, audits, auditRelay, recoveryPoints, status, levels }: Parts, trace: TraceRecorder, restart: () => void,
 ): ClientHandlers => ({
   [Tag.restart]: (client, [, request]) => {
     client.send([Tag.statusIs, request, status.report]);
@@ -95,8 +103,8 @@ const ofOperators = (
     client.send([Tag.explained, request, trace.of({ node, incarnation, number })])),
   [Tag.recent]: (client, [, request, count]) => (
     client.send([Tag.explained, request, trace.recent(Math.min(count, limits.recentTransactionsMax))])),
-  [Tag.audit]: (client, message) => audits.onAudit(client, message),
-  [Tag.auditKeys]: (client, message) => audits.onAuditKeys(client, message),
+  [Tag.audit]: (client, message) => auditRelay.ofClient(client, message),
+  [Tag.auditKeys]: (client, message) => auditRelay.ofClient(client, message),
   [Tag.heal]: (client, message) => audits.onHeal(client, message),
   [Tag.keepPoint]: (client, message) => recoveryPoints.onKeep(client, message),
   [Tag.removePoint]: (client, message) => recoveryPoints.onRemove(client, message),
@@ -124,7 +132,7 @@ export class Dispatch implements PeerListener {
     const { parts, trace, restart } = options;
     this.#options = options;
     this.#parts = parts;
-    this.#fromPeers = { ...ofMembership(parts), ...ofRejoin(parts), ...ofReads(parts), ...ofAntiEntropy(parts) };
+    this.#fromPeers = { ...ofMembership(parts), ...ofRejoin(parts), ...ofReads(parts), ...ofAntiEntropy(parts), ...ofAudits(parts) };
     this.#fromClients = { ...ofClients(parts), ...ofOperators(parts, trace, restart) };
   }
 
@@ -184,6 +192,7 @@ export class Dispatch implements PeerListener {
     bootstrap.peerDown(node);
     resync.peerDown(node);
     resyncAnswers.peerDown(node);
+    this.#parts.auditRelay.peerDown(node);
   }
 
   tick(): void {

@@ -5,13 +5,17 @@
  * Every entrance from outside (a message, a timer, a session that opens or ends, a finished write) runs inside
  * `loopback.during`, so that what a part says to its own node is handled when that part is done.
  */
+import { viewInHello } from '../client/wire/greeting.ts';
 import { Tag, type Hello } from '../client/wire/messages.ts';
+import { partitionOf } from '../client/wire/placement.ts';
 import { protocolNumber } from '../client/wire/protocols.ts';
 import { releaseOf } from '../client/wire/release.ts';
 import { refusal, Session, sessionDefaults, type SessionEnd, type SessionMessage } from '../client/wire/session.ts';
 import type { Timer } from '../client/wire/environment.ts';
+import type { Replicas } from '../client/wire/view.ts';
 import { Caller } from './clients/caller.ts';
 import { Clients } from './clients/clients.ts';
+import { chainOf } from './membership/chain.ts';
 import { Loopback } from './membership/outbox.ts';
 import { placementInWords, Topology } from './membership/topology.ts';
 import type { ClusterConfig } from './config.ts';
@@ -24,6 +28,7 @@ import type { Listener, Runtime } from './runtime/runtime.ts';
 import { Standstill } from './standstill.ts';
 import { Kind } from './store/records.ts';
 import { Store } from './store/store.ts';
+import { levelOfLists } from './store/stored-placement.ts';
 import { TraceRecorder } from './commit/trace-recorder.ts';
 import { HybridClock } from './commit/clock.ts';
 import { Ledger } from './commit/replica/ledger.ts';
@@ -31,21 +36,23 @@ import { Ledger } from './commit/replica/ledger.ts';
 export class Node {
   readonly #runtime: Runtime;
   readonly #config: ClusterConfig;
-  readonly #topology: Topology;
+  readonly #id: string;
   readonly #clock: HybridClock;
   readonly #store: Store;
-  readonly #ledger: Ledger;
   readonly #loopback: Loopback;
   readonly #trace: TraceRecorder;
   readonly #clients: Clients;
   readonly #startedAtMs: number;
   /**
-   * Called when the node has stopped because its disk has forgotten what others know of it. Another node on the same disk goes on in its
-   * place.
+   * Called when the node has stopped because its disk has forgotten what others know of it, or to take over their placement. Another node
+   * on the same disk goes on in its place.
    */
   onLost: () => void = () => {};
   /** Called when an operator wants a new process in this one's place: `stop` is for whoever runs it to call. */
   onRestart: () => void = () => {};
+  /** From the start on: the disk says which placement it is. */
+  #topology!: Topology;
+  #ledger!: Ledger;
   #parts: Parts | null = null;
   #dispatch: Dispatch | null = null;
   #listener: Listener | null = null;
@@ -59,13 +66,12 @@ export class Node {
     this.#runtime = runtime;
     this.#config = config;
     this.#startedAtMs = this.#nowMs();
-    this.#topology = new Topology(config.view, id);
+    this.#id = id;
     this.#clock = new HybridClock(runtime.clock);
     const { cluster, partitions } = config.view;
     const owner = { cluster, node: id, partitions, placement: placementInWords(config.view) };
-    this.#store = new Store(runtime, { ...config.store, digestDepth: config.sizes?.digestDepth }, owner, this.#topology.partitionOf);
-    const { outcomeRetentionMs } = config.timing;
-    this.#ledger = new Ledger({ topology: this.#topology, store: this.#store, clock: this.#clock, nowMs: this.#nowMs, outcomeRetentionMs });
+    const options = { ...config.store, digestDepth: config.sizes?.digestDepth };
+    this.#store = new Store(runtime, options, owner, (key) => partitionOf(key, partitions));
     this.#trace = new TraceRecorder(id, runtime.clock);
     const { connectionsMax = Number.POSITIVE_INFINITY, log } = runtime;
     this.#clients = new Clients({ connectionsMax, peers: config.view.members.length - 1, log });
@@ -74,6 +80,10 @@ export class Node {
 
   /** Opens the store, then listens. Throws StoreError if the data directory is not this node's or is damaged. */
   start(ready: (error?: Error) => void): void {
+    const { view, timing: { outcomeRetentionMs } } = this.#config;
+    const replicas = this.#store.readPlacement(() => (releaseOf(this.#runtime).level < levelOfLists ? null : chainOf(view)));
+    this.#topology = new Topology(replicas === null ? view : { ...view, replicas }, this.#id);
+    this.#ledger = new Ledger({ topology: this.#topology, store: this.#store, clock: this.#clock, nowMs: this.#nowMs, outcomeRetentionMs });
     this.#store.open(this.#ledger, (suffix, value) => this.#ledger.restore(suffix, value), (error) => {
       if (error !== undefined) return ready(error);
       this.#loopback.during(() => this.#begin(ready));
@@ -106,10 +116,20 @@ export class Node {
   /** Others know a life of this node that it does not remember: it falls silent, and begins anew as what it is. */
   #lose(by: string | null, above: number, why: string): void {
     if (this.#stopping) return;
-    this.#stopping = true;
     this.#runtime.log.error({ by, above, why }, 'this node has forgotten what it did: it begins anew');
-    const end = this.#handover?.interrupt() ?? (() => this.#end(() => this.onLost(), true));
-    this.#store.ownIdentity.lose({ above, why: 'its disk was lost, or is an older one' }, end);
+    this.#store.ownIdentity.lose({ above, why: 'its disk was lost, or is an older one' }, this.#fallSilent());
+  }
+
+  #giveWay(to: string, replicas: Replicas | null): void {
+    if (this.#stopping) return;
+    this.#runtime.log.info({ peer: to, placement: replicas === null ? 'ring' : 'chain' }, 'this node takes over the placement of another');
+    this.#store.placement.takeOver(replicas, this.#fallSilent());
+  }
+
+  /** Gives what ends this node, once the disk has what the next one is to find. */
+  #fallSilent(): () => void {
+    this.#stopping = true;
+    return this.#handover?.interrupt() ?? (() => this.#end(() => this.onLost(), true));
   }
 
   /** What `dtp status` shows. */
@@ -143,6 +163,7 @@ export class Node {
       clients: this.#clients, startedAtMs: this.#startedAtMs,
       received: (from, session, message) => this.#receive(from, session, message),
       refused: (by, above, why) => this.#lose(by, above, why),
+      giveWay: (to, replicas) => this.#giveWay(to, replicas),
     });
     this.#dispatch = new Dispatch({
       parts: this.#parts, topology: this.#topology, store: this.#store, trace: this.#trace, tickIntervalMs: timing.tickIntervalMs,
@@ -170,13 +191,15 @@ export class Node {
   #accept(connection: Parameters<typeof Session.accept>[1]): void {
     const { heartbeatIntervalMs } = this.#config.timing;
     const options = { ...sessionDefaults, heartbeatIntervalMs, frames: this.#part.peers.frames };
+    let toldView: unknown;
     const judge = (hello: Hello) => {
+      toldView = viewInHello(hello);
       if (this.#stopping) return refusal('not-ready', 'the node stops');
       return this.#clients.objectionTo(hello) ?? this.#part.peers.judge(hello);
     };
     Session.accept(this.#runtime, connection, judge, options, {
       opened: (session) => this.#loopback.during(() => {
-        if (session.peer.role === 'node') return this.#part.peers.opened(session);
+        if (session.peer.role === 'node') return this.#part.peers.accepted(session, toldView);
         const after = (delayMs: number, action: () => void): Timer => this.#runtime.after(delayMs, () => this.#loopback.during(action));
         const caller = new Caller({ session, handle: this.#answer, after });
         this.#clients.opened(session, caller);

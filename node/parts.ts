@@ -4,9 +4,11 @@ import type { Session, SessionMessage } from '../client/wire/session.ts';
 import type { Loopback } from './membership/outbox.ts';
 import { Levels } from './membership/levels.ts';
 import { Peers } from './membership/peers.ts';
+import { PlacementAgreement, type PlacementAgreementOptions } from './membership/placement-agreement.ts';
 import type { Topology } from './membership/topology.ts';
 import type { Healing, Sizes, Timing, Upgrade } from './config.ts';
 import { Audits } from './admin/audit.ts';
+import { AuditRelay } from './admin/audit-relay.ts';
 import { Status } from './admin/status.ts';
 import type { Clients } from './clients/clients.ts';
 import { TombstoneCollection } from './anti-entropy/tombstone-collection.ts';
@@ -59,10 +61,12 @@ export interface Surroundings {
   readonly startedAtMs: number;
   /** A peer knows better who this node is: it has forgotten lives of its own. */
   readonly refused: (by: string | null, above: number, why: string) => void;
+  readonly giveWay: PlacementAgreementOptions['giveWay'];
 }
 
 export interface Parts {
   readonly levels: Levels;
+  readonly placement: PlacementAgreement;
   readonly notices: Notices;
   readonly line: ClusterLine;
   readonly peers: Peers;
@@ -82,6 +86,7 @@ export interface Parts {
   readonly scrub: Scrub;
   readonly recoveryPoints: RecoveryPoints;
   readonly audits: Audits;
+  readonly auditRelay: AuditRelay;
   readonly status: Status;
   readonly gate: VoteGate;
   readonly bootstrap: Bootstrap;
@@ -99,12 +104,13 @@ export function assemble(given: Surroundings): Parts {
   const { runtime, timing, healing, upgrade, topology, store, ledger, loopback, received, refused } = given;
   const identity = store.ownIdentity.current;
   const levels = new Levels({
-    ...upgrade, topology, known: releaseOf(runtime).level, format: store.format, log: runtime.log,
+    ...upgrade, topology, known: releaseOf(runtime).level, format: store.placement, log: runtime.log,
     nowMs: () => runtime.clock.monotonicMs(),
   });
+  const placement = new PlacementAgreement(given);
   const peers = new Peers({
     runtime, topology, loopback, identity, openedAt: identity.openedAt, heartbeatIntervalMs: timing.heartbeatIntervalMs,
-    histories: ledger.histories, levels, received, refused,
+    histories: ledger.histories, levels, placement, received, refused,
   });
   levels.reportTo(peers);
   const common = commonOf(given, peers);
@@ -114,7 +120,7 @@ export function assemble(given: Surroundings): Parts {
     ...common, ...timing, gate, pacer, randomUint32: () => runtime.randomUint32(),
     wallMs: () => runtime.clock.wallMs(), fatal: (reason, details) => runtime.fatal(reason, details),
   });
-  const basis = { levels, peers, gate, pacer, core };
+  const basis = { levels, placement, peers, gate, pacer, core };
   const healers = healersOf(given, common, pacer);
   const servants = servantsOf(given, common, { ...basis, ...healers });
   const rejoining = rejoiningOf(given, common, { ...basis, ...healers, ...servants });
@@ -154,7 +160,7 @@ function healersOf({ timing, healing, sizes }: Surroundings, common: Common, pac
 
 /** What serves clients. */
 function servantsOf(
-  { timing, sizes, defaultProtocol }: Surroundings, common: Common,
+  { runtime, timing, sizes, defaultProtocol }: Surroundings, common: Common,
   { peers, core, exchange, scrub }: Pick<Parts, 'peers' | 'core' | 'exchange' | 'scrub'>,
 ) {
   const { topology, store } = common;
@@ -172,7 +178,7 @@ function servantsOf(
     backlogBytes: () => peers.backlogBytes, isStaying: (node) => peers.isStaying(node),
   });
   const clientReads = new ClientReads({
-    ...common, reads, blocked,
+    ...common, reads, blocked, asksOthers: releaseOf(runtime).level > 1,
     isBehind: (partition) => exchange.missedWrites.isBehind(partition), askedMajority: (wasBehind) => exchange.missedWrites.askedMajority(wasBehind),
   });
   const resolver = new Resolver({ ...common, recovery, blocked });
@@ -183,15 +189,17 @@ function servantsOf(
 /** What a node needs that may have forgotten something, and what the others say to it. */
 function rejoiningOf(
   { refused }: Surroundings, common: Common,
-  { levels, peers, gate, core: { coordinator }, exchange, commits }:
-  Pick<Parts, 'levels' | 'peers' | 'gate' | 'core' | 'exchange' | 'commits'>,
+  { levels, placement, peers, gate, core: { coordinator }, exchange, commits }:
+  Pick<Parts, 'levels' | 'placement' | 'peers' | 'gate' | 'core' | 'exchange' | 'commits'>,
 ) {
   const resyncAnswers = new ResyncAnswers({ ...common, nextNumber: () => commits.nextNumber });
   const resync = new Resync({
     ...common, exchangeSoon: (peer) => exchange.exchangeSoon(peer), outOfSync: (partition) => resyncAnswers.outOfSync(partition),
   });
   // After the resync, which hears of every partition that a new node is not sure of.
-  const bootstrap = new Bootstrap({ ...common, ended: () => levels.bootstrapped() });
+  const bootstrap = new Bootstrap({
+    ...common, ended: () => levels.bootstrapped(), whenPlaced: (action) => (placement.status.proposed ? levels.finish(action) : action()),
+  });
   const closedIncarnations = new ClosedIncarnations(common);
   const peerIdentities = new PeerIdentities({ ...common, gate, peers, closedIncarnations, coordinator, bootstrap, refused });
   return { resyncAnswers, resync, bootstrap, closedIncarnations, peerIdentities };
@@ -211,7 +219,7 @@ function reservedOf({ runtime }: Surroundings, common: Common, { levels, commits
 /** What operators ask. */
 function administrationOf(
   { runtime, clients, startedAtMs }: Surroundings, common: Common,
-  parts: Omit<Parts, 'status' | 'audits' | 'recoveryPoints' | 'exchangeWithAll'>,
+  parts: Omit<Parts, 'status' | 'audits' | 'auditRelay' | 'recoveryPoints' | 'exchangeWithAll'>,
 ) {
   const { topology, store, during } = common;
   const { peers, exchange, pacer } = parts;
@@ -224,5 +232,5 @@ function administrationOf(
     ...common, pacer, exchangeSoon: exchangeWithAll, status: () => status.report,
     after: (delayMs, action) => runtime.after(delayMs, action),
   });
-  return { exchangeWithAll, status, audits, recoveryPoints };
+  return { exchangeWithAll, status, audits, auditRelay: new AuditRelay({ ...common, audits }), recoveryPoints };
 }

@@ -82,8 +82,23 @@ export function describeStatus(nodes: readonly NodeStatus[], look: Look): string
   const lines = fits ? whole : rows([...nodeColumns, ...releaseColumns], nodes);
   if (answering.length > 0 && !fits) lines.push('', ...rows([idColumn, ...partitionColumns], answering));
   if (answering.length > 0) lines.push('', ...rows(transactionColumns, answering));
+  lines.push(...describePlacement(answering).flatMap((line) => ['', wrap(line, look.columns)]));
   const said = remarks.flatMap((remark) => remark(nodes));
   return said.length === 0 ? lines : [...lines, '', ...said.map((line) => look.paint('yellow', wrap(line, look.columns)))];
+}
+
+const placements = { ring: 'on the ring', chain: 'chained, as many replica groups as nodes', proposed: 'not settled yet' } as const;
+
+/** Nothing where every node keeps everything. Nodes of the first release tell none, and follow the ring. */
+function describePlacement(nodes: readonly NodeStatus[]): string[] {
+  const count = (node: NodeStatus, what: string): number => Number(dig(node, ['partitions', what]));
+  if (!nodes.some((node) => count(node, 'primary') + count(node, 'replica') < count(node, 'total'))) return [];
+  const kindOf = (node: NodeStatus): unknown =>
+    (dig(node, ['placement', 'proposed']) === true ? 'proposed' : dig(node, ['placement', 'kind']) ?? 'ring');
+  return Object.entries(placements).flatMap(([kind, words]) => {
+    const ids = nodes.filter((node) => kindOf(node) === kind).map(({ id }) => id);
+    return ids.length === 0 ? [] : [`Placement${ids.length === nodes.length ? '' : ` at ${ids.join(', ')}`}: ${words}`];
+  });
 }
 
 /** Why a node's disk takes no writes; null if it does, or nothing is known. */

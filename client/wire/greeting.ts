@@ -22,6 +22,20 @@ const first = { length: 10, level: 1 } as const;
 /** What stands for a field that is not there, if that isn't nil. */
 const absent: Readonly<Record<string, unknown>> = { incarnation: 0, rebornAt: 0, nonce: 0, position: 0 };
 
+/** A node whose view lists replicas tells it in its hello too: by name behind the fields, as every message grows. */
+export function withView(hello: Hello, view: unknown): Hello {
+  return [...hello, { view }] as unknown as Hello;
+}
+
+/** Unchecked; undefined if it tells none. */
+export function viewInHello(hello: Hello): unknown {
+  return namesBehind(hello)['view'];
+}
+
+function namesBehind(greeting: Introduction): Record<string, unknown> {
+  return (greeting[fieldNames[greeting[0]].length + 1] ?? {}) as Record<string, unknown>;
+}
+
 export function encodeGreeting(greeting: Greeting): Uint8Array {
   if (greeting[0] === Tag.refuse) return encodeFrame([greeting]);
   const [tag, version] = greeting;
@@ -67,14 +81,16 @@ function checked(greeting: unknown[], others: readonly unknown[]): Greeting {
 
 function toNames(greeting: Introduction): Record<string, unknown> {
   const fields = fieldNames[greeting[0]].map((name, i) => [name, greeting[i + 1]] as const);
-  return Object.fromEntries(fields.filter(([name, value]) => name !== 'protocolVersion' && value !== (absent[name] ?? null)));
+  const said = fields.filter(([name, value]) => name !== 'protocolVersion' && value !== (absent[name] ?? null));
+  return { ...Object.fromEntries(said), ...namesBehind(greeting) };
 }
 
 /** Takes the `ready` that belongs to a welcome from the messages that follow it. */
 function fromNames(tag: Introduction[0], said: readonly unknown[], others: unknown[]): unknown[] {
   const told = namesIn(said, 2);
   if (tag === Tag.welcome) Object.assign(told, namesIn(others.shift(), 1));
-  return [tag, ...fieldNames[tag].map((name) => (name === 'protocolVersion' ? said[1] : told[name] ?? absent[name] ?? null))];
+  const greeting = [tag, ...fieldNames[tag].map((name) => (name === 'protocolVersion' ? said[1] : told[name] ?? absent[name] ?? null))];
+  return tag === Tag.hello && told['view'] !== undefined ? withView(greeting as Hello, told['view']) : greeting;
 }
 
 function namesIn(message: unknown, at: number): Record<string, unknown> {

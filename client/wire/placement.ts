@@ -1,7 +1,9 @@
 /**
  * Which nodes keep which keys: key -> partition -> replica group, the same on every node and client that has the view.
  *
- * Keys hash to a fixed number of partitions, and consistent hashing (Karger et al. 1997; here the ketama ring of
+ * Keys hash to a fixed number of partitions, whose replicas the view lists (node/membership/chain.ts makes the list).
+ *
+ * Where it lists none, consistent hashing (Karger et al. 1997; here the ketama ring of
  * `hashring`) places the partitions on nodes, so adding a node moves only its own share. A partition's group is the
  * first distinct nodes met clockwise from its point on the ring. A look-up on the ring costs microseconds, so each
  * partition is looked up once per view; keys then cost one hash and one table access.
@@ -15,7 +17,7 @@
  */
 import HashRing from 'hashring';
 import type { Key } from './transaction.ts';
-import type { Member, View } from './view.ts';
+import type { Member, Replicas, View } from './view.ts';
 import { xxh32 } from './xxh32.ts';
 
 const vnodesPerWeight = 256;
@@ -24,17 +26,15 @@ export class Placement {
   readonly view: View;
   readonly #groups: readonly (readonly string[])[];
   readonly #coordinators: readonly (readonly string[])[];
-  readonly #mask: number;
 
   constructor(view: View) {
     this.view = view;
-    this.#mask = view.partitions - 1;
-    const { groups, coordinators } = placed(view);
+    const { groups, coordinators } = view.replicas === undefined ? placed(view) : listed(view.members, view.replicas);
     this.#groups = groups;
     this.#coordinators = coordinators;
   }
 
-  /** The ids of the partition's replicas in ring order; the first is its primary. */
+  /** The ids of the partition's replicas in the order in which reads prefer them; the first is its primary. */
   groupOf(partition: number): readonly string[] {
     const group = this.#groups[partition];
     if (group === undefined) throw new RangeError(`partition ${partition} of ${this.view.partitions}`);
@@ -47,8 +47,12 @@ export class Placement {
   }
 
   partitionOf(key: Key): number {
-    return xxh32(routedPart(key)) & this.#mask;
+    return partitionOf(key, this.view.partitions);
   }
+}
+
+export function partitionOf(key: Key, partitions: number): number {
+  return xxh32(routedPart(key)) & (partitions - 1);
 }
 
 /**
@@ -75,6 +79,25 @@ interface Placed {
   readonly coordinators: readonly (readonly string[])[];
 }
 
+/** Behind the primary the others take turns, from partition to partition: so they share its reads when it is gone. */
+function listed(members: readonly Member[], { groups, groupOf }: Replicas): Placed {
+  const orders = groups.map((group) => group.map((position) => (members[position] as Member).id));
+  const coordinators = groupOf.map((group) => orders[group] as string[]);
+  const latest = new Map<readonly string[], readonly string[]>();
+  const nextTurn = (order: readonly string[]): readonly string[] => {
+    const before = latest.get(order);
+    const turn = before === undefined ? order : [...before.slice(0, 1), ...before.slice(2), ...before.slice(1, 2)];
+    latest.set(order, turn);
+    return turn;
+  };
+  return { groups: coordinators.map(nextTurn), coordinators };
+}
+
+/** By partition. */
+export function primariesOnRing(view: View): string[] {
+  return placed({ ...view, replicationFactor: 1 }).groups.flat();
+}
+
 let last: { readonly of: string; readonly placed: Placed } | null = null;
 
 /** Placing takes milliseconds, and most views that a process meets differ in nothing that matters here: the last result is kept. */
@@ -94,7 +117,9 @@ function coordinatorsIn({ members }: View, groups: readonly (readonly string[])[
   const partitions = new Map<string, number[]>();
   groups.forEach((group, partition) => {
     const name = [...group].sort().join('\n');
-    partitions.set(name, [...(partitions.get(name) ?? []), partition]);
+    const own = partitions.get(name);
+    if (own === undefined) partitions.set(name, [partition]);
+    else own.push(partition);
   });
   const loads = new Map<string, number>();
   const loadOf = (id: string): number => (loads.get(id) ?? 0) / (weights.get(id) ?? 1);
@@ -125,10 +150,15 @@ function placeAll(view: View): string[][] {
   return groups;
 }
 
-/** Each node's zone, or null where all zones are distinct anyway. A node without one is a zone of its own. */
+/** A node without one is a zone of its own. */
+export function zoneOf({ id, zone }: Member): string {
+  return zone === null ? `node ${id}` : `zone ${zone}`;
+}
+
+/** Each node's zone, or null where all zones are distinct anyway. */
 function zonesOf(members: readonly Member[]): Map<string, string> | null {
   const zones = new Map<string, string>();
-  for (const member of members) zones.set(member.id, member.zone === null ? `node ${member.id}` : `zone ${member.zone}`);
+  for (const member of members) zones.set(member.id, zoneOf(member));
   return new Set(zones.values()).size === members.length ? null : zones;
 }
 

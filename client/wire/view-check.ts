@@ -27,7 +27,21 @@ export function validateView(value: unknown): View | string {
     checked.push(member);
   }
   if (new Set(checked.map((member) => member.url)).size !== checked.length) return 'a view in which two members have one address';
-  return { epoch, cluster, partitions, replicationFactor, members: checked };
+  return withList({ epoch, cluster, partitions, replicationFactor, members: checked }, value);
+}
+
+function withList(view: View, { replicas, isProposed }: Record<string, unknown>): View | string {
+  if (replicas === undefined) return view;
+  const { groups, groupOf }: Record<string, unknown> = isRecord(replicas) ? replicas : {};
+  const isGroup = (group: unknown): group is number[] =>
+    isPositions(group, view.replicationFactor, view.members.length) && new Set(group).size === group.length;
+  if (!Array.isArray(groups) || !groups.every(isGroup)) return `a view whose groups are not ${view.replicationFactor} members each`;
+  if (!isPositions(groupOf, view.partitions, groups.length)) return 'a view that does not list a group for each partition';
+  return { ...view, replicas: { groups, groupOf }, ...(isProposed === true && { isProposed }) };
+}
+
+function isPositions(value: unknown, length: number, among: number): value is number[] {
+  return Array.isArray(value) && value.length === length && value.every((position) => isCount(position) && position < among);
 }
 
 function memberOf(entry: unknown): Member | string {

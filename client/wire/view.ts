@@ -9,6 +9,18 @@ export interface View {
   readonly replicationFactor: number;
   /** Sorted by id. */
   readonly members: readonly Member[];
+  /** Where the partitions are. A view without this list places them on the ring (placement.ts). */
+  readonly replicas?: Replicas;
+  /** Only in greetings: the node is new, and the list is what it proposes should the cluster be new too. */
+  readonly isProposed?: true;
+}
+
+/** The replicas of each partition, at about a byte for each. */
+export interface Replicas {
+  /** Positions among the view's members, in the order in which these coordinate. */
+  readonly groups: readonly (readonly number[])[];
+  /** By partition, a position among the groups. */
+  readonly groupOf: readonly number[];
 }
 
 export interface Member {
@@ -19,4 +31,15 @@ export interface Member {
   readonly weight: number;
   /** Replicas of a partition are put in distinct zones while there are enough of them. */
   readonly zone: string | null;
+}
+
+/** As programs of the first release see it. */
+export function withoutList(view: View): View {
+  const { epoch, cluster, partitions, replicationFactor, members, replicas } = view;
+  return replicas === undefined ? view : { epoch, cluster, partitions, replicationFactor, members };
+}
+
+export function isSameList({ replicas: a }: View, { replicas: b }: View): boolean {
+  if (a === undefined || b === undefined) return a === b;
+  return a.groups.join(' ') === b.groups.join(' ') && a.groupOf.every((group, partition) => group === b.groupOf[partition]);
 }

@@ -1,6 +1,7 @@
 /** `dtp restore`: a node's data is replaced by a recovery point of its own, while it does not run. */
+import { partitionOf } from '../../client/wire/placement.ts';
 import type { Work } from '../../client/wire/work.ts';
-import { placementInWords, Topology } from '../membership/topology.ts';
+import { placementInWords } from '../membership/topology.ts';
 import type { ClusterConfig } from '../config.ts';
 import type { Staging } from '../runtime/staging.ts';
 import { markLost, type StoreLabel } from '../store/meta.ts';
@@ -66,7 +67,7 @@ export function restore(staging: Staging, point: Point, { config, id, stamp, onP
   let keys: number;
   try {
     const total = config.view.partitions;
-    keys = checkPoint(table, point, identityOf(config, id), new Topology(config.view, id).partitionOf, (done) => {
+    keys = checkPoint(table, point, identityOf(config, id), (key) => partitionOf(key, total), (done) => {
       const isStep = done % Math.ceil(total / stepsMax) === 0 || done === total;
       if (isStep) onProgress({ what: 'checking the recovery point', done, total, unit: 'partitions' });
     });

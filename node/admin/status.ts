@@ -14,6 +14,7 @@ import type { BlockedView } from '../commit/recovery/blocked.ts';
 import type { Ledger } from '../commit/replica/ledger.ts';
 import type { Levels } from '../membership/levels.ts';
 import type { Peers } from '../membership/peers.ts';
+import type { PlacementAgreement } from '../membership/placement-agreement.ts';
 import type { Topology } from '../membership/topology.ts';
 import type { ClusterLine } from '../reserved/cluster-line.ts';
 import type { Store } from '../store/store.ts';
@@ -24,6 +25,7 @@ export interface StatusOptions {
   readonly ledger: Ledger;
   readonly clients: Clients;
   readonly levels: Levels;
+  readonly placement: PlacementAgreement;
   readonly line: ClusterLine;
   readonly peers: Peers;
   readonly core: CommitCore;
@@ -61,6 +63,7 @@ export class Status {
       founded: !store.ownIdentity.isBootstrapping,
       uptimeMs: Math.round(nowMs() - startedAtMs),
       partitions: { total: topology.view.partitions, ...topology.partitionCounts },
+      placement: this.#options.placement.status,
       transactions: this.#transactions,
       progress: this.#progress,
       /** Partitions for which this node does not speak before it has heard from the others what it may have forgotten; null for none. */

@@ -10,11 +10,13 @@ import { refusal, type Session, type Peer, type SessionEnd, type SessionMessage 
 import type { ErrorCode } from '../../client/wire/errors.ts';
 import { Link, linkDefaults } from '../../client/wire/link.ts';
 import { fieldsOf } from '../../client/wire/fields.ts';
+import { withView } from '../../client/wire/greeting.ts';
 import { Tag, tagNames, type Hello, type Message, type Refuse, type Welcome } from '../../client/wire/messages.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import type { Outbox, Loopback } from './outbox.ts';
 import { mayCome, type KnownIdentity, type NodeIdentity } from './identity.ts';
 import type { LevelListener, Levels } from './levels.ts';
+import type { PlacementAgreement } from './placement-agreement.ts';
 import type { Topology } from './topology.ts';
 
 export interface PeersOptions {
@@ -27,6 +29,7 @@ export interface PeersOptions {
   readonly openedAt: number;
   readonly heartbeatIntervalMs: number;
   readonly levels: Pick<Levels, 'current' | 'known' | 'objectionTo' | 'met'>;
+  readonly placement: Pick<PlacementAgreement, 'viewIn' | 'meet'>;
   /** Of each node, the newest identity that was ever met or heard of. */
   readonly histories: { latestOf(node: string): KnownIdentity | null };
   /** A peer knows an incarnation of this node that is neither this one nor one before it. */
@@ -82,8 +85,9 @@ export class Peers implements Outbox, LevelListener {
         runtime, url, (version) => this.#hello(id, version), { ...linkDefaults, heartbeatIntervalMs, frames: this.frames },
         {
           judge: (welcome) => {
-            const { clusterId, nodeId, storeId, incarnation, rebornAt, nonce, position, level } = fieldsOf(welcome);
-            return this.#objectionTo(clusterId, nodeId, { storeId, incarnation, rebornAt, nonce }, position, id, level);
+            const { clusterId, nodeId, storeId, incarnation, rebornAt, nonce, position, level, view } = fieldsOf(welcome);
+            return this.#objectionTo(clusterId, nodeId, { storeId, incarnation, rebornAt, nonce }, position, id, level)
+              ?? this.#options.placement.meet(id, view);
           },
           up: (_link, session) => loopback.during(() => this.opened(session)),
           received: (session, message) => loopback.during(() => this.#options.received(id, session, message)),
@@ -164,8 +168,9 @@ export class Peers implements Outbox, LevelListener {
     const {
       protocolVersion, clusterId, nodeId, storeId, incarnation, rebornAt, nonce, position, expectedNodeId, level,
     } = fieldsOf(hello);
-    const { topology, identity, openedAt, levels } = this.#options;
-    const { self, view } = topology;
+    const { topology, identity, openedAt, levels, placement } = this.#options;
+    const { self } = topology;
+    const view = placement.viewIn(protocolVersion);
     if (clusterId !== null && clusterId !== view.cluster) {
       return refusal('wrong-cluster', `this is cluster ${view.cluster}, not ${clusterId}`);
     }
@@ -180,6 +185,13 @@ export class Peers implements Outbox, LevelListener {
         openedAt, view, levels.known,
       ]
     );
+  }
+
+  /** A node has dialed, and told this view. It was welcomed whatever that is, for it may have to learn ours. */
+  accepted(session: Session, view: unknown): void {
+    const objection = this.#options.placement.meet(session.peer.nodeId as string, view);
+    if (objection === null) this.opened(session);
+    else session.refuse(objection[1] as ErrorCode, objection[2]);
   }
 
   /** A session with a node is open, whoever dialed. */
@@ -251,11 +263,13 @@ export class Peers implements Outbox, LevelListener {
   }
 
   #hello(expectedNodeId: string, version: number): Hello {
-    const { topology, identity: { storeId, incarnation, rebornAt, nonce }, openedAt, levels } = this.#options;
-    return [
+    const { topology, identity: { storeId, incarnation, rebornAt, nonce }, openedAt, levels, placement } = this.#options;
+    const view = placement.viewIn(version);
+    const hello: Hello = [
       Tag.hello, version, topology.view.cluster, topology.self, storeId, incarnation, rebornAt, nonce, openedAt, expectedNodeId,
       levels.known,
     ];
+    return view.replicas === undefined ? hello : withView(hello, view);
   }
 
   #objectionTo(

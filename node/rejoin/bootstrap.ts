@@ -18,6 +18,8 @@ export interface BootstrapOptions {
     readonly incarnation: number;
     readonly ownIdentity: Pick<OwnIdentity, 'isBootstrapping' | 'endBootstrap'>;
   };
+  /** Calls back when this node's placement is on its disk: it must not vote in one that a crash would take back. */
+  readonly whenPlaced: (action: () => void) => void;
   readonly log: { info(details: object, event: string): void };
   /** The cluster is new, and all its members have met. */
   readonly ended: () => void;
@@ -50,8 +52,12 @@ export class Bootstrap {
   }
 
   #endIfComplete(): void {
+    if (this.#awaited.size === 0) this.#options.whenPlaced(() => this.#end());
+  }
+
+  #end(): void {
     const { store, log, ended } = this.#options;
-    if (this.#awaited.size > 0) return;
+    if (!store.ownIdentity.isBootstrapping) return;
     log.info({ storeId: store.storeId }, 'founded');
     store.ownIdentity.endBootstrap();
     ended();

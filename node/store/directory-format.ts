@@ -13,7 +13,7 @@ import type { TableWriter } from './table-writer.ts';
 const formats = { first: 4, named: 5 } as const;
 
 /** Names of what directories may use: each begins with its first row or record. */
-export const featureNames = ['notices'] as const;
+export const featureNames = ['notices', 'views'] as const;
 export type FeatureName = (typeof featureNames)[number];
 
 /** As it stands in the directory. */
@@ -75,11 +75,12 @@ export class DirectoryFormat {
     return this.#durableLevel;
   }
 
-  /** Durable when `done` comes. */
-  raise(level: number, done: () => void): void {
+  /** Durable when `done` comes, in one write with the first rows of what begins `along` with it. */
+  raise(level: number, done: () => void, along: { readonly name: FeatureName; readonly rows: readonly Put[] } | null = null): void {
     const { label, table } = this.#options;
     if (level > this.#current.level) this.#current = { ...this.#current, format: formats.named, level };
-    table.write([label(this.#current)], () => {
+    if (along !== null) this.begin(along.name);
+    table.write([label(this.#current), ...along?.rows ?? []], () => {
       this.#durableLevel = Math.max(this.#durableLevel, level);
       done();
     });

@@ -2,6 +2,7 @@
  * The store's own few facts, kept in its table: whose it is, how often it was opened, and where its journal begins.
  */
 import type { Environment } from '../../client/wire/environment.ts';
+import type { Replicas } from '../../client/wire/view.ts';
 import type { Disk, Put, Table } from '../runtime/runtime.ts';
 import { formatFields, readFormat, type Format } from './directory-format.ts';
 import type { Position } from './journal/block.ts';
@@ -43,6 +44,8 @@ export interface Facts {
   readonly isBootstrapping: boolean;
   /** An operator has put the cluster's data back to an earlier state, and the cluster does not know yet. */
   readonly isRewritten: boolean;
+  /** `open`: it was new, and has not come to one yet. */
+  readonly placement: Replicas | 'ring' | 'open';
   readonly journal: JournalFacts;
 }
 
@@ -68,8 +71,25 @@ export function readFacts(table: Table, expected: StoreLabel, program: Pick<Envi
     rebornAt: reborn === null ? 0 : integer(reborn, 'at'),
     isBootstrapping: read(table, 'unfounded') !== null,
     isRewritten: read(table, 'rewritten') !== null,
+    placement: placementIn(table, format, integer(incarnation, 'incarnation')),
     journal: { first: integer(journal, 'first'), sequence: integer(journal, 'sequence'), offset: integer(journal, 'offset') },
   };
+}
+
+function placementIn(table: Table, { uses }: Format, incarnation: number): Facts['placement'] {
+  const view = read(table, 'view');
+  if (!uses.includes('views')) return view?.['openIn'] === incarnation ? 'open' : 'ring';
+  if (view?.['replicas'] === undefined) throw unreadable('view');
+  return view['replicas'] as Replicas;
+}
+
+/** It holds for one incarnation: a program of the first release, which follows the ring and ignores the row, begins another. */
+export function openPlacementPut(incarnation: number): Put {
+  return put('view', { openIn: incarnation });
+}
+
+export function replicasPut(replicas: Replicas): Put {
+  return put('view', { replicas });
 }
 
 /** 32 hex digits. */
@@ -97,7 +117,7 @@ export function rewrittenPut(): Put {
   return put('rewritten', {});
 }
 
-export function removalOf(name: 'lost' | 'unfounded' | 'rewritten'): Put {
+export function removalOf(name: 'lost' | 'unfounded' | 'rewritten' | 'view'): Put {
   return [metaKey(name), null];
 }
 

@@ -3,17 +3,19 @@
  * to be on the disk before the store may serve is said by `putsOfOpening`.
  */
 import type { Key } from '../../client/wire/transaction.ts';
+import type { Replicas } from '../../client/wire/view.ts';
 import type { Put, Runtime } from '../runtime/runtime.ts';
 import { Damage } from './damage.ts';
 import { DirectoryFormat, firstFormat } from './directory-format.ts';
 import type { DiskHealth } from './disk-health.ts';
 import type { InventoriedTable } from './inventory.ts';
 import { asNumber, type Survey } from './journal/survey.ts';
-import { labelPut, readFacts, type Facts, type StoreLabel } from './meta.ts';
+import { labelPut, openPlacementPut, readFacts, type Facts, type StoreLabel } from './meta.ts';
 import { isForgotten, nextIdentity, openingPuts, surveyFor } from './next-identity.ts';
 import { NoticeRows } from './notice-rows.ts';
 import { OwnIdentity } from './own-identity.ts';
 import { bookkeepingValue, ownerBounds, suffixOfOwnerKey } from './rows.ts';
+import { StoredPlacement } from './stored-placement.ts';
 import { SyncState } from './sync-state.ts';
 import { TableWriter } from './table-writer.ts';
 import type { StoreOptions } from './types.ts';
@@ -35,6 +37,7 @@ export interface Opened {
   readonly survey: Survey;
   readonly ownIdentity: OwnIdentity;
   readonly format: DirectoryFormat;
+  readonly placement: StoredPlacement;
   readonly notices: NoticeRows;
   readonly versions: Versions;
   readonly syncState: SyncState;
@@ -43,7 +46,9 @@ export interface Opened {
 }
 
 /** Throws StoreError if the table or the journal is damaged, or is not the one that was expected. */
-export function openParts(table: InventoriedTable, { runtime, options, label, partitionOf, diskHealth }: OpeningOptions): Opened {
+export function openParts(
+  table: InventoriedTable, { runtime, options, label, partitionOf, diskHealth }: OpeningOptions, proposal: Replicas | null,
+): Opened {
   const facts = readFacts(table, label, runtime);
   table.check();
   const survey = surveyFor(runtime.disk, facts);
@@ -66,7 +71,8 @@ export function openParts(table: InventoriedTable, { runtime, options, label, pa
   for (const partition of syncState.damaged) versions.markIncomplete(partition);
   for (const partition of versions.tombstones.damaged) damage.markOutOfSync(partition, 'its record of what was deleted was damaged');
   const notices = new NoticeRows(table, tableWriter, format);
-  return { table, facts, survey, ownIdentity, format, notices, versions, syncState, damage, tableWriter };
+  const placement = new StoredPlacement({ proposal, partitions: label.partitions, format, syncState, table: tableWriter });
+  return { table, facts, survey, ownIdentity, format, placement, notices, versions, syncState, damage, tableWriter };
 }
 
 /** Gives the owner of the journal what it has persisted, but for what a disk that lost data must not believe. */
@@ -90,5 +96,6 @@ export function putsOfOpening(opened: Opened, { runtime, label }: OpeningOptions
     if (lost.isFinal !== true) syncState.markOutOfSync(all, lost.why);
   }
   if (lost !== null || syncState.count > 0) puts.push(syncState.put());
+  if (opened.placement.isOpen) puts.push(openPlacementPut(identity.incarnation));
   return puts;
 }

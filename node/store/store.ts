@@ -15,6 +15,7 @@
  */
 import type { Key, Value, Version } from '../../client/wire/transaction.ts';
 import { isReserved } from '../../client/wire/reserved-keys.ts';
+import type { Replicas } from '../../client/wire/view.ts';
 import { invariant } from '../invariant.ts';
 import type { Put, Runtime } from '../runtime/runtime.ts';
 import { Admission } from './admission.ts';
@@ -27,13 +28,14 @@ import { DiskHealth } from './disk-health.ts';
 import { InventoriedTable } from './inventory.ts';
 import { Journal } from './journal/journal.ts';
 import { affirmEnd, asNumber, replayJournal, type Survey } from './journal/survey.ts';
-import type { StoreLabel } from './meta.ts';
+import { readFacts, type StoreLabel } from './meta.ts';
 import { openParts, putsOfOpening, restoreOwner, type OpeningOptions } from './opening.ts';
 import type { NoticeRows } from './notice-rows.ts';
 import type { OwnIdentity } from './own-identity.ts';
 import type { JournalRecord } from './records.ts';
 import type { Row } from './rows.ts';
 import { unwritten } from './store-error.ts';
+import type { StoredPlacement } from './stored-placement.ts';
 import type { SyncState } from './sync-state.ts';
 import type { TableWriter } from './table-writer.ts';
 import type { Entry, Head, JournalOwner, Rest, StoreOptions, StoreStats } from './types.ts';
@@ -56,6 +58,9 @@ export class Store {
   #state: State = 'new';
   #ownIdentity!: OwnIdentity;
   #format!: DirectoryFormat;
+  #table: InventoriedTable | null = null;
+  #proposal: Replicas | null = null;
+  #placement!: StoredPlacement;
   #notices!: NoticeRows;
   #owner!: JournalOwner;
   #versions!: Versions;
@@ -82,6 +87,24 @@ export class Store {
     });
   }
 
+  /** Before `open`, whose replay goes by it: the list that is stored, else what is proposed; null is the ring. Throws as `open` does. */
+  readPlacement(propose: () => Replicas | null): Replicas | null {
+    const found = this.#reading((table) => readFacts(table, this.#label, this.#runtime))?.placement ?? 'open';
+    if (found === 'open') return (this.#proposal = propose());
+    return found === 'ring' ? null : found;
+  }
+
+  #reading<T>(read: (table: InventoriedTable) => T): T {
+    const table = (this.#table ??= new InventoriedTable(this.#runtime.disk.openTable()));
+    try {
+      return read(table);
+    } catch (error) {
+      this.#state = 'closed';
+      table.close(() => {});
+      throw error;
+    }
+  }
+
   /**
    * Opens the table, restores the owner's state and replays the journal, all within this call; then makes the new
    * incarnation durable and calls `ready`. Throws StoreError, with nothing changed on the disk, if what is there belongs
@@ -91,15 +114,7 @@ export class Store {
     invariant(this.#state === 'new', 'a store is opened once');
     this.#state = 'opening';
     this.#owner = owner;
-    const table = new InventoriedTable(this.#runtime.disk.openTable());
-    let found: { readonly puts: readonly Put[]; readonly survey: Survey };
-    try {
-      found = this.#restore(table, ownerState);
-    } catch (error) {
-      this.#state = 'closed';
-      table.close(() => {});
-      throw error;
-    }
+    const { table, ...found } = this.#reading((table) => ({ table, ...this.#restore(table, ownerState) }));
     const then = (step: () => void) => (error?: Error): void => {
       if (this.#state !== 'opening') return;
       if (error === undefined) step();
@@ -121,6 +136,11 @@ export class Store {
   /** How the directory presents itself to programs. Once it is open. */
   get format(): DirectoryFormat {
     return this.#format;
+  }
+
+  /** Once it is open. */
+  get placement(): StoredPlacement {
+    return this.#placement;
   }
 
   /** Reserved keys, as every node keeps them. Once it is open. */
@@ -300,10 +320,11 @@ export class Store {
   #restore(table: InventoriedTable, ownerState: (suffix: string, value: Buffer) => void): { puts: Put[]; survey: Survey } {
     const { disk, clock } = this.#runtime;
     const startedMs = clock.monotonicMs();
-    const opened = openParts(table, this.#opening);
+    const opened = openParts(table, this.#opening, this.#proposal);
     const { survey } = opened;
     this.#ownIdentity = opened.ownIdentity;
     this.#format = opened.format;
+    this.#placement = opened.placement;
     this.#notices = opened.notices;
     this.#versions = opened.versions;
     this.#syncState = opened.syncState;

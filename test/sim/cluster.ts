@@ -3,12 +3,14 @@
  * service manager does, after a while.
  */
 import { limits } from '../../client/wire/limits.ts';
+import { Placement } from '../../client/wire/placement.ts';
 import { checkConfig, type ClusterConfig } from '../../node/config.ts';
 import { Node } from '../../node/node.ts';
 import type { Runtime } from '../../node/runtime/runtime.ts';
 import { StoreError } from '../../node/store/store.ts';
 import type { Outcome } from './checker/history.ts';
 import { runClient, type Client, type ClientOptions } from './client.ts';
+import { factsOn } from './directory-facts.ts';
 import { GoodStops } from './good-stops.ts';
 import { nodeIds, urlOf } from './plan/shape.ts';
 import type { Conditions } from './plan/conditions.ts';
@@ -98,6 +100,12 @@ export class SimCluster {
     const { ids, nodes, failures } = this;
     this.programs = new Programs({ world, nodes: ids, plan: this.#releases, failures, restart });
     if (this.#releases.exchanged.length > 0) new LevelWatch({ world, ids, nodes, failures, levelOf: (id) => this.programs.levelOf(id) });
+  }
+
+  /** As the disks have it, once the cluster is founded. */
+  get placement(): Placement {
+    const [replicas] = this.ids.flatMap((id) => factsOn(this.world.host(id).disk).replicas ?? []);
+    return new Placement({ ...this.config.view, ...(replicas !== undefined && { replicas }) });
   }
 
   start(host: string): void {

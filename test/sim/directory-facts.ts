@@ -1,4 +1,5 @@
-/** What a data directory says of the cluster's level, and whether it has more than that allows. */
+/** What a data directory says of the cluster's level and placement, and whether it has more than that level allows. */
+import type { Replicas } from '../../client/wire/view.ts';
 import { bookkeepingValue, metaKey } from '../../node/store/rows.ts';
 import type { SimDisk } from './disk.ts';
 import type { Row, TableImage } from './table-image.ts';
@@ -8,6 +9,8 @@ export interface DirectoryFacts {
   readonly level: number;
   /** The key of a row that no directory of that level has, in hex; null: there is none. */
   readonly strange: string | null;
+  /** The list that it has stored, if any. */
+  readonly replicas?: Replicas | undefined;
 }
 
 /** Asked for with each message, and changed seldom. */
@@ -20,19 +23,20 @@ export function factsOn({ table }: Pick<SimDisk, 'table'>): DirectoryFacts {
 }
 
 function read(table: TableImage): DirectoryFacts {
-  const level = readLevel(table);
-  return { level, strange: level > 1 ? null : (table.rows.find(isReserved)?.key.toString('hex') ?? null) };
+  const { level = 1 } = readRow(table, 'identity');
+  const { replicas } = readRow(table, 'view');
+  return { level, replicas, strange: level > 1 ? null : (table.rows.find(isReserved)?.key.toString('hex') ?? null) };
 }
 
-function readLevel(table: TableImage): number {
-  const key = metaKey('identity');
+function readRow(table: TableImage, name: 'identity' | 'view'): Partial<DirectoryFacts> {
+  const key = metaKey(name);
   const row = table.get(key);
-  if (row === undefined) return 1;
+  if (row === undefined) return {};
   try {
-    return (JSON.parse(bookkeepingValue(key, row).toString()) as { level?: number }).level ?? 1;
+    return JSON.parse(bookkeepingValue(key, row).toString()) as Partial<DirectoryFacts>;
   } catch {
     // A bit of it has flipped.
-    return 1;
+    return {};
   }
 }
 

@@ -4,7 +4,6 @@
  */
 import { isReserved } from '../../client/wire/reserved-keys.ts';
 import type { Key, Version } from '../../client/wire/transaction.ts';
-import { Placement } from '../../client/wire/placement.ts';
 import { noticesIn } from '../../node/store/notice-rows.ts';
 import { dataFrom, dataTo, decodeRow, keyOfDataKey } from '../../node/store/rows.ts';
 import { Tombstones } from '../../node/store/tombstones.ts';
@@ -88,7 +87,7 @@ interface Copy {
 
 /** Compares what the disks of stopped nodes hold, byte for byte: digests that agree prove it only if they are right. */
 export function differencesOnDisk(cluster: SimCluster): string[] {
-  const placement = new Placement(cluster.config.view);
+  const { placement } = cluster;
   const differences: string[] = [];
   const reserved = new Map<Key, Version>();
   for (let partition = 0; partition < cluster.config.view.partitions; partition++) {

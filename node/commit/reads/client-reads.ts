@@ -20,6 +20,8 @@ export interface ClientReadsOptions {
   readonly store: Pick<Store, 'entry' | 'syncState' | 'versions'>;
   readonly reads: Pick<Reads, 'get' | 'pendingCount'>;
   readonly blocked: Pick<BlockedView, 'inTheWayOf'>;
+  /** Whether keys that this node does not keep are read from those who do; the first release refuses them. */
+  readonly asksOthers: boolean;
   readonly nowMs: () => number;
   /** May other replicas have newer versions because this node was away? */
   readonly isBehind: (partition: number) => boolean;
@@ -64,8 +66,10 @@ export class ClientReads {
   /** The latest that this node knows. */
   onRead(client: Client, message: Read): void {
     const [, request, deadlineMs, epoch, keys] = message;
-    const { topology, store, reads, isBehind } = this.#options;
+    const { topology, store, reads, isBehind, asksOthers } = this.#options;
     const isHere = epoch === topology.epoch && keys.every((key) => topology.isMine(topology.partitionOf(key)));
+    // Clients of the first release look for keys on the ring, and others may have their view from a node that was new.
+    if (!isHere && asksOthers) return this.onGet(client, [Tag.get, request, deadlineMs, epoch, keys]);
     if (!isHere) return client.send([Tag.failed, request, 'wrong-view', 'this node keeps no replica of that key in the present view']);
     if (this.#isFull || !keys.some((key) => isBehind(topology.partitionOf(key)))) return this.#answerLocally(client, request, keys);
     const before = keys.map((key) => store.entry(key)?.version ?? 0);

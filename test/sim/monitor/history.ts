@@ -46,7 +46,8 @@ export interface Incarnation {
 }
 
 export class History {
-  readonly placement: Placement;
+  /** The ring, until a node speaks that has a list on its disk. */
+  placement: Placement;
   /** When the message that is looked at was sent or received. */
   nowMs = 0;
   readonly #transactions = new Map<string, Transaction>();

@@ -20,6 +20,7 @@ import { IncarnationsAreNew } from './rules/incarnations.ts';
 import { LevelsAreKept } from './rules/levels.ts';
 import { LocksHold } from './rules/locks.ts';
 import { OutcomesAreKept } from './rules/outcomes.ts';
+import { PlacementIsOne } from './rules/placement.ts';
 import { RequestsAreKept } from './rules/requests.ts';
 import { ResyncIsComplete } from './rules/resync.ts';
 import { TombstonesAreSuperfluous } from './rules/tombstones.ts';
@@ -29,7 +30,7 @@ export const everyRule = (findings: Findings, history: History): Rule[] => [
   new VersionsOnlyRise(findings, history), new IncarnationsAreNew(findings), new ResyncIsComplete(findings, history),
   new TombstonesAreSuperfluous(findings, history), new OutcomesAreKept(findings, history), new BatchesStayWhole(findings, history),
   new LocksHold(findings, history), new RequestsAreKept(findings), new AnswersHaveQuestions(findings), new NoContradictions(findings),
-  new DecisionsFollow(findings, history.placement), new LevelsAreKept(findings, history),
+  new DecisionsFollow(findings, history), new LevelsAreKept(findings, history), new PlacementIsOne(findings, history),
 ];
 
 export class ProtocolMonitor {

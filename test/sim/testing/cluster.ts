@@ -4,7 +4,6 @@ import { inspect } from '../../../client/inspect.ts';
 import { encodeKey } from '../../../client/keys.ts';
 import { settingsOf } from '../../../client/options.ts';
 import { Router } from '../../../client/routing.ts';
-import { Placement } from '../../../client/wire/placement.ts';
 import { tagNames } from '../../../client/wire/messages.ts';
 import type { Node } from '../../../node/node.ts';
 import type { SimCluster } from '../cluster.ts';
@@ -40,7 +39,6 @@ export class TestCluster {
   readonly #sim: SimCluster;
   readonly #driver: Driver;
   readonly #random: Random;
-  readonly #placement: Placement;
   readonly #calls = new Map<string, Calls>();
   readonly #heals = new Set<() => void>();
   /** Nodes that the test wants to be down. */
@@ -58,7 +56,6 @@ export class TestCluster {
     this.#sim = sim;
     this.#driver = driver;
     this.#random = random;
-    this.#placement = new Placement(sim.config.view);
     this.#frames = new FrameWatch(sim.world.network);
   }
 
@@ -83,7 +80,8 @@ export class TestCluster {
 
   /** The nodes that keep the key. The first coordinates transactions that write it before any other key, while it lives. */
   replicasOf(key: Key): readonly string[] {
-    return this.#placement.coordinatorsOf(this.#placement.partitionOf(encodeKey(key)));
+    const { placement } = this.#sim;
+    return placement.coordinatorsOf(placement.partitionOf(encodeKey(key)));
   }
 
   /** Whether the node runs and serves. */

@@ -54,7 +54,7 @@ class Bench {
   constructor() {
     this.peers = new Peers({
       runtime: new MemoryRuntime(), topology: new Topology(viewOf(3), 'n2'), loopback: this.loopback, identity: { storeId: 'disk of n2', incarnation: 4, rebornAt: 0, nonce: 6 }, openedAt: 512, heartbeatIntervalMs: 100,
-      levels: this.levels,
+      levels: this.levels, placement: { viewIn: () => viewOf(3), meet: () => null },
       histories: { latestOf: (node) => this.floors.get(node) ?? null },
       refused: (by, above) => this.log.push(`refused by ${by}, above ${above}`),
       received: () => {},

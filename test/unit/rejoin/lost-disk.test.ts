@@ -264,7 +264,7 @@ describe('a bootstrap', () => {
     const syncState = { markOutOfSync: (partitions: Iterable<number>) => outOfSync.push(...partitions) };
     const bootstrap = new Bootstrap({
       topology, store: { ownIdentity, syncState: syncState as never, storeId: 'disk', incarnation: 1 },
-      log: { info: () => {} }, ended: () => {},
+      log: { info: () => {} }, ended: () => {}, whenPlaced: (action) => action(),
     });
     expect(outOfSync.length).toBe(16);
     bootstrap.onKnown('n2', 'disk', 1);

@@ -10,7 +10,6 @@ import { decodeBody } from '../../../../client/wire/codec.ts';
 import { fieldsOf, type Fields } from '../../../../client/wire/fields.ts';
 import { each } from '../../../../client/wire/flat.ts';
 import { Tag, Vote, type Prepare, type Promised as PromiseMessage } from '../../../../client/wire/messages.ts';
-import type { Placement } from '../../../../client/wire/placement.ts';
 import { commitProtocols } from '../../../../client/wire/protocols.ts';
 import { ABORT, formatTxnId, type Decision, type Key, type Value, type Version } from '../../../../client/wire/transaction.ts';
 import {
@@ -19,6 +18,7 @@ import {
 } from '../commit-rules.ts';
 import { getOrAdd } from '../get-or-add.ts';
 import { ballotName, decisionInWords, promisesInWords, votesInWords } from '../in-words.ts';
+import type { History } from '../history.ts';
 import type { Findings, Observed, Rule } from '../rule.ts';
 
 /** What one process was told about a transaction. */
@@ -60,14 +60,14 @@ const noAnswers = (): Answers => ({ votes: new Map(), promises: new Map(), accep
 
 export class DecisionsFollow implements Rule {
   readonly #findings: Findings;
-  readonly #placement: Placement;
+  readonly #history: Pick<History, 'placement'>;
   readonly #transactions = new Map<string, Transaction>();
   /** Which transaction a client asks about, by the process that is asked, the client and the request. */
   readonly #questions = new Map<string, string>();
 
-  constructor(findings: Findings, placement: Placement) {
+  constructor(findings: Findings, history: Pick<History, 'placement'>) {
     this.#findings = findings;
-    this.#placement = placement;
+    this.#history = history;
   }
 
   received({ from, to, process, message }: Observed): void {
@@ -246,7 +246,8 @@ export class DecisionsFollow implements Rule {
   #preparedBy({ node, protocol, body }: Fields<Prepare>): Prepared {
     const [reads, writes] = decodeBody(body);
     const keys = [...each<[Key, Value]>(writes, 2), ...each<[Key, Version]>(reads, 2)].map(([key]) => key);
-    const groups = keys.map((key) => this.#placement.groupOf(this.#placement.partitionOf(key)));
+    const { placement } = this.#history;
+    const groups = keys.map((key) => placement.groupOf(placement.partitionOf(key)));
     const different = new Map(groups.map((group) => [[...group].sort().join(' '), group])).values();
     return { protocol: commitProtocols[protocol] ?? 'dtp', coordinator: node, groups: [...different] };
   }

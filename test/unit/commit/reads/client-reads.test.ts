@@ -15,7 +15,11 @@ class Stage extends Bench {
   readonly told: Message[] = [];
   isBehind = true;
   readonly wasBehind: boolean[] = [];
-  readonly #clientReads = new ClientReads({ topology: three, store: this.replica.store, reads: this.reads, blocked: { inTheWayOf: () => null }, nowMs: () => this.nowMs, isBehind: (its) => its === partition && this.isBehind, askedMajority: (wasBehind) => void this.wasBehind.push(wasBehind) });
+  readonly #clientReads = new ClientReads({
+    topology: three, store: this.replica.store, reads: this.reads, blocked: { inTheWayOf: () => null }, nowMs: () => this.nowMs,
+    isBehind: (its) => its === partition && this.isBehind, askedMajority: (wasBehind) => void this.wasBehind.push(wasBehind),
+    asksOthers: true,
+  });
 
   read(...keys: Key[]): void {
     this.#clientReads.onRead({ send: (message) => void this.told.push(message) }, [Tag.read, 7, 500, three.epoch, keys]);

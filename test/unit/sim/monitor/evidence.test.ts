@@ -22,7 +22,7 @@ const finished = (decision: number): Message => [Tag.finished, ...txn, decision]
 const resolve: Message = [Tag.resolve, 1, 1_000, ...txn, 1, [0]];
 const aborted: Message = [Tag.aborted, 1, 1, null, null, 0, null];
 
-const open = (view = viewOf(3, 1)): Stage => new Stage((findings, history) => [new DecisionsFollow(findings, history.placement)], view);
+const open = (view = viewOf(3, 1)): Stage => new Stage((findings, history) => [new DecisionsFollow(findings, history)], view);
 let stage: Stage;
 beforeEach(() => {
   stage = open();

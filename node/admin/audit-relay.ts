@@ -1,0 +1,95 @@
+/**
+ * Audits for clients of the first release, which ask the replicas that a partition has on the ring. Where the view lists others, each node
+ * that is asked in vain stands in for one that is not asked, and passes questions and answers on. So every replica is read, once.
+ */
+import { Tag, type Audit, type Audited, type AuditedKeys, type AuditKeys, type Failed, type Message } from '../../client/wire/messages.ts';
+import { Placement } from '../../client/wire/placement.ts';
+import type { Session } from '../../client/wire/session.ts';
+import { withoutList } from '../../client/wire/view.ts';
+import type { Outbox } from '../membership/outbox.ts';
+import type { Topology } from '../membership/topology.ts';
+import type { Audits } from './audit.ts';
+
+export interface AuditRelayOptions {
+  readonly topology: Topology;
+  readonly outbox: Pick<Outbox, 'send'>;
+  readonly audits: Pick<Audits, 'onAudit' | 'onAuditKeys'>;
+}
+
+type Client = Pick<Session, 'send' | 'open' | 'version'>;
+
+interface Relayed {
+  readonly client: Client;
+  readonly request: number;
+  readonly replica: string;
+}
+
+/** A verification asks one question at a time of each node. */
+const relayedMax = 64;
+
+export class AuditRelay {
+  readonly #options: AuditRelayOptions;
+  /** By the number under which the replica was asked. */
+  readonly #relayed = new Map<number, Relayed>();
+  /** Nodes that ask for their clients, each for as long as its session lasts. */
+  readonly #askers = new Map<string, Client & { open: boolean }>();
+  #lastRequest = 0;
+  #ring: Placement | null = null;
+
+  constructor(options: AuditRelayOptions) {
+    this.#options = options;
+  }
+
+  ofClient(client: Client, question: Audit | AuditKeys): void {
+    const [, request, about] = question;
+    const [partition] = [about].flat();
+    const replica = client.version === 1 && partition !== undefined ? this.#standsInFor(partition) : undefined;
+    if (partition === undefined || replica === undefined) return this.#answer(client, question);
+    if (this.#relayed.size >= relayedMax) return client.send([Tag.failed, request, 'overloaded', 'too many audits are under way here']);
+    const number = ++this.#lastRequest;
+    this.#relayed.set(number, { client, request, replica });
+    const passed: Message = question[0] === Tag.audit ? [Tag.audit, number, [partition]] : renumbered(question, number);
+    if (!this.#options.outbox.send(replica, passed)) this.peerDown(replica);
+  }
+
+  onQuestion(from: string, question: Audit | AuditKeys): void {
+    const send = (answer: Message): void => void this.#options.outbox.send(from, answer);
+    const asker = this.#askers.get(from) ?? { open: true, version: 1, send };
+    this.#askers.set(from, asker);
+    this.#answer(asker, question);
+  }
+
+  onAnswer(from: string, answer: Audited | AuditedKeys | Failed): void {
+    const [, number] = answer;
+    const relayed = this.#relayed.get(number);
+    if (relayed?.replica !== from) return;
+    this.#relayed.delete(number);
+    relayed.client.send(renumbered(answer, relayed.request));
+  }
+
+  peerDown(peer: string): void {
+    const asker = this.#askers.get(peer);
+    if (asker !== undefined) asker.open = false;
+    this.#askers.delete(peer);
+    const why = `node ${peer} is not connected, which keeps what a client of version 0.1 looks for on ${this.#options.topology.self}`;
+    for (const number of this.#relayed.keys()) this.onAnswer(peer, [Tag.failed, number, 'unavailable', why]);
+  }
+
+  #answer(client: Client, question: Audit | AuditKeys): void {
+    if (question[0] === Tag.audit) this.#options.audits.onAudit(client, question);
+    else this.#options.audits.onAuditKeys(client, question);
+  }
+
+  #standsInFor(partition: number): string | undefined {
+    const { topology } = this.#options;
+    if (partition >= topology.view.partitions || topology.isMine(partition)) return undefined;
+    const asked = (this.#ring ??= new Placement(withoutList(topology.view))).groupOf(partition);
+    const { members } = topology.groupOf(partition);
+    const inVain = asked.filter((id) => !members.includes(id));
+    return members.filter((id) => !asked.includes(id))[inVain.indexOf(topology.self)];
+  }
+}
+
+function renumbered([tag, , ...fields]: AuditKeys | Audited | AuditedKeys | Failed, request: number): Message {
+  return [tag, request, ...fields] as Message;
+}

@@ -1,0 +1,54 @@
+/**
+ * The placement of a new cluster: chained declustering (Hsiao and DeWitt 1990). All nodes stand in a circle, and each makes a replica group
+ * with those that follow it. Only transactions of one group travel together, and seven nodes have 7 groups where the ring gives them 35.
+ *
+ * Only founders compute this. Everybody else goes by what the view lists, so a later release may place otherwise.
+ */
+import { primariesOnRing, zoneOf } from '../../client/wire/placement.ts';
+import type { Member, Replicas, View } from '../../client/wire/view.ts';
+
+/** Null where the ring stays. */
+export function chainOf(view: View): Replicas | null {
+  const { members, replicationFactor } = view;
+  // Here the ring has no more groups than nodes either.
+  if (replicationFactor === 1 || replicationFactor >= members.length) return null;
+  // The copies of a heavy node would all fall to those behind it.
+  if (new Set(members.map(({ weight }) => weight)).size > 1) return null;
+  const circle = circleOf(members);
+  const groups = members.map((first) => [...circle, ...circle].slice(circle.indexOf(first)).slice(0, replicationFactor));
+  const zonesPromised = Math.min(replicationFactor, zoneCount(members));
+  if (groups.some((group) => zoneCount(group) < zonesPromised)) return null;
+  return { groups: groups.map((group) => group.map((member) => members.indexOf(member))), groupOf: firstReplicas(view) };
+}
+
+function zoneCount(members: readonly Member[]): number {
+  return new Set(members.map(zoneOf)).size;
+}
+
+/** Nodes are dealt, zone by zone, to as many laps as the largest zone has nodes: so those of one zone stand far apart. */
+function circleOf(members: readonly Member[]): Member[] {
+  const zones = [...new Set(members.map(zoneOf))].map((zone) => members.filter((member) => zoneOf(member) === zone));
+  const dealt = zones.sort((a, b) => b.length - a.length).flat();
+  const laps = Math.max(...zones.map(({ length }) => length));
+  return Array.from({ length: laps }, (_, lap) => dealt.filter((_member, i) => i % laps === lap)).flat();
+}
+
+/**
+ * By partition, a position among the members: that of its primary on the ring, so that one member more would change few. What is beyond a
+ * node's equal share goes to those that have least.
+ */
+function firstReplicas(view: View): number[] {
+  const ids = view.members.map(({ id }) => id);
+  const share = Math.floor(view.partitions / ids.length);
+  const loads = ids.map(() => 0);
+  const take = (member: number): number => {
+    loads[member] = (loads[member] as number) + 1;
+    return member;
+  };
+  const primaries = primariesOnRing(view).map((id) => ids.indexOf(id));
+  const withinShare = primaries.map((primary) => (loads[primary] === share ? null : take(primary)));
+  return primaries.map((primary, partition) => {
+    const least = Math.min(...loads);
+    return withinShare[partition] ?? take(loads[primary] === least ? primary : loads.indexOf(least));
+  });
+}

@@ -1,0 +1,93 @@
+/**
+ * How all nodes come to one placement. They tell their views when they greet, and two that differ say nothing more to each other.
+ *
+ * A node with a new disk *proposes* the chain. It stores that when it has met all members with the same proposal, so the cluster is new,
+ * or one that has stored it. Who holds no data gives way to whom it meets, durably and in one direction only:
+ *
+ *     proposal  ->  ring  ->  stored list
+ *
+ * The first to store a list has never followed the ring, and a founding on the ring needs every member there. So only one of the two
+ * happens, whoever crashes or comes back as another program meanwhile. A node that gives way begins anew, in the same process.
+ */
+import type { Refuse } from '../../client/wire/messages.ts';
+import { refusal } from '../../client/wire/session.ts';
+import { validateView } from '../../client/wire/view-check.ts';
+import { isSameList, withoutList, type Replicas, type View } from '../../client/wire/view.ts';
+import type { Store } from '../store/store.ts';
+import { levelOfLists } from '../store/stored-placement.ts';
+import { placementInWords, type Topology } from './topology.ts';
+
+export interface PlacementAgreementOptions {
+  readonly topology: Pick<Topology, 'self' | 'view' | 'isMine'>;
+  readonly store: Pick<Store, 'placement' | 'syncState' | 'tree'>;
+  /** This node is to go on with the placement of that one; null is the ring. */
+  readonly giveWay: (to: string, replicas: Replicas | null) => void;
+}
+
+export interface PlacementStatus {
+  readonly kind: 'ring' | 'chain';
+  /** The node is new, and does not know yet whether the cluster is. */
+  readonly proposed: boolean;
+}
+
+export class PlacementAgreement {
+  readonly #options: PlacementAgreementOptions;
+
+  constructor(options: PlacementAgreementOptions) {
+    this.#options = options;
+  }
+
+  get status(): PlacementStatus {
+    return { kind: this.#options.topology.view.replicas === undefined ? 'ring' : 'chain', proposed: this.#isProposed };
+  }
+
+  /** As it is told in this version of the protocol. */
+  viewIn(version: number): View {
+    const { view } = this.#options.topology;
+    if (version === 1) return withoutList(view);
+    return this.#isProposed ? { ...view, isProposed: true } : view;
+  }
+
+  /** A member has told its view, or none if it follows the ring. Null if the two may work together. */
+  meet(node: string, told: unknown): Refuse | null {
+    const { topology: { self, view }, giveWay } = this.#options;
+    const theirs = told === undefined ? withoutList(view) : validateView(told);
+    if (typeof theirs === 'string') return refusal('bad-message', theirs);
+    if (inWords(theirs) !== inWords(view)) {
+      return refusal('wrong-cluster', `node ${self} has ${inWords(view)}, and node ${node} ${inWords(theirs)}: correct the configuration`);
+    }
+    if (isSameList(theirs, view)) return null;
+    const difference = `nodes ${self} and ${node} place keys differently`;
+    if (this.#givesWayTo(theirs)) {
+      giveWay(node, theirs.replicas ?? null);
+      return refusal('not-ready', `${difference}; ${self} has no data, and takes over the placement of ${node}`);
+    }
+    if (theirs.isProposed === true || theirs.replicas === undefined) {
+      return refusal('not-ready', `${difference}; ${node} takes over the placement of ${self} if it has no data`);
+    }
+    const advice = 'Move away the data directory that does not belong here; its node is then filled by the others.';
+    return refusal('wrong-cluster', `${difference}: their data is of two clusters of the same name. ${advice}`);
+  }
+
+  #givesWayTo(theirs: View): boolean {
+    const { topology: { view }, store } = this.#options;
+    if (theirs.isProposed === true) return false;
+    return store.placement.isOpen || (view.replicas === undefined && !this.#holdsData);
+  }
+
+  get #isProposed(): boolean {
+    const { topology, store } = this.#options;
+    return topology.view.replicas !== undefined && store.placement.level < levelOfLists;
+  }
+
+  /** Rows, or a partition in which it may have voted. */
+  get #holdsData(): boolean {
+    const { topology, store: { syncState, tree } } = this.#options;
+    const mine = Array.from({ length: topology.view.partitions }, (_, partition) => partition).filter((each) => topology.isMine(each));
+    return mine.some((partition) => syncState.isInSync(partition) || tree.leaves(partition).some((byte) => byte !== 0));
+  }
+}
+
+function inWords(view: View): string {
+  return `${view.partitions} partitions with ${placementInWords(view)}`;
+}

@@ -1,0 +1,69 @@
+/**
+ * A cluster has one placement, for good.
+ *
+ * - Nobody speaks with a node that has greeted with another placement than its own.
+ * - Who votes for a commit has its placement on its disk, and all of them have the same.
+ * - No list comes on a disk of a cluster that has worked on the ring, nor on one that a program of the first release would open.
+ */
+import { fieldsOf } from '../../../../client/wire/fields.ts';
+import { viewInHello } from '../../../../client/wire/greeting.ts';
+import { Tag, Vote, type Hello, type Message, type Welcome } from '../../../../client/wire/messages.ts';
+import { Placement } from '../../../../client/wire/placement.ts';
+import type { View } from '../../../../client/wire/view.ts';
+import type { History } from '../history.ts';
+import type { Findings, Observed, Rule } from '../rule.ts';
+
+const isGreeting = (message: Message): message is Hello | Welcome => message[0] === Tag.hello || message[0] === Tag.welcome;
+const isOfSession = ([tag]: Message): boolean => tag === Tag.refuse || tag === Tag.ping || tag === Tag.pong;
+
+function hasList(greeting: Hello | Welcome): boolean {
+  const view = (greeting[0] === Tag.hello ? viewInHello(greeting) : fieldsOf(greeting).view) as View | undefined;
+  return view?.replicas !== undefined;
+}
+
+export class PlacementIsOne implements Rule {
+  readonly #findings: Findings;
+  readonly #history: History;
+  readonly #nodes: ReadonlySet<string>;
+  /** Processes that have greeted with a list. */
+  readonly #listing = new Set<string>();
+  /** Process, the node that has greeted it, and whether that was with a list. */
+  readonly #greeted = new Set<string>();
+  #hasWorkedOnRing = false;
+
+  constructor(findings: Findings, history: History) {
+    this.#findings = findings;
+    this.#history = history;
+    this.#nodes = new Set(history.placement.view.members.map(({ id }) => id));
+  }
+
+  received({ from, process, message }: Observed): void {
+    if (isGreeting(message)) this.#greeted.add(`${process} ${from} ${hasList(message)}`);
+  }
+
+  sent({ from, to, process, message, directory: { level, replicas } }: Observed): void {
+    if (!this.#nodes.has(from) || !this.#nodes.has(to) || isOfSession(message)) return;
+    const { view } = this.#history.placement;
+    if (replicas !== undefined) {
+      if (view.replicas === undefined) this.#history.placement = new Placement({ ...view, replicas });
+      if (level < 2) this.#broken(`the disk of ${from} lists replicas, and a program of the first release would open it`);
+      if (this.#hasWorkedOnRing) this.#broken(`the disk of ${from} lists replicas, and the cluster has worked on the ring`);
+    }
+    if (isGreeting(message)) return void (hasList(message) && this.#listing.add(process));
+    const isListing = this.#listing.has(process);
+    if (message[0] === Tag.claims && this.#isStranger(process, to)) this.#broken(`${from} speaks with ${to}, which has another placement`);
+    if (message[0] !== Tag.vote || fieldsOf(message).vote !== Vote.ok) return;
+    if (!isListing) this.#hasWorkedOnRing = true;
+    else if (replicas === undefined) this.#broken(`${from} votes by a list of replicas that is not on its disk`);
+  }
+
+  /** Every session between nodes has claims in it, so it is enough to look at those. */
+  #isStranger(process: string, node: string): boolean {
+    const isListing = this.#listing.has(process);
+    return this.#greeted.has(`${process} ${node} ${!isListing}`) && !this.#greeted.has(`${process} ${node} ${isListing}`);
+  }
+
+  #broken(what: string): void {
+    this.#findings.check(() => this.#findings.violation(what));
+  }
+}
