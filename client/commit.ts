@@ -43,6 +43,8 @@ const answerMarginMs = 250;
 const answerMarginMsMin = 75;
 /** One node's chance to resolve: if it is cut off from the majority, another one may not be. */
 const resolveAttemptMs = 1_000;
+/** A coordinator that is no replica is one more way for the bytes, and all of them would go through its one network. */
+const gatheredBytesMax = 4_096;
 
 export class Commit implements Exchange {
   readonly #router: Router;
@@ -103,7 +105,7 @@ export class Commit implements Exchange {
   #route(avoid: Peer | null): void {
     this.#timer = null;
     const reservation = this.#reservation?.serves(this.#order) === true ? this.#reservation : null;
-    const peer = reservation?.peer ?? this.#pinnedCoordinator ?? this.#router.coordinatorFor(this.#order.partitions[0] as number, avoid);
+    const peer = reservation?.peer ?? this.#advisedCoordinator ?? this.#router.coordinatorFor(this.#order.partitions[0] as number, avoid);
     if (peer === null) {
       this.obstacle = 'unreachable';
       return this.#later(() => this.#route(null));
@@ -121,11 +123,18 @@ export class Commit implements Exchange {
     }
   }
 
-  /** Where others on the same keys meet, if it is known. Not if that has failed once: nothing may fail for it. */
-  get #pinnedCoordinator(): Peer | null {
+  /** Where others on the same keys meet, if it is known, or else all others. Not if that has failed once: nothing may fail for it. */
+  get #advisedCoordinator(): Peer | null {
     if (this.#failures > 0) return null;
     const partition = this.#router.affinity.least(keysOf(this.#order), this.#router.nowMs());
-    return partition === null ? null : this.#router.coordinatorFor(partition, null);
+    return partition === null ? this.#hub : this.#router.coordinatorFor(partition, null);
+  }
+
+  /** Not for what only reads, which is in no round, nor for operations that a replica can apply without asking anybody. */
+  get #hub(): Peer | null {
+    const { partitions, writes, operations } = this.#order;
+    const hub = this.#body.length > gatheredBytesMax ? null : this.#router.hubFor(partitions);
+    return hub !== null && (operations === null ? writes.length > 0 : this.#router.isAcrossGroups(partitions)) ? hub : null;
   }
 
   #compose(peer: Peer, request: number, number: number): Message {

@@ -13,7 +13,7 @@ import { ExpectedBytes, Lane, type Load } from './wire/lane.ts';
 import { limits } from './wire/limits.ts';
 import { fieldsOf, type Fields } from './wire/fields.ts';
 import {
-  Tag, type Aborted, type Audited, type AuditedKeys, type Committed, type Explained, type Failed, type Grant,
+  Gathered, Tag, type Aborted, type Audited, type AuditedKeys, type Committed, type Explained, type Failed, type Grant,
 } from './wire/messages.ts';
 import type { Value } from './wire/transaction.ts';
 import type { Message, Points, StatusIs, Values } from './wire/messages.ts';
@@ -100,6 +100,8 @@ export class Peer {
   #session: Session | null = null;
   /** Why there is no session; empty while there is one, or while the first is being opened. */
   downReason = '';
+  /** What it has invited in this session. */
+  gathers: Gathered = Gathered.nothing;
   #wasUp = false;
   /** When the present session began, if it is not the first one. */
   #backSinceMs = Number.NEGATIVE_INFINITY;
@@ -140,6 +142,7 @@ export class Peer {
 
   up(session: Session, nowMs: number): void {
     this.#isLeaving = false;
+    this.gathers = Gathered.nothing;
     this.#backSinceMs = this.#wasUp ? nowMs : Number.NEGATIVE_INFINITY;
     this.#wasUp = true;
     this.#session = session;
@@ -217,6 +220,9 @@ export class Peer {
         break;
       case Tag.grant:
         this.#granted(fieldsOf(message));
+        break;
+      case Tag.gather:
+        this.gathers = fieldsOf(message).gathered;
         break;
       case Tag.stopping:
         this.#leaves();

@@ -8,7 +8,7 @@ import type { Peer } from './peer.ts';
 import type { Environment, Timer } from './wire/environment.ts';
 import type { DtpError } from './wire/errors.ts';
 import { KeyAffinity } from './wire/key-affinity.ts';
-import type { Lead } from './wire/messages.ts';
+import { Gathered, type Lead } from './wire/messages.ts';
 import type { Placement } from './wire/placement.ts';
 import type { Key } from './wire/transaction.ts';
 import type { View } from './wire/view.ts';
@@ -96,6 +96,21 @@ export class Router {
   /** Of the same replicas the one that is to coordinate transactions, by the same rule. */
   coordinatorFor(partition: number, avoid: Peer | null): Peer | null {
     return this.#firstLive(this.#placement.coordinatorsOf(partition), avoid);
+  }
+
+  /** The node that has invited commits like one on these partitions (node/commit/coordinator/gathering.ts), if there is one. */
+  hubFor(partitions: readonly number[]): Peer | null {
+    for (const peer of this.#connections.peers.values()) {
+      if (peer.gathers === Gathered.nothing || !peer.takesWork || peer.isJustBack(this.nowMs())) continue;
+      return peer.gathers === Gathered.everything || this.isAcrossGroups(partitions) ? peer : null;
+    }
+    return null;
+  }
+
+  isAcrossGroups(partitions: readonly number[]): boolean {
+    if (partitions.length === 1) return false;
+    const home = this.groupOf(partitions[0] as number);
+    return partitions.some((partition) => this.groupOf(partition).some((id) => !home.includes(id)));
   }
 
   #firstLive(ids: readonly string[], avoid: Peer | null): Peer | null {

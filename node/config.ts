@@ -72,7 +72,7 @@ const timing = section({
   ballotTimeoutMs: whole(50, 60_000).optional(),
   /** Locks of a coordinator known to be gone: only so long that the replicas' recoveries don't all start at once. */
   orphanRecoveryDelayMs: whole(1, 60_000).default(100),
-  /** With a majority of votes there, waiting for the last one saves a round trip if it comes; twice what that has lately taken if it is more. */
+  /** With a majority of votes there, waiting for the last one saves a round trip if it comes; twice what a majority lately took if it is more. */
   fastCommitWaitMs: whole(0, 10_000).default(5),
   /**
    * A read asks only a majority of the replicas at first, and the others after this time. As long as `fastCommitWaitMs` if nothing is said:
@@ -84,6 +84,8 @@ const timing = section({
    * function again. It holds it, too, while fresh values are read for it, for at most four times as long.
    */
   turnLeaseMs: whole(1, 10_000).default(250),
+  /** Over so long the load is judged, to say whether one node coordinates for all: some ticks, and soon after a change. 0: never. */
+  gatherWindowMs: whole(0, 60_000).default(500),
   /** The step of all coarse timers. Less costs processor time while idle, more blurs the delays above. */
   tickIntervalMs: whole(1, 1_000).default(50),
   /** A group without a majority of votes by then is taken as down and the transaction is aborted: long enough for a flush on a busy disk and a failover. */

@@ -199,6 +199,7 @@ export class Dispatch implements PeerListener {
     const { core, reads, commits, resolver, resyncAnswers, resync, pacer, exchange, collection, scrub, levels, line } = this.#parts;
     const parts = [levels, line, core, reads, commits, resolver, resyncAnswers, resync, pacer, exchange, collection, scrub];
     for (const part of parts) part.tick();
+    this.#parts.gathering.tick();
     const { store, tickIntervalMs } = this.#options;
     store.flush();
     this.#ticks++;

@@ -205,6 +205,7 @@ export class Node {
         this.#clients.opened(session, caller);
         this.#handover?.tell(session);
         this.#part.commits.clientOpened(caller);
+        this.#part.gathering.clientOpened(session);
       }),
       received: (session, message) => this.#loopback.during(() => this.#receive(session.peer.nodeId, session, message)),
       closed: (session, end) => this.#loopback.during(() => this.#closed(session, end)),

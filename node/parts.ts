@@ -34,6 +34,8 @@ import { ClientReads } from './commit/reads/client-reads.ts';
 import { ClosedIncarnations } from './rejoin/closed-incarnations.ts';
 import { CommitCore } from './commit/core.ts';
 import { Commits } from './commit/coordinator/commits.ts';
+import { Gathering } from './commit/coordinator/gathering.ts';
+import { crowdMinOf, goesByRounds, Rounds } from './commit/coordinator/rounds.ts';
 import { Watermarks } from './commit/coordinator/watermarks.ts';
 import { VoteGate } from './membership/vote-gate.ts';
 import { CoordinatorAffinity } from './commit/coordinator/affinity.ts';
@@ -72,6 +74,8 @@ export interface Parts {
   readonly peers: Peers;
   readonly core: CommitCore;
   readonly commits: Commits;
+  readonly rounds: Rounds;
+  readonly gathering: Gathering;
   readonly affinity: CoordinatorAffinity;
   readonly reads: Reads;
   readonly clientReads: ClientReads;
@@ -117,7 +121,7 @@ export function assemble(given: Surroundings): Parts {
   const gate = new VoteGate(topology.self, ledger.histories.identities);
   const pacer = new Pacer({ ...common, bytesPerSecondMax: healing.bytesPerSecondMax });
   const core = new CommitCore({
-    ...common, ...timing, gate, pacer, randomUint32: () => runtime.randomUint32(),
+    ...common, ...timing, gate, pacer, release: releaseOf(runtime), randomUint32: () => runtime.randomUint32(),
     wallMs: () => runtime.clock.wallMs(), fatal: (reason, details) => runtime.fatal(reason, details),
   });
   const basis = { levels, placement, peers, gate, pacer, core };
@@ -160,7 +164,7 @@ function healersOf({ timing, healing, sizes }: Surroundings, common: Common, pac
 
 /** What serves clients. */
 function servantsOf(
-  { runtime, timing, sizes, defaultProtocol }: Surroundings, common: Common,
+  { runtime, timing, sizes, defaultProtocol, clients }: Surroundings, common: Common,
   { peers, core, exchange, scrub }: Pick<Parts, 'peers' | 'core' | 'exchange' | 'scrub'>,
 ) {
   const { topology, store } = common;
@@ -173,9 +177,15 @@ function servantsOf(
   const blocked = new BlockedView({ ...common, recovery });
   const affinity = new CoordinatorAffinity(common);
   const { turnLeaseMs, outcomeRetentionMs } = timing;
+  const isStaying = (node: string): boolean => peers.isStaying(node);
+  const crowdMin = crowdMinOf(sizes?.partsPerBatch);
+  const rounds = new Rounds({ ...common, peers, crowdMin });
   const commits = new Commits({
     ...common, turnLeaseMs, outcomeRetentionMs, coordinator, reads, affinity, blocked, defaultProtocol, partsPerBatch: sizes?.partsPerBatch,
-    backlogBytes: () => peers.backlogBytes, isStaying: (node) => peers.isStaying(node),
+    backlogBytes: () => peers.backlogBytes, isStaying, rounds: goesByRounds(topology.view, releaseOf(runtime)) ? rounds : undefined,
+  });
+  const gathering = new Gathering({
+    ...common, commits, clients, isStaying, crowdMin, windowMs: timing.gatherWindowMs, busyShare: () => runtime.busyShare?.() ?? 0,
   });
   const clientReads = new ClientReads({
     ...common, reads, blocked, asksOthers: releaseOf(runtime).level > 1,
@@ -183,7 +193,7 @@ function servantsOf(
   });
   const resolver = new Resolver({ ...common, recovery, blocked });
   const watermarks = new Watermarks({ topology, coordinator, commits, outbox: peers });
-  return { reads, blocked, affinity, commits, clientReads, resolver, watermarks };
+  return { reads, blocked, affinity, rounds, gathering, commits, clientReads, resolver, watermarks };
 }
 
 /** What a node needs that may have forgotten something, and what the others say to it. */

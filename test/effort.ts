@@ -18,7 +18,7 @@ const efforts = {
   // Clusters of real processes.
   'deaths of a coordinator': [1, 6],
   // Small cases of which every order is tried.
-  'scopes': [16, 20],
+  'scopes': [17, 21],
   // Parts of a node.
   'stores under faults': [100, 5_000],
   'ledgers': [3, 500],

@@ -39,20 +39,20 @@ const unpackr = new Unpackr({ useRecords: false, mapsAsObjects: true, int64AsTyp
  *
  * @throws Error if a single message exceeds `limits.frameBytesMax`: whoever composes messages keeps to limits that rule it out.
  */
-export function encodeFrames(messages: readonly Message[]): Uint8Array[] {
+export function encodeFrames(messages: readonly Message[], encode = encodeFrame): Uint8Array[] {
   const frames: Uint8Array[] = [];
   let first = 0;
   let bytes = 0;
   for (let i = 0; i < messages.length; i++) {
     const size = estimatedBytes(messages[i] as Message);
     if (i > first && (bytes + size > limits.frameBytesTarget || i - first === limits.frameMessagesMax)) {
-      frames.push(encodeFrame(messages.slice(first, i)));
+      frames.push(encode(messages.slice(first, i)));
       first = i;
       bytes = 0;
     }
     bytes += size;
   }
-  if (first < messages.length) frames.push(encodeFrame(first === 0 ? messages : messages.slice(first)));
+  if (first < messages.length) frames.push(encode(first === 0 ? messages : messages.slice(first)));
   return frames;
 }
 

@@ -2,6 +2,7 @@
 import { Tag, type Message } from './messages.ts';
 
 const transaction = ['node', 'incarnation', 'number'] as const;
+const bundle = ['node', 'incarnation', 'parts'] as const;
 
 /** Named as in messages.ts, in the order in which they follow the tag. */
 export const fieldNames = {
@@ -29,6 +30,11 @@ export const fieldNames = {
   [Tag.marks]: ['watermark', 'exceptions'],
   [Tag.claims]: ['position', 'claims'],
   [Tag.settled]: [...transaction, 'decision', 'atMs', 'by'],
+  [Tag.prepares]: bundle,
+  [Tag.votes]: bundle,
+  [Tag.accepts]: bundle,
+  [Tag.acceptances]: bundle,
+  [Tag.decisions]: bundle,
   [Tag.vouch]: ['request', 'partitions'],
   [Tag.fenced]: ['request', 'incarnation', 'number'],
   [Tag.drained]: ['request', 'partitions', 'timestamp'],
@@ -85,6 +91,7 @@ export const fieldNames = {
   [Tag.auditedKeys]: ['request', 'rows', 'more'],
   [Tag.heal]: ['request'],
   [Tag.lead]: ['keys', 'partition'],
+  [Tag.gather]: ['gathered'],
   [Tag.stopping]: [],
   [Tag.restart]: ['request'],
   [Tag.raiseLevel]: ['request'],

@@ -4,7 +4,7 @@
  */
 import { EventKind, eventStride, type EventRow } from './events.ts';
 import { limits } from './limits.ts';
-import { AbortReason, firstTagOfVersion2, PointState, Tag, tagNames, Vote, type MessageOf } from './messages.ts';
+import { AbortReason, firstTagOfVersion2, Gathered, PointState, Tag, tagNames, Vote, type MessageOf } from './messages.ts';
 import { commitProtocols } from './protocols.ts';
 import type { Key, Value } from './transaction.ts';
 
@@ -51,6 +51,7 @@ const protocol = check<number>((v) => Number.isSafeInteger(v) && (v as number) >
 const ballot = [uint, name] as const;
 const event = [...id, oneOf(EventKind), uint, finite, orNull(name), uint, atLeastMinusOne, orNull(key), orNull(text)] as const;
 const operation = check<number>((v) => v === 0 || v === 1 || v === 2);
+const bundleOf = (...fields: Check<unknown>[]): [Check<string>, Check<number>, Check<unknown[]>] => [name, uint, flat(uint, ...fields)];
 
 const grammar: { readonly [K in Tag]: Checks<MessageOf<K>> } = {
   [Tag.hello]: [uint, orNull(name), orNull(name), orNull(name), uint, uint, uint, uint, orNull(name), uint],
@@ -74,6 +75,11 @@ const grammar: { readonly [K in Tag]: Checks<MessageOf<K>> } = {
   [Tag.marks]: [uint, flat(uint)],
   [Tag.claims]: [uint, flat(name, name, uint, uint, uint, uint)],
   [Tag.settled]: [...id, uint, uint, name],
+  [Tag.prepares]: bundleOf(uint, uint, protocol, bytes),
+  [Tag.votes]: bundleOf(oneOf(Vote), uint, orNull(key), orNull(text)),
+  [Tag.accepts]: bundleOf(...ballot, uint),
+  [Tag.acceptances]: bundleOf(...ballot),
+  [Tag.decisions]: bundleOf(uint, orNull(bytes)),
 
   [Tag.vouch]: [uint, partitions],
   [Tag.fenced]: [uint, uint, uint],
@@ -140,6 +146,7 @@ const grammar: { readonly [K in Tag]: Checks<MessageOf<K>> } = {
   [Tag.auditedKeys]: [uint, flat(key, uint, uint, uint, uint), bool],
   [Tag.heal]: [uint],
   [Tag.lead]: [keys, uint],
+  [Tag.gather]: [oneOf(Gathered)],
   [Tag.stopping]: [],
   [Tag.restart]: [uint],
   [Tag.raiseLevel]: [uint],

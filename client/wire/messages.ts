@@ -27,6 +27,7 @@ export const Tag = {
 
   // Of version 2.
   ready: 100, raised: 101, holding: 102, notice: 103, stopping: 104, restart: 105, raiseLevel: 106,
+  prepares: 107, votes: 108, accepts: 109, acceptances: 110, decisions: 111, gather: 112,
 } as const;
 export type Tag = (typeof Tag)[keyof typeof Tag];
 
@@ -40,6 +41,10 @@ export type Vote = (typeof Vote)[keyof typeof Vote];
 /** Why a transaction was aborted, as the client is told. */
 export const AbortReason = { stale: 1, conflict: 2, timeout: 3, superseded: 4, boundMin: 5, boundMax: 6, operand: 7 } as const;
 export type AbortReason = (typeof AbortReason)[keyof typeof AbortReason];
+
+/** Which commits a node wants to coordinate beyond those of its own partitions. */
+export const Gathered = { nothing: 0, acrossGroups: 1, everything: 2 } as const;
+export type Gathered = (typeof Gathered)[keyof typeof Gathered];
 
 type T = typeof Tag;
 type Id = [node: string, incarnation: number, number: number];
@@ -105,6 +110,14 @@ export type Claims = [T['claims'], position: number, claims: (string | number)[]
  * had decided it otherwise must not go on.
  */
 export type Settled = [T['settled'], ...Id, decision: Decision, atMs: number, by: string];
+
+/** Messages of one kind in a row (bundles.ts). `parts`, flat: the fields of each from its number on. */
+export type Bundle = Prepares | Votes | Accepts | Acceptances | Decisions;
+type Prepares = [T['prepares'], node: string, incarnation: number, parts: unknown[]];
+type Votes = [T['votes'], node: string, incarnation: number, parts: unknown[]];
+type Accepts = [T['accepts'], node: string, incarnation: number, parts: unknown[]];
+type Acceptances = [T['acceptances'], node: string, incarnation: number, parts: unknown[]];
+type Decisions = [T['decisions'], node: string, incarnation: number, parts: unknown[]];
 
 /* Resync of a replica that may lack acknowledged data, between nodes */
 /** The sender may have forgotten what it knew of these partitions. */
@@ -286,6 +299,8 @@ export type AuditedKeys = [T['auditedKeys'], request: number, rows: (Key | numbe
 export type Heal = [T['heal'], request: number];
 /** Transactions on these keys contend: they had better meet at the coordinator of this partition (key-affinity.ts). Nobody answers. */
 export type Lead = [T['lead'], keys: Key[], partition: number];
+/** These commits had better come here, until this node says otherwise or the session ends. Nobody answers. */
+export type Gather = [T['gather'], gathered: Gathered];
 /** This node is about to stop: it still answers what it is asked, but had better not be asked, nor be needed for what begins now. */
 export type Stopping = [T['stopping']];
 /** Stop, and start again as the program that is installed now. The answer is `statusIs`, before it stops. */
@@ -299,7 +314,7 @@ export type PointState = (typeof PointState)[keyof typeof PointState];
 export type Message =
   | Hello | Welcome | Ready | Refuse | Ping | Pong
   | Prepare | VoteMessage | Accept | Accepted | Recover | Promised | Rejected | Decide | Decided | Finished | Batched
-  | Marks | Claims | Settled
+  | Marks | Claims | Settled | Bundle
   | Vouch | Fenced | Drained | Attest | Attested | Forgot
   | Raised | Holding | Notice
   | Peek | Peeked | Confirm | Confirmed | Declined
@@ -307,7 +322,7 @@ export type Message =
   | Cut | Bar | Barred | Collect
   | Get | Read | Values | Commit | Committed | Aborted | Resolve | GiveUp | Grant
   | Status | StatusIs | Failed | Explain | Explained | Recent | Settle
-  | KeepPoint | RemovePoint | ListPoints | Points | Audit | Audited | AuditKeys | AuditedKeys | Heal | Lead
+  | KeepPoint | RemovePoint | ListPoints | Points | Audit | Audited | AuditKeys | AuditedKeys | Heal | Lead | Gather
   | Stopping | Restart | RaiseLevel;
 
 export type MessageOf<K extends Tag> = Extract<Message, [K, ...unknown[]]>;

@@ -14,6 +14,7 @@
  * `closed` is called exactly once and never within a call to the session: a sender need not expect to lose its peer
  * between two sends.
  */
+import { messageBundles } from './bundles.ts';
 import { decodeFrame, encodeFrame, encodeFrames, estimatedBytes } from './codec.ts';
 import type { Connection, Environment, Timer } from './environment.ts';
 import { DtpError, isErrorCode } from './errors.ts';
@@ -33,8 +34,8 @@ export interface SessionOptions extends HeartbeatOptions {
   readonly greetingTimeoutMs: number;
   /** Bytes that may wait for the peer, here and in the connection; and of what it said, those that may wait for `release`. */
   readonly queueBytesMax: number;
-  /** Counts the frames that come in, of all sessions that share it: each of them wakes a process up. */
-  readonly frames?: { received: number };
+  /** Of all sessions that share it: the frames that come in, each of which wakes a process up, and the messages that bundles spare. */
+  readonly frames?: { received: number; messagesSpared: number };
 }
 
 export const sessionDefaults: SessionOptions = {
@@ -106,6 +107,7 @@ export class Session {
   #heldBytes = 0;
   #queue: Message[] = [];
   #queueBytes = 0;
+  #isFlushDue = false;
 
   /** Opens a session. What becomes of it is told to the handlers, never before this call returns. */
   static dial(environment: Environment, url: string, hello: Hello, options: SessionOptions, handlers: DialHandlers): Session {
@@ -220,11 +222,23 @@ export class Session {
    * @throws Error if no frame can hold it, or the session's version of the protocol does not have it.
    */
   send(message: Message): void {
+    this.sendAlong(message);
+    this.sendQueued();
+  }
+
+  /** What is queued leaves at the end of the turn. */
+  sendQueued(): void {
+    if (this.#isFlushDue || this.#queue.length === 0) return;
+    this.#isFlushDue = true;
+    this.#environment.defer(this.#flush);
+  }
+
+  /** As `send`, but the message is worth no frame of its own: it leaves with the next one, or at `sendQueued`. */
+  sendAlong(message: Message): void {
     if (this.#state !== 'open') return;
     if (message[0] >= firstTagOfVersion2 && this.#version === 1) throw new Error(`message ${message[0]} in a session of version 1`);
     const bytes = estimatedBytes(message);
     if (bytes > limits.frameBytesMax) throw new Error(`a message of ${bytes} bytes, more than ${limits.frameBytesMax}`);
-    if (this.#queue.length === 0) this.#environment.defer(this.#flush);
     this.#queue.push(message);
     this.#queueBytes += bytes;
     if (this.queuedBytes > this.#options.queueBytesMax) {
@@ -273,7 +287,7 @@ export class Session {
     const messages = this.#decode((bytes) => decodeFrame(bytes, this.#version), frame);
     if (messages === null) return;
     let answered = false;
-    for (const message of messages) {
+    for (const message of messageBundles.unpack(messages)) {
       switch (message[0]) {
         case Tag.ping:
           this.send([Tag.pong, fieldsOf(message).sentAtMs]);
@@ -340,11 +354,18 @@ export class Session {
   }
 
   readonly #flush = (): void => {
+    this.#isFlushDue = false;
     if (this.#queue.length === 0) return;
     const messages = this.#version === 1 ? this.#queue.map(withoutNames) : this.#queue;
     this.#queue = [];
     this.#queueBytes = 0;
-    for (const frame of encodeFrames(messages)) this.#connection.send(frame);
+    for (const frame of encodeFrames(messages, this.#encode)) this.#connection.send(frame);
+  };
+
+  readonly #encode = (messages: readonly Message[]): Uint8Array => {
+    const packed = this.#version === 1 ? messages : messageBundles.pack(messages);
+    if (this.#options.frames !== undefined) this.#options.frames.messagesSpared += messages.length - packed.length;
+    return encodeFrame(packed);
   };
 
   /** Ends the session because of what the peer sent, and tells it so if it still listens. */

@@ -9,6 +9,8 @@ import type { Clients } from '../clients/clients.ts';
 import type { CommitCore } from '../commit/core.ts';
 import type { CoordinatorAffinity } from '../commit/coordinator/affinity.ts';
 import type { Commits } from '../commit/coordinator/commits.ts';
+import type { Gathering } from '../commit/coordinator/gathering.ts';
+import type { Rounds } from '../commit/coordinator/rounds.ts';
 import type { Reads } from '../commit/reads/quorum-reads.ts';
 import type { BlockedView } from '../commit/recovery/blocked.ts';
 import type { Ledger } from '../commit/replica/ledger.ts';
@@ -30,6 +32,8 @@ export interface StatusOptions {
   readonly peers: Peers;
   readonly core: CommitCore;
   readonly commits: Commits;
+  readonly rounds: Rounds;
+  readonly gathering: Gathering;
   readonly affinity: CoordinatorAffinity;
   readonly reads: Reads;
   readonly blocked: BlockedView;
@@ -92,7 +96,7 @@ export class Status {
   }
 
   get #transactions(): Record<string, unknown> {
-    const { ledger, core: { coordinator, participant, recovery }, commits, affinity, reads, blocked } = this.#options;
+    const { ledger, core: { coordinator, participant, recovery }, commits, rounds, gathering, affinity, reads, blocked } = this.#options;
     return {
       inFlight: commits.pendingCount,
       inDoubt: coordinator.inDoubtCount + recovery.activeCount,
@@ -105,7 +109,9 @@ export class Status {
       ...coordinator.counters,
       ...participant.counters,
       recoveries: { ...recovery.counters },
-      commits: { ...commits.counters, ...commits.batches, ...affinity.counters },
+      commits: { ...commits.counters, ...commits.batches, ...rounds.counters, ...affinity.counters },
+      /** What this node has invited clients to send it beyond its own share. */
+      gathers: gathering.status,
       blocked: blocked.status,
       settlements: this.#operatorDecisions,
     };

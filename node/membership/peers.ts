@@ -61,12 +61,13 @@ export class Peers implements Outbox, LevelListener {
   readonly #sent: number[] = [];
   readonly counters = { peersLost: 0 };
   /** Of all sessions of this node, with clients too. */
-  readonly frames = { received: 0 };
+  readonly frames = { received: 0, messagesSpared: 0 };
   #listener: PeerListener | null = null;
 
   /** Those that are about to stop. */
   readonly #leaving = new Set<string>();
   #isTakingLeave = false;
+  #isHoldingOutcomes = false;
 
   constructor(options: PeersOptions) {
     this.#options = options;
@@ -119,9 +120,21 @@ export class Peers implements Outbox, LevelListener {
     }
     const session = this.#sessions.get(to);
     if (session === undefined || !session.open) return false;
-    session.send(message);
+    if (this.#isHoldingOutcomes && message[0] === Tag.decide) session.sendAlong(message);
+    else session.send(message);
     this.#sent[message[0]] = (this.#sent[message[0]] ?? 0) + 1;
     return true;
+  }
+
+  /** Until `releaseOutcomes`, outcomes leave only along with other messages, in their order. */
+  holdOutcomes(): void {
+    this.#isHoldingOutcomes = true;
+  }
+
+  releaseOutcomes(): void {
+    if (!this.#isHoldingOutcomes) return;
+    this.#isHoldingOutcomes = false;
+    for (const session of this.#sessions.values()) session.sendQueued();
   }
 
   isUp(node: string): boolean {

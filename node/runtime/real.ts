@@ -1,5 +1,6 @@
 /** The real runtime of a node: the system's clock and timers, WebSockets, a data directory, and a log. */
 import { realEnvironment } from '../../client/wire/real-environment.ts';
+import { busyShareMeter } from './busy-share.ts';
 import { endProcess } from './ending.ts';
 import { nodeExitCodes } from './exit-codes.ts';
 import { listen } from './listener.ts';
@@ -25,6 +26,7 @@ export function realRuntime({ directory, log, listenAt }: RealRuntimeOptions): R
     disk: new RealDisk(directory),
     log,
     connectionsMax: connectionsMax(),
+    busyShare: busyShareMeter(),
     listen(url, onConnection, done, port) {
       const listener = listen(listenAt ?? url, log, onConnection, done, port);
       listeners.add(listener);

@@ -14,6 +14,9 @@ export interface Runtime extends Environment {
   /** How many connections there can be at once, in and out, with what the disk needs left over. Without it there is no bound. */
   readonly connectionsMax?: number;
 
+  /** The share of the time since the last call for which the event loop has kept a processor busy. Without it work takes no time. */
+  busyShare?(): number;
+
   /** Accepts connections at this ws:// address. `done` gets an error if the address can't be had. */
   listen(url: string, onConnection: (connection: Connection) => void, done: (error?: Error) => void, port?: PortOptions): Listener;
 

@@ -2,6 +2,7 @@
  * What the journal keeps, as positional arrays. A replica's memory of its transactions is the fold of these records:
  * the same function applies one when it is made and when it is replayed after a restart (`commit/replica/ledger.ts`).
  */
+import { Bundling } from '../../client/wire/bundles.ts';
 import type { Decision } from '../../client/wire/transaction.ts';
 
 type Id = [node: string, incarnation: number, number: number];
@@ -31,3 +32,12 @@ export type Closed = [kind: typeof Kind.closed, node: string, incarnation: numbe
 export type SettledRecord = [kind: typeof Kind.settled, ...Id, decision: Decision, atMs: number, by: string];
 
 export type JournalRecord = Prepared | PromisedRecord | AcceptedRecord | Outcome | MarksRecord | IdentityRecord | Closed | SettledRecord;
+
+/** Records of one kind in a row, as the votes and the outcomes of a round are. Only blocks of the journal hold it, from level 2 on. */
+export type CommonRecord = [kind: 10 | 11 | 12, node: string, incarnation: number, parts: unknown[]];
+
+export const commonRecords = new Bundling<JournalRecord, CommonRecord>([
+  { single: Kind.prepared, bundle: 10, fields: 5 },
+  { single: Kind.accepted, bundle: 11, fields: 4 },
+  { single: Kind.outcome, bundle: 12, fields: 3 },
+]);

@@ -349,6 +349,7 @@ export class Store {
       defer: (action) => runtime.defer(action),
       after: (delayMs, action) => runtime.after(delayMs, action),
       diskHealth: this.diskHealth,
+      format: this.#format,
       untrimmed: (error) => runtime.log.warn({ error: String(error) }, 'journal files can’t be removed'),
       written: () => this.#relieve(),
     }, this.#options, survey);

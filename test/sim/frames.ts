@@ -1,4 +1,5 @@
-/** The messages of a frame, whether it is a greeting or comes later. */
+/** The messages of a frame, whether it is a greeting or comes later; in place of a bundle, its parts. */
+import { messageBundles } from '../../client/wire/bundles.ts';
 import { decodeFrame } from '../../client/wire/codec.ts';
 import { decodeGreeting } from '../../client/wire/greeting.ts';
 import { Tag, type Message } from '../../client/wire/messages.ts';
@@ -12,5 +13,5 @@ const shortFrame = 0x90;
 export function messagesIn(frame: Uint8Array): Message[] {
   const isShort = ((frame[0] as number) & 0xf0) === shortFrame;
   const isGreeting = isShort && (frame[tagAt] === Tag.hello || frame[tagAt] === Tag.welcome);
-  return isGreeting ? [decodeGreeting(frame, protocolVersion)] : decodeFrame(frame);
+  return isGreeting ? [decodeGreeting(frame, protocolVersion)] : messageBundles.unpack(decodeFrame(frame));
 }

@@ -38,6 +38,8 @@ export interface SimulateOptions {
   replicationFactor?: number | undefined;
   /** Random faults from the moment at which the function begins, until `cluster.calm()` or its end. By default none; `true` is `normal`. */
   chaos?: boolean | ChaosLevel | undefined;
+  /** Under load one node may coordinate for all, as in a real cluster. By default not: then `cluster.replicasOf` tells who coordinates. */
+  gathering?: boolean | undefined;
   /** Simulated milliseconds that the function may take; by default an hour. */
   simulatedMsMax?: number | undefined;
   /** Events of the simulation that it may take: what goes in circles in no time is stopped by this. By default 2,000,000, which is ten or twenty seconds. */
@@ -102,7 +104,8 @@ export async function simulate<R>(options: SimulateOptions, fn: (simulation: Sim
   const conditions = chaos === null ? goodDay : drawConditions(random.fork('conditions'), nodeIds(nodes));
   const world = new World({ seed: `testing/${seed}`, stepsMax, traceLength: 1_000, network: conditions.network, disk: conditions.disk });
   const story = new Story(world.trace);
-  const sim = new SimCluster(world, { nodes, replicationFactor, partitions: 64, timing: {}, store: smallStore }, conditions);
+  const timing = options.gathering === true ? {} : { gatherWindowMs: 0 };
+  const sim = new SimCluster(world, { nodes, replicationFactor, partitions: 64, timing, store: smallStore }, conditions);
   const onNodeExit = world.onExit;
   world.onExit = (host, exit) => {
     if (sim.ids.includes(host.name)) onNodeExit(host, exit);
@@ -204,7 +207,7 @@ interface Settings {
   readonly stepsMax: number;
 }
 
-const optionNames: Record<keyof SimulateOptions, true> = { seed: true, nodes: true, replicationFactor: true, chaos: true, simulatedMsMax: true, stepsMax: true };
+const optionNames: Record<keyof SimulateOptions, true> = { seed: true, nodes: true, replicationFactor: true, chaos: true, gathering: true, simulatedMsMax: true, stepsMax: true };
 
 function settingsOf(options: SimulateOptions): Settings {
   const unknown = Object.keys(options).find((name) => !Object.hasOwn(optionNames, name));

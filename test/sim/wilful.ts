@@ -39,4 +39,5 @@ export function bend(router: Router, routing: Routing, random: Random): void {
     return live.find(({ id }) => id === first)?.peer ?? usual(partition, avoid);
   };
   router.affinity.learn = () => {};
+  router.hubFor = () => null;
 }

@@ -32,6 +32,7 @@ import type { HybridClock } from '../clock.ts';
 import type { Coordinator } from './coordinator.ts';
 import type { ReadEntry } from '../reads/quorum-reads.ts';
 import type { Refusal, CoordinationRequest } from './coordination.ts';
+import type { Rounds } from './rounds.ts';
 
 /** One of the transactions of a batch. */
 export interface BatchMember extends Omit<CoordinationRequest, 'timestamp'> {
@@ -52,6 +53,8 @@ export interface BatchesOptions {
   readonly during: (work: () => void) => void;
   /** Runs an action at the end of this turn of the event loop. */
   readonly defer: (action: () => void) => void;
+  /** Has all leave together; without it each group goes by itself. */
+  readonly rounds?: Pick<Rounds, 'count' | 'join' | 'began'> | undefined;
   readonly trace?: TraceRecorder;
 }
 
@@ -107,8 +110,9 @@ export class Batches {
    */
   add(member: BatchMember, isFollowed = false): boolean {
     const group = this.#soleGroup(member.body.partitions);
-    if (group === null || member.isAlone === true || Math.max(member.body.readKeys.length, member.body.writeKeys.length) > keysMax) {
-      this.#start([member], null, null);
+    this.#options.rounds?.count(member.bytes.length);
+    if (group === null || this.#staysAlone(member, group)) {
+      this.#send([member], null, null);
       return false;
     }
     const stream = this.#streamOf(group, member.protocolNumber);
@@ -117,7 +121,7 @@ export class Batches {
     // Two versions of one key were read, by two members or by a client that names it twice: one is not current, and a check of the other
     // can't tell.
     if (readKeys.some((key, i) => (open.read.get(key) ?? readVersions[readKeys.indexOf(key)]) !== readVersions[i])) {
-      this.#start([member], null, null);
+      this.#send([member], null, null);
       return false;
     }
     readKeys.forEach((key, i) => open.read.set(key, readVersions[i] as Version));
@@ -128,9 +132,30 @@ export class Batches {
       this.#depart(stream);
       return false;
     }
-    if (open.members.length === 1) this.#options.defer(() => this.#options.during(() => this.#departIfFree(stream)));
+    if (open.members.length === 1) this.#soon(() => this.#departIfFree(stream));
     if (isFollowed) member.body.writeKeys.forEach((key, i) => open.newValues.set(key, member.body.writeValues[i] as Value));
     return isFollowed;
+  }
+
+  #staysAlone({ isAlone, body: { readKeys, writeKeys } }: BatchMember, group: Group): boolean {
+    const { rounds, topology } = this.#options;
+    if (isAlone === true || Math.max(readKeys.length, writeKeys.length) > keysMax) return true;
+    // What it has read could not be checked here. As a part of its own it has company too, and if it is stale it takes nobody along.
+    return rounds !== undefined && readKeys.length > 0 && !group.members.includes(topology.self);
+  }
+
+  /** When the next round leaves, or this turn ends. */
+  #soon(action: () => void): void {
+    const { rounds, defer, during } = this.#options;
+    if (rounds === undefined) defer(() => during(action));
+    else rounds.join(action);
+  }
+
+  /** When the next round leaves, or at once. */
+  #inRound(action: () => void): void {
+    const { rounds } = this.#options;
+    if (rounds === undefined) action();
+    else rounds.join(action);
   }
 
   /** May what reads and writes no more than these keys travel with others? */
@@ -188,21 +213,28 @@ export class Batches {
     const { open } = stream;
     stream.open = emptyBatch();
     stream.departed.add(open);
-    this.#start(open.members, stream, open);
+    this.#send(open.members, stream, open);
+  }
+
+  #send(members: readonly BatchMember[], stream: BatchStream | null, batch: Batch | null): void {
+    this.#inRound(() => this.#start(members, stream, batch));
   }
 
   #start(members: readonly BatchMember[], stream: BatchStream | null, batch: Batch | null): void {
-    const { coordinator, clock } = this.#options;
+    const { coordinator, clock, topology, rounds } = this.#options;
     const [first] = members as [BatchMember];
+    const ended = rounds?.began(topology.groupsOf(first.body.partitions), members.length);
     const over = (): void => {
       if (stream === null || batch === null || !stream.departed.delete(batch)) return;
       for (const action of batch.waiters) action();
-      this.#departIfFree(stream);
+      if (stream.open.members.length > 0) this.#inRound(() => this.#departIfFree(stream));
     };
+    const { number, protocolNumber, protocol, bytes, body, deadlineAtMs } =
+      members.length === 1 ? first : this.#merge(members, (batch as Batch).read, (batch as Batch).newValues.size > 0);
     coordinator.start({
-      ...(members.length === 1 ? first : this.#merge(members, (batch as Batch).read, (batch as Batch).newValues.size > 0)),
-      timestamp: clock.next(),
+      number, protocolNumber, protocol, bytes, body, deadlineAtMs, timestamp: clock.next(),
       onOutcome: (decision, refusal) => {
+        ended?.(true);
         // A transaction alone says nothing about batches, unless they have shrunk to one: then its commit lets them grow again.
         if (stream !== null && (members.length > 1 || (stream.membersMax === 1 && decision !== ABORT))) {
           this.#learn(stream, decision === ABORT);
@@ -213,10 +245,12 @@ export class Batches {
         over();
       },
       onApplying: () => {
+        ended?.(false);
         for (const member of members) member.onApplying?.();
         over();
       },
       onHandedOver: () => {
+        ended?.(false);
         for (const member of members) member.onHandedOver();
         over();
       },

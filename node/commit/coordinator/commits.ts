@@ -32,15 +32,17 @@ import { CommitTrace } from './commit-trace.ts';
 import { CongestionWindow, type CongestionWindowOptions } from './congestion-window.ts';
 import { inabilities, type Refusal } from './coordination.ts';
 import type { Coordinator } from './coordinator.ts';
+import type { CommitLoad } from './gathering.ts';
 import { KeyQueue, meet } from './key-queue.ts';
 import { Numbers } from './numbers.ts';
 import { isReadOnly, type CommitSteps, type PendingCommit } from './pending-commit.ts';
 import { ReadOnlyCommits } from './read-only-commits.ts';
+import { RecentWrites } from './recent-writes.ts';
 import { Reservations } from './reservations.ts';
 import { ServerSideOperations } from './server-side-operations.ts';
 
 export interface CommitsOptions
-  extends Pick<BatchesOptions, 'partsPerBatch'>, Pick<CommitAdmissionOptions, 'isStaying'>, CongestionWindowOptions {
+  extends Pick<BatchesOptions, 'partsPerBatch' | 'rounds'>, Pick<CommitAdmissionOptions, 'isStaying'>, CongestionWindowOptions {
   readonly topology: Topology;
   readonly store: Store;
   readonly ledger: Ledger;
@@ -75,6 +77,8 @@ export class Commits {
   readonly #answers: CommitAnswers;
   readonly #operations: ServerSideOperations;
   readonly #readOnly: ReadOnlyCommits;
+  /** Where there are rounds, a node coordinates much that it does not keep. */
+  readonly #recent: RecentWrites | null;
   #requests = 0;
 
   constructor(options: CommitsOptions) {
@@ -91,6 +95,7 @@ export class Commits {
     this.#trace = trace;
     this.#batches = batches;
     this.#answers = answers;
+    this.#recent = options.rounds === undefined ? null : new RecentWrites(options.topology);
     this.#admission = new CommitAdmission(options);
     this.#congestion = new CongestionWindow(options);
     this.#reservations = new Reservations(options);
@@ -108,6 +113,19 @@ export class Commits {
 
   get pendingCount(): number {
     return this.#pending.size;
+  }
+
+  /** Those that write. */
+  get load(): CommitLoad {
+    const load = { within: 0, across: 0 };
+    for (const commit of this.#pending) {
+      if (!isReadOnly(commit)) load[this.#options.topology.groupsOf(commit.body.partitions).length > 1 ? 'across' : 'within']++;
+    }
+    return load;
+  }
+
+  get takesWrites(): boolean {
+    return this.#admission.writeObstacle === null;
   }
 
   /** Clients wait for an answer. */
@@ -239,7 +257,7 @@ export class Commits {
     const staleKey = this.#staleKeyOf(commit);
     // This replica knows better, and nobody has a lock here: what it has itself is as good a guess as what a majority has.
     if (staleKey !== null) {
-      return this.#lost(commit, { reason: AbortReason.stale, key: staleKey }, localEntries(commit.place.keys, this.#options));
+      return this.#lost(commit, { reason: AbortReason.stale, key: staleKey }, this.#knownEntries(commit.place.keys));
     }
     if (isReadOnly(commit)) return this.#readOnly.confirm(commit, true);
     const { writeObstacle } = this.#admission;
@@ -276,12 +294,20 @@ export class Commits {
     return isInTheWay;
   }
 
-  /** A key of which this replica has a newer version than the transaction has read. */
+  /** Null unless this node has something to say of each key. */
+  #knownEntries(keys: readonly Key[]): ReadEntry[] | null {
+    const recent = keys.map((key) => this.#recent?.entryOf(key));
+    const own = localEntries(keys.filter((_key, i) => recent[i] === undefined), this.#options);
+    return own && recent.map((entry) => entry ?? (own.shift() as ReadEntry));
+  }
+
+  /** A key of which this node knows a newer version than the transaction has read. */
   #staleKeyOf({ body: { readKeys, readVersions, readPartitions } }: PendingCommit): Key | null {
     const { topology, store } = this.#options;
     const isStale = (key: Key, i: number): boolean => {
       const partition = readPartitions[i] as number;
-      return topology.isMine(partition) && store.versions.newerThan(partition, key, readVersions[i] as Version) > 0;
+      if (!topology.present.isMine(partition)) return (this.#recent?.versionOf(key) ?? 0) > (readVersions[i] as Version);
+      return store.versions.newerThan(partition, key, readVersions[i] as Version) > 0;
     };
     return readKeys.find(isStale) ?? null;
   }
@@ -293,8 +319,9 @@ export class Commits {
     const isFollowed = this.#batches.add({
       number, protocolNumber, protocol, bytes, body, isAlone, deadlineAtMs,
       onOutcome: (decision, refusal) => {
-        if (decision === ABORT) this.#lost(commit, refusal);
-        else this.#answers.committed(commit, decision);
+        if (decision === ABORT) return this.#lost(commit, refusal);
+        this.#recent?.committed(body, decision, !commit.isOverwritten);
+        this.#answers.committed(commit, decision);
       },
       onOverwritten: () => void (commit.isOverwritten = true),
       onApplying: () => {

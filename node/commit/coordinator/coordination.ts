@@ -51,6 +51,8 @@ export interface Coordination {
   readonly members: readonly string[];
   readonly votes: MemberVote[];
   readonly startedAtMs: number;
+  /** When a majority of each group had voted OK; null before. */
+  majorityAtMs: number | null;
   /** How often some node was known to have lost its data then. */
   readonly dataLosses: number;
   /** Members that were sent the prepare and have not acknowledged the outcome. */
@@ -104,7 +106,7 @@ export function newCoordination(
     tallies: groups.map(({ members: { length }, majority }) => ({ size: length, majority, ok: 0, no: 0, absent: 0 })),
     members,
     votes: members.map(() => Vote.none),
-    startedAtMs, dataLosses,
+    startedAtMs, majorityAtMs: null, dataLosses,
     unacknowledged: new Set(), acknowledged: [],
     phase: 'voting', patience: 'fresh', sameTimestamp: true, maxTimestamp: 0,
     proposed: UNDECIDED, proposedAtMs: 0, acceptedBy: [], outcome: UNDECIDED, isAnswerDue: false,

@@ -5,6 +5,7 @@
  * transaction's protocol says. It proposes at most one value, at round 0. When its proposal is refused or goes
  * unanswered it lets go: from then on the transaction is a recoverer's, and the outcome is learned like anybody else's.
  */
+import type { Release } from '../../../client/wire/environment.ts';
 import { EventKind } from '../../../client/wire/events.ts';
 import {
   AbortReason, Tag, Vote, type Accepted, type Decide, type Decided, type Marks, type Rejected, type VoteMessage,
@@ -20,6 +21,7 @@ import { isQuorum } from '../protocols/protocol.ts';
 import {
   absent, assertCovered, countVote, isNo, newCoordination, refusalReasons, type Coordination, type CoordinationRequest, type MemberVote,
 } from './coordination.ts';
+import { firstPatience, learningPatience, type PatienceRule } from './patience.ts';
 
 export interface CoordinatorOptions {
   readonly topology: Topology;
@@ -28,6 +30,8 @@ export interface CoordinatorOptions {
   readonly incarnation: number;
   /** How long to wait for the last votes once majorities are there; longer if votes have been taking longer. */
   readonly fastCommitWaitMs: number;
+  /** The present one, unless told. */
+  readonly release?: Release;
   /** After this long without a decision the coordinator proposes to abort. */
   readonly prepareTimeoutMs: number;
   /** How long a proposal may go unanswered before the transaction is recovered instead. */
@@ -46,8 +50,7 @@ export class Coordinator {
   readonly #options: CoordinatorOptions;
   /** Undecided ones, and decided ones whose outcome some replica has not acknowledged. */
   readonly #coordinations = new Map<number, Coordination>();
-  /** Smoothed time from prepare to fast commit. */
-  #fastCommitMs = 0;
+  readonly #patience: PatienceRule;
   #undecided = 0;
   /** `tick` will be called by itself. */
   #waking = false;
@@ -59,6 +62,7 @@ export class Coordinator {
 
   constructor(options: CoordinatorOptions) {
     this.#options = options;
+    this.#patience = (options.release?.level === 1 ? firstPatience : learningPatience)(options.fastCommitWaitMs);
   }
 
   get undecidedCount(): number {
@@ -150,6 +154,7 @@ export class Coordinator {
     const member = coordination.members.indexOf(from);
     if (member < 0 || coordination.votes[member] !== Vote.none) return;
     countVote(coordination, member, vote, detail);
+    this.#noteMajority(coordination);
     const reason = refusalReasons[vote] ?? AbortReason.superseded;
     // What a client can do something about comes before what a replica is unable to.
     if (vote !== Vote.ok && (typeof reason !== 'string' || coordination.refusal.reason === AbortReason.timeout)) {
@@ -218,20 +223,23 @@ export class Coordinator {
     this.#countStranded();
   }
 
-  /** For how long the last votes are waited for. */
-  get #patienceMs(): number {
-    return Math.max(this.#options.fastCommitWaitMs, 2 * this.#fastCommitMs);
+  /** The wait for the last votes begins when majorities are there, however long these took. */
+  #noteMajority(coordination: Coordination): void {
+    if (coordination.majorityAtMs !== null || this.#patience.majorityAfter === undefined) return;
+    for (const { ok, majority } of coordination.tallies) if (ok < majority) return;
+    coordination.majorityAtMs = this.#options.nowMs();
+    this.#patience.majorityAfter(coordination.majorityAtMs - coordination.startedAtMs);
+    if (coordination.patience === 'waited') coordination.patience = 'fresh';
   }
 
   tick(): void {
     this.#waking = false;
     const now = this.#options.nowMs();
-    const waitMs = this.#patienceMs;
     for (const coordination of [...this.#coordinations.values()]) {
       if (coordination.phase === 'voting') {
         const ageMs = now - coordination.startedAtMs;
         const expired = ageMs >= this.#options.prepareTimeoutMs || now >= coordination.request.deadlineAtMs;
-        const patience = expired ? 'expired' : ageMs >= waitMs ? 'waited' : 'fresh';
+        const patience = expired ? 'expired' : this.#patience.isOver(coordination, now) ? 'waited' : 'fresh';
         if (patience === 'fresh') this.#wakeFor(coordination);
         if (patience === coordination.patience) continue;
         coordination.patience = patience;
@@ -297,7 +305,7 @@ export class Coordinator {
     if (after === undefined || this.#waking || coordination.patience !== 'fresh') return;
     if (coordination.votes.every((vote) => vote === Vote.none)) return;
     this.#waking = true;
-    after(Math.max(0, coordination.startedAtMs + this.#patienceMs - nowMs()), () => this.tick());
+    after(Math.max(0, this.#patience.endsAtMs(coordination) - nowMs()), () => this.tick());
   }
 
   #propose(coordination: Coordination, decision: Decision): void {
@@ -384,6 +392,6 @@ export class Coordinator {
     );
     if (decision === ABORT) counters[fast ? 'fastAborts' : 'slowAborts']++;
     else counters[fast ? 'fastCommits' : 'slowCommits']++;
-    if (fast && decision !== ABORT) this.#fastCommitMs += (this.#options.nowMs() - coordination.startedAtMs - this.#fastCommitMs) / 16;
+    if (fast && decision !== ABORT) this.#patience.fastCommitAfter?.(this.#options.nowMs() - coordination.startedAtMs);
   }
 }

@@ -15,7 +15,7 @@ import type { Timer } from '../../../client/wire/environment.ts';
 import { invariant } from '../../invariant.ts';
 import type { Disk } from '../../runtime/runtime.ts';
 import { blockBytes, seal, type Position } from './block.ts';
-import type { JournalRecord } from '../records.ts';
+import { commonRecords, type JournalRecord } from '../records.ts';
 import { Segments } from './segments.ts';
 import type { Survey } from './survey.ts';
 import type { DiskHealth } from '../disk-health.ts';
@@ -41,6 +41,8 @@ export interface JournalEnvironment {
   defer(action: () => void): void;
   after(delayMs: number, action: () => void): Timer;
   readonly diskHealth: DiskHealth;
+  /** Of the directory; level 1, unless told, whose programs know no common records. */
+  readonly format?: { readonly level: number };
   /** Files could not be renamed or removed. That is tried again with the next ones. */
   untrimmed(error: unknown): void;
   /** A batch is durable and its actions have run. */
@@ -160,7 +162,8 @@ export class Journal {
     if (this.#closed || this.#underWay !== null || !this.#waiting.some(({ forced }) => forced)) return;
     const batch = this.#waiting.shift() as Batch;
     this.#underWay = batch;
-    this.#attempt(packr.pack(batch.records));
+    const level = this.#environment.format?.level ?? 1;
+    this.#attempt(packr.pack(level > 1 ? commonRecords.pack(batch.records) : batch.records));
   }
 
   #attempt(payload: Buffer): void {

@@ -20,7 +20,7 @@
 import { Unpackr } from 'msgpackr';
 import type { Disk } from '../../runtime/runtime.ts';
 import { payloadAt, scan, sectorBytes, type Position, type Scan } from './block.ts';
-import type { JournalRecord } from '../records.ts';
+import { commonRecords, type CommonRecord, type JournalRecord } from '../records.ts';
 import { replaceNode, StoreError } from '../store-error.ts';
 
 const namePattern = /^journal-(\d{8,})\.log$/;
@@ -153,7 +153,7 @@ export function replayJournal(disk: Disk, { segments }: Survey, each: (record: J
     let offset = 0;
     for (const blockEnd of ends) {
       if (blockEnd > end) break;
-      for (const record of unpackr.unpack(payloadAt(file, offset)) as JournalRecord[]) {
+      for (const record of commonRecords.unpack(unpackr.unpack(payloadAt(file, offset)) as (JournalRecord | CommonRecord)[])) {
         each(record, sequence);
         count++;
       }

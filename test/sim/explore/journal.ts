@@ -3,10 +3,11 @@
  * version of each key. Flushing is the explorer's to do: what was entered in one turn reaches the disk as a whole.
  */
 import type { Key, Value, Version } from '../../../client/wire/transaction.ts';
-import type { JournalRecord } from '../../../node/store/records.ts';
+import { commonRecords, type JournalRecord } from '../../../node/store/records.ts';
 import type { Head } from '../../../node/store/store.ts';
 import type { LedgerStore } from '../../../node/commit/replica/ledger.ts';
 import type { ParticipantStore } from '../../../node/commit/replica/participant.ts';
+import type { Mistake } from './mistake.ts';
 
 interface Waiting {
   /** So many records must be durable first. */
@@ -34,12 +35,14 @@ export class MemoryStore implements LedgerStore, ParticipantStore {
   readonly #versions = new Map<Key, Version>();
   readonly #waiting: Waiting[] = [];
   readonly #honest: boolean;
+  readonly #writes: Mistake['writes'];
   #sameTurn = false;
   #running = false;
   #appended: number;
 
   /** One that is not honest says that all is durable before it is. */
-  constructor(durable: readonly JournalRecord[], honest: boolean) {
+  constructor(durable: readonly JournalRecord[], honest: boolean, writes?: Mistake['writes']) {
+    this.#writes = writes;
     this.durable = [...durable];
     this.#appended = durable.length;
     this.#honest = honest;
@@ -67,7 +70,8 @@ export class MemoryStore implements LedgerStore, ParticipantStore {
 
   /** Makes the oldest volatile turn durable and does what waited for that. */
   flush(): void {
-    this.durable.push(...(this.volatile.shift() ?? []));
+    const records = this.volatile.shift() ?? [];
+    this.durable.push(...commonRecords.unpack(commonRecords.pack(this.#writes?.(records) ?? records)));
     this.#running = true;
     while (this.#waiting.length > 0 && this.#waiting[0]!.records <= this.durable.length) this.#waiting.shift()!.action();
     this.#running = false;

@@ -5,12 +5,14 @@
  * Time stands still but in the events of timers, and leaps in them: an attempt is waited for not at all, some time, or
  * for ever. Chance always says 0: all it would choose here is how long a pause lasts, and that is the explorer's choice.
  */
+import { messageBundles } from '../../../client/wire/bundles.ts';
 import { Tag, Vote, type Message } from '../../../client/wire/messages.ts';
 import { UNDECIDED, type Decision, type TxnId } from '../../../client/wire/transaction.ts';
 import { Loopback, type Outbox } from '../../../node/membership/outbox.ts';
 import type { Topology } from '../../../node/membership/topology.ts';
 import { Kind, type JournalRecord } from '../../../node/store/records.ts';
 import { Batches } from '../../../node/commit/coordinator/batches.ts';
+import { Rounds } from '../../../node/commit/coordinator/rounds.ts';
 import { HybridClock } from '../../../node/commit/clock.ts';
 import { CommitCore } from '../../../node/commit/core.ts';
 import { Ledger } from '../../../node/commit/replica/ledger.ts';
@@ -60,7 +62,7 @@ export const firstJournal = ({ nodes }: Scope): JournalRecord[] => nodes.map((no
 
 /** A ledger with its store and clock, as a restart makes them of a journal. */
 export function restore(topology: Topology, journal: readonly JournalRecord[], nowMs: () => number, mistake: Mistake | null, hearing: () => Message | null = () => null): { store: MemoryStore; ledger: Ledger; clock: HybridClock } {
-  const store = new MemoryStore(journal, mistake?.hasty !== true);
+  const store = new MemoryStore(journal, mistake?.hasty !== true, mistake?.writes);
   const clock = new HybridClock({ monotonicMs: nowMs, wallMs: () => wallMs });
   const ledger = new Ledger({ topology, store, clock, nowMs, outcomeRetentionMs: Number.MAX_SAFE_INTEGER });
   mistake?.spoils?.(ledger, hearing);
@@ -117,7 +119,10 @@ export class Life {
       },
     };
     this.core = new CommitCore(shared);
-    this.#batches = new Batches({ ...shared, coordinator: { start: (start) => this.#depart(start) } });
+    // An outcome that is held back is one that is long on its way, and no round follows for which a timer would matter.
+    const peers = { holdOutcomes() {}, releaseOutcomes() {} };
+    const rounds = happening.scope.isRound ? new Rounds({ ...shared, peers, crowdMin: 1, after: () => ({ cancel() {} }) }) : undefined;
+    this.#batches = new Batches({ ...shared, rounds, coordinator: { start: (start) => this.#depart(start) } });
   }
 
   /** A node makes its new life durable before it listens. */
@@ -133,6 +138,14 @@ export class Life {
     else this.#loopback.during(() => this.#enter(event));
     while (this.#deferred.length > 0) this.#deferred.shift()!();
     this.store.endTurn();
+    if (this.#happening.scope.isRound) this.#bundle();
+  }
+
+  #bundle(): void {
+    this.said = this.#happening.scope.nodes.flatMap((node) => {
+      const messages = this.said.flatMap(([to, message]) => (to === node ? [message] : []));
+      return messageBundles.pack(messages).map((message) => [node, message] as const);
+    });
   }
 
   /** The transaction's name, if it is begun; a plan's number is its own in all lives of its coordinator. */
@@ -147,7 +160,8 @@ export class Life {
       case 'deliver':
         return this.#handle(nodes[event.from] as string, event.incarnation, event.message);
       case 'start':
-        return this.#start(event.batch, event.body);
+        if (!this.#happening.scope.isRound) return this.#start(event.batch, event.body);
+        return this.#happening.bodies.ofRound().forEach((body, batch) => this.#start(batch, body));
       case 'recover':
       case 'ask':
         return this.#recover(event.plan, event.incarnation, event.kind === 'ask');
@@ -194,7 +208,7 @@ export class Life {
       for (const version of versions) this.clock.observe(version);
       this.#batches.add({
         number: plan + 1, protocolNumber, protocol: protocols[protocolNumber] as CommitProtocol,
-        bytes, body: this.ledger.parse(bytes), deadlineAtMs: Number.POSITIVE_INFINITY,
+        bytes, body: this.ledger.parse(bytes), deadlineAtMs: Number.POSITIVE_INFINITY, isAlone: this.#happening.scope.isRound,
         onOutcome: (decision) => void this.facts.push({ plan, decision }),
         onHandedOver: () => {},
       });
@@ -271,8 +285,10 @@ export class Life {
   }
 
   #handle(from: string, incarnation: number, message: Message): void {
-    this.#hearing = message;
-    this.core.step(from, message, incarnation);
+    for (const part of messageBundles.unpack([message])) {
+      this.#hearing = part;
+      this.core.step(from, part, incarnation);
+    }
     this.#hearing = null;
   }
 }

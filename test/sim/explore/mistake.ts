@@ -13,6 +13,8 @@ export interface Mistake {
   readonly rule?: (rule: CommitProtocol) => CommitProtocol;
   /** Which records of the journal a restart finds. */
   readonly keeps?: (record: JournalRecord) => boolean;
+  /** What reaches the disk in place of the records of one turn. */
+  readonly writes?: (records: readonly JournalRecord[]) => JournalRecord[];
   /** Everything counts as durable at once. */
   readonly hasty?: boolean;
   /** Makes something wrong with a replica's memory. `hearing`: what it is being told, if it is. */

@@ -9,6 +9,7 @@ import { dtp as dtpRule } from '../../../node/commit/protocols/dtp.ts';
 import { coordinatorAlone, highestAccepted, type Progress, type Step } from '../../../node/commit/protocols/protocol.ts';
 import { batchMistakes } from './batch-mistakes.ts';
 import type { Mistake } from './mistake.ts';
+import { roundMistakes } from './round-mistakes.ts';
 
 const voting = ({ proposed }: Progress): boolean => proposed === UNDECIDED;
 const decide = (decision: Decision) => ({ kind: 'decide', decision }) as const;
@@ -106,6 +107,7 @@ export const mistakes = {
       Math.max(...heard.map(({ accepted }) => accepted?.decision ?? ABORT), highestAccepted(heard) ?? rule.recover(heard, groups))) }),
   },
   ...batchMistakes,
+  ...roundMistakes,
 } as const satisfies Readonly<Record<string, Mistake>>;
 
 export type MistakeName = keyof typeof mistakes;

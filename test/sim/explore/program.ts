@@ -41,6 +41,22 @@ const ofBatches: readonly Run[] = [
   run('overlap/convoy', { crashes: 1, recoveries: 1, delays: 1, promptDisk: true }),
 ];
 
+const ofRounds: readonly Run[] = [
+  run('two/round', { crashes: 1, marks: 1 }),
+  run('two/round', { breaks: 1, asks: 1 }),
+  run('two/clash', { crashes: 1, recoveries: 1, promptDisk: true }),
+  run('three/round', { crashes: 1 }),
+  run('chain/wide', { crashes: 1 }),
+  run('chain/round', { marks: 1 }),
+  run('chain/clash', { recoveries: 1, delays: 2 }),
+  run('overlap/wide', { crashes: 1, recoveries: 1, delays: 1, promptDisk: true }),
+  run('guest/clash', { crashes: 1, asks: 1, delays: 1, promptDisk: true }),
+  ...(['2pc', 'o2pc', '3pc'] as const).flatMap((sibling) => [
+    run('chain/wide', { protocols: [sibling], crashes: 1 }),
+    run('two/round', { protocols: [sibling, 'dtp'], crashes: 1 }),
+  ]),
+];
+
 const ofSiblings: readonly Run[] = (['2pc', 'o2pc', '3pc'] as const).flatMap((sibling) => [
   run('three/update', { protocols: [sibling] }),
   run('three/alone', { protocols: [sibling], crashes: 1, breaks: 1 }),
@@ -60,7 +76,7 @@ const ofPairs: readonly Run[] = [
 ];
 
 /** Bounds as wide as a minute or so allows for each. */
-export const program: readonly Run[] = [...ofDtp, ...ofBatches, ...ofSiblings, ...ofPairs];
+export const program: readonly Run[] = [...ofDtp, ...ofBatches, ...ofRounds, ...ofSiblings, ...ofPairs];
 
 /** For each mistake a search that soon comes to it. */
 export const shows: Readonly<Record<MistakeName, Run>> = {
@@ -86,6 +102,13 @@ export const shows: Readonly<Record<MistakeName, Run>> = {
   'part-recovered-alone': run('two/batch', { asks: 1 }),
   'votes-past-promised-part': run('three/batch', { asks: 1, delays: 2, promptDisk: true }),
   'part-not-retained': run('two/batch', { asks: 1, marks: 1 }),
+  'checked-before-locked': run('two/clash'),
+  'refusals-are-no-exceptions': run('two/clash'),
+  'one-timestamp-in-the-record': run('two/round'),
+  'one-decision-for-all': run('chain/round'),
+  'one-acknowledgement-for-all': run('chain/round'),
+  'recovered-by-another-part': run('two/clash', { crashes: 1 }),
+  'forgotten-with-its-first-part': run('chain/round', { marks: 1 }),
   'log-is-skipped': run('two/alone', { protocols: ['2pc'], crashes: 1 }),
   'replicas-decide': run('three/alone', { protocols: ['2pc'], crashes: 1, recoveries: 1, delays: 1 }),
   'vote-is-never-forced': run('two/alone', { protocols: ['o2pc'], crashes: 1 }),

@@ -26,6 +26,8 @@ export interface Scope {
   readonly plans: readonly Plan[];
   /** What travels together, plan by plan in ascending order; one alone is a batch of one. In the name of the last a batch is committed. */
   readonly batches: readonly (readonly number[])[];
+  /** All batches leave at once, as the parts of a round, and what is said of them in one turn travels in bundles. */
+  readonly isRound: boolean;
 }
 
 interface Layout {
@@ -45,6 +47,8 @@ interface Conflict {
   readonly transactions: readonly { readonly reads: string; readonly writes: string; readonly batch?: number }[];
   /** All of it is the first coordinator's. */
   readonly isOfOne?: boolean;
+  /** The same, and all leave in one round. */
+  readonly isRound?: boolean;
 }
 
 /** By name: where the keys x and y lie; read watermarks are kept by partition, and theirs are two. */
@@ -71,6 +75,15 @@ export const conflicts: Readonly<Record<string, Conflict>> = {
     transactions: [{ reads: '', writes: 'x', batch: 0 }, { reads: '', writes: 'y', batch: 1 }, { reads: '', writes: 'z', batch: 0 }] },
   company: { says: 'two that travel together, and one that writes what one of them writes', transactions: [{ reads: '', writes: 'x', batch: 0 }, { reads: 'z', writes: 'z', batch: 0 }, { reads: '', writes: 'x', batch: 1 }] },
   convoy: { says: 'two that travel together, and one that reads what one of them writes, and writes what the other one does and a key besides', transactions: [{ reads: 'x', writes: 'x', batch: 0 }, { reads: '', writes: 'z', batch: 0 }, { reads: 'x', writes: 'yz', batch: 1 }] },
+  round: { says: 'two parts of a round, apart', isRound: true, transactions: [{ reads: 'x', writes: 'x' }, { reads: '', writes: 'y' }] },
+  wide: {
+    says: 'two parts of a round, one of them on both keys', isRound: true,
+    transactions: [{ reads: 'xy', writes: 'yx' }, { reads: '', writes: 'z' }],
+  },
+  clash: {
+    says: 'two parts of a round that want the same key', isRound: true,
+    transactions: [{ reads: 'x', writes: 'x' }, { reads: 'x', writes: 'yx' }],
+  },
 };
 
 const partitions = 16;
@@ -97,11 +110,11 @@ export function scopeOf(name: string): Scope {
   const batchOf = conflict.transactions.map(({ batch }, i) => batch ?? i);
   const keys = letters.map(keyOf);
   return {
-    name, nodes, topologies, keys, letters,
+    name, nodes, topologies, keys, letters, isRound: conflict.isRound === true,
     groups: keys.map((key) => topology.groupOf(topology.partitionOf(key)).members.map((member) => nodes.indexOf(member))),
     plans: conflict.transactions.map(({ reads, writes }, i) => {
       const batch = batchOf[i] as number;
-      return { coordinator: layout.coordinators[conflict.isOfOne === true ? 0 : batch] as number, batch, reads: [...reads].map(keyOf), writes: [...writes].map(keyOf) };
+      return { coordinator: layout.coordinators[(conflict.isOfOne ?? conflict.isRound) === true ? 0 : batch] as number, batch, reads: [...reads].map(keyOf), writes: [...writes].map(keyOf) };
     }),
     batches: [...new Set(batchOf)].map((batch) => batchOf.flatMap((each, plan) => (each === batch ? [plan] : []))),
   };
@@ -142,6 +155,12 @@ export class Bodies {
     const known = this.#bodies.findIndex((body) => body.name === name);
     if (known >= 0) return known;
     return this.#bodies.push({ name, parts: parts.map((part) => ({ ...part, bytes: this.#encode(part.plan, part.versions) })) }) - 1;
+  }
+
+  /** The bodies of all batches, where nothing was written before they read. */
+  ofRound(): number[] {
+    const { batches, plans } = this.#scope;
+    return batches.map((own, batch) => this.of(batch, own.flatMap((plan) => (plans[plan] as Plan).reads.map(() => 0))));
   }
 
   parts(body: number): BatchBody['parts'] {

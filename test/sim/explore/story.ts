@@ -31,7 +31,8 @@ function line(world: World, state: State, code: Action): string {
   const a = firstOf(code);
   switch (actOf(code)) {
     case Act.start: {
-      const parts = world.bodies.parts(secondOf(code)).map(({ plan, versions }) => {
+      const bodies = world.scope.isRound ? world.bodies.ofRound() : [secondOf(code)];
+      const parts = bodies.flatMap((body) => world.bodies.parts(body)).map(({ plan, versions }) => {
         const { reads, writes } = plans[plan]!;
         const read = reads.map((key, i) => `${letter(key)} of version ${versions[i]}`).join(' and ');
         return `T${plan + 1}, which ${read === '' ? '' : `has read ${read} and `}writes ${writes.map((key) => letter(key)).join(' and ')}`;

@@ -225,7 +225,9 @@ export class World implements Judged {
 
   #start(next: State, batch: number, body: number): string | null {
     const { coordinator } = this.#firstOf(batch);
-    next[this.#begun + batch] = ((body + 1) << incarnationBits) | this.view(next, coordinator).incarnation;
+    for (const [each, its] of this.scope.isRound ? this.bodies.ofRound().entries() : [[batch, body] as const]) {
+      next[this.#begun + each] = ((its + 1) << incarnationBits) | this.view(next, coordinator).incarnation;
+    }
     const answered = next[this.#flags]! >> this.scope.batches.length;
     if ((answered & ~(1 << batch)) !== 0) next[this.#flags]! |= 1 << batch;
     return this.#step(next, coordinator, event(Kind.start, batch, body));
@@ -302,6 +304,7 @@ export class World implements Judged {
 
   /** A client may have read any version that some replica has, or nothing yet. */
   #beginnings(state: State, batch: number, into: Action[]): void {
+    if (this.scope.isRound && batch > 0) return;
     let choices: Version[][] = [[]];
     for (const key of this.scope.batches[batch]!.flatMap((plan) => this.scope.plans[plan]!.reads)) {
       const at = this.scope.keys.indexOf(key);

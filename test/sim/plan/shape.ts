@@ -50,7 +50,7 @@ function drawTiming(random: Random): Partial<Timing> {
   const orphanRecoveryDelayMs = random.pick([10, 100, 1_000]);
   const tickIntervalMs = random.pick([5, 20, 30]);
   return {
-    heartbeatIntervalMs, orphanRecoveryDelayMs, tickIntervalMs,
+    heartbeatIntervalMs, orphanRecoveryDelayMs, tickIntervalMs, gatherWindowMs: 5 * tickIntervalMs,
     // As short as may be, so that recoverers get in each other's way; and long.
     recoveryDelayMs: random.pick([Math.max(3 * heartbeatIntervalMs, orphanRecoveryDelayMs), 1_500, 5_000]),
     fastCommitWaitMs: random.pick([0, 5, 20, 90]),

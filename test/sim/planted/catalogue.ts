@@ -7,6 +7,7 @@ import { decidingBugs } from './bugs/deciding.ts';
 import { forgettingBugs } from './bugs/forgetting.ts';
 import { healingBugs } from './bugs/healing.ts';
 import { rememberingBugs } from './bugs/remembering.ts';
+import { roundBugs } from './bugs/rounds.ts';
 import { stoppingBugs } from './bugs/stopping.ts';
 import { storingBugs } from './bugs/storing.ts';
 import { tellingBugs } from './bugs/telling.ts';
@@ -15,5 +16,5 @@ import { votingBugs } from './bugs/voting.ts';
 
 export const catalogue: readonly PlantedBug[] = [
   ...decidingBugs, ...votingBugs, ...rememberingBugs, ...storingBugs, ...healingBugs, ...forgettingBugs, ...collectingBugs, ...batchBugs,
-  ...cachingBugs, ...stoppingBugs, ...tellingBugs, ...upgradingBugs,
+  ...roundBugs, ...cachingBugs, ...stoppingBugs, ...tellingBugs, ...upgradingBugs,
 ];

@@ -4,6 +4,7 @@
  */
 import type { Mixture } from '../plan/releases.ts';
 import { runSeed } from '../run.ts';
+import { tryIndependence } from './independence.ts';
 
 export interface SeedReport {
   readonly seed: number;
@@ -15,12 +16,14 @@ export interface SeedReport {
 const failuresMax = 5;
 const failureLengthMax = 600;
 
-const releases = process.argv[2] as Mixture;
+const releases = process.argv[2] as Mixture | 'independence';
 const [first, count] = process.argv.slice(3, 5).map(Number) as [number, number];
 const faults = process.argv[5]?.split(',').filter((name) => name !== '');
 for (let i = 0; i < count; i++) {
   const seed = first + i;
-  const { workload, failures } = await runSeed({ seed: String(seed), faults, releases });
+  const { workload, failures } = releases === 'independence'
+    ? { workload: releases, failures: await tryIndependence(seed) }
+    : await runSeed({ seed: String(seed), faults, releases });
   const shortened = failures.slice(0, failuresMax).map((failure) => failure.slice(0, failureLengthMax));
   const report: SeedReport = { seed, workload, failures: shortened };
   process.stdout.write(`${JSON.stringify(report)}\n`);

@@ -10,7 +10,8 @@ export interface Seeds {
   readonly count: number;
   /** The classes of faults to have; without, each seed draws its own. */
   readonly faults?: readonly string[] | undefined;
-  readonly releases: Mixture;
+  /** Of drawn runs; or a trial in their place. */
+  readonly releases: Mixture | 'independence';
 }
 
 export interface Catch {

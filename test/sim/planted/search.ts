@@ -20,7 +20,7 @@ export const oneLine = (text: string, length: number): string => text.replace(/\
 export async function examine(trees: Trees, bug: PlantedBug, search: Search, say: Say): Promise<Catch | null> {
   const { isKnownFirst, from, seeds, faults = bug.faults } = search;
   const tree = trees.plant(bug);
-  const releases = bug.releases ?? 'first';
+  const releases = bug.trial ?? bug.releases ?? 'first';
   const tell = (line: string): void => say(`  ${bug.name}: ${line}`);
   const among = (range: Omit<Seeds, 'releases'>): Promise<Catch | null> => firstCatch(tree, trees.bare, { ...range, releases }, tell);
   try {

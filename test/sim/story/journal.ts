@@ -1,7 +1,7 @@
 /** What a node writes to its journal: the changes of its state that outlive it. */
 import { Unpackr } from 'msgpackr';
 import { payloadAt } from '../../../node/store/journal/block.ts';
-import { Kind, type JournalRecord } from '../../../node/store/records.ts';
+import { commonRecords, Kind, type JournalRecord } from '../../../node/store/records.ts';
 import { body, decision, version } from './parts.ts';
 
 const unpackr = new Unpackr({ useRecords: false });
@@ -9,7 +9,7 @@ const unpackr = new Unpackr({ useRecords: false });
 /** The records of a block as it was written. */
 export function blockInWords(block: Buffer): string {
   const records = unpackr.unpack(payloadAt(block, 0)) as JournalRecord[];
-  return records.map(recordInWords).join('  +  ');
+  return commonRecords.unpack(records).map(recordInWords).join('  +  ');
 }
 
 function recordInWords(record: JournalRecord): string {

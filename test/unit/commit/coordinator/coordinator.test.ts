@@ -141,6 +141,7 @@ describe('a transaction of two groups', () => {
     expect(only(bench.outbox.take(), Tag.accept)).toEqual([]);
     const others = secondMembers.filter((node) => node !== shared);
     bench.vote(others[0] as string, 1, Vote.ok);
+    bench.pass(20);
     expect(only(bench.outbox.take(), Tag.accept).map(([to]) => to)).toEqual(firstMembers);
   });
 

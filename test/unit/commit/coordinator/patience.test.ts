@@ -63,6 +63,22 @@ describe('the patience of a coordinator', () => {
     expect(bench.decisions).toEqual([100]);
   });
 
+  it('learns that votes take longer though no commit is fast, but not from one replica that is slow', () => {
+    const isFastInTheEnd = (majorityMs: number, lastMs: number): boolean => {
+      const bench = new Bench();
+      for (let number = 1; number <= 50; number++) {
+        bench.outbox.take();
+        bench.start(number);
+        bench.pass(majorityMs);
+        for (const node of ['n1', 'n2']) bench.vote(node, number, Vote.ok);
+        bench.pass(lastMs - majorityMs);
+        bench.vote('n3', number, Vote.ok);
+      }
+      return only(bench.outbox.take(), Tag.accept).length === 0;
+    };
+    expect([isFastInTheEnd(30, 60), isFastInTheEnd(2, 60)]).toEqual([true, false]);
+  });
+
   it('waits longer for the last vote when votes have been taking longer', () => {
     const bench = new Bench();
     for (let number = 1; number <= 200; number++) {

@@ -1,0 +1,88 @@
+/** Rounds on seven nodes under virtual time: what they save, and that all else goes through them as it does without. */
+import { describe, expect, it } from 'vitest';
+import type { Database } from '../../client/index.ts';
+import { commitProtocols } from '../../client/wire/protocols.ts';
+import { tryIndependence } from '../sim/planted/independence.ts';
+import { simulate, type Simulation } from '../sim/testing.ts';
+
+interface Told {
+  frames: { received: number; messagesSpared: number };
+  messages: Record<string, number>;
+  transactions: { slowCommits: number; fastAborts: number; commits: { requests: number } };
+}
+
+const seven = { nodes: 7, gathering: true };
+const sum = (numbers: number[]): number => numbers.reduce((all, each) => all + each, 0);
+const times = <T>(count: number, each: (i: number) => Promise<T>) => Promise.all(Array.from({ length: count }, (_, i) => each(i)));
+
+function transfer(db: Database, from: number, to: number, options = {}): Promise<void> {
+  return db.transaction(async (tx) => {
+    const [one = 0, other = 0] = await tx.getMany<number | undefined>([[from], [to]]);
+    tx.set([from], one - 1);
+    tx.set([to], other + 1);
+  }, options);
+}
+
+/** Of each call, once the cluster has got used to the load. */
+async function costOf({ db, cluster, sleep }: Simulation, callers: number, call: (caller: number, nth: number) => Promise<unknown>) {
+  const look = async () => ({ nodes: await db.status() as unknown as Told[], calls });
+  let [calls, isOver] = [0, false];
+  // Calls take the test's time, and few will do for getting used to them.
+  const far = cluster.slow(cluster.nodes, 40);
+  const work = times(callers, async (caller) => {
+    while (!isOver) await call(caller, calls++);
+  });
+  await sleep(1_200);
+  far.heal();
+  cluster.slow(cluster.nodes, callers / 64);
+  const before = await sleep(120).then(look);
+  const after = await sleep(80).then(look);
+  isOver = true;
+  await work;
+  const shares = (of: (node: Told) => number) => (
+    after.nodes.map((node, i) => (of(node) - of(before.nodes[i] as Told)) / (after.calls - before.calls)));
+  return {
+    frames: sum(shares(({ frames }) => frames.received)),
+    messages: sum(shares(({ messages, frames }) => sum(Object.values(messages)) - frames.messagesSpared)),
+    slow: sum(shares(({ transactions }) => transactions.slowCommits)),
+    refused: sum(shares(({ transactions }) => transactions.fastAborts)),
+    coordinated: shares(({ transactions }) => transactions.commits.requests),
+  };
+}
+
+describe('on seven nodes', () => {
+  it('64 callers share frames at one coordinator', async () => {
+    const { result } = await simulate(seven, (run) => costOf(run, 64, (_caller, nth) => run.db.set([nth], 1)));
+    expect(result.frames).toBeLessThan(0.5);
+    expect(result.coordinated.slice(1)).toEqual([0, 0, 0, 0, 0, 0]);
+  });
+
+  it('many more are spread over all', async () => {
+    const { result } = await simulate(seven, (run) => costOf(run, 600, (_caller, nth) => run.db.set([nth % 5_000], 1)));
+    expect(Math.min(...result.coordinated)).toBeGreaterThan(0.1);
+  });
+
+  it('transfers share messages, and those that meet are told so without a vote', async () => {
+    const { result } = await simulate(seven, (run) => costOf(run, 64, (caller) => transfer(run.db, caller, 64 + run.random.below(200))));
+    expect(result.messages).toBeLessThan(2);
+    expect(result.slow).toBe(0);
+    expect(result.refused).toBeLessThan(0.02);
+  });
+});
+
+describe.each(commitProtocols)('the parts of a round under %s', (protocol) => {
+  it('delay and abort nobody else', async () => expect(await tryIndependence(1, protocol)).toEqual([]));
+
+  it('happen once each, wherever a test has a node die in it', async () => {
+    await simulate({ nodes: 7 }, async ({ db, cluster }) => {
+      const moments = ['send prepare', 'receive prepare', 'send vote', 'receive vote', 'send decide', 'receive decide'];
+      for (const [i, moment] of moments.entries()) {
+        const node = `n${i + 1}`;
+        const death = cluster.crashAt(node, moment, { when: moment.startsWith('send') ? 'after' : 'before' });
+        const work = times(70, (from) => transfer(db, from, 70 + from, { protocol, timeoutMs: 60_000 }));
+        await Promise.all([work, death.then(() => cluster.restart(node))]);
+      }
+      expect(await times(140, (key) => db.get([key]))).toEqual([...Array<number>(70).fill(-6), ...Array<number>(70).fill(6)]);
+    });
+  });
+});
