@@ -2,7 +2,8 @@
  * What a call costs by the number of nodes: processor time of all processes, and what causes it.
  *
  * A process is dear until V8 has compiled what it runs, and of several on one machine each gets a share of it. So the warm-up lasts until
- * every node has had the same processor time, however long that takes.
+ * every node has had the same processor time, however long that takes. And machines differ from minute to minute, so all clusters are up
+ * at once and take the load in turns.
  */
 import { connect, type Database, type NodeStatus } from '../../client/index.ts';
 import { LocalCluster } from '../cluster.ts';
@@ -11,9 +12,19 @@ import { spreadOf, type Spread } from '../report/spread.ts';
 import { processorMs } from '../usage.ts';
 import type { WorkloadName } from '../workloads/registry.ts';
 
+/** Before each turn: a cluster that has been idle takes up to a second to settle who coordinates. */
+const leadInMs = 1_200;
+
+export interface GrowthLoad {
+  readonly name: string;
+  callersOf(nodes: number): number;
+}
+
 export interface GrowthOptions {
-  readonly workload: WorkloadName;
-  readonly callers: number;
+  /** The others are compared with the first. */
+  readonly nodes: readonly number[];
+  readonly workloads: readonly WorkloadName[];
+  readonly loads: readonly GrowthLoad[];
   readonly keys: number;
   readonly valueBytes: number;
   /** Processor time that each node has had before it counts. */
@@ -26,28 +37,32 @@ export interface GrowthOptions {
 export interface GrowthFigures {
   readonly nodes: number;
   readonly workload: WorkloadName;
+  readonly load: string;
   readonly callers: number;
   readonly perSecond: Spread;
   readonly processorUs: Spread;
+  /** Its processor time against that on the first cluster, turn by turn. */
+  readonly ratio: Spread;
   /** That nodes have received, from clients too. */
   readonly frames: number;
-  /** Between nodes. */
+  /** Between nodes; a bundle is one. */
   readonly messages: number;
   readonly flushes: number;
   /** Transactions that were decided in a second round. */
   readonly slowShare: number;
   readonly batchSize: number;
+  readonly roundSize: number;
   readonly errors: number;
 }
 
 interface Told extends NodeStatus {
-  readonly frames?: { readonly received: number };
+  readonly frames?: { readonly received: number; readonly messagesSpared: number };
   readonly messages?: Readonly<Record<string, number>>;
   readonly store?: { readonly flushes: number };
-  readonly transactions?: Readonly<Record<'fastCommits' | 'slowCommits', number>>;
+  readonly transactions?: Readonly<Record<'fastCommits' | 'slowCommits', number>> & { readonly commits: { readonly rounds: number } };
 }
 
-const counted = ['frames', 'messages', 'flushes', 'fast', 'slow'] as const;
+const counted = ['frames', 'messages', 'flushes', 'fast', 'slow', 'rounds'] as const;
 type Counts = Readonly<Record<(typeof counted)[number], number>>;
 
 function countsOf(nodes: readonly NodeStatus[]): Counts {
@@ -55,10 +70,12 @@ function countsOf(nodes: readonly NodeStatus[]): Counts {
   const sum = (of: (node: Told) => number | undefined): number => told.reduce((all, node) => all + (of(node) ?? Number.NaN), 0);
   return {
     frames: sum(({ frames }) => frames?.received),
-    messages: sum(({ messages }) => Object.values(messages ?? {}).reduce((all, sent) => all + sent, 0)),
+    messages: sum(({ messages }) => Object.values(messages ?? {}).reduce((all, sent) => all + sent, 0))
+      - sum(({ frames }) => frames?.messagesSpared),
     flushes: sum(({ store }) => store?.flushes),
     fast: sum(({ transactions }) => transactions?.fastCommits),
     slow: sum(({ transactions }) => transactions?.slowCommits),
+    rounds: sum(({ transactions }) => transactions?.commits.rounds),
   };
 }
 
@@ -70,52 +87,96 @@ interface Turn {
   readonly counts: Counts;
 }
 
-export async function measureGrowth(nodes: number, options: readonly GrowthOptions[]): Promise<GrowthFigures[]> {
-  const cluster = await LocalCluster.start({ size: nodes });
-  const load = new Load();
-  const db = await connect({ nodes: cluster.urls });
-  try {
-    const figures: GrowthFigures[] = [];
-    for (const each of options) {
-      const { workload, keys, valueBytes, callers, warmMs, turns, turnMs } = each;
-      await load.prepare({ target: 'dtp', urls: cluster.urls }, workload, { keys, valueBytes, distribution: 'uniform' });
-      const spentMs = (): number => Math.min(...cluster.nodes.map(({ pid }) => processorMs(pid)));
-      for (const fromMs = spentMs(); spentMs() - fromMs < warmMs;) await load.run({ callers, warmUpMs: 0, measureMs: turnMs });
-      const measured: Turn[] = [];
-      for (let turn = 0; turn < turns; turn++) measured.push(await measureTurn(cluster, load, db, each));
-      figures.push(figuresOf(nodes, each, measured));
-      const faults = await load.verify();
-      if (faults.length > 0) throw new Error(`${nodes} nodes lost something: ${faults.slice(0, 5).join('; ')}`);
-    }
-    return figures;
-  } finally {
-    await db.close();
-    await load.stop();
-    await cluster.stop();
+/** A cluster of one size, with its client. */
+class Subject {
+  readonly nodes: number;
+  readonly #cluster: LocalCluster;
+  readonly #db: Database;
+  readonly #load = new Load();
+
+  constructor(cluster: LocalCluster, db: Database) {
+    this.nodes = cluster.nodes.length;
+    this.#cluster = cluster;
+    this.#db = db;
+  }
+
+  async warmUp(workload: WorkloadName, callers: number, { keys, valueBytes, warmMs, turnMs }: GrowthOptions): Promise<void> {
+    await this.#load.prepare({ target: 'dtp', urls: this.#cluster.urls }, workload, { keys, valueBytes, distribution: 'uniform' });
+    const untilMs = this.#cluster.nodes.map(({ pid }) => [pid, processorMs(pid) + warmMs] as const);
+    while (untilMs.some(([pid, ms]) => processorMs(pid) < ms)) await this.#load.run({ callers, warmUpMs: 0, measureMs: turnMs });
+  }
+
+  async turn(callers: number, turnMs: number): Promise<Turn> {
+    const pids = [...this.#cluster.nodes.map(({ pid }) => pid), ...Object.values(this.#load.processes)];
+    const usedMs = (): number => pids.reduce((sum, pid) => sum + processorMs(pid), 0);
+    await this.#load.run({ callers, warmUpMs: 0, measureMs: leadInMs });
+    const before = countsOf(await this.#db.status());
+    const beforeMs = usedMs();
+    const { calls, perSecond, errors } = await this.#load.run({ callers, warmUpMs: 0, measureMs: turnMs });
+    const processorUs = ((usedMs() - beforeMs) * 1_000) / calls;
+    const after = countsOf(await this.#db.status());
+    const counts = Object.fromEntries(counted.map((name) => [name, after[name] - before[name]])) as Counts;
+    return { calls, perSecond, processorUs, counts, errors: Object.values(errors).reduce((sum, count) => sum + count, 0) };
+  }
+
+  async verify(): Promise<void> {
+    const faults = await this.#load.verify();
+    if (faults.length > 0) throw new Error(`${this.nodes} nodes lost something: ${faults.slice(0, 5).join('; ')}`);
+  }
+
+  async stop(): Promise<void> {
+    await this.#db.close();
+    await this.#load.stop();
+    await this.#cluster.stop();
   }
 }
 
-async function measureTurn(cluster: LocalCluster, load: Load, db: Database, { callers, turnMs }: GrowthOptions): Promise<Turn> {
-  const pids = [...cluster.nodes.map(({ pid }) => pid), ...Object.values(load.processes)];
-  const usedMs = (): number => pids.reduce((sum, pid) => sum + processorMs(pid), 0);
-  const before = countsOf(await db.status());
-  const beforeMs = usedMs();
-  const { calls, perSecond, errors } = await load.run({ callers, warmUpMs: 0, measureMs: turnMs });
-  const processorUs = ((usedMs() - beforeMs) * 1_000) / calls;
-  const after = countsOf(await db.status());
-  const counts = Object.fromEntries(counted.map((name) => [name, after[name] - before[name]])) as Counts;
-  return { calls, perSecond, processorUs, counts, errors: Object.values(errors).reduce((sum, count) => sum + count, 0) };
+export async function measureGrowth(options: GrowthOptions, say: (line: string) => void): Promise<GrowthFigures[]> {
+  const subjects: Subject[] = [];
+  try {
+    for (const size of options.nodes) {
+      const cluster = await LocalCluster.start({ size });
+      subjects.push(new Subject(cluster, await connect({ nodes: cluster.urls })));
+    }
+    const figures: GrowthFigures[] = [];
+    for (const workload of options.workloads) {
+      for (const subject of subjects) {
+        say(`${workload}: ${subject.nodes} nodes warm up ...`);
+        await subject.warmUp(workload, (options.loads[0] as GrowthLoad).callersOf(subject.nodes), options);
+      }
+      for (const load of options.loads) {
+        say(`${workload}: ${load.name} ...`);
+        figures.push(...await compare(subjects, workload, load, options));
+      }
+      for (const subject of subjects) await subject.verify();
+    }
+    return figures;
+  } finally {
+    for (const subject of subjects) await subject.stop();
+  }
 }
 
-function figuresOf(nodes: number, { workload, callers }: GrowthOptions, turns: readonly Turn[]): GrowthFigures {
+async function compare(
+  subjects: readonly Subject[], workload: WorkloadName, load: GrowthLoad, options: GrowthOptions,
+): Promise<GrowthFigures[]> {
+  const rows = subjects.map((subject) => ({ subject, callers: load.callersOf(subject.nodes), turns: [] as Turn[] }));
+  for (let turn = 0; turn < options.turns; turn++) {
+    for (const { subject, callers, turns } of rows) turns.push(await subject.turn(callers, options.turnMs));
+  }
+  const first = rows[0]?.turns ?? [];
+  return rows.map(({ subject: { nodes }, callers, turns }) => ({ nodes, workload, load: load.name, callers, ...figuresOf(turns, first) }));
+}
+
+function figuresOf(turns: readonly Turn[], first: readonly Turn[]): Omit<GrowthFigures, 'nodes' | 'workload' | 'load' | 'callers'> {
   const total = (of: (turn: Turn) => number): number => turns.reduce((sum, turn) => sum + of(turn), 0);
+  const count = (name: keyof Counts): number => total(({ counts }) => counts[name]);
   const calls = total((turn) => turn.calls);
-  const [fast, slow] = [total(({ counts }) => counts.fast), total(({ counts }) => counts.slow)];
+  const committed = count('fast') + count('slow');
   return {
-    nodes, workload, callers,
     perSecond: spreadOf(turns.map(({ perSecond }) => perSecond)), processorUs: spreadOf(turns.map(({ processorUs }) => processorUs)),
-    frames: total(({ counts }) => counts.frames) / calls, messages: total(({ counts }) => counts.messages) / calls,
-    flushes: total(({ counts }) => counts.flushes) / calls,
-    slowShare: slow / (fast + slow), batchSize: calls / (fast + slow), errors: total(({ errors }) => errors),
+    ratio: spreadOf(turns.map(({ processorUs }, i) => processorUs / (first[i] as Turn).processorUs)),
+    frames: count('frames') / calls, messages: count('messages') / calls, flushes: count('flushes') / calls,
+    slowShare: count('slow') / committed, batchSize: calls / committed, roundSize: calls / (count('rounds') || committed),
+    errors: total(({ errors }) => errors),
   };
 }

@@ -1,17 +1,19 @@
 import { expect, it } from 'vitest';
-import { growthTable } from '../../../bench/growth/command.ts';
 import type { GrowthFigures } from '../../../bench/growth/measure.ts';
+import { growthPicture, growthTable } from '../../../bench/growth/report.ts';
 import { spreadOf } from '../../../bench/report/spread.ts';
 
-const figures = (workload: 'put' | 'transfer', nodes: number, processorUs: number): GrowthFigures => ({
-  nodes, workload, callers: 64, perSecond: spreadOf([1_000]), processorUs: spreadOf([processorUs]),
-  frames: 0.5, messages: 4, flushes: 0.1, slowShare: 0.01, batchSize: 8, errors: 0,
+const figures = (workload: 'put' | 'transfer', nodes: number, processorUs: number, ...ratios: number[]): GrowthFigures => ({
+  nodes, workload, load: '64 callers', callers: 64, perSecond: spreadOf([1_000]), processorUs: spreadOf([processorUs]),
+  ratio: spreadOf(ratios), frames: 0.5, messages: 4, flushes: 0.1, slowShare: 0.01, batchSize: 8, roundSize: 56, errors: 0,
+});
+const all = [figures('put', 3, 60, 1), figures('put', 7, 90, 1.3, 1.5, 1.9), figures('transfer', 3, 100, 1)];
+
+it('growth is told with its spread and with what causes it', () => {
+  expect(growthTable(all).split('\n')[2]?.split(/ {2,}/)).toEqual(
+    ['put', '7', '64', '90', '1.50 [1.40–1.70]', '1,000', '0.50', '4.00', '0.10', '1.00', '8.00', '56.00', '0']);
 });
 
-it('growth is told by the cost on the first number of nodes, for each kind of call', () => {
-  const all = [figures('put', 3, 60), figures('transfer', 3, 100), figures('put', 7, 90), figures('transfer', 7, 250)];
-  const rows = growthTable(all).split('\n').slice(1).map((row) => row.split(/ {2,}/));
-  expect(rows.map(([workload, nodes, , cost, , ratio]) => [workload, nodes, cost, ratio])).toEqual([
-    ['put', '3', '60 µs', '1.00'], ['put', '7', '90 µs', '1.50'], ['transfer', '3', '100 µs', '1.00'], ['transfer', '7', '250 µs', '2.50'],
-  ]);
+it('its picture has a line for each kind of call and load', () => {
+  expect(growthPicture(all).match(/\w+, 64 callers/g)).toEqual(['put, 64 callers', 'transfer, 64 callers']);
 });
