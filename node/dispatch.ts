@@ -40,7 +40,9 @@ const ofMembership = ({ levels, notices, peers, commits }: Parts): PeerHandlers 
   [Tag.stopping]: (from) => {
     peers.leaves(from);
     commits.peerDown();
+    peers.sayFarewells(commits);
   },
+  [Tag.farewell]: (from) => peers.onFarewell(from),
   [Tag.holding]: (from, message) => notices.onHolding(from, message),
   [Tag.notice]: (from, message) => notices.onNotice(from, message),
   [Tag.raised]: (from, [, level]) => levels.onRaised(from, level),
@@ -200,6 +202,7 @@ export class Dispatch implements PeerListener {
     const parts = [levels, line, core, reads, commits, resolver, resyncAnswers, resync, pacer, exchange, collection, scrub];
     for (const part of parts) part.tick();
     this.#parts.gathering.tick();
+    this.#parts.peers.sayFarewells(commits);
     const { store, tickIntervalMs } = this.#options;
     store.flush();
     this.#ticks++;

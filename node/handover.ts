@@ -5,7 +5,8 @@
  *    followed the word has nothing under way to here any more. Everything is served meanwhile.
  * 2. Nothing new is taken in. Clients of the first release don't know the word: they are told that certainly nothing happened, and go
  *    elsewhere.
- * 3. What was begun ends, and is answered. Then the sessions may close.
+ * 3. What was begun ends, and is answered: here, and at nodes that would lack a majority without this one.
+ *    Then the sessions may close.
  *
  * Nothing depends on it but time and outcomes that nobody has to ask for: whatever does not end soon is left as by a crash.
  */
@@ -26,19 +27,12 @@ export interface HandoverOptions {
 
 /** For all of it. Who has not answered by then hangs, or is cut off; what is not over by then waits for somebody who is. */
 const msMax = 1_500;
-/**
- * Where all nodes were asked to stop at once, others may still need this one's votes for what they have begun: it stays until nobody has
- * asked for one for a moment. Where others go on, they would ask for ever.
- */
-const quietMs = 20;
-const votingMsMax = 200;
 /** Between two looks. */
 const lookMs = 5;
 
 export class Handover {
   readonly #options: HandoverOptions;
   readonly #startedAtMs: number;
-  #lastAskedMs: number;
   /** Clients that may have something under way to here. */
   readonly #unheard = new Set<Session>();
   #takesWork = true;
@@ -46,7 +40,7 @@ export class Handover {
 
   constructor(options: HandoverOptions) {
     this.#options = options;
-    this.#startedAtMs = this.#lastAskedMs = options.nowMs();
+    this.#startedAtMs = options.nowMs();
     for (const session of options.clients.sessions) this.tell(session);
     options.parts.peers.takeLeave();
     options.parts.commits.endReservations();
@@ -59,11 +53,6 @@ export class Handover {
     session.send([Tag.stopping]);
     this.#unheard.add(session);
     session.whenHeard(() => this.#unheard.delete(session));
-  }
-
-  /** Another node has asked for a vote. */
-  asked(): void {
-    this.#lastAskedMs = this.#options.nowMs();
   }
 
   /** Whether that was all there is to do about what a client said. */
@@ -84,16 +73,16 @@ export class Handover {
     const { after, nowMs, parts: { commits } } = this.#options;
     const tookMs = nowMs() - this.#startedAtMs;
     const hasHeard = ![...this.#unheard].some(({ open }) => open);
-    const isQuiet = tookMs >= votingMsMax || nowMs() - this.#lastAskedMs >= quietMs;
-    if (hasHeard && isQuiet) this.#takesWork = false;
+    if (hasHeard) this.#takesWork = false;
     if (tookMs < msMax && (this.#takesWork || !hasHeard || this.#isBusy)) return void after(lookMs, () => this.#look());
     commits.turnAway('the node stops');
     this.interrupt()();
   }
 
-  /** Somebody waits for what this node has begun. */
+  /** Somebody waits for what this node has begun, or needs its vote. */
   get #isBusy(): boolean {
-    const { clients, parts: { commits, core: { coordinator }, reads, resolver } } = this.#options;
+    const { clients, parts: { peers, commits, core: { coordinator }, reads, resolver } } = this.#options;
+    if (peers.isNeeded) return true;
     return commits.hasUnanswered || coordinator.isAwaited || reads.pendingCount > 0 || resolver.askerCount > 0 || clients.hasUnsent;
   }
 }

@@ -6,7 +6,7 @@
  * `loopback.during`, so that what a part says to its own node is handled when that part is done.
  */
 import { viewInHello } from '../client/wire/greeting.ts';
-import { Tag, type Hello } from '../client/wire/messages.ts';
+import type { Hello } from '../client/wire/messages.ts';
 import { partitionOf } from '../client/wire/placement.ts';
 import { protocolNumber } from '../client/wire/protocols.ts';
 import { releaseOf } from '../client/wire/release.ts';
@@ -235,7 +235,6 @@ export class Node {
     } else if (from === null) {
       this.#clients.callerOf(session)?.received(message);
     } else {
-      if (message[0] === Tag.prepare) this.#handover?.asked();
       dispatch.ofPeer(from, message, session.peer.incarnation);
     }
   }

@@ -93,6 +93,7 @@ export const fieldNames = {
   [Tag.lead]: ['keys', 'partition'],
   [Tag.gather]: ['gathered'],
   [Tag.stopping]: [],
+  [Tag.farewell]: [],
   [Tag.restart]: ['request'],
   [Tag.raiseLevel]: ['request'],
 } as const satisfies { readonly [K in Tag]: readonly string[] };

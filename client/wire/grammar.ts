@@ -148,6 +148,7 @@ const grammar: { readonly [K in Tag]: Checks<MessageOf<K>> } = {
   [Tag.lead]: [keys, uint],
   [Tag.gather]: [oneOf(Gathered)],
   [Tag.stopping]: [],
+  [Tag.farewell]: [],
   [Tag.restart]: [uint],
   [Tag.raiseLevel]: [uint],
 };

@@ -27,7 +27,7 @@ export const Tag = {
 
   // Of version 2.
   ready: 100, raised: 101, holding: 102, notice: 103, stopping: 104, restart: 105, raiseLevel: 106,
-  prepares: 107, votes: 108, accepts: 109, acceptances: 110, decisions: 111, gather: 112,
+  prepares: 107, votes: 108, accepts: 109, acceptances: 110, decisions: 111, gather: 112, farewell: 113,
 } as const;
 export type Tag = (typeof Tag)[keyof typeof Tag];
 
@@ -303,6 +303,8 @@ export type Lead = [T['lead'], keys: Key[], partition: number];
 export type Gather = [T['gather'], gathered: Gathered];
 /** This node is about to stop: it still answers what it is asked, but had better not be asked, nor be needed for what begins now. */
 export type Stopping = [T['stopping']];
+/** A node's answer to `stopping`: nothing that it has begun needs the receiver any more. */
+export type Farewell = [T['farewell']];
 /** Stop, and start again as the program that is installed now. The answer is `statusIs`, before it stops. */
 export type Restart = [T['restart'], request: number];
 /** Raise the cluster's level at once, as far as the programs of all members allow. The answer is `statusIs`. */
@@ -323,7 +325,7 @@ export type Message =
   | Get | Read | Values | Commit | Committed | Aborted | Resolve | GiveUp | Grant
   | Status | StatusIs | Failed | Explain | Explained | Recent | Settle
   | KeepPoint | RemovePoint | ListPoints | Points | Audit | Audited | AuditKeys | AuditedKeys | Heal | Lead | Gather
-  | Stopping | Restart | RaiseLevel;
+  | Stopping | Farewell | Restart | RaiseLevel;
 
 export type MessageOf<K extends Tag> = Extract<Message, [K, ...unknown[]]>;
 

@@ -66,6 +66,10 @@ export class Peers implements Outbox, LevelListener {
 
   /** Those that are about to stop. */
   readonly #leaving = new Set<string>();
+  /** Of these, who waits for this node's farewell. */
+  readonly #farewellsOwed = new Set<string>();
+  /** Those that were told that this node stops, and may still need its votes. */
+  readonly #farewellsAwaited = new Set<string>();
   #isTakingLeave = false;
   #isHoldingOutcomes = false;
 
@@ -148,6 +152,23 @@ export class Peers implements Outbox, LevelListener {
 
   leaves(node: string): void {
     this.#leaving.add(node);
+    this.#farewellsOwed.add(node);
+  }
+
+  /** Lets those go that are about to stop, unless they are needed. */
+  sayFarewells(commits: { readonly needsLeavers: boolean }): void {
+    if (this.#farewellsOwed.size === 0 || commits.needsLeavers) return;
+    for (const node of this.#farewellsOwed) this.send(node, [Tag.farewell]);
+    this.#farewellsOwed.clear();
+  }
+
+  onFarewell(from: string): void {
+    this.#farewellsAwaited.delete(from);
+  }
+
+  /** This node has taken leave, and some other has not let it go yet. */
+  get isNeeded(): boolean {
+    return this.#farewellsAwaited.size > 0;
   }
 
   /** Tells all others that this node is about to stop. */
@@ -272,7 +293,9 @@ export class Peers implements Outbox, LevelListener {
 
   /** Whoever speaks version 2 knows the word, at any level of the cluster. */
   #takeLeaveOf(session: Session): void {
-    if (session.version > 1) session.send([Tag.stopping]);
+    if (session.version === 1) return;
+    session.send([Tag.stopping]);
+    this.#farewellsAwaited.add(session.peer.nodeId as string);
   }
 
   #hello(expectedNodeId: string, version: number): Hello {
@@ -312,7 +335,7 @@ export class Peers implements Outbox, LevelListener {
 
   #lost(node: string, end: SessionEnd): void {
     if (!this.#sessions.delete(node)) return;
-    this.#leaving.delete(node);
+    for (const nodes of [this.#leaving, this.#farewellsOwed, this.#farewellsAwaited]) nodes.delete(node);
     this.counters.peersLost++;
     this.#options.runtime.log.warn({ peer: node, code: end.code, why: end.message }, 'peer down');
     this.#listener?.peerDown(node);

@@ -80,6 +80,19 @@ describe('a node that is asked to stop', () => {
     expect(cluster.failures).toEqual([]);
   });
 
+  it('stays for a coordinator that is slow to hear of it, and has no majority without it', async () => {
+    const stage = await staged(2);
+    const { world, cluster, db } = stage;
+    await world.runFor(500);
+    world.host('n1').pause(400);
+    const writing = write(db);
+    await world.runFor(10);
+    expect(await stop(stage, 'n2')).toBeGreaterThan(350);
+    await world.until(() => cluster.nodes.size === 2);
+    await settled(stage, writing.done());
+    expect(db.stats.lost).toBe(0);
+  });
+
   it('does not wait longer for a client that hangs than it says', async () => {
     const stage = await staged(3);
     stage.world.host('client').pause(10_000);

@@ -134,6 +134,12 @@ export class Commits {
     return false;
   }
 
+  /** A client waits for what lacks a majority without the nodes that are about to stop. */
+  get needsLeavers(): boolean {
+    const { topology, isStaying } = this.#options;
+    return [...this.#pending].some(({ answered, place }) => !answered && groupDown(topology, isStaying, place.keys) !== null);
+  }
+
   /** All numbers below are void, or were handed to the coordinator, or never will be. */
   get lowestPending(): number {
     let lowest = this.#numbers.lowestUnused;

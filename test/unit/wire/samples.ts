@@ -33,6 +33,7 @@ export const samples: { readonly [K in Tag]: MessageOf<K> } = {
   [Tag.accepts]: [Tag.accepts, 'n1', 7, [41, 0, 'n1', 900, 42, 0, 'n1', 0]],
   [Tag.acceptances]: [Tag.acceptances, 'n1', 7, [41, 0, 'n1', 42, 0, 'n1']],
   [Tag.decisions]: [Tag.decisions, 'n1', 7, [41, 900, null, 42, 0, null]],
+  [Tag.farewell]: [Tag.farewell],
   [Tag.gather]: [Tag.gather, 2],
   [Tag.vouch]: [Tag.vouch, 1, [0, 7]],
   [Tag.fenced]: [Tag.fenced, 1, 3, 2 ** 40],

@@ -104,7 +104,7 @@ export class LevelsAreKept implements Rule {
   /** The least that both sides must know for it. */
   #levelOf(message: Message): number {
     // It has come with version 2 of the protocol, and leaves no trace.
-    if (message[0] === Tag.stopping || message[0] === Tag.gather) return 1;
+    if (message[0] === Tag.stopping || message[0] === Tag.farewell || message[0] === Tag.gather) return 1;
     if (message[0] > Tag.raised) return reservedSince;
     const names = (message as readonly unknown[]).some((field) => isReserved(field) || (Array.isArray(field) && field.some(isReserved)));
     return names || this.#isAboutReserved(message) ? reservedSince : 1;

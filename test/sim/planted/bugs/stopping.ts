@@ -20,9 +20,9 @@ export const stoppingBugs: readonly PlantedBug[] = [
       { module: handover, find: 'for (const $session of $options.clients.sessions) this.tell($session);', replace: ';' },
       {
         module: handover,
-        find: 'if ($hasHeard && $isQuiet) this.$takesWork = false;',
+        find: 'if ($hasHeard) this.$takesWork = false;',
         where: ['this.$options.done'],
-        replace: `if ($isQuiet && this.$takesWork) {
+        replace: `if (this.$takesWork) {
       this.$takesWork = false;
       for (const plantedSession of this.$options.clients.sessions) this.tell(plantedSession);
     }`,
