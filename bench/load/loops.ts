@@ -119,9 +119,10 @@ class Loop {
       await delay(pauseAfterErrorMs);
     }
     const nowMs = performance.now();
-    // What began before the measurement or ended after it belongs to neither; but of what was due in it nothing is left out, however late it ends.
-    const inTime = this.#options.perSecond === undefined ? this.#phase === 'measuring' : fromMs < this.#endedAtMs;
-    const counts = inTime && fromMs >= this.#startedAtMs;
+    // A closed loop counts what ends in the measured time: to ask that it began there too would take a call from each caller, and so most
+    // from the slowest target. An open loop counts what was due in it, however late that ends.
+    const isClosed = this.#options.perSecond === undefined;
+    const counts = isClosed ? this.#phase === 'measuring' : fromMs >= this.#startedAtMs && fromMs < this.#endedAtMs;
     if (counts && code !== null) this.#recorder.failed(code);
     if (counts && code === null) {
       this.#recorder.succeeded(nowMs - fromMs, nowMs - Math.max(since(), this.#startedAtMs));

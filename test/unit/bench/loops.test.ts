@@ -47,9 +47,9 @@ describe('a closed loop', () => {
     expect(retries).toBe(300);
   });
 
-  it('leaves out what began before the measurement or ended after it', async () => {
-    const { calls } = await measured({ callers: 1, warmUpMs: 50, measureMs: 355, call: () => wait(100).then(() => 1) });
-    expect(calls).toBe(3);
+  it('counts what ends in the measured time, so that slow calls have their true rate', async () => {
+    const { perSecond } = await measured({ callers: 1, warmUpMs: 150, measureMs: 400, call: () => wait(100).then(() => 1) });
+    expect(perSecond).toBe(10);
   });
 
   it('counts errors by their code, and no latency for them', async () => {
