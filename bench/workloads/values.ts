@@ -1,23 +1,24 @@
 /** Values that say what they are: whose key, and which write of which process, or how often it was changed. */
+import { createHash } from 'node:crypto';
 import { valueBytesMin } from './workload.ts';
 
 export function keyOf(kind: string, index: number): string {
   return `${kind}:${String(index).padStart(9, '0')}`;
 }
 
-/** Bytes behind the fields, which nothing can compress; the same in all values. */
-const filler = Buffer.from(Array.from({ length: 1_024 }, (_, i) => (Math.imul(i + 1, 0x9e37_79b1) >>> 16) & 0xff));
+/** Bytes behind the fields. Each write takes them from another place, or a database that compresses would store next to nothing. */
+const filler = createHash('shake256', { outputLength: 2 ** 22 }).digest();
 
-function blank(valueBytes: number, index: number): Buffer {
+function blank(valueBytes: number, index: number, write: number): Buffer {
   const value = Buffer.allocUnsafe(Math.max(valueBytes, valueBytesMin));
-  for (let at = 0; at < value.length; at += filler.length) filler.copy(value, at);
+  filler.copy(value, 0, (Math.imul(index + write, 0x9e37_79b1) >>> 0) % (filler.length - value.length));
   value.writeUInt32LE(index, 0);
   return value;
 }
 
 /** A value as one write left it. Sequence 0 of writer 0: as it was prepared. */
 export function stamped(valueBytes: number, index: number, writer: number, sequence: number): Buffer {
-  const value = blank(valueBytes, index);
+  const value = blank(valueBytes, index, sequence);
   value.writeUInt32LE(writer, 4);
   value.writeDoubleLE(sequence, 8);
   return value;
@@ -40,7 +41,7 @@ export interface Account {
 }
 
 export function accountValue(valueBytes: number, index: number, { balance, changes }: Account): Buffer {
-  const value = blank(valueBytes, index);
+  const value = blank(valueBytes, index, changes);
   value.writeDoubleLE(balance, 8);
   value.writeDoubleLE(changes, 16);
   return value;
