@@ -3,10 +3,10 @@
  * cost in processor time, bytes and flushes, with votes that are durable before they count.
  *
  * All processes share the machine's processors, so rates say as much about the machine as about the software, and machines are
- * not the same from minute to minute. So targets are compared within one run only: in each round every one of them is
- * started, filled, measured and stopped, in turn, and what counts are medians over rounds. What was written is verified
- * after each turn, or the figures don't count.
+ * not the same from minute to minute. So targets are compared within one run only: all are up and warm, the load goes round in
+ * turns, and what counts are medians over rounds. What was written is verified after each workload, or the figures don't count.
  */
+import os from 'node:os';
 import { Option, type Command } from 'commander';
 import { exitOnSignals } from '../cluster.ts';
 import { distributions, type Distribution } from '../load/choosers.ts';
@@ -18,11 +18,13 @@ import { targetNames, type TargetName } from '../targets/target.ts';
 import { describeMachine, machine } from '../usage.ts';
 import { definitionOf, definitions, workloadNames, type WorkloadName } from '../workloads/registry.ts';
 import { valueBytesMin } from '../workloads/workload.ts';
+import { markdownOf } from './markdown.ts';
 import { Stand, type Measurement } from './measure.ts';
 import { pageOf } from './page.ts';
 import type { Report } from './report.ts';
 import { summarize } from './summary.ts';
-import { figuresTable } from './tables.ts';
+import { figuresTable, loadOf } from './tables.ts';
+import { takeTurns, warmCallers, warmUp, type Series } from './turns.ts';
 
 interface Options {
   readonly target: readonly TargetName[];
@@ -31,6 +33,8 @@ interface Options {
   readonly rate: readonly number[];
   readonly rounds: number;
   readonly seconds: number;
+  readonly warmSeconds: number;
+  readonly suite?: true;
   readonly keys: number;
   readonly valueBytes: number;
   readonly distribution: Distribution;
@@ -44,9 +48,24 @@ const say = (line: string): void => void process.stdout.write(`${line}\n`);
 /** Of an open loop, where nobody asked for a number: enough that only a stall fills them. */
 const openCallers = 1_000;
 
-/** What one turn of one target does: each is measured for the same time. */
-function runsOf({ callers, rate }: Options): { readonly callers: number; readonly perSecond?: number }[] {
-  return rate.length === 0 ? callers.map((count) => ({ callers: count })) : rate.map((perSecond) => ({ callers: openCallers, perSecond }));
+/** V8 and the JVM have most of their compiling to do in the first workload: that has so many warm-ups more. */
+const firstWarmUpFactor = 5;
+
+/** The rows of the manual's comparison: workloads, and their callers. */
+const suite = [
+  ['put', [64, 1]], ['get', [64]], ['transfer', [64, 256, 1]], ['hot', [64]], ['call', [64, 256]], ['get-10k', [64]], ['put-10k', [64]],
+] as const;
+
+function planOf(options: Options): Series[] {
+  const closed = (counts: readonly number[]): Series['loads'] => counts.map((callers) => ({ callers }));
+  if (options.suite) return suite.map(([workload, callers]) => ({ workload, loads: closed(callers) }));
+  const open = options.rate.map((perSecond) => ({ callers: openCallers, perSecond }));
+  return options.workload.map((workload) => ({ workload, loads: open.length > 0 ? open : closed(options.callers) }));
+}
+
+function offers(name: TargetName, workload: WorkloadName): boolean {
+  const { serverSide, numbers } = definitionOf(workload);
+  return (!serverSide || targets[name].hasCounters) && (!numbers || targets[name].hasNumbering === true);
 }
 
 class Session {
@@ -55,30 +74,52 @@ class Session {
   readonly fills: Report['fills'][number][] = [];
   readonly about = new Map<TargetName, Report['targets'][number]>();
   readonly #options: Options;
+  readonly #stands: Stand[] = [];
 
   constructor(options: Options) {
     this.#options = options;
   }
 
-  async turn(name: TargetName, workload: WorkloadName, round: number): Promise<void> {
-    const { seconds, keys, valueBytes, distribution, clients, profile, rounds } = this.#options;
-    const { title, promise } = targets[name];
-    const stand = await Stand.build(name, { clients, profile });
+  async run(plan: readonly Series[]): Promise<void> {
     try {
-      const { version, settings } = stand.running;
-      this.about.set(name, { name, title, promise, version, settings });
-      const filled = await stand.load.prepare(stand.running.address, workload, { keys, valueBytes, distribution });
-      this.fills.push({ target: name, workload, round, ...filled });
-      for (const run of runsOf(this.#options)) {
-        const measured = await stand.measure(workload, round, { ...run, warmUpMs: (seconds * 1_000) / 3, measureMs: seconds * 1_000 });
-        this.measurements.push(measured);
-        const { perSecond, p50Ms, p99Ms } = measured.result;
-        say(`round ${round + 1} of ${rounds}  ${workload.padEnd(9)} ${title.padEnd(12)} ${run.perSecond === undefined ? `${run.callers} callers` : `${run.perSecond}/s asked`}: ${number(perSecond)}/s, p50 ${milliseconds(p50Ms)}, p99 ${milliseconds(p99Ms)}`);
-      }
-      this.faults.push(...(await stand.load.verify()).map((fault) => `${name}, ${workload}: ${fault}`));
+      for (const name of new Set(this.#options.target)) if (plan.some(({ workload }) => offers(name, workload))) await this.#start(name);
+      for (const series of plan) await this.#measure(series);
     } finally {
-      await stand.tearDown();
+      await Promise.all(this.#stands.map((stand) => stand.tearDown()));
     }
+  }
+
+  async #start(name: TargetName): Promise<void> {
+    const { title, promise } = targets[name];
+    say(`starting ${title} ...`);
+    const stand = await Stand.build(name, this.#options);
+    this.#stands.push(stand);
+    this.about.set(name, { name, title, promise, version: stand.running.version, settings: stand.running.settings });
+  }
+
+  async #prepare(stand: Stand, series: Series): Promise<void> {
+    const { keys, valueBytes, distribution, warmSeconds } = this.#options;
+    const [{ target, load, running }, { workload }] = [stand, series];
+    say(`filling and warming up ${targets[target].title} for ${workload} ...`);
+    const isCold = !this.fills.some((fill) => fill.target === target);
+    this.fills.push({ target, workload, round: 0, ...await load.prepare(running.address, workload, { keys, valueBytes, distribution }) });
+    if (isCold) await warmUp(stand, { workload, loads: [{ callers: warmCallers }] }, firstWarmUpFactor * warmSeconds * 1_000);
+    await warmUp(stand, series, warmSeconds * 1_000);
+  }
+
+  async #measure(series: Series): Promise<void> {
+    const [{ rounds, seconds }, { workload }] = [this.#options, series];
+    const stands = this.#stands.filter(({ target }) => offers(target, workload));
+    for (const stand of stands) await this.#prepare(stand, series);
+    for await (const measured of takeTurns(stands, series, rounds, seconds * 1_000)) {
+      this.measurements.push(measured);
+      const { round, target, result: { perSecond, p50Ms, p99Ms } } = measured;
+      say(`round ${round + 1} of ${rounds}  ${workload.padEnd(9)} ${targets[target].title.padEnd(19)} ${loadOf(measured)}: `
+        + `${number(perSecond)}/s, p50 ${milliseconds(p50Ms)}, p99 ${milliseconds(p99Ms)}`);
+    }
+    await Promise.all(stands.map(async ({ target, load }) => {
+      for (const fault of await load.verify()) this.faults.push(`${target}, ${workload}: ${fault}`);
+    }));
   }
 }
 
@@ -90,18 +131,19 @@ async function measure(options: Options): Promise<number> {
     return 1;
   }
   const here = machine();
+  if (options.suite && here.isInMemory === true) {
+    say(`--suite compares flushed writes, and ${os.tmpdir()} is in memory; set TMPDIR to a directory on a disk`);
+    return 1;
+  }
   say(`${options.clients === 1 ? 'One client process' : `${options.clients} client processes`} and the servers on ${describeMachine(here)}.`);
   const session = new Session(options);
-  for (const workload of options.workload) {
-    const { serverSide, numbers } = definitionOf(workload);
-    const able = options.target.filter((name) => (!serverSide || targets[name].hasCounters) && (!numbers || targets[name].hasNumbering));
-    for (let round = 0; round < options.rounds; round++) for (const name of able) await session.turn(name, workload, round);
-  }
+  await session.run(planOf(options));
   const { faults, fills, measurements, about } = session;
   const figures = summarize(measurements);
   say(`\n${figuresTable(figures, options.rounds)}`);
   say(faults.length === 0 ? '\nAll that was acknowledged is there.' : `\n${faults.length} FAULTS:\n${faults.slice(0, 20).join('\n')}`);
   const report: Report = { format: 1, kind: 'figures', machine: here, settings: { ...options }, targets: [...about.values()], fills, figures, measurements, faults };
+  if (about.size > 1) say(`\n${markdownOf(report)}\n`);
   say(`Written: ${writeFiles(options.out, 'figures', report, pageOf(report)).join(', ')}`);
   return faults.length === 0 ? 0 : 1;
 }
@@ -114,8 +156,10 @@ export function registerFigures(program: Command): void {
     .addOption(new Option('--workload <list>', `of ${workloadNames.join(', ')}`).argParser(words(workloadNames)).default(['put', 'transfer'], 'put,transfer'))
     .addOption(new Option('--callers <list>', 'how many calls are under way at once, in a closed loop').argParser(wholes(1, 10_000)).default([1, 16, 64, 256], '1,16,64,256'))
     .addOption(new Option('--rate <list>', 'instead: calls a second, in an open loop; latency counts from when a call was due').argParser(wholes(1, 1_000_000)).default([], 'a closed loop'))
+    .addOption(new Option('--suite', 'instead: the workloads and callers of the manual').conflicts(['workload', 'callers', 'rate']))
     .option('--rounds <n>', 'how often all of that, the targets taking turns', whole(1, 100), 3)
-    .option('--seconds <n>', 'measured for each, after a third of that to warm up', whole(1, 3_600), 5)
+    .option('--seconds <n>', 'measured in each turn', whole(1, 3_600), 5)
+    .option('--warm-seconds <n>', 'of processor time that each target spends on a workload before it counts', whole(0, 600), 5)
     .option('--keys <n>', 'of workloads that are not about few hot ones', whole(10, 100_000_000), 10_000)
     .option('--value-bytes <n>', 'length of a value', whole(valueBytesMin, 400_000), 100)
     .option('--distribution <name>', `${distributions.join(' or ')} (constant 0.99), where the workload doesn't say`, word(distributions), 'uniform')

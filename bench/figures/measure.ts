@@ -1,4 +1,5 @@
 /** One target with its clients' processes, and what is measured of them. */
+import { setTimeout as delay } from 'node:timers/promises';
 import { Load } from '../load/client.ts';
 import type { Run } from '../load/process.ts';
 import type { LoopResult } from '../load/recorder.ts';
@@ -41,7 +42,7 @@ export interface StandOptions extends Omit<WorkloadOptions, 'writer'> {
 export class Stand {
   readonly running: Running;
   readonly load: Load;
-  readonly #target: TargetName;
+  readonly target: TargetName;
 
   static async build(target: TargetName, { clients, profile }: Pick<StandOptions, 'clients' | 'profile'>): Promise<Stand> {
     const flags = profile === undefined ? [] : ['--cpu-prof', `--cpu-prof-dir=${profile}`];
@@ -49,7 +50,7 @@ export class Stand {
   }
 
   private constructor(target: TargetName, running: Running, load: Load) {
-    this.#target = target;
+    this.target = target;
     this.running = running;
     this.load = load;
   }
@@ -59,19 +60,26 @@ export class Stand {
     await this.running.stop();
   }
 
-  async measure(workload: WorkloadName, round: number, run: Run): Promise<Measurement> {
-    let from = this.#read();
-    const result = await this.load.run(run, () => (from = this.#read()));
-    const to = this.#read();
+  async measure(workload: WorkloadName, round: number, run: Run & { readonly measureMs: number }): Promise<Measurement> {
+    const readings: Promise<Reading>[] = [];
+    // Not when the run is over: calls that end after the measured time don't count, so what they use must not.
+    const measuring = (): void => void readings.push(Promise.resolve(this.#read()), delay(run.measureMs).then(() => this.#read()));
+    const result = await this.load.run(run, measuring);
+    const [from, to] = await Promise.all(readings) as [Reading, Reading];
     const tookMs = to.atMs - from.atMs;
     const used = Object.entries(to.processorMs).map(([name, ms]) => [name, ms - (from.processorMs[name] ?? 0)] as const);
     return {
-      target: this.#target, workload, callers: run.callers, rate: run.perSecond ?? null, round, result,
+      target: this.target, workload, callers: run.callers, rate: run.perSecond ?? null, round, result,
       processorShare: Object.fromEntries(used.map(([name, ms]) => [name, ms / tookMs])),
       processorUsPerCall: (used.reduce((sum, [, ms]) => sum + ms, 0) * 1_000) / result.calls,
       writtenBytesPerCall: (to.disk.writtenBytes - from.disk.writtenBytes) / result.calls,
       flushesPerCall: (to.disk.flushes - from.disk.flushes) / result.calls,
     };
+  }
+
+  /** Processor time of clients and servers so far. */
+  usedMs(): number {
+    return Object.values(this.#read().processorMs).reduce((sum, ms) => sum + ms, 0);
   }
 
   #read(): Reading {

@@ -57,7 +57,7 @@ export function svgOf({ title, subtitle, x, y, lines, wide = false, marks = [] }
 }
 
 /** Told apart also by those who see no red or green (Okabe and Ito). */
-export const palette = ['#0072b2', '#d55e00', '#009e73', '#cc79a7', '#e69f00', '#56b4e9'] as const;
+export const palette = ['#0072b2', '#d55e00', '#009e73', '#cc79a7', '#e69f00', '#56b4e9', '#000000'] as const;
 
 export function colourOf(index: number): string {
   return palette[index % palette.length] as string;

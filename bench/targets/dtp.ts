@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { connect, limits, type CommitProtocol, type Database } from '../../client/index.ts';
 import { agreedAgain } from '../agreement.ts';
 import { LocalCluster } from '../cluster.ts';
-import { batches, inParallel, type Counters, type Entries, type Numbering, type Session } from './session.ts';
+import { batches, entryBatches, inParallel, type Counters, type Entries, type Numbering, type Session } from './session.ts';
 import type { Address, Running, Target, TargetName } from './target.ts';
 
 const agreementTimeoutMs = 30_000;
@@ -69,7 +69,7 @@ export class DtpSession implements Session {
   constructor(db: Database) {
     this.#db = db;
     this.counters = {
-      fill: (keys, value) => this.#fill(keys.map((key) => [key, value] as const)),
+      fill: (keys, value) => this.#fill(batches(keys.map((key) => [key, value] as const), keysPerTransaction)),
       add: (changes) => db.transaction((tx) => {
         for (const [key, delta] of changes) tx.add(key, delta);
       }),
@@ -100,15 +100,15 @@ export class DtpSession implements Session {
   }
 
   fill(entries: Entries): Promise<void> {
-    return this.#fill(entries);
+    return this.#fill(entryBatches(entries, keysPerTransaction));
   }
 
   close(): Promise<void> {
     return this.#db.close();
   }
 
-  #fill(entries: readonly (readonly [string, unknown])[]): Promise<void> {
-    return inParallel(batches(entries, keysPerTransaction), transactionsAtOnce, (batch) => this.#db.transaction((tx) => {
+  #fill(all: readonly Iterable<readonly [string, unknown]>[]): Promise<void> {
+    return inParallel(all, transactionsAtOnce, (batch) => this.#db.transaction((tx) => {
       for (const [key, value] of batch) tx.set(key, value);
     }, { timeoutMs: patientMs }));
   }

@@ -32,7 +32,7 @@ async function start(): Promise<Running> {
   const ids = ports.map((_, i) => (i === 0 ? 'primary' : `replica ${i}`));
   const definitions = ports.map((port, i) => ({
     id: ids[i] as string, port, program,
-    args: ['--port', String(port), '--bind', '127.0.0.1', '--dir', servers.makeDirectory(ids[i] as string), '--appendonly', 'yes', '--appendfsync', 'always', '--save', '', ...(i === 0 ? [] : ['--replicaof', `127.0.0.1 ${ports[0]}`])],
+    args: ['--port', String(port), '--bind', '127.0.0.1', '--dir', servers.makeDirectory(ids[i] as string), '--appendonly', 'yes', '--appendfsync', 'always', '--save', '', '--repl-diskless-sync-delay', '0', ...(i === 0 ? [] : ['--replicaof', `127.0.0.1 ${ports[0]}`])],
   }));
   const urls = ports.map((port) => `redis://127.0.0.1:${port}`);
   try {

@@ -12,7 +12,7 @@ export interface Session {
    * Keys that are absent are read as null. Resolves to the number of attempts.
    */
   update(keys: readonly string[], change: (values: readonly (Buffer | null)[]) => readonly Buffer[]): Promise<number>;
-  /** Puts many, as fast as the target takes them; may be cut into as many transactions as it likes. */
+  /** Puts many, new or not, as fast as the target takes them; may be cut into as many transactions as it likes. */
   fill(entries: Entries): Promise<void>;
   /** Integers that the server itself adds to. Not every target has them. */
   readonly counters: Counters | null;
@@ -44,6 +44,14 @@ export function isDefinite(error: unknown): boolean {
 /** In pieces of at most `size`. */
 export function batches<T>(items: readonly T[], size: number): T[][] {
   return Array.from({ length: Math.ceil(items.length / size) }, (_, index) => items.slice(index * size, (index + 1) * size));
+}
+
+/** ZooKeeper takes a megabyte in one request, the others more. */
+const batchBytesMax = 400_000;
+
+/** In pieces of at most `size`, and smaller ones where values are large. */
+export function entryBatches(entries: Entries, size: number): Entries[] {
+  return batches(entries, Math.max(1, Math.min(size, Math.floor(batchBytesMax / (entries[0]?.[1].length ?? 1)))));
 }
 
 /** At most so many at once. */

@@ -1,7 +1,7 @@
 /** A database as the harness starts it, on this machine, for as long as it is measured. */
 import type { Session } from './session.ts';
 
-export const targetNames = ['dtp', 'released', 'etcd', 'zookeeper', 'postgres', 'redis'] as const;
+export const targetNames = ['dtp', 'released', 'etcd', 'zookeeper', 'postgres', 'redis', 'mongodb'] as const;
 export type TargetName = (typeof targetNames)[number];
 
 /** All that a client's process needs to know to connect; it travels as a message. */

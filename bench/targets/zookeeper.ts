@@ -1,11 +1,12 @@
 /** ZooKeeper: three members, every transaction forced to the log. Each read gets a sync, without which it may be old. */
-import { existsSync, realpathSync, writeFileSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import zookeeperClient, { type Client, type Exception, type Stat } from 'node-zookeeper-client';
 import { freePorts } from '../free-ports.ts';
-import { findProgram, Servers, untilServes } from './servers.ts';
-import { batches, inParallel, type Entries, type Session } from './session.ts';
+import { findProgram, Servers, untilServes, versionOf as programVersion } from './servers.ts';
+import { entryBatches, inParallel, type Entries, type Session } from './session.ts';
 import type { Address, Running, Target } from './target.ts';
+import { preferLeader } from './zookeeper-leader.ts';
 import { sync } from './zookeeper-sync.ts';
 
 const { createClient, Exception: exceptions } = zookeeperClient;
@@ -20,7 +21,8 @@ const tickTimeMs = 2_000;
 
 /** As Debian installs it. */
 const jar = path.join(path.sep, 'usr', 'share', 'java', 'zookeeper.jar');
-const heapMiB = 512;
+/** Beside all entries it keeps its last 500 transactions in memory. */
+const heapMiB = 2_048;
 
 export const zookeeper: Target = {
   name: 'zookeeper',
@@ -54,7 +56,7 @@ async function start(): Promise<Running> {
   }
   return {
     address: { target: 'zookeeper', urls },
-    version: realpathSync(jar).replace(/^.*zookeeper-|\.jar$/g, ''),
+    version: programVersion('java', ['-cp', jar, 'org.apache.zookeeper.version.VersionInfoMain']),
     settings: { members: memberCount, forceSync: true, tickTimeMs, heapMiB },
     get processes() {
       return servers.processes;
@@ -82,6 +84,7 @@ class ZooKeeperSession implements Session {
 
   static async open(urls: readonly string[]): Promise<ZooKeeperSession> {
     const client = createClient(urls.join(), { sessionTimeout: 30_000 });
+    await preferLeader(client);
     const connected = new Promise<void>((resolve, reject) => {
       client.once('connected' as 'state', () => resolve());
       setTimeout(() => reject(new Error(`no member of ${urls.join()} answers`)), connectTimeoutMs).unref();
@@ -134,10 +137,14 @@ class ZooKeeperSession implements Session {
   }
 
   async fill(entries: Entries): Promise<void> {
-    await inParallel(batches(entries, entriesPerTransaction), fillsAtOnce, async (batch) => {
+    await inParallel(entryBatches(entries, entriesPerTransaction), fillsAtOnce, async (batch) => {
+      const found = await Promise.all(batch.map(([key]) => promised<Stat | null>((done) => this.#client.exists(pathOf(key), done))));
       const transaction = this.#client.transaction();
-      // Set once more: the client takes version 0, that of an entry which was only created, for "any version".
-      for (const [key, value] of batch) transaction.create(pathOf(key), value).setData(pathOf(key), value, -1);
+      batch.forEach(([key, value], i) => {
+        if (found[i] === null) transaction.create(pathOf(key));
+        // Set apart: the client takes version 0, that of an entry which was only created, for "any version".
+        transaction.setData(pathOf(key), value, -1);
+      });
       await promised((done) => transaction.commit(done));
     });
   }

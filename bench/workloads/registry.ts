@@ -11,6 +11,7 @@ interface Definition {
   readonly make: (options: WorkloadOptions) => Workload;
   /** In place of what was asked for. */
   readonly keys?: number;
+  readonly valueBytes?: number;
   readonly distribution?: Distribution;
   /** The target must have counters. */
   readonly serverSide?: true;
@@ -26,6 +27,8 @@ const serverSide = (options: WorkloadOptions): Workload => new ServerSideWorkloa
 export const definitions = {
   'put': { meaning: 'W1: blind writes of single keys', make: mix(0) },
   'get': { meaning: 'W2: linearizable reads of single keys', make: mix(1) },
+  'put-10k': { meaning: 'W1 with values of 10 KB', make: mix(0), valueBytes: 10_000 },
+  'get-10k': { meaning: 'W2 with values of 10 KB', make: mix(1), valueBytes: 10_000 },
   'transfer': { meaning: 'W3: transactions that read two keys and write both', make: transfer },
   'hot': { meaning: `W4: the same on ${hotKeys} keys`, make: transfer, keys: hotKeys, distribution: 'uniform' },
   'call': { meaning: 'W5: transfers as one call that the server applies', make: serverSide, serverSide: true },
@@ -47,6 +50,6 @@ export function definitionOf(name: WorkloadName): Definition {
 
 /** With what the workload itself says in place of what was asked for. */
 export function makeWorkload(name: WorkloadName, options: WorkloadOptions): Workload {
-  const { make, keys, distribution } = definitionOf(name);
-  return make({ ...options, keys: keys ?? options.keys, distribution: distribution ?? options.distribution });
+  const { make, keys = options.keys, valueBytes = options.valueBytes, distribution = options.distribution } = definitionOf(name);
+  return make({ ...options, keys, valueBytes, distribution });
 }

@@ -3,6 +3,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
+import type { Report } from '../../bench/figures/report.ts';
 import { targets } from '../../bench/targets/registry.ts';
 import { targetNames } from '../../bench/targets/target.ts';
 import { commitProtocols } from '../../client/wire/protocols.ts';
@@ -12,6 +13,12 @@ const directory = mkdtempSync(path.join(os.tmpdir(), 'dtp-cluster-bench-'));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
 const bench = (...args: string[]): Promise<Ended> => runProgram('bench/main.js', args);
+
+/** Tests of a database that is not installed are left out by name. */
+const installed = targetNames.filter((name) => targets[name].missing() === null);
+const absent = targetNames.filter((name) => !installed.includes(name));
+for (const name of absent) console.warn(`${name} is not measured: ${targets[name].missing()}`);
+const briefly = ['--callers', '4', '--seconds', '1', '--rounds', '1', '--warm-seconds', '0', '--keys', '500', '--out', directory];
 
 describe('the benchmarks', () => {
   it('compare the commit protocols: as designed, in a table, JSON and a plot', async () => {
@@ -29,7 +36,7 @@ describe('the benchmarks', () => {
   });
 
   it('measure an open loop of several processes without a command', async () => {
-    const { code, output } = await bench('--workload', 'ycsb-d,hot-call', '--rate', '50', '--seconds', '1', '--rounds', '1', '--clients', '2', '--keys', '50', '--out', path.join(directory, 'figures'));
+    const { code, output } = await bench('--workload', 'ycsb-d,hot-call', '--rate', '50', '--seconds', '1', '--rounds', '1', '--warm-seconds', '0', '--clients', '2', '--keys', '50', '--out', path.join(directory, 'figures'));
     expect(code).toBe(0);
     expect(output).toContain('All that was acknowledged is there.');
     const { figures, measurements } = JSON.parse(readFileSync(path.join(directory, 'figures', 'figures.json'), 'utf8')) as { figures: { workload: string; rate: number }[]; measurements: unknown[] };
@@ -37,11 +44,16 @@ describe('the benchmarks', () => {
     expect(measurements).toHaveLength(2);
   });
 
-  it.each(targetNames.map((name) => [name] as const))('measure %s, if it is installed, and else say what to install', async (name) => {
-    const { code, output } = await bench('--target', name, '--workload', 'transfer', '--callers', '4', '--seconds', '1', '--rounds', '1', '--keys', '50', '--out', path.join(directory, name));
-    const missing = targets[name].missing();
-    expect(output).toContain(missing ?? 'All that was acknowledged is there.');
-    expect(code).toBe(missing === null ? 0 : 1);
+  it.each(installed)('measure %s beside this cluster, with conflicts, large values and keys that are filled again', async (name) => {
+    const { code, output, errors } = await bench('--target', `dtp,${name}`, '--workload', 'hot,put-10k,get', ...briefly);
+    expect({ code, output, errors }).toMatchObject({ code: 0, errors: '', output: expect.stringContaining('is there.') });
+    const { figures } = JSON.parse(readFileSync(path.join(directory, 'figures.json'), 'utf8')) as Report;
+    expect(figures.filter(({ target }) => target === name).map((figure) => figure.errors)).toEqual([{}, {}, {}]);
+    expect(output.includes('| `put-10k` | 4 |')).toBe(name !== 'dtp');
+  });
+
+  it.each(absent)('say what to install for %s', async (name) => {
+    expect(await bench('--target', name)).toMatchObject({ code: 1, output: `${targets[name].missing()}\n` });
   });
 
   it('healing: count what is exchanged, and find all replicas equal', async () => {
@@ -75,6 +87,7 @@ describe('the benchmarks', () => {
   it.each([
     [['protocols', '--workload', 'nonsense'], 'One of put, transfer, hot expected.'],
     [['--callers', '0'], 'A whole number from 1 to 10000 expected.'],
+    [['--suite', '--callers', '8'], 'cannot be used with'],
     [['nonsense'], 'too many arguments'],
   ])('refuse %j', async (args, why) => {
     const { code, errors } = await bench(...args);

@@ -4,6 +4,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { changesBetween, compareFiles } from '../../../bench/figures/compare.ts';
+import { markdownOf } from '../../../bench/figures/markdown.ts';
 import type { Measurement } from '../../../bench/figures/measure.ts';
 import { pageOf } from '../../../bench/figures/page.ts';
 import type { Report } from '../../../bench/figures/report.ts';
@@ -76,6 +77,25 @@ describe('a comparison', () => {
     const file = path.join(directory, 'other.json');
     writeFileSync(file, '{}');
     expect(() => compareFiles(file, file)).toThrow('is no report of figures');
+  });
+});
+
+describe('tables for the manual', () => {
+  const turns = [...rounds([100, 400, 900], 2), ...rounds([50, 400, 100], 1, { target: 'etcd' }), ...rounds([5], 1, { workload: 'call' })];
+  const alone = reportOf(turns);
+  const etcd = { name: 'etcd', title: 'etcd', promise: 'all', version: 'etcd Version: 3.4.23', settings: {} } as const;
+  const report: Report = { ...alone, targets: [...alone.targets, etcd] };
+
+  it.each([
+    ['ratios within rounds, and not that of the medians', '| `put` | 4 | 2.00 [1.00–9.00] |'],
+    ['a dash for what a target does not offer', '| `call` | 4 | – |'],
+    ['rates and latencies', '| `put` | 4 | 400 (2) | 100 (1) |'],
+    ['the processor time of clients and of servers', '| `put` | 4 | 67 + 33 | 67 + 33 |'],
+  ])('have %s', (_what, row) => expect(markdownOf(report).split('\n')).toContain(row));
+
+  it('say if nothing was flushed, or something lost', () => {
+    expect(markdownOf({ ...report, machine: { ...report.machine, isInMemory: true } })).toContain('NOTHING WAS FLUSHED');
+    expect(markdownOf({ ...report, faults: ['gone'] })).toContain("DON'T COUNT: gone");
   });
 });
 
