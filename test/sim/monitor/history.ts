@@ -135,7 +135,9 @@ export class History {
         const name = `${from}>${to}:${request}`;
         // A number is for one question of a session. Somebody hostile may use it for several.
         const isNew = !this.#questions.has(name);
-        this.#questions.set(name, isNew ? { keys, versions, isLinearizable: message[0] === Tag.get } : null);
+        // Who does not keep all keys of a read has to ask those who do.
+        const isLinearizable = message[0] === Tag.get || (message[0] === Tag.read && !keys.every((key) => this.isReplica(to, key)));
+        this.#questions.set(name, isNew ? { keys, versions, isLinearizable } : null);
         return;
       }
       case Tag.peeked:
