@@ -1,6 +1,6 @@
 /**
  * Reads of some keys under way: sent to one live replica of each, and to the next one when that is lost. A linearizable read
- * goes to the first in the ring's order, so that reads spread over all nodes; what a transaction reads, it reads at its keys' coordinator.
+ * goes to the first of the key's group, so that reads spread over all nodes; what a transaction reads, it reads at its keys' coordinator.
  *
  * Keys that go to the same node travel together. When a node is lost they may belong apart, so a reading sorts its keys out
  * anew each time it starts: it keeps those that go where its first key goes, and leaves the others to a further reading.

@@ -1,6 +1,6 @@
 /**
- * The placement of a new cluster: chained declustering (Hsiao and DeWitt 1990). All nodes stand in a circle, and each makes a replica group
- * with those that follow it. Only transactions of one group travel together, and seven nodes have 7 groups where the ring gives them 35.
+ * The placement of a new cluster: chained declustering. All nodes stand in a circle, and each makes a replica group with those that
+ * follow it. Only transactions of one group travel together, and seven nodes have 7 groups where the ring gives them 35.
  *
  * Only founders compute this. Everybody else goes by what the view lists, so a later release may place otherwise.
  */

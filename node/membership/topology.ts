@@ -104,7 +104,7 @@ export class Topology {
     return groups;
   }
 
-  /** The replicas of a partition in the ring's order: the first is where its reads go while it lives. */
+  /** The replicas of a partition in the order in which reads prefer them. */
   preferenceOf(partition: number): readonly string[] {
     return this.#placement.groupOf(partition);
   }

@@ -254,7 +254,7 @@ export class Reads {
     return newKeyState(key, partition, topology.groupOf(partition));
   }
 
-  /** Asks ourselves and as many live replicas, in the ring's order, as make majorities. */
+  /** Asks ourselves and as many live replicas, in the order of preference, as make majorities. */
   #begin(round: GetRound | ConfirmRound): void {
     const { topology, store, outbox } = this.#options;
     if (this.#isHopeless(round)) return round.failed('unavailable');
