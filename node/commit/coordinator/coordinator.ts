@@ -21,7 +21,7 @@ import { isQuorum } from '../protocols/protocol.ts';
 import {
   absent, assertCovered, countVote, isNo, newCoordination, refusalReasons, type Coordination, type CoordinationRequest, type MemberVote,
 } from './coordination.ts';
-import { firstPatience, learningPatience, type PatienceRule } from './patience.ts';
+import { firstPatience, LearningPatience, type PatienceRule } from './patience.ts';
 
 export interface CoordinatorOptions {
   readonly topology: Topology;
@@ -62,7 +62,8 @@ export class Coordinator {
 
   constructor(options: CoordinatorOptions) {
     this.#options = options;
-    this.#patience = (options.release?.level === 1 ? firstPatience : learningPatience)(options.fastCommitWaitMs);
+    const { release, fastCommitWaitMs } = options;
+    this.#patience = release?.level === 1 ? firstPatience(fastCommitWaitMs) : new LearningPatience(fastCommitWaitMs);
   }
 
   get undecidedCount(): number {
@@ -150,11 +151,14 @@ export class Coordinator {
     if (coordination === undefined) return;
     // It has nothing of the transaction, however that ends, and its disk may be away for long.
     if (vote === Vote.unable) coordination.unacknowledged.delete(from);
-    if (coordination.phase === 'decided') return void (coordination.unacknowledged.size === 0 && this.#finish(coordination));
+    if (coordination.phase === 'decided') {
+      if (vote === Vote.ok) this.#patience.voted?.(coordination, from, this.#options.nowMs());
+      return void (coordination.unacknowledged.size === 0 && this.#finish(coordination));
+    }
     const member = coordination.members.indexOf(from);
     if (member < 0 || coordination.votes[member] !== Vote.none) return;
     countVote(coordination, member, vote, detail);
-    this.#noteMajority(coordination);
+    if (vote === Vote.ok) this.#patience.voted?.(coordination, from, this.#options.nowMs());
     const reason = refusalReasons[vote] ?? AbortReason.superseded;
     // What a client can do something about comes before what a replica is unable to.
     if (vote !== Vote.ok && (typeof reason !== 'string' || coordination.refusal.reason === AbortReason.timeout)) {
@@ -221,15 +225,6 @@ export class Coordinator {
       this.#advance(coordination);
     }
     this.#countStranded();
-  }
-
-  /** The wait for the last votes begins when majorities are there, however long these took. */
-  #noteMajority(coordination: Coordination): void {
-    if (coordination.majorityAtMs !== null || this.#patience.majorityAfter === undefined) return;
-    for (const { ok, majority } of coordination.tallies) if (ok < majority) return;
-    coordination.majorityAtMs = this.#options.nowMs();
-    this.#patience.majorityAfter(coordination.majorityAtMs - coordination.startedAtMs);
-    if (coordination.patience === 'waited') coordination.patience = 'fresh';
   }
 
   tick(): void {
@@ -310,6 +305,7 @@ export class Coordinator {
 
   #propose(coordination: Coordination, decision: Decision): void {
     invariant(coordination.phase === 'voting', 'a second proposal', coordination.id, coordination.proposed, decision);
+    if (coordination.patience !== 'fresh') this.#patience.gaveUp?.(coordination);
     coordination.phase = 'proposing';
     coordination.proposed = decision;
     coordination.proposedAtMs = this.#options.nowMs();
@@ -392,6 +388,6 @@ export class Coordinator {
     );
     if (decision === ABORT) counters[fast ? 'fastAborts' : 'slowAborts']++;
     else counters[fast ? 'fastCommits' : 'slowCommits']++;
-    if (fast && decision !== ABORT) this.#patience.fastCommitAfter?.(this.#options.nowMs() - coordination.startedAtMs);
+    if (fast && decision !== ABORT) this.#patience.committedFast?.(coordination, this.#options.nowMs());
   }
 }

@@ -2,28 +2,76 @@
  * For how long a coordinator waits for the last votes, which would spare it a second round trip. Either way is right, so this is about
  * speed alone.
  */
-export interface VoteTimes {
-  readonly startedAtMs: number;
-  /** When a majority of each group had voted OK; null before. */
-  readonly majorityAtMs: number | null;
-}
+import { Vote } from '../../../client/wire/messages.ts';
+import type { Coordination } from './coordination.ts';
 
 export interface PatienceRule {
   /** Until when the votes on a transaction are waited for. */
-  endsAtMs(times: VoteTimes): number;
-  isOver(times: VoteTimes, nowMs: number): boolean;
-  majorityAfter?(ms: number): void;
-  fastCommitAfter?(ms: number): void;
+  endsAtMs(coordination: Coordination): number;
+  isOver(coordination: Coordination, nowMs: number): boolean;
+  /** The replica's OK has come, and was counted unless the transaction is decided. */
+  voted?(coordination: Coordination, replica: string, nowMs: number): void;
+  /** Those that have not voted yet are done without. */
+  gaveUp?(coordination: Coordination): void;
+  committedFast?(coordination: Coordination, nowMs: number): void;
 }
 
+/** A hiccup is sat out for at most so many times the usual wait. */
+const hiccupWaitsMax = 8;
+const hiccupHalfLifeMs = 10_000;
+
 /**
- * Learns from all transactions how long a majority takes, and waits twice as long once more. One slow replica does not change the time of
- * a majority, so nobody waits longer for its sake. And counted from the majority, a pause of the coordinator's own is held against nobody.
+ * Learns from all transactions how long a majority takes, and waits twice as long once more: one slow replica does not change that time,
+ * and counted from the majority, a pause of the coordinator's own is held against nobody.
+ *
+ * Replicas have hiccups, as a collection of garbage. One whose last vote was on time is waited for as long as these have lately been. One
+ * that was late is not, so a replica that is slow, or hangs, has that once.
  */
-export function learningPatience(leastMs: number): PatienceRule {
-  let usualMs = 0;
-  const endsAtMs = ({ startedAtMs, majorityAtMs }: VoteTimes): number => (majorityAtMs ?? startedAtMs) + Math.max(leastMs, 2 * usualMs);
-  return { endsAtMs, isOver: (times, nowMs) => nowMs >= endsAtMs(times), majorityAfter: (ms) => void (usualMs += (ms - usualMs) / 16) };
+export class LearningPatience implements PatienceRule {
+  readonly #leastMs: number;
+  #majorityMs = 0;
+  #hiccup = { ms: 0, atMs: 0 };
+  readonly #late = new Set<string>();
+
+  constructor(leastMs: number) {
+    this.#leastMs = leastMs;
+  }
+
+  endsAtMs({ startedAtMs, majorityAtMs, members, votes }: Coordination): number {
+    const waitMs = this.#waitMs;
+    if (majorityAtMs === null) return startedAtMs + waitMs;
+    if (members.some((member, i) => votes[i] === Vote.none && this.#late.has(member))) return majorityAtMs + waitMs;
+    return majorityAtMs + Math.min(hiccupWaitsMax * waitMs, waitMs + this.#hiccupMs(majorityAtMs));
+  }
+
+  isOver(coordination: Coordination, nowMs: number): boolean {
+    return nowMs >= this.endsAtMs(coordination);
+  }
+
+  voted(coordination: Coordination, replica: string, nowMs: number): void {
+    const lagMs = nowMs - (coordination.majorityAtMs ?? nowMs);
+    if (lagMs > this.#waitMs) {
+      this.#late.add(replica);
+      this.#hiccup = { ms: Math.max(lagMs, this.#hiccupMs(nowMs)), atMs: nowMs };
+    } else if (this.#late.size > 0) this.#late.delete(replica);
+    if (coordination.majorityAtMs !== null) return;
+    for (const { ok, majority } of coordination.tallies) if (ok < majority) return;
+    coordination.majorityAtMs = nowMs;
+    if (coordination.patience === 'waited') coordination.patience = 'fresh';
+    this.#majorityMs += (nowMs - coordination.startedAtMs - this.#majorityMs) / 16;
+  }
+
+  gaveUp({ members, votes }: Coordination): void {
+    members.forEach((member, i) => votes[i] === Vote.none && this.#late.add(member));
+  }
+
+  get #waitMs(): number {
+    return Math.max(this.#leastMs, 2 * this.#majorityMs);
+  }
+
+  #hiccupMs(nowMs: number): number {
+    return this.#hiccup.ms * 2 ** ((this.#hiccup.atMs - nowMs) / hiccupHalfLifeMs);
+  }
 }
 
 /** Of simulated nodes that stand for the first release: it learns from fast commits alone, and so not at all once none is fast. */
@@ -32,6 +80,6 @@ export function firstPatience(leastMs: number): PatienceRule {
   const waitMs = (): number => Math.max(leastMs, 2 * usualMs);
   return {
     endsAtMs: ({ startedAtMs }) => startedAtMs + waitMs(), isOver: ({ startedAtMs }, nowMs) => nowMs - startedAtMs >= waitMs(),
-    fastCommitAfter: (ms) => void (usualMs += (ms - usualMs) / 16),
+    committedFast: ({ startedAtMs }, nowMs) => void (usualMs += (nowMs - startedAtMs - usualMs) / 16),
   };
 }

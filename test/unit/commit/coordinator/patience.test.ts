@@ -79,6 +79,18 @@ describe('the patience of a coordinator', () => {
     expect([isFastInTheEnd(30, 60), isFastInTheEnd(2, 60)]).toEqual([true, false]);
   });
 
+  it('sits out a hiccup like those that there have been, of a replica that was on time before', () => {
+    const bench = new Bench();
+    const areFast = [0, 60, 0, 60, 60, 0, 1_000].map((lagMs, i) => {
+      bench.start(i + 1);
+      for (const node of ['n1', 'n2']) bench.vote(node, i + 1, Vote.ok);
+      bench.pass(lagMs);
+      bench.vote('n3', i + 1, Vote.ok);
+      return only(bench.outbox.take(), Tag.accept).length === 0;
+    });
+    expect(areFast).toEqual([true, false, true, true, false, true, false]);
+  });
+
   it('waits longer for the last vote when votes have been taking longer', () => {
     const bench = new Bench();
     for (let number = 1; number <= 200; number++) {
