@@ -3,7 +3,7 @@
  *
  * The body crosses the network and the journal as opaque bytes, encoded by the client. Every part of a node that needs
  * to look inside asks here; the bytes themselves are the memo's key, so coordinator, participant and ledger of one
- * node share one parse, and the memo lives exactly as long as the bytes do.
+ * node share one parse, and the memo lives no longer than the bytes do.
  */
 import { decodeBody } from '../../client/wire/codec.ts';
 import { Tag } from '../../client/wire/messages.ts';
@@ -29,12 +29,17 @@ const memo = Symbol('what these bytes hold');
 
 /** A property of the bytes, and no WeakMap: each entry of one is work for every collection of garbage, and there are thousands a second. */
 interface Remembering extends Uint8Array {
-  [memo]?: ParsedBody;
+  [memo]?: ParsedBody | undefined;
 }
 
 /** Throws BadFrame if the bytes are no transaction body. */
 export function parseBody(bytes: Uint8Array, partitionOf: (key: Key) => number): ParsedBody {
   return ((bytes as Remembering)[memo] ??= parse(decodeBody(bytes), partitionOf));
+}
+
+/** The bytes are kept for long and will hardly be looked into: every collection of garbage would copy what they hold. */
+export function dropParse(bytes: Uint8Array): void {
+  (bytes as Remembering)[memo] = undefined;
 }
 
 /** The opaque transaction body of the messages that carry one. */
@@ -50,27 +55,27 @@ export function bodyOf(message: SessionMessage): Uint8Array | null {
   }
 }
 
-function parse([reads, writes, others = []]: Body, partitionOf: (key: Key) => number): ParsedBody {
-  const readKeys: Key[] = [];
-  const readVersions: Version[] = [];
-  const readPartitions: number[] = [];
-  const writeKeys: Key[] = [];
-  const writeValues: Value[] = [];
-  const writePartitions: number[] = [];
-  for (let i = 0; i < writes.length; i += 2) {
-    const key = writes[i] as Key;
-    writeKeys.push(key);
-    writeValues.push(writes[i + 1] as Value);
-    writePartitions.push(partitionOf(key));
-  }
-  for (let i = 0; i < reads.length; i += 2) {
-    const key = reads[i] as Key;
-    readKeys.push(key);
-    readVersions.push(reads[i + 1] as Version);
-    readPartitions.push(partitionOf(key));
-  }
+function parse([reads, writes, others = none]: Body, partitionOf: (key: Key) => number): ParsedBody {
+  const readKeys = column<Key>(reads, 0);
+  const writeKeys = column<Key>(writes, 0);
+  const writePartitions = writeKeys.map(partitionOf);
+  // Mostly what is read is written.
+  const readPartitions = readKeys.map((key, i) => (key === writeKeys[i] ? writePartitions[i] as number : partitionOf(key)));
   return {
-    readKeys, readVersions, readPartitions, writeKeys, writeValues, writePartitions,
-    partitions: [...new Set([...writePartitions, ...readPartitions])], others,
+    readKeys, readVersions: column<Version>(reads, 1), readPartitions, writeKeys, writeValues: column<Value>(writes, 1), writePartitions,
+    partitions: distinct(writePartitions.concat(readPartitions)), others,
   };
+}
+
+const none: number[] = [];
+
+/** Made at its size: an array that is pushed to has room for 17, and most bodies have one key or two. */
+function column<T>(pairs: readonly unknown[], at: 0 | 1): T[] {
+  const values = new Array<T>(pairs.length / 2);
+  for (let i = 0; i < values.length; i++) values[i] = pairs[2 * i + at] as T;
+  return values;
+}
+
+function distinct(partitions: number[]): number[] {
+  return partitions.length > 8 ? [...new Set(partitions)] : partitions.filter((partition, i) => partitions.indexOf(partition) === i);
 }

@@ -137,5 +137,7 @@ export function placementInWords({ replicationFactor, members }: View): string {
 export function membersOf(groups: readonly Group[]): string[] {
   const [only] = groups;
   if (groups.length === 1 && only !== undefined) return [...only.members];
-  return [...new Set(groups.flatMap((group) => group.members))];
+  const all: string[] = [];
+  for (const { members } of groups) for (const member of members) if (!all.includes(member)) all.push(member);
+  return all;
 }

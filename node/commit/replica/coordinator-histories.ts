@@ -46,13 +46,16 @@ export class CoordinatorHistories {
   readonly #closedBelow = new Map<string, number>();
   readonly #dropped: string[] = [];
   #closedChanged = false;
+  /** Each part of a round asks for the same one, a dozen times. */
+  #last: CoordinatorHistory | undefined;
 
   *[Symbol.iterator](): Generator<CoordinatorHistory> {
     for (const histories of this.#histories.values()) yield* histories;
   }
 
   find(node: string, incarnation: number): CoordinatorHistory | undefined {
-    return this.#histories.get(node)?.find((history) => history.incarnation === incarnation);
+    if (this.#last?.node === node && this.#last.incarnation === incarnation) return this.#last;
+    return (this.#last = this.#histories.get(node)?.find((history) => history.incarnation === incarnation));
   }
 
   /** The history of that incarnation, made if need be. */
@@ -87,6 +90,7 @@ export class CoordinatorHistories {
     if (incarnation <= this.closedBelow(node)) return [];
     this.#closedBelow.set(node, incarnation);
     this.#closedChanged = true;
+    this.#last = undefined;
     const histories = this.#histories.get(node) ?? [];
     this.#histories.set(node, histories.filter((history) => history.incarnation >= incarnation));
     const closed = histories.filter((history) => history.incarnation < incarnation);

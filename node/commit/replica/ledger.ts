@@ -19,7 +19,7 @@ import { invariant } from '../../invariant.ts';
 import type { SyncState } from '../../store/sync-state.ts';
 import { Kind, type JournalRecord } from '../../store/records.ts';
 import type { JournalOwner, Store } from '../../store/store.ts';
-import { parseBody, type ParsedBody } from '../body.ts';
+import { dropParse, parseBody, type ParsedBody } from '../body.ts';
 import type { HybridClock } from '../clock.ts';
 import { CoordinatorHistories, type CoordinatorHistory } from './coordinator-histories.ts';
 import { LockTable } from './locks.ts';
@@ -362,6 +362,7 @@ export class Ledger implements JournalOwner {
     this.#indexMembers(txn, parsed.others);
     if (decision !== ABORT) this.#install(txn.id, parsed, decision);
     if (txn.timestamp !== 0) this.#unlock(txn, parsed);
+    dropParse(body);
   }
 
   #install(id: TxnId, body: ParsedBody, timestamp: number): void {

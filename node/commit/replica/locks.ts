@@ -40,7 +40,9 @@ export class LockTable<Holder> {
   lockShared(key: Key, holder: Holder): void {
     const lock = this.#lockOf(key);
     invariant(lock.writer === null || lock.writer === holder, 'a shared lock on what somebody else writes');
-    lock.readers.push(holder);
+    // Mostly it is the only one, and an array that is pushed to takes room for 17.
+    if (lock.readers.length === 0) lock.readers = [holder];
+    else lock.readers.push(holder);
   }
 
   /** Precondition: nobody else reads or writes it. */

@@ -58,7 +58,7 @@ export class Participant {
   readonly #pacer: ParticipantOptions['pacer'];
   readonly #nowMs: () => number;
   /** Acknowledgements of outcomes that wait for the journal, by the coordinator's incarnation. */
-  readonly #acknowledgements = new Map<string, { node: string; incarnation: number; numbers: number[] }>();
+  readonly #acknowledgements: { node: string; incarnation: number; numbers: number[] }[] = [];
   #acknowledgementAwaited = false;
   /** What coordinators said last of their own transactions while nothing could be written. */
   readonly #heldMarks = new Map<string, { readonly incarnation: number; readonly message: Marks }>();
@@ -273,15 +273,14 @@ export class Participant {
       this.#acknowledgementAwaited = true;
       this.counters.forcedWrites++;
     }
-    const name = `${node}:${incarnation}`;
-    if (this.#acknowledgements.size === 0) this.#defer(() => this.#flushAcknowledgements());
-    const waiting = this.#acknowledgements.get(name);
+    if (this.#acknowledgements.length === 0) this.#defer(() => this.#flushAcknowledgements());
+    const waiting = this.#acknowledgements.find((each) => each.node === node && each.incarnation === incarnation);
     if (waiting !== undefined) return void waiting.numbers.push(number);
-    this.#acknowledgements.set(name, { node, incarnation, numbers: [number] });
+    this.#acknowledgements.push({ node, incarnation, numbers: [number] });
   }
 
   #flushAcknowledgements(): void {
-    const ready = [...this.#acknowledgements.values()];
+    const ready = this.#acknowledgements.splice(0);
     const isForced = this.#acknowledgementAwaited;
     const tell = (): void =>
       this.#during(() => {
@@ -292,7 +291,6 @@ export class Participant {
           if (sent && node !== this.#topology.self) this.counters.acknowledged += numbers.length;
         }
       });
-    this.#acknowledgements.clear();
     if (isForced) this.#store.whenDurable(tell);
     else this.#store.alongWithNext(tell);
     this.#acknowledgementAwaited = false;
