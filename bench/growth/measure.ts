@@ -5,7 +5,7 @@
  * every node has had the same processor time, however long that takes. And machines differ from minute to minute, so all clusters are up
  * at once and take the load in turns.
  */
-import { connect, type Database, type NodeStatus } from '../../client/index.ts';
+import { connect, type NodeStatus } from '../../client/index.ts';
 import { LocalCluster } from '../cluster.ts';
 import { Load } from '../load/client.ts';
 import { spreadOf, type Spread } from '../report/spread.ts';
@@ -91,13 +91,11 @@ interface Turn {
 class Subject {
   readonly nodes: number;
   readonly #cluster: LocalCluster;
-  readonly #db: Database;
   readonly #load = new Load();
 
-  constructor(cluster: LocalCluster, db: Database) {
+  constructor(cluster: LocalCluster) {
     this.nodes = cluster.nodes.length;
     this.#cluster = cluster;
-    this.#db = db;
   }
 
   async warmUp(workload: WorkloadName, callers: number, { keys, valueBytes, warmMs, turnMs }: GrowthOptions): Promise<void> {
@@ -110,13 +108,19 @@ class Subject {
     const pids = [...this.#cluster.nodes.map(({ pid }) => pid), ...Object.values(this.#load.processes)];
     const usedMs = (): number => pids.reduce((sum, pid) => sum + processorMs(pid), 0);
     await this.#load.run({ callers, warmUpMs: 0, measureMs: leadInMs });
-    const before = countsOf(await this.#db.status());
+    const before = await this.#counts();
     const beforeMs = usedMs();
     const { calls, perSecond, errors } = await this.#load.run({ callers, warmUpMs: 0, measureMs: turnMs });
     const processorUs = ((usedMs() - beforeMs) * 1_000) / calls;
-    const after = countsOf(await this.#db.status());
+    const after = await this.#counts();
     const counts = Object.fromEntries(counted.map((name) => [name, after[name] - before[name]])) as Counts;
     return { calls, perSecond, processorUs, counts, errors: Object.values(errors).reduce((sum, count) => sum + count, 0) };
+  }
+
+  /** By a client that is gone while the load is measured: it would add heartbeats, and keep nodes from forgetting. */
+  async #counts(): Promise<Counts> {
+    const db = await connect({ nodes: this.#cluster.urls });
+    return countsOf(await db.status().finally(() => db.close()));
   }
 
   async verify(): Promise<void> {
@@ -125,7 +129,6 @@ class Subject {
   }
 
   async stop(): Promise<void> {
-    await this.#db.close();
     await this.#load.stop();
     await this.#cluster.stop();
   }
@@ -134,10 +137,7 @@ class Subject {
 export async function measureGrowth(options: GrowthOptions, say: (line: string) => void): Promise<GrowthFigures[]> {
   const subjects: Subject[] = [];
   try {
-    for (const size of options.nodes) {
-      const cluster = await LocalCluster.start({ size });
-      subjects.push(new Subject(cluster, await connect({ nodes: cluster.urls })));
-    }
+    for (const size of options.nodes) subjects.push(new Subject(await LocalCluster.start({ size })));
     const figures: GrowthFigures[] = [];
     for (const workload of options.workloads) {
       for (const subject of subjects) {
