@@ -43,6 +43,8 @@ const busyShareMax = 0.85;
 const margin = 0.6;
 /** After the processor was short. */
 const restMs = 10_000;
+/** Callers come in bursts, and each change of coordinators has transactions abort one another for a moment. */
+const lingerMs = 30_000;
 
 export class Gathering {
   readonly #options: GatheringOptions;
@@ -51,6 +53,7 @@ export class Gathering {
   #samples = 0;
   #sinceMs: number;
   #restsUntilMs = 0;
+  #crowdedUntilMs = 0;
 
   constructor(options: GatheringOptions) {
     this.#options = options;
@@ -92,7 +95,8 @@ export class Gathering {
     const isBusy = busyShare() > slack * busyShareMax;
     if (isBusy && hasAcross) this.#restsUntilMs = nowMs() + restMs;
     if (isBusy || nowMs() < this.#restsUntilMs) return Gathered.nothing;
-    if (slack * (within + across) < margin * crowdMin || across > slack * loadMax.across * members.length) return Gathered.nothing;
+    if (within + across >= crowdMin) this.#crowdedUntilMs = nowMs() + lingerMs;
+    if (nowMs() >= this.#crowdedUntilMs || across > slack * loadMax.across * members.length) return Gathered.nothing;
     return within > (hasWithin ? 1 : margin) * loadMax.within * members.length ? Gathered.acrossGroups : Gathered.everything;
   }
 

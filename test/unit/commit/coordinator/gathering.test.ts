@@ -26,7 +26,7 @@ function stage({ self = 'n1', nodes = 7, windowMs = 500 } = {}) {
 describe('one node coordinates for all', () => {
   it('under a middling load, and not under a low or a high one', () => {
     const { under } = stage();
-    expect([under(2, 0), under(64, 0), under(600, 0), under(85, 510), under(300, 1_800), under(9, 55), under(0, 1)]).toEqual(
+    expect([under(2, 0), under(64, 0), under(600, 0), under(85, 510), under(300, 1_800), under(9, 55), under(0, 1, 32_000)]).toEqual(
       ['nothing', 'everything', 'acrossGroups', 'everything', 'nothing', 'everything', 'nothing']);
   });
 
