@@ -98,8 +98,11 @@ class Subject {
     this.#cluster = cluster;
   }
 
-  async warmUp(workload: WorkloadName, callers: number, { keys, valueBytes, warmMs, turnMs }: GrowthOptions): Promise<void> {
+  async fill(workload: WorkloadName, { keys, valueBytes }: GrowthOptions): Promise<void> {
     await this.#load.prepare({ target: 'dtp', urls: this.#cluster.urls }, workload, { keys, valueBytes, distribution: 'uniform' });
+  }
+
+  async warmUp(callers: number, { warmMs, turnMs }: GrowthOptions): Promise<void> {
     const untilMs = this.#cluster.nodes.map(({ pid }) => [pid, processorMs(pid) + warmMs] as const);
     while (untilMs.some(([pid, ms]) => processorMs(pid) < ms)) await this.#load.run({ callers, warmUpMs: 0, measureMs: turnMs });
   }
@@ -140,12 +143,11 @@ export async function measureGrowth(options: GrowthOptions, say: (line: string) 
     for (const size of options.nodes) subjects.push(new Subject(await LocalCluster.start({ size })));
     const figures: GrowthFigures[] = [];
     for (const workload of options.workloads) {
-      for (const subject of subjects) {
-        say(`${workload}: ${subject.nodes} nodes warm up ...`);
-        await subject.warmUp(workload, (options.loads[0] as GrowthLoad).callersOf(subject.nodes), options);
-      }
+      for (const subject of subjects) await subject.fill(workload, options);
       for (const load of options.loads) {
         say(`${workload}: ${load.name} ...`);
+        // For each load, for other nodes may coordinate under it.
+        for (const subject of subjects) await subject.warmUp(load.callersOf(subject.nodes), options);
         figures.push(...await compare(subjects, workload, load, options));
       }
       for (const subject of subjects) await subject.verify();
