@@ -1,4 +1,5 @@
 /** Keeps clients away from the keys of the cluster itself, to which they come by messages made for them alone. */
+import { fieldsOf } from '../../client/wire/fields.ts';
 import { Tag, type Message } from '../../client/wire/messages.ts';
 import { isReserved } from '../../client/wire/reserved-keys.ts';
 import type { Key } from '../../client/wire/transaction.ts';
@@ -12,9 +13,9 @@ export function refusalOf(message: Message, partitionOf: (key: Key) => number): 
 }
 
 function namesReserved(message: Message, partitionOf: (key: Key) => number): boolean {
-  if (message[0] === Tag.get || message[0] === Tag.read) return message[4].some(isReserved);
+  if (message[0] === Tag.get || message[0] === Tag.read) return fieldsOf(message).keys.some(isReserved);
   if (message[0] !== Tag.commit) return false;
-  const [, , , , , , , , bytes, operations] = message;
+  const { body: bytes, operations } = fieldsOf(message);
   const { readKeys, writeKeys } = parseBody(bytes, partitionOf);
   return readKeys.some(isReserved) || writeKeys.some(isReserved) || (operations !== null && operationKeys(operations).some(isReserved));
 }
