@@ -106,7 +106,8 @@ export class RestartAndWait {
       if (missing === '') return Number(node['incarnation']);
       if (nowMs - sinceMs >= timeoutMs || nowMs - allAnsweredAtMs >= awayMsMax) {
         const told = `Node ${this.#node} was not restarted, for all nodes are needed for that: ${missing}.`;
-        throw new DtpError('unavailable', told, { node: this.#node });
+        const advice = 'Start the nodes that are down, and wait until dtp status shows that all are equal.';
+        throw new DtpError('unavailable', told, { node: this.#node, advice });
       }
       onProgress?.(0, missing);
       await pause(this.#router.environment, lookIntervalMs);

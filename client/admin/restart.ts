@@ -12,7 +12,7 @@ export async function restart(router: Router, node: string, options: OperationOp
   if (member === undefined) throw invalid('node', `one of ${router.members.map(({ id }) => id).join(', ')}`, node);
   if (member.peer.session?.version === 1) {
     const message = `Node ${node} runs a release that can't be asked to start again: stop it, and start it by hand.`;
-    throw new DtpError('wrong-version', message, { node });
+    throw new DtpError('wrong-version', message, { node, advice: 'dtp status shows the version of each node.' });
   }
   const compose = (request: number): [typeof Tag.restart, number] => [Tag.restart, request];
   const answer = await new NodeCall<StatusIs>(router, options, node, compose, Tag.statusIs, 'start again').begin();

@@ -72,7 +72,8 @@ export class DtpError extends Error {
 
   /** What to do about it, in a sentence. */
   get advice(): string {
-    return errorCodes[this.code].advice;
+    const { advice } = this.details;
+    return typeof advice === 'string' ? advice : errorCodes[this.code].advice;
   }
 }
 
