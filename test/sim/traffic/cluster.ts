@@ -1,0 +1,100 @@
+/** A simulated cluster with the default settings, in which traffic is counted. It has no monitor, which would take most of the time. */
+import { Database } from '../../../client/database.ts';
+import { settingsOf } from '../../../client/options.ts';
+import { Router } from '../../../client/routing.ts';
+import { checkConfig } from '../../../node/config.ts';
+import { Node } from '../../../node/node.ts';
+import { hashing } from '../../../node/store/hash.ts';
+import { nodeIds, urlOf } from '../plan/shape.ts';
+import type { Random } from '../random.ts';
+import { World, type WorldOptions } from '../world.ts';
+import { TrafficTally } from './tally.ts';
+
+/**
+ * Simulated work takes no time, and on a fast network so many calls would be made that any background vanished behind them. These delays
+ * stand for busy processors: with them a put takes about as long as on three real nodes with 256 callers.
+ */
+const busyMachines: Pick<WorldOptions, 'network' | 'disk'> = {
+  network: { latency: { baseMs: 0.5, jitterMs: 1, tailChance: 0, tailMs: 0 }, turnMs: 1 },
+  disk: { flush: { baseMs: 2, jitterMs: 1, tailChance: 0, tailMs: 0 } },
+};
+/** Nodes start at even steps within this time, so that even a short count sees its share of what they do every few seconds. */
+const startsMs = 3_000;
+/** Until what the founding, or an earlier load, has stirred up is over. */
+const calmMs = 5_000;
+/** So many that calls seldom meet. */
+const keys = 10_000_000;
+
+export const calls = {
+  put: (db: Database, random: Random) => db.set(['value', random.below(keys)], 1),
+  transfer: (db: Database, random: Random) => {
+    const [from, to] = [['payer', random.below(keys)], ['payee', random.below(keys)]];
+    return db.transaction(async (tx) => {
+      const [source = 0, target = 0] = await tx.getMany<number | undefined>([from, to]);
+      tx.set(from, source - 1);
+      tx.set(to, target + 1);
+    });
+  },
+} as const;
+export type CallName = keyof typeof calls;
+
+export class CountedCluster {
+  readonly world = new World({ seed: 'traffic', traceLength: 50, ...busyMachines });
+  readonly nodes = new Map<string, Node>();
+  readonly clients: Database[] = [];
+
+  static async start(nodes: number, clients: number): Promise<CountedCluster> {
+    await hashing;
+    const cluster = new CountedCluster();
+    const { world } = cluster;
+    await cluster.#found(nodeIds(nodes));
+    for (let i = 1; i <= clients; i++) {
+      const runtime = world.addHost(`client${i}`, { usesPromises: true }).boot();
+      cluster.clients.push(new Database(await world.settle(Router.open(settingsOf({ nodes: [urlOf('n1')] }), runtime))));
+    }
+    return cluster;
+  }
+
+  async #found(ids: readonly string[]): Promise<void> {
+    const nodes = ids.map((id) => ({ id, url: urlOf(id) }));
+    const checked = checkConfig({ cluster: 'counted', replicationFactor: Math.min(3, ids.length), nodes });
+    if ('faults' in checked) throw new Error(JSON.stringify(checked.faults));
+    // Both are allocated in advance, and here for all nodes in one process.
+    const config = { ...checked.config, store: { ...checked.config.store, journalSegmentBytes: 1_024 * 1_024, headCacheEntries: 1_000 } };
+    this.world.onExit = ({ name }, { reason }) => {
+      throw new Error(`${name} has ended: ${reason}`);
+    };
+    // Each dials those that sort behind it, which are there by then.
+    for (const id of [...ids].sort().reverse()) {
+      this.world.addHost(id).start((runtime) => {
+        const node = new Node(runtime, config, id);
+        node.start((error) => (error === undefined ? this.nodes.set(id, node) : runtime.fatal(error.message, {})));
+      });
+      await this.world.runFor(startsMs / ids.length);
+    }
+    await this.world.runFor(1_000);
+  }
+
+  /** Each caller makes one call after another. They are counted for `forMs` of virtual time, after half as long. */
+  async count(call: CallName, callers: number, forMs: number): Promise<TrafficTally> {
+    const { world, nodes, clients } = this;
+    const random = world.random.fork(call);
+    const tally = new TrafficTally();
+    let phase: 'warming' | 'counting' | 'over' = 'warming';
+    await world.runFor(calmMs);
+    const work = Promise.all(Array.from({ length: callers }, async (_, caller) => {
+      while (phase !== 'over') {
+        await calls[call](clients[caller % clients.length] as Database, random);
+        if (phase === 'counting') tally.calls++;
+      }
+    }));
+    await world.runFor(forMs / 2);
+    phase = 'counting';
+    world.network.onReceived = (host, from, frame) => void (nodes.has(host) && tally.add(frame, nodes.has(from)));
+    await world.runFor(forMs);
+    phase = 'over';
+    world.network.onReceived = null;
+    await world.settle(work);
+    return tally;
+  }
+}

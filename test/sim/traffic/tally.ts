@@ -1,0 +1,30 @@
+/** Counts what nodes receive, as it is on the wire: a bundle is one message. */
+import { decodeFrame } from '../../../client/wire/codec.ts';
+import { Tag, tagNames } from '../../../client/wire/messages.ts';
+
+/** What is sent by the clock, however many calls there are. Without faults all else is sent for calls. */
+const background: ReadonlySet<Tag> = new Set([
+  Tag.ping, Tag.pong, Tag.marks, Tag.claims,
+  Tag.blocks, Tag.roots, Tag.compare, Tag.differ, Tag.descend, Tag.children, Tag.list, Tag.listed, Tag.pull, Tag.pulled,
+]);
+
+export class TrafficTally {
+  /** From nodes and clients. A frame is background if all in it is. */
+  readonly frames = { own: 0, background: 0 };
+  /** Between nodes. */
+  readonly messages = { own: 0, background: 0 };
+  readonly messagesByName = new Map<string, number>();
+  framesOfClients = 0;
+  calls = 0;
+
+  add(frame: Uint8Array, isOfNode: boolean): void {
+    const tags = decodeFrame(frame).map(([tag]) => tag);
+    this.frames[tags.every((tag) => background.has(tag)) ? 'background' : 'own']++;
+    if (!isOfNode) return void this.framesOfClients++;
+    for (const tag of tags) {
+      const name = tagNames.get(tag) as string;
+      this.messages[background.has(tag) ? 'background' : 'own']++;
+      this.messagesByName.set(name, (this.messagesByName.get(name) ?? 0) + 1);
+    }
+  }
+}
