@@ -1,4 +1,4 @@
-/** Three nodes, each of which reaches those with higher ids, and so everybody everybody, through links of its own that a test can cut. */
+/** Nodes, each of which reaches those with higher ids, and so everybody everybody, through links of its own that a test can cut. */
 import { writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { CuttableLink } from './cuttable.ts';
@@ -9,27 +9,28 @@ export interface LinkedNodes {
   readonly nodes: readonly TestNode[];
   /** The view of the last one has everybody's own address. */
   readonly urls: readonly string[];
+  /** One for each pair; these three are in every cluster. */
   readonly links: Readonly<Record<'n1-n2' | 'n1-n3' | 'n2-n3', CuttableLink>>;
 }
 
 /**
  * The nodes' files are in the directory of the cluster, whose own nodes are not started. What is to be done at the end is added to
- * `cleanUps`. `spawn`: how nodes of another release are started.
+ * `cleanUps`. `spawn`: how nodes of another release are started. `count`: 3 to 9.
  */
 export async function makeLinkedNodes(
-  { directory }: Pick<TestCluster, 'directory'>, cleanUps: (() => unknown)[], spawn?: TestNode['spawn'],
+  { directory }: Pick<TestCluster, 'directory'>, cleanUps: (() => unknown)[], spawn?: TestNode['spawn'], count = 3,
 ): Promise<LinkedNodes> {
-  const ports = await freePorts(6);
-  const [first, second, third, ...linkPorts] = ports as [number, number, number, number, number, number];
-  const own = [first, second, third] as const;
-  const links = {
-    'n1-n2': await CuttableLink.open(linkPorts[0], second),
-    'n1-n3': await CuttableLink.open(linkPorts[1], third),
-    'n2-n3': await CuttableLink.open(linkPorts[2], third),
-  };
-  for (const link of Object.values(links)) cleanUps.push(() => link.close());
+  const pairs = Array.from({ length: count }, (_, to) => Array.from({ length: to }, (_none, from) => [from, to] as const)).flat();
+  const ports = await freePorts(count + pairs.length);
+  const own = ports.splice(0, count);
+  const links: Record<string, CuttableLink> = {};
+  for (const [from, to] of pairs) {
+    const link = await CuttableLink.open(ports.pop() as number, own[to] as number);
+    links[`n${from + 1}-n${to + 1}`] = link;
+    cleanUps.push(() => link.close());
+  }
   // A node dials those that sort behind it.
-  const views = [[first, links['n1-n2'].port, links['n1-n3'].port], [first, second, links['n2-n3'].port], own];
+  const views = own.map((_, from) => own.map((port, to) => links[`n${from + 1}-n${to + 1}`]?.port ?? port));
   const nodes = views.map((view, index) => {
     const id = `n${index + 1}`;
     const config = path.join(directory, `${id}.json`);
@@ -41,5 +42,5 @@ export async function makeLinkedNodes(
   });
   for (const node of nodes) cleanUps.push(() => node.stop());
   await Promise.all(nodes.map((node) => node.start()));
-  return { nodes, urls: nodes.map(({ url }) => url), links };
+  return { nodes, urls: nodes.map(({ url }) => url), links: links as LinkedNodes['links'] };
 }
