@@ -190,14 +190,15 @@ export class Node {
 
   #accept(connection: Parameters<typeof Session.accept>[1]): void {
     const { heartbeatIntervalMs } = this.#config.timing;
-    const options = { ...sessionDefaults, heartbeatIntervalMs, frames: this.#part.peers.frames };
     let toldView: unknown;
+    const mayRest = (): boolean => accepted.peer.nodeId !== null && this.#part.peers.contacts.isDistant(accepted.peer.nodeId);
+    const options = { ...sessionDefaults, heartbeatIntervalMs, frames: this.#part.peers.frames, mayRest };
     const judge = (hello: Hello) => {
       toldView = viewInHello(hello);
       if (this.#stopping) return refusal('not-ready', 'the node stops');
       return this.#clients.objectionTo(hello) ?? this.#part.peers.judge(hello);
     };
-    Session.accept(this.#runtime, connection, judge, options, {
+    const accepted = Session.accept(this.#runtime, connection, judge, options, {
       opened: (session) => this.#loopback.during(() => {
         if (session.peer.role === 'node') return this.#part.peers.accepted(session, toldView);
         const after = (delayMs: number, action: () => void): Timer => this.#runtime.after(delayMs, () => this.#loopback.during(action));

@@ -192,7 +192,7 @@ function servantsOf(
     isBehind: (partition) => exchange.missedWrites.isBehind(partition), askedMajority: (wasBehind) => exchange.missedWrites.askedMajority(wasBehind),
   });
   const resolver = new Resolver({ ...common, recovery, blocked });
-  const watermarks = new Watermarks({ topology, coordinator, commits, outbox: peers });
+  const watermarks = new Watermarks({ topology, coordinator, commits, outbox: peers, contacts: peers.contacts });
   return { reads, blocked, affinity, rounds, gathering, commits, clientReads, resolver, watermarks };
 }
 
@@ -210,7 +210,7 @@ function rejoiningOf(
   const bootstrap = new Bootstrap({
     ...common, ended: () => levels.bootstrapped(), whenPlaced: (action) => (placement.status.proposed ? levels.finish(action) : action()),
   });
-  const closedIncarnations = new ClosedIncarnations(common);
+  const closedIncarnations = new ClosedIncarnations({ ...common, contacts: peers.contacts });
   const peerIdentities = new PeerIdentities({ ...common, gate, peers, closedIncarnations, coordinator, bootstrap, refused });
   return { resyncAnswers, resync, bootstrap, closedIncarnations, peerIdentities };
 }

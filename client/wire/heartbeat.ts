@@ -14,7 +14,11 @@ import type { LivenessOptions } from './liveness.ts';
 export interface HeartbeatOptions extends LivenessOptions {
   /** The phi (liveness.ts) at which the peer is taken for dead. */
   readonly suspicionThreshold: number;
+  /** Asked before each heartbeat. While nobody waits for the peer, and it has answered all so far, most are left out. */
+  readonly mayRest?: () => boolean;
 }
+
+const intervalsPerBeatAtRest = 10;
 
 export class Heartbeat {
   readonly #environment: Environment;
@@ -26,6 +30,7 @@ export class Heartbeat {
   /** When the timer ought to fire. Later than that, this process was held up. */
   #dueMs = Number.POSITIVE_INFINITY;
   #roundTripMs = 0;
+  #intervals = 0;
   /** Heartbeats are answered in the order in which they were sent, so the answers need no names. */
   #sent = 0;
   #answered = 0;
@@ -96,7 +101,10 @@ export class Heartbeat {
   #next(nowMs: number): void {
     this.#dueMs = nowMs + this.#options.heartbeatIntervalMs;
     this.#timer = this.#environment.after(this.#options.heartbeatIntervalMs, this.#onDue);
-    this.#send(nowMs);
+    const isSpare = this.#intervals++ % intervalsPerBeatAtRest !== 0 && this.#answered === this.#sent;
+    // Who is not asked is not silent. So the rhythm that is learnt stays the quick one, by which the next heartbeat is judged.
+    if (isSpare && this.#options.mayRest?.() === true) this.#liveness.excuse(this.#options.heartbeatIntervalMs);
+    else this.#send(nowMs);
   }
 
   #send(nowMs: number): void {

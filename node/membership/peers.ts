@@ -13,6 +13,7 @@ import { fieldsOf } from '../../client/wire/fields.ts';
 import { withView } from '../../client/wire/greeting.ts';
 import { Tag, tagNames, type Hello, type Message, type Refuse, type Welcome } from '../../client/wire/messages.ts';
 import type { Runtime } from '../runtime/runtime.ts';
+import { Contacts } from './contacts.ts';
 import type { Outbox, Loopback } from './outbox.ts';
 import { mayCome, type KnownIdentity, type NodeIdentity } from './identity.ts';
 import type { LevelListener, Levels } from './levels.ts';
@@ -54,6 +55,7 @@ export interface PeerStatus {
 }
 
 export class Peers implements Outbox, LevelListener {
+  readonly contacts: Contacts;
   readonly #options: PeersOptions;
   readonly #sessions = new Map<string, Session>();
   readonly #links: Link[] = [];
@@ -75,6 +77,7 @@ export class Peers implements Outbox, LevelListener {
 
   constructor(options: PeersOptions) {
     this.#options = options;
+    this.contacts = new Contacts({ ...options, nowMs: () => options.runtime.clock.monotonicMs() });
   }
 
   /** The listener says things by way of this, so it comes later. Precondition for every session. */
@@ -86,8 +89,9 @@ export class Peers implements Outbox, LevelListener {
     const { runtime, topology, heartbeatIntervalMs, loopback } = this.#options;
     for (const { id, url } of topology.view.members) {
       if (id <= topology.self) continue;
+      const mayRest = (): boolean => this.contacts.isDistant(id);
       const link = new Link(
-        runtime, url, (version) => this.#hello(id, version), { ...linkDefaults, heartbeatIntervalMs, frames: this.frames },
+        runtime, url, (version) => this.#hello(id, version), { ...linkDefaults, heartbeatIntervalMs, frames: this.frames, mayRest },
         {
           judge: (welcome) => {
             const { clusterId, nodeId, storeId, incarnation, rebornAt, nonce, position, level, view } = fieldsOf(welcome);
@@ -127,6 +131,7 @@ export class Peers implements Outbox, LevelListener {
     if (this.#isHoldingOutcomes && message[0] === Tag.decide) session.sendAlong(message);
     else session.send(message);
     this.#sent[message[0]] = (this.#sent[message[0]] ?? 0) + 1;
+    this.contacts.sent(to, message[0]);
     return true;
   }
 
@@ -238,6 +243,7 @@ export class Peers implements Outbox, LevelListener {
       this.#lost(nodeId, { code: null, message: 'replaced by a newer session' });
     }
     this.#sessions.set(nodeId, session);
+    this.contacts.met(nodeId);
     this.#options.runtime.log.info({ peer: nodeId, incarnation }, 'peer up');
     // Before anything else, which may need it.
     if (levels.current > 1) session.send([Tag.raised, levels.current]);

@@ -12,6 +12,7 @@ import { fieldsOf } from '../../client/wire/fields.ts';
 import { each } from '../../client/wire/flat.ts';
 import { Tag, type Claims } from '../../client/wire/messages.ts';
 import type { Ledger } from '../commit/replica/ledger.ts';
+import type { Contacts } from '../membership/contacts.ts';
 import type { NodeIdentity } from '../membership/identity.ts';
 import type { Outbox } from '../membership/outbox.ts';
 import type { Topology } from '../membership/topology.ts';
@@ -25,7 +26,12 @@ export interface ClosedIncarnationsOptions {
   readonly outbox: Outbox;
   /** Runs a piece of work as an entrance from outside (see Loopback). */
   readonly during: (work: () => void) => void;
+  /** Nobody is distant, unless told. */
+  readonly contacts?: Pick<Contacts, 'isDistant'>;
 }
+
+/** A new identity is told to all at once. What is only repeated, and what lets records go, can wait. */
+const ticksPerTurnOfDistant = 3;
 
 interface Claim extends NodeIdentity {
   readonly about: string;
@@ -47,13 +53,16 @@ export class ClosedIncarnations {
   readonly #options: ClosedIncarnationsOptions;
   /** By node claimed about, then by claimant: below which incarnation it has nothing undecided and never will. */
   readonly #clearBelow = new Map<string, Map<string, number>>();
+  #ticks = 0;
 
   constructor(options: ClosedIncarnationsOptions) {
     this.#options = options;
   }
 
   tick(): void {
-    this.tell(this.#options.topology.view.members.map(({ id }) => id));
+    const { topology, contacts } = this.#options;
+    const isForAll = ++this.#ticks % ticksPerTurnOfDistant === 0;
+    this.tell(topology.view.members.map(({ id }) => id).filter((id) => isForAll || contacts?.isDistant(id) !== true));
   }
 
   /** Tells these nodes the identities that this one knows, once that is durable. Precondition: all of them were given to the journal. */

@@ -1,4 +1,5 @@
 /** Tells all nodes what they may forget of this node's transactions, whenever that has changed or somebody may have missed it. */
+import type { Contacts } from '../../membership/contacts.ts';
 import type { Outbox } from '../../membership/outbox.ts';
 import type { Topology } from '../../membership/topology.ts';
 import type { Commits } from './commits.ts';
@@ -9,12 +10,18 @@ export interface WatermarksOptions {
   readonly coordinator: Pick<Coordinator, 'marks'>;
   readonly commits: Pick<Commits, 'lowestPending'>;
   readonly outbox: Pick<Outbox, 'send'>;
+  readonly contacts: Pick<Contacts, 'isDistant'>;
 }
+
+/** Distant nodes must hear it in the end: a recoverer may have left a record with any node. */
+const ticksPerTurnOfDistant = 30;
 
 export class Watermarks {
   readonly #options: WatermarksOptions;
-  /** What was told last. */
+  /** What was told last, and to whom. */
   #last = '';
+  readonly #told = new Set<string>();
+  #ticks = 0;
 
   constructor(options: WatermarksOptions) {
     this.#options = options;
@@ -26,11 +33,16 @@ export class Watermarks {
   }
 
   tick(): void {
-    const { topology, coordinator, commits, outbox } = this.#options;
+    const { topology, coordinator, commits, outbox, contacts } = this.#options;
     const marks = coordinator.marks(commits.lowestPending);
     const text = marks.join();
-    if (text === this.#last) return;
+    if (text !== this.#last) this.#told.clear();
     this.#last = text;
-    for (const { id } of topology.view.members) outbox.send(id, marks);
+    const isForAll = ++this.#ticks % ticksPerTurnOfDistant === 0;
+    for (const { id } of topology.view.members) {
+      if (this.#told.has(id) || (!isForAll && contacts.isDistant(id))) continue;
+      this.#told.add(id);
+      outbox.send(id, marks);
+    }
   }
 }
