@@ -30,8 +30,10 @@ function report(tally: TrafficTally): void {
   const sum = ({ own, background }: TrafficTally['frames']): string => (
     `${each(own)} own + ${each(background)} background = ${each(own + background)}`);
   const most = [...tally.messagesByName].sort(([, a], [, b]) => b - a).filter(([, count]) => count >= tally.calls / 1_000);
-  say(`  frames a call    ${sum(tally.frames)}, of which ${each(tally.framesOfClients)} from clients`);
-  say(`  messages a call  ${sum(tally.messages)}: ${most.map(([name, count]) => `${name} ${each(count)}`).join(', ')}`);
+  say(`  frames a call, from nodes    ${sum(tally.frames)}`);
+  say(`  frames a call, from clients  ${sum(tally.framesOfClients)}`);
+  say(`  messages a call, from nodes  ${sum(tally.messages)}`);
+  say(`    ${most.map(([name, count]) => `${name} ${each(count)}`).join(', ')}`);
 }
 
 async function main(words: readonly string[]): Promise<void> {

@@ -9,18 +9,18 @@ const background: ReadonlySet<Tag> = new Set([
 ]);
 
 export class TrafficTally {
-  /** From nodes and clients. A frame is background if all in it is. */
+  /** Between nodes. A frame is background if all in it is. */
   readonly frames = { own: 0, background: 0 };
+  readonly framesOfClients = { own: 0, background: 0 };
   /** Between nodes. */
   readonly messages = { own: 0, background: 0 };
   readonly messagesByName = new Map<string, number>();
-  framesOfClients = 0;
   calls = 0;
 
   add(frame: Uint8Array, isOfNode: boolean): void {
     const tags = decodeFrame(frame).map(([tag]) => tag);
-    this.frames[tags.every((tag) => background.has(tag)) ? 'background' : 'own']++;
-    if (!isOfNode) return void this.framesOfClients++;
+    (isOfNode ? this.frames : this.framesOfClients)[tags.every((tag) => background.has(tag)) ? 'background' : 'own']++;
+    if (!isOfNode) return;
     for (const tag of tags) {
       const name = tagNames.get(tag) as string;
       this.messages[background.has(tag) ? 'background' : 'own']++;

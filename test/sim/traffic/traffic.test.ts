@@ -1,0 +1,73 @@
+/** What nodes say to one another does not grow with the square of their number, and failures are noticed as soon all the same. */
+import { beforeAll, describe, expect, it } from 'vitest';
+import { Tag } from '../../../client/wire/messages.ts';
+import type { PeerStatus } from '../../../node/membership/peers.ts';
+import { messagesIn } from '../frames.ts';
+import { CountedCluster } from './cluster.ts';
+
+/** So large that no node coordinates for all. */
+let cluster: CountedCluster;
+beforeAll(async () => {
+  cluster = await CountedCluster.start(17, 1);
+});
+
+/** How many of those who know the node take it for up. */
+function believersIn(node: string): number {
+  const peers = [...cluster.nodes.values()].flatMap(({ status }) => status['peers'] as PeerStatus[]);
+  return peers.filter(({ id, up }) => id === node && up).length;
+}
+
+it('a put takes as many frames and messages between nodes on 17 nodes as on 7, within a fifth', async () => {
+  const few = await (await CountedCluster.start(7, 1)).count('put', 7 * 85, 150);
+  const many = await cluster.count('put', 17 * 85, 100);
+  for (const what of ['frames', 'messages'] as const) {
+    const [onFew, onMany] = [few, many].map((tally) => (tally[what].own + tally[what].background) / tally.calls) as [number, number];
+    expect(onMany, what).toBeLessThan(1.2 * onFew);
+  }
+});
+
+it('a node says little to the twelve that share no group with it, and as much as ever to the other four', async () => {
+  const { world } = cluster;
+  const heard = new Map<string, Tag[]>();
+  await world.runFor(5_000);
+  world.network.onSent = (from, to, frame) => {
+    if (from === 'n5' && cluster.nodes.has(to)) heard.set(to, [...(heard.get(to) ?? []), ...messagesIn(frame).map(([tag]) => tag)]);
+  };
+  // Five seconds of calm, and one of puts.
+  await cluster.count('put', 34, 660);
+  world.network.onSent = null;
+  for (const [tag, rarely, often] of [[Tag.ping, 5, 39], [Tag.claims, 3, 5], [Tag.marks, 1, 8]] as const) {
+    const counts = [...heard.values()].map((tags) => tags.filter((each) => each === tag).length);
+    expect([counts.filter((count) => count <= rarely).length, counts.filter((count) => count >= often).length], `${tag}`).toEqual([12, 4]);
+  }
+});
+
+describe('a frozen node', () => {
+  it('is missed by all within three seconds, though nobody needs it', async () => {
+    const { world } = cluster;
+    await world.runFor(5_000);
+    expect(believersIn('n5')).toBe(16);
+    world.host('n5').pause(3_100);
+    await world.runFor(3_000);
+    expect(believersIn('n5')).toBe(0);
+  });
+
+  it('is missed within about a second by all who ask it something, after however long a rest', async () => {
+    const { world, clients: [db], nodes } = cluster;
+    const asking = new Set<string>();
+    await world.runFor(20_000);
+    world.host('n5').pause(3_000);
+    world.network.onSent = (from, to, frame) => {
+      if (to === 'n5' && messagesIn(frame).some(([tag]) => tag === Tag.prepare)) asking.add(from);
+    };
+    const writes = Promise.all(Array.from({ length: 600 }, async (_, i) => db?.transaction((tx) => {
+      for (const side of ['left', 'right']) tx.set([side, i], i);
+    })));
+    await world.runFor(100);
+    world.network.onSent = null;
+    await world.runFor(1_100);
+    expect(asking.size).toBeGreaterThan(8);
+    for (const id of asking) expect(nodes.get(id)?.status['peers'], id).toContainEqual(expect.objectContaining({ id: 'n5', up: false }));
+    await world.settle(writes);
+  });
+});
