@@ -211,7 +211,7 @@ function rejoiningOf(
     ...common, ended: () => levels.bootstrapped(), whenPlaced: (action) => (placement.status.proposed ? levels.finish(action) : action()),
   });
   const closedIncarnations = new ClosedIncarnations({ ...common, contacts: peers.contacts });
-  const peerIdentities = new PeerIdentities({ ...common, gate, peers, closedIncarnations, coordinator, bootstrap, refused });
+  const peerIdentities = new PeerIdentities({ ...common, levels, gate, peers, closedIncarnations, coordinator, bootstrap, refused });
   return { resyncAnswers, resync, bootstrap, closedIncarnations, peerIdentities };
 }
 

@@ -22,6 +22,8 @@ export interface PeerIdentitiesOptions {
   readonly store: Pick<Store, 'ownIdentity' | 'whenDurable'>;
   readonly ledger: Ledger;
   readonly gate: VoteGate;
+  /** What this node's program knows. */
+  readonly levels: { readonly known: number };
   readonly during: (work: () => void) => void;
   readonly peers: Pick<Peers, 'part'>;
   readonly closedIncarnations: Pick<ClosedIncarnations, 'tell'>;
@@ -34,6 +36,8 @@ export interface PeerIdentitiesOptions {
 
 export class PeerIdentities {
   readonly #options: PeerIdentitiesOptions;
+  /** Of nodes of which nothing was known, what is on its way to the disk. */
+  readonly #firsts = new Map<string, NodeIdentity>();
 
   constructor(options: PeerIdentitiesOptions) {
     this.#options = options;
@@ -58,7 +62,7 @@ export class PeerIdentities {
     for (const [node, identity] of known) {
       if (node === topology.self) this.#heardOfSelf(from, identity);
       else if (!topology.view.members.some(({ id }) => id === node)) continue;
-      else if (succeeds(ledger.histories.latestOf(node), identity)) this.#raise(node, identity);
+      else if (succeeds(ledger.histories.latestOf(node) ?? this.#firsts.get(node) ?? null, identity)) this.#raise(node, identity);
     }
   }
 
@@ -72,13 +76,17 @@ export class PeerIdentities {
   }
 
   #raise(node: string, { storeId, incarnation, rebornAt, nonce }: NodeIdentity): void {
-    const { topology, ledger, store, during, peers, closedIncarnations, coordinator } = this.#options;
+    const { topology, ledger, store, during, peers, closedIncarnations, coordinator, levels } = this.#options;
+    // A first identity ends none, so it is news to that node alone. Told to all, founding would grow with the fourth power of the members.
+    const isFirst = levels.known > 1 && rebornAt === 0 && ledger.histories.latestOf(node) === null;
+    if (isFirst) this.#firsts.set(node, { storeId, incarnation, rebornAt, nonce });
     ledger.enterDurably([Kind.floor, node, storeId, incarnation, rebornAt, nonce]);
     store.whenDurable(() => during(() => {
+      this.#firsts.delete(node);
       peers.part(node);
       // It has no records of what it voted on any more, and may want them.
       if (rebornAt > 0) coordinator.peerUp(node);
-      closedIncarnations.tell(topology.view.members.map(({ id }) => id));
+      closedIncarnations.tell(isFirst ? [node] : topology.view.members.map(({ id }) => id));
     }));
   }
 }

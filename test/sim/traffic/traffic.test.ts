@@ -17,12 +17,12 @@ function believersIn(node: string): number {
   return peers.filter(({ id, up }) => id === node && up).length;
 }
 
-it('a put takes as many frames and messages between nodes on 17 nodes as on 7, within a fifth', async () => {
-  const few = await (await CountedCluster.start(7, 1)).count('put', 7 * 85, 150);
-  const many = await cluster.count('put', 17 * 85, 100);
+it('a put takes as many frames and messages between nodes on 28 nodes as on 17, within a fifth', async () => {
+  const few = await cluster.count('put', 17 * 85, 80);
+  const many = await (await CountedCluster.start(28, 1)).count('put', 28 * 85, 80);
   for (const what of ['frames', 'messages'] as const) {
     const [onFew, onMany] = [few, many].map((tally) => (tally[what].own + tally[what].background) / tally.calls) as [number, number];
-    expect(onMany, what).toBeLessThan(1.2 * onFew);
+    expect(onMany).toBeLessThan(1.2 * onFew);
   }
 });
 
@@ -38,7 +38,7 @@ it('a node says little to the twelve that share no group with it, and as much as
   world.network.onSent = null;
   for (const [tag, rarely, often] of [[Tag.ping, 5, 39], [Tag.claims, 3, 5], [Tag.marks, 1, 8]] as const) {
     const counts = [...heard.values()].map((tags) => tags.filter((each) => each === tag).length);
-    expect([counts.filter((count) => count <= rarely).length, counts.filter((count) => count >= often).length], `${tag}`).toEqual([12, 4]);
+    expect([counts.filter((count) => count <= rarely).length, counts.filter((count) => count >= often).length]).toEqual([12, 4]);
   }
 });
 
@@ -67,7 +67,7 @@ describe('a frozen node', () => {
     world.network.onSent = null;
     await world.runFor(1_100);
     expect(asking.size).toBeGreaterThan(8);
-    for (const id of asking) expect(nodes.get(id)?.status['peers'], id).toContainEqual(expect.objectContaining({ id: 'n5', up: false }));
+    for (const id of asking) expect(nodes.get(id)?.status['peers']).toContainEqual(expect.objectContaining({ id: 'n5', up: false }));
     await world.settle(writes);
   });
 });

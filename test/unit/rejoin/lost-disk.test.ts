@@ -204,7 +204,7 @@ describe('acquaintance', () => {
     const log: string[] = [];
     const peerIdentities = new PeerIdentities({
       topology, store: replica.store, ledger: replica.ledger, gate, during: (work) => replica.loopback.during(work),
-      peers: { part: (node) => void log.push(`part ${node}`) },
+      levels: { known: 2 }, peers: { part: (node) => void log.push(`part ${node}`) },
       closedIncarnations: { tell: (nodes) => void log.push(`tell ${nodes.join()}`) },
       coordinator: { peerUp: (node) => void log.push(`tell ${node} outcomes`) },
       bootstrap: { onKnown: (by) => void log.push(`known by ${by}`) },
@@ -236,7 +236,16 @@ describe('acquaintance', () => {
     gate.heard('n2', new Map([['n3', 8]]));
     peerIdentities.met('n2', identity());
     replica.settle();
-    expect([log, gate.toldBy('n2').size]).toEqual([['part n2', 'tell n1,n2,n3', 'tell n2'], 0]);
+    expect([log, gate.toldBy('n2').size]).toEqual([['part n2', 'tell n2', 'tell n2'], 0]);
+  });
+
+  it('takes a first identity in once and tells that node alone, and a later one everybody', () => {
+    const { replica, log, hear } = open();
+    for (const from of ['n2', 'n3']) hear(from, 7, { n3: identity({ incarnation: 1 }) });
+    replica.settle();
+    hear('n2', 7, { n3: identity({ incarnation: 2 }) });
+    replica.settle();
+    expect(log).toEqual(['part n3', 'tell n3', 'part n3', 'tell n1,n2,n3']);
   });
 
   it('finds out what others know of this node', () => {
