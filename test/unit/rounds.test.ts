@@ -62,6 +62,18 @@ describe('on seven nodes', () => {
     expect(Math.min(...result.coordinated)).toBeGreaterThan(0.1);
   });
 
+  it('a coordinator that has written a key which it does not keep believes that others have deleted it', async () => {
+    await simulate({ nodes: 7 }, async ({ db }) => {
+      for (let from = 0; from < 20; from++) {
+        await transfer(db, from, 100 + from);
+        for (const key of [from, 100 + from]) await db.delete([key]);
+        await db.getMany([[from], [100 + from]]);
+        await transfer(db, from, 100 + from, { maxAttempts: 2 });
+        expect(await db.get([from])).toBe(-1);
+      }
+    });
+  });
+
   it('transfers share messages, and those that meet are told so without a vote', async () => {
     const { result } = await simulate(seven, (run) => costOf(run, 64, (caller) => transfer(run.db, caller, 64 + run.random.below(200))));
     expect(result.messages).toBeLessThan(2);

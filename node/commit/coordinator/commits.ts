@@ -312,7 +312,7 @@ export class Commits {
     const { topology, store } = this.#options;
     const isStale = (key: Key, i: number): boolean => {
       const partition = readPartitions[i] as number;
-      if (!topology.present.isMine(partition)) return (this.#recent?.versionOf(key) ?? 0) > (readVersions[i] as Version);
+      if (!topology.present.isMine(partition)) return this.#recent?.isNewerThan(key, readVersions[i] as Version) === true;
       return store.versions.newerThan(partition, key, readVersions[i] as Version) > 0;
     };
     return readKeys.find(isStale) ?? null;
@@ -325,7 +325,10 @@ export class Commits {
     const isFollowed = this.#batches.add({
       number, protocolNumber, protocol, bytes, body, isAlone, deadlineAtMs,
       onOutcome: (decision, refusal) => {
-        if (decision === ABORT) return this.#lost(commit, refusal);
+        if (decision === ABORT) {
+          this.#recent?.forget(commit.place.keys);
+          return this.#lost(commit, refusal);
+        }
         this.#recent?.committed(body, decision, !commit.isOverwritten);
         this.#answers.committed(commit, decision);
       },

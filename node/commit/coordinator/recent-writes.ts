@@ -36,9 +36,14 @@ export class RecentWrites {
     }
   }
 
-  /** 0 if nothing is known. */
-  versionOf(key: Key): Version {
-    return this.#entries.peek(key)?.version ?? 0;
+  /** Who has seen that the key is absent may be right: it may have been deleted since, by way of another node. */
+  isNewerThan(key: Key, seen: Version): boolean {
+    return seen > 0 && (this.#entries.peek(key)?.version ?? 0) > seen;
+  }
+
+  /** The replicas know better. */
+  forget(keys: readonly Key[]): void {
+    for (const key of keys) this.#entries.delete(key);
   }
 
   entryOf(key: Key): ReadEntry | undefined {
