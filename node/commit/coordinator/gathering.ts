@@ -2,11 +2,11 @@
  * Whether one node coordinates for all.
  *
  * By the view each replica group has another coordinator, so that all nodes work alike. Under a middling load that is dear: each has a few
- * callers, and frames and flushes for these few. Then the first member that is up, the *hub*, invites the clients, and its rounds
+ * callers, and frames and flushes for these few. Then the first member, the *hub*, invites the clients, and its rounds
  * (rounds.ts) carry everything. It sends them back when its processor gets short, or there are enough of them to fill the rounds of all.
  * Transactions across groups stay longest, for at one coordinator they queue for their keys, and at several they abort one another.
  *
- * It is a hint: any node may coordinate anything, and two hubs do no harm.
+ * It is a hint: any node may coordinate anything.
  */
 import { Gathered, Tag } from '../../../client/wire/messages.ts';
 import type { Session } from '../../../client/wire/session.ts';
@@ -81,7 +81,8 @@ export class Gathering {
   get #isHub(): boolean {
     const { topology: { self, view: { members, replicationFactor } }, commits, isStaying } = this.#options;
     if (members.length <= replicationFactor || members.length > membersMax) return false;
-    return members.find(({ id }) => isStaying(id))?.id === self && commits.takesWrites;
+    // A node that is away for this one may be there for all others, who then do better by themselves.
+    return members[0]?.id === self && members.every(({ id }) => isStaying(id)) && commits.takesWrites;
   }
 
   #choose(): Gathered {

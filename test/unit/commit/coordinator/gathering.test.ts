@@ -46,16 +46,17 @@ describe('one node coordinates for all', () => {
       ['everything', 'everything', 'nothing', 'nothing', 'nothing', 'everything']);
   });
 
-  it('the first that is up, while its disk takes writes', () => {
-    const { under, world } = stage({ self: 'n2' });
+  it('the first, while it reaches all others and its disk takes writes', () => {
+    const { under, world } = stage();
+    world.away = 'n5';
     expect(under(64, 0)).toBe('nothing');
-    world.away = 'n1';
+    world.away = '';
     expect(under(64, 0)).toBe('everything');
     world.takesWrites = false;
     expect(under(64, 0, 50)).toBe('nothing');
   });
 
-  it.each([{ nodes: 3 }, { nodes: 17 }, { windowMs: 0 }])('but not with %j', (options) => {
+  it.each([{ self: 'n2' }, { nodes: 3 }, { nodes: 17 }, { windowMs: 0 }])('but not with %j', (options) => {
     expect(stage(options).under(30, 0)).toBe('nothing');
   });
 });
