@@ -62,6 +62,23 @@ describe('on seven nodes', () => {
     expect(Math.min(...result.coordinated)).toBeGreaterThan(0.1);
   });
 
+  it('groups that have always been slow do not set the pace for the others', async () => {
+    await simulate(seven, async ({ db, cluster, now }) => {
+      const far = ['n4', 'n5'];
+      const keys = Array.from({ length: 100 }, (_, i) => [i]);
+      const having = (count: number) => keys.filter((key) => cluster.replicasOf(key).filter((id) => far.includes(id)).length === count);
+      cluster.slow(cluster.nodes, 2);
+      cluster.slow(far, 15);
+      const untilMs = now() + 2_000;
+      const [near = 0, ...others] = await Promise.all([...having(0).slice(0, 16), ...having(2).slice(0, 4)].map(async (key) => {
+        let calls = 0;
+        for (; now() < untilMs; await db.set(key, 1)) if (now() > untilMs - 500) calls++;
+        return calls;
+      }));
+      expect(near).toBeGreaterThan(2.5 * Math.min(...others));
+    });
+  });
+
   it('a coordinator that has written a key which it does not keep believes that others have deleted it', async () => {
     await simulate({ nodes: 7 }, async ({ db }) => {
       for (let from = 0; from < 20; from++) {

@@ -45,10 +45,14 @@ export function crowdMinOf(partsPerBatch = Number.POSITIVE_INFINITY): number {
   return Math.min(8, partsPerBatch / 2);
 }
 
-/** Parts that are waited for together. */
-interface Awaited {
+/** Each part is known by its own array of groups. */
+interface Round {
   readonly sinceMs: number;
+  size: number;
+  readonly undecided: Set<readonly Group[]>;
+  /** Of these, the ones that are waited for. */
   readonly parts: Set<readonly Group[]>;
+  /** Whose callers will come again. */
   transactions: number;
   /** How many had gathered for the next round when the first of these was answered; null before. */
   strangers: number | null;
@@ -62,12 +66,12 @@ export class Rounds {
   #bytes = 0;
   /** Of parts that are under way, but for those of late groups. */
   #underWay = 0;
-  #awaited: Awaited | null = null;
+  #awaited: Round | null = null;
   /** The next round leaves when it has so many transactions, or when the timer says so. */
   #wanted = 0;
   #timer: Timer | null = null;
   #isLeaving = false;
-  /** Smoothed time of a round. */
+  /** Smoothed time of the median part of a round: by the slowest, a group that is always slow would set the pace for all. */
   #usualMs = roundMsMax / 2;
   readonly #late = new WeakSet<Group>();
   readonly counters = { rounds: 0, parts: 0, overdueRounds: 0 };
@@ -91,24 +95,30 @@ export class Rounds {
 
   /** A part leaves, in an action that has joined. Returns what to call when it is decided or out of the coordinator's hands. */
   began(groups: readonly Group[], transactions: number): (isAnswered: boolean) => void {
-    const { nowMs } = this.#options;
-    const round = this.#awaited as Awaited;
+    const round = this.#awaited as Round;
     this.counters.parts++;
-    if (groups.some((group) => this.#late.has(group))) {
-      return () => {
-        if (nowMs() - round.sinceMs <= this.#limitMs) for (const group of groups) this.#late.delete(group);
-      };
+    round.size++;
+    round.undecided.add(groups);
+    if (!groups.some((group) => this.#late.has(group))) {
+      round.parts.add(groups);
+      round.transactions += transactions;
+      this.#underWay += transactions;
     }
-    round.parts.add(groups);
-    round.transactions += transactions;
-    this.#underWay += transactions;
-    return (isAnswered) => {
-      if (!round.parts.delete(groups)) return;
-      this.#underWay -= transactions;
-      round.strangers ??= this.#transactions;
-      if (!isAnswered) round.transactions -= transactions;
-      if (round.parts.size === 0 && round === this.#awaited && !this.#isLeaving) this.#ended(round);
-    };
+    return (isAnswered) => this.#partEnded(round, groups, transactions, isAnswered);
+  }
+
+  #partEnded(round: Round, groups: readonly Group[], transactions: number, isAnswered: boolean): void {
+    if (!round.undecided.delete(groups)) return;
+    const tookMs = this.#options.nowMs() - round.sinceMs;
+    if (round.undecided.size === round.size >> 1) this.#usualMs += (Math.min(roundMsMax, tookMs) - this.#usualMs) / 8;
+    if (!round.parts.delete(groups)) {
+      if (tookMs <= this.#limitMs) for (const group of groups) this.#late.delete(group);
+      return;
+    }
+    this.#underWay -= transactions;
+    round.strangers ??= this.#transactions;
+    if (!isAnswered) round.transactions -= transactions;
+    if (round.parts.size === 0 && round === this.#awaited && !this.#isLeaving) this.#ended(round, tookMs);
   }
 
   get #limitMs(): number {
@@ -124,7 +134,7 @@ export class Rounds {
 
   #leave(): void {
     const { nowMs, peers, crowdMin } = this.#options;
-    const round: Awaited = { sinceMs: nowMs(), parts: new Set(), transactions: 0, strangers: null };
+    const round: Round = { sinceMs: nowMs(), size: 0, undecided: new Set(), parts: new Set(), transactions: 0, strangers: null };
     this.#stopWaiting();
     this.#awaited = round;
     this.counters.rounds++;
@@ -138,25 +148,17 @@ export class Rounds {
     this.#wait(transactionsMax, this.#limitMs, () => this.#overdue(round));
   }
 
-  #ended({ sinceMs, transactions, strangers }: Awaited): void {
-    const tookMs = this.#learn(sinceMs);
+  #ended({ transactions, strangers }: Round, tookMs: number): void {
     this.#awaited = null;
     if (transactions < this.#options.crowdMin) return this.#stopWaiting();
     const wanted = Math.min(transactionsMax, (strangers ?? 0) + callersShare * transactions);
     this.#wait(wanted, Math.min(callersMsMax, tookMs), () => this.#stopWaiting());
   }
 
-  #overdue({ sinceMs, parts }: Awaited): void {
-    this.#learn(sinceMs);
+  #overdue({ parts }: Round): void {
     this.counters.overdueRounds++;
     for (const groups of parts) for (const group of groups) this.#late.add(group);
     this.#stopWaiting();
-  }
-
-  #learn(sinceMs: number): number {
-    const tookMs = Math.min(roundMsMax, this.#options.nowMs() - sinceMs);
-    this.#usualMs += (tookMs - this.#usualMs) / 8;
-    return tookMs;
   }
 
   #wait(transactions: number, atMostMs: number, otherwise: () => void): void {
