@@ -18,6 +18,8 @@ export interface PatienceRule {
 
 /** A hiccup is sat out for at most so many times the usual wait. */
 const hiccupWaitsMax = 8;
+/** Well before replicas begin to recover what holds their locks. */
+const hiccupMsMax = 250;
 const hiccupHalfLifeMs = 10_000;
 
 /**
@@ -30,6 +32,8 @@ const hiccupHalfLifeMs = 10_000;
 export class LearningPatience implements PatienceRule {
   readonly #leastMs: number;
   #majorityMs = 0;
+  /** No majority counts as longer. It rises once a round trip: a stall meets all that are under way, and is one event. */
+  #ceiling = { ms: 0, atMs: Number.NEGATIVE_INFINITY };
   #hiccup = { ms: 0, atMs: 0 };
   readonly #late = new Set<string>();
 
@@ -52,13 +56,14 @@ export class LearningPatience implements PatienceRule {
     const lagMs = nowMs - (coordination.majorityAtMs ?? nowMs);
     if (lagMs > this.#waitMs) {
       this.#late.add(replica);
-      this.#hiccup = { ms: Math.max(lagMs, this.#hiccupMs(nowMs)), atMs: nowMs };
+      this.#hiccup = { ms: Math.max(Math.min(hiccupMsMax, lagMs), this.#hiccupMs(nowMs)), atMs: nowMs };
     } else if (this.#late.size > 0) this.#late.delete(replica);
     if (coordination.majorityAtMs !== null) return;
     for (const { ok, majority } of coordination.tallies) if (ok < majority) return;
     coordination.majorityAtMs = nowMs;
     if (coordination.patience === 'waited') coordination.patience = 'fresh';
-    this.#majorityMs += (nowMs - coordination.startedAtMs - this.#majorityMs) / 16;
+    if (coordination.startedAtMs >= this.#ceiling.atMs) this.#ceiling = { ms: 1 + 2 * this.#waitMs, atMs: nowMs };
+    this.#majorityMs += (Math.min(this.#ceiling.ms, nowMs - coordination.startedAtMs) - this.#majorityMs) / 16;
   }
 
   gaveUp({ members, votes }: Coordination): void {

@@ -79,6 +79,19 @@ describe('the patience of a coordinator', () => {
     expect([isFastInTheEnd(30, 60), isFastInTheEnd(2, 60)]).toEqual([true, false]);
   });
 
+  it('takes one stall for one, however many transactions it meets', () => {
+    const bench = new Bench();
+    const numbers = Array.from({ length: 60 }, (_, i) => i + 1);
+    for (const number of numbers) bench.start(number);
+    bench.pass(800);
+    for (const node of ['n1', 'n2', 'n3']) for (const number of numbers) bench.vote(node, number, Vote.ok);
+    bench.start(100);
+    bench.outbox.take();
+    for (const node of ['n1', 'n2']) bench.vote(node, 100, Vote.ok);
+    bench.pass(100);
+    expect(bench.outbox.takeNames()).toEqual(toAll('accept'));
+  });
+
   it('sits out a hiccup like those that there have been, of a replica that was on time before', () => {
     const bench = new Bench();
     const areFast = [0, 60, 0, 60, 60, 0, 1_000].map((lagMs, i) => {
