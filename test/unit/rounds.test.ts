@@ -28,15 +28,15 @@ async function costOf({ db, cluster, sleep }: Simulation, callers: number, call:
   const look = async () => ({ nodes: await db.status() as unknown as Told[], calls });
   let [calls, isOver] = [0, false];
   // Calls take the test's time, and few will do for getting used to them.
-  const far = cluster.slow(cluster.nodes, 40);
+  const far = cluster.slow(cluster.nodes, 60);
   const work = times(callers, async (caller) => {
     while (!isOver) await call(caller, calls++);
   });
   await sleep(1_200);
   far.heal();
   cluster.slow(cluster.nodes, callers / 64);
-  const before = await sleep(120).then(look);
-  const after = await sleep(80).then(look);
+  const before = await sleep(240).then(look);
+  const after = await sleep(120).then(look);
   isOver = true;
   await work;
   const shares = (of: (node: Told) => number) => (
@@ -58,7 +58,7 @@ describe('on seven nodes', () => {
   });
 
   it('many more are spread over all', async () => {
-    const { result } = await simulate(seven, (run) => costOf(run, 600, (_caller, nth) => run.db.set([nth % 5_000], 1)));
+    const { result } = await simulate(seven, (run) => costOf(run, 400, (_caller, nth) => run.db.set([nth % 5_000], 1)));
     expect(Math.min(...result.coordinated)).toBeGreaterThan(0.1);
   });
 

@@ -39,7 +39,9 @@ export async function tryIndependence(seed: number, protocol: CommitProtocolName
 
     const foreign = keys.filter(isFarFrom('n1'));
     const refused = await staleReaders(other, foreign.slice(-phaseMs / latencyMs), protocol);
-    for (let i = 0; i < 3; i++) await time(well);
+    // The hub judges the load by its own share.
+    for (let i = 0; i < 2; i++) await time(keys.filter((key) => cluster.replicasOf(key)[0] === 'n1'));
+    await time(well);
     const calm = await time(well);
     const [hub] = await other.status();
     const faults = (hub?.['transactions'] as { gathers: string }).gathers === 'everything' ? [] : ['n1 does not coordinate for all'];
