@@ -201,14 +201,17 @@ export class Connections {
 
   /**
    * A node without data may tell another placement than the cluster's, until it meets the others; then it ends its sessions. So what most
-   * of the open sessions were told is right in the end, and until then a wrong one costs only detours.
+   * of the open sessions were told is right in the end. Until then a wrong one costs time, and never gives a wrong answer.
    */
   #followMost(): void {
     const ours = this.#placement?.view;
     if (ours === undefined) return;
     const told = [...this.#lines].flatMap(({ view }) => (view?.epoch === ours.epoch ? [view] : []));
     const others = told.filter((view) => !isSameList(view, ours));
-    if (2 * others.length > told.length) this.#placement = new Placement(others[0] as View);
+    const [other] = others;
+    // In a tie a proposal loses.
+    const lead = 2 * others.length - told.length;
+    if (other !== undefined && (lead > 0 || (lead === 0 && other.isProposed !== true))) this.#placement = new Placement(other);
   }
 
   /** An address has turned out to be this member's: it becomes the link to it, and the only one, unless there is a working one. */
