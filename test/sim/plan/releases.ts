@@ -47,8 +47,11 @@ export function drawMixture(random: Random): Mixture {
 export function drawReleases(random: Random, nodes: number, mixture: Mixture): ReleasesPlan {
   if (mixture !== 'both') return allOf(mixture, nodes);
   const exchanged = random.pick(exchanges);
+  const mixed = Array.from({ length: nodes }, () => random.pick(exchanged));
+  // Of many nodes nearly always one is of the first release, and then the cluster keeps the ring: old programs are to meet a chain, too.
+  const isFoundedLater = nodes > 3 && random.fork('founders').chance(0.3);
   return {
-    nodes: Array.from({ length: nodes }, () => random.pick(exchanged)), clients: random.pick(exchanged), exchanged,
+    nodes: isFoundedLater ? allOf('present', nodes).nodes : mixed, clients: random.pick(exchanged), exchanged,
     // Some levels rise in the midst of the faults, some when an operator wants it, some not at all.
     ...(random.chance(0.7) && { settleMs: random.pick([100, 1_000, 5_000]) }),
     raiseEveryMs: random.chance(0.3) ? random.pick([300, 2_000]) : null,

@@ -6,6 +6,7 @@ import { collectingBugs } from './bugs/collecting.ts';
 import { decidingBugs } from './bugs/deciding.ts';
 import { forgettingBugs } from './bugs/forgetting.ts';
 import { healingBugs } from './bugs/healing.ts';
+import { placingBugs } from './bugs/placing.ts';
 import { rememberingBugs } from './bugs/remembering.ts';
 import { roundBugs } from './bugs/rounds.ts';
 import { stoppingBugs } from './bugs/stopping.ts';
@@ -17,4 +18,5 @@ import { votingBugs } from './bugs/voting.ts';
 export const catalogue: readonly PlantedBug[] = [
   ...decidingBugs, ...votingBugs, ...rememberingBugs, ...storingBugs, ...healingBugs, ...forgettingBugs, ...collectingBugs, ...batchBugs,
   ...roundBugs, ...cachingBugs, ...stoppingBugs, ...tellingBugs, ...upgradingBugs,
+  ...placingBugs,
 ];

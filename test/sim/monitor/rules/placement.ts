@@ -3,6 +3,7 @@
  *
  * - Nobody speaks with a node that has greeted with another placement than its own.
  * - Who votes for a commit has its placement on its disk, and all of them have the same.
+ * - A list is stored only when every member has proposed it.
  * - No list comes on a disk of a cluster that has worked on the ring, nor on one that a program of the first release would open.
  */
 import { fieldsOf } from '../../../../client/wire/fields.ts';
@@ -29,6 +30,8 @@ export class PlacementIsOne implements Rule {
   readonly #listing = new Set<string>();
   /** Process, the node that has greeted it, and whether that was with a list. */
   readonly #greeted = new Set<string>();
+  /** Nodes that have greeted with a list, in any process. */
+  readonly #proposers = new Set<string>();
   #hasWorkedOnRing = false;
 
   constructor(findings: Findings, history: History) {
@@ -46,10 +49,14 @@ export class PlacementIsOne implements Rule {
     const { view } = this.#history.placement;
     if (replicas !== undefined) {
       if (view.replicas === undefined) this.#history.placement = new Placement({ ...view, replicas });
+      if (this.#proposers.size < this.#nodes.size) this.#broken(`the disk of ${from} lists replicas that not all members have proposed`);
       if (level < 2) this.#broken(`the disk of ${from} lists replicas, and a program of the first release would open it`);
       if (this.#hasWorkedOnRing) this.#broken(`the disk of ${from} lists replicas, and the cluster has worked on the ring`);
     }
-    if (isGreeting(message)) return void (hasList(message) && this.#listing.add(process));
+    if (isGreeting(message) && hasList(message)) {
+      this.#listing.add(process);
+      this.#proposers.add(from);
+    }
     const isListing = this.#listing.has(process);
     if (message[0] === Tag.claims && this.#isStranger(process, to)) this.#broken(`${from} speaks with ${to}, which has another placement`);
     if (message[0] !== Tag.vote || fieldsOf(message).vote !== Vote.ok) return;

@@ -1,0 +1,62 @@
+/** Mistakes by which nodes or clients would look for keys in the wrong places. */
+import type { PlantedBug } from '../bug.ts';
+
+const agreement = 'node/membership/placement-agreement.ts';
+const stored = 'node/store/stored-placement.ts';
+
+export const placingBugs: readonly PlantedBug[] = [
+  {
+    name: 'placements-work-together', seed: 18, releases: 'both', faults: ['lost-disk'],
+    wrong: 'Nodes work together whichever placement each of them has.',
+    patches: [{ module: agreement, find: 'isSameList($theirs, $view)', replace: '$theirs.epoch === $view.epoch' }],
+  },
+  {
+    name: 'new-disk-insists', seed: 18, releases: 'both', faults: ['lost-disk'],
+    wrong: 'A node with a new disk keeps to the chain when the others follow the ring.',
+    patches: [{ module: agreement, find: '$store.placement.isOpen || $other', replace: '$other' }],
+  },
+  {
+    name: 'empty-ring-insists', seed: 214, releases: 'both', faults: ['lost-disk', 'exchange-killed'],
+    wrong: 'A node keeps to the ring because the first release has run on its empty disk.',
+    patches: [{ module: agreement, find: '$store.placement.isOpen || $other', replace: '$store.placement.isOpen' }],
+  },
+  {
+    name: 'proposal-taken-for-stored', seed: 29, releases: 'both', faults: ['lost-disk'],
+    wrong: 'A node without data takes over what another one only proposes.',
+    patches: [{ module: agreement, find: 'if ($theirs.isProposed === true) return false;', replace: '' }],
+  },
+  {
+    name: 'old-directory-taken-for-new', seed: 21, releases: 'both', faults: ['exchange-killed'],
+    wrong: 'A directory that says nothing of its placement may get another one.',
+    patches: [{ module: 'node/store/meta.ts', find: "$view?.['openIn'] === $incarnation ? 'open' : 'ring'", replace: "'open'" }],
+  },
+  {
+    name: 'list-not-stored', seed: 7, releases: 'present', faults: ['crash'],
+    wrong: 'The founders don’t store the placement that they have agreed on.',
+    patches: [{ module: stored, in: 'raise', find: '$proposal === null ? null : $along', replace: 'null' }],
+  },
+  {
+    name: 'founded-before-list-is-durable', seed: 8, releases: 'present', faults: ['crash'],
+    wrong: 'A founder takes part while its placement is still being written.',
+    patches: [{
+      module: 'node/rejoin/bootstrap.ts', find: 'this.$options.whenPlaced(() => this.$end())', replace: 'this.$end()',
+    }],
+  },
+  {
+    name: 'in-sync-in-what-it-never-kept', seed: 143, releases: 'both', faults: ['lost-disk'],
+    wrong: 'Who takes over a placement is in sync in the partitions that it did not keep before.',
+    patches: [{ module: stored, find: '$syncState.markOutOfSync($all, $why);', replace: '' }],
+  },
+  {
+    name: 'reads-what-it-does-not-keep', seed: 7, releases: 'both', faults: ['crash'],
+    wrong: 'A node answers from its own table for keys that others keep.',
+    patches: [{
+      module: 'node/commit/reads/client-reads.ts', find: '$topology.isMine($topology.partitionOf($key))', replace: 'true',
+    }],
+  },
+  {
+    name: 'audits-not-passed-on', seed: 7, releases: 'both', faults: ['crash'],
+    wrong: 'A client that computes the ring can’t compare the replicas of a chain.',
+    patches: [{ module: 'node/admin/audit-relay.ts', find: '$client.version === 1', replace: '$client.version === 0' }],
+  },
+];
