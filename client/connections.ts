@@ -12,7 +12,7 @@ import { Peer } from './peer.ts';
 import type { Environment } from './wire/environment.ts';
 import { fieldsOf } from './wire/fields.ts';
 import { Link, linkDefaults } from './wire/link.ts';
-import { Tag, type Hello, type Lead, type Refuse, type Welcome } from './wire/messages.ts';
+import { Tag, type Gather, type Hello, type Lead, type Refuse, type Welcome } from './wire/messages.ts';
 import { Placement } from './wire/placement.ts';
 import { releaseOf } from './wire/release.ts';
 import { Session, type SessionEnd } from './wire/session.ts';
@@ -27,8 +27,8 @@ export interface ConnectionHandlers {
   changed(): void;
   /** The last session was lost, or there still is none. */
   disconnected(): void;
-  /** A node advises where transactions on contended keys had better go. */
-  advised(advice: Lead): void;
+  /** A node advises where transactions had better go. */
+  advised(advice: Lead | Gather): void;
 }
 
 export class Connections {
@@ -138,8 +138,8 @@ export class Connections {
       judge: (welcome) => this.#judge(welcome, line.peer?.id ?? null),
       up: (_link, session) => this.#up(line, session),
       received: (_session, message) => {
-        if (message[0] === Tag.lead) this.#handlers.advised(message);
-        else line.peer?.received(message);
+        if (message[0] === Tag.lead || message[0] === Tag.gather) this.#handlers.advised(message);
+        if (message[0] !== Tag.lead) line.peer?.received(message);
       },
       down: (_link, end) => this.#down(line, end),
       failed: (_link, end) => this.#down(line, end),

@@ -7,8 +7,9 @@ import type { Settings } from './options.ts';
 import type { Peer } from './peer.ts';
 import type { Environment, Timer } from './wire/environment.ts';
 import type { DtpError } from './wire/errors.ts';
+import { fieldsOf } from './wire/fields.ts';
 import { KeyAffinity } from './wire/key-affinity.ts';
-import { Gathered, type Lead } from './wire/messages.ts';
+import { Gathered, Tag, type Gather, type Lead } from './wire/messages.ts';
 import type { Placement } from './wire/placement.ts';
 import type { Key } from './wire/transaction.ts';
 import type { View } from './wire/view.ts';
@@ -203,7 +204,12 @@ export class Router {
     return placement;
   }
 
-  #advised([, keys, partition]: Lead): void {
+  #advised(advice: Lead | Gather): void {
+    if (advice[0] === Tag.gather) {
+      if (fieldsOf(advice).gathered === Gathered.everything) this.affinity.reset(this.nowMs());
+      return;
+    }
+    const { keys, partition } = fieldsOf(advice);
     if (partition < this.view.partitions) this.affinity.learn(keys, partition, this.nowMs());
   }
 }

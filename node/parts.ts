@@ -185,7 +185,8 @@ function servantsOf(
     backlogBytes: () => peers.backlogBytes, isStaying, rounds: goesByRounds(topology.view, releaseOf(runtime)) ? rounds : undefined,
   });
   const gathering = new Gathering({
-    ...common, commits, clients, isStaying, crowdMin, windowMs: timing.gatherWindowMs, busyShare: () => runtime.busyShare?.() ?? 0,
+    ...common, commits, affinity, clients, isStaying, crowdMin, windowMs: timing.gatherWindowMs,
+    busyShare: () => runtime.busyShare?.() ?? 0,
   });
   const clientReads = new ClientReads({
     ...common, reads, blocked, asksOthers: releaseOf(runtime).level > 1,

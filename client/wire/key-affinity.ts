@@ -17,6 +17,8 @@ import type { Key } from './transaction.ts';
 export const leadTtlMs = 60_000;
 /** When there are more, the one that was learned first is forgotten. */
 export const leadsMax = 4_096;
+/** After `reset`: by then what was under way at the former coordinators is over. */
+const settlingMs = 1_000;
 
 interface Lead {
   readonly partition: number;
@@ -25,13 +27,21 @@ interface Lead {
 
 export class KeyAffinity {
   readonly #leads = new Map<Key, Lead>();
+  #deafUntilMs = Number.NEGATIVE_INFINITY;
 
   get size(): number {
     return this.#leads.size;
   }
 
+  /** All meet at a hub from now on, and what was learned before would only lead some of them away from it. */
+  reset(nowMs: number): void {
+    this.#leads.clear();
+    this.#deafUntilMs = nowMs + settlingMs;
+  }
+
   /** The partition leads these keys from now on, except those that a lesser one leads. Times are monotonic. */
   learn(keys: Iterable<Key>, partition: number, nowMs: number): void {
+    if (nowMs < this.#deafUntilMs) return;
     for (const key of keys) {
       const known = this.#current(key, nowMs);
       if (known !== undefined && known.partition < partition) continue;

@@ -60,6 +60,11 @@ export class CoordinatorAffinity {
     outbox.send(id.node, [Tag.lead, bundle, partition]);
   }
 
+  /** This node coordinates for all from now on. */
+  reset(): void {
+    this.#leads.reset(this.#options.nowMs());
+  }
+
   /** Another coordinator has met ours. */
   onLead([, keys, partition]: Lead): void {
     const { topology, nowMs } = this.#options;

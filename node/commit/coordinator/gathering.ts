@@ -23,6 +23,7 @@ type Listener = Pick<Session, 'send' | 'version'>;
 export interface GatheringOptions {
   readonly topology: Pick<Topology, 'self' | 'view'>;
   readonly commits: { readonly load: CommitLoad; readonly takesWrites: boolean };
+  readonly affinity: { reset(): void };
   readonly clients: { readonly sessions: Iterable<Listener> };
   readonly isStaying: (node: string) => boolean;
   readonly nowMs: () => number;
@@ -108,6 +109,7 @@ export class Gathering {
     this.#sinceMs = this.#options.nowMs();
     if (gathered === this.#gathered) return;
     this.#gathered = gathered;
+    if (gathered === Gathered.everything) this.#options.affinity.reset();
     for (const session of this.#options.clients.sessions) this.#tell(session);
   }
 

@@ -10,6 +10,7 @@ function stage({ self = 'n1', nodes = 7, windowMs = 500 } = {}) {
   const gathering = new Gathering({
     topology: { self, view: { epoch: 1, cluster: 'c', partitions: 16, replicationFactor: 3, members } }, commits: world, windowMs,
     clients: { sessions }, isStaying: (id) => id !== world.away, nowMs: () => world.nowMs, busyShare: () => world.busyShare, crowdMin: 8,
+    affinity: { reset() {} },
   });
   /** So many commits at once in the whole cluster, of clients that do as they are told. */
   const under = (within: number, across: number, forMs = 2_000): string => {
