@@ -48,6 +48,8 @@ export interface Incarnation {
 export class History {
   /** The ring, until a node speaks that has a list on its disk. */
   placement: Placement;
+  /** By process, the list that it has greeted with. It may ask for votes by that before any disk has one. */
+  readonly proposed = new Map<string, Placement>();
   /** When the message that is looked at was sent or received. */
   nowMs = 0;
   readonly #transactions = new Map<string, Transaction>();

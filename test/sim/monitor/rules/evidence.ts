@@ -60,12 +60,12 @@ const noAnswers = (): Answers => ({ votes: new Map(), promises: new Map(), accep
 
 export class DecisionsFollow implements Rule {
   readonly #findings: Findings;
-  readonly #history: Pick<History, 'placement'>;
+  readonly #history: Pick<History, 'placement' | 'proposed'>;
   readonly #transactions = new Map<string, Transaction>();
   /** Which transaction a client asks about, by the process that is asked, the client and the request. */
   readonly #questions = new Map<string, string>();
 
-  constructor(findings: Findings, history: Pick<History, 'placement'>) {
+  constructor(findings: Findings, history: Pick<History, 'placement' | 'proposed'>) {
     this.#findings = findings;
     this.#history = history;
   }
@@ -132,7 +132,7 @@ export class DecisionsFollow implements Rule {
     switch (message[0]) {
       case Tag.prepare: {
         const fields = fieldsOf(message);
-        this.#transaction(formatTxnId(fields)).prepared ??= this.#preparedBy(fields);
+        this.#transaction(formatTxnId(fields)).prepared ??= this.#preparedBy(fields, process);
         return;
       }
       case Tag.settled:
@@ -243,10 +243,10 @@ export class DecisionsFollow implements Rule {
     return decision === ABORT && isMajority(prepared.groups.slice(0, 1), (member) => hasNone.has(member));
   }
 
-  #preparedBy({ node, protocol, body }: Fields<Prepare>): Prepared {
+  #preparedBy({ node, protocol, body }: Fields<Prepare>, process: string): Prepared {
     const [reads, writes] = decodeBody(body);
     const keys = [...each<[Key, Value]>(writes, 2), ...each<[Key, Version]>(reads, 2)].map(([key]) => key);
-    const { placement } = this.#history;
+    const placement = this.#history.proposed.get(process) ?? this.#history.placement;
     const groups = keys.map((key) => placement.groupOf(placement.partitionOf(key)));
     const different = new Map(groups.map((group) => [[...group].sort().join(' '), group])).values();
     return { protocol: commitProtocols[protocol] ?? 'dtp', coordinator: node, groups: [...different] };

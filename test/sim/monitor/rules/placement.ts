@@ -17,10 +17,11 @@ import type { Findings, Observed, Rule } from '../rule.ts';
 const isGreeting = (message: Message): message is Hello | Welcome => message[0] === Tag.hello || message[0] === Tag.welcome;
 const isOfSession = ([tag]: Message): boolean => tag === Tag.refuse || tag === Tag.ping || tag === Tag.pong;
 
-function hasList(greeting: Hello | Welcome): boolean {
-  const view = (greeting[0] === Tag.hello ? viewInHello(greeting) : fieldsOf(greeting).view) as View | undefined;
-  return view?.replicas !== undefined;
+function viewIn(greeting: Hello | Welcome): View | undefined {
+  return (greeting[0] === Tag.hello ? viewInHello(greeting) : fieldsOf(greeting).view) as View | undefined;
 }
+
+const hasList = (greeting: Hello | Welcome): boolean => viewIn(greeting)?.replicas !== undefined;
 
 export class PlacementIsOne implements Rule {
   readonly #findings: Findings;
@@ -54,6 +55,7 @@ export class PlacementIsOne implements Rule {
       if (this.#hasWorkedOnRing) this.#broken(`the disk of ${from} lists replicas, and the cluster has worked on the ring`);
     }
     if (isGreeting(message) && hasList(message)) {
+      if (!this.#listing.has(process)) this.#history.proposed.set(process, new Placement(viewIn(message) as View));
       this.#listing.add(process);
       this.#proposers.add(from);
     }
