@@ -8,7 +8,7 @@ import { simulate, type Simulation } from '../sim/testing.ts';
 interface Told {
   frames: { received: number; messagesSpared: number };
   messages: Record<string, number>;
-  transactions: { slowCommits: number; fastAborts: number; commits: { requests: number } };
+  transactions: { fastAborts: number; commits: { requests: number } };
 }
 
 const seven = { nodes: 7, gathering: true };
@@ -44,7 +44,6 @@ async function costOf({ db, cluster, sleep }: Simulation, callers: number, call:
   return {
     frames: sum(shares(({ frames }) => frames.received)),
     messages: sum(shares(({ messages, frames }) => sum(Object.values(messages)) - frames.messagesSpared)),
-    slow: sum(shares(({ transactions }) => transactions.slowCommits)),
     refused: sum(shares(({ transactions }) => transactions.fastAborts)),
     coordinated: shares(({ transactions }) => transactions.commits.requests),
   };
@@ -94,7 +93,7 @@ describe('on seven nodes', () => {
   it('transfers share messages, and those that meet are told so without a vote', async () => {
     const { result } = await simulate(seven, (run) => costOf(run, 64, (caller) => transfer(run.db, caller, 64 + run.random.below(200))));
     expect(result.messages).toBeLessThan(2);
-    expect(result.slow).toBe(0);
+    expect(result.coordinated.slice(1)).toEqual([0, 0, 0, 0, 0, 0]);
     expect(result.refused).toBeLessThan(0.02);
   });
 });
