@@ -19,7 +19,7 @@ import { encodeBody, estimatedBytes } from './wire/codec.ts';
 import type { Timer } from './wire/environment.ts';
 import { DtpError } from './wire/errors.ts';
 import { fieldsOf } from './wire/fields.ts';
-import { AbortReason, Tag, type Aborted, type Failed, type Message } from './wire/messages.ts';
+import { AbortReason, Gathered, Tag, type Aborted, type Failed, type Message } from './wire/messages.ts';
 import { formatTxnId, type TxnId, type Version } from './wire/transaction.ts';
 import type { Session } from './wire/session.ts';
 
@@ -116,7 +116,11 @@ export class Commit implements Exchange {
     const size = this.#body.length + (this.#order.operations === null ? 0 : estimatedBytes(this.#order.operations));
     try {
       const compose = (request: number, number: number): Message => this.#compose(peer, request, number);
-      this.#request = peer.ask(this, { kind: 'commit', size, isUrgent: reservation !== null, compose });
+      const { members, replicationFactor } = this.#router.view;
+      // Callers that one node has answered together go on to all others, a few to each.
+      const isScattered = members.length > replicationFactor && peer.gathers !== Gathered.everything;
+      const isUrgent = reservation !== null;
+      this.#request = peer.ask(this, { kind: 'commit', size, isUrgent, mayWait: isScattered && !isUrgent, compose });
     } catch (error) {
       if (!(error instanceof DtpError)) throw error;
       this.#committer.commitFails(error);

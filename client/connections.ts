@@ -194,7 +194,7 @@ export class Connections {
     const urls = new Map(view.members.map(({ id, url }) => [id, url]));
     for (const line of this.#lines) if (line.peer !== null && !urls.has(line.peer.id)) this.#drop(line, 'it is no member any more');
     for (const id of this.#peers.keys()) if (!urls.has(id)) this.#peers.delete(id);
-    for (const id of urls.keys()) if (!this.#peers.has(id)) this.#peers.set(id, new Peer(id));
+    for (const id of urls.keys()) if (!this.#peers.has(id)) this.#peers.set(id, new Peer(id, this.#timers));
     if (this.#phase !== 'opening') this.#dialMissing();
     return view;
   }

@@ -8,6 +8,8 @@
  * How much is under way to a node is bounded by bytes, and what is more waits its turn here (wire/lane.ts). Large commits have a lane
  * of their own, so that small ones get past them, and so do reads, whose answers are large or small: how large, the last ones tell.
  */
+import type { CallTimers } from './call-timers.ts';
+import type { Timer } from './wire/environment.ts';
 import { DtpError } from './wire/errors.ts';
 import { ExpectedBytes, Lane, type Load } from './wire/lane.ts';
 import { limits } from './wire/limits.ts';
@@ -37,6 +39,8 @@ export interface Question {
   readonly size: number;
   /** Others are held up until it has arrived. */
   readonly isUrgent?: boolean;
+  /** At a busy node it would wait for the next round anyway, so it may as well wait here, and share a frame. */
+  readonly mayWait?: boolean;
   /** The message, when it can be sent. `number` is a transaction's number, for a commit. */
   readonly compose: (request: number, number: number) => Message;
 }
@@ -56,6 +60,9 @@ const waitingBytesMax = 2 ** 30;
 const waitingRequestsMax = 2 ** 20;
 /** By then what a node does most is compiled, and it has caught up with an absence of a minute or so. */
 const justBackMs = 5_000;
+/** With so many requests unanswered, what may wait leaves at the node's next answer, or after so long (as by Nagle, RFC 896). */
+const busyRequestsMin = 24;
+const companyMsMax = 4;
 
 /** A request from the wish to ask it to its answer. */
 export class Request implements Load {
@@ -123,7 +130,12 @@ export class Peer {
   /** Commits whose turn it is, but for a number. */
   #unnumbered = new Set<Request>();
 
-  constructor(id: string) {
+  readonly #timers: Pick<CallTimers, 'later'>;
+  /** Runs while requests wait for company. */
+  #companyTimer: Timer | null = null;
+
+  constructor(id: string, timers: Pick<CallTimers, 'later'>) {
+    this.#timers = timers;
     this.id = id;
   }
 
@@ -256,13 +268,23 @@ export class Peer {
     this.#unsent.delete(request);
     this.#sent.set(id, request);
     request.isSent = true;
-    session.send(request.question.compose(id, number));
+    const { compose, mayWait = false } = request.question;
+    if (!mayWait || this.#sent.size <= busyRequestsMin || session.version === 1) return session.send(compose(id, number));
+    session.sendAlong(compose(id, number));
+    this.#companyTimer ??= this.#timers.later(companyMsMax, () => this.#sendWaiting());
+  }
+
+  #sendWaiting(): void {
+    this.#companyTimer?.cancel();
+    this.#companyTimer = null;
+    this.#session?.sendQueued();
   }
 
   #answered(answer: Answer): void {
     const { request: number } = fieldsOf(answer);
     const request = this.#sent.get(number);
     this.#sent.delete(number);
+    if (this.#companyTimer !== null) this.#sendWaiting();
     if (answer[0] === Tag.values) this.#learnSize(answer);
     request?.lane.leave(request);
     if (request?.exchange) request.exchange.answered(answer);
