@@ -15,7 +15,7 @@
  * between two sends.
  */
 import { messageBundles } from './bundles.ts';
-import { decodeFrame, encodeFrame, encodeFrames, estimatedBytes } from './codec.ts';
+import { decodeFrame, encodeFrame, estimatedBytes } from './codec.ts';
 import type { Connection, Environment, Timer } from './environment.ts';
 import { DtpError, isErrorCode } from './errors.ts';
 import type { ErrorCode } from './errors.ts';
@@ -23,11 +23,12 @@ import { Heartbeat } from './heartbeat.ts';
 import type { HeartbeatOptions } from './heartbeat.ts';
 import { limits } from './limits.ts';
 import { livenessDefaults } from './liveness.ts';
-import { fieldsOf, withoutNames } from './fields.ts';
+import { fieldsOf } from './fields.ts';
 import { decodeGreeting, encodeGreeting } from './greeting.ts';
 import { firstTagOfVersion2, Tag } from './messages.ts';
 import type { Hello, Message, Ping, Pong, Ready, Refuse, Welcome } from './messages.ts';
 import { releaseOf } from './release.ts';
+import { SendQueue } from './send-queue.ts';
 
 export interface SessionOptions extends HeartbeatOptions {
   /** From dialing, or accepting, to the end of the greeting. */
@@ -105,9 +106,7 @@ export class Session {
   /** Messages that wait for `release`; null while none has to. */
   #held: SessionMessage[] | null = null;
   #heldBytes = 0;
-  #queue: Message[] = [];
-  #queueBytes = 0;
-  #isFlushDue = false;
+  readonly #queue: SendQueue;
 
   /** Opens a session. What becomes of it is told to the handlers, never before this call returns. */
   static dial(environment: Environment, url: string, hello: Hello, options: SessionOptions, handlers: DialHandlers): Session {
@@ -167,6 +166,7 @@ export class Session {
     this.#options = options;
     this.#handlers = handlers;
     this.#greet = greet;
+    this.#queue = new SendQueue({ environment, connection, version: () => this.#version, counters: options.frames });
     this.#greetingTimeout = environment.after(options.greetingTimeoutMs, () => {
       this.#end({ code: 'unreachable', message: `no greeting within ${options.greetingTimeoutMs} ms` }, 'abort');
     });
@@ -208,7 +208,7 @@ export class Session {
 
   /** Bytes that wait for the peer, about. */
   get queuedBytes(): number {
-    return this.#queueBytes + this.#connection.bufferedBytes;
+    return this.#queue.bytes + this.#connection.bufferedBytes;
   }
 
   /** How sure it is that the peer is dead (liveness.ts). */
@@ -228,9 +228,7 @@ export class Session {
 
   /** What is queued leaves at the end of the turn. */
   sendQueued(): void {
-    if (this.#isFlushDue || this.#queue.length === 0) return;
-    this.#isFlushDue = true;
-    this.#environment.defer(this.#flush);
+    this.#queue.flushAtEndOfTurn();
   }
 
   /** As `send`, but the message is worth no frame of its own: it leaves with the next one, or at `sendQueued`. */
@@ -239,8 +237,7 @@ export class Session {
     if (message[0] >= firstTagOfVersion2 && this.#version === 1) throw new Error(`message ${message[0]} in a session of version 1`);
     const bytes = estimatedBytes(message);
     if (bytes > limits.frameBytesMax) throw new Error(`a message of ${bytes} bytes, more than ${limits.frameBytesMax}`);
-    this.#queue.push(message);
-    this.#queueBytes += bytes;
+    this.#queue.add(message, bytes);
     if (this.queuedBytes > this.#options.queueBytesMax) {
       this.#end({ code: 'overloaded', message: `too slow: ${this.queuedBytes} bytes wait for the peer` }, 'abort');
     }
@@ -353,25 +350,10 @@ export class Session {
     this.#handlers.opened(this);
   }
 
-  readonly #flush = (): void => {
-    this.#isFlushDue = false;
-    if (this.#queue.length === 0) return;
-    const messages = this.#version === 1 ? this.#queue.map(withoutNames) : this.#queue;
-    this.#queue = [];
-    this.#queueBytes = 0;
-    for (const frame of encodeFrames(messages, this.#encode)) this.#connection.send(frame);
-  };
-
-  readonly #encode = (messages: readonly Message[]): Uint8Array => {
-    const packed = this.#version === 1 ? messages : messageBundles.pack(messages);
-    if (this.#options.frames !== undefined) this.#options.frames.messagesSpared += messages.length - packed.length;
-    return encodeFrame(packed);
-  };
-
   /** Ends the session because of what the peer sent, and tells it so if it still listens. */
   #refuse(objection: Refuse): void {
     if (this.#state === 'closed') return;
-    this.#flush();
+    this.#queue.flush();
     this.#connection.send(encodeFrame([objection]));
     this.#end({ code: codeOf(objection), message: objection[2] }, 'close');
   }
@@ -385,7 +367,7 @@ export class Session {
 
   #end(end: SessionEnd, how: 'close' | 'abort'): void {
     if (this.#state === 'closed') return;
-    if (how === 'close') this.#flush();
+    if (how === 'close') this.#queue.flush();
     this.#finish();
     this.#environment.defer(() => this.#handlers.closed(this, end));
     this.#connection[how](end.message);
@@ -402,8 +384,7 @@ export class Session {
     this.#state = 'closed';
     this.#greetingTimeout.cancel();
     this.#heartbeat?.stop();
-    this.#queue = [];
-    this.#queueBytes = 0;
+    this.#queue.clear();
     this.#held = null;
   }
 }

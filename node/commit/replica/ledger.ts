@@ -384,8 +384,7 @@ export class Ledger implements JournalOwner {
 
   #applyMarks(node: string, incarnation: number, watermark: number, exceptions: readonly number[]): void {
     const history = this.histories.of(node, incarnation);
-    if (!history.mark(watermark, exceptions)) return;
-    this.#forget(history, (number) => history.isFinished(number));
+    if (history.mark(watermark, exceptions)) this.#forget(history, (number) => history.isFinished(number));
   }
 
   #forget(history: CoordinatorHistory, isFinished: (number: number) => boolean): void {

@@ -1,0 +1,57 @@
+/** What a session has yet to give to its connection: all messages of a turn of the event loop, which leave as one frame. */
+import { messageBundles } from './bundles.ts';
+import { encodeFrame, encodeFrames } from './codec.ts';
+import type { Connection, Environment } from './environment.ts';
+import { withoutNames } from './fields.ts';
+import type { Message } from './messages.ts';
+
+export interface SendQueueOptions {
+  readonly environment: Pick<Environment, 'defer'>;
+  readonly connection: Pick<Connection, 'send'>;
+  /** Of the protocol. */
+  readonly version: () => number;
+  readonly counters?: { messagesSpared: number } | undefined;
+}
+
+export class SendQueue {
+  readonly #options: SendQueueOptions;
+  #messages: Message[] = [];
+  #isFlushDue = false;
+  bytes = 0;
+
+  constructor(options: SendQueueOptions) {
+    this.#options = options;
+  }
+
+  add(message: Message, bytes: number): void {
+    this.#messages.push(message);
+    this.bytes += bytes;
+  }
+
+  flushAtEndOfTurn(): void {
+    if (this.#isFlushDue || this.#messages.length === 0) return;
+    this.#isFlushDue = true;
+    this.#options.environment.defer(this.flush);
+  }
+
+  readonly flush = (): void => {
+    const { connection, version } = this.#options;
+    const messages = this.#messages;
+    this.clear();
+    const frames = version() === 1 ? encodeFrames(messages.map(withoutNames)) : encodeFrames(messages, this.#encodeBundled);
+    for (const frame of frames) connection.send(frame);
+  };
+
+  clear(): void {
+    this.#messages = [];
+    this.#isFlushDue = false;
+    this.bytes = 0;
+  }
+
+  readonly #encodeBundled = (messages: readonly Message[]): Uint8Array => {
+    const { counters } = this.#options;
+    const packed = messageBundles.pack(messages);
+    if (counters !== undefined) counters.messagesSpared += messages.length - packed.length;
+    return encodeFrame(packed);
+  };
+}
