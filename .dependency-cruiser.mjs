@@ -65,8 +65,9 @@ room('output', '^client/cli/output[.]ts$');
 room('client/cli', '^client/cli/(?!output[.]ts$)', 'client/index', 'client/config', 'config', 'claims', 'output');
 
 const product = Object.keys(rooms).filter((name) => name !== 'scripts');
-room('sim', '^test/sim/(?!testing[.]ts$|.*[.]test[.]ts$)', ...product);
+room('sim', '^test/sim/(?!testing[.]ts$|planted/|.*[.]test[.]ts$)', ...product);
 room('testing', '^test/sim/testing[.]ts$', ...product, 'sim');
+room('planted', '^test/sim/planted/(?!.*[.]test[.]ts$)', ...product, 'sim', 'testing');
 room('released', '^test/compat/released[.]ts$');
 // What has to happen at an exact moment is measured in a simulated cluster, by way of what any program can import.
 room('bench', '^bench/', 'output', 'client/index', 'client', 'client/wire', 'testing', 'released');
