@@ -13,6 +13,7 @@ const efforts = {
   'seeds with rotten disks': [2, 60],
   'protocols beside that of a lost coordinator': [1, 4],
   'deaths in a founding': [4, 60],
+  'protocols in rounds': [2, 4],
   'hostile clients': [1, 50],
   'clients that meet under faults': [3, 60],
   'transactions at once': [100, 400],

@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Database } from '../../client/index.ts';
 import { commitProtocols } from '../../client/wire/protocols.ts';
+import { effort } from '../effort.ts';
 import { tryIndependence } from '../sim/planted/independence.ts';
 import { simulate, type Simulation } from '../sim/testing.ts';
 
@@ -98,7 +99,7 @@ describe('on seven nodes', () => {
   });
 });
 
-describe.each(commitProtocols)('the parts of a round under %s', (protocol) => {
+describe.each(commitProtocols.slice(0, effort('protocols in rounds')))('the parts of a round under %s', (protocol) => {
   it('delay and abort nobody else', async () => expect(await tryIndependence(1, protocol)).toEqual([]));
 
   it('happen once each, wherever a test has a node die in it', async () => {

@@ -17,10 +17,10 @@ function believersIn(node: string): number {
   return peers.filter(({ id, up }) => id === node && up).length;
 }
 
-it('a put takes as many frames and messages between nodes on 28 nodes as on 17, within a fifth', async () => {
+it('a put takes as many frames and messages on 28 nodes as on 17, within a fifth', async () => {
   const few = await cluster.count('put', 17 * 85, 80);
   const many = await (await CountedCluster.start(28, 1)).count('put', 28 * 85, 80);
-  for (const what of ['frames', 'messages'] as const) {
+  for (const what of ['frames', 'framesOfClients', 'messages'] as const) {
     const [onFew, onMany] = [few, many].map((tally) => (tally[what].own + tally[what].background) / tally.calls) as [number, number];
     expect(onMany).toBeLessThan(1.2 * onFew);
   }
