@@ -95,6 +95,7 @@ export class Life {
   #nowMs = 0;
   #hearing: Message | null = null;
   #retries = 0;
+  #handOvers = 0;
 
   constructor(happening: Happening, self: number, incarnation: number, journal: readonly JournalRecord[]) {
     const topology = happening.scope.topologies[self] as Topology;
@@ -188,6 +189,9 @@ export class Life {
           this.core.recovery.tick();
         });
         return;
+      case 'handOver':
+        // Further each time: what another transaction proposed in the last leap has been waited for by this one.
+        return this.#at(leaps.handOver * ++this.#handOvers, () => this.core.coordinator.tick());
       default:
         this.#at(leaps[event.kind], () => this.core.coordinator.tick());
     }
