@@ -183,6 +183,7 @@ function servantsOf(
   const commits = new Commits({
     ...common, turnLeaseMs, outcomeRetentionMs, coordinator, reads, affinity, blocked, defaultProtocol, partsPerBatch: sizes?.partsPerBatch,
     backlogBytes: () => peers.backlogBytes, isStaying, rounds: goesByRounds(topology.view, releaseOf(runtime)) ? rounds : undefined,
+    release: releaseOf(runtime),
   });
   const gathering = new Gathering({
     ...common, commits, affinity, clients, isStaying, crowdMin, windowMs: timing.gatherWindowMs,

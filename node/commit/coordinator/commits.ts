@@ -8,6 +8,7 @@
  *
  * Server-side operations need none of that: they are applied to the values of the moment they are first in line.
  */
+import type { Release } from '../../../client/wire/environment.ts';
 import { EventKind } from '../../../client/wire/events.ts';
 import { fieldsOf } from '../../../client/wire/fields.ts';
 import { limits } from '../../../client/wire/limits.ts';
@@ -60,6 +61,8 @@ export interface CommitsOptions
   /** The protocol of transactions that name none, by its number. */
   readonly defaultProtocol: number;
   readonly incarnation: number;
+  /** The present one, unless told. */
+  readonly release?: Release;
   /** Where what happens is noted for whoever asks how a transaction went; nothing depends on it. */
   readonly trace?: TraceRecorder;
 }
@@ -241,7 +244,8 @@ export class Commits {
       // The new attempt steps into the place of the old one. It may have other keys, as the one under the next number of a counter.
       this.#reservations.counters.turnsTaken++;
       this.#pending.delete(held);
-      commit.isAlone = !this.#queue.change(held.place, commit.place);
+      // Only simulated nodes are of level 1, and the seeds of planted bugs rest on the order in which these serve.
+      commit.isAlone = !this.#queue.change(held.place, commit.place, this.#options.release?.level === 1);
       commit.mayFollow &&= !commit.isAlone;
       return this.#run(commit);
     }

@@ -183,6 +183,19 @@ describe('the queue of keys', () => {
     expect(order).toEqual(['b', 'd', 'a']);
   });
 
+  it('counts a turn that goes on with its own keys as one pass', () => {
+    const queue = new KeyQueue();
+    queue.enter(placeFor([], ['b'], () => {}));
+    queue.enter(placeFor([], ['a', 'b'], () => {}));
+    for (let i = 0; i < passedMax; i++) {
+      const [held, next] = [placeFor([], ['a'], () => {}), placeFor([], ['a'], () => {})];
+      expect(queue.enter(held)).toBeNull();
+      queue.change(held, next);
+      queue.leave(next);
+    }
+    expect(queue.enter(placeFor([], ['a'], () => {}))).toBe('a');
+  });
+
   it('lets a turn not go past one that was passed too often', () => {
     const queue = new KeyQueue();
     const order: string[] = [];
