@@ -192,8 +192,8 @@ export class Peer {
       throw new DtpError('overloaded', `Too many requests wait for node ${this.id} already.`, { node: this.id });
     }
     const request = new Request(this, lane, exchange, question);
-    this.#unsent.add(request);
     if (lane.enter(request, question.isUrgent)) this.passed(request);
+    if (!request.isSent) this.#unsent.add(request);
     return request;
   }
 
@@ -265,7 +265,7 @@ export class Peer {
     const { session } = this;
     if (session === null) return; // Broken at this very moment: it is about to be told as lost, unsent.
     const id = this.#nextRequest++;
-    this.#unsent.delete(request);
+    if (this.#unsent.size > 0) this.#unsent.delete(request);
     this.#sent.set(id, request);
     request.isSent = true;
     const { compose, mayWait = false } = request.question;
@@ -281,7 +281,7 @@ export class Peer {
   }
 
   #answered(answer: Answer): void {
-    const { request: number } = fieldsOf(answer);
+    const [, number] = answer;
     const request = this.#sent.get(number);
     this.#sent.delete(number);
     if (this.#companyTimer !== null) this.#sendWaiting();
@@ -293,7 +293,7 @@ export class Peer {
   }
 
   #learnSize(answer: Values): void {
-    const { versionsAndValues } = fieldsOf(answer);
+    const [, , versionsAndValues] = answer;
     for (let i = 1; i < versionsAndValues.length; i += 2) this.#valueBytes.learn((versionsAndValues[i] as Value)?.length ?? 0);
     this.#lanes.reads.max = Math.min(limits.sessionRequestsMax, underWayBytesMax / this.#valueBytes.each);
   }

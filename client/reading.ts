@@ -11,7 +11,6 @@ import { backoffMs, errorOf, remedyFor } from './retry.ts';
 import type { Router } from './routing.ts';
 import type { Timer } from './wire/environment.ts';
 import { DtpError } from './wire/errors.ts';
-import { fieldsOf } from './wire/fields.ts';
 import { Tag, type Message } from './wire/messages.ts';
 import type { Key, Value, Version } from './wire/transaction.ts';
 
@@ -75,7 +74,7 @@ export class Reading<L extends Located> implements Exchange {
     const peer = this.#peer;
     this.#peer = null;
     if (answer[0] === Tag.values) {
-      const { versionsAndValues } = fieldsOf(answer);
+      const [, , versionsAndValues] = answer;
       if (versionsAndValues.length > 0 && versionsAndValues.length <= 2 * this.#items.length) return this.#arrived(versionsAndValues);
     }
     if (answer[0] !== Tag.failed)

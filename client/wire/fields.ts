@@ -109,7 +109,7 @@ const values = Symbol('values');
 /** An object with a getter for each field: making one costs a third of copying the message into an object. */
 function readerOf(fields: readonly string[]): new (message: Message) => object {
   class Reader {
-    readonly [values]: Message;
+    declare readonly [values]: Message;
 
     constructor(message: Message) {
       this[values] = message;

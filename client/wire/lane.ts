@@ -47,6 +47,7 @@ export class Lane {
 
   /** It is over, or does not want to pass any more. To be called once. */
   leave(load: Load): void {
+    if (this.#waiting.size === 0) return void (this.#underWay -= load.size);
     const others = this.#waiting.get(load.owner);
     if (others?.has(load) === true) this.#take(load, others);
     else this.#underWay -= load.size;
