@@ -26,6 +26,12 @@ describe('the tree', () => {
     expect(sources.flatMap(pathFaults)).toEqual([]);
   });
 
+  it('has a list of suppressions that only gets shorter', () => {
+    const files = JSON.parse(readText('eslint-suppressions.json')) as Record<string, Record<string, { count: number }>>;
+    const counts = Object.values(files).flatMap((rules) => Object.values(rules).map(({ count }) => count));
+    expect(counts.reduce((sum, count) => sum + count, 0)).toBeLessThanOrEqual(1_561);
+  });
+
   it('gives a reason for each dependency', () => {
     expect(dependencyFaults(readText('README.md'), JSON.parse(readText('package.json')) as Record<string, Record<string, string>>)).toEqual([]);
   });
