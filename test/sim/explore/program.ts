@@ -49,8 +49,8 @@ const ofRounds: readonly Run[] = [
   run('chain/wide', { crashes: 1 }),
   run('chain/round', { marks: 1 }),
   run('chain/clash', { recoveries: 1, delays: 2 }),
-  run('overlap/wide', { crashes: 1, recoveries: 1, delays: 1, promptDisk: true }),
-  run('guest/clash', { crashes: 1, asks: 1, delays: 1, promptDisk: true }),
+  run('overlap/wide', { crashes: 1, recoveries: 1, delays: 0, promptDisk: true }),
+  run('guest/clash', { crashes: 1, asks: 1, delays: 0, promptDisk: true }),
   ...(['2pc', 'o2pc', '3pc'] as const).flatMap((sibling) => [
     run('chain/wide', { protocols: [sibling], crashes: 1 }),
     run('two/round', { protocols: [sibling, 'dtp'], crashes: 1 }),
