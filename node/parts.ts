@@ -180,13 +180,13 @@ function servantsOf(
   const isStaying = (node: string): boolean => peers.isStaying(node);
   const crowdMin = crowdMinOf(sizes?.partsPerBatch);
   const rounds = new Rounds({ ...common, peers, crowdMin });
+  const hasRounds = goesByRounds(topology.view, releaseOf(runtime));
   const commits = new Commits({
     ...common, turnLeaseMs, outcomeRetentionMs, coordinator, reads, affinity, blocked, defaultProtocol, partsPerBatch: sizes?.partsPerBatch,
-    backlogBytes: () => peers.backlogBytes, isStaying, rounds: goesByRounds(topology.view, releaseOf(runtime)) ? rounds : undefined,
-    release: releaseOf(runtime),
+    backlogBytes: () => peers.backlogBytes, isStaying, rounds: hasRounds ? rounds : undefined, release: releaseOf(runtime),
   });
   const gathering = new Gathering({
-    ...common, commits, affinity, clients, isStaying, crowdMin, windowMs: timing.gatherWindowMs,
+    ...common, commits, affinity, clients, isStaying, crowdMin, windowMs: hasRounds ? timing.gatherWindowMs : 0,
     busyShare: () => runtime.busyShare?.() ?? 0,
   });
   const clientReads = new ClientReads({
