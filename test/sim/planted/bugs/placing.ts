@@ -36,7 +36,7 @@ export const placingBugs: readonly PlantedBug[] = [
     patches: [{ module: stored, in: 'raise', find: '$proposal === null ? null : $along', replace: 'null' }],
   },
   {
-    name: 'founded-before-list-is-durable', seed: 8, releases: 'present', faults: ['crash'],
+    name: 'founded-before-list-is-durable', seed: 21, releases: 'present', faults: ['crash'],
     wrong: 'A founder takes part while its placement is still being written.',
     patches: [{
       module: 'node/rejoin/bootstrap.ts', find: 'this.$options.whenPlaced(() => this.$end())', replace: 'this.$end()',

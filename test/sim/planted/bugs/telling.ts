@@ -10,12 +10,12 @@ export const tellingBugs: readonly PlantedBug[] = [
     patches: [{ module: notices, in: 'learn', find: '$version <= this.$versionOf($key)', replace: 'this.$versionOf($key) > 0' }],
   },
   {
-    name: 'nothing-told-at-meeting', seed: 41, releases: 'present',
+    name: 'nothing-told-at-meeting', seed: 16, releases: 'present', faults: ['lost-disk'],
     wrong: 'Nodes that meet don’t compare what they know, so one that was away never hears of a reserved key that was changed meanwhile.',
     patches: [{ module: notices, in: 'peerUp', find: '$held.length > 0', replace: '$held.length < 0' }],
   },
   {
-    name: 'older-notice-replaces-newer', seed: 1618, releases: 'present',
+    name: 'older-notice-replaces-newer', seed: 50, releases: 'present', faults: ['other-history', 'crash'],
     wrong: 'Nodes that meet tell each other all that differs, and one that is told an older version than it knows keeps that on its disk.',
     patches: [{
       module: notices, in: 'onHolding', find: '$notice.version > ($versions.get($notice.key) ?? 0)',
