@@ -71,7 +71,7 @@ export function unhealed(cluster: SimCluster): string | null {
 function unsettledLevel({ ids, programs, config, world }: SimCluster, level: LevelStatus): string | null {
   const { cluster, program, heldBackBy, risesInMs } = level;
   const known = Math.min(...ids.map((id) => programs.levelOf(id)));
-  const old = ids.filter((id) => programs.levelOf(id) < program);
+  const old = ids.filter((id) => programs.levelOf(id) < program).sort();
   if (heldBackBy.join() !== old.join()) return `says that ${heldBackBy.join()} hold back the level, and ${old.join()} do`;
   const isPatient = config.upgrade.settleMs > longestSettlingMs;
   const expected = isPatient ? Math.max(...ids.map((id) => factsOn(world.host(id).disk).level)) : known;
