@@ -18,10 +18,10 @@ import {
   Gathered, Tag, type Aborted, type Audited, type AuditedKeys, type Committed, type Explained, type Failed, type Grant,
 } from './wire/messages.ts';
 import type { Value } from './wire/transaction.ts';
-import type { Message, Points, StatusIs, Values } from './wire/messages.ts';
+import type { Message, Points, StatusIs, Values, ViewIs } from './wire/messages.ts';
 import type { Session, SessionMessage } from './wire/session.ts';
 
-export type Answer = Values | Committed | Aborted | StatusIs | Explained | Points | Audited | AuditedKeys | Failed;
+export type Answer = Values | Committed | Aborted | StatusIs | Explained | Points | Audited | AuditedKeys | ViewIs | Failed;
 
 /** Who asks. Exactly one of the two is called, once, unless the question is dropped first. */
 export interface Exchange {
@@ -227,6 +227,7 @@ export class Peer {
       case Tag.points:
       case Tag.audited:
       case Tag.auditedKeys:
+      case Tag.viewIs:
       case Tag.failed:
         this.#answered(message);
         break;

@@ -11,6 +11,7 @@ import { z } from 'zod';
 import { cleanAddress } from '../client/config/address.ts';
 import type { Document, Path } from '../client/config/document.ts';
 import { ClusterFileError, dotted, faultLine } from '../client/config/fault.ts';
+import type { VersionedView } from '../client/wire/full-view-codec.ts';
 import { limits } from '../client/wire/limits.ts';
 import { commitProtocols, type CommitProtocolName } from '../client/wire/protocols.ts';
 import type { Member, View } from '../client/wire/view.ts';
@@ -198,6 +199,8 @@ export interface Sizes {
 export interface ClusterConfig {
   /** The first view of a new cluster. */
   readonly view: View;
+  /** A later one, that a member has told: for a disk that is empty, or has none and does not fit the first. */
+  readonly toldView?: VersionedView;
   /** Where nodes listen that don't at the address that others dial, by their ids. */
   readonly listen?: ReadonlyMap<string, string>;
   /** As it stands in the file. */

@@ -5,6 +5,7 @@
  * Every entrance from outside (a message, a timer, a session that opens or ends, a finished write) runs inside
  * `loopback.during`, so that what a part says to its own node is handled when that part is done.
  */
+import type { VersionedView } from '../client/wire/full-view-codec.ts';
 import { viewInHello } from '../client/wire/greeting.ts';
 import type { Hello } from '../client/wire/messages.ts';
 import { partitionOf } from '../client/wire/placement.ts';
@@ -50,6 +51,10 @@ export class Node {
   onLost: () => void = () => {};
   /** Called when an operator wants a new process in this one's place: `stop` is for whoever runs it to call. */
   onRestart: () => void = () => {};
+  /** Called when the node has stopped for good, with what to tell: it is no member any more, or not here. `isDrained`: as planned. */
+  onRemoved: (why: string, isDrained: boolean) => void = () => {};
+  /** Called with each view from epoch 2 on that the node goes by, and with the one that removes it. */
+  onView: (view: VersionedView) => void = () => {};
   /** From the start on: the disk says which placement it is. */
   #topology!: Topology;
   #ledger!: Ledger;

@@ -92,6 +92,12 @@ const grammar: { readonly [K in Tag]: Checks<MessageOf<K>> } = {
   [Tag.holding]: [flat(key, uint)],
   [Tag.notice]: [key, uint, value],
 
+  [Tag.view]: [named],
+  [Tag.viewWanted]: [uint],
+  [Tag.viewIs]: [uint, uint, bytes],
+  [Tag.propose]: [uint, named],
+  [Tag.report]: [uint, uint, name, text, partitions, partitions, partitions, partitions, flat(name)],
+
   [Tag.peek]: [uint, uint, keys, bool],
   [Tag.peeked]: [uint, uint, bool, flat(uint, value), flat(uint)],
   [Tag.confirm]: [uint, uint, keys, flat(uint)],

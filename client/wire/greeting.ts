@@ -52,10 +52,9 @@ export function encodeGreeting(greeting: Greeting): Uint8Array {
  *
  * @throws BadFrame; DtpError `wrong-version` for one above `versionMax`.
  */
-export function decodeGreeting(bytes: Uint8Array, versionMax: number): Greeting {
-  if (bytes.length > limits.greetingBytesMax) {
-    throw new BadFrame(`a greeting of ${bytes.length} bytes, more than ${limits.greetingBytesMax}`);
-  }
+export function decodeGreeting(bytes: Uint8Array, versionMax: number, isDialled = false): Greeting {
+  const bytesMax = isDialled ? limits.welcomeBytesMax : limits.greetingBytesMax;
+  if (bytes.length > bytesMax) throw new BadFrame(`a greeting of ${bytes.length} bytes, more than ${bytesMax}`);
   const messages = decodePlain(bytes, 'a greeting');
   const [said, ...others] = (Array.isArray(messages) ? messages : []) as unknown[];
   if (!Array.isArray(said)) throw new BadFrame('a greeting that is no message');

@@ -20,8 +20,10 @@ export const limits = {
   frameMessagesMax: 16_384,
   /** Values in one frame, containers and what is in them: each may cost its decoder a hundred bytes. A frame of `frameBytesTarget` can't hold more, and a larger message holds few, large ones. */
   frameValuesMax: 262_144,
-  /** The first frame of a session, from a peer of whom nothing is known yet. A welcome carries the view of `membersMax` nodes. */
+  /** The first frame of a session, from a peer of whom nothing is known yet. */
   greetingBytesMax: 64 * 1_024,
+  /** The same from a peer that was dialled: its view may list another group for each partition. */
+  welcomeBytesMax: 512 * 1_024,
   /** Nesting of arrays in a frame or of containers in a value. Deeper input exhausts the decoder's stack. */
   nestingMax: 64,
   /** Bytes that may wait for one peer. Beyond it requests get `overloaded`, and a peer node is cut off as if it were down. */
@@ -44,6 +46,8 @@ export const limits = {
   membersMax: 64,
   /** Partitions of a cluster. Each costs every node a few hundred bytes and each view the time to place it. */
   partitionsMax: 16_384,
+  /** Moves of replicas that a view remembers. Further ones wait until nobody needs the groups from before. */
+  movesMax: 16_384,
   /** A node's share relative to weight 1. A ring grows with it, by 1,024 points a unit, and a node that is lighter takes long to be met on it. */
   memberWeightMin: 0.1,
   memberWeightMax: 16,

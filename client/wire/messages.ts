@@ -28,6 +28,7 @@ export const Tag = {
   // Of version 2.
   ready: 100, raised: 101, holding: 102, notice: 103, stopping: 104, restart: 105, raiseLevel: 106,
   prepares: 107, votes: 108, accepts: 109, acceptances: 110, decisions: 111, gather: 112, farewell: 113,
+  view: 114, viewWanted: 115, viewIs: 116, propose: 117, report: 118,
 } as const;
 export type Tag = (typeof Tag)[keyof typeof Tag];
 
@@ -149,6 +150,20 @@ export type Raised = [T['raised'], level: number];
 export type Holding = [T['holding'], keysAndVersions: (Key | Version)[]];
 /** A committed version of a reserved key, newer than what the receiver is known to have. */
 export type Notice = [T['notice'], key: Key, version: Version, value: Value];
+
+/* Changes of members */
+/** To clients, unasked: the node has adopted this view, as a welcome tells it. */
+export type ViewMessage = [T['view'], view: unknown];
+export type ViewWanted = [T['viewWanted'], request: number];
+/** The full view (full-view-codec.ts), and the version of its key. */
+export type ViewIs = [T['viewIs'], request: number, version: Version, view: Uint8Array];
+/** See proposal.ts. The answer is `viewIs`, with the successor. */
+export type Propose = [T['propose'], request: number, proposal: unknown];
+/** To those who may be the steward: what is durably true of the sender in that epoch (node/moves/next-view.ts). */
+export type ReportMessage = [
+  T['report'], epoch: number, needs: number, disk: string, url: string, copied: number[], outOfSync: number[], unsettled: number[],
+  blocked: number[], coordinators: string[],
+];
 
 /* Reads, between nodes */
 export type Peek = [T['peek'], request: number, epoch: number, keys: Key[], withValues: boolean];
@@ -318,7 +333,7 @@ export type Message =
   | Prepare | VoteMessage | Accept | Accepted | Recover | Promised | Rejected | Decide | Decided | Finished | Batched
   | Marks | Claims | Settled | Bundle
   | Vouch | Fenced | Drained | Attest | Attested | Forgot
-  | Raised | Holding | Notice
+  | Raised | Holding | Notice | ViewMessage | ViewWanted | ViewIs | Propose | ReportMessage
   | Peek | Peeked | Confirm | Confirmed | Declined
   | Blocks | Roots | Compare | Differ | Descend | Children | List | Listed | Pull | Pulled | Repair
   | Cut | Bar | Barred | Collect

@@ -29,7 +29,7 @@ export class Placement {
 
   constructor(view: View) {
     this.view = view;
-    const { groups, coordinators } = view.replicas === undefined ? placed(view) : listed(view.members, view.replicas);
+    const { groups, coordinators } = view.replicas === undefined ? placed(view) : listed(view, view.replicas);
     this.#groups = groups;
     this.#coordinators = coordinators;
   }
@@ -79,14 +79,18 @@ interface Placed {
   readonly coordinators: readonly (readonly string[])[];
 }
 
-/** Behind the primary the others take turns, from partition to partition: so they share its reads when it is gone. */
-function listed(members: readonly Member[], { groups, groupOf }: Replicas): Placed {
+/**
+ * Behind the primary the others take turns, from partition to partition: so they share its reads when it is gone. On the ring all take
+ * turns, for there a node may coordinate more than its share, or everything.
+ */
+function listed({ members, placement }: View, { groups, groupOf }: Replicas): Placed {
+  const fixed = placement === 'ring' ? 0 : 1;
   const orders = groups.map((group) => group.map((position) => (members[position] as Member).id));
   const coordinators = groupOf.map((group) => orders[group] as string[]);
   const latest = new Map<readonly string[], readonly string[]>();
   const nextTurn = (order: readonly string[]): readonly string[] => {
     const before = latest.get(order);
-    const turn = before === undefined ? order : [...before.slice(0, 1), ...before.slice(2), ...before.slice(1, 2)];
+    const turn = before === undefined ? order : [...before.slice(0, fixed), ...before.slice(fixed + 1), ...before.slice(fixed, fixed + 1)];
     latest.set(order, turn);
     return turn;
   };

@@ -103,6 +103,7 @@ export class Session {
   /** From `opened` on. */
   #heartbeat: Heartbeat | null = null;
 
+  readonly #isDialer: boolean;
   /** Messages that wait for `release`; null while none has to. */
   #held: SessionMessage[] | null = null;
   #heldBytes = 0;
@@ -161,6 +162,7 @@ export class Session {
     greet: (greeting: Hello | Welcome | Refuse) => void,
   ) {
     this.#state = state;
+    this.#isDialer = state === 'connecting';
     this.#environment = environment;
     this.#connection = connection;
     this.#options = options;
@@ -321,8 +323,7 @@ export class Session {
   }
 
   #onGreeting(frame: Uint8Array): void {
-    const { protocolVersion } = releaseOf(this.#environment);
-    const greeting = this.#decode((bytes) => decodeGreeting(bytes, protocolVersion), frame);
+    const greeting = this.#decode((bytes) => decodeGreeting(bytes, releaseOf(this.#environment).protocolVersion, this.#isDialer), frame);
     if (greeting !== null) this.#greet(greeting);
   }
 

@@ -30,14 +30,17 @@ export function validateView(value: unknown): View | string {
   return withList({ epoch, cluster, partitions, replicationFactor, members: checked }, value);
 }
 
-function withList(view: View, { replicas, isProposed }: Record<string, unknown>): View | string {
+function withList(view: View, { replicas, placement, isProposed }: Record<string, unknown>): View | string {
   if (replicas === undefined) return view;
   const { groups, groupOf }: Record<string, unknown> = isRecord(replicas) ? replicas : {};
+  // While the members change, groups are of the old size, the new one, or one between.
+  const sizeOf = (group: unknown): number => (view.epoch > 1 && Array.isArray(group) ? Math.max(1, group.length) : view.replicationFactor);
   const isGroup = (group: unknown): group is number[] =>
-    isPositions(group, view.replicationFactor, view.members.length) && new Set(group).size === group.length;
+    isPositions(group, sizeOf(group), view.members.length) && new Set(group).size === group.length;
   if (!Array.isArray(groups) || !groups.every(isGroup)) return `a view whose groups are not ${view.replicationFactor} members each`;
   if (!isPositions(groupOf, view.partitions, groups.length)) return 'a view that does not list a group for each partition';
-  return { ...view, replicas: { groups, groupOf }, ...(isProposed === true && { isProposed }) };
+  const isKind = placement === 'ring' || placement === 'chain';
+  return { ...view, replicas: { groups, groupOf }, ...(isKind && { placement }), ...(isProposed === true && { isProposed }) };
 }
 
 function isPositions(value: unknown, length: number, among: number): value is number[] {

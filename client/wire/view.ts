@@ -11,9 +11,13 @@ export interface View {
   readonly members: readonly Member[];
   /** Where the partitions are. A view without this list places them on the ring (placement.ts). */
   readonly replicas?: Replicas;
+  /** By which rule that list was made; `chain` unless told. */
+  readonly placement?: PlacementKind;
   /** Only in greetings: the node is new, and the list is what it proposes should the cluster be new too. */
   readonly isProposed?: true;
 }
+
+export type PlacementKind = 'ring' | 'chain';
 
 /** The replicas of each partition, at about a byte for each. */
 export interface Replicas {

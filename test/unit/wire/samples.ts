@@ -93,6 +93,11 @@ export const samples: { readonly [K in Tag]: MessageOf<K> } = {
   [Tag.stopping]: [Tag.stopping],
   [Tag.restart]: [Tag.restart, 1],
   [Tag.raiseLevel]: [Tag.raiseLevel, 1],
+  [Tag.view]: [Tag.view, { epoch: 2 }],
+  [Tag.viewWanted]: [Tag.viewWanted, 1],
+  [Tag.viewIs]: [Tag.viewIs, 1, 7, Buffer.from([0x80])],
+  [Tag.propose]: [Tag.propose, 1, { basis: 1, id: 'n3', url: 'ws://new:7101' }],
+  [Tag.report]: [Tag.report, 3, 1, 'disk', 'ws://n4:7101', [5], [6], [6, 7], [], ['n1']],
   [Tag.lead]: [Tag.lead, [key, highKey], 1_023],
   [Tag.points]: [Tag.points, 1, ['before-upgrade', 0, 1_763_700_000_000, 2 ** 40, null, null, 'later', 2, 1_763_700_000_001, 0, 'disk-full', 'no space left']],
 };
