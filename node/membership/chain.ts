@@ -4,7 +4,8 @@
  *
  * Only founders compute this. Everybody else goes by what the view lists, so a later release may place otherwise.
  */
-import { primariesOnRing, zoneOf } from '../../client/wire/placement.ts';
+import { arcsOf, circleOf, hasEqualWeights, zoneFaults } from '../../client/wire/circle.ts';
+import { primariesOnRing } from '../../client/wire/placement.ts';
 import type { Member, Replicas, View } from '../../client/wire/view.ts';
 
 /** Null where the ring stays. */
@@ -12,25 +13,11 @@ export function chainOf(view: View): Replicas | null {
   const { members, replicationFactor } = view;
   // Here the ring has no more groups than nodes either.
   if (replicationFactor === 1 || replicationFactor >= members.length) return null;
-  // The copies of a heavy node would all fall to those behind it.
-  if (new Set(members.map(({ weight }) => weight)).size > 1) return null;
   const circle = circleOf(members);
-  const groups = members.map((first) => [...circle, ...circle].slice(circle.indexOf(first)).slice(0, replicationFactor));
-  const zonesPromised = Math.min(replicationFactor, zoneCount(members));
-  if (groups.some((group) => zoneCount(group) < zonesPromised)) return null;
+  if (!hasEqualWeights(members) || zoneFaults(circle, replicationFactor) > 0) return null;
+  const arcs = arcsOf(circle, replicationFactor);
+  const groups = members.map((first) => arcs[circle.indexOf(first)] as Member[]);
   return { groups: groups.map((group) => group.map((member) => members.indexOf(member))), groupOf: firstReplicas(view) };
-}
-
-function zoneCount(members: readonly Member[]): number {
-  return new Set(members.map(zoneOf)).size;
-}
-
-/** Nodes are dealt, zone by zone, to as many laps as the largest zone has nodes: so those of one zone stand far apart. */
-function circleOf(members: readonly Member[]): Member[] {
-  const zones = [...new Set(members.map(zoneOf))].map((zone) => members.filter((member) => zoneOf(member) === zone));
-  const dealt = zones.sort((a, b) => b.length - a.length).flat();
-  const laps = Math.max(...zones.map(({ length }) => length));
-  return Array.from({ length: laps }, (_, lap) => dealt.filter((_member, i) => i % laps === lap)).flat();
 }
 
 /**
