@@ -7,6 +7,9 @@ import {
 import { withNodes } from './nearby.ts';
 import { Numbers } from './numbers.ts';
 import { Router, type ClientStats } from './routing.ts';
+import { planFor, type ChangePlan } from './admin/change-plan.ts';
+import { newestView, propose } from './admin/members.ts';
+import type { Wish } from './admin/wish.ts';
 import { InquiryCall } from './admin/inquiry.ts';
 import { keepPoint, pointsInquiry, removePoint, type NodeRecoveryPoints, type RecoveryPoint } from './admin/recovery-points.ts';
 import { restart } from './admin/restart.ts';
@@ -25,6 +28,7 @@ import type { InputOf, TypedKey, ValuesOf } from './space.ts';
 import { entryOf, type Transaction, type VersionedValue } from './transaction.ts';
 import { TransactionRun } from './transaction-run.ts';
 import type { Call } from './call.ts';
+import type { VersionedView } from './wire/full-view-codec.ts';
 import { realEnvironment } from './wire/real-environment.ts';
 import { sameInAllCopies } from './wire/same-class.ts';
 
@@ -239,6 +243,27 @@ export class Database {
    */
   async finishUpgrade(options?: OperationOptions): Promise<Upgrade> {
     return finishUpgrade(this.#router, await this.status(options), options);
+  }
+
+  /** The newest view that a node tells: the members with their states, where the partitions are, and the change under way. */
+  members(options?: OperationOptions): Promise<VersionedView> {
+    return newestView(this.#router, options);
+  }
+
+  /** What a change of members would move. Changes nothing. Rejects also with `change-refused`, the reason and what to do. */
+  async planChange(wish: Wish, options?: OperationOptions): Promise<ChangePlan> {
+    return planFor((await this.members(options)).view, wish);
+  }
+
+  /**
+   * Begins a change of members. Resolves when the cluster has agreed on it; from then on it goes on by itself, until the `change` of its
+   * view is null.
+   *
+   * Rejects also with `change-refused`; with `view-changed` if another was proposed since the plan was made; and with `outcome-unknown`.
+   */
+  async changeMembers(change: ChangePlan | Wish, options?: OperationOptions): Promise<VersionedView> {
+    const { proposal } = 'proposal' in change ? change : await this.planChange(change, options);
+    return propose(this.#router, proposal, options);
   }
 
   /** Counts of all writes and transactions through this handle so far. */

@@ -1,4 +1,5 @@
 /** What every node says of itself. */
+import type { ChangeStatus } from '../wire/change-status.ts';
 import { fieldsOf } from '../wire/fields.ts';
 import { Tag } from '../wire/messages.ts';
 import type { Work } from '../wire/work.ts';
@@ -26,6 +27,8 @@ export interface NodeStatus extends Member {
   readonly level?: NodeLevel;
   /** Work of its own that takes long. */
   readonly progress?: readonly Work[];
+  /** Its part in changes of members. */
+  readonly membership?: ChangeStatus;
   /** What the node tells: see its own description of its status. */
   readonly [detail: string]: unknown;
 }

@@ -1,0 +1,91 @@
+/** A wish, worked out against a view: the proposal to send, and what it would move. */
+import { refuseUnknown } from '../options.ts';
+import { hasEqualWeights } from '../wire/circle.ts';
+import { groupsIn, shapeOf, type FullView, type Goal, type Shape } from '../wire/full-view.ts';
+import { successorBy, type Proposal } from '../wire/proposal.ts';
+import { goalFor, isSameShape, replicasByNode } from './goal.ts';
+import { checkAddress, checkMember, refusal, shapeBefore, shapeFor, type Wish } from './wish.ts';
+
+export interface ChangePlan {
+  /** From which it was made. It holds until somebody else proposes a change. */
+  readonly view: FullView;
+  readonly proposal: Proposal;
+  /** Of the cluster afterwards. */
+  readonly shape: Shape;
+  /** How many get other replicas. */
+  readonly partitions: number;
+  /** Replicas that are copied. */
+  readonly copies: number;
+  /** All members, present and future. */
+  readonly nodes: readonly NodePlan[];
+  /** What follows from the wish without having been asked for, in sentences. */
+  readonly remarks: readonly string[];
+}
+
+/** In partitions. */
+export interface NodePlan {
+  readonly id: string;
+  readonly before: number;
+  readonly after: number;
+  readonly gains: number;
+  readonly loses: number;
+}
+
+/** @throws DtpError `invalid-argument` or `change-refused`. */
+export function planFor(view: FullView, wish: Wish): ChangePlan {
+  const basis = view.proposedAt;
+  if ('replace' in wish) {
+    refuseUnknown(wish, { replace: true, url: true }, 'a replacement');
+    checkMember(view, wish.replace);
+    checkAddress(view, wish.replace, wish.url);
+    return planOf(view, { basis, id: wish.replace, url: wish.url }, []);
+  }
+  if ('abort' in wish) {
+    refuseUnknown(wish, { abort: true }, 'the way back');
+    return planOf(view, { basis, goal: goalFor(view, shapeBefore(view)), isReturn: true }, []);
+  }
+  const shape = shapeFor(view, wish);
+  const goal = goalFor(view, shape);
+  const obstacle = obstacleToChain(shape, goal);
+  if (obstacle !== null && wish.placement === 'chain') {
+    throw refusal(`The placement “chain” is not possible: ${obstacle}.`, 'Change that as well, or stay with the ring.');
+  }
+  const remarks = [];
+  if (obstacle !== null && view.placement === 'chain') {
+    remarks.push(`The cluster goes from the chain to the ring, which places all partitions anew: ${obstacle}.`);
+  }
+  if (wish.replicas === undefined && goal.replicationFactor !== view.replicationFactor) {
+    remarks.push('The replicas of each key rise with the nodes, up to 3, unless --replicas says otherwise.');
+  }
+  if (goal.replicationFactor < 3 && goal.replicationFactor !== view.replicationFactor) {
+    remarks.push('With fewer than 3 replicas, a key can’t be used while one of its nodes is down.');
+  }
+  return planOf(view, { basis, goal, dead: wish.dead ?? [] }, remarks);
+}
+
+/** Where every node keeps everything, both placements are the same. */
+function obstacleToChain({ placement, members, replicationFactor }: Shape, goal: Goal): string | null {
+  if (goal.placement === placement || replicationFactor === members.length) return null;
+  return hasEqualWeights(members) ? 'a chain keeps replicas apart only in zones of like size' : 'a chain needs equal weights';
+}
+
+function planOf(view: FullView, proposal: Proposal, remarks: readonly string[]): ChangePlan {
+  const next = successorBy(view, proposal);
+  const now = groupsIn(view);
+  const then = 'goal' in proposal ? groupsIn(proposal.goal) : now;
+  const added = then.map((group, partition) => group.filter((id) => now[partition]?.includes(id) !== true));
+  const counts = [now, then, added].map(replicasByNode);
+  const nodes = next.members.map(({ id }) => {
+    const [before = 0, after = 0, gains = 0] = counts.map((count) => count.get(id));
+    return { id, before, after, gains, loses: before + gains - after };
+  });
+  const partitions = added.filter(({ length }, partition) => length > 0 || now[partition]?.length !== then[partition]?.length).length;
+  return { view, proposal, shape: shapeOf(next), partitions, copies: added.flat().length, nodes, remarks };
+}
+
+/** Whether the view has what the proposal asks for, or is on its way there. */
+export function isFulfilled(proposal: Proposal, view: FullView): boolean {
+  if (!('goal' in proposal)) return view.members.some(({ id, url }) => id === proposal.id && url === proposal.url);
+  const isAnyAlive = view.members.some(({ id, state }) => state !== 'dead' && proposal.dead?.includes(id) === true);
+  return !isAnyAlive && isSameShape(proposal.goal, shapeOf(view));
+}

@@ -1,0 +1,62 @@
+/** The circle of a chain after a change. Neighbours stay neighbours, so that most groups stay as they are. */
+import { circleOf, zoneFaults } from '../wire/circle.ts';
+import { groupsIn, type FullView, type Goal, type Shape } from '../wire/full-view.ts';
+import type { Member } from '../wire/view.ts';
+
+/** Null if none is found that keeps the replicas of each group in distinct zones. */
+export function circleFor(view: FullView, { members, replicationFactor }: Shape): Member[] | null {
+  const ties = new Ties(view);
+  const before = (view.change?.to.placement === 'chain' ? new Ties(view.change.to) : ties).circle();
+  const newcomers = members.filter(({ id }) => !before.includes(id));
+  // In the place of one who leaves, a newcomer takes over its partitions, and nothing else moves.
+  const heirOf = (id: string): Member[] => {
+    const heir = newcomers.findIndex(({ zone }) => zone === view.members.find((member) => member.id === id)?.zone);
+    return heir < 0 ? [] : newcomers.splice(heir, 1);
+  };
+  const staying = before.flatMap((id) => members.find((member) => member.id === id) ?? heirOf(id));
+  const grown = newcomers.reduce((circle, newcomer) => withNewcomer(circle, newcomer, ties, replicationFactor), staying);
+  return [grown, circleOf(members)].find((circle) => zoneFaults(circle, replicationFactor) === 0) ?? null;
+}
+
+/** Where zones allow it; there beside those with whom it still shares partitions, else where there is most to take over. */
+function withNewcomer(circle: readonly Member[], newcomer: Member, ties: Ties, size: number): Member[] {
+  const gaps = circle.map(({ id: left }, position) => {
+    const { id: right } = circle[(position + 1) % circle.length] as Member;
+    const grown = circle.toSpliced(position + 1, 0, newcomer);
+    const own = ties.between(left, newcomer.id) + ties.between(newcomer.id, right);
+    return { grown, faults: zoneFaults(grown, size), own, load: ties.between(left, right) };
+  });
+  return gaps.sort((a, b) => a.faults - b.faults || b.own - a.own || b.load - a.load)[0]?.grown ?? [newcomer];
+}
+
+/** How many partitions two nodes share. Views don't tell their circle, but neighbours share most. */
+class Ties {
+  readonly #shared = new Map<string, Map<string, number>>();
+
+  constructor(placed: Pick<Goal, 'members' | 'replicas'>) {
+    for (const group of groupsIn(placed)) {
+      for (const from of group) {
+        const row = this.#shared.get(from) ?? new Map<string, number>();
+        this.#shared.set(from, row);
+        // From the first of a group to the second counts twice: so the circle keeps its direction, and groups their coordinators.
+        for (const to of group) row.set(to, (row.get(to) ?? 0) + (from === group[0] && to === group[1] ? 2 : 1));
+      }
+    }
+  }
+
+  between(from: string, to: string): number {
+    return this.#shared.get(from)?.get(to) ?? 0;
+  }
+
+  /** Of all who have a partition. */
+  circle(): string[] {
+    const left = [...this.#shared.keys()].sort();
+    const circle: string[] = [];
+    while (left.length > 0) {
+      const last = left.shift() as string;
+      circle.push(last);
+      left.sort((a, b) => this.between(last, b) - this.between(last, a));
+    }
+    return circle;
+  }
+}

@@ -1,0 +1,76 @@
+/** Asks the nodes for the view, and proposes its successor. */
+import { timeoutMsOf, type OperationOptions } from '../options.ts';
+import { pause } from '../retry.ts';
+import type { Router } from '../routing.ts';
+import { DtpError, type ErrorCode } from '../wire/errors.ts';
+import { fieldsOf } from '../wire/fields.ts';
+import { decodeView, type VersionedView } from '../wire/full-view-codec.ts';
+import { Tag, type Message, type ViewIs } from '../wire/messages.ts';
+import type { Proposal } from '../wire/proposal.ts';
+import { firstRelease } from '../wire/release.ts';
+import { isFulfilled } from './change-plan.ts';
+import { NodeCall } from './node-call.ts';
+
+const retryPauseMs = 100;
+const finalCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+  'change-refused', 'wrong-version', 'invalid-argument', 'bad-message', 'cancelled', 'closed',
+]);
+
+/** A node may lag, so all are asked. */
+export async function newestView(router: Router, options: OperationOptions | undefined): Promise<VersionedView> {
+  const wanted = (request: number): Message => [Tag.viewWanted, request];
+  const answers = await Promise.allSettled(nodesToAsk(router).map((node) => ask(router, options, node, wanted, null)));
+  const views = answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : []));
+  const [newest] = views.sort((a, b) => b.view.epoch - a.view.epoch);
+  if (newest === undefined) throw (answers[0] as PromiseRejectedResult).reason;
+  return newest;
+}
+
+/** Sends it to one node after the other until the time is up. That is harmless: it names its basis, so it is committed once at most. */
+export async function propose(router: Router, proposal: Proposal, options: OperationOptions | undefined): Promise<VersionedView> {
+  const deadlineAtMs = router.nowMs() + timeoutMsOf(options?.timeoutMs, router.settings.timeoutMs);
+  const inTime = (): OperationOptions => ({ ...options, timeoutMs: Math.max(retryPauseMs, Math.floor(deadlineAtMs - router.nowMs())) });
+  const message = (request: number): Message => [Tag.propose, request, proposal];
+  let mayBeCommitted = false;
+  for (let attempt = 0; ; attempt++) {
+    try {
+      const nodes = nodesToAsk(router);
+      return await ask(router, inTime(), nodes[attempt % nodes.length] as string, message, 'change the members');
+    } catch (error) {
+      if (!(error instanceof DtpError)) throw error;
+      mayBeCommitted ||= !error.definite;
+      // A node that lags behind the basis says `view-changed` too.
+      const seen = mayBeCommitted || error.code === 'view-changed' ? await newestView(router, inTime()).catch(() => null) : null;
+      const isOutdated = seen !== null && seen.view.proposedAt > proposal.basis;
+      if (isOutdated && mayBeCommitted && isFulfilled(proposal, seen.view)) return seen;
+      const isOver = isOutdated || finalCodes.has(error.code) || router.nowMs() + 2 * retryPauseMs >= deadlineAtMs;
+      if (isOver) throw mayBeCommitted ? unknownOutcome(error) : error;
+    }
+    await pause(router.environment, retryPauseMs);
+  }
+}
+
+function unknownOutcome(cause: DtpError): DtpError {
+  const advice = 'dtp status shows whether it is under way; if not, ask for it again.';
+  return new DtpError('outcome-unknown', 'The change was proposed, and no node could say whether it was committed.', { advice }, { cause });
+}
+
+/** One at least. */
+function nodesToAsk(router: Router): string[] {
+  if (router.closed) throw new DtpError('closed', 'The database handle was closed.');
+  const connected = router.members.filter(({ peer }) => peer.session !== null);
+  if (connected.length === 0) throw new DtpError('unreachable', `No node answers: ${router.describeNodes()}.`);
+  const able = connected.filter(({ peer }) => peer.session?.version !== firstRelease.protocolVersion);
+  if (able.length > 0) return able.map(({ id }) => id);
+  const advice = 'Upgrade all nodes, and end the upgrade: dtp upgrade --finish.';
+  throw new DtpError('wrong-version', 'The nodes run a release whose members can’t change.', { advice });
+}
+
+async function ask(
+  router: Router, options: OperationOptions | undefined, node: string, message: (request: number) => Message, change: string | null,
+): Promise<VersionedView> {
+  const { version, view: bytes } = fieldsOf(await new NodeCall<ViewIs>(router, options, node, message, Tag.viewIs, change).begin());
+  const view = decodeView(bytes);
+  if (typeof view === 'string') throw new DtpError('bad-message', `Node ${node} answered with ${view}.`, { node });
+  return { view, version };
+}
