@@ -21,13 +21,15 @@ const hiccupWaitsMax = 8;
 /** Well before replicas begin to recover what holds their locks. */
 const hiccupMsMax = 250;
 const hiccupHalfLifeMs = 10_000;
+/** After a hiccup a replica has a backlog. Late for so many round trips in a row, it is slow. */
+const lateTripsMax = 3;
 
 /**
  * Learns from all transactions how long a majority takes, and waits twice as long once more: one slow replica does not change that time,
  * and counted from the majority, a pause of the coordinator's own is held against nobody.
  *
- * Replicas have hiccups, as a collection of garbage. One whose last vote was on time is waited for as long as these have lately been. One
- * that was late is not, so a replica that is slow, or hangs, has that once.
+ * Replicas have hiccups, as a collection of garbage. They are waited for twice as long as these have lately been. One that is slow, or was
+ * waited for in vain, is not until it has been on time again: so a replica that hangs has that once.
  */
 export class LearningPatience implements PatienceRule {
   readonly #leastMs: number;
@@ -35,7 +37,8 @@ export class LearningPatience implements PatienceRule {
   /** No majority counts as longer. It rises once a round trip: a stall meets all that are under way, and is one event. */
   #ceiling = { ms: 0, atMs: Number.NEGATIVE_INFINITY };
   #hiccup = { ms: 0, atMs: 0 };
-  readonly #late = new Set<string>();
+  /** By replica: for how many round trips in a row, and when the last one was counted. */
+  readonly #late = new Map<string, { readonly trips: number; readonly atMs: number }>();
 
   constructor(leastMs: number) {
     this.#leastMs = leastMs;
@@ -44,7 +47,7 @@ export class LearningPatience implements PatienceRule {
   endsAtMs({ startedAtMs, majorityAtMs, members, votes }: Coordination): number {
     const waitMs = this.#waitMs;
     if (majorityAtMs === null) return startedAtMs + waitMs;
-    if (members.some((member, i) => votes[i] === Vote.none && this.#late.has(member))) return majorityAtMs + waitMs;
+    if (members.some((member, i) => votes[i] === Vote.none && this.#isSlow(member))) return majorityAtMs + waitMs;
     return majorityAtMs + Math.min(hiccupWaitsMax * waitMs, waitMs + this.#hiccupMs(majorityAtMs));
   }
 
@@ -55,8 +58,9 @@ export class LearningPatience implements PatienceRule {
   voted(coordination: Coordination, replica: string, nowMs: number): void {
     const lagMs = nowMs - (coordination.majorityAtMs ?? nowMs);
     if (lagMs > this.#waitMs) {
-      this.#late.add(replica);
-      this.#hiccup = { ms: Math.max(Math.min(hiccupMsMax, lagMs), this.#hiccupMs(nowMs)), atMs: nowMs };
+      const { trips, atMs } = this.#late.get(replica) ?? { trips: 0, atMs: Number.NEGATIVE_INFINITY };
+      if (coordination.startedAtMs >= atMs) this.#late.set(replica, { trips: trips + 1, atMs: nowMs });
+      this.#hiccup = { ms: Math.max(Math.min(hiccupMsMax, 2 * lagMs), this.#hiccupMs(nowMs)), atMs: nowMs };
     } else if (this.#late.size > 0) this.#late.delete(replica);
     if (coordination.majorityAtMs !== null) return;
     for (const { ok, majority } of coordination.tallies) if (ok < majority) return;
@@ -66,8 +70,12 @@ export class LearningPatience implements PatienceRule {
     this.#majorityMs += (Math.min(this.#ceiling.ms, nowMs - coordination.startedAtMs) - this.#majorityMs) / 16;
   }
 
-  gaveUp({ members, votes }: Coordination): void {
-    members.forEach((member, i) => votes[i] === Vote.none && this.#late.add(member));
+  gaveUp({ members, votes, startedAtMs }: Coordination): void {
+    members.forEach((member, i) => votes[i] === Vote.none && this.#late.set(member, { trips: lateTripsMax, atMs: startedAtMs }));
+  }
+
+  #isSlow(replica: string): boolean {
+    return (this.#late.get(replica)?.trips ?? 0) >= lateTripsMax;
   }
 
   get #waitMs(): number {
