@@ -65,8 +65,7 @@ export class Cache {
     if (value === null) return this.forget(key);
     const penalty = known === undefined ? 0 : Math.max(0, known.penalty - Number(known.version === version));
     const learnedAtMs = this.#nowMs();
-    // A copy: what was decoded may hold on to the frame that it came in.
-    const copy = Buffer.from(value);
+    const copy = known?.version === version && Buffer.compare(known.value, value) === 0 ? known.value : detached(value);
     if (known?.value.length !== value.length) return void this.#entries.set(key, { version, value: copy, isOver: false, learnedAtMs, penalty });
     // Where the size is the same, `set` would change the order of use alone, which `find` keeps.
     known.version = version;
@@ -91,4 +90,9 @@ export class Cache {
   clear(): void {
     this.#entries?.clear();
   }
+}
+
+/** What was decoded may hold on to the frame that it came in; a large value that this client has encoded has its memory to itself. */
+function detached(value: Uint8Array): Uint8Array {
+  return value.byteLength === value.buffer.byteLength ? value : Buffer.from(value);
 }
