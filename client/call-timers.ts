@@ -1,5 +1,6 @@
 /** The timers of one database handle, which end with it: those that calls ask for, and one that looks at the deadlines of them all. */
 import type { Environment, Timer } from './wire/environment.ts';
+import { TransientSet } from './wire/transient.ts';
 
 /** How often deadlines are looked at. */
 const sweepIntervalMs = 25;
@@ -13,8 +14,8 @@ export interface Watched {
 
 export class CallTimers {
   readonly #environment: Environment;
-  readonly #calls = new Set<Watched>();
-  readonly #timers = new Set<Timer>();
+  readonly #calls = new TransientSet<Watched>();
+  readonly #timers = new TransientSet<Timer>();
   #sweeping = false;
 
   constructor(environment: Environment) {

@@ -20,6 +20,7 @@ import {
 import type { Value } from './wire/transaction.ts';
 import type { Message, Points, StatusIs, Values, ViewIs } from './wire/messages.ts';
 import type { Session, SessionMessage } from './wire/session.ts';
+import { TransientMap } from './wire/transient.ts';
 
 export type Answer = Values | Committed | Aborted | StatusIs | Explained | Points | Audited | AuditedKeys | ViewIs | Failed;
 
@@ -117,7 +118,7 @@ export class Peer {
   #isHandingBack = false;
 
   /** Sent and not answered yet. What was dropped is among them: its answer takes as much room as any other. */
-  #sent = new Map<number, Request>();
+  #sent = new TransientMap<number, Request>();
   /** All the others. */
   #unsent = new Set<Request>();
   /** Never reused within a session, and not across sessions either, so that traces are easy to read. */
@@ -174,7 +175,7 @@ export class Peer {
     this.downReason = reason;
     this.#nextNumber = this.#endOfNumbers = 0;
     const requests = [...this.#sent.values(), ...this.#unsent];
-    this.#sent = new Map();
+    this.#sent = new TransientMap();
     this.#unsent = new Set();
     this.#unnumbered = new Set();
     this.#lanes = newLanes();

@@ -10,6 +10,7 @@ import { ExpectedBytes, Lane, Outlet, type Load } from '../../client/wire/lane.t
 import { limits } from '../../client/wire/limits.ts';
 import { Tag, type Message } from '../../client/wire/messages.ts';
 import type { Session, SessionMessage } from '../../client/wire/session.ts';
+import { TransientMap } from '../../client/wire/transient.ts';
 
 /** What may wait for the network, and as much again is being read. A connection is busy with it for longer than it takes to look again. */
 const answerBytesMax = 2 * 1_024 * 1_024;
@@ -34,7 +35,7 @@ export class Caller {
   readonly #lane = new Lane(answerBytesMax / answerBytesAtFirst);
   readonly #outlet: Outlet;
   readonly #answerBytes = new ExpectedBytes(answerBytesAtFirst);
-  readonly #asked = new Map<number, Load>();
+  readonly #asked = new TransientMap<number, Load>();
 
   constructor(options: CallerOptions) {
     const { session, after } = options;

@@ -14,6 +14,7 @@ import { fieldsOf } from '../../../client/wire/fields.ts';
 import { limits } from '../../../client/wire/limits.ts';
 import { AbortReason, Tag, type Commit } from '../../../client/wire/messages.ts';
 import { ABORT, formatTxnId, type Key, type Version } from '../../../client/wire/transaction.ts';
+import { TransientSet } from '../../../client/wire/transient.ts';
 import type { Outbox } from '../../membership/outbox.ts';
 import { groupDown } from '../../membership/reachable.ts';
 import type { Topology } from '../../membership/topology.ts';
@@ -71,7 +72,7 @@ export class Commits {
   readonly #options: CommitsOptions;
   readonly #queue = new KeyQueue();
   readonly #numbers = new Numbers<Client>();
-  readonly #pending = new Set<PendingCommit>();
+  readonly #pending = new TransientSet<PendingCommit>();
   readonly #admission: CommitAdmission;
   readonly #batches: Batches;
   readonly #trace: CommitTrace;

@@ -12,6 +12,7 @@
  */
 import type { Environment } from '../../../client/wire/environment.ts';
 import { Lane, Outlet, type Load } from '../../../client/wire/lane.ts';
+import { TransientMap } from '../../../client/wire/transient.ts';
 import type { PendingCommit } from './pending-commit.ts';
 
 export interface CongestionWindowOptions {
@@ -43,7 +44,7 @@ export class CongestionWindow {
   readonly #options: CongestionWindowOptions;
   readonly #lane = new Lane(windowStepBytes);
   readonly #outlet: Outlet;
-  readonly #inFlight = new Map<PendingCommit, InFlight>();
+  readonly #inFlight = new TransientMap<PendingCommit, InFlight>();
   #narrowedAtMs = Number.NEGATIVE_INFINITY;
   #cloggedSinceMs: number | null = null;
 

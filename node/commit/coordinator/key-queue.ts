@@ -11,6 +11,7 @@
  * circle. This is a courtesy among transactions that happen to meet in one process. Safety never depends on it.
  */
 import type { Key } from '../../../client/wire/transaction.ts';
+import { TransientMap } from '../../../client/wire/transient.ts';
 import { invariant } from '../../invariant.ts';
 
 export interface Place {
@@ -51,8 +52,8 @@ interface KeyLine {
 }
 
 export class KeyQueue {
-  readonly #lines = new Map<Key, KeyLine>();
-  readonly #entrants = new Map<Place, Entrant>();
+  readonly #lines = new TransientMap<Key, KeyLine>();
+  readonly #entrants = new TransientMap<Place, Entrant>();
   #lastOrder = 0;
   /** Whose turn it is and who does not know yet; null while nobody is being told. */
   #ready: Entrant[] | null = null;

@@ -6,6 +6,7 @@
  * lease that has run out, and so tells how long it takes. The next lease lasts for twice that time. So whoever comes back gets
  * there, and whoever does not holds up the others for no longer than it has taken before.
  */
+import { TransientMap } from '../../../client/wire/transient.ts';
 import type { Client } from '../client.ts';
 import type { PendingCommit } from './pending-commit.ts';
 
@@ -39,7 +40,7 @@ export interface ReturnedClient {
 export class Reservations {
   readonly #turnLeaseMs: number;
   readonly #nowMs: () => number;
-  readonly #reservations = new Map<number, Reservation>();
+  readonly #reservations = new TransientMap<number, Reservation>();
   #last = 0;
   #isClosed = false;
   readonly counters = { turnsOffered: 0, turnsTaken: 0, turnsExpired: 0 };

@@ -13,6 +13,7 @@
 import { limits } from '../../../client/wire/limits.ts';
 import { Tag, type Confirm, type Confirmed, type Declined, type Message, type Peek, type Peeked } from '../../../client/wire/messages.ts';
 import type { Key, Value, Version } from '../../../client/wire/transaction.ts';
+import { TransientMap, TransientSet } from '../../../client/wire/transient.ts';
 import type { Outbox } from '../../membership/outbox.ts';
 import type { Topology } from '../../membership/topology.ts';
 import type { Store } from '../../store/store.ts';
@@ -76,8 +77,8 @@ interface ReadRequest {
 
 export class Reads {
   readonly #options: ReadsOptions;
-  readonly #rounds = new Set<GetRound | ConfirmRound>();
-  readonly #requests = new Map<number, ReadRequest>();
+  readonly #rounds = new TransientSet<GetRound | ConfirmRound>();
+  readonly #requests = new TransientMap<number, ReadRequest>();
   #lastRequest = 0;
   /** How many sessions have ended, by peer. */
   readonly #sessionsEnded = new Map<string, number>();

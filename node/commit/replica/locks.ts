@@ -4,6 +4,7 @@
  * what the holder writes, and a coordinator that would rather start when nobody is in the way.
  */
 import type { Key } from '../../../client/wire/transaction.ts';
+import { TransientMap } from '../../../client/wire/transient.ts';
 import { invariant } from '../../invariant.ts';
 
 interface Waiter {
@@ -23,7 +24,7 @@ interface Lock<Holder> {
 const crowdMin = 64;
 
 export class LockTable<Holder> {
-  readonly #locks = new Map<Key, Lock<Holder>>();
+  readonly #locks = new TransientMap<Key, Lock<Holder>>();
 
   get size(): number {
     return this.#locks.size;
