@@ -1,12 +1,11 @@
 /** A simulated client: a production database handle, and what a workload needs to work with it. */
 import { Database } from '../../client/database.ts';
-import { DtpError, type CommitProtocol, type TransactionOptions } from '../../client/index.ts';
+import { DtpError, type CommitProtocol, type ErrorCode, type TransactionOptions } from '../../client/index.ts';
 import { settingsOf } from '../../client/options.ts';
 import { Router } from '../../client/routing.ts';
 import { limits } from '../../client/wire/limits.ts';
 import type { Outcome } from './checker/history.ts';
 import { askLate, type Committed } from './late-question.ts';
-import { urlOf } from './plan/shape.ts';
 import { raiseLevel } from './raise-level.ts';
 import type { ReleaseName } from './plan/releases.ts';
 import type { Random } from './random.ts';
@@ -19,6 +18,7 @@ export interface Surroundings {
   readonly world: { readonly trace: Trace };
   /** Of its nodes. */
   readonly ids: readonly string[];
+  readonly roster: { urlOf(id: string): string };
   /** How operations ended that count. */
   readonly outcomes: Record<Outcome, number>;
   /** Clients shall come to an end. */
@@ -29,6 +29,8 @@ export interface ClientOptions {
   readonly random: Random;
   /** At times gives its operations up early, by a short timeout or a signal. Other clients wait long, and nothing may go wrong for them. */
   readonly hasty: boolean;
+  /** If told, it never gives up early, and no operation may fail but with one of these errors. */
+  readonly onlyErrors?: readonly ErrorCode[];
   /** Its operations use one or another of these; without, what the cluster is configured for. */
   readonly protocols?: readonly CommitProtocol[];
   /** As clients do, unless told. */
@@ -58,7 +60,9 @@ export interface Client {
   /** Tells the trace what it does. */
   readonly tell: (what: string, detail: string) => void;
   /** The same for the end of an operation, which counts. */
-  readonly ended: (outcome: Outcome, detail: string) => void;
+  readonly ended: (outcome: Outcome, detail: string, error?: DtpError) => void;
+  /** Of the view that it goes by. */
+  readonly epoch: () => number;
 }
 
 /** Long enough to outlast the loss of a node, short enough to be seen to expire. */
@@ -70,18 +74,20 @@ export const undisturbedMs = limits.deadlineMsMax;
 export async function runClient(
   cluster: Surroundings, runtime: SimRuntime, process: number, options: ClientOptions, main: (client: Client) => Promise<void>,
 ): Promise<void> {
-  const { random, hasty, protocols, routing = 'led', cacheBytes } = options;
+  const { random, hasty, onlyErrors, protocols, routing = 'led', cacheBytes } = options;
   const sleep = (ms: number) => new Promise<void>((resolve) => void runtime.after(ms, resolve));
   const name = runtime.process.host;
   const tell = (what: string, detail: string): void => cluster.world.trace.record(runtime.process.name, what, detail);
-  const ended = (outcome: Outcome, detail: string): void => {
+  const ended = (outcome: Outcome, detail: string, error?: DtpError): void => {
+    if (error !== undefined && onlyErrors?.includes(error.code) === false) throw new Error(`only the members change, and ${detail}`);
     if (hasty) cluster.outcomes[outcome]++;
     tell(outcome, detail);
   };
   for (;;) {
     let router: Router;
     try {
-      router = await Router.open(settingsOf({ nodes: random.shuffled(cluster.ids).map(urlOf), cacheBytes }), runtime);
+      const nodes = random.shuffled(cluster.ids).map((id) => cluster.roster.urlOf(id));
+      router = await Router.open(settingsOf({ nodes, cacheBytes }), runtime);
     } catch (error) {
       if (!(error instanceof DtpError)) throw error;
       if (cluster.over) return;
@@ -90,9 +96,11 @@ export async function runClient(
     }
     bend(router, routing, random.fork('routing'));
     const db = new Database(router);
-    const terms = () => (hasty ? drawTerms(runtime, random, protocols) : { options: { timeoutMs: undisturbedMs }, done: () => {} });
+    const terms = () => (hasty && onlyErrors === undefined
+      ? drawTerms(runtime, random, protocols)
+      : { options: { protocol: protocols && random.pick(protocols), timeoutMs: undisturbedMs }, done: () => {} });
     await main({
-      db, process, name, hasty, random, sleep, terms, tell, ended, over: () => cluster.over,
+      db, process, name, hasty, random, sleep, terms, tell, ended, over: () => cluster.over, epoch: () => router.epoch,
       askLate: (committed) => askLate(router, (nodes) => random.pick(nodes), committed),
       raiseLevel: () => raiseLevel(router, (nodes) => random.pick(nodes)),
     });

@@ -12,12 +12,13 @@ import type { Outcome } from './checker/history.ts';
 import { runClient, type Client, type ClientOptions } from './client.ts';
 import { factsOn } from './directory-facts.ts';
 import { GoodStops } from './good-stops.ts';
-import { nodeIds, urlOf } from './plan/shape.ts';
+import { machineIds, nodeIds, urlOf } from './plan/shape.ts';
 import type { Conditions } from './plan/conditions.ts';
 import { LevelWatch } from './level-watch.ts';
 import { allOf, releases, type ReleasesPlan } from './plan/releases.ts';
 import type { ClusterShape } from './plan/shape.ts';
 import { Programs } from './programs.ts';
+import { Roster } from './roster.ts';
 import type { DiskImage } from './disk.ts';
 import type { Exit } from './process.ts';
 import type { SimRuntime } from './runtime.ts';
@@ -53,7 +54,9 @@ interface Member {
 export class SimCluster {
   readonly world: World;
   readonly config: ClusterConfig;
+  /** Of the present members. */
   readonly ids: readonly string[];
+  readonly roster: Roster;
   /** The running nodes; those that are still starting or have ended are missing. */
   readonly nodes = new Map<string, Node>();
   /** What ended a client's code or a node's that should not have ended. */
@@ -82,7 +85,8 @@ export class SimCluster {
   constructor(world: World, shape: ClusterShape, { clocks, detours }: Conditions, makeNode: MakeNode = (...parts) => new Node(...parts)) {
     this.world = world;
     this.config = configOf(shape);
-    this.ids = nodeIds(shape.nodes);
+    this.roster = new Roster(this, nodeIds(shape.nodes), machineIds(shape).slice(shape.nodes));
+    this.ids = this.roster.ids;
     this.#releases = shape.releases ?? allOf('present', shape.nodes);
     this.#makeNode = makeNode;
     world.onExit = (host, exit) => this.#onExit(host.name, exit);
@@ -92,7 +96,7 @@ export class SimCluster {
       const link = world.network.link(from, to);
       link.latency.change({ ...link.latency.now, baseMs: link.latency.now.baseMs + extraMs });
     }
-    this.ids.forEach((id, i) => {
+    machineIds(shape).forEach((id, i) => {
       world.addHost(id, { ...clocks[i], release: releases[this.#releases.nodes[i] ?? 'present'] });
       this.#members.set(id, member(() => this.#startNode(id)));
     });
@@ -104,6 +108,7 @@ export class SimCluster {
 
   /** As the disks have it, once the cluster is founded. */
   get placement(): Placement {
+    if (this.roster.hasChanged) return new Placement(this.roster.view);
     const [replicas] = this.ids.flatMap((id) => factsOn(this.world.host(id).disk).replicas ?? []);
     return new Placement({ ...this.config.view, ...(replicas !== undefined && { replicas }) });
   }
@@ -227,8 +232,17 @@ export class SimCluster {
   #startNode(id: string): void {
     const at = this.#memberAt(id);
     at.excused = at.diskFaults > 0;
+    const config = this.roster.configFor(id);
+    // The first release can't be told a view, and nobody looks after the program of a former member.
+    if (!this.ids.includes(id) || (config.toldView !== undefined && this.programs.levelOf(id) === 1)) this.programs.renew(id);
     const process = this.world.host(id).start((runtime: SimRuntime) => {
-      const node = this.#makeNode(runtime, this.config, id);
+      const node = this.#makeNode(runtime, config, id);
+      node.onView = (view) => this.roster.adopted(id, view);
+      node.onRemoved = (why) => {
+        if (runtime.process.condition === 'dead') return;
+        runtime.process.end({ kind: 'stopped', reason: why });
+        this.roster.removed(id, why);
+      };
       node.onLost = () => runtime.process.end({ kind: 'stopped', reason: reborn });
       try {
         node.start((error) => {
@@ -276,7 +290,7 @@ export class SimCluster {
 
   /** A client that is done need not come back, nor anybody after the end. */
   #isNeeded(host: string): boolean {
-    return !this.#stopping && (this.#workingClients.has(host) || this.ids.includes(host));
+    return !this.#stopping && (this.#workingClients.has(host) || this.roster.isToRun(host));
   }
 
   #memberAt(host: string): Member {

@@ -2,6 +2,7 @@
  * What must be true some time after the faults are over: nothing undecided, nothing locked, nothing kept that is not needed any more, and
  * the same data on all replicas. A cluster that gives right answers and never gets there has failed too.
  */
+import type { ChangeStatus } from '../../client/wire/change-status.ts';
 import { isReserved } from '../../client/wire/reserved-keys.ts';
 import type { Key, Version } from '../../client/wire/transaction.ts';
 import { noticesIn } from '../../node/store/notice-rows.ts';
@@ -35,6 +36,8 @@ interface Status {
 
 /** What still keeps the cluster from being healed; null: nothing does. */
 export function unhealed(cluster: SimCluster): string | null {
+  const unfinished = cluster.roster.hasChanged ? unfinishedChange(cluster) : null;
+  if (unfinished !== null) return unfinished;
   const digests = new Map<number, string>();
   const lines = new Set<string | null>();
   for (const id of cluster.ids) {
@@ -67,6 +70,22 @@ export function unhealed(cluster: SimCluster): string | null {
   return null;
 }
 
+/** Every change has ended by itself: who was to leave is gone and knows it, and nobody keeps what has moved away. */
+function unfinishedChange({ roster: { view, outcasts }, nodes }: SimCluster): string | null {
+  const statuses = [...nodes].map(([id, { status }]) => ({ id, epoch: status['epoch'], ...status['membership'] as ChangeStatus }));
+  const odd = view.members.find(({ state }) => state !== 'in');
+  const steward = `in epoch ${view.epoch}; waited for: ${statuses.flatMap(({ waitsFor }) => waitsFor).join('; ')}`;
+  if (view.change !== null) return `a change is under way ${steward}`;
+  if (view.moves.length > 0) return `the groups of epoch ${view.needed} are needed ${steward}`;
+  if (odd !== undefined) return `${odd.id} is ${odd.state} ${steward}`;
+  if (outcasts.length > 0) return `${outcasts.join(', ')} runs on, and is removed or replaced`;
+  for (const { id, epoch, toCopy, toDelete } of statuses) {
+    if (epoch !== view.epoch) return `${id} is in epoch ${String(epoch)} and not ${view.epoch}`;
+    if (toCopy + toDelete > 0) return `${id} has ${toCopy} partitions to copy and ${toDelete} to delete`;
+  }
+  return null;
+}
+
 /** All nodes are at the same level, and nobody waits for it to rise but where that takes a day. */
 function unsettledLevel({ ids, programs, config, world }: SimCluster, level: LevelStatus): string | null {
   const { cluster, program, heldBackBy, risesInMs } = level;
@@ -93,6 +112,12 @@ export function differencesOnDisk(cluster: SimCluster): string[] {
   for (let partition = 0; partition < cluster.config.view.partitions; partition++) {
     const [first, ...others] = placement.groupOf(partition).map((id) => copyOf(cluster, id, partition)) as [Copy, ...Copy[]];
     for (const [key, row] of first.rows) if (isReserved(key)) reserved.set(key, decodeRow(key, Buffer.from(row, 'hex')).version);
+    for (const id of cluster.ids) {
+      // A flipped bit of a key may have put a row anywhere.
+      if (placement.groupOf(partition).includes(id) || cluster.spoilt(id) !== 'no') continue;
+      const { size } = copyOf(cluster, id, partition).rows;
+      if (size > 0) differences.push(`rows-left: ${id} has ${size} rows of partition ${partition}, and is no replica of it`);
+    }
     for (const other of others) {
       for (const key of new Set([...first.rows.keys(), ...other.rows.keys()])) {
         const isSame = first.rows.get(key) === other.rows.get(key) || isCollected(key, first, other) || isCollected(key, other, first);

@@ -12,6 +12,8 @@ import { Tag, type Message } from '../../client/wire/messages.ts';
 export interface Committed {
   /** As `tx.name` has it. */
   readonly name: string;
+  /** That of its client when it was sent. */
+  readonly epoch: number;
   readonly written: readonly Key[];
   readonly read: readonly Key[];
 }
@@ -19,7 +21,8 @@ export interface Committed {
 const deadlineMs = 1_000;
 
 /** Asks one of the live nodes. Throws if the answer is that it was aborted; that it is not known is no wrong answer. */
-export async function askLate(router: Router, pick: (nodes: readonly Peer[]) => Peer, { name, written, read }: Committed): Promise<void> {
+export async function askLate(router: Router, pick: (nodes: readonly Peer[]) => Peer, committed: Committed): Promise<void> {
+  const { name, epoch, written, read } = committed;
   const { node, incarnation, number } = parseTransaction(name);
   const partitionsOf = (keys: readonly Key[]): number[] => keys.map((key) => router.partitionOf(encodeKey(key))).sort((a, b) => a - b);
   const partitions = [...new Set([...partitionsOf(written), ...partitionsOf(read)])];
@@ -27,7 +30,7 @@ export async function askLate(router: Router, pick: (nodes: readonly Peer[]) => 
   if (live.length === 0) return;
   const peer = pick(live);
   const answer = await new Promise<Answer | null>((resolve) => {
-    const compose = (request: number): Message => [Tag.resolve, request, deadlineMs, node, incarnation, number, router.epoch, partitions];
+    const compose = (request: number): Message => [Tag.resolve, request, deadlineMs, node, incarnation, number, epoch, partitions];
     peer.ask({ answered: resolve, lost: () => resolve(null) }, { kind: 'other', size: 1, compose });
   });
   if (answer?.[0] === Tag.aborted) throw new Error(`${peer.id} says that ${name} was aborted, which is committed`);

@@ -36,11 +36,11 @@ export class LevelWatch {
   }
 
   #lookAgain(): void {
-    const { world, failures } = this.#options;
+    const { world, ids, failures } = this.#options;
     world.after(everyMs, () => {
       const level = this.#level;
       for (const { node, process, known } of this.#old) {
-        if (known >= level || world.host(node).process?.name !== process) continue;
+        if (known >= level || !ids.includes(node) || world.host(node).process?.name !== process) continue;
         failures.push(`risen-too-early: the cluster is at level ${level}, and all nodes knew that ${node} knows level ${known}`);
       }
       this.#old = this.#known;

@@ -41,6 +41,24 @@ export class Programs {
     this.#options.world.host(node).release = releases[release];
   }
 
+  renew(node: string): void {
+    if (this.#options.plan.exchanged.length > 0) this.exchange(node, this.#newest);
+  }
+
+  /** Has a node of the first release start again as the newest, if there is one. */
+  upgradeOne(): void {
+    const node = this.#options.nodes.find((each) => this.#running.get(each) === 'first');
+    if (node === undefined) return;
+    this.renew(node);
+    this.#options.restart(node);
+  }
+
+  /** The cluster is beyond the level of the first release. */
+  get haveRisen(): boolean {
+    const { nodes, world } = this.#options;
+    return nodes.some((node) => factsOn(world.host(node).disk).level > releases.first.level);
+  }
+
   levelOf(node: string): number {
     return releases[this.#running.get(node) ?? 'present'].level;
   }

@@ -1,10 +1,12 @@
 /** One run: builds the cluster of a plan, lets its clients and its faults meet, heals everything, and judges. */
 import { DtpError } from '../../client/wire/errors.ts';
 import type { Outcome } from './checker/history.ts';
-import { undisturbedMs, type Client } from './client.ts';
+import { undisturbedMs, type Client, type ClientOptions } from './client.ts';
 import { SimCluster, type MakeNode } from './cluster.ts';
 import { differencesOnDisk, unhealed } from './healing.ts';
 import { Nemesis } from './nemesis.ts';
+import { operate } from './operator.ts';
+import { hasOnlyChanges } from './plan/changes.ts';
 import { clientName, type ClientPlan } from './plan/clients.ts';
 import { crowdName } from './plan/crowds.ts';
 import { drawPlan, type Plan, type PlanOptions } from './plan/plan.ts';
@@ -150,7 +152,7 @@ class Run {
     this.#endMs = this.#world.nowMs + this.#plan.durationMs;
     for (const client of this.#plan.clients) {
       for (const node of client.turnedAwayBy) this.#world.network.refuse(node, clientName(client.number));
-      this.#cluster.addClient(clientName(client.number), { random: this.#random.fork(clientName(client.number)), hasty: true, protocols: this.#plan.protocols, routing: client.routing, cacheBytes: client.cacheBytes }, (context) => this.#work(client, context));
+      this.#cluster.addClient(clientName(client.number), { random: this.#random.fork(clientName(client.number)), hasty: true, protocols: this.#plan.protocols, routing: client.routing, cacheBytes: client.cacheBytes, ...this.#demands }, (context) => this.#work(client, context));
     }
     const { durationMs, passerByPauseMs, protocols, crowds, shape } = this.#plan;
     if (passerByPauseMs !== null) {
@@ -161,6 +163,12 @@ class Run {
       const options = { random: this.#random.fork('operator'), hasty: false, release: 'present' } as const;
       this.#cluster.addClient('operator', options, (client) => this.#accompany(client, raiseEveryMs, () => client.raiseLevel()));
     }
+    const { changes } = shape;
+    for (let number = 1; changes !== undefined && number <= changes.operators; number++) {
+      const name = `operator${number}`;
+      const options = { random: this.#random.fork(name), hasty: false, release: 'present' } as const;
+      this.#cluster.addClient(name, options, (client) => this.#accompany(client, lookMs, () => operate(this.#cluster, changes, client)));
+    }
     for (const { number, size, pauseMs, protocol, routing } of crowds) {
       const name = crowdName(number);
       this.#cluster.addClient(name, { random: this.#random.fork(name), hasty: true, protocols: [protocol], routing }, (client) => this.#accompany(client, pauseMs, crowd(client, size, pauseMs)));
@@ -168,6 +176,13 @@ class Run {
     await this.#until(() => this.#cluster.clientsDone || this.#world.nowMs >= this.#endMs, durationMs, () => '');
     this.#nemesis.stop();
     this.#cluster.over = true;
+  }
+
+  /** Where only the members change, calls fail only as the workload means them to, or for outcomes that are kept too briefly. */
+  get #demands(): Pick<ClientOptions, 'onlyErrors'> {
+    if (!hasOnlyChanges(this.#plan)) return {};
+    const isForgetful = this.#cluster.config.timing.outcomeRetentionMs < retentionMsMin;
+    return { onlyErrors: isForgetful ? ['bound-crossed', 'outcome-unknown'] : ['bound-crossed'] };
   }
 
   async #work({ number, operations, pauseMs, burst, abreast }: ClientPlan, client: Client): Promise<void> {
@@ -244,6 +259,7 @@ class Run {
     while (!condition()) {
       if (this.#cluster.failures.length > 0) throw new AlreadyFailed();
       if (this.#world.nowMs >= untilMs) throw new Failure(otherwise());
+      this.#cluster.roster.endStranded();
       await this.#world.runFor(Math.min(lookMs, untilMs - this.#world.nowMs));
     }
   }

@@ -6,9 +6,10 @@ import type { Fault } from './fault.ts';
 import { histories } from './histories.ts';
 import { losses } from './losses.ts';
 import { machines } from './machines.ts';
+import { membership } from './membership.ts';
 import { momentous } from './moments.ts';
 import { exchanges } from './releases.ts';
 import { rot } from './rot.ts';
 import { stalking } from './stalking.ts';
 
-export const faults: ReadonlyMap<string, Fault> = new Map([...crashes, ...momentous, ...answering, ...stalking, ...connections, ...machines, ...rot, ...losses, ...exchanges, ...histories].map((fault) => [fault.name, fault]));
+export const faults: ReadonlyMap<string, Fault> = new Map([...crashes, ...momentous, ...answering, ...stalking, ...connections, ...machines, ...rot, ...losses, ...exchanges, ...histories, membership].map((fault) => [fault.name, fault]));

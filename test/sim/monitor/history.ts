@@ -13,11 +13,14 @@ import {
 import type { View } from '../../../client/wire/view.ts';
 import { getOrAdd } from './get-or-add.ts';
 import type { Observed } from './rule.ts';
+import { Views } from './views.ts';
 
 export interface Transaction {
   readonly name: string;
   /** When its first message was sent. */
   readonly sinceMs: number;
+  /** Of the view in which it began, once its prepare was sent. */
+  epoch: number;
   reads: readonly (readonly [Key, Version])[];
   writes: readonly Key[];
   /** Of a batch, the names of its members besides the one whose name it has. */
@@ -29,9 +32,14 @@ export interface Transaction {
   readonly votes: Map<string, { readonly timestamp: number; readonly atMs: number }>;
 }
 
+export const keysOf = ({ reads, writes }: Transaction): Key[] => [...reads.map(([key]) => key), ...writes];
+
 /** A question about keys to a replica. */
 export interface Question {
   readonly keys: readonly Key[];
+  readonly epoch: number;
+  /** A client's, which a replica answers by itself and any other node from a majority. */
+  readonly isRead: boolean;
   /** For a confirmation: those to be confirmed. */
   readonly versions: readonly Version[];
   /** Of each key, all that is committed when it is asked must be known. */
@@ -46,8 +54,9 @@ export interface Incarnation {
 }
 
 export class History {
-  /** The ring, until a node speaks that has a list on its disk. */
+  /** Of the first view: the ring, until a node speaks that has a list on its disk. */
   placement: Placement;
+  readonly views: Views;
   /** By process, the list that it has greeted with. It may ask for votes by that before any disk has one. */
   readonly proposed = new Map<string, Placement>();
   /** When the message that is looked at was sent or received. */
@@ -74,17 +83,19 @@ export class History {
 
   constructor(view: View) {
     this.placement = new Placement(view);
+    this.views = new Views(() => this.placement);
   }
 
-  isReplica(node: string, key: Key): boolean {
-    return this.placement.groupOf(this.placement.partitionOf(key)).includes(node);
+  /** In the newest view, unless told. */
+  isReplica(node: string, key: Key, epoch?: number): boolean {
+    return this.views.groupOf(this.placement.partitionOf(key), epoch).includes(node);
   }
 
   transaction(id: TxnId): Transaction {
     const name = formatTxnId(id);
     return getOrAdd(this.#transactions, name, () => {
       const transaction: Transaction = {
-        name, sinceMs: this.nowMs, reads: [], writes: [], others: [], decision: UNDECIDED, proposers: new Set(), votes: new Map(),
+        name, sinceMs: this.nowMs, epoch: 1, reads: [], writes: [], others: [], decision: UNDECIDED, proposers: new Set(), votes: new Map(),
       };
       this.undecided.add(transaction);
       return transaction;
@@ -106,13 +117,13 @@ export class History {
    * alone there are no messages.
    */
   mayBeDeleted(key: Key, since: Version): boolean {
-    if (this.placement.view.replicationFactor === 1) return true;
+    if (this.views.hasHadSingles) return true;
     return (this.#deletions.get(key) ?? []).some(({ decision }) => decision === UNDECIDED || decision >= since);
   }
 
   /** And may its tombstone be gone? */
   mayBeCollected(key: Key, since: Version): boolean {
-    if (this.placement.view.replicationFactor === 1) return true;
+    if (this.views.hasHadSingles) return true;
     const collected = this.#collected.get(this.placement.partitionOf(key)) ?? 0;
     return (this.#deletions.get(key) ?? []).some(({ decision }) => decision === UNDECIDED || (decision >= since && decision <= collected));
   }
@@ -122,7 +133,9 @@ export class History {
     return this.#questions.get(`${from}>${to}:${request}`) ?? null;
   }
 
-  sent({ from, to, message }: Observed): void {
+  sent(observed: Observed): void {
+    const { from, to, message } = observed;
+    this.views.sent(observed);
     this.answered = null;
     switch (message[0]) {
       case Tag.hello:
@@ -132,14 +145,14 @@ export class History {
       case Tag.confirm:
       case Tag.read:
       case Tag.get: {
-        const { request, keys } = fieldsOf(message);
+        const { request, keys, epoch } = fieldsOf(message);
         const versions = message[0] === Tag.confirm ? fieldsOf(message).versions : [];
         const name = `${from}>${to}:${request}`;
         // A number is for one question of a session. Somebody hostile may use it for several.
         const isNew = !this.#questions.has(name);
         // Who does not keep all keys of a read has to ask those who do.
         const isLinearizable = message[0] === Tag.get || (message[0] === Tag.read && !keys.every((key) => this.isReplica(to, key)));
-        this.#questions.set(name, isNew ? { keys, versions, isLinearizable } : null);
+        this.#questions.set(name, isNew ? { keys, epoch, versions, isLinearizable, isRead: message[0] === Tag.read } : null);
         return;
       }
       case Tag.peeked:
@@ -147,7 +160,9 @@ export class History {
       case Tag.declined:
       case Tag.values: {
         const { request } = fieldsOf(message);
-        this.answered = this.questionOf(to, from, request);
+        const question = this.questionOf(to, from, request);
+        // No message says in which of the two ways a node has answered that has come or gone.
+        this.answered = question?.isRead === true && question.keys.some((key) => this.#hasMoved(from, key)) ? null : question;
         this.#questions.set(`${to}>${from}:${request}`, null);
         return;
       }
@@ -159,6 +174,10 @@ export class History {
       default:
         this.#learn(from, message);
     }
+  }
+
+  #hasMoved(node: string, key: Key): boolean {
+    return this.views.switchesOf(this.placement.partitionOf(key)).some(({ added, removed }) => added === node || removed === node);
   }
 
   /** What a message says about a transaction. */
@@ -176,6 +195,7 @@ export class History {
       case Tag.promise:
       case Tag.decide: {
         const fields = fieldsOf(message);
+        if (message[0] === Tag.prepare) this.transaction(fields).epoch = fieldsOf(message).epoch;
         if (fields.body !== null) this.#learnBody(fields, fields.body);
         if ('decision' in fields) this.#learnDecision(fields, fields.decision);
         return;

@@ -14,15 +14,18 @@ import type { Findings, Observed, Rule } from './rule.ts';
 import { AnswersHaveQuestions } from './rules/answers.ts';
 import { BatchesStayWhole } from './rules/batches.ts';
 import { NoContradictions } from './rules/contradictions.ts';
+import { EpochsAreKept } from './rules/epochs.ts';
 import { DecisionsFollow } from './rules/evidence.ts';
 import { StopsAreNotFelt } from './rules/handovers.ts';
 import { IncarnationsAreNew } from './rules/incarnations.ts';
 import { LevelsAreKept } from './rules/levels.ts';
 import { LocksHold } from './rules/locks.ts';
+import { NewcomersHaveEvidence } from './rules/newcomers.ts';
 import { OutcomesAreKept } from './rules/outcomes.ts';
 import { PlacementIsOne } from './rules/placement.ts';
 import { RequestsAreKept } from './rules/requests.ts';
 import { ResyncIsComplete } from './rules/resync.ts';
+import { ViewsSucceed } from './rules/succession.ts';
 import { TombstonesAreSuperfluous } from './rules/tombstones.ts';
 import { VersionsOnlyRise } from './rules/versions.ts';
 
@@ -31,6 +34,7 @@ export const everyRule = (findings: Findings, history: History): Rule[] => [
   new TombstonesAreSuperfluous(findings, history), new OutcomesAreKept(findings, history), new BatchesStayWhole(findings, history),
   new LocksHold(findings, history), new RequestsAreKept(findings), new AnswersHaveQuestions(findings), new NoContradictions(findings),
   new DecisionsFollow(findings, history), new LevelsAreKept(findings, history), new PlacementIsOne(findings, history),
+  new ViewsSucceed(findings, history), new EpochsAreKept(findings, history), new NewcomersHaveEvidence(findings, history),
 ];
 
 export class ProtocolMonitor {
@@ -69,6 +73,10 @@ export class ProtocolMonitor {
     for (const rule of this.#rules) rule.received?.(observed);
   }
 
+  isNode(host: string): boolean {
+    return this.#history.views.nodes.has(host);
+  }
+
   /** Checks what was sent last. */
   endInstant(): void {
     for (const check of this.#checks.splice(0)) check();
@@ -84,7 +92,6 @@ export class ProtocolMonitor {
 
 /** From now on each message that breaks a rule is a failure. `isStoppingWell`: see rules/handovers.ts. */
 export function monitorMessages(world: World, view: View, failures: string[], isStoppingWell: (node: string) => boolean): void {
-  const nodes = new Set(view.members.map(({ id }) => id));
   const monitor = new ProtocolMonitor(failures, view, (findings, history) => (
     [...everyRule(findings, history), new StopsAreNotFelt(findings, isStoppingWell)]));
   // One literal for each message: to spread another object into it takes a tenth of a run's time.
@@ -99,7 +106,7 @@ export function monitorMessages(world: World, view: View, failures: string[], is
     for (const message of messagesIn(frame)) monitor.sent(observedAt(from, from, to, message), isOfNow && !disk.hasRotted);
   };
   world.network.onReceived = (to, from, frame) => {
-    if (!nodes.has(to)) return;
+    if (!monitor.isNode(to)) return;
     for (const message of messagesIn(frame)) monitor.received(observedAt(to, from, to, message));
   };
 }

@@ -51,6 +51,7 @@ export class Pledges {
     // before it can tell anybody.
     if (vote.atMs < rebornAtMs || transaction.proposers.has(node)) return false;
     const { placement } = this.#history;
-    return keysOf(transaction).some((key) => partitions.includes(placement.partitionOf(key)) && this.#history.isReplica(node, key));
+    const isHere = (key: Key): boolean => this.#history.isReplica(node, key, transaction.epoch);
+    return keysOf(transaction).some((key) => partitions.includes(placement.partitionOf(key)) && isHere(key));
   }
 }

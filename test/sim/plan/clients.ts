@@ -29,14 +29,15 @@ export function clientName(number: number): string {
   return `c${number}`;
 }
 
-export function drawClients(random: Random, { nodes, replicationFactor }: ClusterShape, lengthMs: number): ClientPlan[] {
+export function drawClients(random: Random, { nodes, replicationFactor, changes }: ClusterShape, lengthMs: number): ClientPlan[] {
   const count = random.pick(clientCounts);
   const operations = Math.ceil(random.pick(operationsMax) / count);
   const pauseMs = Math.round(random.pick([0.2, 0.5, 0.9]) * lengthMs / operations);
   const burst = random.pick([1, 5, 25]);
   const abreast = random.fork('abreast').pick([1, 1, 4, 8, 16]);
   // Those who don't reach the same nodes are served by different coordinators, and what they do meets at the replicas only.
-  const scattered = random.fork('reach').chance(0.5);
+  // The nodes that a client knows may all leave, but for those that turn it away.
+  const scattered = changes === undefined && random.fork('reach').chance(0.5);
   // So it does where they don't agree who is to coordinate. In some runs some of them do, in some nobody.
   const wilfulShare = random.fork('routing').pick([0, 0, 0, 0.3, 1, 1]);
   const cacheBytes = random.fork('cache').pick([0, 0, 2_000, 1_000_000]);

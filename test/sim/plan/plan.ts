@@ -7,16 +7,18 @@
 import { commitProtocols, type CommitProtocolName } from '../../../client/wire/protocols.ts';
 import { faults } from '../faults/registry.ts';
 import type { Injection, Scene } from '../faults/fault.ts';
+import { losesNode, membership } from '../faults/membership.ts';
 import { moments } from '../faults/moments.ts';
 import { losses } from '../faults/losses.ts';
 import { rot } from '../faults/rot.ts';
 import { Random } from '../random.ts';
 import { workloads } from '../workloads/registry.ts';
+import { changesChance, withChanges } from './changes.ts';
 import { clientName, drawClients, type ClientPlan } from './clients.ts';
 import { drawConditions, longLatencyMs, slownessOf, type Conditions } from './conditions.ts';
 import { drawCrowds, type CrowdPlan } from './crowds.ts';
 import { drawMixture, drawReleases, type Mixture } from './releases.ts';
-import { drawShape, largeCluster, nodeIds, type ClusterShape } from './shape.ts';
+import { drawShape, largeCluster, machineIds, type ClusterShape } from './shape.ts';
 
 export interface Plan {
   readonly seed: string;
@@ -50,7 +52,7 @@ export interface PlanOptions {
 /** A run shall have a few injections of each class rather than a hail in which nothing is ever done. */
 const injectionsMax = 200;
 /** Whatever its length, a run has as many faults as one of the usual length. */
-const durationMs = { least: 500, usual: 6_000, most: 8_000 } as const;
+const durationMs = { least: 500, leastWithChanges: 2_000, usual: 6_000, most: 8_000 } as const;
 
 /** A protocol that waits for its coordinator waits for ever if that has forgotten what it decided; these don't. */
 export const enduring: readonly CommitProtocolName[] = ['dtp', '3pc'];
@@ -69,19 +71,25 @@ export function drawPlan({ seed, workload, faults: classes, protocols: named, re
   const name = workload ?? random.fork('workload').pick(Object.keys(workloads));
   if (!Object.hasOwn(workloads, name)) throw new RangeError(`unknown workload ${name}; there are ${Object.keys(workloads).join(', ')}`);
   const ofReleases = random.fork('releases');
-  const mixture = releases ?? drawMixture(ofReleases);
+  const usual = releases ?? drawMixture(ofReleases);
+  const ofChanges = random.fork('changes');
+  const wantsChanges = classes?.includes(membership.name);
+  const mixture = releases ?? (wantsChanges === true && usual === 'first' ? 'present' : usual);
+  const hasChanges = mixture !== 'first' && (wantsChanges ?? ofChanges.fork('at all').chance(changesChance));
   // The seeds that are known to catch planted bugs are of the first release, and stand for small clusters.
   const isLarge = mixture !== 'first' && random.fork('large').chance(largeCluster.chance);
-  const drawn = drawShape(random.fork('shape'), nodes ?? (isLarge ? largeCluster.nodes : undefined));
-  const conditions = drawConditions(random.fork('conditions'), nodeIds(drawn.nodes));
+  const founded = drawShape(random.fork('shape'), nodes ?? (isLarge ? largeCluster.nodes : undefined));
+  const drawn = hasChanges ? withChanges(ofChanges, founded) : founded;
+  const conditions = drawConditions(random.fork('conditions'), machineIds(drawn));
   const shape = { ...withPatience(drawn, conditions), releases: drawReleases(ofReleases, drawn.nodes, mixture) };
-  const lengthMs = Math.round(slownessOf(conditions) * durationMs.least * (durationMs.most / durationMs.least) ** random.fork('duration').float());
+  const leastMs = hasChanges ? durationMs.leastWithChanges : durationMs.least;
+  const lengthMs = Math.round(slownessOf(conditions) * leastMs * (durationMs.most / leastMs) ** random.fork('duration').float());
   const clients = drawClients(random.fork('clients'), shape, lengthMs);
-  const scene = { nodes: nodeIds(shape.nodes), dispensable: drawDispensable(random.fork('dispensable'), shape), clients: clients.map(({ number }) => clientName(number)), moments: drawMoments(random.fork('moments')), exchanged: shape.releases.exchanged, hasLine: shape.releases.nodes.some((release) => release !== 'first') };
+  const scene = { nodes: machineIds(shape), hasChanges, dispensable: drawDispensable(random.fork('dispensable'), shape), clients: clients.map(({ number }) => clientName(number)), moments: drawMoments(random.fork('moments')), exchanged: shape.releases.exchanged, hasLine: shape.releases.nodes.some((release) => release !== 'first') };
   const injections = drawInjections(random.fork('faults'), scene, lengthMs, classes, named?.every((protocol) => enduring.includes(protocol)) ?? true);
   // Damage that nobody reads is to be found all the same before the end, or seen to be none; elsewhere a scrub must find nothing.
   const isScrubbed = random.fork('scrub').chance(0.2) || injections.some(({ fault }) => fault.startsWith('rot'));
-  const protocols = named ?? drawProtocols(random.fork('protocols'), injections.some(({ fault }) => forgetful.has(fault)) ? enduring : commitProtocols);
+  const protocols = named ?? drawProtocols(random.fork('protocols'), injections.some((each) => forgetful.has(each.fault) || losesNode(each)) ? enduring : commitProtocols);
   const passerBy = random.fork('passer-by');
   const passerByPauseMs = passerBy.chance(0.5) ? Math.ceil(passerBy.pick([5, 20]) * slownessOf(conditions)) : null;
   return { seed: String(seed), workload: name, shape: isScrubbed ? { ...shape, healing: { ...shape.healing, scrubIntervalMs: 5_000 } } : shape, conditions, protocols, clients, passerByPauseMs, crowds: drawCrowds(random.fork('crowds'), slownessOf(conditions), protocols), durationMs: lengthMs, injections };
@@ -99,8 +107,10 @@ function withPatience(shape: ClusterShape, conditions: Conditions): ClusterShape
 }
 
 /** All of them together leave each group its majority, wherever its replicas are. */
-function drawDispensable(random: Random, { nodes, replicationFactor }: ClusterShape): string[] {
-  return random.shuffled(nodeIds(nodes)).slice(0, Math.floor((replicationFactor - 1) / 2)).sort();
+function drawDispensable(random: Random, shape: ClusterShape): string[] {
+  const replicas = shape.changes?.replicasMin ?? shape.replicationFactor;
+  // Later spares seldom join.
+  return random.shuffled(machineIds(shape).slice(0, shape.nodes + 1)).slice(0, Math.floor((replicas - 1) / 2)).sort();
 }
 
 /** One alone, or all beside one another: a mistake in one is seldom met among all. DTP, which others are measured by, is tried most. */
@@ -126,7 +136,8 @@ function drawInjections(random: Random, scene: Scene, lengthMs: number, wanted: 
   for (const fault of faults.values()) {
     if (!mayForget && forgetful.has(fault.name)) continue;
     const own = random.fork(fault.name);
-    if (wanted === undefined ? !own.chance(share * (fault.weight?.(scene) ?? 1)) : !wanted.includes(fault.name)) continue;
+    // The scene says whether members change.
+    if (fault !== membership && !(wanted?.includes(fault.name) ?? own.chance(share * (fault.weight?.(scene) ?? 1)))) continue;
     const everyMs = own.between(...fault.everyMs) * (lengthMs / durationMs.usual);
     for (let atMs = own.exponential(everyMs); atMs < lengthMs; atMs += own.exponential(everyMs)) {
       const particulars = fault.draw(own, scene);
@@ -134,5 +145,5 @@ function drawInjections(random: Random, scene: Scene, lengthMs: number, wanted: 
       injections.push({ atMs: Math.round(atMs), fault: fault.name, on: [], against: [], amount: 0, moment: '', ...particulars, lastsMs: Math.round(own.exponential(meanLastsMs)) });
     }
   }
-  return injections.sort((a, b) => a.atMs - b.atMs).slice(0, injectionsMax);
+  return injections.filter((each) => mayForget || !losesNode(each)).sort((a, b) => a.atMs - b.atMs).slice(0, injectionsMax);
 }

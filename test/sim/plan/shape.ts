@@ -1,6 +1,7 @@
 /** What a simulated cluster is made of: its size and its settings, drawn so that every bound is met in minutes instead of months. */
 import type { Healing, Sizes, StoreSettings, Timing } from '../../../node/config.ts';
 import type { Random } from '../random.ts';
+import type { ChangesPlan } from './changes.ts';
 import type { ReleasesPlan } from './releases.ts';
 
 export interface ClusterShape {
@@ -15,6 +16,8 @@ export interface ClusterShape {
   readonly sizes?: Sizes;
   /** All processes are of the present one, unless told. */
   readonly releases?: ReleasesPlan;
+  /** The members stay as they are, unless told. */
+  readonly changes?: ChangesPlan;
 }
 
 const KiB = 1_024;
@@ -28,6 +31,11 @@ const replicationFactors = [1, 2, 3, 3, 3, 3, 4, 5] as const;
 
 export function nodeIds(count: number): string[] {
   return Array.from({ length: count }, (_, i) => `n${i + 1}`);
+}
+
+/** The founders, and the machines that may join. */
+export function machineIds({ nodes, changes }: ClusterShape): string[] {
+  return nodeIds(nodes + (changes?.spares ?? 0));
 }
 
 export function urlOf(id: string): string {

@@ -56,7 +56,7 @@ export async function attempt<M extends MicroOperation>(client: Client, recorder
   else if (outcome === 'failed') recorder.fail(id);
   else recorder.unknown(id);
   if (outcome !== 'ok' && !client.hasty) throw new Error(`T${id} ${inWords(planned)} is ${outcome} while there are no faults: ${error?.message}`);
-  client.ended(outcome, `T${id} ${result !== undefined ? inWords(result) : error === undefined ? 'has left' : `${error.code}: ${error.message}`}`);
+  client.ended(outcome, `T${id} ${result !== undefined ? inWords(result) : error === undefined ? 'has left' : `${error.code}: ${error.message}`}`, error);
   return outcome;
 }
 

@@ -63,7 +63,7 @@ export const bank: MakeWorkload = (random, nowMs) => {
     done();
     own.outcome = outcome;
     if (error instanceof BoundCrossed) judgeRefusal(own, error);
-    client.ended(outcome, `transfer ${own.name}${error === undefined ? '' : ` ${error.code}: ${error.message}`}`);
+    client.ended(outcome, `transfer ${own.name}${error === undefined ? '' : ` ${error.code}: ${error.message}`}`, error);
   }
 
   /** The value that a bound clashed with must be one with which it clashes. */

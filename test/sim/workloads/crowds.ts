@@ -66,6 +66,7 @@ export function crowd(client: Client, size: number, lastsMs: number): () => Prom
   async function join({ reads: read, writes: written, act }: Deed): Promise<void> {
     const { options, done } = client.terms();
     const attempts: Transaction[] = [];
+    const epoch = client.epoch();
     const { outcome } = await ended(db.transaction((tx) => {
       attempts.push(tx);
       return act(tx);
@@ -73,8 +74,8 @@ export function crowd(client: Client, size: number, lastsMs: number): () => Prom
     done();
     client.tell(outcome, 'is in a crowd');
     const transaction = attempts.at(-1)?.name;
-    if (outcome !== 'ok' || transaction === undefined) return;
-    committed.push({ name: transaction, written, read });
+    if (outcome !== 'ok' || transaction === undefined || client.epoch() !== epoch) return;
+    committed.push({ name: transaction, epoch, written, read });
     if (committed.length > rememberedMax) committed.shift();
   }
 

@@ -30,6 +30,7 @@ export function passerBy(client: Client): () => Promise<void> {
     const { options, done } = client.terms();
     const [read, ...written] = [random.below(keyCount), random.below(keyCount), random.below(keyCount)];
     const attempts: Transaction[] = [];
+    const epoch = client.epoch();
     const { outcome } = await ended(db.transaction(async (tx) => {
       attempts.push(tx);
       await tx.get(keyOf(read));
@@ -41,8 +42,8 @@ export function passerBy(client: Client): () => Promise<void> {
     done();
     client.tell(outcome, 'passes by');
     const transaction = attempts.at(-1)?.name;
-    if (outcome !== 'ok' || transaction === undefined) return;
-    committed.push({ name: transaction, written: written.map(keyOf), read: [keyOf(read)] });
+    if (outcome !== 'ok' || transaction === undefined || client.epoch() !== epoch) return;
+    committed.push({ name: transaction, epoch, written: written.map(keyOf), read: [keyOf(read)] });
     if (committed.length > rememberedMax) committed.shift();
     if (random.chance(lookChance)) await look(random.pick(written));
   }

@@ -51,7 +51,7 @@ it('who asks late for what is committed is told so, and it is found out where th
   const failures = await atClients(['c1'], 'led', async ({ db, sleep, askLate }) => {
     const { transaction } = await db.set('key', 1);
     await sleep(5_000);
-    const committed = { name: transaction, written: ['key'], read: [] };
+    const committed = { name: transaction, epoch: 1, written: ['key'], read: [] };
     await askLate(committed);
     const [node, incarnation, number] = transaction.split(':');
     await askLate({ ...committed, name: `${node}:${incarnation}:${Number(number) + 1}` });

@@ -60,12 +60,12 @@ const noAnswers = (): Answers => ({ votes: new Map(), promises: new Map(), accep
 
 export class DecisionsFollow implements Rule {
   readonly #findings: Findings;
-  readonly #history: Pick<History, 'placement' | 'proposed'>;
+  readonly #history: Pick<History, 'placement' | 'proposed' | 'views'>;
   readonly #transactions = new Map<string, Transaction>();
   /** Which transaction a client asks about, by the process that is asked, the client and the request. */
   readonly #questions = new Map<string, string>();
 
-  constructor(findings: Findings, history: Pick<History, 'placement' | 'proposed'>) {
+  constructor(findings: Findings, history: Pick<History, 'placement' | 'proposed' | 'views'>) {
     this.#findings = findings;
     this.#history = history;
   }
@@ -243,11 +243,11 @@ export class DecisionsFollow implements Rule {
     return decision === ABORT && isMajority(prepared.groups.slice(0, 1), (member) => hasNone.has(member));
   }
 
-  #preparedBy({ node, protocol, body }: Fields<Prepare>, process: string): Prepared {
+  #preparedBy({ node, epoch, protocol, body }: Fields<Prepare>, process: string): Prepared {
     const [reads, writes] = decodeBody(body);
     const keys = [...each<[Key, Value]>(writes, 2), ...each<[Key, Version]>(reads, 2)].map(([key]) => key);
     const placement = this.#history.proposed.get(process) ?? this.#history.placement;
-    const groups = keys.map((key) => placement.groupOf(placement.partitionOf(key)));
+    const groups = keys.map((key) => (epoch === 1 ? placement : this.#history.views).groupOf(placement.partitionOf(key), epoch));
     const different = new Map(groups.map((group) => [[...group].sort().join(' '), group])).values();
     return { protocol: commitProtocols[protocol] ?? 'dtp', coordinator: node, groups: [...different] };
   }

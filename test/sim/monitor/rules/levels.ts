@@ -55,7 +55,7 @@ export class LevelsAreKept implements Rule {
   constructor(findings: Findings, history: History) {
     this.#findings = findings;
     this.#history = history;
-    this.#nodes = new Set(history.placement.view.members.map(({ id }) => id));
+    this.#nodes = history.views.nodes;
   }
 
   received({ from, process, message, directory: { level } }: Observed): void {

@@ -79,7 +79,7 @@ export class LocksHold implements Rule {
   #votes(replica: string, vote: Held): void {
     const { node, incarnation, number } = vote.id;
     // Where there is one replica alone, there are no messages about what it recovers.
-    if (this.#history.placement.view.replicationFactor === 1 || this.#informed.get(vote.transaction)?.has(replica) === true) return;
+    if (this.#history.views.hasHadSingles || this.#informed.get(vote.transaction)?.has(replica) === true) return;
     if (incarnation !== this.#incarnations.get(node)) return;
     if (number < (this.#finishedBelow.get(`${replica} ${node}:${incarnation}`) ?? 0)) return;
     this.#heldBy(replica).add(vote);
@@ -92,7 +92,7 @@ export class LocksHold implements Rule {
 
   #checkPair(replica: string, transaction: Transaction, before: Transaction): void {
     if (before === transaction) return;
-    const isHere = (key: Key): boolean => this.#history.isReplica(replica, key);
+    const isHere = (key: Key): boolean => [transaction, before].every(({ epoch }) => this.#history.isReplica(replica, key, epoch));
     const isRead = ({ reads }: Transaction, key: Key): boolean => reads.some(([read]) => read === key);
     const key = transaction.writes.find((written) => (before.writes.includes(written) || isRead(before, written)) && isHere(written))
       ?? before.writes.find((written) => isRead(transaction, written) && isHere(written));

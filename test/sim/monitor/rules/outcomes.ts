@@ -35,8 +35,8 @@ export class OutcomesAreKept implements Rule {
     }
   }
 
-  #checkDenial(from: string, name: string, { decision, writes: [home] }: Transaction): void {
-    if (decision === UNDECIDED || decision === ABORT || home === undefined || !this.#history.isReplica(from, home)) return;
+  #checkDenial(from: string, name: string, { decision, epoch, writes: [home] }: Transaction): void {
+    if (decision === UNDECIDED || decision === ABORT || home === undefined || !this.#history.isReplica(from, home, epoch)) return;
     const what = `${from} says that it knows of no commit of ${name}, and has acknowledged that it is committed at ${decision}`;
     this.#findings.violation(what);
   }

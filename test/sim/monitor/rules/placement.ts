@@ -1,5 +1,5 @@
 /**
- * A cluster has one placement, for good.
+ * A cluster is founded with one placement, and keeps it until its view has a successor.
  *
  * - Nobody speaks with a node that has greeted with another placement than its own.
  * - Who votes for a commit has its placement on its disk, and all of them have the same.
@@ -46,7 +46,8 @@ export class PlacementIsOne implements Rule {
   }
 
   sent({ from, to, process, message, directory: { level, replicas } }: Observed): void {
-    if (!this.#nodes.has(from) || !this.#nodes.has(to) || isOfSession(message)) return;
+    if (!this.#nodes.has(from) || !this.#nodes.has(to) || isOfSession(message) || this.#history.views.newest !== null) return;
+    if (isGreeting(message) && (viewIn(message)?.epoch ?? 1) > 1) return;
     const { view } = this.#history.placement;
     if (replicas !== undefined) {
       if (view.replicas === undefined) this.#history.placement = new Placement({ ...view, replicas });

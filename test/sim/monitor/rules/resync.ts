@@ -102,9 +102,9 @@ export class ResyncIsComplete implements Rule {
     if (rebornAt > 0) this.#findings.learn(() => void getOrAdd(this.#known, from, () => new Map()).set(to, rebornAt));
   }
 
-  #checkVote(from: string, { name, reads, writes }: Transaction): void {
+  #checkVote(from: string, { name, epoch, reads, writes }: Transaction): void {
     for (const key of [...reads.map(([read]) => read), ...writes]) {
-      if (this.#history.isReplica(from, key)) this.#speaksFor(from, this.#history.placement.partitionOf(key), 'votes on what it');
+      if (this.#history.isReplica(from, key, epoch)) this.#speaksFor(from, this.#history.placement.partitionOf(key), 'votes on what it');
     }
     const untold = this.#untold.get(`${from} ${name}`) ?? null;
     if (untold === null) return;
@@ -122,7 +122,9 @@ export class ResyncIsComplete implements Rule {
   #speaksFor(node: string, partition: number, what: string): void {
     const { rebornAt = 0 } = this.#history.incarnationOf(node) ?? {};
     if (rebornAt === 0) return;
-    const { length: n } = this.#history.placement.groupOf(partition);
+    const { views } = this.#history;
+    // Which groups it has to ask while the partition moves is the subject of newcomers.ts.
+    const n = Math.min(views.groupOf(partition).length, ...views.switchesOf(partition).map(({ before }) => before.length));
     const needed = n - (Math.floor(n / 2) + 1) + 1;
     const { size = 0 } = this.#attesters.get(`${node} ${partition}`) ?? {};
     if (size >= needed) return;

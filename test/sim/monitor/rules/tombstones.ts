@@ -37,7 +37,7 @@ export class TombstonesAreSuperfluous implements Rule {
     if (message[0] === Tag.prepare) this.#closedWhenAsked.set(`${to} ${formatTxnId(fieldsOf(message))}`, new Map(this.#closed.get(to)));
   }
 
-  sent({ atMs, from, message }: Observed): void {
+  sent({ atMs, from, to, process, message }: Observed): void {
     switch (message[0]) {
       case Tag.vote: {
         const fields = fieldsOf(message);
@@ -59,29 +59,29 @@ export class TombstonesAreSuperfluous implements Rule {
       }
       case Tag.collect: {
         const { at, partitions } = fieldsOf(message);
-        for (const partition of partitions) this.#checkCollection(from, at, partition);
+        for (const partition of partitions) this.#checkCollection(from, at, partition, this.#history.views.toldBy(process, to));
         return;
       }
       default:
     }
   }
 
-  #checkVote(from: string, { name, writes }: Transaction, timestamp: number): void {
+  #checkVote(from: string, { name, epoch, writes }: Transaction, timestamp: number): void {
     const closed = this.#closedWhenAsked.get(`${from} ${name}`);
     if (closed === undefined) return;
     this.#findings.check(() => {
       for (const key of writes) {
         const upTo = closed.get(this.#history.placement.partitionOf(key)) ?? 0;
-        if (!this.#history.isReplica(from, key) || timestamp > upTo) continue;
+        if (!this.#history.isReplica(from, key, epoch) || timestamp > upTo) continue;
         return this.#findings.violation(`${from} votes for ${name} at ${timestamp}, and has answered for what it holds up to ${upTo}`);
       }
     });
   }
 
-  #checkCollection(from: string, at: number, partition: number): void {
+  #checkCollection(from: string, at: number, partition: number, epoch: number): void {
     this.#findings.check(() => {
       const told = this.#digests.get(`${partition} ${at}`);
-      const others = this.#history.placement.groupOf(partition).filter((member) => member !== from);
+      const others = this.#history.views.groupOf(partition, epoch).filter((member) => member !== from);
       const digests = others.map((member) => told?.get(member));
       const [first] = digests;
       if (digests.every((digest) => digest !== undefined && first !== undefined && Buffer.compare(digest, first) === 0)) return;

@@ -74,8 +74,8 @@ export class VersionsOnlyRise implements Rule {
   received({ from, to, message }: Observed): void {
     switch (message[0]) {
       case Tag.prepare: {
-        const { name, reads, writes } = this.#history.transaction(fieldsOf(message));
-        const keys = [...reads.map(([key]) => key), ...writes];
+        const { name, epoch, reads, writes } = this.#history.transaction(fieldsOf(message));
+        const keys = [...reads.map(([key]) => key), ...writes].filter((key) => this.#history.isReplica(to, key, epoch));
         this.#neededByVote.set(`${to} ${name}`, new Map(keys.map((key) => [key, this.#needed(to, key, 'voted')])));
         return;
       }
@@ -207,10 +207,10 @@ export class VersionsOnlyRise implements Rule {
     this.#findings.learn(() => raise(told, key, version));
   }
 
-  #learnCommit(replica: string, { decision, writes, votes }: Transaction, as: 'voted' | 'applied'): void {
+  #learnCommit(replica: string, { decision, epoch, writes, votes }: Transaction, as: 'voted' | 'applied'): void {
     if (decision === UNDECIDED || decision === ABORT || !votes.has(replica)) return;
     const versions = this.#replica(replica)[as];
-    for (const key of writes) if (this.#history.isReplica(replica, key)) raise(versions, key, decision);
+    for (const key of writes) if (this.#history.isReplica(replica, key, epoch)) raise(versions, key, decision);
   }
 
   #needed(node: string, key: Key, as: 'voted' | 'applied'): Version {

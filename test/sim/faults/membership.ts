@@ -1,0 +1,42 @@
+/** Changes of the members. Each injection is an order to the operators (../operator.ts), who carry out one after the other. */
+import { list, type Fault, type Injection } from './fault.ts';
+
+/** By `moment`. `amount`, from 0 to 1, chooses among what is possible when the order's turn comes. */
+const orders = {
+  join: 'have a node join',
+  drain: 'drain a node',
+  replace: 'give a node another address',
+  replicas: 'change the number of replicas',
+  weight: 'change a weight',
+  zones: 'change the zones',
+  placement: 'change the placement',
+  abort: 'take back the change that is under way',
+  dead: 'remove as dead',
+  'replace-empty': 'give another address and an empty disk to',
+} as const;
+
+export type OrderKind = keyof typeof orders;
+
+const harmless: readonly OrderKind[] = [
+  'join', 'join', 'drain', 'drain', 'drain', 'replace', 'replicas', 'replicas', 'replicas', 'weight', 'zones', 'placement',
+  'abort', 'abort',
+];
+const lossy: readonly OrderKind[] = ['dead', 'replace-empty'];
+
+export const losesNode = ({ fault, moment }: Injection): boolean => fault === membership.name && lossy.includes(moment as OrderKind);
+
+export const membership: Fault = {
+  name: 'membership',
+  everyMs: [400, 1_200],
+  draw(random, { hasChanges = false, dispensable = [] }) {
+    if (!hasChanges) return null;
+    const amount = random.float();
+    if (dispensable.length === 0 || random.chance(0.88)) return { moment: random.pick(harmless), amount };
+    return { moment: random.pick(lossy), on: [random.pick(dispensable)], amount };
+  },
+  begin(site, injection) {
+    site.cluster.roster.orders.push({ injection, accepted: () => site.happens(injection) });
+    return false;
+  },
+  words: ({ moment, on }) => `an operator is to ${orders[moment as OrderKind]} ${list(on)}`.trimEnd(),
+};

@@ -1,0 +1,98 @@
+/**
+ * A node keeps to the newest view that it has told.
+ *
+ * - It neither votes nor answers in a group that it knew to have changed when it was asked.
+ * - It tells a peer of a view before it asks it anything by that view.
+ * - It has no tombstones collected in a partition whose earlier groups are still needed.
+ * - A view by which it has voted, given evidence or reported is on its disk: it never goes by an older one again.
+ */
+import { fieldsOf } from '../../../../client/wire/fields.ts';
+import { Tag, Vote } from '../../../../client/wire/messages.ts';
+import { formatTxnId, type Key } from '../../../../client/wire/transaction.ts';
+import type { View } from '../../../../client/wire/view.ts';
+import { keysOf, type History } from '../history.ts';
+import type { Findings, Observed, Rule } from '../rule.ts';
+
+export class EpochsAreKept implements Rule {
+  readonly #findings: Findings;
+  readonly #history: History;
+  /** By process and question, the epoch that it had told when it was asked. */
+  readonly #whenAsked = new Map<string, number>();
+  /** By node, the newest epoch that must be on its disk. */
+  readonly #durable = new Map<string, number>();
+
+  constructor(findings: Findings, history: History) {
+    this.#findings = findings;
+    this.#history = history;
+    history.onReborn.push((node) => this.#durable.delete(node));
+  }
+
+  received({ from, process, message }: Observed): void {
+    const { views } = this.#history;
+    if (views.newest === null) return;
+    if (message[0] === Tag.prepare) this.#whenAsked.set(`${process} ${formatTxnId(fieldsOf(message))}`, views.toldBy(process));
+    if (message[0] === Tag.vouch) this.#whenAsked.set(`${process} ${from} vouch ${fieldsOf(message).request}`, views.toldBy(process));
+    if (message[0] !== Tag.peek && message[0] !== Tag.confirm) return;
+    this.#whenAsked.set(`${process} ${from} ${fieldsOf(message).request}`, views.toldBy(process));
+  }
+
+  sent(observed: Observed): void {
+    const { from, to, process, message, remembers } = observed;
+    const { views, answered } = this.#history;
+    if (views.newest === null) return;
+    switch (message[0]) {
+      case Tag.prepare:
+      case Tag.peek:
+      case Tag.confirm: {
+        const { epoch } = fieldsOf(message);
+        if (epoch > views.toldBy(process, to)) this.#broken(`${from} asks ${to} by epoch ${epoch}, and has not told it of that view`);
+        return;
+      }
+      case Tag.vote: {
+        if (fieldsOf(message).vote !== Vote.ok) return;
+        const transaction = this.#history.transaction(fieldsOf(message));
+        this.#reliesOn(from, transaction.epoch);
+        return this.#checkGroups(observed, transaction.name, keysOf(transaction), transaction.epoch, `votes for ${transaction.name}`);
+      }
+      case Tag.peeked:
+      case Tag.confirmed: {
+        const { request, refusedEpoch } = fieldsOf(message);
+        if (answered === null || refusedEpoch !== 0) return;
+        return this.#checkGroups(observed, `${to} ${request}`, answered.keys, answered.epoch, `answers a read of ${to}`);
+      }
+      case Tag.attested:
+        return this.#reliesOn(from, this.#whenAsked.get(`${process} ${to} vouch ${fieldsOf(message).request}`) ?? 1);
+      case Tag.report:
+        return this.#reliesOn(from, fieldsOf(message).epoch);
+      case Tag.welcome: {
+        const [{ epoch }, durable] = [fieldsOf(message).view as View, this.#durable.get(from) ?? 1];
+        if (remembers && epoch < durable) this.#broken(`${from} goes by epoch ${epoch}, and has acted on the view of epoch ${durable}`);
+        return;
+      }
+      case Tag.collect: {
+        const moved = views.at(views.toldBy(process, to))?.moves.find(({ partition }) => fieldsOf(message).partitions.includes(partition));
+        if (moved !== undefined) this.#broken(`${from} has tombstones of partition ${moved.partition} collected, which has just moved`);
+        return;
+      }
+      default:
+    }
+  }
+
+  #checkGroups({ from, process }: Observed, question: string, keys: readonly Key[], epoch: number, what: string): void {
+    const { views, placement } = this.#history;
+    const known = this.#whenAsked.get(`${process} ${question}`) ?? 1;
+    if (known <= epoch) return;
+    const own = keys.filter((key) => this.#history.isReplica(from, key, epoch));
+    const moved = own.flatMap((key) => views.switchesOf(placement.partitionOf(key))).find((at) => at.epoch > epoch && at.epoch <= known);
+    if (moved === undefined) return;
+    this.#broken(`${from} ${what} by epoch ${epoch}, and knew that partition ${moved.partition} has moved in epoch ${moved.epoch}`);
+  }
+
+  #reliesOn(node: string, epoch: number): void {
+    this.#findings.learn(() => this.#durable.set(node, Math.max(epoch, this.#durable.get(node) ?? 1)));
+  }
+
+  #broken(what: string): void {
+    this.#findings.check(() => this.#findings.violation(what));
+  }
+}

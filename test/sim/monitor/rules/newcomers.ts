@@ -1,0 +1,109 @@
+/**
+ * A new group knows all that the one before has committed. Evidence from a group is that of n - m + 1 of its n replicas, of which m are a
+ * majority, each of which was told of the move before it was asked.
+ *
+ * - A new replica neither votes, answers nor attests before it has evidence from the group before.
+ * - A move is settled only when the new replica has it; after a removal, when all who stay have it, each counting itself.
+ * - Who loses its data before the move is settled needs evidence from both groups.
+ */
+import { fieldsOf } from '../../../../client/wire/fields.ts';
+import type { FullView } from '../../../../client/wire/full-view.ts';
+import { Tag, Vote } from '../../../../client/wire/messages.ts';
+import type { Key } from '../../../../client/wire/transaction.ts';
+import { getOrAdd } from '../get-or-add.ts';
+import { keysOf, type History } from '../history.ts';
+import type { Findings, Observed, Rule } from '../rule.ts';
+import type { Switch } from '../views.ts';
+
+interface Attestation {
+  readonly witness: string;
+  /** The newest that it had been told by whoever asked. */
+  readonly epoch: number;
+  readonly atMs: number;
+}
+
+const isEvidence = (group: readonly string[], witnesses: readonly string[]): boolean => (
+  2 * group.filter((id) => witnesses.includes(id)).length >= group.length);
+
+export class NewcomersHaveEvidence implements Rule {
+  readonly #findings: Findings;
+  readonly #history: History;
+  /** By who asks, who is asked, and the question's number: the epoch. */
+  readonly #questions = new Map<string, number>();
+  /** By node and partition. */
+  readonly #attestations = new Map<string, Attestation[]>();
+
+  constructor(findings: Findings, history: History) {
+    this.#findings = findings;
+    this.#history = history;
+    history.views.onSettled.push((settled, view) => this.#checkSettled(settled, view));
+  }
+
+  sent({ atMs, from, to, process, message }: Observed): void {
+    const { views, answered } = this.#history;
+    if (views.newest === null) return;
+    switch (message[0]) {
+      case Tag.vouch:
+        this.#questions.set(`${from} ${to} ${fieldsOf(message).request}`, views.toldBy(process, to));
+        return;
+      case Tag.attested: {
+        const { request, partitions } = fieldsOf(message);
+        const epoch = this.#questions.get(`${to} ${from} ${request}`) ?? 1;
+        for (const partition of partitions) {
+          this.#speaksFor(from, partition, epoch, 'attests');
+          getOrAdd(this.#attestations, `${to} ${partition}`, () => []).push({ witness: from, epoch, atMs });
+        }
+        return;
+      }
+      case Tag.vote: {
+        const transaction = this.#history.transaction(fieldsOf(message));
+        if (fieldsOf(message).vote === Vote.ok) this.#speaksOf(from, keysOf(transaction), transaction.epoch, 'votes on');
+        return;
+      }
+      case Tag.peeked:
+      case Tag.confirmed:
+        if (answered !== null && fieldsOf(message).refusedEpoch === 0) this.#speaksOf(from, answered.keys, answered.epoch, 'answers for');
+        return;
+      default:
+    }
+  }
+
+  #speaksOf(node: string, keys: readonly Key[], epoch: number, what: string): void {
+    const { placement, views } = this.#history;
+    for (const partition of new Set(keys.map((key) => placement.partitionOf(key)))) {
+      if (views.groupOf(partition, epoch).includes(node)) this.#speaksFor(node, partition, epoch, what);
+    }
+  }
+
+  #speaksFor(node: string, partition: number, epoch: number, what: string): void {
+    const last = this.#history.views.switchesOf(partition).findLast((each) => each.epoch <= epoch);
+    if (last === undefined || last.isSettled) return;
+    const words = `${node} ${what} partition ${partition}, which has moved in epoch ${last.epoch},`;
+    if (last.added === node) this.#demand(last.before, this.#witnesses(node, last), words);
+    const { rebornAtMs = -1 } = this.#history.incarnationOf(node) ?? {};
+    if (rebornAtMs <= last.atMs || !last.after.includes(node)) return;
+    const since = (this.#attestations.get(`${node} ${partition}`) ?? []).filter(({ atMs }) => atMs >= rebornAtMs);
+    // It may have come back in sync before it heard of the move.
+    if (since.some((attestation) => attestation.epoch < last.epoch)) return;
+    for (const group of [last.before, last.after]) this.#demand(group, since.map(({ witness }) => witness), `${words} after a loss,`);
+  }
+
+  #checkSettled(settled: Switch, { members }: FullView): void {
+    const { epoch, partition, added, before, after } = settled;
+    for (const node of added === null ? after : [added]) {
+      if (!members.some(({ id, state }) => id === node && state !== 'dead')) continue;
+      const words = `the move of partition ${partition} in epoch ${epoch} is settled, and ${node} is`;
+      this.#demand(before, [node, ...this.#witnesses(node, settled)], words);
+    }
+  }
+
+  #witnesses(node: string, { partition, epoch }: Switch): string[] {
+    return (this.#attestations.get(`${node} ${partition}`) ?? []).filter((each) => each.epoch >= epoch).map(({ witness }) => witness);
+  }
+
+  #demand(group: readonly string[], witnesses: readonly string[], words: string): void {
+    if (isEvidence(group, witnesses)) return;
+    const has = group.filter((id) => witnesses.includes(id)).join() || 'none';
+    this.#findings.check(() => this.#findings.violation(`${words} without evidence from ${group.join()}: it has that of ${has}`));
+  }
+}

@@ -1,0 +1,52 @@
+/**
+ * There is one chain of views, and each is a lawful successor of the one before.
+ *
+ * - No two views have the same epoch.
+ * - A partition changes by one replica at a time, by a move that the view tells.
+ * - It changes again only when that move is settled, or to be rid of a dead replica.
+ * - Whoever is in a group of an epoch that is still needed is a member.
+ */
+import { groupsIn, type FullView } from '../../../../client/wire/full-view.ts';
+import type { History } from '../history.ts';
+import type { Findings, Rule } from '../rule.ts';
+import type { Views } from '../views.ts';
+
+export class ViewsSucceed implements Rule {
+  readonly #findings: Findings;
+  readonly #views: Views;
+  /** Spoken of by the present message, for the first time. */
+  #fresh: FullView | null = null;
+
+  constructor(findings: Findings, { views }: History) {
+    this.#findings = findings;
+    this.#views = views;
+    views.onView.push((view) => {
+      if (views.at(view.epoch) === undefined) this.#fresh = view;
+      else findings.violation(`there are two views of epoch ${view.epoch}`);
+    });
+  }
+
+  sent(): void {
+    const view = this.#fresh;
+    this.#fresh = null;
+    if (view === null || view !== this.#views.newest) return;
+    groupsIn(view).forEach((group, partition) => {
+      const fault = this.#faultOf(view, partition, group);
+      if (fault !== null) this.#findings.violation(`in the view of epoch ${view.epoch}, partition ${partition} ${fault}`);
+    });
+  }
+
+  #faultOf({ epoch, members, needed }: FullView, partition: number, group: readonly string[]): string | null {
+    const stateOf = (node: string | null): string | undefined => members.find(({ id }) => id === node)?.state;
+    const byMoves = this.#views.groupOf(partition);
+    if (group.toSorted().join() !== byMoves.toSorted().join()) return `is on ${group.join()}, and its moves lead to ${byMoves.join()}`;
+    const switches = this.#views.switchesOf(partition);
+    const [last, before] = switches.toReversed();
+    if (last?.epoch === epoch && before !== undefined) {
+      if (before.epoch === epoch) return 'changes by two replicas';
+      if (!before.isSettled && stateOf(last.removed) !== 'dead') return `changes, and its move of epoch ${before.epoch} is not settled`;
+    }
+    const missed = switches.find((each) => each.epoch > needed && each.removed !== null && stateOf(each.removed) === undefined);
+    return missed === undefined ? null : `needs its group of epoch ${missed.epoch - 1}, and ${missed.removed} is no member`;
+  }
+}

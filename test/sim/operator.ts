@@ -1,0 +1,98 @@
+/** An operator who changes the members of a simulated cluster as the orders of its plan say, by the calls that `dtp` makes. */
+import type { Database } from '../../client/database.ts';
+import type { ErrorCode } from '../../client/index.ts';
+import { shapeOf, type FullView } from '../../client/wire/full-view.ts';
+import type { Client } from './client.ts';
+import type { SimCluster } from './cluster.ts';
+import type { Injection } from './faults/fault.ts';
+import type { OrderKind } from './faults/membership.ts';
+import type { ChangesPlan } from './plan/changes.ts';
+import { urlOf } from './plan/shape.ts';
+import { Random } from './random.ts';
+import { ended } from './workloads/attempt.ts';
+
+type Wish = Parameters<Database['planChange']>[0];
+
+const lookMs = 20;
+const attemptsMax = 5;
+const replicasMax = 5;
+/** These need not wait for the end of another change. */
+const urgent: readonly OrderKind[] = ['abort', 'dead', 'replace', 'replace-empty'];
+const refusals: readonly ErrorCode[] = ['view-changed', 'change-refused'];
+
+/** Carries out the next order, if there is one. */
+export async function operate(cluster: SimCluster, plan: ChangesPlan, client: Client): Promise<void> {
+  const { roster } = cluster;
+  if (roster.orders.length > 0 && !cluster.programs.haveRisen) return upgrade(cluster, client);
+  const order = roster.orders.shift();
+  if (order === undefined) return;
+  const { injection } = order;
+  const isUrgent = urgent.includes(injection.moment as OrderKind);
+  if (isUrgent) await client.sleep(Math.min(500, injection.lastsMs));
+  for (let attempt = 1; attempt <= attemptsMax; attempt++) {
+    while (!isUrgent && roster.view.change !== null && !client.over()) await client.sleep(lookMs);
+    const wish = client.over() ? null : wishFor(injection, roster.view, roster.spares, plan);
+    if (wish === null) return;
+    if (attempt === 1) lose(cluster, injection);
+    client.tell('wishes', JSON.stringify(wish));
+    const { result, error } = await ended(client.db.changeMembers(wish), refusals);
+    client.tell('is told', error !== undefined ? `${error.code}: ${error.message}` : `epoch ${result?.view.epoch}`);
+    if (result !== undefined) return order.accepted();
+    await client.sleep(attempt * lookMs);
+  }
+}
+
+/** Views have no successors before all nodes know of them. */
+async function upgrade({ programs }: SimCluster, client: Client): Promise<void> {
+  programs.upgradeOne();
+  await client.raiseLevel();
+  await client.sleep(5 * lookMs);
+}
+
+/** Some machines that are given up have died; the others only seemed so, and run on. */
+function lose(cluster: SimCluster, { moment, on: [node], amount, lastsMs }: Injection): void {
+  if (node === undefined) return;
+  if (moment === 'replace-empty') cluster.roster.leavesDiskBehind(node);
+  if (amount < 0.7) cluster.crash(node, 2 * lastsMs);
+}
+
+/** Null: the order makes no sense in this view. */
+function wishFor({ moment, on, amount }: Injection, view: FullView, spares: readonly string[], { replicasMin }: ChangesPlan): Wish | null {
+  const random = new Random(String(amount));
+  const ids = shapeOf(view).members.map(({ id }) => id);
+  const [node = random.pick(ids)] = on;
+  const member = view.members.find(({ id, state }) => id === node && state !== 'dead');
+  if (member === undefined) return null;
+  const joining = (count: number) => spares.slice(0, Math.max(0, count)).map((id) => ({ id, url: urlOf(id) }));
+  /** Where too few would be left, another node joins, or there are fewer replicas. */
+  const without = (wish: { drain: string[] } | { dead: string[] }): Wish | null => {
+    const left = ids.filter((id) => id !== node).length;
+    if (left >= view.replicationFactor) return wish;
+    if (spares.length > 0) return { ...wish, join: joining(1) };
+    return left >= replicasMin ? { ...wish, replicas: left } : null;
+  };
+  switch (moment as OrderKind) {
+    case 'join':
+      return spares.length === 0 ? null : { join: joining(random.pick([1, 1, 2])) };
+    case 'drain':
+      return without({ drain: [node] });
+    case 'dead':
+      return without({ dead: [node] });
+    case 'replace':
+    case 'replace-empty':
+      return { replace: node, url: member.url.replace(/\d+$/, (port) => String(Number(port) + 1)) };
+    case 'replicas': {
+      const possible = Array.from({ length: Math.min(replicasMax, ids.length + spares.length) }, (_, i) => i + 1);
+      const [replicas] = random.shuffled(possible.filter((count) => count >= replicasMin && count !== view.replicationFactor));
+      return replicas === undefined ? null : { replicas, join: joining(replicas - ids.length) };
+    }
+    case 'weight':
+      return { weights: { [node]: member.weight === 1 ? random.pick([0.5, 2]) : 1 } };
+    case 'zones':
+      return { zones: Object.fromEntries(ids.map((id) => [id, random.pick(['a', 'b', 'c'])])) };
+    case 'placement':
+      return { placement: view.placement === 'ring' ? 'chain' : 'ring' };
+    case 'abort':
+      return view.change === null ? null : { abort: true };
+  }
+}
