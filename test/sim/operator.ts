@@ -4,11 +4,10 @@ import type { ErrorCode } from '../../client/index.ts';
 import { shapeOf, type FullView } from '../../client/wire/full-view.ts';
 import type { Client } from './client.ts';
 import type { SimCluster } from './cluster.ts';
-import type { Injection } from './faults/fault.ts';
 import type { OrderKind } from './faults/membership.ts';
-import type { ChangesPlan } from './plan/changes.ts';
-import { urlOf } from './plan/shape.ts';
+import { urlOf, type ChangesPlan } from './plan/shape.ts';
 import { Random } from './random.ts';
+import type { Order } from './roster.ts';
 import { ended } from './workloads/attempt.ts';
 
 type Wish = Parameters<Database['planChange']>[0];
@@ -26,14 +25,13 @@ export async function operate(cluster: SimCluster, plan: ChangesPlan, client: Cl
   if (roster.orders.length > 0 && !cluster.programs.haveRisen) return upgrade(cluster, client);
   const order = roster.orders.shift();
   if (order === undefined) return;
-  const { injection } = order;
-  const isUrgent = urgent.includes(injection.moment as OrderKind);
-  if (isUrgent) await client.sleep(Math.min(500, injection.lastsMs));
+  const isUrgent = urgent.includes(order.moment as OrderKind);
+  if (isUrgent) await client.sleep(Math.min(500, order.lastsMs));
   for (let attempt = 1; attempt <= attemptsMax; attempt++) {
     while (!isUrgent && roster.view.change !== null && !client.over()) await client.sleep(lookMs);
-    const wish = client.over() ? null : wishFor(injection, roster.view, roster.spares, plan);
+    const wish = client.over() ? null : wishFor(order, roster.view, roster.spares, plan);
     if (wish === null) return;
-    if (attempt === 1) lose(cluster, injection);
+    if (attempt === 1) lose(cluster, order);
     client.tell('wishes', JSON.stringify(wish));
     const { result, error } = await ended(client.db.changeMembers(wish), refusals);
     client.tell('is told', error !== undefined ? `${error.code}: ${error.message}` : `epoch ${result?.view.epoch}`);
@@ -50,14 +48,14 @@ async function upgrade({ programs }: SimCluster, client: Client): Promise<void> 
 }
 
 /** Some machines that are given up have died; the others only seemed so, and run on. */
-function lose(cluster: SimCluster, { moment, on: [node], amount, lastsMs }: Injection): void {
-  if (node === undefined) return;
+function lose(cluster: SimCluster, { moment, on: [node], amount, lastsMs }: Order): void {
+  if (node === undefined || (moment !== 'dead' && moment !== 'replace-empty')) return;
   if (moment === 'replace-empty') cluster.roster.leavesDiskBehind(node);
   if (amount < 0.7) cluster.crash(node, 2 * lastsMs);
 }
 
 /** Null: the order makes no sense in this view. */
-function wishFor({ moment, on, amount }: Injection, view: FullView, spares: readonly string[], { replicasMin }: ChangesPlan): Wish | null {
+function wishFor({ moment, on, amount }: Order, view: FullView, spares: readonly string[], { replicasMin }: ChangesPlan): Wish | null {
   const random = new Random(String(amount));
   const ids = shapeOf(view).members.map(({ id }) => id);
   const [node = random.pick(ids)] = on;

@@ -4,14 +4,32 @@
  */
 import type { VersionedView } from '../../client/wire/full-view-codec.ts';
 import { fullViewOf, plainMember, whyRemoved, type FullView } from '../../client/wire/full-view.ts';
+import type { Placement } from '../../client/wire/placement.ts';
 import type { View } from '../../client/wire/view.ts';
 import type { ClusterConfig } from '../../node/config.ts';
-import type { SimCluster } from './cluster.ts';
-import type { Injection } from './faults/fault.ts';
 import { urlOf } from './plan/shape.ts';
+import type { Programs } from './programs.ts';
+import type { World } from './world.ts';
 
+interface Cluster {
+  readonly world: World;
+  readonly config: ClusterConfig;
+  readonly placement: Placement;
+  readonly programs: Programs;
+  /** Those that serve. */
+  readonly nodes: ReadonlyMap<string, unknown>;
+  readonly failures: string[];
+  start(id: string): void;
+  crash(id: string, downMs: number): void;
+  wipe(id: string): void;
+}
+
+/** An injection of faults/membership.ts. */
 export interface Order {
-  readonly injection: Injection;
+  readonly moment: string;
+  readonly on: readonly string[];
+  readonly amount: number;
+  readonly lastsMs: number;
   /** To be called when the cluster has agreed. */
   readonly accepted: () => void;
 }
@@ -36,11 +54,11 @@ export class Roster {
   spares: readonly string[];
   /** What operators have yet to do. */
   readonly orders: Order[] = [];
-  readonly #cluster: SimCluster;
+  readonly #cluster: Cluster;
   readonly #machines = new Map<string, Machine>();
   #newest: VersionedView | null = null;
 
-  constructor(cluster: SimCluster, founders: readonly string[], spares: readonly string[]) {
+  constructor(cluster: Cluster, founders: readonly string[], spares: readonly string[]) {
     this.#cluster = cluster;
     this.ids = [...founders];
     this.spares = spares;

@@ -74,6 +74,9 @@ export function readArguments(words: readonly string[]): Arguments | null {
   if (clash !== null) throw new UsageError(clash);
   const releases = mixtures.find((name) => name === values.release);
   if (releases !== values.release) throw new UsageError(`unknown release ${values.release}; there are ${mixtures.join(', ')}`);
+  if (releases === 'first' && wanted?.includes('membership') === true) {
+    throw new UsageError('the first release can’t change its members: take --release present or both');
+  }
   const nodes = values.nodes === undefined ? undefined : nodeCountOf(values.nodes);
   const subject = subjectOf(values);
   const task = values.trace ? 'trace' : values.shrink ? 'shrink' : 'judge';

@@ -11,11 +11,12 @@ const orders = {
   zones: 'change the zones',
   placement: 'change the placement',
   abort: 'take back the change that is under way',
-  dead: 'remove as dead',
   'replace-empty': 'give another address and an empty disk to',
+  dead: 'remove as dead',
 } as const;
 
 export type OrderKind = keyof typeof orders;
+export const orderKinds = Object.keys(orders) as OrderKind[];
 
 const harmless: readonly OrderKind[] = [
   'join', 'join', 'drain', 'drain', 'drain', 'replace', 'replicas', 'replicas', 'replicas', 'weight', 'zones', 'placement',
@@ -35,7 +36,7 @@ export const membership: Fault = {
     return { moment: random.pick(lossy), on: [random.pick(dispensable)], amount };
   },
   begin(site, injection) {
-    site.cluster.roster.orders.push({ injection, accepted: () => site.happens(injection) });
+    site.cluster.roster.orders.push({ ...injection, accepted: () => site.happens(injection) });
     return false;
   },
   words: ({ moment, on }) => `an operator is to ${orders[moment as OrderKind]} ${list(on)}`.trimEnd(),

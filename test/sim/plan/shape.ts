@@ -1,8 +1,15 @@
 /** What a simulated cluster is made of: its size and its settings, drawn so that every bound is met in minutes instead of months. */
 import type { Healing, Sizes, StoreSettings, Timing } from '../../../node/config.ts';
 import type { Random } from '../random.ts';
-import type { ChangesPlan } from './changes.ts';
 import type { ReleasesPlan } from './releases.ts';
+
+export interface ChangesPlan {
+  /** Machines that may join. They are numbered on from the founders. */
+  readonly spares: number;
+  readonly operators: number;
+  /** No operator asks for fewer, so that it is known beforehand how many nodes every group can do without. */
+  readonly replicasMin: number;
+}
 
 export interface ClusterShape {
   readonly nodes: number;

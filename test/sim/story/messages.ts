@@ -1,10 +1,12 @@
 /** Messages as a person would say them. */
 import { fieldsOf, type Fields } from '../../../client/wire/fields.ts';
 import { each } from '../../../client/wire/flat.ts';
+import { viewKey } from '../../../client/wire/full-view.ts';
 import { AbortReason, Tag, tagNames, Vote, type Message, type MessageOf, type Rejected } from '../../../client/wire/messages.ts';
 import { formatTxnId, type Key, type Value, type Version } from '../../../client/wire/transaction.ts';
 import { messagesIn } from '../frames.ts';
 import { body, decision, groups, key, operations, value, version } from './parts.ts';
+import { viewInWords } from './views.ts';
 
 type Claim = [node: string, disk: string, incarnation: number, rebornAt: number, nonce: number, isClear: number];
 type Leaf = [partition: number | null, leaf: number, above: Version | null, have: Uint8Array | null];
@@ -113,7 +115,18 @@ const clients: Says = {
   [Tag.resolve]: (fields) => `#${fields.request} ${formatTxnId(fields)}`,
 };
 
-const says: Says = { ...commit, ...healing, ...clients };
+const members: Says = {
+  [Tag.notice]: ({ key: name, version: at, value: bytes }) => (
+    name === viewKey && bytes !== null ? viewInWords(bytes) : `${key(name)}@${version(at)}`),
+  [Tag.view]: ({ view }) => String((view as { epoch: number }).epoch),
+  [Tag.viewIs]: ({ request, view }) => `#${request} ${viewInWords(view)}`,
+  [Tag.report]: ({ epoch, needs, copied, outOfSync, unsettled, blocked }) => {
+    const lists = Object.entries({ copied, 'out of sync': outOfSync, unsettled, blocked }).filter(([, { length }]) => length > 0);
+    return [`in epoch ${epoch}`, `needs ${needs}`, ...lists.map(([what, partitions]) => `${what} ${partitions.join(' ')}`)].join(', ');
+  },
+};
+
+const says: Says = { ...commit, ...healing, ...clients, ...members };
 
 /** They come all the time and tell nothing. */
 const chatter: ReadonlySet<Tag> = new Set([Tag.ping, Tag.pong]);

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { drawPlan, forgetful, type Plan } from '../../sim/plan/plan.ts';
 import { faults } from '../../sim/faults/registry.ts';
+import { machineIds } from '../../sim/plan/shape.ts';
 import { planInWords } from '../../sim/plan/words.ts';
 import { workloads } from '../../sim/workloads/registry.ts';
 
@@ -17,10 +18,10 @@ describe('a plan', () => {
 
   it('has its injections in order, within its time, of known classes, on hosts that there are', () => {
     for (const { injections, durationMs, shape, clients } of plans) {
-      const hosts = new Set([...Array.from({ length: shape.nodes }, (_, i) => `n${i + 1}`), ...clients.map(({ number }) => `c${number}`)]);
+      const hosts = new Set([...machineIds(shape), ...clients.map(({ number }) => `c${number}`)]);
       expect(injections.map(({ atMs }) => atMs)).toEqual(injections.map(({ atMs }) => atMs).sort((a, b) => a - b));
       const good = injections.filter(({ atMs, fault, on, against }) =>
-        atMs <= durationMs && faults.has(fault) && on.length > 0 && [...on, ...against].every((host) => hosts.has(host)) && !on.some((host) => against.includes(host)));
+        atMs <= durationMs && faults.has(fault) && (on.length > 0 || fault === 'membership') && [...on, ...against].every((host) => hosts.has(host)) && !on.some((host) => against.includes(host)));
       expect(good).toEqual(injections);
     }
   });
@@ -62,7 +63,7 @@ describe('a plan', () => {
   it('can be told in words, each fault with the hosts it is about', () => {
     const lines = plans.flatMap((plan: Plan) => planInWords(plan).filter((line) => line.startsWith('at ')).map((line, i) => ({ line, injection: plan.injections[i]! })));
     expect(lines.length).toBeGreaterThan(1_000);
-    const odd = lines.filter(({ line, injection: { fault, on } }) => /undefined|NaN|\[object/.test(line) || !(fault === 'crash-all' || line.includes(on[0] as string)));
+    const odd = lines.filter(({ line, injection: { fault, on } }) => /undefined|NaN|\[object/.test(line) || !(fault === 'crash-all' || line.includes(on[0] ?? 'an operator')));
     expect(odd).toEqual([]);
   });
 });

@@ -3,21 +3,25 @@
  *
  * - It neither votes nor answers in a group that it knew to have changed when it was asked.
  * - It tells a peer of a view before it asks it anything by that view.
+ * - It begins a transaction only in the groups that its client knew, for those the client will ask for the outcome.
  * - It has no tombstones collected in a partition whose earlier groups are still needed.
  * - A view by which it has voted, given evidence or reported is on its disk: it never goes by an older one again.
  */
 import { fieldsOf } from '../../../../client/wire/fields.ts';
 import { Tag, Vote } from '../../../../client/wire/messages.ts';
-import { formatTxnId, type Key } from '../../../../client/wire/transaction.ts';
+import { formatTxnId, type Key, type TxnId } from '../../../../client/wire/transaction.ts';
 import type { View } from '../../../../client/wire/view.ts';
 import { keysOf, type History } from '../history.ts';
 import type { Findings, Observed, Rule } from '../rule.ts';
+import type { Switch } from '../views.ts';
 
 export class EpochsAreKept implements Rule {
   readonly #findings: Findings;
   readonly #history: History;
   /** By process and question, the epoch that it had told when it was asked. */
   readonly #whenAsked = new Map<string, number>();
+  /** By the coordinator's process and the number, the epoch of the client. */
+  readonly #requested = new Map<string, number>();
   /** By node, the newest epoch that must be on its disk. */
   readonly #durable = new Map<string, number>();
 
@@ -29,6 +33,7 @@ export class EpochsAreKept implements Rule {
 
   received({ from, process, message }: Observed): void {
     const { views } = this.#history;
+    if (message[0] === Tag.commit) this.#requested.set(`${process} ${fieldsOf(message).number}`, fieldsOf(message).epoch);
     if (views.newest === null) return;
     if (message[0] === Tag.prepare) this.#whenAsked.set(`${process} ${formatTxnId(fieldsOf(message))}`, views.toldBy(process));
     if (message[0] === Tag.vouch) this.#whenAsked.set(`${process} ${from} vouch ${fieldsOf(message).request}`, views.toldBy(process));
@@ -46,6 +51,7 @@ export class EpochsAreKept implements Rule {
       case Tag.confirm: {
         const { epoch } = fieldsOf(message);
         if (epoch > views.toldBy(process, to)) this.#broken(`${from} asks ${to} by epoch ${epoch}, and has not told it of that view`);
+        if (message[0] === Tag.prepare) this.#checkBeginning(process, fieldsOf(message));
         return;
       }
       case Tag.vote: {
@@ -78,12 +84,25 @@ export class EpochsAreKept implements Rule {
     }
   }
 
-  #checkGroups({ from, process }: Observed, question: string, keys: readonly Key[], epoch: number, what: string): void {
+  #checkBeginning(process: string, id: TxnId): void {
+    const transaction = this.#history.transaction(id);
+    const { name, epoch, others } = transaction;
+    const known = this.#requested.get(`${process} ${id.number}`) ?? epoch;
+    // The keys of a batch are those of several clients.
+    const moved = others.length === 0 ? this.#moveBetween(known, epoch, keysOf(transaction)) : undefined;
+    if (moved !== undefined) this.#broken(`${name} begins, and partition ${moved.partition} has moved since its client's epoch ${known}`);
+  }
+
+  #moveBetween(since: number, upTo: number, keys: readonly Key[]): Switch | undefined {
     const { views, placement } = this.#history;
+    return keys.flatMap((key) => views.switchesOf(placement.partitionOf(key))).find(({ epoch }) => epoch > since && epoch <= upTo);
+  }
+
+  #checkGroups({ from, process }: Observed, question: string, keys: readonly Key[], epoch: number, what: string): void {
     const known = this.#whenAsked.get(`${process} ${question}`) ?? 1;
     if (known <= epoch) return;
     const own = keys.filter((key) => this.#history.isReplica(from, key, epoch));
-    const moved = own.flatMap((key) => views.switchesOf(placement.partitionOf(key))).find((at) => at.epoch > epoch && at.epoch <= known);
+    const moved = this.#moveBetween(epoch, known, own);
     if (moved === undefined) return;
     this.#broken(`${from} ${what} by epoch ${epoch}, and knew that partition ${moved.partition} has moved in epoch ${moved.epoch}`);
   }
