@@ -8,6 +8,7 @@ import { withNodes } from './nearby.ts';
 import { Numbers } from './numbers.ts';
 import { Router, type ClientStats } from './routing.ts';
 import { planFor, type ChangePlan } from './admin/change-plan.ts';
+import { waitForChange, type WaitForChangeOptions } from './admin/change-wait.ts';
 import { newestView, propose } from './admin/members.ts';
 import type { Wish } from './admin/wish.ts';
 import { InquiryCall } from './admin/inquiry.ts';
@@ -19,7 +20,7 @@ import { decodeOf, encodeFor } from './stored.ts';
 import {
   RestartAndWait, restartOrder, type RestartAndWaitOptions, type Restarted, type RestartOrder,
 } from './admin/restart-and-wait.ts';
-import { statusInquiry, type NodeStatus } from './admin/status.ts';
+import { statusOfMembers, type NodeStatus } from './admin/status.ts';
 import { GetCall, WriteCall, type Written } from './single.ts';
 import { explainInquiry, recentInquiry, storyOf, summariesOf, type Story, type TransactionSummary } from './admin/trace.ts';
 import { parseTransaction } from './admin/transaction-name.ts';
@@ -29,6 +30,7 @@ import { entryOf, type Transaction, type VersionedValue } from './transaction.ts
 import { TransactionRun } from './transaction-run.ts';
 import type { Call } from './call.ts';
 import type { VersionedView } from './wire/full-view-codec.ts';
+import type { FullView } from './wire/full-view.ts';
 import { realEnvironment } from './wire/real-environment.ts';
 import { sameInAllCopies } from './wire/same-class.ts';
 
@@ -74,6 +76,8 @@ export class Database {
 
   readonly #router: Router;
   readonly #numbers: Numbers;
+  /** The epoch of this handle's last change of members: a node that has not heard of it yet does not end the waiting for it. */
+  #proposedAt = 0;
 
   /** Made by `connect`. */
   constructor(router: Router) {
@@ -139,7 +143,7 @@ export class Database {
 
   /** What every node says of itself. Nodes that don't answer within the timeout are told as `reachable: false`. */
   status(options?: OperationOptions): Promise<NodeStatus[]> {
-    return begin(() => new InquiryCall(this.#router, options, statusInquiry));
+    return statusOfMembers(this.#router, options);
   }
 
   /**
@@ -263,7 +267,14 @@ export class Database {
    */
   async changeMembers(change: ChangePlan | Wish, options?: OperationOptions): Promise<VersionedView> {
     const { proposal } = 'proposal' in change ? change : await this.planChange(change, options);
-    return propose(this.#router, proposal, options);
+    const begun = await propose(this.#router, proposal, options);
+    this.#proposedAt = begun.view.proposedAt;
+    return begun;
+  }
+
+  /** Resolves to the view when no change of members is under way any more, however long that takes. It may have been taken back. */
+  waitForChange(options: WaitForChangeOptions = {}): Promise<FullView> {
+    return waitForChange(this.#router, options, Math.max(this.#proposedAt, this.#router.epoch));
   }
 
   /** Counts of all writes and transactions through this handle so far. */

@@ -5,6 +5,7 @@ export type { Key, KeyPart } from './keys.ts';
 export type { ConnectOptions, OperationOptions, TransactionOptions, WriteOptions } from './options.ts';
 export type { NodeRecoveryPoints, RecoveryPoint } from './admin/recovery-points.ts';
 export type { ChangePlan, NodePlan } from './admin/change-plan.ts';
+export type { ChangeProgress, WaitForChangeOptions } from './admin/change-wait.ts';
 export type { Newcomer, ShapeWish, Wish } from './admin/wish.ts';
 export type { ChangeStatus } from './wire/change-status.ts';
 export type { FullMember, FullView } from './wire/full-view.ts';

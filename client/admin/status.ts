@@ -1,9 +1,11 @@
 /** What every node says of itself. */
+import type { OperationOptions } from '../options.ts';
+import type { Router } from '../routing.ts';
 import type { ChangeStatus } from '../wire/change-status.ts';
 import { fieldsOf } from '../wire/fields.ts';
 import { Tag } from '../wire/messages.ts';
 import type { Work } from '../wire/work.ts';
-import type { Inquiry, Member } from './inquiry.ts';
+import { InquiryCall, type Inquiry, type Member } from './inquiry.ts';
 
 /** What its program can do, and what it knows of the others. */
 export interface NodeLevel {
@@ -27,6 +29,8 @@ export interface NodeStatus extends Member {
   readonly level?: NodeLevel;
   /** Work of its own that takes long. */
   readonly progress?: readonly Work[];
+  /** What its rows take, roughly. */
+  readonly dataBytes?: number;
   /** Its part in changes of members. */
   readonly membership?: ChangeStatus;
   /** What the node tells: see its own description of its status. */
@@ -42,3 +46,15 @@ export const statusInquiry: Inquiry<NodeStatus> = {
   },
   silent: (node, reason) => ({ ...node, reachable: false, reason }),
 };
+
+/** Without those that were removed as dead: the view names them for a while yet, but nobody is to miss them. */
+export async function statusOfMembers(router: Router, options: OperationOptions | undefined): Promise<NodeStatus[]> {
+  const nodes = await new InquiryCall(router, options, statusInquiry).begin();
+  const states = newestOf(nodes)?.members;
+  return nodes.filter(({ id }) => states?.[id] !== 'dead');
+}
+
+/** What the node with the newest view says of the members. */
+export function newestOf(nodes: readonly NodeStatus[]): ChangeStatus | undefined {
+  return nodes.filter(({ membership }) => membership !== undefined).sort((a, b) => Number(b['epoch']) - Number(a['epoch']))[0]?.membership;
+}

@@ -1,9 +1,9 @@
 /** What an operator wants of the members, and the shape that the cluster has afterwards. */
 import { boundedInteger, invalid, refuseUnknown } from '../options.ts';
 import { DtpError } from '../wire/errors.ts';
-import { shapeOf, type FullView, type Shape } from '../wire/full-view.ts';
+import { shapeOf, type FullMember, type FullView, type Shape } from '../wire/full-view.ts';
 import { limits } from '../wire/limits.ts';
-import { nodeIdPattern, validateView } from '../wire/view-check.ts';
+import { validateView } from '../wire/view-check.ts';
 import type { Member, PlacementKind } from '../wire/view.ts';
 
 export type Wish = ShapeWish | { readonly replace: string; readonly url: string } | { readonly abort: true };
@@ -99,8 +99,8 @@ function checkWish(wish: ShapeWish): void {
 }
 
 function checkNewcomer(view: FullView, { id, url }: Newcomer): void {
-  if (!isName(id) || !nodeIdPattern.test(id)) {
-    throw invalid('id', `up to ${limits.nameLengthMax} letters, digits, dots, hyphens and underscores`, id);
+  if (!isName(id)) {
+    throw invalid('id', `up to ${limits.nameLengthMax} letters, digits and hyphens`, id);
   }
   const known = view.members.find((member) => member.id === id && member.state !== 'dead');
   if (known !== undefined) {
@@ -115,7 +115,7 @@ function checked({ cluster, partitions }: FullView, shape: Shape): Shape {
   for (const { id, weight, zone } of members) {
     const isWeight = typeof weight === 'number' && weight >= memberWeightMin && weight <= memberWeightMax;
     if (!isWeight) throw invalid(`the weight of ${id}`, `a number from ${memberWeightMin} to ${memberWeightMax}`, weight);
-    if (zone !== null && !isName(zone)) throw invalid(`the zone of ${id}`, `a name of 1 to ${nameLengthMax} characters`, zone);
+    if (zone !== null && !isName(zone)) throw invalid(`the zone of ${id}`, `up to ${nameLengthMax} letters, digits and hyphens`, zone);
   }
   if (length === 0) throw refusal('No member would be left.', 'Let another node join first (dtp node --join).');
   if (length > membersMax) throw refusal(`A cluster has ${membersMax} members at most.`, 'Drain another node first (dtp drain).');
@@ -130,6 +130,22 @@ function checked({ cluster, partitions }: FullView, shape: Shape): Shape {
   return shape;
 }
 
+/** As a configuration may have it. */
 function isName(value: unknown): boolean {
-  return typeof value === 'string' && value.length > 0 && value.length <= limits.nameLengthMax;
+  return typeof value === 'string' && /^[a-z0-9][a-z0-9-]*$/i.test(value) && value.length <= limits.nameLengthMax;
+}
+
+/** Whether the cluster is as wished, or on its way there: then there is nothing to propose. */
+export function isGranted(view: FullView, wish: Wish): boolean {
+  const memberOf = (id: string): FullMember | undefined => view.members.find((member) => member.id === id);
+  if ('abort' in wish) return view.change?.isReturn === true;
+  if ('replace' in wish) return memberOf(wish.replace)?.url === wish.url && memberOf(wish.replace)?.formerUrls.length !== 0;
+  const { join = [], drain = [], dead = [], replicas = view.replicationFactor, weights = {}, zones = {} } = wish;
+  const { members, placement } = shapeOf(view);
+  const isOut = (id: string): boolean => memberOf(id)?.state === 'dead' || view.gone.some((each) => each.id === id);
+  return replicas === view.replicationFactor && ((wish.placement ?? placement) === placement || replicas === members.length)
+    && join.every(({ id, url }) => members.some((member) => member.id === id && member.url === url))
+    && dead.every(isOut) && drain.every((id) => isOut(id) || memberOf(id)?.state === 'leaving')
+    && Object.entries(weights).every(([id, weight]) => memberOf(id)?.weight === weight)
+    && Object.entries(zones).every(([id, zone]) => memberOf(id)?.zone === zone);
 }

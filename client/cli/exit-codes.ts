@@ -95,6 +95,12 @@ const withCluster: Partial<Record<Ending, string>> = {
   refused: 'refused: other nodes than those meant, or another version',
 };
 
+const ofChanges: Partial<Record<Ending, string>> = {
+  aborted: 'nothing was done: the answer was no, or the time was up',
+  unknown: 'unknown whether the change has begun: give the command again',
+  refused: 'refused, with the reason; or somebody has taken the change back',
+};
+
 /** What else a command tells by its exit code, or more exactly. */
 const ofCommands: Readonly<Record<string, Partial<Record<Ending, string>>>> = {
   init: { refused: 'there is a configuration already' },
@@ -109,6 +115,7 @@ const ofCommands: Readonly<Record<string, Partial<Record<Ending, string>>>> = {
     unknown: 'a node was asked, and has not come back',
   },
   upgrade: { absent: 'a node does not answer', refused: `${withCluster.refused}; or with --finish: a node is in the way` },
+  drain: ofChanges, replace: ofChanges, change: ofChanges, 'abort-change': ofChanges,
   explain: { absent: 'nothing is known of the transaction' },
 };
 

@@ -11,6 +11,7 @@ import type { Ending } from './exit-codes.ts';
 import { registerExplain } from './explain.ts';
 import { registerGet } from './get.ts';
 import { registerInit } from './init.ts';
+import { registerMembers } from './members.ts';
 import { registerNode } from './node.ts';
 import { guardOutput } from './output.ts';
 import { registerResolve } from './resolve.ts';
@@ -81,6 +82,7 @@ registerCheckpoint(program, terminal, finish);
 registerRestore(program, terminal, finish);
 registerRestart(program, terminal, finish);
 registerUpgrade(program, terminal, finish);
+registerMembers(program, terminal, finish);
 registerExplain(program, terminal, finish);
 
 try {

@@ -1,6 +1,7 @@
 /** What `dtp status` shows of what the nodes tell: tables for all of them, and a line for whatever an operator should know of. */
 import { upgradeIn } from '../index.ts';
 import type { NodeRelease, NodeStatus } from '../index.ts';
+import { describeChange, describeDifferences } from './change-text.ts';
 import { formatDate } from './dates.ts';
 import { duration } from './duration.ts';
 import { table, widthOf, wrap, type Look } from './terminal.ts';
@@ -10,7 +11,7 @@ export const columnsHelp = `
 Columns:
   state                up; healing: it has forgotten something and learns it again from the others, and takes no part in
                        votes and reads of those partitions until then; disk: its table takes no writes, and it goes on
-                       while there is room beside it; no votes: its disk takes no writes; down
+                       while there is room beside it; no votes: its disk takes no writes; leaving: dtp drain; down
   life                 counts its starts, from a number that its disk began with; it jumps when the disk was lost, or restored
   primary, replica     partitions that it is the first replica of, and another replica of
   behind               partitions in which it was last seen to differ from another replica
@@ -59,6 +60,7 @@ const transactionColumns: readonly Column[] = [
 function stateOf(node: NodeStatus): ['red' | 'yellow' | 'green', string] {
   if (!node.reachable) return ['red', 'down'];
   if (diskFaultOf(node) !== null) return isRefusing(node) ? ['red', 'no votes'] : ['yellow', 'disk'];
+  if (node.membership?.members[node.id] === 'leaving') return ['yellow', 'leaving'];
   return typeof dig(node, ['doubtful', 'partitions']) === 'number' ? ['yellow', 'healing'] : ['green', 'up'];
 }
 
@@ -67,10 +69,12 @@ const remarks: readonly ((nodes: readonly NodeStatus[]) => string[])[] = [
   (nodes) => nodes.filter(({ reachable }) => !reachable).map(({ id, reason }) => `${id} does not answer: ${reason ?? 'no reason is known'}`),
   (nodes) => nodes.flatMap((node) => (diskFaultOf(node) === null ? [] : [`${node.id} ${isRefusing(node) ? 'takes no part in votes' : 'goes on as long as its memory and its journal have room'}: ${diskFaultOf(node)}`])),
   describeGaps,
+  describeChange,
   describeEpochs,
   (nodes) => nodes.flatMap(describeOutOfSync),
   describeBlocked,
   (nodes) => describeUpgrade(upgradeIn(nodes)).map((line) => `${line}; dtp upgrade tells more`),
+  describeDifferences,
 ];
 
 export function describeStatus(nodes: readonly NodeStatus[], look: Look): string[] {

@@ -52,6 +52,8 @@ export interface Change {
   readonly to: Goal;
   /** How many moves there were to make when it was proposed. */
   readonly moves: number;
+  /** It takes another one back. */
+  readonly isReturn?: true;
 }
 
 /** Its replication factor, weights, zones and placement are those of the goal; `replicas` says where partitions are now. */

@@ -83,7 +83,7 @@ function withGoal(view: FullView, { goal: told, dead: toldDead, isReturn }: Goal
   const from = view.change === null || isReturn === true ? shapeOf(view) : view.change.from;
   return {
     ...view, members, replicas: listOf(members, groupsIn(view)), replicationFactor: goal.replicationFactor, placement: goal.placement,
-    change: { from, to: goal, moves: movesTo(goal, view) },
+    change: { from, to: goal, moves: movesTo(goal, view), ...(isReturn === true && { isReturn }) },
   };
 }
 

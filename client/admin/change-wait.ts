@@ -1,0 +1,59 @@
+/** Looks on while the cluster changes its members. Nothing depends on it, so it outlasts whatever outage there is. */
+import { refuseUnknown } from '../options.ts';
+import { pause } from '../retry.ts';
+import type { Router } from '../routing.ts';
+import { DtpError } from '../wire/errors.ts';
+import type { FullView } from '../wire/full-view.ts';
+import { newestView } from './members.ts';
+import { newestOf, statusOfMembers, type NodeStatus } from './status.ts';
+
+export interface WaitForChangeOptions {
+  /** Also until these members, which leave, are needed no more. */
+  readonly gone?: readonly string[] | undefined;
+  readonly onProgress?: ((progress: ChangeProgress) => void) | undefined;
+  /** Ends the waiting, not the change. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+export interface ChangeProgress {
+  /** Of replicas; null when all are in place. */
+  readonly moves: { readonly done: number; readonly total: number } | null;
+  /** Who or what, in words. */
+  readonly waitsFor: readonly string[];
+}
+
+const optionNames: Record<keyof WaitForChangeOptions, true> = { gone: true, onProgress: true, signal: true };
+const lookIntervalMs = 250;
+const answerMs = 2_000;
+
+export async function waitForChange(router: Router, options: WaitForChangeOptions, epochMin: number): Promise<FullView> {
+  refuseUnknown(options, optionNames, 'the options of waitForChange');
+  const { gone = [], onProgress, signal } = options;
+  const isOver = ({ epoch, change, members }: FullView): boolean => (
+    epoch >= epochMin && change === null && members.every(({ id, state }) => state === 'in' || !gone.includes(id)));
+  for (let moves: ChangeProgress['moves'] = null; ; await pause(router.environment, lookIntervalMs)) {
+    const nodes = await statusOfMembers(router, { timeoutMs: answerMs, signal });
+    const progress: ChangeProgress = progressIn(nodes) ?? { moves, waitsFor: ['an answer of any node'] };
+    moves = progress.moves;
+    // Views are large: one is fetched only when it may be the last.
+    if (moves === null && gone.every((id) => newestOf(nodes)?.members[id] === undefined)) {
+      const told = await newestView(router, { timeoutMs: answerMs, signal }).catch((error: unknown) => {
+        if (!(error instanceof DtpError) || !error.retryable) throw error;
+      });
+      if (told !== undefined && isOver(told.view)) return told.view;
+    }
+    onProgress?.(progress);
+  }
+}
+
+/** Null if no node tells. */
+export function progressIn(nodes: readonly NodeStatus[]): ChangeProgress | null {
+  const newest = newestOf(nodes);
+  if (newest === undefined) return null;
+  const { moves } = newest;
+  const silent = nodes.filter(({ reachable }) => !reachable).map(({ id }) => `${id}, which does not answer`);
+  return {
+    moves: moves && { done: Math.max(0, moves.total - moves.left - moves.unsettled), total: moves.total },
+    waitsFor: newestOf(nodes.filter(({ membership }) => membership?.isSteward))?.waitsFor ?? silent,
+  };
+}

@@ -1,0 +1,58 @@
+/** Refuses changes that are lawful, but unwise or bound to stand still with the nodes as they are at this moment. */
+import { isSameShape } from '../admin/goal.ts';
+import { refusal } from '../admin/wish.ts';
+import { upgradeIn, type ChangePlan, type NodeStatus, type Wish } from '../index.ts';
+import { levelOfChanges, shapeOf } from '../wire/full-view.ts';
+
+/** @throws DtpError `change-refused`. */
+export function checkChange(wish: Wish, plan: ChangePlan, nodes: readonly NodeStatus[]): void {
+  checkCluster(plan, nodes);
+  if ('abort' in wish && isSameShape(plan.shape, shapeOf(plan.view))) {
+    throw refusal('There is nothing to take back: who is removed as dead stays so.', 'Let the change end; dtp status says how far it is.');
+  }
+  if ('abort' in wish || 'replace' in wish) return;
+  for (const { id, reachable, reason } of nodes) {
+    // It may be only this machine that does not reach it.
+    const witness = nodes.find(({ peers }) => (peers as Peer[] | undefined)?.some((peer) => peer.id === id && peer.up));
+    const isAlive = reachable || witness !== undefined;
+    if (wish.dead?.includes(id) === true && isAlive) {
+      throw refusal(
+        `Node ${id} is not dead: ${reachable ? 'it answers' : `${witness?.id} is connected to it`}.`,
+        `Let it hand over its partitions: dtp drain ${id}. Or stop it first.`,
+      );
+    }
+    if (wish.drain?.includes(id) === true && !isAlive) {
+      throw refusal(
+        `Node ${id} can’t hand over its partitions, for it does not answer: ${reason ?? 'no reason is known'}.`,
+        `Start it. If it will never come back: dtp drain ${id} --dead.`,
+      );
+    }
+  }
+}
+
+interface Peer {
+  readonly id: string;
+  readonly up: boolean;
+}
+
+/** A cluster that has changed before has passed this. */
+function checkCluster({ view }: ChangePlan, nodes: readonly NodeStatus[]): void {
+  if (view.epoch > 1) return;
+  const { level, heldBackBy, risesInMs } = upgradeIn(nodes);
+  if (level === null || level >= levelOfChanges || risesInMs === 0) return;
+  const unfounded = nodes.filter(({ founded }) => founded === false).map(({ id }) => id);
+  if (unfounded.length > 0) {
+    throw refusal(
+      `The cluster is not founded yet: not all nodes have been met by ${unfounded.join(', ')}.`,
+      'Start all nodes of the configuration once; dtp status says who is missing.',
+    );
+  }
+  const first = heldBackBy.length === 0 ? 'Finish it' : `Start this version on ${heldBackBy.join(', ')}, then finish it`;
+  throw refusal('Members can’t change before the upgrade of the cluster is finished.', `${first}: dtp upgrade --finish.`);
+}
+
+/** In sentences, for a plan. */
+export function absencesIn({ proposal, shape }: ChangePlan, nodes: readonly NodeStatus[]): string[] {
+  const absent = nodes.filter(({ id, reachable }) => !reachable && 'goal' in proposal && shape.members.some((member) => member.id === id));
+  return absent.map(({ id }) => `${id} does not answer: the change will wait for it.`);
+}
