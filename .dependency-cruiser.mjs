@@ -44,7 +44,7 @@ room('commit', '^node/commit/(?!core[.]ts$)[^/]+$', ...logic);
 room('protocols', '^node/commit/protocols/', ...logic, 'commit');
 const replica = [...logic, 'commit', 'protocols', 'replica'];
 room('replica', '^node/commit/replica/', ...replica.slice(0, -1));
-room('rejoin', '^node/rejoin/', ...replica);
+room('rejoin', '^node/rejoin/', ...replica, 'anti-entropy');
 room('recovery', '^node/commit/recovery/', ...replica);
 room('reads', '^node/commit/reads/', ...replica, 'recovery');
 room('coordinator', '^node/commit/coordinator/', ...replica, 'recovery', 'reads');
@@ -53,8 +53,9 @@ room('commit/core', '^node/commit/core[.]ts$', ...replica, 'recovery', 'coordina
 const coordinator = [...replica, 'recovery', 'reads', 'coordinator', 'commit/core'];
 // It looks into all of them.
 room('reserved', '^node/reserved/', ...coordinator);
-room('status', '^node/admin/status[.]ts$', ...coordinator, 'anti-entropy', 'clients', 'reserved');
-const all = [...coordinator, 'reserved', 'admin', 'status', 'anti-entropy', 'rejoin', 'http', 'clients'];
+room('moves', '^node/moves/', ...coordinator, 'reserved', 'rejoin', 'anti-entropy');
+room('status', '^node/admin/status[.]ts$', ...coordinator, 'anti-entropy', 'clients', 'reserved', 'moves');
+const all = [...coordinator, 'reserved', 'moves', 'admin', 'status', 'anti-entropy', 'rejoin', 'http', 'clients'];
 room('node', '^node/(?!(config|invariant|main|start-faults|restore-command)[.]ts$)[^/]+$', ...all);
 room('main', '^node/(main|start-faults|restore-command)[.]ts$', ...logic, 'node', 'admin', 'http', 'claims', 'client/config');
 

@@ -191,6 +191,7 @@ export class Commit implements Exchange {
     this.#stage = 'routing';
     this.#txn = null;
     if (remedy === 'final') return this.#committer.commitFails(errorOf(answer));
+    if (remedy === 'refresh' && this.#router.epoch > this.#epoch) return this.#route(null); // The view has come before the answer.
     if (remedy === 'refresh') this.#router.refreshView(peer);
     if (fieldsOf(answer).code === 'deadline-exceeded' && isTooLate(this.#router, this.#committer)) return; // The caller's deadline is next.
     this.#later(() => this.#route(remedy === 'elsewhere' ? peer : null));

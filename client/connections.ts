@@ -1,6 +1,6 @@
 /**
  * A session with every member of the cluster, opened ahead of need so that the loss of one costs no more than sending elsewhere,
- * and the view, learned from whichever node welcomes us.
+ * and the view, learned from whichever node tells a newer one.
  *
  * A dead node is recognised by its session (liveness.ts), not here: a member is live if its session is open.
  */
@@ -105,7 +105,7 @@ export class Connections {
     this.#refresh = Session.dial(this.#background, line.link.url, hello, linkDefaults, {
       judge: (welcome) => this.#judge(welcome, peer.id),
       opened: (session) => {
-        this.#learn(session.welcome);
+        this.#learn(peer.id, fieldsOf(session.welcome).view);
         session.close('the view was all that was wanted');
       },
       received: () => {},
@@ -137,7 +137,8 @@ export class Connections {
     this.#lines.add(new Line(peer, (line) => new Link(this.#background, url, hello(line), linkDefaults, {
       judge: (welcome) => this.#judge(welcome, line.peer?.id ?? null),
       up: (_link, session) => this.#up(line, session),
-      received: (_session, message) => {
+      received: (session, message) => {
+        if (message[0] === Tag.view) return this.#follow(line, session, fieldsOf(message).view);
         if (message[0] === Tag.lead || message[0] === Tag.gather) this.#handlers.advised(message);
         if (message[0] !== Tag.lead) line.peer?.received(message);
       },
@@ -160,7 +161,7 @@ export class Connections {
 
   #up(line: Line, session: Session): void {
     line.failure = null;
-    line.view = this.#learn(session.welcome);
+    line.view = this.#learn(fieldsOf(session.welcome).nodeId, fieldsOf(session.welcome).view);
     if (this.#lines.has(line)) this.#claim(line, session);
     if (!this.#lines.has(line)) return; // Its node has left, or is reached by another link.
     this.#followMost();
@@ -182,14 +183,20 @@ export class Connections {
     this.#handlers.changed();
   }
 
-  /** Takes over the view that a node welcomed us with, if it is newer than ours, and in any case the addresses in it. */
-  #learn(welcome: Welcome): View | null {
-    const { clusterId, nodeId, view: told } = fieldsOf(welcome);
+  /** A node has adopted another view. A member that was not there may be by now, and have partitions. */
+  #follow(line: Line, session: Session, told: unknown): void {
+    const before = this.#placement;
+    line.view = this.#learn(fieldsOf(session.welcome).nodeId, told);
+    if (this.#placement !== before) for (const { link } of this.#lines) link.hurry();
+  }
+
+  /** Takes over the view that a node has told, if it is newer than ours, and in any case the addresses in it. */
+  #learn(nodeId: string, told: unknown): View | null {
     const view = validateView(told);
     if (typeof view === 'string') return null;
     this.#addresses.told(nodeId, view);
     if (this.#placement !== null && view.epoch <= this.#placement.view.epoch) return view;
-    this.#cluster = clusterId;
+    this.#cluster = view.cluster;
     this.#placement = new Placement(view);
     const urls = new Map(view.members.map(({ id, url }) => [id, url]));
     for (const line of this.#lines) if (line.peer !== null && !urls.has(line.peer.id)) this.#drop(line, 'it is no member any more');

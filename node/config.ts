@@ -201,6 +201,8 @@ export interface ClusterConfig {
   readonly view: View;
   /** A later one, that a member has told: for a disk that is empty, or has none and does not fit the first. */
   readonly toldView?: VersionedView;
+  /** What the file says, where that is not `view`; null if there is no file. */
+  readonly writtenView?: View | null;
   /** Where nodes listen that don't at the address that others dial, by their ids. */
   readonly listen?: ReadonlyMap<string, string>;
   /** As it stands in the file. */

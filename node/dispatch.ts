@@ -3,6 +3,7 @@
  * the passing of time. The parts that decide transactions hear it by way of the commit core (commit/core.ts).
  */
 import { DtpError } from '../client/wire/errors.ts';
+import { viewKey } from '../client/wire/full-view.ts';
 import { limits } from '../client/wire/limits.ts';
 import { Tag, type Message, type MessageOf } from '../client/wire/messages.ts';
 import type { SessionMessage } from '../client/wire/session.ts';
@@ -24,19 +25,22 @@ type PeerHandlers = { readonly [K in Tag]?: (from: string, message: MessageOf<K>
 type ClientHandlers = { readonly [K in Tag]?: (client: Caller, message: MessageOf<K>) => void };
 type Handler<From> = (from: From, message: Message) => void;
 
-const ofRejoin = ({ closedIncarnations, peerIdentities, resync, resyncAnswers }: Parts): PeerHandlers => ({
+const ofRejoin = ({ closedIncarnations, peerIdentities, resync, resyncAnswers, exchange }: Parts): PeerHandlers => ({
   [Tag.claims]: (from, message) => {
     closedIncarnations.onClaims(from, message);
     peerIdentities.onClaims(from, message);
   },
   [Tag.vouch]: (from, message) => resyncAnswers.onVouch(from, message),
   [Tag.fenced]: (from, message) => resync.onFenced(from, message),
-  [Tag.drained]: (from, message) => resync.onDrained(from, message),
+  [Tag.drained]: (from, message) => {
+    resync.onDrained(from, message);
+    if (resync.nextErrand() !== null) exchange.tick();
+  },
   [Tag.attest]: (from, message) => resyncAnswers.onAttest(from, message),
   [Tag.attested]: (from, message) => resync.onAttested(from, message),
 });
 
-const ofMembership = ({ levels, notices, peers, commits }: Parts): PeerHandlers => ({
+const ofMembership = ({ levels, notices, views, steward, peers, commits }: Parts): PeerHandlers => ({
   [Tag.stopping]: (from) => {
     peers.leaves(from);
     commits.peerDown();
@@ -44,7 +48,12 @@ const ofMembership = ({ levels, notices, peers, commits }: Parts): PeerHandlers 
   },
   [Tag.farewell]: (from) => peers.onFarewell(from),
   [Tag.holding]: (from, message) => notices.onHolding(from, message),
-  [Tag.notice]: (from, message) => notices.onNotice(from, message),
+  [Tag.notice]: (from, message) => {
+    const [, key, version, value] = message;
+    if (key !== viewKey) notices.onNotice(from, message);
+    else if (value !== null) views.learn(version, value);
+  },
+  [Tag.report]: (from, message) => steward.onReport(from, message),
   [Tag.raised]: (from, [, level]) => levels.onRaised(from, level),
 });
 
@@ -92,13 +101,16 @@ const ofClients = ({ clientReads, commits, resolver }: Parts): ClientHandlers =>
 });
 
 const ofOperators = (
-  { core: { operatorDecision }, audits, auditRelay, recoveryPoints, status, levels }: Parts, trace: TraceRecorder, restart: () => void,
+  { core: { operatorDecision }, audits, auditRelay, recoveryPoints, status, levels, proposals }: Parts, trace: TraceRecorder,
+  restart: () => void,
 ): ClientHandlers => ({
   [Tag.restart]: (client, [, request]) => {
     client.send([Tag.statusIs, request, status.report]);
     restart();
   },
   [Tag.raiseLevel]: (client, [, request]) => levels.finish(() => client.send([Tag.statusIs, request, status.report])),
+  [Tag.viewWanted]: (client, message) => proposals.onViewWanted(client, message),
+  [Tag.propose]: (client, message) => proposals.onPropose(client, message),
   [Tag.settle]: (client, message) => operatorDecision.onSettle(client, message),
   [Tag.status]: (client, [, request]) => client.send([Tag.statusIs, request, status.report]),
   [Tag.explain]: (client, [, request, node, incarnation, number]) => (
@@ -175,7 +187,18 @@ export class Dispatch implements PeerListener {
   }
 
   met(node: string, identity: NodeIdentity): void {
-    this.#parts.peerIdentities.met(node, identity);
+    const { views: { notice }, peers, peerIdentities } = this.#parts;
+    // Before anything that is said in it.
+    if (notice !== null) peers.send(node, notice);
+    peerIdentities.met(node, identity);
+  }
+
+  /** The topology has adopted another view. */
+  viewChanged(): void {
+    const { bootstrap, guest, exchange, reads, resyncAnswers, resync, commits, peers, core, collection, scrub, leftovers } = this.#parts;
+    bootstrap.lookAtView();
+    const parts = [guest, reads, resyncAnswers, resync, exchange, commits, peers, core, collection, scrub, leftovers];
+    for (const part of parts) part.viewChanged();
   }
 
   peerUp(node: string): void {
@@ -195,14 +218,16 @@ export class Dispatch implements PeerListener {
     resync.peerDown(node);
     resyncAnswers.peerDown(node);
     this.#parts.auditRelay.peerDown(node);
+    this.#parts.steward.peerDown(node);
   }
 
   tick(): void {
     const { core, reads, commits, resolver, resyncAnswers, resync, pacer, exchange, collection, scrub, levels, line } = this.#parts;
     const parts = [levels, line, core, reads, commits, resolver, resyncAnswers, resync, pacer, exchange, collection, scrub];
     for (const part of parts) part.tick();
-    this.#parts.gathering.tick();
-    this.#parts.peers.sayFarewells(commits);
+    const { gathering, peers, views, reporter, steward, leftovers } = this.#parts;
+    for (const part of [gathering, peers, views, reporter, steward, leftovers]) part.tick();
+    peers.sayFarewells(commits);
     const { store, tickIntervalMs } = this.#options;
     store.flush();
     this.#ticks++;

@@ -5,20 +5,24 @@
  * Every entrance from outside (a message, a timer, a session that opens or ends, a finished write) runs inside
  * `loopback.during`, so that what a part says to its own node is handled when that part is done.
  */
-import type { VersionedView } from '../client/wire/full-view-codec.ts';
-import { viewInHello } from '../client/wire/greeting.ts';
-import type { Hello } from '../client/wire/messages.ts';
+import { encodeView, type VersionedView } from '../client/wire/full-view-codec.ts';
+import { whyRemoved } from '../client/wire/full-view.ts';
+import { namesInHello } from '../client/wire/greeting.ts';
+import { Tag, type Hello } from '../client/wire/messages.ts';
 import { partitionOf } from '../client/wire/placement.ts';
 import { protocolNumber } from '../client/wire/protocols.ts';
 import { releaseOf } from '../client/wire/release.ts';
 import { refusal, Session, sessionDefaults, type SessionEnd, type SessionMessage } from '../client/wire/session.ts';
 import type { Timer } from '../client/wire/environment.ts';
-import type { Replicas } from '../client/wire/view.ts';
+import type { Replicas, View } from '../client/wire/view.ts';
 import { Caller } from './clients/caller.ts';
 import { Clients } from './clients/clients.ts';
 import { chainOf } from './membership/chain.ts';
+import { viewToTell } from './membership/client-view.ts';
 import { Loopback } from './membership/outbox.ts';
 import { placementInWords, Topology } from './membership/topology.ts';
+import { differencesOf } from './moves/change-status.ts';
+import { ViewAdoption, viewOfRecord } from './moves/views.ts';
 import type { ClusterConfig } from './config.ts';
 import { Dispatch } from './dispatch.ts';
 import { Handover } from './handover.ts';
@@ -28,7 +32,7 @@ import { assemble, type Parts } from './parts.ts';
 import type { Listener, Runtime } from './runtime/runtime.ts';
 import { Standstill } from './standstill.ts';
 import { Kind } from './store/records.ts';
-import { Store } from './store/store.ts';
+import { Store, type JournalOwner } from './store/store.ts';
 import { levelOfLists } from './store/stored-placement.ts';
 import { TraceRecorder } from './commit/trace-recorder.ts';
 import { HybridClock } from './commit/clock.ts';
@@ -57,6 +61,7 @@ export class Node {
   onView: (view: VersionedView) => void = () => {};
   /** From the start on: the disk says which placement it is. */
   #topology!: Topology;
+  #views!: ViewAdoption;
   #ledger!: Ledger;
   #parts: Parts | null = null;
   #dispatch: Dispatch | null = null;
@@ -85,14 +90,28 @@ export class Node {
 
   /** Opens the store, then listens. Throws StoreError if the data directory is not this node's or is damaged. */
   start(ready: (error?: Error) => void): void {
-    const { view, timing: { outcomeRetentionMs } } = this.#config;
-    const replicas = this.#store.readPlacement(() => (releaseOf(this.#runtime).level < levelOfLists ? null : chainOf(view)));
-    this.#topology = new Topology(replicas === null ? view : { ...view, replicas }, this.#id);
-    this.#ledger = new Ledger({ topology: this.#topology, store: this.#store, clock: this.#clock, nowMs: this.#nowMs, outcomeRetentionMs });
-    this.#store.open(this.#ledger, (suffix, value) => this.#ledger.restore(suffix, value), (error) => {
+    const { toldView, timing: { outcomeRetentionMs } } = this.#config;
+    const { stored, told } = this.#store.readView(toldView === undefined ? null : [Kind.view, toldView.version, encodeView(toldView.view)]);
+    const record = stored ?? told;
+    this.#topology = new Topology(record === null ? this.#firstView() : viewOfRecord(record), this.#id);
+    const common = { topology: this.#topology, store: this.#store, nowMs: this.#nowMs, outcomeRetentionMs };
+    const views = (this.#views = new ViewAdoption({ ...common, stored }));
+    const ledger = (this.#ledger = new Ledger({ ...common, clock: this.#clock }));
+    const owner: JournalOwner = {
+      replay: (each) => (each[0] === Kind.view ? views.replay(each) : ledger.replay(each)),
+      carry: (beforeSegment) => ledger.carry(beforeSegment),
+      persist: () => ledger.persist(),
+    };
+    this.#store.open(owner, (suffix, value) => ledger.restore(suffix, value), (error) => {
       if (error !== undefined) return ready(error);
       this.#loopback.during(() => this.#begin(ready));
     });
+  }
+
+  #firstView(): View {
+    const { view } = this.#config;
+    const replicas = this.#store.readPlacement(() => (releaseOf(this.#runtime).level < levelOfLists ? null : chainOf(view)));
+    return replicas === null ? view : { ...view, replicas };
   }
 
   /** Hands over to the other nodes what clients want of it, then ends. */
@@ -131,6 +150,56 @@ export class Node {
     this.#store.placement.takeOver(replicas, this.#fallSilent());
   }
 
+  #remove(why: string): void {
+    if (this.#stopping) return;
+    const isDrained = this.#topology.member?.state === 'leaving' && this.#topology.isBystander;
+    this.#runtime.log[isDrained ? 'info' : 'error']({ why }, 'this node is no member any more');
+    if (this.#handover === null) this.#end(() => this.onRemoved(why, isDrained));
+    else this.#handover.interrupt()();
+  }
+
+  #mayAdopt(next: VersionedView): boolean {
+    const why = whyRemoved(next.view, this.#id, this.#url);
+    if (why !== null && !this.#stopping) {
+      this.onView(next);
+      this.#remove(why);
+    }
+    this.#loseIfOutdated(next.view.needed);
+    return !this.#stopping;
+  }
+
+  /** No view is given up before this node has reported that it holds nothing undecided of it. */
+  #loseIfOutdated(needed: number): void {
+    if ([...this.#ledger.undecided].some(({ epoch }) => epoch < needed)) this.#lose(null, 0, 'it has votes of a view that is over');
+  }
+
+  #adopted(adopted: VersionedView): void {
+    const { epoch, proposedAt, members, change } = adopted.view;
+    const details = { epoch, members: Object.fromEntries(members.map(({ id, state }) => [id, state])), isChanging: change !== null };
+    this.#runtime.log[epoch === proposedAt || change === null ? 'info' : 'debug'](details, 'view adopted');
+    const told = viewToTell(this.#topology, 2);
+    for (const session of this.#clients.sessions) if (session.version > 1) session.send([Tag.view, told]);
+    this.#dispatch?.viewChanged();
+    this.onView(adopted);
+  }
+
+  /** It serves, in a view that is not its configuration's. */
+  #beganIn(current: VersionedView): void {
+    const differences = differencesOf(this.#writtenView, current.view);
+    if (differences.length > 0) this.#runtime.log.warn({ differences }, 'the configuration is out of date (dtp change --write-config)');
+    this.#loseIfOutdated(current.view.needed);
+    this.#part.bootstrap.lookAtView();
+    this.onView(current);
+  }
+
+  get #url(): string {
+    return [...this.#config.view.members, ...this.#topology.view.members].find(({ id }) => id === this.#id)?.url ?? '';
+  }
+
+  get #writtenView(): View | null {
+    return this.#config.writtenView === undefined ? this.#config.view : this.#config.writtenView;
+  }
+
   /** Gives what ends this node, once the disk has what the next one is to find. */
   #fallSilent(): () => void {
     this.#stopping = true;
@@ -166,6 +235,8 @@ export class Node {
       runtime: this.#runtime, timing, healing, upgrade, ...(sizes !== undefined && { sizes }), defaultProtocol: protocolNumber(protocol),
       topology: this.#topology, clock: this.#clock, store: this.#store, ledger: this.#ledger, loopback: this.#loopback, trace: this.#trace,
       clients: this.#clients, startedAtMs: this.#startedAtMs,
+      views: this.#views, url: this.#url, configured: this.#config.view.members, writtenView: this.#writtenView,
+      removed: (why) => this.#remove(why),
       received: (from, session, message) => this.#receive(from, session, message),
       refused: (by, above, why) => this.#lose(by, above, why),
       giveWay: (to, replicas) => this.#giveWay(to, replicas),
@@ -176,12 +247,17 @@ export class Node {
     });
     this.#parts.peers.reportTo(this.#dispatch);
     const { peers, exchange } = this.#parts;
+    this.#views.reportTo({
+      tellPeers: (notice) => peers.sendToAll(notice), mayAdopt: (next) => this.#mayAdopt(next), adopted: (view) => this.#adopted(view),
+    });
     const agreements = () => exchange.agreements;
     const readiness = new Readiness({ nowMs: this.#nowMs, store: this.#store, agreements, isUp: (node) => peers.isUp(node) });
     const objection = (): string | null => (this.#handover === null ? readiness.objection : 'it stops');
-    const { url } = this.#topology.view.members.find(({ id }) => id === this.#topology.self) ?? { url: '' };
+    const url = this.#url;
     this.#listener = this.#runtime.listen(url, (connection) => this.#accept(connection), (error) => {
       if (error !== undefined) return ready(error);
+      if (this.#topology.full !== null) this.#loopback.during(() => this.#beganIn(this.#views.current));
+      if (this.#stopping) return;
       this.#loopback.during(() => (this.#parts as Parts).peers.start());
       this.#tick();
       this.#runtime.log.info({ url, epoch: this.#topology.epoch, ...this.#topology.partitionCounts }, 'ready');
@@ -199,7 +275,7 @@ export class Node {
     const mayRest = (): boolean => accepted.peer.nodeId !== null && this.#part.peers.contacts.isDistant(accepted.peer.nodeId);
     const options = { ...sessionDefaults, heartbeatIntervalMs, frames: this.#part.peers.frames, mayRest };
     const judge = (hello: Hello) => {
-      toldView = viewInHello(hello);
+      toldView = namesInHello(hello).view;
       if (this.#stopping) return refusal('not-ready', 'the node stops');
       return this.#clients.objectionTo(hello) ?? this.#part.peers.judge(hello);
     };

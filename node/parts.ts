@@ -1,6 +1,13 @@
 /** The composition root: makes the parts of a node and connects them. */
 import { releaseOf } from '../client/wire/release.ts';
 import type { Session, SessionMessage } from '../client/wire/session.ts';
+import type { Member, View } from '../client/wire/view.ts';
+import { Guest } from './moves/guest.ts';
+import { Leftovers } from './moves/leftovers.ts';
+import { Proposals } from './moves/proposals.ts';
+import { Reporter } from './moves/reporter.ts';
+import { Steward } from './moves/steward.ts';
+import type { ViewAdoption } from './moves/views.ts';
 import type { Loopback } from './membership/outbox.ts';
 import { Levels } from './membership/levels.ts';
 import { Peers } from './membership/peers.ts';
@@ -52,6 +59,11 @@ export interface Surroundings {
   /** The commit protocol of transactions that name none. */
   readonly defaultProtocol: number;
   readonly topology: Topology;
+  readonly views: ViewAdoption;
+  /** At which this node is dialled, where it looks for the others first, and what its file says. */
+  readonly url: string;
+  readonly configured: readonly Member[];
+  readonly writtenView: View | null;
   readonly clock: HybridClock;
   readonly store: Store;
   readonly ledger: Ledger;
@@ -63,6 +75,7 @@ export interface Surroundings {
   readonly startedAtMs: number;
   /** A peer knows better who this node is: it has forgotten lives of its own. */
   readonly refused: (by: string | null, above: number, why: string) => void;
+  readonly removed: (why: string) => void;
   readonly giveWay: PlacementAgreementOptions['giveWay'];
 }
 
@@ -71,6 +84,12 @@ export interface Parts {
   readonly placement: PlacementAgreement;
   readonly notices: Notices;
   readonly line: ClusterLine;
+  readonly views: ViewAdoption;
+  readonly steward: Steward;
+  readonly proposals: Proposals;
+  readonly reporter: Reporter;
+  readonly guest: Guest;
+  readonly leftovers: Leftovers;
   readonly peers: Peers;
   readonly core: CommitCore;
   readonly commits: Commits;
@@ -105,7 +124,7 @@ type Common = ReturnType<typeof commonOf>;
 
 /** Joins the parts, each to those that are made before it. Precondition: the store is open. */
 export function assemble(given: Surroundings): Parts {
-  const { runtime, timing, healing, upgrade, topology, store, ledger, loopback, received, refused } = given;
+  const { runtime, timing, healing, upgrade, topology, store, ledger, loopback, received, refused, removed, url, configured } = given;
   const identity = store.ownIdentity.current;
   const levels = new Levels({
     ...upgrade, topology, known: releaseOf(runtime).level, format: store.placement, log: runtime.log,
@@ -114,11 +133,11 @@ export function assemble(given: Surroundings): Parts {
   const placement = new PlacementAgreement(given);
   const peers = new Peers({
     runtime, topology, loopback, identity, openedAt: identity.openedAt, heartbeatIntervalMs: timing.heartbeatIntervalMs,
-    histories: ledger.histories, levels, placement, received, refused,
+    histories: ledger.histories, levels, placement, received, refused, removed, url, configured,
   });
   levels.reportTo(peers);
   const common = commonOf(given, peers);
-  const gate = new VoteGate(topology.self, ledger.histories.identities);
+  const gate = new VoteGate(topology.self, ledger.histories.identities, (node) => topology.view.members.some(({ id }) => id === node));
   const pacer = new Pacer({ ...common, bytesPerSecondMax: healing.bytesPerSecondMax });
   const core = new CommitCore({
     ...common, ...timing, gate, pacer, release: releaseOf(runtime), randomUint32: () => runtime.randomUint32(),
@@ -130,7 +149,9 @@ export function assemble(given: Surroundings): Parts {
   const rejoining = rejoiningOf(given, common, { ...basis, ...healers, ...servants });
   healers.passedPartitions.reportTo(healers.exchange, rejoining.resync);
   const reserved = reservedOf(given, common, { ...basis, ...servants });
-  const parts = { ...basis, ...healers, ...servants, ...rejoining, ...reserved };
+  const movers = moversOf(given, common, { ...basis, ...servants, ...rejoining });
+  healers.exchange.takeErrandsFrom(rejoining.resync, movers.guest);
+  const parts = { ...basis, ...healers, ...servants, ...rejoining, ...reserved, ...movers };
   return { ...parts, ...administrationOf(given, common, parts) };
 }
 
@@ -180,13 +201,16 @@ function servantsOf(
   const isStaying = (node: string): boolean => peers.isStaying(node);
   const crowdMin = crowdMinOf(sizes?.partsPerBatch);
   const rounds = new Rounds({ ...common, peers, crowdMin });
-  const hasRounds = goesByRounds(topology.view, releaseOf(runtime));
+  const release = releaseOf(runtime);
   const commits = new Commits({
     ...common, turnLeaseMs, outcomeRetentionMs, coordinator, reads, affinity, blocked, defaultProtocol, partsPerBatch: sizes?.partsPerBatch,
-    backlogBytes: () => peers.backlogBytes, isStaying, rounds: hasRounds ? rounds : undefined, release: releaseOf(runtime),
+    backlogBytes: () => peers.backlogBytes, isStaying, release,
+    get rounds() {
+      return goesByRounds(topology.view, release) ? rounds : undefined;
+    },
   });
   const gathering = new Gathering({
-    ...common, commits, affinity, clients, isStaying, crowdMin, windowMs: hasRounds ? timing.gatherWindowMs : 0,
+    ...common, commits, affinity, clients, isStaying, crowdMin, windowMs: release.level > 1 ? timing.gatherWindowMs : 0,
     busyShare: () => runtime.busyShare?.() ?? 0,
   });
   const clientReads = new ClientReads({
@@ -206,11 +230,13 @@ function rejoiningOf(
 ) {
   const resyncAnswers = new ResyncAnswers({ ...common, nextNumber: () => commits.nextNumber });
   const resync = new Resync({
-    ...common, exchangeSoon: (peer) => exchange.exchangeSoon(peer), outOfSync: (partition) => resyncAnswers.outOfSync(partition),
+    ...common, exchangeSoon: (peer, isErrand) => (isErrand ? exchange.errandSoon() : exchange.exchangeSoon(peer)),
+    outOfSync: (partition) => resyncAnswers.outOfSync(partition),
   });
   // After the resync, which hears of every partition that a new node is not sure of.
   const bootstrap = new Bootstrap({
-    ...common, ended: () => levels.bootstrapped(), whenPlaced: (action) => (placement.status.proposed ? levels.finish(action) : action()),
+    ...common, refused, ended: () => levels.bootstrapped(),
+    whenPlaced: (action) => (placement.status.proposed ? levels.finish(action) : action()),
   });
   const closedIncarnations = new ClosedIncarnations({ ...common, contacts: peers.contacts });
   const peerIdentities = new PeerIdentities({ ...common, levels, gate, peers, closedIncarnations, coordinator, bootstrap, refused });
@@ -228,9 +254,20 @@ function reservedOf({ runtime }: Surroundings, common: Common, { levels, commits
   return { notices, line };
 }
 
+/** Changes of members. */
+function moversOf(
+  { views, url }: Surroundings, common: Common, { levels, core, commits, resync }: Pick<Parts, 'levels' | 'core' | 'commits' | 'resync'>,
+) {
+  const steward = new Steward({ ...common, views, ownCommits: new OwnCommits({ ...common, commits }) });
+  const guest = new Guest(common);
+  const reporter = new Reporter({ ...common, core, views, guest, resync, url });
+  const proposals = new Proposals({ ...common, views, steward, levels });
+  return { views, steward, guest, reporter, proposals, leftovers: new Leftovers(common) };
+}
+
 /** What operators ask. */
 function administrationOf(
-  { runtime, clients, startedAtMs }: Surroundings, common: Common,
+  { runtime, clients, startedAtMs, writtenView }: Surroundings, common: Common,
   parts: Omit<Parts, 'status' | 'audits' | 'auditRelay' | 'recoveryPoints' | 'exchangeWithAll'>,
 ) {
   const { topology, store, during } = common;
@@ -239,7 +276,7 @@ function administrationOf(
   // What was turned away meanwhile, only the others can bring.
   store.admission.onRelief = () => during(exchangeWithAll);
   const recoveryPoints = new RecoveryPoints({ ...common, disk: runtime.disk, wallMs: () => runtime.clock.wallMs() });
-  const status = new Status({ ...common, ...parts, recoveryPoints, clients, startedAtMs });
+  const status = new Status({ ...common, ...parts, recoveryPoints, clients, startedAtMs, writtenView });
   const audits = new Audits({
     ...common, pacer, exchangeSoon: exchangeWithAll, status: () => status.report,
     after: (delayMs, action) => runtime.after(delayMs, action),

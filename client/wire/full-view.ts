@@ -105,6 +105,10 @@ export function listOf(members: readonly Member[], byPartition: readonly (readon
   return { groups, groupOf: byPartition.map((ids) => known.get(ids) ?? enter(ids)) };
 }
 
+export function groupBefore(after: readonly string[], { added, removed }: Move): string[] {
+  return [...after.filter((id) => id !== added), ...removed === null ? [] : [removed]];
+}
+
 export function plainMember({ id, url, weight, zone }: Member): Member {
   return { id, url, weight, zone };
 }

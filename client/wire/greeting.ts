@@ -22,14 +22,23 @@ const first = { length: 10, level: 1 } as const;
 /** What stands for a field that is not there, if that isn't nil. */
 const absent: Readonly<Record<string, unknown>> = { incarnation: 0, rebornAt: 0, nonce: 0, position: 0 };
 
-/** A node whose view lists replicas tells it in its hello too: by name behind the fields, as every message grows. */
-export function withView(hello: Hello, view: unknown): Hello {
-  return [...hello, { view }] as unknown as Hello;
+/** What a node tells in its hello by name, behind the fields, as every message grows. All of it is unchecked. */
+export interface HelloNames {
+  /** Unless it is the ring of its configuration; without the list once the members have changed. */
+  readonly view?: unknown;
+  /** At which it is dialled. */
+  readonly url?: unknown;
+  /** It dials out of turn (node/membership/dialer.ts). */
+  readonly knocks?: unknown;
 }
 
-/** Unchecked; undefined if it tells none. */
-export function viewInHello(hello: Hello): unknown {
-  return namesBehind(hello)['view'];
+export function withNames(hello: Hello, { view, url, knocks }: HelloNames): Hello {
+  const told = Object.entries({ view, url, knocks }).filter(([, value]) => value !== undefined);
+  return told.length === 0 ? hello : [...hello, Object.fromEntries(told)] as unknown as Hello;
+}
+
+export function namesInHello(hello: Hello): HelloNames {
+  return namesBehind(hello);
 }
 
 function namesBehind(greeting: Introduction): Record<string, unknown> {
@@ -89,7 +98,7 @@ function fromNames(tag: Introduction[0], said: readonly unknown[], others: unkno
   const told = namesIn(said, 2);
   if (tag === Tag.welcome) Object.assign(told, namesIn(others.shift(), 1));
   const greeting = [tag, ...fieldNames[tag].map((name) => (name === 'protocolVersion' ? said[1] : told[name] ?? absent[name] ?? null))];
-  return tag === Tag.hello && told['view'] !== undefined ? withView(greeting as Hello, told['view']) : greeting;
+  return tag === Tag.hello ? withNames(greeting as Hello, told) : greeting;
 }
 
 function namesIn(message: unknown, at: number): Record<string, unknown> {

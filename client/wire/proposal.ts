@@ -4,7 +4,7 @@
  */
 import { DtpError } from './errors.ts';
 import { encodeView } from './full-view-codec.ts';
-import { groupsIn, listOf, movesTo, shapeOf, type FullMember, type FullView, type Goal } from './full-view.ts';
+import { groupBefore, groupsIn, listOf, movesTo, shapeOf, type FullMember, type FullView, type Goal } from './full-view.ts';
 import { limits } from './limits.ts';
 import { validateView } from './view-check.ts';
 
@@ -104,9 +104,9 @@ function checkMajorities(view: FullView, dead: readonly string[]): void {
   if (lost > 0) {
     throw refused(`${without}, ${lost} partitions have no majority. Start the node again, or another machine in its place (dtp replace).`);
   }
-  for (const { partition, added, removed } of view.moves.toReversed()) {
-    const before = [...(groups[partition] ?? []).filter((id) => id !== added), ...removed === null ? [] : [removed]];
-    groups[partition] = before;
+  for (const move of view.moves.toReversed()) {
+    const before = groupBefore(groups[move.partition] ?? [], move);
+    groups[move.partition] = before;
     if (!isLost(before)) continue;
     throw refused(`${without}, a group that has just handed over a partition has no majority. `
       + 'Start the node again, or another machine in its place (dtp replace).');

@@ -5,7 +5,7 @@
 import { Tag, type Audit, type Audited, type AuditedKeys, type AuditKeys, type Failed, type Message } from '../../client/wire/messages.ts';
 import { Placement } from '../../client/wire/placement.ts';
 import type { Session } from '../../client/wire/session.ts';
-import { withoutList } from '../../client/wire/view.ts';
+import { viewToTell } from '../membership/client-view.ts';
 import type { Outbox } from '../membership/outbox.ts';
 import type { Topology } from '../membership/topology.ts';
 import type { Audits } from './audit.ts';
@@ -83,7 +83,8 @@ export class AuditRelay {
   #standsInFor(partition: number): string | undefined {
     const { topology } = this.#options;
     if (partition >= topology.view.partitions || topology.isMine(partition)) return undefined;
-    const asked = (this.#ring ??= new Placement(withoutList(topology.view))).groupOf(partition);
+    if (this.#ring?.view.epoch !== topology.epoch) this.#ring = new Placement(viewToTell(topology, 1));
+    const asked = this.#ring.groupOf(partition);
     const { members } = topology.groupOf(partition);
     const inVain = asked.filter((id) => !members.includes(id));
     return members.filter((id) => !asked.includes(id))[inVain.indexOf(topology.self)];

@@ -18,10 +18,11 @@ import type { Levels } from '../membership/levels.ts';
 import type { Peers } from '../membership/peers.ts';
 import type { PlacementAgreement } from '../membership/placement-agreement.ts';
 import type { Topology } from '../membership/topology.ts';
+import { changeStatusOf, type ChangeStatusSources } from '../moves/change-status.ts';
 import type { ClusterLine } from '../reserved/cluster-line.ts';
 import type { Store } from '../store/store.ts';
 
-export interface StatusOptions {
+export interface StatusOptions extends ChangeStatusSources {
   readonly topology: Topology;
   readonly store: Store;
   readonly ledger: Ledger;
@@ -68,6 +69,7 @@ export class Status {
       uptimeMs: Math.round(nowMs() - startedAtMs),
       partitions: { total: topology.view.partitions, ...topology.partitionCounts },
       placement: this.#options.placement.status,
+      membership: changeStatusOf(this.#options),
       transactions: this.#transactions,
       progress: this.#progress,
       /** Partitions for which this node does not speak before it has heard from the others what it may have forgotten; null for none. */

@@ -93,7 +93,7 @@ export class Answers {
     const compared: (number | boolean | Uint8Array)[] = [];
     let areEqual = true;
     partitions.forEach((partition, i) => {
-      if (!topology.isMine(partition)) return;
+      if (!topology.vouchesFor(partition)) return;
       const isEqual = sameBytes(tree.root(partition), roots.subarray(i * digestBytes, (i + 1) * digestBytes));
       const children = isEqual ? nothing : shortChildren(tree, partition, 0, 0, request);
       compared.push(partition, syncState.isInSync(partition), collectedOf(partition), children);
@@ -110,7 +110,7 @@ export class Answers {
 
   #onDescend({ peer }: PeerProgress, [, request, partition, level, nodes]: Descend): void {
     const { topology, store: { tree }, traffic } = this.#options;
-    const known = topology.isMine(partition) && level < tree.depth ? nodes.filter((node) => node < 16 ** level) : [];
+    const known = topology.vouchesFor(partition) && level < tree.depth ? nodes.filter((node) => node < 16 ** level) : [];
     const digests = known.map((node) => shortChildren(tree, partition, level, node, request));
     traffic.send(peer, [Tag.children, request, Buffer.concat(digests)]);
   }
@@ -129,7 +129,7 @@ export class Answers {
     const isFull = (): boolean => bytes >= bytesMax || rows >= rowsPerAnswer;
     for (const [i, [partition, leaf, above, have]] of leaves.entries()) {
       if (cutAt !== null || isFull()) break;
-      if (!topology.isMine(partition) || leaf >= store.tree.leavesPerPartition) {
+      if (!topology.vouchesFor(partition) || leaf >= store.tree.leavesPerPartition) {
         told.push([0, nothing, null]);
         continue;
       }

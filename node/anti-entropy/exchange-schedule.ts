@@ -34,7 +34,7 @@ const patienceMs = 10_000;
 export interface PeerProgress {
   readonly peer: string;
   /** The partitions that both keep, in order. */
-  readonly shared: readonly number[];
+  shared: readonly number[];
   nextAtMs: number;
   /** Somebody waits for the next exchange. */
   isHurried: boolean;
@@ -77,27 +77,35 @@ export class ExchangeSchedule {
   readonly #startedAtMs: number;
 
   constructor(options: ExchangeScheduleOptions) {
-    const { topology, nowMs } = options;
     this.#options = options;
-    this.#startedAtMs = nowMs();
-    for (const { id: peer } of topology.view.members) {
-      const shared = peer === topology.self ? [] : sharedWith(topology, peer);
-      if (shared.length === 0) continue;
+    this.#startedAtMs = options.nowMs();
+    this.viewChanged();
+  }
+
+  viewChanged(): void {
+    const { topology, nowMs } = this.#options;
+    for (const peer of this.#peers.keys()) if (!topology.active.includes(peer)) this.#peers.delete(peer);
+    for (const peer of topology.active.filter((id) => id !== topology.self)) {
+      const shared = sharedWith(topology, peer);
+      const known = this.#peers.get(peer);
+      if (known !== undefined) known.shared = shared;
+      if (known !== undefined || (shared.length === 0 && topology.full === null)) continue;
+      const nextAtMs = topology.full === null ? Number.POSITIVE_INFINITY : nowMs();
       this.#peers.set(peer, {
-        peer, shared, nextAtMs: Number.POSITIVE_INFINITY, isHurried: false, waitMs: againAfterDifferenceMs, isFruitless: false,
+        peer, shared, nextAtMs, isHurried: false, waitMs: againAfterDifferenceMs, isFruitless: false,
         isFirst: true, agreedAtMs: null, differing: 0, askedAtMs: Number.NEGATIVE_INFINITY, servedAtMs: Number.NEGATIVE_INFINITY,
         isSeenWhole: false, pendingRequest: 0,
       });
     }
   }
 
-  /** Undefined for a node with which no partition is shared. */
+  /** Undefined for a node with which no partition is shared, and none can be on its way. */
   of(peer: string): PeerProgress | undefined {
     return this.#peers.get(peer);
   }
 
   get all(): readonly PeerProgress[] {
-    return [...this.#peers.values()];
+    return [...this.#peers.values()].filter(({ shared }) => shared.length > 0);
   }
 
   get agreements(): Agreement[] {

@@ -336,7 +336,7 @@ export class Walk {
     const { topology, store } = this.#options;
     for (const [key, version, value] of each<[Key, Version, Value]>(entries, 3)) {
       const partition = topology.partitionOf(key);
-      if (topology.isMine(partition) && store.install(partition, key, version, value)) this.gained++;
+      if (topology.takesIn(partition) && store.install(partition, key, version, value)) this.gained++;
     }
   }
 

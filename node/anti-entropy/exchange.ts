@@ -16,6 +16,7 @@ import type { Outbox } from '../membership/outbox.ts';
 import type { Topology } from '../membership/topology.ts';
 import type { Log } from '../runtime/runtime.ts';
 import type { Store } from '../store/store.ts';
+import type { Errand, ErrandSource } from './errands.ts';
 import { Answers, type AnswersOptions } from './exchange-answers.ts';
 import { answerTo, type Answer, type ExchangeSizes, type Question } from './exchange-messages.ts';
 import { ExchangeSchedule, type Agreement, type PeerProgress } from './exchange-schedule.ts';
@@ -52,10 +53,17 @@ const servedMs = 1_000;
 /** Healing of more keys than this is told in the log. */
 const keysWorthTelling = 1_000;
 
+/** After an errand that came to nothing. */
+const errandPauseMs = 50;
+
 /** The exchange that is under way. */
 interface Current {
   readonly progress: PeerProgress;
   readonly walk: Walk;
+  /** Null if it is about all that is shared. */
+  readonly errand: Errand | null;
+  readonly partitions: readonly number[];
+  readonly passed: number[];
   readonly beganAtMs: number;
   question: Question[0];
   request: number;
@@ -70,6 +78,8 @@ export class Exchange {
   readonly #answers: Answers;
   readonly #traffic: HealingTraffic;
   #current: Current | null = null;
+  #sources: readonly ErrandSource[] = [];
+  #errandsAtMs = 0;
   #lastRequest = 0;
   readonly #counters = { exchanges: 0, keysPulled: 0, sameVersionDiffers: 0 };
 
@@ -109,7 +119,7 @@ export class Exchange {
 
   /** How far it is with a peer that has much for this node; null if none has. */
   get progress(): Work | null {
-    if (this.#current === null || this.#current.walk.gained < keysWorthTelling) return null;
+    if (this.#current?.errand !== null || this.#current.walk.gained < keysWorthTelling) return null;
     return { what: 'catching up', ...this.#current.walk.progress, unit: 'partitions' };
   }
 
@@ -133,6 +143,25 @@ export class Exchange {
     const progress = this.#schedule.of(peer);
     if (progress !== undefined) this.#schedule.hurry(progress);
     return this.#counters.exchanges;
+  }
+
+  /** The more urgent first. They are made later, for they ask for exchanges. */
+  takeErrandsFrom(...sources: ErrandSource[]): void {
+    this.#sources = sources;
+  }
+
+  /** Makes way for an urgent errand, which the next `tick` begins. Its ordinal is above the one given back. */
+  errandSoon(): number {
+    if (this.#current !== null && this.#current.errand?.isUrgent !== true) this.#interrupt(this.#current);
+    this.#errandsAtMs = 0;
+    return this.#counters.exchanges;
+  }
+
+  /** A walk that may not keep what it is told would take a partition for complete that is not. */
+  viewChanged(): void {
+    const current = this.#current;
+    this.#schedule.viewChanged();
+    if (current?.partitions.some((partition) => !this.#options.topology.takesIn(partition)) === true) this.#interrupt(current);
   }
 
   tick(): void {
@@ -165,23 +194,40 @@ export class Exchange {
   #beginNext(): void {
     if (this.#current !== null) return;
     const next = this.#schedule.next();
-    if (next !== undefined) this.#begin(next);
+    const errand = this.#nextErrand();
+    // A copy may take hours, and a resync may be waiting.
+    const isAwaited = next !== undefined && this.#schedule.outOfSync(next).some((each) => !this.#options.topology.unsettledMoveOf(each));
+    const progress = errand !== null && (errand.isUrgent || !isAwaited) ? this.#schedule.of(errand.peer) : undefined;
+    if (progress !== undefined) this.#begin(progress, errand);
+    else if (next !== undefined) this.#begin(next, null);
   }
 
-  #begin(progress: PeerProgress): void {
+  #nextErrand(): Errand | null {
+    const { topology, nowMs } = this.#options;
+    if (topology.full === null || nowMs() < this.#errandsAtMs) return null;
+    return this.#sources.reduce<Errand | null>((found, source) => found ?? source.nextErrand(), null);
+  }
+
+  #begin(progress: PeerProgress, errand: Errand | null): void {
     const { nowMs, missedSince, passed } = this.#options;
     const { peer, shared, isFirst } = progress;
-    this.#schedule.begun(progress);
+    const gone: number[] = [];
+    if (errand === null) this.#schedule.begun(progress);
     const walk = new Walk({
       ...this.#options, peer, ordinal: ++this.#counters.exchanges, shared, outOfSync: this.#schedule.outOfSync(progress),
       since: isFirst && missedSince > 0 ? missedSince : null,
+      ...(errand !== null && { shared: [], outOfSync: errand.partitions, since: null }),
       conflicting: (key, version) => this.#conflicting(peer, key, version),
       passed: (from, partition, ordinal, collected) => {
+        gone.push(partition);
         this.missedWrites.caughtUp(partition);
         passed(from, partition, ordinal, collected);
       },
     });
-    this.#current = { progress, walk, beganAtMs: nowMs(), question: Tag.blocks, request: 0, heardAtMs: nowMs() };
+    this.#current = {
+      progress, walk, errand, partitions: errand?.partitions ?? shared, passed: gone, beganAtMs: nowMs(), question: Tag.blocks, request: 0,
+      heardAtMs: nowMs(),
+    };
     this.#ask(this.#current);
   }
 
@@ -196,7 +242,7 @@ export class Exchange {
   #askNow(current: Current): void {
     const { nowMs, store, pacer, during } = this.#options;
     const { progress, walk } = current;
-    const isOutOfSync = this.#schedule.outOfSync(progress).length > 0;
+    const isOutOfSync = current.errand !== null || this.#schedule.outOfSync(progress).length > 0;
     if (walk.isPeerBusy && !isOutOfSync) return this.#end(current);
     const isThorough = isOutOfSync || (progress.isFruitless && nowMs() - progress.servedAtMs >= servedMs);
     const question = walk.question(++this.#lastRequest, isThorough, pacer.pieceBytes);
@@ -214,8 +260,13 @@ export class Exchange {
     }));
   }
 
-  #end({ progress, walk, beganAtMs }: Current): void {
+  #end(current: Current): void {
     const { nowMs, log } = this.#options;
+    const { progress, walk, errand, beganAtMs } = current;
+    if (errand !== null) {
+      this.#interrupt(current);
+      return this.#beginNext();
+    }
     this.#current = null;
     this.#schedule.ended(progress, walk);
     if (!walk.isPeerBusy) for (const partition of progress.shared) this.missedWrites.caughtUp(partition);
@@ -226,10 +277,12 @@ export class Exchange {
     this.#beginNext();
   }
 
-  /** The peer is silent or gone. */
-  #interrupt({ progress }: Current): void {
+  /** The peer is silent or gone, or there is something more urgent. */
+  #interrupt({ progress, errand, passed }: Current): void {
     this.#current = null;
-    this.#schedule.interrupted(progress);
+    if (errand === null) return this.#schedule.interrupted(progress);
+    if (passed.length === 0) this.#errandsAtMs = this.#options.nowMs() + errandPauseMs;
+    errand.ended(passed);
   }
 
   #conflicting(peer: string, key: Key, version: Version): void {

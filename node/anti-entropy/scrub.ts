@@ -40,9 +40,9 @@ const suspectsMax = 256;
 
 export class Scrub {
   readonly #options: ScrubOptions;
-  readonly #partitions: readonly number[];
+  #partitions: readonly number[] = [];
   readonly #branchesPerPartition: number;
-  readonly #branches: number;
+  #branches = 0;
   /** The next branch, counted over all partitions from where passes begin. */
   #next = 0;
   readonly #first: number;
@@ -53,13 +53,23 @@ export class Scrub {
 
   constructor(options: ScrubOptions) {
     this.#options = options;
-    const { topology, store, nowMs } = options;
-    const all = Array.from({ length: topology.view.partitions }, (_, partition) => partition);
-    this.#partitions = all.filter((partition) => topology.isMine(partition));
+    const { store, nowMs } = options;
     this.#branchesPerPartition = store.tree.leavesPerPartition / 16;
-    this.#branches = this.#partitions.length * this.#branchesPerPartition;
+    this.viewChanged();
     this.#first = (options.nonce ?? 0) % Math.max(1, this.#branches);
     this.#beganAtMs = nowMs();
+  }
+
+  /** The pass goes on at the same share of its way; what it leaves out by that, the next one reads. */
+  viewChanged(): void {
+    const { topology } = this.#options;
+    const partitions = topology.partitionsWhere((partition) => topology.isMine(partition));
+    if (partitions.join() === this.#partitions.join()) return;
+    const share = this.#next / Math.max(1, this.#branches);
+    this.#partitions = partitions;
+    this.#branches = partitions.length * this.#branchesPerPartition;
+    this.#next = Math.floor(share * this.#branches);
+    this.#suspects.clear();
   }
 
   /** Others have something in this leaf that this node would have if it had missed nothing and lost nothing. */

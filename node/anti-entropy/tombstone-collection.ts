@@ -73,7 +73,7 @@ const digestBytes = 16;
 interface Round {
   /** The snapshot's timestamp, which is the name of the round. */
   readonly at: number;
-  readonly partitions: readonly number[];
+  partitions: readonly number[];
   readonly members: readonly string[];
   readonly sinceMs: number;
   isClosed: boolean;
@@ -83,7 +83,6 @@ interface Round {
 
 export class TombstoneCollection {
   readonly #options: TombstoneCollectionOptions;
-  readonly #led: readonly number[];
   #round: Round | null = null;
   #nextAtMs: number;
   /** Where the last round ended, for what it had no room for. */
@@ -100,9 +99,7 @@ export class TombstoneCollection {
 
   constructor(options: TombstoneCollectionOptions) {
     this.#options = options;
-    const { topology, nowMs, intervalMs } = options;
-    const all = Array.from({ length: topology.view.partitions }, (_, partition) => partition);
-    this.#led = all.filter((partition) => topology.preferenceOf(partition)[0] === topology.self);
+    const { nowMs, intervalMs } = options;
     this.#nextAtMs = nowMs() + intervalMs;
   }
 
@@ -116,6 +113,16 @@ export class TombstoneCollection {
     } else if (nowMs() - this.#round.sinceMs >= roundMsMax) {
       this.#end(this.#round);
     }
+  }
+
+  viewChanged(): void {
+    if (this.#round !== null) this.#round.partitions = this.#round.partitions.filter((partition) => this.#isSteady(partition));
+  }
+
+  /** While an earlier group is needed, a write may be committed by votes that the present replicas know nothing of. */
+  #isSteady(partition: number): boolean {
+    const { topology } = this.#options;
+    return topology.isMine(partition) && topology.movesOf(partition).length === 0;
   }
 
   /** Has collected tombstones of the partition taken away. */
@@ -173,7 +180,8 @@ export class TombstoneCollection {
   #begin(): void {
     const { topology, store, clock, outbox, nowMs, intervalMs } = this.#options;
     this.#nextAtMs = nowMs() + intervalMs;
-    const due = this.#led.filter((partition) => (
+    const led = topology.partitionsWhere((partition) => topology.preferenceOf(partition)[0] === topology.self && this.#isSteady(partition));
+    const due = led.filter((partition) => (
       store.versions.tombstones.kept(partition) > 0 && topology.groupOf(partition).members.every((member) => outbox.isUp(member))
     ));
     const inTurn = [...due.filter((partition) => partition >= this.#from), ...due.filter((partition) => partition < this.#from)];
@@ -224,7 +232,7 @@ export class TombstoneCollection {
 
   onCut(_from: string, [, at, partitions]: Cut): void {
     for (const partition of partitions) {
-      if (!this.#options.topology.isMine(partition)) continue;
+      if (!this.#isSteady(partition)) continue;
       this.#options.store.versions.snapshots.begin(partition, at);
       this.#answered.delete(partition);
     }
@@ -232,7 +240,7 @@ export class TombstoneCollection {
 
   onBar(from: string, [, at, partitions]: Bar): void {
     const { topology, store, ledger, clock, outbox, during } = this.#options;
-    const hasSnapshot = (partition: number): boolean => topology.isMine(partition) && store.versions.snapshots.at(partition) === at;
+    const hasSnapshot = (partition: number): boolean => this.#isSteady(partition) && store.versions.snapshots.at(partition) === at;
     clock.observe(at);
     for (const partition of partitions) if (topology.isMine(partition)) ledger.raiseReadWatermark(partition, at);
     if (this.#answering.has(from)) return;
@@ -253,7 +261,7 @@ export class TombstoneCollection {
   onCollect(_from: string, [, at, partitions]: Collect): void {
     const { store } = this.#options;
     for (const partition of partitions) {
-      if (this.#answered.get(partition) !== at || store.versions.snapshots.at(partition) !== at) continue;
+      if (this.#answered.get(partition) !== at || store.versions.snapshots.at(partition) !== at || !this.#isSteady(partition)) continue;
       this.#answered.delete(partition);
       store.versions.collect(partition, at);
       this.sweep(partition);

@@ -2,7 +2,7 @@
  * The commit core: the parts of a node that decide transactions, and which of them hears what, in which order.
  *
  * The running node, the simulation, the explorer and the unit tests all drive this class. So what is proved of it there
- * is true of what runs. It does no input or output of its own: messages, time and peers come in by the four methods at
+ * is true of what runs. It does no input or output of its own: messages, time and peers come in by the methods at
  * the end, and messages leave by the outbox.
  */
 import type { Release } from '../../client/wire/environment.ts';
@@ -142,6 +142,12 @@ export class CommitCore {
     this.operatorDecision.peerUp(peer);
     this.coordinator.peerUp(peer);
     this.recovery.peerUp(peer);
+  }
+
+  /** The topology has adopted another view. */
+  viewChanged(): void {
+    this.coordinator.viewChanged();
+    this.recovery.viewChanged();
   }
 
   peerDown(peer: string): void {

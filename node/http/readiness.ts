@@ -15,7 +15,7 @@ const arrivalMs = 3_000;
 export interface ReadinessOptions {
   readonly nowMs: () => number;
   readonly store: {
-    readonly syncState: Pick<SyncState, 'count'>;
+    readonly syncState: Pick<SyncState, 'count' | 'arrivingCount'>;
     readonly ownIdentity: Pick<OwnIdentity, 'isBootstrapping'>;
     readonly admission: Pick<Admission, 'refusal'>;
   };
@@ -38,7 +38,9 @@ export class Readiness {
   get objection(): string | null {
     const { syncState, ownIdentity, admission } = this.#options.store;
     if (ownIdentity.isBootstrapping) return 'a new cluster needs all its nodes at once, for a moment; start them together';
-    if (syncState.count > 0) return `it learns from the others what it may have forgotten in ${syncState.count} partitions`;
+    // Partitions that are just moving here are no reason to take a node out of service.
+    const lacking = syncState.count - syncState.arrivingCount;
+    if (lacking > 0) return `it learns from the others what it may have forgotten in ${lacking} partitions`;
     if (admission.refusal !== null) return 'its disk takes no writes';
     return this.#hasCaughtUp ? null : this.#catchUp();
   }

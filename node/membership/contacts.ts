@@ -20,15 +20,19 @@ const membersMin = 6;
 
 export class Contacts {
   readonly #options: ContactsOptions;
-  readonly #neighbours: ReadonlySet<string>;
+  #neighbours: ReadonlySet<string> = new Set();
   /** Since the last look, which is cheaper than to read the clock for each message. */
   readonly #addressed = new Set<string>();
   readonly #closeUntilMs = new Map<string, number>();
 
   constructor(options: ContactsOptions) {
-    const { self, view, allGroups } = options.topology;
-    const sharing = membersOf(allGroups.filter(({ members }) => members.includes(self)));
     this.#options = options;
+    this.viewChanged();
+  }
+
+  viewChanged(): void {
+    const { self, view, allGroups } = this.#options.topology;
+    const sharing = membersOf(allGroups.filter(({ members }) => members.includes(self)));
     this.#neighbours = new Set(view.members.length < membersMin ? view.members.map(({ id }) => id) : [self, ...sharing]);
   }
 

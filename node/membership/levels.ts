@@ -130,8 +130,8 @@ export class Levels {
   }
 
   get #others(): string[] {
-    const { view, self } = this.#options.topology;
-    return view.members.map(({ id }) => id).filter((id) => id !== self);
+    const { active, self } = this.#options.topology;
+    return active.filter((id) => id !== self);
   }
 
   #knownBy(node: string): number {

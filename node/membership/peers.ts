@@ -1,38 +1,25 @@
-/**
- * Sessions with the other nodes. Of each pair one dials (the one whose id sorts first), so there is one session at most; a new one
- * replaces an old one that this side still believes in.
- *
- * A node is who its disk says it is, as long as that follows what is known of it (identity.ts). One that has forgotten is refused,
- * and told which incarnation is known, so that it can come back as a node that lost its data. While the one that is known is connected,
- * another that bears its name is only asked to wait: somebody may have started a second process by mistake.
- */
-import { refusal, type Session, type Peer, type SessionEnd, type SessionMessage } from '../../client/wire/session.ts';
+/** Sessions with the other nodes: one with each at most. A new one replaces an old one that this side still believes in. */
+import type { Session, Peer, SessionEnd, SessionMessage } from '../../client/wire/session.ts';
 import type { ErrorCode } from '../../client/wire/errors.ts';
-import { Link, linkDefaults } from '../../client/wire/link.ts';
-import { fieldsOf } from '../../client/wire/fields.ts';
-import { withView } from '../../client/wire/greeting.ts';
+import { linkDefaults } from '../../client/wire/link.ts';
 import { Tag, tagNames, type Hello, type Message, type Refuse, type Welcome } from '../../client/wire/messages.ts';
+import type { Member } from '../../client/wire/view.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import { Contacts } from './contacts.ts';
+import { Dialer } from './dialer.ts';
 import type { Outbox, Loopback } from './outbox.ts';
-import { mayCome, type KnownIdentity, type NodeIdentity } from './identity.ts';
-import type { LevelListener, Levels } from './levels.ts';
-import type { PlacementAgreement } from './placement-agreement.ts';
-import type { Topology } from './topology.ts';
+import type { NodeIdentity } from './identity.ts';
+import { Introductions, type IntroductionsOptions } from './introductions.ts';
+import type { LevelListener } from './levels.ts';
 
-export interface PeersOptions {
+export interface PeersOptions extends IntroductionsOptions {
   readonly runtime: Runtime;
-  readonly topology: Topology;
   readonly loopback: Loopback;
-  /** This node's own. */
-  readonly identity: NodeIdentity;
-  /** How far the journal had come when it began. */
-  readonly openedAt: number;
   readonly heartbeatIntervalMs: number;
-  readonly levels: Pick<Levels, 'current' | 'known' | 'objectionTo' | 'met'>;
-  readonly placement: Pick<PlacementAgreement, 'viewIn' | 'meet'>;
-  /** Of each node, the newest identity that was ever met or heard of. */
-  readonly histories: { latestOf(node: string): KnownIdentity | null };
+  /** With the addresses of the configuration. */
+  readonly configured?: readonly Member[];
+  /** A peer says that this node is no member any more, or not at its address. */
+  readonly removed?: (why: string) => void;
   /** A peer knows an incarnation of this node that is neither this one nor one before it. */
   readonly refused: (by: string | null, above: number, why: string) => void;
   readonly received: (from: string, session: Session, message: SessionMessage) => void;
@@ -58,7 +45,8 @@ export class Peers implements Outbox, LevelListener {
   readonly contacts: Contacts;
   readonly #options: PeersOptions;
   readonly #sessions = new Map<string, Session>();
-  readonly #links: Link[] = [];
+  readonly #introductions: Introductions;
+  readonly #dialer: Dialer;
   /** Messages to other nodes so far, by tag. */
   readonly #sent: number[] = [];
   readonly counters = { peersLost: 0 };
@@ -78,6 +66,21 @@ export class Peers implements Outbox, LevelListener {
   constructor(options: PeersOptions) {
     this.#options = options;
     this.contacts = new Contacts({ ...options, nowMs: () => options.runtime.clock.monotonicMs() });
+    this.#introductions = new Introductions(options, (node) => this.isUp(node));
+    const { runtime, topology, configured = [], heartbeatIntervalMs, loopback } = options;
+    this.#dialer = new Dialer({
+      runtime, topology, configured, sessions: this.#sessions,
+      optionsFor: (node) => ({ ...linkDefaults, heartbeatIntervalMs, frames: this.frames, mayRest: () => this.contacts.isDistant(node) }),
+      hello: (node, version, isKnock) => this.#introductions.hello(node, version, isKnock),
+      judge: (node, welcome) => this.#introductions.judgeWelcome(node, welcome),
+      opened: (session) => loopback.during(() => this.opened(session)),
+      received: (node, session, message) => loopback.during(() => options.received(node, session, message)),
+      closed: (session, end) => loopback.during(() => this.closed(session, end)),
+      failed: (node, end) => {
+        runtime.log.debug({ peer: node, code: end.code, why: end.message }, 'peer unreachable');
+        this.ended(node, end);
+      },
+    });
   }
 
   /** The listener says things by way of this, so it comes later. Precondition for every session. */
@@ -86,37 +89,31 @@ export class Peers implements Outbox, LevelListener {
   }
 
   start(): void {
-    const { runtime, topology, heartbeatIntervalMs, loopback } = this.#options;
-    for (const { id, url } of topology.view.members) {
-      if (id <= topology.self) continue;
-      const mayRest = (): boolean => this.contacts.isDistant(id);
-      const link = new Link(
-        runtime, url, (version) => this.#hello(id, version), { ...linkDefaults, heartbeatIntervalMs, frames: this.frames, mayRest },
-        {
-          judge: (welcome) => {
-            const { clusterId, nodeId, storeId, incarnation, rebornAt, nonce, position, level, view } = fieldsOf(welcome);
-            return this.#objectionTo(clusterId, nodeId, { storeId, incarnation, rebornAt, nonce }, position, id, level)
-              ?? this.#options.placement.meet(id, view);
-          },
-          up: (_link, session) => loopback.during(() => this.opened(session)),
-          received: (session, message) => loopback.during(() => this.#options.received(id, session, message)),
-          down: (_link, end) =>
-            loopback.during(() => {
-              this.#lost(id, end);
-              this.ended(id, end);
-            }),
-          failed: (_link, end) => {
-            runtime.log.debug({ peer: id, code: end.code, why: end.message }, 'peer unreachable');
-            this.ended(id, end);
-          },
-        },
-      );
-      this.#links.push(link);
+    this.#dialer.start();
+  }
+
+  tick(): void {
+    this.#dialer.look();
+  }
+
+  /** Who is no member any more has been told the view. */
+  viewChanged(): void {
+    this.contacts.viewChanged();
+    for (const [node, session] of this.#sessions) {
+      if (this.#options.topology.active.includes(node)) continue;
+      session.close('it is no member any more');
+      this.#lost(node, { code: null, message: 'it is no member any more' });
     }
+    this.#dialer.look();
+  }
+
+  /** Also to those that this node's view does not have yet. */
+  sendToAll(message: Message): void {
+    for (const node of this.#sessions.keys()) this.send(node, message);
   }
 
   stop(): void {
-    for (const link of this.#links) link.close('the node stops');
+    this.#dialer.stop();
     for (const session of this.#sessions.values()) session.close('the node stops');
     this.#sessions.clear();
   }
@@ -197,33 +194,14 @@ export class Peers implements Outbox, LevelListener {
   }
 
   get status(): PeerStatus[] {
-    return this.#options.topology.view.members
-      .filter(({ id }) => id !== this.#options.topology.self)
-      .map(({ id }) => ({ id, up: this.isStaying(id), roundTripMs: this.#sessions.get(id)?.roundTripMs ?? 0 }));
+    return this.#options.topology.active
+      .filter((id) => id !== this.#options.topology.self)
+      .map((id) => ({ id, up: this.isStaying(id), roundTripMs: this.#sessions.get(id)?.roundTripMs ?? 0 }));
   }
 
-  /** Judges who dials us: a client, or a member of this cluster in its newest incarnation. */
+  /** Judges who dials us. */
   judge(hello: Hello): Welcome | Refuse {
-    const {
-      protocolVersion, clusterId, nodeId, storeId, incarnation, rebornAt, nonce, position, expectedNodeId, level,
-    } = fieldsOf(hello);
-    const { topology, identity, openedAt, levels, placement } = this.#options;
-    const { self } = topology;
-    const view = placement.viewIn(protocolVersion);
-    if (clusterId !== null && clusterId !== view.cluster) {
-      return refusal('wrong-cluster', `this is cluster ${view.cluster}, not ${clusterId}`);
-    }
-    if (expectedNodeId !== null && expectedNodeId !== self) return refusal('wrong-node', `this is node ${self}, not ${expectedNodeId}`);
-    const objection =
-      nodeId === null
-        ? null
-        : this.#objectionTo(clusterId ?? '', nodeId, { storeId: storeId ?? '', incarnation, rebornAt, nonce }, position, nodeId, level);
-    return (
-      objection ?? [
-        Tag.welcome, protocolVersion, view.cluster, self, identity.storeId, identity.incarnation, identity.rebornAt, identity.nonce,
-        openedAt, view, levels.known,
-      ]
-    );
+    return this.#introductions.judgeHello(hello);
   }
 
   /** A node has dialed, and told this view. It was welcomed whatever that is, for it may have to learn ours. */
@@ -253,7 +231,7 @@ export class Peers implements Outbox, LevelListener {
     if (this.#isTakingLeave) this.#takeLeaveOf(session);
   }
 
-  /** An accepted session ended. */
+  /** A session ended. */
   closed(session: Session, end: SessionEnd): void {
     const { nodeId } = session.peer;
     if (nodeId !== null && this.#sessions.get(nodeId) === session) this.#lost(nodeId, end);
@@ -263,6 +241,7 @@ export class Peers implements Outbox, LevelListener {
   /** Why a session ended, or came to nothing: perhaps the other side knows better who this node is. */
   ended(peer: string | null, { code, message, detail = 0 }: SessionEnd): void {
     if (code === 'stale-incarnation' && detail > 0) this.#options.refused(peer, detail, message);
+    if (code === 'removed' && detail > 0) this.#options.removed?.(message);
   }
 
   /** A later incarnation of the node was heard of. The one that is connected is over, or it will be refused when it comes again. */
@@ -304,41 +283,6 @@ export class Peers implements Outbox, LevelListener {
     this.#farewellsAwaited.add(session.peer.nodeId as string);
   }
 
-  #hello(expectedNodeId: string, version: number): Hello {
-    const { topology, identity: { storeId, incarnation, rebornAt, nonce }, openedAt, levels, placement } = this.#options;
-    const view = placement.viewIn(version);
-    const hello: Hello = [
-      Tag.hello, version, topology.view.cluster, topology.self, storeId, incarnation, rebornAt, nonce, openedAt, expectedNodeId,
-      levels.known,
-    ];
-    return view.replicas === undefined ? hello : withView(hello, view);
-  }
-
-  #objectionTo(
-    clusterId: string, nodeId: string, identity: NodeIdentity, position: number, expected: string, level: number,
-  ): Refuse | null {
-    const { topology, histories, levels } = this.#options;
-    if (clusterId !== topology.view.cluster) return refusal('wrong-cluster', `this is cluster ${topology.view.cluster}, not ${clusterId}`);
-    if (nodeId !== expected || nodeId === topology.self) {
-      return refusal('wrong-node', `node ${nodeId} answers where ${expected} was expected`);
-    }
-    if (!topology.view.members.some(({ id }) => id === nodeId)) {
-      return refusal('wrong-node', `node ${nodeId} is no member of cluster ${clusterId}`);
-    }
-    const objection = levels.objectionTo(nodeId, level);
-    if (objection !== null) return objection;
-    const known = histories.latestOf(nodeId);
-    if (known !== null && known.storeId !== identity.storeId && this.#sessions.get(nodeId)?.open === true) {
-      return refusal('not-ready', `node ${nodeId} is connected, with disk ${known.storeId}; is another process running under its name?`);
-    }
-    if (known === null || mayCome(known, identity, position)) return null;
-    return refusal(
-      'stale-incarnation',
-      `node ${nodeId} is known with disk ${known.storeId} in life ${known.incarnation}; now it comes with disk ${identity.storeId} in life ${identity.incarnation}, and has forgotten what it did since`,
-      known.incarnation,
-    );
-  }
-
   #lost(node: string, end: SessionEnd): void {
     if (!this.#sessions.delete(node)) return;
     for (const nodes of [this.#leaving, this.#farewellsOwed, this.#farewellsAwaited]) nodes.delete(node);
@@ -347,4 +291,3 @@ export class Peers implements Outbox, LevelListener {
     this.#listener?.peerDown(node);
   }
 }
-

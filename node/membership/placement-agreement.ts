@@ -15,10 +15,11 @@ import { validateView } from '../../client/wire/view-check.ts';
 import { isSameList, withoutList, type Replicas, type View } from '../../client/wire/view.ts';
 import type { Store } from '../store/store.ts';
 import { levelOfLists } from '../store/stored-placement.ts';
+import { viewToTell } from './client-view.ts';
 import { placementInWords, type Topology } from './topology.ts';
 
 export interface PlacementAgreementOptions {
-  readonly topology: Pick<Topology, 'self' | 'view' | 'isMine'>;
+  readonly topology: Pick<Topology, 'self' | 'view' | 'full' | 'isMine'>;
   readonly store: Pick<Store, 'placement' | 'syncState' | 'tree'>;
   /** This node is to go on with the placement of that one; null is the ring. */
   readonly giveWay: (to: string, replicas: Replicas | null) => void;
@@ -38,21 +39,23 @@ export class PlacementAgreement {
   }
 
   get status(): PlacementStatus {
-    return { kind: this.#options.topology.view.replicas === undefined ? 'ring' : 'chain', proposed: this.#isProposed };
+    const { placement, replicas } = this.#options.topology.view;
+    return { kind: placement ?? (replicas === undefined ? 'ring' : 'chain'), proposed: this.#isProposed };
   }
 
   /** As it is told in this version of the protocol. */
   viewIn(version: number): View {
-    const { view } = this.#options.topology;
-    if (version === 1) return withoutList(view);
-    return this.#isProposed ? { ...view, isProposed: true } : view;
+    const view = viewToTell(this.#options.topology, version);
+    return version > 1 && this.#isProposed ? { ...view, isProposed: true } : view;
   }
 
   /** A member has told its view, or none if it follows the ring. Null if the two may work together. */
   meet(node: string, told: unknown): Refuse | null {
-    const { topology: { self, view }, giveWay } = this.#options;
+    const { topology: { self, view, full }, giveWay } = this.#options;
     const theirs = told === undefined ? withoutList(view) : validateView(told);
     if (typeof theirs === 'string') return refusal('bad-message', theirs);
+    // Once the members have changed, the newer view is taken over.
+    if ((full !== null || theirs.epoch > view.epoch) && theirs.partitions === view.partitions) return null;
     if (inWords(theirs) !== inWords(view)) {
       return refusal('wrong-cluster', `node ${self} has ${inWords(view)}, and node ${node} ${inWords(theirs)}: correct the configuration`);
     }

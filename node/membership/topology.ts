@@ -1,12 +1,13 @@
 /**
- * A view as a node sees it: which partitions are its own, and each partition's replica group with its quorums.
+ * The view as a node sees it: which partitions are its own, and each partition's replica group with its quorums.
  *
  * Groups are interned by their members: partitions placed on the same nodes share one `Group` object, so the quorums
  * of a transaction are counted once per distinct group however many partitions it touches.
  *
  * A transaction lives with the groups of the view in which it began, until it is decided and forgotten: majorities of two
- * views need not share a member. So the topology of the present view leads to those of the earlier ones, by their epochs.
+ * views need not share a member. The moves of the present view, taken back, give the groups of the earlier ones.
  */
+import { groupBefore, groupsIn, type FullMember, type FullView, type Move } from '../../client/wire/full-view.ts';
 import { Placement } from '../../client/wire/placement.ts';
 import type { Key } from '../../client/wire/transaction.ts';
 import type { View } from '../../client/wire/view.ts';
@@ -19,40 +20,100 @@ export interface Group {
   readonly majority: number;
 }
 
+export interface GroupMove extends Move {
+  readonly before: Group;
+}
+
+/** Of one view. */
+export type Groups = Pick<Topology, 'isMine' | 'groupOf' | 'groupsOf'>;
+
 /** A topology for those who hold transactions: it tells no group unless they say which view they mean. */
-export type Views = Pick<Topology, 'self' | 'partitionOf' | 'present' | 'at' | 'knows' | 'keeps' | 'allGroups'>;
+export type Views = Pick<Topology, 'self' | 'partitionOf' | 'present' | 'at' | 'knows' | 'hasMoved' | 'keeps' | 'allGroups'>;
+
+const noMoves: readonly GroupMove[] = [];
 
 export class Topology {
   readonly self: string;
-  readonly view: View;
-  readonly #placement: Placement;
-  readonly #groups: Group[] = [];
-  readonly #mine: boolean[] = [];
-  readonly #earlier: readonly Topology[];
+  /** Clients with an older view are told to fetch this one (moves/views.ts). */
+  clientEpochMin: number;
+  #view!: View;
+  #full: FullView | null = null;
+  #active: readonly string[] = [];
+  #placement!: Placement;
+  #groups: Group[] = [];
+  #mine: boolean[] = [];
+  #wanted: boolean[] = [];
+  #moves = new Map<number, readonly GroupMove[]>();
+  #interned = new Map<string, Group>();
 
-  /** `earlier`: the views before this one in which a transaction may have begun that is not forgotten yet. */
-  constructor(view: View, self: string, earlier: readonly Topology[] = []) {
-    this.#earlier = earlier;
-    this.view = view;
+  constructor(view: View | FullView, self: string) {
     this.self = self;
-    this.#placement = new Placement(view);
-    const interned = new Map(earlier.flatMap(({ allGroups }) => allGroups).map((group) => [group.members.join(' '), group]));
-    for (let partition = 0; partition < view.partitions; partition++) {
-      const members = [...this.#placement.groupOf(partition)].sort();
-      const name = members.join(' ');
-      let group = interned.get(name);
-      if (group === undefined) {
-        invariant(members.length > 0, 'a replica group without members', partition);
-        invariant(new Set(members).size === members.length, 'a replica group with a member that counts twice', name);
-        interned.set(name, (group = { members, majority: Math.floor(members.length / 2) + 1 }));
-      }
-      this.#groups.push(group);
-      this.#mine.push(members.includes(self));
+    this.clientEpochMin = view.epoch;
+    this.adopt(view);
+  }
+
+  adopt(view: View | FullView): void {
+    const full = 'moves' in view ? view : null;
+    const placement = new Placement(view);
+    const intern = this.#internAnew();
+    this.#view = view;
+    this.#full = full;
+    this.#active = (full?.members.filter(({ state }) => state !== 'dead') ?? view.members).map(({ id }) => id);
+    this.#placement = placement;
+    this.#groups = Array.from({ length: view.partitions }, (_, partition) => intern(placement.coordinatorsOf(partition)));
+    this.#mine = this.#groups.map(({ members }) => members.includes(this.self));
+    this.#wanted = full?.change ? groupsIn(full.change.to).map((group) => group.includes(this.self)) : [];
+    this.#moves = new Map();
+    for (const move of full?.moves.toReversed() ?? []) {
+      const later = this.movesOf(move.partition);
+      const after = later[0]?.before ?? this.groupOf(move.partition);
+      this.#moves.set(move.partition, [{ ...move, before: intern(groupBefore(after.members, move)) }, ...later]);
     }
   }
 
+  /** Groups that the last view had too stay the same objects. */
+  #internAnew(): (ids: readonly string[]) => Group {
+    const known = this.#interned;
+    const byArray = new Map<readonly string[], Group>();
+    this.#interned = new Map();
+    return (ids) => {
+      const same = byArray.get(ids);
+      if (same !== undefined) return same;
+      const members = ids.toSorted();
+      const name = members.join(' ');
+      const group = this.#interned.get(name) ?? known.get(name) ?? newGroup(members);
+      this.#interned.set(name, group);
+      byArray.set(ids, group);
+      return group;
+    };
+  }
+
+  get view(): View {
+    return this.#view;
+  }
+
+  /** Null while the view is that of the configuration. */
+  get full(): FullView | null {
+    return this.#full;
+  }
+
+  /** This node in the full view. */
+  get member(): FullMember | undefined {
+    return this.#full?.members.find(({ id }) => id === this.self);
+  }
+
+  /** It keeps nothing yet, or nothing any more, and begins no transaction: nobody is to wait for it. */
+  get isBystander(): boolean {
+    return this.#full !== null && this.member?.state !== 'in' && !this.#mine.includes(true);
+  }
+
+  /** The ids of all members but dead ones. */
+  get active(): readonly string[] {
+    return this.#active;
+  }
+
   get epoch(): number {
-    return this.view.epoch;
+    return this.#view.epoch;
   }
 
   /** The view in which transactions begin, and in which this node votes. */
@@ -62,25 +123,62 @@ export class Topology {
 
   /** To be asked before `at`, of every epoch that a client or a peer names. */
   knows(epoch: number): boolean {
-    return epoch === this.epoch || this.#earlier.some((topology) => topology.epoch === epoch);
+    return epoch <= this.epoch && epoch >= (this.#full?.needed ?? this.epoch);
   }
 
-  at(epoch: number): Topology {
-    const known = epoch === this.epoch ? this : this.#earlier.find((topology) => topology.epoch === epoch);
-    invariant(known !== undefined, 'a transaction of a view that is not kept', epoch, this.epoch);
-    return known;
+  /** Good until the next view is adopted. */
+  at(epoch: number): Groups {
+    if (epoch === this.epoch) return this;
+    invariant(this.knows(epoch), 'a transaction of a view that is not kept', epoch, this.epoch);
+    const groupOf = (partition: number): Group => (
+      this.movesOf(partition).find((move) => move.epoch > epoch)?.before ?? this.groupOf(partition)
+    );
+    return {
+      groupOf,
+      isMine: (partition) => groupOf(partition).members.includes(this.self),
+      groupsOf: (partitions) => [...new Set(partitions.map(groupOf))],
+    };
+  }
+
+  /** May one of these partitions have had another group at any time since that epoch? */
+  hasMoved(partitions: readonly number[], since: number): boolean {
+    if (since === this.epoch) return false;
+    return !this.knows(since) || partitions.some((partition) => this.movesOf(partition).some(({ epoch }) => epoch > since));
+  }
+
+  /** Since the oldest view that is needed, the oldest first. */
+  movesOf(partition: number): readonly GroupMove[] {
+    return this.#moves.get(partition) ?? noMoves;
+  }
+
+  /** The last move of the partition, unless it is settled. */
+  unsettledMoveOf(partition: number): GroupMove | undefined {
+    const last = this.movesOf(partition).at(-1);
+    return last?.isSettled === false ? last : undefined;
   }
 
   /** Is this node a replica of the partition in any of the views? So long it has the rows, and applies outcomes to them. */
   keeps(partition: number): boolean {
-    if (this.isMine(partition)) return true;
-    for (const topology of this.#earlier) if (topology.isMine(partition)) return true;
-    return false;
+    return this.isMine(partition) || this.movesOf(partition).some(({ removed }) => removed === this.self);
+  }
+
+  /** May others count on its copy? Who has left goes on speaking for what it had until the move is settled. */
+  vouchesFor(partition: number): boolean {
+    return this.isMine(partition) || this.movesOf(partition).some(({ removed, isSettled }) => removed === this.self && !isSettled);
+  }
+
+  /** Is it a replica, or a *guest*: one that shall be, and copies the rows beforehand? */
+  takesIn(partition: number): boolean {
+    return this.isMine(partition) || this.#wanted[partition] === true;
   }
 
   /** The distinct groups of all the views. */
   get allGroups(): Group[] {
-    return [...new Set([this, ...this.#earlier].flatMap((topology) => topology.#groups))];
+    return [...this.#interned.values()];
+  }
+
+  partitionsWhere(holds: (partition: number) => boolean): number[] {
+    return [...this.#groups.keys()].filter(holds);
   }
 
   readonly partitionOf = (key: Key): number => this.#placement.partitionOf(key);
@@ -125,7 +223,13 @@ export class Topology {
   }
 }
 
-/** What besides the number of partitions decides where keys lie, in words. Addresses may change, this may not. */
+function newGroup(members: readonly string[]): Group {
+  invariant(members.length > 0, 'a replica group without members');
+  invariant(new Set(members).size === members.length, 'a replica group with a member that counts twice', members.join(' '));
+  return { members, majority: Math.floor(members.length / 2) + 1 };
+}
+
+/** What besides the number of partitions decides where keys lie, in words. A configuration may change addresses, but not this. */
 export function placementInWords({ replicationFactor, members }: View): string {
   const nodes = members.map(
     ({ id, weight, zone }) => `${id}${weight === 1 ? '' : ` of weight ${weight}`}${zone === null ? '' : ` in zone ${zone}`}`,

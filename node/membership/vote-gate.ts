@@ -19,9 +19,12 @@ const nothing: DataLosses = new Map();
 export class VoteGate {
   readonly #self: string;
   readonly #identities: Pick<KnownIdentities, 'dataLosses'>;
+  readonly #isMember: (node: string) => boolean;
   readonly #told = new Map<string, DataLosses>();
 
-  constructor(self: string, identities: Pick<KnownIdentities, 'dataLosses'>) {
+  /** `isMember`: of those that are gone nobody tells any more, and no group that counts has their votes. */
+  constructor(self: string, identities: Pick<KnownIdentities, 'dataLosses'>, isMember: (node: string) => boolean = () => true) {
+    this.#isMember = isMember;
     this.#self = self;
     this.#identities = identities;
   }
@@ -35,7 +38,7 @@ export class VoteGate {
   isOpenTo(told: DataLosses): boolean {
     const { dataLosses } = this.#identities;
     if (told === dataLosses) return true;
-    for (const [node, rebornAt] of dataLosses) if ((told.get(node) ?? 0) < rebornAt) return false;
+    for (const [node, rebornAt] of dataLosses) if ((told.get(node) ?? 0) < rebornAt && this.#isMember(node)) return false;
     return true;
   }
 

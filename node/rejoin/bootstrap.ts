@@ -5,6 +5,8 @@
  * everywhere until it is connected with all members of the view, and each has told that it durably knows this incarnation of it. If another
  * disk ever was in sync under this node's name, every member knew that disk. So a member that still has its own disk refuses the empty one,
  * and this node rejoins as one that lost its data.
+ *
+ * Once the members have changed, the view tells instead: it names the disk of a node that joins before it gives it anything to keep.
  */
 import type { Topology } from '../membership/topology.ts';
 import type { SyncState } from '../store/sync-state.ts';
@@ -23,6 +25,8 @@ export interface BootstrapOptions {
   readonly log: { info(details: object, event: string): void };
   /** The cluster is new, and all its members have met. */
   readonly ended: () => void;
+  /** There may have been another disk in this one's place. */
+  readonly refused: (by: null, above: number, why: string) => void;
 }
 
 export class Bootstrap {
@@ -47,12 +51,23 @@ export class Bootstrap {
     this.#endIfComplete();
   }
 
+  /** To be called when the node serves, and with each view. */
+  lookAtView(): void {
+    const { topology, store, refused } = this.#options;
+    if (!store.ownIdentity.isBootstrapping) return;
+    const { member } = topology;
+    if (member === undefined || member.state === 'joining') return;
+    if (member.disk === store.storeId && topology.partitionsWhere((partition) => topology.keeps(partition)).length === 0) this.#end();
+    else refused(null, 0, 'the view has it as a member, and its disk is a new one');
+  }
+
   peerDown(peer: string): void {
     this.#awaited.add(peer);
   }
 
   #endIfComplete(): void {
-    if (this.#awaited.size === 0) this.#options.whenPlaced(() => this.#end());
+    const { topology, whenPlaced } = this.#options;
+    if (this.#awaited.size === 0) whenPlaced(() => topology.full === null && this.#end());
   }
 
   #end(): void {

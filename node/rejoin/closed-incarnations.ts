@@ -92,7 +92,7 @@ export class ClosedIncarnations {
       claimants.set(from, incarnation);
       // Nearly every claim can close nothing new, and going through all members for each would grow with the cube of their number.
       if (incarnation <= Math.max(1, ledger.histories.closedBelow(about))) continue;
-      const all = topology.view.members.map(({ id }) => claimants.get(id) ?? 0);
+      const all = topology.active.map((id) => claimants.get(id) ?? 0);
       const closedBelow = Math.min(...all);
       if (closedBelow > 1 && closedBelow > ledger.histories.closedBelow(about)) ledger.enterDurably([Kind.closed, about, closedBelow]);
     }

@@ -25,10 +25,15 @@ export interface ResyncAnswersOptions {
   readonly clock: { readonly last: number };
   readonly outbox: Outbox;
   readonly during: (work: () => void) => void;
+  /** Without it, `tick` is all there is. */
+  readonly after?: (delayMs: number, action: () => void) => unknown;
   readonly incarnation: number;
   /** No transaction of this incarnation with this number, or one above it, has begun. */
   readonly nextNumber: () => number;
 }
+
+/** Most transactions are decided by then, and with a single replica its keys wait meanwhile. */
+const commitMs = 5;
 
 /** What a peer has asked for. */
 interface IncomingRequest {
@@ -52,16 +57,19 @@ export class ResyncAnswers {
     this.#options = options;
   }
 
-  /** Answered when all that is known of the peer's incarnations is durable. */
+  /** Answered when the view, and all that is known of the peer's incarnations, is durable. */
   onVouch(from: string, [, request, partitions]: Vouch): void {
     const { topology, store, outbox, during } = this.#options;
     this.#incoming.delete(from);
     store.whenDurable(() => during(() => {
       if (!outbox.isUp(from)) return;
-      const shared = partitions.filter((partition) => topology.isMine(partition) && topology.groupOf(partition).members.includes(from));
+      const shared = partitions.filter((partition) => topology.vouchesFor(partition) && topology.groupOf(partition).members.includes(from));
       const waiting = new Map(shared.map((partition) => [partition, null]));
       this.#incoming.set(from, { request, hasHorizon: false, waiting, drained: new Set() });
+      // It has to know that this node has the view, also if there is nothing to confirm (evidence.ts).
+      if (topology.full?.change) outbox.send(from, [Tag.drained, request, [], 0]);
       this.tick();
+      if (topology.full?.change && waiting.size > 0) this.#options.after?.(commitMs, () => this.tick());
     }));
   }
 
@@ -73,6 +81,14 @@ export class ResyncAnswers {
 
   peerDown(peer: string): void {
     this.#incoming.delete(peer);
+  }
+
+  viewChanged(): void {
+    for (const { waiting, drained } of this.#incoming.values()) {
+      for (const partition of [...waiting.keys(), ...drained]) {
+        if (!this.#options.topology.vouchesFor(partition)) for (const partitions of [waiting, drained]) partitions.delete(partition);
+      }
+    }
   }
 
   /** This node's own copy is out of sync: what it said of the partition does not count any more. */

@@ -13,13 +13,18 @@
  *
  * It begins anew with every session, and for a partition whenever one of the two finds damage there. What was attested stays true: it is in
  * the store by then.
+ *
+ * When a partition moves, the newcomer asks the group before it in the same way; after a removal all who stay do, while they go on voting,
+ * and are *level* then (evidence.ts).
  */
 import { Tag, type Attested, type Drained, type Fenced } from '../../client/wire/messages.ts';
+import type { Errand } from '../anti-entropy/errands.ts';
 import { invariant } from '../invariant.ts';
 import type { KnownIdentities } from '../membership/known-identities.ts';
 import type { Outbox } from '../membership/outbox.ts';
 import type { Topology } from '../membership/topology.ts';
 import type { SyncState } from '../store/sync-state.ts';
+import { knowsView, meetsEveryMajority, witnessGroups } from './evidence.ts';
 
 export interface ResyncOptions {
   readonly topology: Topology;
@@ -32,19 +37,27 @@ export interface ResyncOptions {
   readonly ledger: {
     raiseReadWatermark(partition: number, timestamp: number): void;
     readonly histories: {
-      readonly identities: Pick<KnownIdentities, 'hasMemoryHorizon' | 'setMemoryHorizon'>;
+      readonly identities: Pick<KnownIdentities, 'hasMemoryHorizon' | 'setMemoryHorizon' | 'dataLossCount'>;
     };
   };
   readonly outbox: Outbox;
   readonly during: (work: () => void) => void;
-  /** Has an exchange with the peer begin as soon as it can. Those that begin from now on have ordinals above the one given back. */
-  readonly exchangeSoon: (peer: string) => number;
+  /** Has an exchange, or only an errand, begin as soon as it can. All that begin from now on have ordinals above the one given back. */
+  readonly exchangeSoon: (peer: string, isErrand: boolean) => number;
   /** This node's copy of the partition is out of sync: it must not confirm it to others. */
   readonly outOfSync: (partition: number) => void;
 }
 
 /** A partition on its way with one peer: asked for; drained there, so that an exchange counts that begins later; exchanged. */
-type Stage = { readonly at: 'asked' } | { readonly at: 'drained'; readonly after: number } | { readonly at: 'exchanged' };
+type Stage = { readonly at: 'asked' | 'exchanged' } | { readonly at: 'drained'; readonly after: number; readonly isErrand: boolean };
+
+/** The peers that have attested a partition, and those that have answered at all. */
+interface Evidence {
+  readonly attestedBy: Set<string>;
+  readonly answeredBy: Set<string>;
+  /** How often some node was known to have lost its data when the first did. */
+  readonly dataLossCount: number;
+}
 
 /** What a peer is asked for, and how far that is. */
 interface OutgoingRequest {
@@ -61,24 +74,66 @@ export class Resync {
   readonly #options: ResyncOptions;
   /** By peer. */
   readonly #outgoing = new Map<string, OutgoingRequest>();
-  /** By partition, the peers that have attested it. */
-  readonly #attestedBy = new Map<number, Set<string>>();
+  /** By partition. */
+  readonly #evidence = new Map<number, Evidence>();
+  /** Partitions whose evidence is complete since they last moved. */
+  readonly #level = new Set<number>();
+  /** Of the last view: its epoch, and the partitions whose moves were not settled. */
+  #epoch: number;
+  #moving: readonly number[];
   #lastRequest = 0;
   #askAgain = false;
 
   constructor(options: ResyncOptions) {
     this.#options = options;
-    // A disk that was lost is out of sync as a whole, and can't tell which partitions this node keeps.
-    const { topology, store: { syncState } } = options;
-    for (let partition = 0; partition < topology.view.partitions; partition++) {
-      if (!topology.isMine(partition)) syncState.markInSync(partition);
-    }
-    syncState.onOutOfSync = (partition) => {
-      this.#attestedBy.delete(partition);
-      for (const outgoing of this.#outgoing.values()) outgoing.partitions.delete(partition);
+    this.#epoch = options.topology.epoch;
+    this.#moving = options.topology.partitionsWhere(this.#isMoving);
+    this.#askAgain = options.topology.full !== null;
+    this.#dismissOthers();
+    options.store.syncState.onOutOfSync = (partition) => {
+      this.#forget(partition);
       this.#askAgain = true;
       options.outOfSync(partition);
     };
+  }
+
+  /** A disk that was lost is out of sync as a whole, and can't tell which partitions this node keeps. */
+  #dismissOthers(): void {
+    const { topology, store: { syncState } } = this.#options;
+    for (const partition of topology.partitionsWhere((each) => !topology.vouchesFor(each))) syncState.markInSync(partition);
+  }
+
+  #forget(partition: number): void {
+    this.#evidence.delete(partition);
+    this.#level.delete(partition);
+    for (const outgoing of this.#outgoing.values()) outgoing.partitions.delete(partition);
+  }
+
+  /** What peers said before they had the view counts for nothing where a partition has moved, or has settled: then fewer are asked. */
+  viewChanged(): void {
+    const { topology } = this.#options;
+    for (const partition of topology.partitionsWhere((each) => topology.hasMoved([each], this.#epoch))) this.#forget(partition);
+    for (const partition of this.#moving) if (!this.#isMoving(partition)) this.#forget(partition);
+    this.#epoch = topology.epoch;
+    this.#moving = topology.partitionsWhere(this.#isMoving);
+    this.#askAgain = true;
+    this.tick();
+  }
+
+  readonly #isMoving = (partition: number): boolean => this.#options.topology.unsettledMoveOf(partition) !== undefined;
+
+  lacksEvidence(partition: number): boolean {
+    const { topology, store: { syncState } } = this.#options;
+    const isUnlevel = topology.unsettledMoveOf(partition)?.added === null && !this.#level.has(partition);
+    return topology.isMine(partition) && (isUnlevel || !syncState.isInSync(partition));
+  }
+
+  nextErrand(): Errand | null {
+    for (const [peer, outgoing] of this.#outgoing) {
+      const due = [...outgoing.partitions].filter(([, stage]) => stage.at === 'drained' && stage.isErrand);
+      if (due.length > 0) return { peer, partitions: due.map(([partition]) => partition), isUrgent: true, ended: () => this.tick() };
+    }
+    return null;
   }
 
   peerUp(peer: string): void {
@@ -94,13 +149,22 @@ export class Resync {
     const { topology, outbox } = this.#options;
     if (this.#askAgain) {
       this.#askAgain = false;
-      for (const { id } of topology.view.members) if (id !== topology.self && outbox.isUp(id)) this.#ask(id);
+      if (topology.full !== null) this.#reconsider();
+      for (const id of topology.active) if (id !== topology.self && outbox.isUp(id)) this.#ask(id);
     }
     for (const [peer, outgoing] of this.#outgoing) {
       if (outgoing.exchanged.length === 0) continue;
       outbox.send(peer, [Tag.attest, outgoing.request, outgoing.exchanged]);
       outgoing.exchanged = [];
     }
+  }
+
+  /** Of a group of two, this node's own word may do. */
+  #reconsider(): void {
+    const { topology, store: { ownIdentity } } = this.#options;
+    if (ownIdentity.isBootstrapping) return;
+    this.#dismissOthers();
+    for (const partition of topology.partitionsWhere((each) => this.lacksEvidence(each))) this.#conclude(partition);
   }
 
   onFenced(from: string, [, request, incarnation, number]: Fenced): void {
@@ -113,12 +177,13 @@ export class Resync {
     const { clock, ledger, exchangeSoon } = this.#options;
     const outgoing = this.#outgoingTo(from, request);
     if (outgoing === undefined) return;
+    if (partitions.length === 0) return [...outgoing.partitions.keys()].forEach((partition) => this.#count(from, partition, false));
     clock.observe(timestamp);
-    const after = exchangeSoon(from);
+    const after = exchangeSoon(from, partitions.every(this.#isMoving));
     for (const partition of partitions) {
       if (!outgoing.partitions.has(partition)) continue;
       ledger.raiseReadWatermark(partition, timestamp);
-      outgoing.partitions.set(partition, { at: 'drained', after });
+      outgoing.partitions.set(partition, { at: 'drained', after, isErrand: this.#isMoving(partition) });
     }
   }
 
@@ -138,24 +203,42 @@ export class Resync {
       // What was exchanged and is not attested is out of sync there too: it will be told as drained once more.
       if (outgoing.partitions.get(partition)?.at !== 'exchanged') continue;
       outgoing.partitions.delete(partition);
-      this.#count(from, partition);
+      this.#count(from, partition, true);
     }
   }
 
-  #count(peer: string, partition: number): void {
-    const { topology, store, during } = this.#options;
-    let peers = this.#attestedBy.get(partition);
-    if (peers === undefined) this.#attestedBy.set(partition, (peers = new Set()));
-    const evidence = peers.add(peer);
-    const { members, majority } = topology.groupOf(partition);
-    if (evidence.size < members.length - majority + 1) return;
+  #count(peer: string, partition: number, isAttested: boolean): void {
+    const { attestedBy, answeredBy } = this.#evidenceOf(partition);
+    answeredBy.add(peer);
+    if (isAttested) attestedBy.add(peer);
+    this.#conclude(partition);
+  }
+
+  #evidenceOf(partition: number): Evidence {
+    const { dataLossCount } = this.#options.ledger.histories.identities;
+    const evidence = this.#evidence.get(partition) ?? { attestedBy: new Set(), answeredBy: new Set(), dataLossCount };
+    this.#evidence.set(partition, evidence);
+    return evidence;
+  }
+
+  #conclude(partition: number): void {
+    const { topology, store, ledger, during } = this.#options;
+    const evidence = this.#evidenceOf(partition);
+    const isInSync = store.syncState.isInSync(partition);
+    const witnesses = [...evidence.attestedBy, ...isInSync ? [topology.self] : []];
+    const groups = witnessGroups(topology, store.syncState, partition);
+    if (!groups.every((group) => meetsEveryMajority(group, witnesses))) return;
+    if (!isInSync && topology.full?.change && !groups.every((group) => knowsView(group, evidence.answeredBy, topology.self))) return;
     // What was learned on the way, of the others' incarnations too, is durable before anything rests on it.
     store.whenDurable(() => during(() => {
-      if (this.#attestedBy.get(partition) !== evidence) return;
-      const isOfOthers = [...evidence].every((replica) => replica !== topology.self && members.includes(replica));
+      if (this.#evidence.get(partition) !== evidence) return;
+      const isOfOthers = !evidence.attestedBy.has(topology.self);
       invariant(isOfOthers && !store.syncState.damaged.has(partition), 'a partition is taken for in sync without evidence', partition);
-      this.#attestedBy.delete(partition);
-      for (const outgoing of this.#outgoing.values()) outgoing.partitions.delete(partition);
+      this.#forget(partition);
+      // A witness that has lost its disk since has lost the view too, and may vote in the old group again. The other witnesses tell of it.
+      const isOutdated = ledger.histories.identities.dataLossCount !== evidence.dataLossCount;
+      if (isOutdated && topology.full?.change) return void (this.#askAgain = true);
+      this.#level.add(partition);
       store.syncState.markInSync(partition);
     }));
   }
@@ -171,7 +254,7 @@ export class Resync {
     // A new node has nothing to be told again: it waits for the end of the bootstrap.
     if (isBootstrapping) return;
     const needsHorizon = rebornAt > 0 && !ledger.histories.identities.hasMemoryHorizon(peer);
-    if (syncState.count === 0 && !needsHorizon) return;
+    if (syncState.count === 0 && !needsHorizon && !this.#options.topology.full?.change) return;
     const partitions = this.#wantedFrom(peer);
     const current = this.#outgoing.get(peer);
     const isAsked = current === undefined
@@ -185,12 +268,10 @@ export class Resync {
 
   #wantedFrom(peer: string): number[] {
     const { topology, store: { syncState } } = this.#options;
-    const partitions: number[] = [];
-    for (let partition = 0; partition < topology.view.partitions; partition++) {
-      const isOutOfSync = topology.isMine(partition) && !syncState.isInSync(partition) && !syncState.damaged.has(partition);
-      const isShared = isOutOfSync && topology.groupOf(partition).members.includes(peer);
-      if (isShared && this.#attestedBy.get(partition)?.has(peer) !== true) partitions.push(partition);
-    }
-    return partitions;
+    return topology.partitionsWhere((partition) => {
+      if (!this.lacksEvidence(partition) || syncState.damaged.has(partition)) return false;
+      const isWitness = witnessGroups(topology, syncState, partition).some(({ members }) => members.includes(peer));
+      return isWitness && this.#evidence.get(partition)?.attestedBy.has(peer) !== true;
+    });
   }
 }

@@ -7,6 +7,7 @@
  */
 import { Tag, type Holding, type Notice as NoticeMessage } from '../../client/wire/messages.ts';
 import { each } from '../../client/wire/flat.ts';
+import { viewKey } from '../../client/wire/full-view.ts';
 import type { Key, Value, Version } from '../../client/wire/transaction.ts';
 import type { Outbox } from '../membership/outbox.ts';
 import type { Topology } from '../membership/topology.ts';
@@ -25,7 +26,11 @@ export class Notices {
   constructor(options: NoticesOptions) {
     this.#options = options;
     for (const notice of options.rows.read()) this.#latest.set(notice.key, notice);
-    options.rows.listen(({ key, version, value }) => this.learn(key, version, value));
+    options.rows.listen(({ key, version, value }) => {
+      // A view is adopted when the work that has brought it is done, and is kept and told by that (moves/views.ts).
+      if (key === viewKey) this.#tell(options.topology.self, { key, version, value });
+      else this.learn(key, version, value);
+    });
   }
 
   /** The newest version that this node has heard of; undefined: of none. */

@@ -13,7 +13,7 @@ import type { TableWriter } from './table-writer.ts';
 const formats = { first: 4, named: 5 } as const;
 
 /** Names of what directories may use: each begins with its first row or record. */
-export const featureNames = ['notices', 'views'] as const;
+export const featureNames = ['notices', 'views', 'members'] as const;
 export type FeatureName = (typeof featureNames)[number];
 
 /** As it stands in the directory. */
@@ -40,6 +40,11 @@ export function readFormat(label: Readonly<Record<string, unknown>>, release: Pi
   const known = releaseOf(release).level;
   if ((level as number) > known) throw unknown(`is of a cluster at level ${String(level)}; this version knows level ${known}`);
   return { format, level: level as number, uses: uses as FeatureName[] };
+}
+
+/** Of a directory that is opened in a cluster which is known to be at this level. */
+export function atLevel(found: Format, level: number): Format {
+  return level > found.level ? { ...found, format: formats.named, level } : found;
 }
 
 /** What stands in the label for it. Format 4 is written as its programs know it. */
@@ -78,7 +83,7 @@ export class DirectoryFormat {
   /** Durable when `done` comes, in one write with the first rows of what begins `along` with it. */
   raise(level: number, done: () => void, along: { readonly name: FeatureName; readonly rows: readonly Put[] } | null = null): void {
     const { label, table } = this.#options;
-    if (level > this.#current.level) this.#current = { ...this.#current, format: formats.named, level };
+    this.#current = atLevel(this.#current, level);
     if (along !== null) this.begin(along.name);
     table.write([label(this.#current), ...along?.rows ?? []], () => {
       this.#durableLevel = Math.max(this.#durableLevel, level);

@@ -50,14 +50,17 @@ export interface Facts {
 }
 
 /** Null for a new store. Throws StoreError if it is not the one that was expected, or this program can't go on with it. */
-export function readFacts(table: Table, expected: StoreLabel, program: Pick<Environment, 'release'> = {}): Facts | null {
+export function readFacts(
+  table: Table, expected: StoreLabel, program: Pick<Environment, 'release'> = {}, isViewTold = false,
+): Facts | null {
   const found = read(table, 'identity');
   if (found === null) return null;
   const format = readFormat(found, program);
   refuse('other-cluster', 'cluster', found.cluster, expected.cluster);
   refuse('other-node', 'node', found.node, expected.node);
   refuse('other-partitions', 'partition count', found.partitions, expected.partitions);
-  refuse('other-placement', 'placement', found.placement, expected.placement);
+  // Once the members have changed, the view says where keys lie.
+  if (!isViewTold && !format.uses.includes('members')) refuse('other-placement', 'placement', found.placement, expected.placement);
   const journal = read(table, 'journal');
   const lost = read(table, 'lost');
   const reborn = read(table, 'reborn');
@@ -74,6 +77,11 @@ export function readFacts(table: Table, expected: StoreLabel, program: Pick<Envi
     placement: placementIn(table, format, integer(incarnation, 'incarnation')),
     journal: { first: integer(journal, 'first'), sequence: integer(journal, 'sequence'), offset: integer(journal, 'offset') },
   };
+}
+
+/** False for a new store too. */
+export function isPlacedAs(table: Table, { placement }: StoreLabel): boolean {
+  return read(table, 'identity')?.['placement'] === placement;
 }
 
 function placementIn(table: Table, { uses }: Format, incarnation: number): Facts['placement'] {

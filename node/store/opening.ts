@@ -2,11 +2,12 @@
  * How a store comes back from its disk: the table is read, and what keeps account of it is made anew. Nothing is written by this: what has
  * to be on the disk before the store may serve is said by `putsOfOpening`.
  */
+import { levelOfChanges } from '../../client/wire/full-view.ts';
 import type { Key } from '../../client/wire/transaction.ts';
 import type { Replicas } from '../../client/wire/view.ts';
 import type { Put, Runtime } from '../runtime/runtime.ts';
 import { Damage } from './damage.ts';
-import { DirectoryFormat, firstFormat } from './directory-format.ts';
+import { atLevel, DirectoryFormat, firstFormat } from './directory-format.ts';
 import type { DiskHealth } from './disk-health.ts';
 import type { InventoriedTable } from './inventory.ts';
 import { asNumber, type Survey } from './journal/survey.ts';
@@ -16,6 +17,7 @@ import { NoticeRows } from './notice-rows.ts';
 import { OwnIdentity } from './own-identity.ts';
 import { bookkeepingValue, ownerBounds, suffixOfOwnerKey } from './rows.ts';
 import { StoredPlacement } from './stored-placement.ts';
+import { StoredView } from './stored-view.ts';
 import { SyncState } from './sync-state.ts';
 import { TableWriter } from './table-writer.ts';
 import type { StoreOptions } from './types.ts';
@@ -38,6 +40,7 @@ export interface Opened {
   readonly ownIdentity: OwnIdentity;
   readonly format: DirectoryFormat;
   readonly placement: StoredPlacement;
+  readonly view: StoredView;
   readonly notices: NoticeRows;
   readonly versions: Versions;
   readonly syncState: SyncState;
@@ -48,8 +51,9 @@ export interface Opened {
 /** Throws StoreError if the table or the journal is damaged, or is not the one that was expected. */
 export function openParts(
   table: InventoriedTable, { runtime, options, label, partitionOf, diskHealth }: OpeningOptions, proposal: Replicas | null,
+  isViewTold: boolean,
 ): Opened {
-  const facts = readFacts(table, label, runtime);
+  const facts = readFacts(table, label, runtime, isViewTold);
   table.check();
   const survey = surveyFor(runtime.disk, facts);
   const tableWriter = new TableWriter(runtime, table, diskHealth);
@@ -62,7 +66,8 @@ export function openParts(
   const isRewritten = facts !== null && (facts.isRewritten || facts.lost?.isFinal === true);
   const ownIdentity = new OwnIdentity(identity, { isBootstrapping, isRewritten }, syncState, tableWriter);
   const format = new DirectoryFormat({
-    found: facts?.format ?? firstFormat, label: (current) => labelPut(label, identity.storeId, current), table: tableWriter,
+    found: atLevel(facts?.format ?? firstFormat, isViewTold ? levelOfChanges : 1),
+    label: (current) => labelPut(label, identity.storeId, current), table: tableWriter,
   });
   const versions = new Versions(
     table, options.headCacheEntries, label.partitions, partitionOf, (partition, error) => damage.found(partition, error),
@@ -72,7 +77,8 @@ export function openParts(
   for (const partition of versions.tombstones.damaged) damage.markOutOfSync(partition, 'its record of what was deleted was damaged');
   const notices = new NoticeRows(table, tableWriter, format);
   const placement = new StoredPlacement({ proposal, partitions: label.partitions, format, syncState, table: tableWriter });
-  return { table, facts, survey, ownIdentity, format, placement, notices, versions, syncState, damage, tableWriter };
+  const view = new StoredView({ format, syncState, table: tableWriter });
+  return { table, facts, survey, ownIdentity, format, placement, view, notices, versions, syncState, damage, tableWriter };
 }
 
 /** Gives the owner of the journal what it has persisted, but for what a disk that lost data must not believe. */
@@ -97,5 +103,5 @@ export function putsOfOpening(opened: Opened, { runtime, label }: OpeningOptions
   }
   if (lost !== null || syncState.count > 0) puts.push(syncState.put());
   if (opened.placement.isOpen) puts.push(openPlacementPut(identity.incarnation));
-  return puts;
+  return [...puts, ...opened.view.putsOfOpening()];
 }

@@ -21,23 +21,22 @@ import type { Put, Runtime } from '../runtime/runtime.ts';
 import { Admission } from './admission.ts';
 import { CheckpointSchedule } from './checkpoint-schedule.ts';
 import { Closing } from './closing.ts';
-import type { Damage } from './damage.ts';
 import type { Tree } from './digests.ts';
 import type { DirectoryFormat } from './directory-format.ts';
 import { DiskHealth } from './disk-health.ts';
 import { InventoriedTable } from './inventory.ts';
 import { Journal } from './journal/journal.ts';
 import { affirmEnd, asNumber, replayJournal, type Survey } from './journal/survey.ts';
-import { readFacts, type StoreLabel } from './meta.ts';
-import { openParts, putsOfOpening, restoreOwner, type OpeningOptions } from './opening.ts';
+import { isPlacedAs, readFacts, type StoreLabel } from './meta.ts';
+import { openParts, putsOfOpening, restoreOwner, type Opened, type OpeningOptions } from './opening.ts';
 import type { NoticeRows } from './notice-rows.ts';
 import type { OwnIdentity } from './own-identity.ts';
-import type { JournalRecord } from './records.ts';
+import type { JournalRecord, ViewRecord } from './records.ts';
 import type { Row } from './rows.ts';
 import { unwritten } from './store-error.ts';
 import type { StoredPlacement } from './stored-placement.ts';
+import { viewIn, type StoredView } from './stored-view.ts';
 import type { SyncState } from './sync-state.ts';
-import type { TableWriter } from './table-writer.ts';
 import type { Entry, Head, JournalOwner, Rest, StoreOptions, StoreStats } from './types.ts';
 import type { Finding, Versions } from './versions.ts';
 
@@ -56,18 +55,14 @@ export class Store {
   /** Whether new work is taken in, however long it would wait. What is known stays readable in any case. */
   readonly admission: Admission;
   #state: State = 'new';
-  #ownIdentity!: OwnIdentity;
-  #format!: DirectoryFormat;
+  #opened!: Opened;
   #table: InventoriedTable | null = null;
   #proposal: Replicas | null = null;
-  #placement!: StoredPlacement;
-  #notices!: NoticeRows;
+  #toldView: ViewRecord | null = null;
   #owner!: JournalOwner;
   #versions!: Versions;
   #syncState!: SyncState;
-  #damage!: Damage;
   #journal!: Journal;
-  #tableWriter!: TableWriter;
   #checkpoints!: CheckpointSchedule;
   /** The segment being replayed; null from then on. */
   #replaying: number | null = 0;
@@ -92,6 +87,15 @@ export class Store {
     const found = this.#reading((table) => readFacts(table, this.#label, this.#runtime))?.placement ?? 'open';
     if (found === 'open') return (this.#proposal = propose());
     return found === 'ring' ? null : found;
+  }
+
+  /** Before that: the view that is stored; or the one told, to be replayed first, if the disk is new or does not fit the label. */
+  readView(told: ViewRecord | null): { readonly stored: ViewRecord | null; readonly told: ViewRecord | null } {
+    return this.#reading((table) => {
+      const stored = readFacts(table, this.#label, this.#runtime, true) && viewIn(table);
+      this.#toldView = stored === null && !isPlacedAs(table, this.#label) ? told : null;
+      return { stored, told: this.#toldView };
+    });
   }
 
   #reading<T>(read: (table: InventoriedTable) => T): T {
@@ -122,7 +126,7 @@ export class Store {
     };
     affirmEnd(this.#runtime.disk, found.survey, then(() => table.write(found.puts, then(() => {
       this.#state = 'open';
-      this.#damage.opened();
+      this.#opened.damage.opened();
       this.#checkpoints.begin();
       ready();
     }))));
@@ -130,30 +134,34 @@ export class Store {
 
   /** Once it is open. */
   get ownIdentity(): OwnIdentity {
-    return this.#ownIdentity;
+    return this.#opened.ownIdentity;
   }
 
   /** How the directory presents itself to programs. Once it is open. */
   get format(): DirectoryFormat {
-    return this.#format;
+    return this.#opened.format;
   }
 
   /** Once it is open. */
   get placement(): StoredPlacement {
-    return this.#placement;
+    return this.#opened.placement;
+  }
+
+  get view(): StoredView {
+    return this.#opened.view;
   }
 
   /** Reserved keys, as every node keeps them. Once it is open. */
   get notices(): NoticeRows {
-    return this.#notices;
+    return this.#opened.notices;
   }
 
   get storeId(): string {
-    return this.#ownIdentity.current.storeId;
+    return this.#opened.ownIdentity.current.storeId;
   }
 
   get incarnation(): number {
-    return this.#ownIdentity.current.incarnation;
+    return this.#opened.ownIdentity.current.incarnation;
   }
 
   /** How far the journal is durable, as a number that grows with it. */
@@ -191,8 +199,8 @@ export class Store {
   flush(): void {
     this.#journal.flush();
     this.diskHealth.tick();
-    this.#tableWriter.tick();
-    this.#damage.tick();
+    this.#opened.tableWriter.tick();
+    this.#opened.damage.tick();
     this.#checkpoints.look();
   }
 
@@ -222,7 +230,7 @@ export class Store {
   /** Takes in a committed version if it is newer than what is there, and says whether it was. */
   install(partition: number, key: Key, version: Version, value: Value): boolean {
     const isNewer = this.#versions.install(partition, key, version, value);
-    if (isNewer && isReserved(key)) this.#notices.met({ key, version, value });
+    if (isNewer && isReserved(key)) this.#opened.notices.met({ key, version, value });
     if (isNewer && this.#state === 'open') this.#checkpoints.look();
     return isNewer;
   }
@@ -231,7 +239,7 @@ export class Store {
    * What else there is to ask about versions, and what is done with those that were deleted. Once the store is open, or is being replayed.
    */
   get versions(): Pick<
-    Versions, 'newerThan' | 'changedSince' | 'absentAt' | 'isNewer' | 'collect' | 'remove' | 'tombstones' | 'snapshots'
+    Versions, 'newerThan' | 'changedSince' | 'absentAt' | 'isNewer' | 'collect' | 'remove' | 'discard' | 'tombstones' | 'snapshots'
   > {
     return this.#versions;
   }
@@ -297,7 +305,7 @@ export class Store {
     const { flushes, bytesWritten, fileCount, liveBytes, backlogBytes } = this.#journal;
     return {
       flushes, journalBytesWritten: bytesWritten, journalSegments: fileCount, journalBytes: liveBytes, backlogBytes,
-      overlayBytes: this.#versions.overlay.bytes, damagedRows: this.#damage.rows, ...this.#counts, ...this.#checkpoints.stats,
+      overlayBytes: this.#versions.overlay.bytes, damagedRows: this.#opened.damage.rows, ...this.#counts, ...this.#checkpoints.stats,
     };
   }
 
@@ -310,7 +318,7 @@ export class Store {
     if (before !== 'open' && before !== 'opening') return done();
     this.#state = 'closed';
     this.#closing = new Closing({
-      runtime: this.#runtime, diskHealth: this.diskHealth, table: this.#versions.table, tableWriter: this.#tableWriter,
+      runtime: this.#runtime, diskHealth: this.diskHealth, table: this.#versions.table, tableWriter: this.#opened.tableWriter,
       journal: this.#journal, checkpoints: this.#checkpoints, waitsForDisk: goesOn, done,
     });
     this.#closing.begin(before === 'open');
@@ -320,17 +328,13 @@ export class Store {
   #restore(table: InventoriedTable, ownerState: (suffix: string, value: Buffer) => void): { puts: Put[]; survey: Survey } {
     const { disk, clock } = this.#runtime;
     const startedMs = clock.monotonicMs();
-    const opened = openParts(table, this.#opening, this.#proposal);
+    const opened = openParts(table, this.#opening, this.#proposal, this.#toldView !== null);
     const { survey } = opened;
-    this.#ownIdentity = opened.ownIdentity;
-    this.#format = opened.format;
-    this.#placement = opened.placement;
-    this.#notices = opened.notices;
+    this.#opened = opened;
     this.#versions = opened.versions;
     this.#syncState = opened.syncState;
-    this.#damage = opened.damage;
-    this.#tableWriter = opened.tableWriter;
     restoreOwner(opened, ownerState);
+    if (this.#toldView !== null) this.#owner.replay(this.#toldView);
     this.#counts.replayedRecords = replayJournal(disk, survey, (record, sequence) => {
       this.#replaying = sequence;
       this.#owner.replay(record);
@@ -349,7 +353,7 @@ export class Store {
       defer: (action) => runtime.defer(action),
       after: (delayMs, action) => runtime.after(delayMs, action),
       diskHealth: this.diskHealth,
-      format: this.#format,
+      format: this.#opened.format,
       untrimmed: (error) => runtime.log.warn({ error: String(error) }, 'journal files can’t be removed'),
       written: () => this.#relieve(),
     }, this.#options, survey);
@@ -359,7 +363,7 @@ export class Store {
       owner: this.#owner,
       parts: {
         versions: this.#versions, journal: this.#journal, syncState: this.#syncState,
-        write: (puts, done) => this.#tableWriter.write(puts, done),
+        write: (puts, done) => this.#opened.tableWriter.write(puts, done),
       },
       label: () => ({ ...this.#label, storeId: this.storeId, incarnation: this.incarnation }),
       isFull: () => this.full,
@@ -369,12 +373,12 @@ export class Store {
 
   /** Something that was here is not here any more: the partition is out of sync, and mended from now on. */
   markOutOfSync(partition: number, why: string): void {
-    this.#damage.markOutOfSync(partition, why);
+    this.#opened.damage.markOutOfSync(partition, why);
   }
 
   /** Reads the rows of the 16 leaves of a branch as they are now, and says whether they are as they were written. */
   check(partition: number, branch: number): Finding {
-    return this.#damage.check(partition, branch);
+    return this.#opened.damage.check(partition, branch);
   }
 
   #diskHealthChanged(): void {

@@ -26,6 +26,7 @@ interface Stored {
   /** One bit per partition, in base 64. */
   readonly doubtful: string;
   readonly damaged?: readonly number[];
+  readonly arriving?: readonly number[];
 }
 
 const rowKey = metaKey('doubts');
@@ -44,6 +45,7 @@ export class SyncState {
   #why = '';
   #changed = false;
   readonly #damaged = new Set<number>();
+  readonly #arriving = new Set<number>();
   /** Called for each partition that gets out of sync, also when it was already: what had been found out about it before does not count. */
   onOutOfSync: (partition: number) => void = () => {};
 
@@ -66,6 +68,10 @@ export class SyncState {
     return this.#count;
   }
 
+  get arrivingCount(): number {
+    return [...this.#arriving].filter((partition) => !this.isInSync(partition)).length;
+  }
+
   get status(): OutOfSyncStatus | null {
     return this.#count === 0 ? null : { partitions: this.#count, since: this.#since, why: this.#why };
   }
@@ -77,12 +83,24 @@ export class SyncState {
       if (this.#outOfSync[partition] === 0) this.#count++;
       this.#outOfSync[partition] = 1;
       this.#recorded[partition] = 1;
+      this.#arriving.delete(partition);
       this.#recovered.delete(partition);
       this.#recoveredAtFreeze.delete(partition);
       this.#why = why;
       this.#changed = true;
       this.onOutOfSync(partition);
     }
+  }
+
+  /** It is out of sync only because it has moved here: this node has said nothing in its new group, so it has forgotten nothing. */
+  markArriving(partition: number): void {
+    this.markOutOfSync([partition], this.#count === 0 ? 'the partition has moved here' : this.#why);
+    this.#arriving.add(partition);
+  }
+
+  /** Of one that is out of sync. */
+  isArriving(partition: number): boolean {
+    return this.#arriving.has(partition);
   }
 
   /** It is out of sync, and its rows are to be mended before others are asked. */
@@ -147,17 +165,19 @@ export class SyncState {
       if (this.#recorded[partition] === 1) bits[partition >> 3] = (bits[partition >> 3] as number) | (1 << (partition & 7));
     }
     const stored: Stored = { since: this.#since, why: this.#why, doubtful: bits.toString('base64'), damaged: [...this.#damaged] };
-    return bookkeepingPut(rowKey, Buffer.from(JSON.stringify(stored)));
+    const arriving = [...this.#arriving].filter((partition) => this.#recorded[partition] === 1);
+    return bookkeepingPut(rowKey, Buffer.from(JSON.stringify(arriving.length === 0 ? stored : { ...stored, arriving })));
   }
 
   #restore(value: Buffer): void {
-    const { since, why, doubtful, damaged = [] } = JSON.parse(value.toString()) as Stored;
+    const { since, why, doubtful, damaged = [], arriving = [] } = JSON.parse(value.toString()) as Stored;
     const bits = Buffer.from(doubtful, 'base64');
     if (bits.length !== Math.ceil(this.#partitions / 8)) {
       throw new StoreError('corrupt-table', `the record 'doubts' of the data table can't be read. ${replaceNode}`, { name: 'doubts' });
     }
     this.#since = since;
     this.#why = why;
+    for (const partition of arriving) this.#arriving.add(partition);
     for (const partition of damaged) this.#damaged.add(partition);
     for (let partition = 0; partition < this.#partitions; partition++) {
       this.#outOfSync[partition] = ((bits[partition >> 3] as number) >> (partition & 7)) & 1;

@@ -119,6 +119,17 @@ export class Versions {
     if (before.version > 0) this.#replace(partition, key, covered, before, { ...absent, value: null });
   }
 
+  /** Takes away so many rows of a partition that is kept elsewhere now, and gives their keys. That a key is absent proves nothing then. */
+  discard(partition: number, after: Key | null, rowsMax: number): Key[] {
+    const rows: [Key, Row][] = [];
+    for (const row of this.#rows(partition, null, after)) if (rows.push(row) >= rowsMax) break;
+    this.snapshots.end(partition);
+    this.overlay.forgetCollected(partition);
+    this.tombstones.forgetCollected(partition);
+    for (const [key, row] of rows) this.#replace(partition, key, this.overlay.get(key), row, { ...absent, value: null });
+    return rows.map(([key]) => key);
+  }
+
   /** Is what was read of a key, a version or 0 for none, out of date here? Gives a version that says so, or 0. Deleted is as good as never written, now that it is. */
   newerThan(partition: number, key: Key, seen: Version): Version {
     const head = this.head(key);

@@ -31,13 +31,15 @@ import type { TraceRecorder } from '../trace-recorder.ts';
 import type { HybridClock } from '../clock.ts';
 import type { Coordinator } from './coordinator.ts';
 import type { ReadEntry } from '../reads/quorum-reads.ts';
-import type { Refusal, CoordinationRequest } from './coordination.ts';
+import { moved, type Refusal, type CoordinationRequest } from './coordination.ts';
 import type { Rounds } from './rounds.ts';
 
 /** One of the transactions of a batch. */
 export interface BatchMember extends Omit<CoordinationRequest, 'timestamp'> {
   /** Called at most once, before its outcome is told: it is followed by another one that writes one of its keys. */
   readonly onOverwritten?: () => void;
+  /** It may begin only in the groups of this view; in any, unless told. */
+  readonly epoch?: number;
   /** The precondition of `add` may not hold: it shares no batch. */
   readonly isAlone?: boolean;
 }
@@ -53,7 +55,7 @@ export interface BatchesOptions {
   readonly during: (work: () => void) => void;
   /** Runs an action at the end of this turn of the event loop. */
   readonly defer: (action: () => void) => void;
-  /** Has all leave together; without it each group goes by itself. */
+  /** Has all leave together; without it each group goes by itself. It may come and go with the view. */
   readonly rounds?: Pick<Rounds, 'count' | 'join' | 'began'> | undefined;
   readonly trace?: TraceRecorder;
 }
@@ -229,6 +231,12 @@ export class Batches {
       for (const action of batch.waiters) action();
       if (stream.open.members.length > 0) this.#inRound(() => this.#departIfFree(stream));
     };
+    if (members.some(({ body, epoch = topology.epoch }) => topology.hasMoved(body.partitions, epoch))) {
+      // Others may have followed that one.
+      ended?.(true);
+      for (const member of members) member.onOutcome(ABORT, moved);
+      return over();
+    }
     const { number, protocolNumber, protocol, bytes, body, deadlineAtMs } =
       members.length === 1 ? first : this.#merge(members, (batch as Batch).read, (batch as Batch).newValues.size > 0);
     coordinator.start({
@@ -236,7 +244,7 @@ export class Batches {
       onOutcome: (decision, refusal) => {
         ended?.(true);
         // A transaction alone says nothing about batches, unless they have shrunk to one: then its commit lets them grow again.
-        if (stream !== null && (members.length > 1 || (stream.membersMax === 1 && decision !== ABORT))) {
+        if (stream !== null && refusal.reason !== 'moved' && (members.length > 1 || (stream.membersMax === 1 && decision !== ABORT))) {
           this.#learn(stream, decision === ABORT);
         }
         for (const member of members) {

@@ -3,6 +3,7 @@ import type { ErrorCode } from '../../../client/wire/errors.ts';
 import { fieldsOf } from '../../../client/wire/fields.ts';
 import { limits } from '../../../client/wire/limits.ts';
 import type { Commit } from '../../../client/wire/messages.ts';
+import { objectionToEpoch } from '../../membership/client-view.ts';
 import { groupDown } from '../../membership/reachable.ts';
 import type { Topology } from '../../membership/topology.ts';
 import type { Store } from '../../store/store.ts';
@@ -45,6 +46,7 @@ export class CommitAdmission {
   /** Why this node coordinates no writes, in words; null if it does. Another node, whose disk is well, had better. */
   get writeObstacle(): string | null {
     const { store, topology } = this.#options;
+    if (topology.isBystander) return `node ${topology.self} is on its way into the cluster, or out of it`;
     return store.admission.refusal === null ? null : `on node ${topology.self} ${store.admission.refusal}`;
   }
 
@@ -56,7 +58,8 @@ export class CommitAdmission {
     if (store.ownIdentity.isBootstrapping) {
       return refused('unavailable', 'this node is new, and has not been connected with all others at once');
     }
-    if (epoch !== topology.epoch) return refused('wrong-view', `the view is of epoch ${topology.epoch}, not ${epoch}`);
+    const objection = objectionToEpoch(topology, epoch);
+    if (objection !== null) return refused(...objection);
     const protocolNumber = namedProtocol ?? defaultProtocol;
     const protocol = protocols[protocolNumber];
     if (protocol === undefined) return refused('unknown-protocol', `no commit protocol has number ${protocolNumber}`);

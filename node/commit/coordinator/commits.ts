@@ -22,7 +22,8 @@ import type { Store } from '../../store/store.ts';
 import type { Client } from '../client.ts';
 import type { HybridClock } from '../clock.ts';
 import { localEntries } from '../reads/local-entries.ts';
-import { freshValues, type ReadEntry, type Reads } from '../reads/quorum-reads.ts';
+import { freshValues } from '../reads/answer-values.ts';
+import type { ReadEntry, Reads } from '../reads/quorum-reads.ts';
 import type { BlockedView } from '../recovery/blocked.ts';
 import type { Ledger } from '../replica/ledger.ts';
 import type { TraceRecorder } from '../trace-recorder.ts';
@@ -32,7 +33,7 @@ import { CommitAdmission, type CommitAdmissionOptions } from './commit-admission
 import { CommitAnswers } from './commit-answers.ts';
 import { CommitTrace } from './commit-trace.ts';
 import { CongestionWindow, type CongestionWindowOptions } from './congestion-window.ts';
-import { inabilities, type Refusal } from './coordination.ts';
+import { inabilities, moved, type Refusal } from './coordination.ts';
 import type { Coordinator } from './coordinator.ts';
 import type { CommitLoad } from './gathering.ts';
 import { KeyQueue, meet } from './key-queue.ts';
@@ -82,7 +83,7 @@ export class Commits {
   readonly #operations: ServerSideOperations;
   readonly #readOnly: ReadOnlyCommits;
   /** Where there are rounds, a node coordinates much that it does not keep. */
-  readonly #recent: RecentWrites | null;
+  #recent: RecentWrites | null = null;
   #requests = 0;
 
   constructor(options: CommitsOptions) {
@@ -99,7 +100,7 @@ export class Commits {
     this.#trace = trace;
     this.#batches = batches;
     this.#answers = answers;
-    this.#recent = options.rounds === undefined ? null : new RecentWrites(options.topology);
+    this.viewChanged();
     this.#admission = new CommitAdmission(options);
     this.#congestion = new CongestionWindow(options);
     this.#reservations = new Reservations(options);
@@ -181,8 +182,12 @@ export class Commits {
     for (const commit of stranded) this.#leave(commit);
   }
 
+  viewChanged(): void {
+    this.#recent = this.#options.rounds === undefined ? null : new RecentWrites(this.#options.topology);
+  }
+
   onCommit(client: Client, message: Commit): void {
-    const { request, deadlineMs, number, lease, wantTurn, body: bytes, operations } = fieldsOf(message);
+    const { request, deadlineMs, number, epoch, lease, wantTurn, body: bytes, operations } = fieldsOf(message);
     const { coordinator, affinity, nowMs } = this.#options;
     this.#requests++;
     const returned = this.#reservations.end(client, lease);
@@ -196,7 +201,7 @@ export class Commits {
     }
     const { protocolNumber, protocol, body, place } = admitted;
     const commit: PendingCommit = {
-      client, request, number, deadlineAtMs: nowMs() + Math.min(deadlineMs, limits.deadlineMsMax), protocolNumber, protocol,
+      client, request, number, epoch, deadlineAtMs: nowMs() + Math.min(deadlineMs, limits.deadlineMsMax), protocolNumber, protocol,
       wantTurn, turns: returned?.turns ?? 0, runMs: returned?.runMs ?? 0,
       operations: operations !== null && operations.length > 0 ? operations : null,
       bytes, body, place, mayFollow: body.readKeys.length === 0 && this.#batches.takes(place.keys),
@@ -324,11 +329,12 @@ export class Commits {
   }
 
   #start(commit: PendingCommit): void {
-    const { clock } = this.#options;
+    const { clock, topology } = this.#options;
     const { number, protocolNumber, protocol, bytes, body, isAlone, deadlineAtMs } = commit;
+    if (topology.hasMoved(body.partitions, commit.epoch)) return this.#lost(commit, moved);
     for (const version of body.readVersions) clock.observeClaim(version);
     const isFollowed = this.#batches.add({
-      number, protocolNumber, protocol, bytes, body, isAlone, deadlineAtMs,
+      number, epoch: commit.epoch, protocolNumber, protocol, bytes, body, isAlone, deadlineAtMs,
       onOutcome: (decision, refusal) => {
         if (decision === ABORT) {
           this.#recent?.forget(commit.place.keys);
@@ -356,6 +362,7 @@ export class Commits {
    */
   #lost(commit: PendingCommit, { reason, key, holder = null }: Refusal, known: ReadEntry[] | null = null): void {
     const { reads, affinity, nowMs, turnLeaseMs } = this.#options;
+    if (reason === 'moved') return this.#answers.failed(commit, 'wrong-view', 'a partition has moved meanwhile');
     if (typeof reason === 'string') return this.#answers.failed(commit, 'unavailable', inabilities[reason]);
     this.#congestion.leave(commit);
     const { keys } = commit.place;

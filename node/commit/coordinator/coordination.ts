@@ -8,11 +8,14 @@ import type { CommitProtocol, Patience } from '../protocols/protocol.ts';
 
 /** Why a transaction was aborted, as far as the votes told. */
 export interface Refusal {
-  readonly reason: AbortReason | Inability;
+  readonly reason: AbortReason | Inability | 'moved';
   readonly key: Key | null;
   /** The name of the transaction that holds the key. */
   readonly holder?: string | null;
 }
+
+/** A partition of it has another group than it was meant for: its client sends it again as it is. */
+export const moved: Refusal = { reason: 'moved', key: null };
 
 export interface CoordinationRequest {
   readonly number: number;
@@ -85,6 +88,7 @@ export type Inability = keyof typeof inabilities;
 
 export const refusalReasons: { readonly [V in Vote]?: Refusal['reason'] } = {
   [Vote.stale]: AbortReason.stale, [Vote.conflict]: AbortReason.conflict, [Vote.unable]: 'unable', [Vote.unsure]: 'unsure',
+  [Vote.wrongView]: 'moved',
 };
 
 export function isNo(vote: MemberVote): boolean {
@@ -141,4 +145,14 @@ export function assertCovered({ id, proposed, maxTimestamp, tallies }: Coordinat
   if (decision === ABORT) return;
   invariant(decision === maxTimestamp, 'a commit at another timestamp than the one voted', id, decision, maxTimestamp);
   for (const { ok, majority } of tallies) invariant(ok >= majority, 'a commit without a majority', id, ok, majority);
+}
+
+export function described({
+  request: { number }, phase, patience, votes, sameTimestamp, maxTimestamp, proposed, acceptedBy, outcome, isAnswerDue, acknowledged,
+  unacknowledged,
+}: Coordination) {
+  return {
+    number, phase, patience, votes: [...votes], sameTimestamp, maxTimestamp, proposed, acceptedBy: [...acceptedBy].sort(), outcome,
+    isAnswerDue, acknowledged: [...acknowledged].sort(), unacknowledged: [...unacknowledged].sort(),
+  };
 }

@@ -19,7 +19,8 @@ import type { Recovery } from '../recovery/recovery.ts';
 import type { TraceRecorder } from '../trace-recorder.ts';
 import { isQuorum } from '../protocols/protocol.ts';
 import {
-  absent, assertCovered, countVote, isNo, newCoordination, refusalReasons, type Coordination, type CoordinationRequest, type MemberVote,
+  absent, assertCovered, countVote, described, isNo, newCoordination, refusalReasons, type Coordination, type CoordinationRequest,
+  type MemberVote,
 } from './coordination.ts';
 import { firstPatience, LearningPatience, type PatienceRule } from './patience.ts';
 
@@ -72,15 +73,16 @@ export class Coordinator {
 
   /** Undecided, and out of the coordinator's own hands. */
   get inDoubtCount(): number {
-    let count = 0;
-    for (const coordination of this.#coordinations.values()) {
-      if (coordination.phase === 'handedOver' || coordination.phase === 'proposing') count++;
-    }
-    return count;
+    return [...this.#coordinations.values()].filter(({ phase }) => phase === 'handedOver' || phase === 'proposing').length;
   }
 
   get runningCount(): number {
     return this.#coordinations.size;
+  }
+
+  /** In which an unfinished one began, or the next one will. */
+  get oldestEpoch(): number {
+    return this.#coordinations.values().next().value?.epoch ?? this.#options.topology.epoch;
   }
 
   /** Those that some node which is there has work with. */
@@ -101,15 +103,7 @@ export class Coordinator {
    * and the time.
    */
   describe() {
-    return [...this.#coordinations.values()].map(
-      ({
-        request: { number }, phase, patience, votes, sameTimestamp, maxTimestamp, proposed, acceptedBy, outcome, isAnswerDue,
-        acknowledged, unacknowledged,
-      }) => ({
-        number, phase, patience, votes: [...votes], sameTimestamp, maxTimestamp, proposed, acceptedBy: [...acceptedBy].sort(), outcome,
-        isAnswerDue, acknowledged: [...acknowledged].sort(), unacknowledged: [...unacknowledged].sort(),
-      }),
-    );
+    return [...this.#coordinations.values()].map(described);
   }
 
   isRunning(number: number): boolean {
@@ -223,6 +217,16 @@ export class Coordinator {
       this.#options.trace?.note(EventKind.lost, coordination.id.node, coordination.id.incarnation, coordination.id.number, 0, peer);
       countVote(coordination, member, absent, 0);
       this.#advance(coordination);
+    }
+    this.#countStranded();
+  }
+
+  /** A dead member is never asked again, so it need not have the outcome. */
+  viewChanged(): void {
+    for (const coordination of [...this.#coordinations.values()]) {
+      const { unacknowledged, phase } = coordination;
+      for (const member of unacknowledged) if (!this.#options.topology.active.includes(member)) unacknowledged.delete(member);
+      if (phase === 'decided' && unacknowledged.size === 0) this.#finish(coordination);
     }
     this.#countStranded();
   }

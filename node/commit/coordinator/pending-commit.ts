@@ -27,6 +27,8 @@ export interface PendingCommit {
   readonly client: Client;
   readonly request: number;
   readonly number: number;
+  /** Of its client's view, in whose groups the client would ask for the outcome: so it begins in these, or not at all. */
+  readonly epoch: number;
   readonly deadlineAtMs: number;
   readonly protocolNumber: number;
   readonly protocol: CommitProtocol;

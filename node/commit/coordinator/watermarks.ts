@@ -39,7 +39,7 @@ export class Watermarks {
     if (text !== this.#last) this.#told.clear();
     this.#last = text;
     const isForAll = ++this.#ticks % ticksPerTurnOfDistant === 0;
-    for (const { id } of topology.view.members) {
+    for (const id of topology.active) {
       if (this.#told.has(id) || (!isForAll && contacts.isDistant(id))) continue;
       this.#told.add(id);
       outbox.send(id, marks);

@@ -10,10 +10,12 @@ import type { ErrorCode } from '../../../client/wire/errors.ts';
 import { limits } from '../../../client/wire/limits.ts';
 import { Tag, type Get, type Message, type Read } from '../../../client/wire/messages.ts';
 import type { Key, Version } from '../../../client/wire/transaction.ts';
+import { objectionToEpoch } from '../../membership/client-view.ts';
 import type { Topology } from '../../membership/topology.ts';
 import type { Store } from '../../store/store.ts';
 import type { BlockedView } from '../recovery/blocked.ts';
-import { firstThatFit, type ReadEntry, type ReadFailure, type Reads } from './quorum-reads.ts';
+import { firstThatFit } from './answer-values.ts';
+import type { ReadEntry, ReadFailure, Reads } from './quorum-reads.ts';
 
 export interface ClientReadsOptions {
   readonly topology: Topology;
@@ -49,9 +51,8 @@ export class ClientReads {
   onGet(client: Client, [, request, deadlineMs, epoch, keys]: Get): void {
     const { topology, reads, blocked } = this.#options;
     if (this.#isFull) return client.send([Tag.failed, request, 'overloaded', 'too many reads are under way here']);
-    if (epoch !== topology.epoch) {
-      return client.send([Tag.failed, request, 'wrong-view', `the view is of epoch ${topology.epoch}, not ${epoch}`]);
-    }
+    const objection = objectionToEpoch(topology, epoch);
+    if (objection !== null) return client.send([Tag.failed, request, ...objection]);
     reads.get(
       keys,
       this.#deadlineAtMs(deadlineMs),
@@ -67,7 +68,7 @@ export class ClientReads {
   onRead(client: Client, message: Read): void {
     const [, request, deadlineMs, epoch, keys] = message;
     const { topology, store, reads, isBehind, asksOthers } = this.#options;
-    const isHere = epoch === topology.epoch && keys.every((key) => topology.isMine(topology.partitionOf(key)));
+    const isHere = objectionToEpoch(topology, epoch) === null && keys.every((key) => this.#hasArrived(topology.partitionOf(key)));
     // Clients of the first release look for keys on the ring, and others may have their view from a node that was new.
     if (!isHere && asksOthers) return this.onGet(client, [Tag.get, request, deadlineMs, epoch, keys]);
     if (!isHere) return client.send([Tag.failed, request, 'wrong-view', 'this node keeps no replica of that key in the present view']);
@@ -80,10 +81,15 @@ export class ClientReads {
     reads.get(keys, this.#deadlineAtMs(deadlineMs), caughtUp, () => this.#answerLocally(client, request, keys));
   }
 
+  #hasArrived(partition: number): boolean {
+    const { topology, store: { syncState } } = this.#options;
+    return topology.isMine(partition) && (syncState.isInSync(partition) || !syncState.isArriving(partition));
+  }
+
   #answerLocally(client: Client, request: number, keys: readonly Key[]): void {
     const { topology, store } = this.#options;
     const values = firstThatFit(entriesOf(keys, this.#options));
-    const isInSync = keys.every((key) => store.syncState.isInSync(topology.partitionOf(key)));
+    const isInSync = keys.map(topology.partitionOf).every((partition) => topology.isMine(partition) && store.syncState.isInSync(partition));
     client.send(isInSync ? [Tag.values, request, values] : [Tag.failed, request, 'unavailable', this.#outOfSyncInWords]);
   }
 

@@ -48,6 +48,7 @@ export type ReadFailure = 'timeout' | 'wrongView' | 'unavailable';
 const keysPerRound = Math.floor(limits.frameBytesMax / 2 / limits.valueBytesMax);
 
 interface Round {
+  readonly epoch: number;
   readonly keys: readonly KeyState[];
   readonly deadlineAtMs: number;
   /** When the replicas were last asked of which the answers are awaited first. */
@@ -123,7 +124,7 @@ export class Reads {
         member === topology.self || asked.some((state) => state.valueAt !== null || !state.group.members.includes(topology.self));
       return [Tag.peek, request, topology.epoch, asked.map((state) => state.key), withValues];
     };
-    this.#begin({ kind: 'get', isSecond, keys: states, deadlineAtMs, askedAtMs: nowMs(), question, failed, done });
+    this.#begin({ kind: 'get', isSecond, keys: states, deadlineAtMs, epoch: topology.epoch, askedAtMs: nowMs(), question, failed, done });
   }
 
   /** Calls `done` with null if all these versions were the newest at one instant since the call, else with a key that was not. */
@@ -137,14 +138,14 @@ export class Reads {
     const question = (request: number, _member: string, asked: readonly KeyState[]): Message => [
       Tag.confirm, request, topology.epoch, asked.map((state) => state.key), asked.map((state) => state.version),
     ];
-    this.#begin({ kind: 'confirm', keys: states, deadlineAtMs, askedAtMs: nowMs(), question, failed, done });
+    this.#begin({ kind: 'confirm', keys: states, deadlineAtMs, epoch: topology.epoch, askedAtMs: nowMs(), question, failed, done });
   }
 
   /** A replica is asked for versions: it answers when none of the keys is write-locked any more. */
   onPeek(from: string, [, request, epoch, keys, withValues]: Peek): void {
     const { topology, store } = this.#options;
     const answerTo = this.#answerTo(from);
-    if (epoch !== topology.epoch) return answerTo([Tag.peeked, request, topology.epoch, withValues, [], []]);
+    if (this.#hasMoved(keys, epoch)) return answerTo([Tag.peeked, request, topology.epoch, withValues, [], []]);
     if (!this.#isInSync(keys)) return answerTo([Tag.declined, request]);
     this.#whenUnlocked(keys, () => {
       const answer: (Version | Value)[] = [];
@@ -162,7 +163,7 @@ export class Reads {
   onConfirm(from: string, [, request, epoch, keys, versions]: Confirm): void {
     const { topology, store } = this.#options;
     const answerTo = this.#answerTo(from);
-    if (epoch !== topology.epoch) return answerTo([Tag.confirmed, request, topology.epoch, null]);
+    if (this.#hasMoved(keys, epoch)) return answerTo([Tag.confirmed, request, topology.epoch, null]);
     if (!this.#isInSync(keys)) return answerTo([Tag.declined, request]);
     this.#whenUnlocked(keys, () => {
       const staleKey =
@@ -233,6 +234,23 @@ export class Reads {
       else if (now - round.askedAtMs >= this.#options.hedgeMs) this.#ask(round, everybody);
     }
     for (const [request, { round }] of this.#requests) if (!this.#rounds.has(round)) this.#requests.delete(request);
+  }
+
+  /** Answers of two groups make no majority. */
+  viewChanged(): void {
+    for (const round of [...this.#rounds]) if (this.#hasMoved(round.keys.map(({ key }) => key), round.epoch)) this.#beginAgain(round);
+  }
+
+  #hasMoved(keys: readonly Key[], since: number): boolean {
+    const { topology } = this.#options;
+    return since !== topology.epoch && topology.hasMoved(keys.map(topology.partitionOf), since);
+  }
+
+  #beginAgain(round: GetRound | ConfirmRound): void {
+    const keys = round.keys.map(({ key }) => key);
+    this.#rounds.delete(round);
+    if (round.kind === 'get') this.#getRound(keys, round.deadlineAtMs, round.done, round.failed);
+    else this.confirm(keys, round.keys.map(({ version }) => version), round.deadlineAtMs, round.done, round.failed);
   }
 
   #askOthers(round: GetRound | ConfirmRound): void {
@@ -379,21 +397,3 @@ export class Reads {
 }
 
 const everybody = ({ group }: KeyState): readonly string[] => group.members;
-
-/** Version and value of the first entries, flat: as many as an answer holds. */
-export function firstThatFit(entries: Iterable<ReadEntry>): (Version | Value)[] {
-  const flat: (Version | Value)[] = [];
-  let bytes = 0;
-  for (const { version, value } of entries) {
-    bytes += value?.length ?? 0;
-    if (bytes > limits.answerBytesTarget && flat.length > 0) break;
-    flat.push(version, value);
-  }
-  return flat;
-}
-
-/** Keys, versions and values, flat, of the first keys that an answer holds. */
-export function freshValues(keys: readonly Key[], entries: readonly ReadEntry[]): (Key | Version | Value)[] {
-  const fitting = firstThatFit(entries);
-  return keys.slice(0, fitting.length / 2).flatMap((key, i) => [key, fitting[2 * i] as Version, fitting[2 * i + 1] as Value]);
-}

@@ -70,7 +70,7 @@ export class BlockedView {
 
   #keysOf({ id }: BlockedTransaction): number {
     const record = this.#ledger.find(id);
-    if (record === undefined || record.timestamp === 0 || record.body === null) return 0;
+    if (record === undefined || record.timestamp === 0 || record.body === null || !this.#topology.knows(record.epoch)) return 0;
     const { readKeys, readPartitions, writeKeys, writePartitions } = this.#ledger.parse(record.body);
     const mine = (keys: readonly Key[], partitions: readonly number[]) =>
       keys.filter((_key, i) => this.#topology.at(record.epoch).isMine(partitions[i] as number));

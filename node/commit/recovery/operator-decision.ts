@@ -161,6 +161,7 @@ export class OperatorDecision {
     if (id.node !== topology.self) return false;
     const record = ledger.find(id);
     if (record?.accepted?.ballot.round !== 0 || record.accepted.decision === decision || record.body === null) return false;
+    if (!topology.knows(record.epoch)) return false;
     // Where our acceptance was all it took, it was decided; only an operator can have come to something else.
     const groups = topology.at(record.epoch).groupsOf(ledger.parse(record.body).partitions);
     const acceptors = protocols[record.protocol]?.acceptors(topology.self, groups) ?? [];

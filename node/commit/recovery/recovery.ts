@@ -215,6 +215,11 @@ export class Recovery {
     }
   }
 
+  /** Of a view that nobody needs, nobody holds anything undecided, and who asks for it is too late. */
+  viewChanged(): void {
+    for (const attempt of [...this.#attempts.values()]) if (!this.#options.topology.knows(attempt.epoch)) this.#end(attempt, UNDECIDED);
+  }
+
   tick(): void {
     const now = this.#options.nowMs();
     for (const attempt of [...this.#attempts.values()]) {

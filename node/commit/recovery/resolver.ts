@@ -59,8 +59,8 @@ export class Resolver {
     if (!topology.knows(epoch)) {
       return client.send([Tag.failed, request, 'wrong-view', `the view is of epoch ${topology.present.epoch}, not ${epoch}`]);
     }
-    const { view } = topology.at(epoch);
-    const isMember = view.members.some((member) => member.id === node);
+    const { view, full } = topology.present;
+    const isMember = [...view.members, ...full?.gone ?? []].some((member) => member.id === node);
     if (
       !isMember ||
       incarnation === 0 ||

@@ -6,7 +6,7 @@
  */
 import { ABORT, UNDECIDED, type Key, type TxnId } from '../../../client/wire/transaction.ts';
 import { invariant } from '../../invariant.ts';
-import type { Topology, Views } from '../../membership/topology.ts';
+import type { Groups, Views } from '../../membership/topology.ts';
 import { Kind } from '../../store/records.ts';
 import { compareBallots } from '../ballot.ts';
 import type { ParsedBody } from '../body.ts';
@@ -56,7 +56,7 @@ function assertMayVote(known: TxnRecord | undefined, id: TxnId): void {
 }
 
 /** A vote lies above all that was read and written before, or the commit would change the past. */
-function assertFollowsAll(memory: ReplicaMemory, topology: Topology, body: ParsedBody, timestamp: number, id: TxnId): void {
+function assertFollowsAll(memory: ReplicaMemory, topology: Groups, body: ParsedBody, timestamp: number, id: TxnId): void {
   const { readKeys, readPartitions, writeKeys, writePartitions } = body;
   invariant(memory.isInSync(body), 'a vote on a partition that is out of sync', id);
   for (let i = 0; i < readKeys.length; i++) {

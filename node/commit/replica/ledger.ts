@@ -263,7 +263,7 @@ export class Ledger implements JournalOwner {
         return this.heuristicOutcomes.add({ id: { node, incarnation, number }, decision, atMs, node: by });
       }
       default:
-        return this.#applyToTransaction(record);
+        if (isAboutTransaction(record)) this.#applyToTransaction(record);
     }
   }
 
@@ -337,8 +337,9 @@ export class Ledger implements JournalOwner {
   }
 
   #lock(txn: TxnRecord, body: ParsedBody): void {
-    const began = this.#topology.at(txn.epoch);
     this.undecided.add(txn);
+    if (!this.#topology.knows(txn.epoch)) return; // It is replayed, and its outcome follows: else its view would be needed still.
+    const began = this.#topology.at(txn.epoch);
     for (let i = 0; i < body.readKeys.length; i++) {
       if (began.isMine(body.readPartitions[i] as number)) this.locks.lockShared(body.readKeys[i] as Key, txn);
     }
@@ -373,9 +374,7 @@ export class Ledger implements JournalOwner {
         this.#store.install(partition, body.writeKeys[i] as Key, timestamp, body.writeValues[i] as Uint8Array | null);
       }
     }
-    for (const partition of body.readPartitions) {
-      if (this.#topology.keeps(partition)) this.raiseReadWatermark(partition, timestamp);
-    }
+    for (const partition of body.readPartitions) if (this.#topology.keeps(partition)) this.raiseReadWatermark(partition, timestamp);
     const [home] = body.partitions;
     if (home === undefined || !this.#topology.keeps(home)) return;
     this.#retained.add(id, timestamp, this.#nowMs());

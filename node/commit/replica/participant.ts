@@ -98,13 +98,14 @@ export class Participant {
     const newest = this.#ledger.histories.latestOf(node)?.incarnation ?? 0;
     if ((known !== undefined && known.promised.round > 0) || incarnation < newest) return this.#voteNo(from, id, Vote.superseded, 0);
     const { present } = this.#topology;
-    if (epoch !== present.epoch) return this.#voteNo(from, id, Vote.wrongView, present.epoch);
+    const parsed = this.#ledger.parse(body);
+    const isOutdated = epoch !== present.epoch && (present.hasMoved(parsed.partitions, epoch) || !present.active.includes(node));
+    if (isOutdated) return this.#voteNo(from, id, Vote.wrongView, present.epoch);
     // There was no OK vote since data was lost, for nobody asked. But before that, this node may have promised never to give one.
     if (this.#ledger.hasForgotten(id)) return this.#voteNo(from, id, Vote.unsure, 0);
     if (told !== undefined && this.#gate?.isOpenTo(told) === false) return this.#voteNo(from, id, Vote.unsure, 0);
     // A prepare that waited for room may have been overtaken by the coordinator's proposal; it has a vote all the same.
     invariant(known === undefined || known.timestamp === 0, 'a second prepare', id);
-    const parsed = this.#ledger.parse(body);
     for (const other of parsed.others) {
       // Somebody recovers that one by its own name, and was told that there is no vote of ours.
       if (this.#ledger.find({ node, incarnation, number: other }) !== undefined) return this.#voteNo(from, id, Vote.superseded, 0);
@@ -116,7 +117,8 @@ export class Participant {
     const timestamp = this.#ledger.timestampFor(parsed, proposed);
     // Last, for it may be what was just read that turned out to be damaged.
     if (!this.#ledger.isInSync(parsed)) return this.#voteNo(from, id, Vote.unsure, 0);
-    this.#ledger.enter([Kind.prepared, node, incarnation, number, epoch, protocol, timestamp, body]);
+    // Its groups are the same in the present view, and this node may have reported that it needs no older one.
+    this.#ledger.enter([Kind.prepared, node, incarnation, number, present.epoch, protocol, timestamp, body]);
     const vote: VoteMessage = [Tag.vote, node, incarnation, number, Vote.ok, timestamp, null, null];
     if (from === this.#topology.self && protocols[protocol]?.ownVoteWaitsForDecision === true) this.#outbox.send(from, vote);
     else this.#sendWhenDurable(from, vote);

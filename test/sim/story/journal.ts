@@ -26,6 +26,8 @@ function recordInWords(record: JournalRecord): string {
       return `marks of ${record[1]}:${record[2]}: all below ${record[3]} decided, unfinished: ${record[4].join(' ') || 'none'}`;
     case Kind.floor:
       return `met ${record[1]} in life ${record[3]}`;
+    case Kind.view:
+      return `view of version ${version(record[1])}`;
     case Kind.closed:
       return `closed ${record[1]} below life ${record[2]}`;
     case Kind.settled:

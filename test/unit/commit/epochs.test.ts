@@ -1,4 +1,4 @@
-/** Two views: n4 has joined, and has taken the place of n3 in a partition that was on n1, n2 and n3. */
+/** Two views: n4 has taken the place of n3 in a partition that was on n1, n2 and n3. */
 import { describe, expect, it } from 'vitest';
 import { Tag, Vote, type Message } from '../../../client/wire/messages.ts';
 import { ABORT, UNDECIDED, type Key } from '../../../client/wire/transaction.ts';
@@ -8,12 +8,12 @@ import { Topology } from '../../../node/membership/topology.ts';
 import { bodyOf } from './bodies.ts';
 import { Bench, id, name } from './recovery/recovery-bench.ts';
 import { Replica } from './replica.ts';
-import { keysIn, partitionWhere, viewOf } from './topologies.ts';
+import { keysIn, partitionWhere, viewOf, withMove } from './topologies.ts';
 
 const [oldEpoch, newEpoch, unknownEpoch] = [7, 8, 9];
-const before = (self: string): Topology => new Topology({ ...viewOf(3), epoch: oldEpoch }, self);
-const after = (self: string): Topology => new Topology({ ...viewOf(4), epoch: newEpoch }, self, [before(self)]);
-const moved = partitionWhere(after('n1'), (members) => members.join() === 'n1,n2,n4');
+const before = (self: string): Topology => new Topology(viewOf(4), self);
+const moved = partitionWhere(before('n1'), (members) => members.join() === 'n1,n2,n3');
+const after = (self: string): Topology => new Topology(withMove(viewOf(4), moved, 'n4', 'n3'), self);
 const [key, readKey] = keysIn(after('n1'), moved, 2) as [Key, Key];
 const body = bodyOf({ [readKey]: 0 }, { [key]: 'x' });
 const askedBy = (bench: Bench): string[] => bench.asked().recover.map(([to]) => to).sort();
@@ -27,11 +27,11 @@ function formerReplica(): Replica {
 }
 
 /** What a client that names this epoch is told at once. */
-function resolve({ topology, recovery }: Bench, epoch: number): Message[] {
+function resolve({ topology, recovery }: Bench, epoch: number, partition = moved): Message[] {
   const answers: Message[] = [];
   const { ledger } = Replica.open(topology);
   const resolver = new Resolver({ topology, ledger, recovery, nowMs: () => 0, blocked: { inWords: () => '' } });
-  resolver.onResolve({ open: true, send: (answer) => void answers.push(answer) }, [Tag.resolve, 1, 5_000, ...name, epoch, [moved]]);
+  resolver.onResolve({ open: true, send: (answer) => void answers.push(answer) }, [Tag.resolve, 1, 5_000, ...name, epoch, [partition]]);
   return answers;
 }
 
@@ -61,6 +61,16 @@ describe('a replica that has left the group since its vote', () => {
   });
 });
 
+describe('a replica in the new view', () => {
+  it('votes on a prepare of the old one where nothing has moved, and holds it as one of its own view', () => {
+    const topology = after('n1');
+    const [still] = keysIn(topology, partitionWhere(topology, (members, each) => each !== moved && members.includes('n1')), 1) as [Key];
+    const replica = Replica.open(topology);
+    replica.enter((participant) => participant.onPrepare('n1', [Tag.prepare, ...name, oldEpoch, 50, 0, bodyOf({}, { [still]: 'x' })]));
+    expect(replica.ledger.find(id)).toMatchObject({ state: 'prepared', epoch: newEpoch });
+  });
+});
+
 describe('a recoverer in the new view', () => {
   it('asks the group of the epoch that a client names', () => {
     const bench = new Bench(after('n4'));
@@ -80,8 +90,8 @@ describe('a recoverer in the new view', () => {
   });
 
   it('aborts what nobody has a record of only when every group of every view has said so', () => {
-    const bench = new Bench(new Topology({ ...viewOf(1, 1), epoch: newEpoch }, 'n1', [before('n1')]));
-    resolve(bench, newEpoch);
+    const bench = new Bench(new Topology(withMove(withMove(viewOf(3, 3, 1), 0, null, 'n2'), 0, null, 'n3'), 'n1'));
+    resolve(bench, newEpoch + 1, 0);
     bench.promise('n1');
     bench.promise('n1', { round: 2 });
     expect(bench.asked().accept).toEqual([]);

@@ -1,4 +1,5 @@
 /** Small views, and keys that lie where a test wants them. */
+import { fullViewOf, groupsIn, listOf, shapeOf, type FullView } from '../../../client/wire/full-view.ts';
 import type { Key } from '../../../client/wire/transaction.ts';
 import type { View } from '../../../client/wire/view.ts';
 import { Topology } from '../../../node/membership/topology.ts';
@@ -6,6 +7,17 @@ import { Topology } from '../../../node/membership/topology.ts';
 export function viewOf(memberCount: number, replicationFactor = Math.min(3, memberCount), partitions = 16): View {
   const members = Array.from({ length: memberCount }, (_, i) => ({ id: `n${i + 1}`, url: `ws://127.0.0.1:${7_101 + i}`, weight: 1, zone: null }));
   return { epoch: 7, cluster: 'c', partitions, replicationFactor, members };
+}
+
+/** The successor in which one replica of a partition is replaced, added or removed. */
+export function withMove(before: View, partition: number, added: string | null, removed: string | null): FullView {
+  const view = fullViewOf(before);
+  const epoch = view.epoch + 1;
+  const groups = groupsIn(view);
+  groups[partition] = [...(groups[partition] ?? []).filter((id) => id !== removed), ...added === null ? [] : [added]];
+  const replicas = listOf(view.members, groups);
+  const change = { from: shapeOf(view), to: { ...shapeOf(view), replicas }, moves: 1 };
+  return { ...view, epoch, replicas, change, moves: [...view.moves, { epoch, partition, added, removed, isSettled: false }] };
 }
 
 /** The first `count` keys of this partition. */

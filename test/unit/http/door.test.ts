@@ -33,7 +33,7 @@ describe('a node', () => {
   function node() {
     const world = {
       nowMs: 0,
-      syncState: { count: 0 },
+      syncState: { count: 0, arrivingCount: 0 },
       ownIdentity: { isBootstrapping: false },
       admission: { refusal: null as string | null },
       agreements: [agreed('n2', null), agreed('n3', null)],

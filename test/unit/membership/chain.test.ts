@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { fieldsOf } from '../../../client/wire/fields.ts';
-import { decodeGreeting, encodeGreeting, viewInHello, withView } from '../../../client/wire/greeting.ts';
+import { decodeGreeting, encodeGreeting, namesInHello, withNames } from '../../../client/wire/greeting.ts';
 import { limits } from '../../../client/wire/limits.ts';
 import { Tag, type Hello, type Welcome } from '../../../client/wire/messages.ts';
 import { Placement } from '../../../client/wire/placement.ts';
@@ -65,8 +65,8 @@ describe('a view with a list', () => {
     const view = chained(withMembers({ ...viewOf(limits.membersMax, limits.membersMax - 1, limits.partitionsMax), cluster: name }, (i) => (
       { id: String(i).padStart(limits.nameLengthMax, '0'), url: `ws://n${i}/`.padEnd(256, 'x'), weight: 0.1, zone: name })));
     const welcome = decodeGreeting(encodeGreeting([Tag.welcome, 2, name, name, name, 1, 1, 1, 1, view, 2]), 2) as Welcome;
-    const hello = decodeGreeting(encodeGreeting(withView([Tag.hello, 2, name, name, name, 1, 1, 1, 1, name, 2], view)), 2) as Hello;
-    for (const told of [fieldsOf(welcome).view, viewInHello(hello)]) expect(validateView(told)).toEqual(view);
+    const hello = decodeGreeting(encodeGreeting(withNames([Tag.hello, 2, name, name, name, 1, 1, 1, 1, name, 2], { view })), 2) as Hello;
+    for (const told of [fieldsOf(welcome).view, namesInHello(hello).view]) expect(validateView(told)).toEqual(view);
   });
 
   it.each([

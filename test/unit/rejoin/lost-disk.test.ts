@@ -272,6 +272,7 @@ describe('a bootstrap', () => {
     const ownIdentity = { isBootstrapping: true, endBootstrap: () => void (founded++, (ownIdentity.isBootstrapping = false)) };
     const syncState = { markOutOfSync: (partitions: Iterable<number>) => outOfSync.push(...partitions) };
     const bootstrap = new Bootstrap({
+      refused: () => {},
       topology, store: { ownIdentity, syncState: syncState as never, storeId: 'disk', incarnation: 1 },
       log: { info: () => {} }, ended: () => {}, whenPlaced: (action) => action(),
     });

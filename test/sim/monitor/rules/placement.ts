@@ -7,7 +7,7 @@
  * - No list comes on a disk of a cluster that has worked on the ring, nor on one that a program of the first release would open.
  */
 import { fieldsOf } from '../../../../client/wire/fields.ts';
-import { viewInHello } from '../../../../client/wire/greeting.ts';
+import { namesInHello } from '../../../../client/wire/greeting.ts';
 import { Tag, Vote, type Hello, type Message, type Welcome } from '../../../../client/wire/messages.ts';
 import { Placement } from '../../../../client/wire/placement.ts';
 import type { View } from '../../../../client/wire/view.ts';
@@ -18,7 +18,7 @@ const isGreeting = (message: Message): message is Hello | Welcome => message[0] 
 const isOfSession = ([tag]: Message): boolean => tag === Tag.refuse || tag === Tag.ping || tag === Tag.pong;
 
 function viewIn(greeting: Hello | Welcome): View | undefined {
-  return (greeting[0] === Tag.hello ? viewInHello(greeting) : fieldsOf(greeting).view) as View | undefined;
+  return (greeting[0] === Tag.hello ? namesInHello(greeting).view : fieldsOf(greeting).view) as View | undefined;
 }
 
 const hasList = (greeting: Hello | Welcome): boolean => viewIn(greeting)?.replicas !== undefined;

@@ -37,7 +37,7 @@ export class LedgerModel {
     if (record[0] === Kind.floor) this.#floors.set(record[1], Math.max(record[3], this.#floors.get(record[1]) ?? 0));
     else if (record[0] === Kind.closed) this.#closed.set(record[1], Math.max(record[2], this.#closed.get(record[1]) ?? 0));
     else if (record[0] === Kind.marks) this.#marks.set(`${record[1]}:${record[2]}`, { watermark: record[3], exceptions: record[4] });
-    else this.#applyToTxn(record);
+    else if (record[0] !== Kind.view) this.#applyToTxn(record);
     for (const [name, { id }] of this.#txns) if (this.isFinished(id)) this.#txns.delete(name);
   }
 
@@ -46,7 +46,7 @@ export class LedgerModel {
     return incarnation < (this.#closed.get(node) ?? 0) || (marks !== undefined && number < marks.watermark && !marks.exceptions.includes(number));
   }
 
-  #applyToTxn(record: Exclude<JournalRecord, { 0: typeof Kind.floor | typeof Kind.closed | typeof Kind.marks }>): void {
+  #applyToTxn(record: Exclude<JournalRecord, { 0: typeof Kind.floor | typeof Kind.closed | typeof Kind.marks | typeof Kind.view }>): void {
     const id = { node: record[1], incarnation: record[2], number: record[3] };
     if (this.isFinished(id)) return;
     const name = formatTxnId(id);

@@ -1,0 +1,132 @@
+/**
+ * Who dials whom. Of each pair of nodes the one whose id sorts first keeps a link, to the address of its configuration, or else of the view.
+ *
+ * Once members have changed that is not enough: the other one may be at an address that this one does not know, or be unknown to it. So a
+ * node that lacks a session also *knocks*, once a second, wherever no link tries. A node that nobody dials finds out by that why not.
+ */
+import type { Environment } from '../../client/wire/environment.ts';
+import { Link, type LinkOptions } from '../../client/wire/link.ts';
+import type { Hello, Refuse, Welcome } from '../../client/wire/messages.ts';
+import { releaseOf } from '../../client/wire/release.ts';
+import { Session, type SessionEnd, type SessionMessage } from '../../client/wire/session.ts';
+import type { Member } from '../../client/wire/view.ts';
+import type { Topology } from './topology.ts';
+
+export interface DialerOptions {
+  readonly runtime: Environment;
+  readonly topology: Topology;
+  readonly configured: readonly Member[];
+  /** The open ones, whoever dialled. */
+  readonly sessions: ReadonlyMap<string, Session>;
+  readonly optionsFor: (node: string) => LinkOptions;
+  readonly hello: (node: string, version: number, isKnock: boolean) => Hello;
+  readonly judge: (node: string, welcome: Welcome) => Refuse | null;
+  readonly opened: (session: Session) => void;
+  readonly received: (node: string, session: Session, message: SessionMessage) => void;
+  readonly closed: (session: Session, end: SessionEnd) => void;
+  readonly failed: (node: string, end: SessionEnd) => void;
+}
+
+const knockIntervalMs = 1_000;
+/** In the view of its configuration a node knocks only when nobody at all has come for so long. */
+const lonelyMs = 10_000;
+
+export class Dialer {
+  readonly #options: DialerOptions;
+  readonly #links = new Map<string, Link>();
+  /** Those that are not answered yet. */
+  readonly #knocks = new Map<string, Session>();
+  /** By node, when there last was a session or a knock. */
+  readonly #triedAtMs = new Map<string, number>();
+  readonly #knockCounts = new Map<string, number>();
+  readonly #membersAtStart: readonly Member[];
+  #isRunning = false;
+
+  constructor(options: DialerOptions) {
+    this.#options = options;
+    this.#membersAtStart = options.topology.view.members;
+  }
+
+  start(): void {
+    const { topology, runtime } = this.#options;
+    this.#isRunning = true;
+    if (topology.full === null) for (const node of topology.active) this.#triedAtMs.set(node, runtime.clock.monotonicMs());
+    this.look();
+  }
+
+  stop(): void {
+    this.#isRunning = false;
+    for (const dial of [...this.#links.values(), ...this.#knocks.values()]) dial.close('the node stops');
+  }
+
+  /** To be called now and then, and when the view has changed. */
+  look(): void {
+    const { topology: { self, active }, sessions } = this.#options;
+    if (!this.#isRunning) return;
+    for (const [node, link] of this.#links) {
+      const session = sessions.get(node);
+      // A session that has ended is told of by its link.
+      if (session === undefined ? link.url === this.#addressesOf(node)[0] : link.session === session || !session.open) continue;
+      this.#links.delete(node);
+      link.close('it is reached in another way, or not wanted any more');
+    }
+    for (const node of active) {
+      if (node > self && !sessions.has(node) && !this.#links.has(node)) this.#link(node);
+      if (node !== self) this.#knockIfDue(node);
+    }
+  }
+
+  #addressesOf(node: string): string[] {
+    const { topology: { view, full, active }, configured } = this.#options;
+    const former = full?.members.find(({ id }) => id === node)?.formerUrls ?? [];
+    const written = configured.find(({ id, url }) => id === node && !former.includes(url))?.url;
+    const told = view.members.find(({ id }) => id === node)?.url;
+    if (told === undefined || !active.includes(node)) return [];
+    // Against the configuration, an address from the disk is not dialled: the disk may be a copy, and the original run there.
+    const isNews = !this.#membersAtStart.some(({ id, url }) => id === node && url === told);
+    return [...new Set([written ?? told, ...isNews ? [told] : []])];
+  }
+
+  #link(node: string): void {
+    const { runtime, optionsFor, hello, judge, opened, received, closed, failed } = this.#options;
+    const [url] = this.#addressesOf(node) as [string];
+    let current: Session;
+    this.#links.set(node, new Link(runtime, url, (version) => hello(node, version, false), optionsFor(node), {
+      judge: (welcome) => judge(node, welcome),
+      up: (_link, session) => opened((current = session)),
+      received: (session, message) => received(node, session, message),
+      down: (_link, end) => closed(current, end),
+      failed: (_link, end) => failed(node, end),
+    }));
+  }
+
+  #knockIfDue(node: string): void {
+    const { runtime, topology, sessions } = this.#options;
+    const isFirstView = topology.full === null;
+    const nowMs = runtime.clock.monotonicMs();
+    if (this.#knocks.has(node) || (isFirstView ? sessions.size > 0 : sessions.has(node))) this.#triedAtMs.set(node, nowMs);
+    if (nowMs - (this.#triedAtMs.get(node) ?? Number.NEGATIVE_INFINITY) < (isFirstView ? lonelyMs : knockIntervalMs)) return;
+    const urls = this.#addressesOf(node).slice(node > topology.self ? 1 : 0);
+    const count = this.#knockCounts.get(node) ?? 0;
+    this.#triedAtMs.set(node, nowMs);
+    this.#knockCounts.set(node, count + 1);
+    if (urls.length > 0 && releaseOf(runtime).protocolVersion > 1) this.#knock(node, urls[count % urls.length] as string);
+  }
+
+  #knock(node: string, url: string): void {
+    const { runtime, optionsFor, hello, judge, opened, received, closed, failed } = this.#options;
+    this.#knocks.set(node, Session.dial(runtime, url, hello(node, releaseOf(runtime).protocolVersion, true), optionsFor(node), {
+      judge: (welcome) => judge(node, welcome),
+      opened: (session) => {
+        this.#knocks.delete(node);
+        opened(session);
+      },
+      received: (session, message) => received(node, session, message),
+      closed: (session, end) => {
+        if (session.wasOpen) return closed(session, end);
+        this.#knocks.delete(node);
+        failed(node, end);
+      },
+    }));
+  }
+}

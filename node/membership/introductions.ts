@@ -1,0 +1,112 @@
+/**
+ * What a node says when it greets, and whom it takes for a peer.
+ *
+ * A node is who its disk says it is, as long as that follows what is known of it (identity.ts). One that has forgotten is refused,
+ * and told which incarnation is known, so that it can come back as a node that lost its data. While the one that is known is connected,
+ * another that bears its name is only asked to wait: somebody may have started a second process by mistake.
+ */
+import { fieldsOf } from '../../client/wire/fields.ts';
+import { whyRemoved } from '../../client/wire/full-view.ts';
+import { namesInHello, withNames } from '../../client/wire/greeting.ts';
+import { Tag, type Hello, type Refuse, type Welcome } from '../../client/wire/messages.ts';
+import { refusal } from '../../client/wire/session.ts';
+import { validateView } from '../../client/wire/view-check.ts';
+import { withoutList } from '../../client/wire/view.ts';
+import { mayCome, type KnownIdentity, type NodeIdentity } from './identity.ts';
+import type { Levels } from './levels.ts';
+import type { PlacementAgreement } from './placement-agreement.ts';
+import type { Topology } from './topology.ts';
+
+export interface IntroductionsOptions {
+  readonly topology: Topology;
+  /** This node's own. */
+  readonly identity: NodeIdentity;
+  /** At which it is dialled. */
+  readonly url?: string;
+  /** How far the journal had come when it began. */
+  readonly openedAt: number;
+  readonly levels: Pick<Levels, 'current' | 'known' | 'objectionTo' | 'met'>;
+  readonly placement: Pick<PlacementAgreement, 'viewIn' | 'meet'>;
+  /** Of each node, the newest identity that was ever met or heard of. */
+  readonly histories: { latestOf(node: string): KnownIdentity | null };
+}
+
+export class Introductions {
+  readonly #options: IntroductionsOptions;
+  readonly #isConnected: (node: string) => boolean;
+
+  constructor(options: IntroductionsOptions, isConnected: (node: string) => boolean) {
+    this.#options = options;
+    this.#isConnected = isConnected;
+  }
+
+  hello(expectedNodeId: string, version: number, isKnock: boolean): Hello {
+    const { topology, identity: { storeId, incarnation, rebornAt, nonce }, url, openedAt, levels, placement } = this.#options;
+    const view = placement.viewIn(version);
+    const hello: Hello = [
+      Tag.hello, version, topology.view.cluster, topology.self, storeId, incarnation, rebornAt, nonce, openedAt, expectedNodeId,
+      levels.known,
+    ];
+    const told = topology.full === null ? view : withoutList(view);
+    return version === 1 ? hello : withNames(hello, { url, view: view.replicas && told, knocks: isKnock || undefined });
+  }
+
+  /** Of a client, or of a member of this cluster in its newest incarnation. */
+  judgeHello(hello: Hello): Welcome | Refuse {
+    const { protocolVersion, clusterId, nodeId, expectedNodeId } = fieldsOf(hello);
+    const { topology: { self }, identity, openedAt, levels, placement } = this.#options;
+    const view = placement.viewIn(protocolVersion);
+    if (clusterId !== null && clusterId !== view.cluster) {
+      return refusal('wrong-cluster', `this is cluster ${view.cluster}, not ${clusterId}`);
+    }
+    if (expectedNodeId !== null && expectedNodeId !== self) return refusal('wrong-node', `this is node ${self}, not ${expectedNodeId}`);
+    const objection = nodeId === null ? null : this.#objectionToDialer(nodeId, hello) ?? this.#objectionTo(nodeId, hello);
+    return objection ?? [
+      Tag.welcome, protocolVersion, view.cluster, self, identity.storeId, identity.incarnation, identity.rebornAt, identity.nonce,
+      openedAt, view, levels.known,
+    ];
+  }
+
+  judgeWelcome(expected: string, welcome: Welcome): Refuse | null {
+    const { view } = fieldsOf(welcome);
+    return this.#removalOf(expected, null) ?? this.#objectionTo(expected, welcome) ?? this.#options.placement.meet(expected, view);
+  }
+
+  #objectionToDialer(node: string, hello: Hello): Refuse | null {
+    const { view, full } = this.#options.topology;
+    const { view: told, url, knocks } = namesInHello(hello);
+    const theirs = validateView(told);
+    // Its view is the first thing that it will tell.
+    if (typeof theirs !== 'string' && theirs.epoch > view.epoch) return this.#removalOf(node, null);
+    const removal = this.#removalOf(node, typeof url === 'string' ? url : null);
+    if (removal !== null) return removal;
+    if (!view.members.some(({ id }) => id === node)) return refusal('wrong-node', `node ${node} is no member of cluster ${view.cluster}`);
+    return knocks === true && full === null ? refusal('unreachable', 'nothing has changed, and it is for this node to dial') : null;
+  }
+
+  #removalOf(node: string, url: string | null): Refuse | null {
+    const { full, epoch } = this.#options.topology;
+    const why = full && whyRemoved(full, node, url);
+    return why === null ? null : refusal('removed', why, epoch);
+  }
+
+  #objectionTo(expected: string, greeting: Hello | Welcome): Refuse | null {
+    const { topology, histories, levels } = this.#options;
+    const { clusterId, nodeId, storeId, incarnation, rebornAt, nonce, position, level } = fieldsOf(greeting);
+    const identity = { storeId: storeId ?? '', incarnation, rebornAt, nonce };
+    if (clusterId !== topology.view.cluster) return refusal('wrong-cluster', `this is cluster ${topology.view.cluster}, not ${clusterId}`);
+    if (nodeId !== expected || nodeId === topology.self) {
+      return refusal('wrong-node', `node ${nodeId} answers where ${expected} was expected`);
+    }
+    const objection = levels.objectionTo(nodeId, level);
+    if (objection !== null) return objection;
+    const known = histories.latestOf(nodeId);
+    if (known !== null && known.storeId !== identity.storeId && this.#isConnected(nodeId)) {
+      return refusal('not-ready', `node ${nodeId} is connected, with disk ${known.storeId}; is another process running under its name?`);
+    }
+    if (known === null || mayCome(known, identity, position)) return null;
+    const why = `node ${nodeId} is known with disk ${known.storeId} in life ${known.incarnation}; `
+      + `now it comes with disk ${identity.storeId} in life ${incarnation}, and has forgotten what it did since`;
+    return refusal('stale-incarnation', why, known.incarnation);
+  }
+}

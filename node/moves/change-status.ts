@@ -1,0 +1,59 @@
+/** How far a change is, and what it waits for, as operators are told. */
+import type { ChangeStatus } from '../../client/wire/change-status.ts';
+import { movesTo, shapeOf, type FullView } from '../../client/wire/full-view.ts';
+import type { View } from '../../client/wire/view.ts';
+import { placementInWords, type Topology } from '../membership/topology.ts';
+import type { Guest } from './guest.ts';
+import type { Leftovers } from './leftovers.ts';
+import type { Reports } from './next-view.ts';
+import type { Steward } from './steward.ts';
+
+export interface ChangeStatusSources {
+  readonly topology: Topology;
+  readonly writtenView: View | null;
+  readonly steward: Pick<Steward, 'isThisNode' | 'reports'>;
+  readonly guest: Pick<Guest, 'toCopy'>;
+  readonly leftovers: Pick<Leftovers, 'partitionCount'>;
+  readonly outbox: { isUp(node: string): boolean };
+}
+
+export function changeStatusOf({ topology: { full }, writtenView, steward, guest, leftovers, outbox }: ChangeStatusSources): ChangeStatus {
+  if (full === null) return { isSteward: false, moves: null, members: {}, waitsFor: [], toCopy: 0, toDelete: 0, differences: [] };
+  const { change, moves } = full;
+  const others = full.members.filter(({ state }) => state !== 'in');
+  const isSteward = (change !== null || moves.length + others.length > 0) && steward.isThisNode;
+  const unsettled = moves.filter(({ isSettled }) => !isSettled).length;
+  return {
+    isSteward,
+    moves: change && { total: change.moves, left: Math.min(change.moves, movesTo(change.to, full)), unsettled },
+    members: Object.fromEntries(others.map(({ id, state }) => [id, state])),
+    waitsFor: isSteward ? waitsOf(full, steward.reports, outbox) : [],
+    toCopy: guest.toCopy.length,
+    toDelete: leftovers.partitionCount,
+    differences: differencesOf(writtenView, full),
+  };
+}
+
+function waitsOf({ members, change }: FullView, reports: Reports, outbox: ChangeStatusSources['outbox']): string[] {
+  const waits = members.flatMap(({ id, url, state }) => {
+    const report = reports.get(id);
+    if (state === 'dead') return [];
+    if (report === undefined && outbox.isUp(id)) return [`a report of ${id}`];
+    if (report === undefined && state === 'joining') return [`${id} to be started at ${url} (or dtp abort-change)`];
+    if (report === undefined) return [`${id}, which is down (start it, dtp replace it, or dtp drain ${id} --dead)`];
+    if (report.blocked.size > 0) return [`blocked transactions at ${id} (dtp resolve)`];
+    return report.outOfSync.size > 0 ? [`${id} to be in sync in ${report.outOfSync.size} partitions`] : [];
+  });
+  return waits.length === 0 && change === null ? ['the end of the time in which clients may ask the former replicas for outcomes'] : waits;
+}
+
+/** The configuration has no effect on these any more. */
+export function differencesOf(configured: View | null, view: FullView): string[] {
+  if (configured === null) return [];
+  const [said, actual] = [configured, { ...view, ...shapeOf(view) }].map(placementInWords);
+  const addresses = configured.members.flatMap(({ id, url }) => {
+    const member = view.members.find((each) => each.id === id);
+    return member === undefined || member.url === url ? [] : [`it has ${id} at ${url}, the cluster at ${member.url}`];
+  });
+  return [...said === actual ? [] : [`it has ${said}, the cluster ${actual}`], ...addresses];
+}

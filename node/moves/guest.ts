@@ -1,0 +1,66 @@
+/**
+ * A node copies the partitions that it shall have before it is their replica, slice by slice, so that it is in sync soon after the switch.
+ * Nothing rests on the copy but time.
+ */
+import type { Errand } from '../anti-entropy/errands.ts';
+import type { Outbox } from '../membership/outbox.ts';
+import type { Topology } from '../membership/topology.ts';
+import type { Store } from '../store/store.ts';
+import { sliceOf } from './next-view.ts';
+
+export interface GuestOptions {
+  readonly topology: Topology;
+  readonly store: Pick<Store, 'ownIdentity'>;
+  readonly outbox: Pick<Outbox, 'isUp'>;
+  readonly nowMs: () => number;
+}
+
+/** Guests hear of no writes: a copy that has waited for longer is compared once more. */
+const freshMs = 60_000;
+
+export class Guest {
+  readonly #options: GuestOptions;
+  /** The partitions of which this node is a guest, and when each was copied. */
+  #copiedAtMs = new Map<number, number>();
+  #errands = 0;
+
+  constructor(options: GuestOptions) {
+    this.#options = options;
+    this.viewChanged();
+  }
+
+  viewChanged(): void {
+    const { topology } = this.#options;
+    const wanted = topology.partitionsWhere((partition) => topology.takesIn(partition) && !topology.isMine(partition));
+    this.#copiedAtMs = new Map(wanted.map((partition) => [partition, this.#copiedAtMs.get(partition) ?? Number.NEGATIVE_INFINITY]));
+  }
+
+  get copied(): number[] {
+    return this.#those(true);
+  }
+
+  get toCopy(): number[] {
+    return this.#those(false);
+  }
+
+  /** The replicas take turns as the source. */
+  nextErrand(): Errand | null {
+    const { topology, store, outbox, nowMs } = this.#options;
+    if (store.ownIdentity.isBootstrapping) return null;
+    const { toCopy } = this;
+    const sourcesOf = (partition: number): readonly string[] => topology.groupOf(partition).members;
+    const sources = topology.active.filter((id) => outbox.isUp(id) && toCopy.some((partition) => sourcesOf(partition).includes(id)));
+    if (sources.length === 0) return null;
+    const peer = sources[this.#errands++ % sources.length] as string;
+    const partitions = toCopy.filter((partition) => sourcesOf(partition).includes(peer)).slice(0, sliceOf(topology.view.partitions));
+    const ended = (passed: readonly number[]): void => {
+      for (const partition of passed) if (this.#copiedAtMs.has(partition)) this.#copiedAtMs.set(partition, nowMs());
+    };
+    return { peer, partitions, isUrgent: false, ended };
+  }
+
+  #those(areCopied: boolean): number[] {
+    const sinceMs = this.#options.nowMs() - freshMs;
+    return [...this.#copiedAtMs].filter(([, atMs]) => (atMs > sinceMs) === areCopied).map(([partition]) => partition);
+  }
+}

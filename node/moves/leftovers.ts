@@ -1,0 +1,59 @@
+/** What is left of partitions that have moved away, and of members that are gone, once no view that names them is needed. */
+import type { Key } from '../../client/wire/transaction.ts';
+import type { Ledger } from '../commit/replica/ledger.ts';
+import type { Topology } from '../membership/topology.ts';
+import { Kind } from '../store/records.ts';
+import type { Store } from '../store/store.ts';
+
+export interface LeftoversOptions {
+  readonly topology: Topology;
+  readonly store: Pick<Store, 'tree' | 'versions' | 'full' | 'syncState'>;
+  readonly ledger: Pick<Ledger, 'histories' | 'enterDurably'>;
+}
+
+/** Some milliseconds. */
+const rowsPerTick = 500;
+const everyIncarnation = Number.MAX_SAFE_INTEGER;
+
+export class Leftovers {
+  readonly #options: LeftoversOptions;
+  /** Partitions whose rows are to go, each from behind a key on. */
+  #toDelete = new Map<number, Key | null>();
+
+  constructor(options: LeftoversOptions) {
+    this.#options = options;
+    this.viewChanged();
+  }
+
+  get partitionCount(): number {
+    return this.#toDelete.size;
+  }
+
+  viewChanged(): void {
+    const { topology, ledger } = this.#options;
+    const { full } = topology;
+    if (full === null) return;
+    const left = topology.partitionsWhere((each) => !topology.keeps(each) && !topology.takesIn(each) && this.#hasRows(each));
+    this.#toDelete = new Map(left.map((partition) => [partition, this.#toDelete.get(partition) ?? null]));
+    // No member holds anything undecided from before that epoch, and none has voted for the node since.
+    const closed = full.gone.filter(({ id, epoch }) => epoch <= full.needed && ledger.histories.closedBelow(id) < everyIncarnation);
+    for (const { id } of closed) ledger.enterDurably([Kind.closed, id, everyIncarnation]);
+  }
+
+  tick(): void {
+    const { store } = this.#options;
+    let rowsLeft = rowsPerTick;
+    for (const [partition, after] of this.#toDelete) {
+      if (rowsLeft <= 0 || store.full) return;
+      if (store.syncState.damaged.has(partition)) continue;
+      const keys = store.versions.discard(partition, after, rowsLeft);
+      rowsLeft -= Math.max(1, keys.length);
+      if (keys.length === 0) this.#toDelete.delete(partition);
+      else this.#toDelete.set(partition, keys.at(-1) ?? null);
+    }
+  }
+
+  #hasRows(partition: number): boolean {
+    return this.#options.store.tree.leaves(partition).some((byte) => byte !== 0);
+  }
+}

@@ -1,0 +1,168 @@
+/**
+ * The steward's rules, a pure function of the view and of what the members report in it.
+ *
+ *   copy      a guest copies the partition while nobody counts on it
+ *   switch    one replica is replaced, added or removed
+ *   settle    the newcomer, or after a removal all who stay, durably have what the old group committed; it may move again
+ *   clean up  nobody needs the old groups any more: their moves are forgotten, and members that no group names are gone
+ */
+import { groupsIn, listOf, type Change, type FullMember, type FullView, type Move } from '../../client/wire/full-view.ts';
+import { limits } from '../../client/wire/limits.ts';
+import { validateView } from '../../client/wire/view-check.ts';
+
+/** What is durably true of a member that has adopted the view. */
+export interface Report {
+  /** The oldest epoch of which it holds an undecided transaction, or of which a client may ask for an outcome. */
+  readonly needs: number;
+  readonly disk: string;
+  readonly url: string;
+  /** Partitions that it has copied as a guest. */
+  readonly copied: ReadonlySet<number>;
+  readonly outOfSync: ReadonlySet<number>;
+  /** Those whose last move waits for this member. */
+  readonly unsettled: ReadonlySet<number>;
+  /** Those that a blocked transaction touches. */
+  readonly blocked: ReadonlySet<number>;
+  /** Members on their way out of whose transactions it holds an undecided one. */
+  readonly coordinators: readonly string[];
+}
+
+export type Reports = ReadonlyMap<string, Report>;
+type Ids = readonly string[];
+type Switch = Pick<Move, 'added' | 'removed'>;
+
+/** So many partitions are copied and switched at once: commits take the slow path where a newcomer is not in sync yet. */
+export function sliceOf(partitions: number): number {
+  return Math.ceil(partitions / 32);
+}
+
+/** Null if there is no step to take. */
+export function nextView(view: FullView, reports: Reports): FullView | null {
+  let next = withSettled(view, reports);
+  if (view.change !== null) next = withSwitches(next, view.change, reports);
+  next = withReported(next, reports);
+  next = cleanedUp(next, reports, next !== view);
+  return next === view ? null : { ...next, epoch: view.epoch + 1 };
+}
+
+const majorityOf = (group: Ids): number => Math.floor(group.length / 2) + 1;
+const memberOf = ({ members }: FullView, id: string | null): FullMember | undefined => members.find((member) => member.id === id);
+const isDead = (view: FullView, id: string | null): boolean => memberOf(view, id)?.state === 'dead';
+
+/** By partition, the last. */
+function unsettledMoves({ moves }: FullView): Map<number, Move> {
+  return new Map(moves.filter(({ isSettled }) => !isSettled).map((move) => [move.partition, move]));
+}
+
+function withSettled(view: FullView, reports: Reports): FullView {
+  const groups = groupsIn(view);
+  const isDone = ({ partition, added }: Move): boolean => !isDead(view, added)
+    && (groups[partition] as Ids).every((id) => isDead(view, id) || reports.get(id)?.unsettled.has(partition) === false);
+  const settled = new Set([...unsettledMoves(view).values()].filter(isDone).map(({ partition }) => partition));
+  if (settled.size === 0) return view;
+  return { ...view, moves: view.moves.map((move) => (settled.has(move.partition) ? { ...move, isSettled: true } : move)) };
+}
+
+function withSwitches(view: FullView, change: Change, reports: Reports): FullView {
+  const groups = groupsIn(view);
+  const goal = groupsIn(change.to);
+  const unsettled = unsettledMoves(view);
+  const isThere = (group: Ids, to: Ids): boolean => group.length === to.length && group.every((id) => to.includes(id));
+  const astray = [...groups.keys()].filter((partition) => !isThere(groups[partition] as Ids, goal[partition] as Ids));
+  if (astray.length === 0 && unsettled.size === 0 && view.members.every(({ state }) => state !== 'joining')) {
+    return { ...view, replicas: listOf(view.members, goal), change: null };
+  }
+  const room = roomFor(view, [...unsettled.values()], reports);
+  const moves: Move[] = [];
+  for (const partition of astray) {
+    if (moves.length >= room) break;
+    const [group, to] = [groups[partition], goal[partition]] as [Ids, Ids];
+    const last = unsettled.get(partition);
+    const isDue = ({ removed }: Switch): boolean => last === undefined || (removed === last.added && isDead(view, removed));
+    const step = switchesTo(to, group, view).find((each) => isDue(each) && isReady(each, partition, group, view, reports));
+    if (step === undefined) continue;
+    const after = groupAfter(group, step);
+    groups[partition] = [...to.filter((id) => after.includes(id)), ...after.filter((id) => !to.includes(id))];
+    moves.push({ epoch: view.epoch + 1, partition, ...step, isSettled: false });
+  }
+  return moves.length === 0 ? view : { ...view, replicas: listOf(view.members, groups), moves: [...view.moves, ...moves] };
+}
+
+/** How many partitions may be switched now. A view for a few is not worth it. */
+function roomFor(view: FullView, unsettled: readonly Move[], reports: Reports): number {
+  const slice = sliceOf(view.partitions);
+  const silent = unsettled.filter(({ partition, added }) => (
+    added !== null && !isDead(view, added) && reports.get(added)?.outOfSync.has(partition) !== false
+  ));
+  // Room is left for replacing newcomers that die: until then their moves can't be forgotten.
+  const mayGrow = view.moves.length + slice <= limits.movesMax || unsettled.some(({ added }) => isDead(view, added));
+  return mayGrow && silent.length <= slice / 2 ? slice - silent.length : 0;
+}
+
+/** The changes by one replica that bring a group nearer to its goal, the best first. */
+function switchesTo(goal: Ids, group: Ids, view: FullView): Switch[] {
+  const missing = goal.filter((id) => !group.includes(id));
+  const surplus = group.filter((id) => !goal.includes(id));
+  const dead = surplus.filter((id) => isDead(view, id));
+  const isStaying = (id: string): number => Number(memberOf(view, id)?.state !== 'leaving');
+  const leavers = dead.length > 0 ? dead : surplus.sort((a, b) => isStaying(a) - isStaying(b));
+  if (missing.length === 0) return leavers.map((removed) => ({ added: null, removed }));
+  // One alone is no majority of two.
+  if (leavers.length === 0 || group.length === 2) return missing.map((added) => ({ added, removed: null }));
+  return leavers.flatMap((removed) => missing.map((added) => ({ added, removed })));
+}
+
+function groupAfter(group: Ids, { added, removed }: Switch): Ids {
+  return [...group.filter((id) => id !== removed), ...added === null ? [] : [added]];
+}
+
+/** The newcomer has its copy, its witnesses are there, and the others can commit without it. A single replica has no others. */
+function isReady(step: Switch, partition: number, group: Ids, view: FullView, reports: Reports): boolean {
+  if (step.added !== null) {
+    const guest = reports.get(step.added);
+    if (guest?.copied.has(partition) !== true || guest.disk !== memberOf(view, step.added)?.disk) return false;
+  }
+  if (group.some((id) => reports.get(id)?.blocked.has(partition))) return false;
+  const inSync = group.filter((id) => reports.get(id)?.outOfSync.has(partition) === false);
+  if (inSync.length < majorityOf(group)) return false;
+  return group.length === 1 || inSync.filter((id) => id !== step.removed).length >= majorityOf(groupAfter(group, step));
+}
+
+/** With the disks and addresses that members have now. */
+function withReported(view: FullView, reports: Reports): FullView {
+  const named = view.members.map((member): FullMember => {
+    const { disk } = reports.get(member.id) ?? member;
+    return disk === member.disk ? member : { ...member, disk, state: member.state === 'joining' ? 'in' : member.state };
+  });
+  const moved = named.map((member) => {
+    const { url } = reports.get(member.id) ?? member;
+    return url === member.url || member.formerUrls.includes(url) ? member : { ...member, url };
+  });
+  // One may have the address of another that has not told its new one yet.
+  const mayMove = moved.some((member, i) => member !== named[i]) && typeof validateView({ ...view, members: moved }) !== 'string';
+  const members = mayMove ? moved : named;
+  return members.some((member, i) => member !== view.members[i]) ? { ...view, members } : view;
+}
+
+/** `isWritten`: there will be another view anyway. */
+function cleanedUp(view: FullView, reports: Reports, isWritten: boolean): FullView {
+  const awaited = view.members.filter(({ state }) => state === 'in' || state === 'leaving');
+  const all = awaited.flatMap(({ id }) => reports.get(id) ?? []);
+  if (all.length < awaited.length) return view;
+  const firstUnsettled = view.moves.find(({ isSettled }) => !isSettled)?.epoch ?? Number.POSITIVE_INFINITY;
+  const needed = Math.max(view.needed, Math.min(firstUnsettled - 1, ...all.map(({ needs }) => needs)));
+  const moves = view.moves.filter(({ epoch }) => epoch > needed);
+  const groups = groupsIn(view);
+  const named = new Set([...new Set(groups), moves.map(({ removed }) => removed), ...all.map(({ coordinators }) => coordinators)].flat());
+  const members = view.members.filter(({ id, state }) => state === 'in' || state === 'joining' || named.has(id));
+  const leavers = view.members.filter((member) => !members.includes(member)).map(({ id }) => ({ id, epoch: view.epoch + 1 }));
+  const makesRoom = moves.length < view.moves.length && (moves.length === 0 || view.change !== null);
+  const closes = view.gone.some(({ epoch }) => epoch > view.needed && epoch <= needed);
+  if (!isWritten && !makesRoom && !closes && leavers.length === 0) return view;
+  return { ...view, needed, moves, members, replicas: listOf(members, groups), gone: [...view.gone, ...leavers] };
+}
+
+/** Is there nothing left to do in this view, as long as no member has another disk or address? */
+export function isAtRest({ change, moves, members, gone, needed }: FullView): boolean {
+  return change === null && moves.length === 0 && members.every(({ state }) => state === 'in') && gone.every(({ epoch }) => epoch <= needed);
+}

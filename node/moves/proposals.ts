@@ -1,0 +1,57 @@
+/** What operators ask of the view, at any node: to see it, and to change it. */
+import { DtpError } from '../../client/wire/errors.ts';
+import { levelOfChanges, type FullView } from '../../client/wire/full-view.ts';
+import { Tag, type Propose, type ViewWanted } from '../../client/wire/messages.ts';
+import { successorBy, type Proposal } from '../../client/wire/proposal.ts';
+import type { Client } from '../commit/client.ts';
+import type { Levels } from '../membership/levels.ts';
+import type { Store } from '../store/store.ts';
+import type { Steward } from './steward.ts';
+import type { ViewAdoption } from './views.ts';
+
+export interface ProposalsOptions {
+  readonly views: Pick<ViewAdoption, 'current' | 'bytes'>;
+  readonly steward: Pick<Steward, 'write'>;
+  readonly levels: Pick<Levels, 'status'>;
+  readonly store: Pick<Store, 'ownIdentity'>;
+}
+
+export class Proposals {
+  readonly #options: ProposalsOptions;
+
+  constructor(options: ProposalsOptions) {
+    this.#options = options;
+  }
+
+  onViewWanted(client: Client, [, request]: ViewWanted): void {
+    const { views } = this.#options;
+    client.send([Tag.viewIs, request, views.current.version, views.bytes]);
+  }
+
+  onPropose(client: Client, [, request, proposal]: Propose): void {
+    const next = this.#successorBy(proposal as Proposal);
+    if (next instanceof DtpError) return client.send([Tag.failed, request, next.code, next.message]);
+    this.#options.steward.write(next, (answer, bytes) => {
+      if (answer[0] === Tag.committed) client.send([Tag.viewIs, request, answer[2], bytes]);
+      else if (answer[0] === Tag.failed && answer[2] !== 'wrong-view') client.send([Tag.failed, request, answer[2], answer[3]]);
+      else client.send([Tag.failed, request, 'conflict', 'The view has got another successor meanwhile.']);
+    });
+  }
+
+  #successorBy(proposal: Proposal): FullView | DtpError {
+    const { views, levels: { status: level }, store } = this.#options;
+    const { view } = views.current;
+    if (store.ownIdentity.isBootstrapping) return new DtpError('unavailable', 'This node is new, and has not met all others yet.');
+    if (proposal.basis > view.epoch || level.risesInMs === 0) return new DtpError('unavailable', 'This node is behind the others.');
+    if (level.cluster < levelOfChanges) {
+      const first = level.heldBackBy.length === 0 ? '' : `start this version on ${level.heldBackBy.join(', ')}, then `;
+      return new DtpError('change-refused', `The upgrade of the cluster is not finished: ${first}run dtp upgrade --finish.`);
+    }
+    try {
+      return successorBy(view, proposal);
+    } catch (error) {
+      if (error instanceof DtpError) return error;
+      throw error;
+    }
+  }
+}

@@ -1,0 +1,103 @@
+/** What a member tells the steward while the view is not at rest: whenever it changes, and once a second. All of it is durable by then. */
+import type { FullView } from '../../client/wire/full-view.ts';
+import { Tag, type ReportMessage } from '../../client/wire/messages.ts';
+import type { CommitCore } from '../commit/core.ts';
+import type { Ledger } from '../commit/replica/ledger.ts';
+import type { Outbox } from '../membership/outbox.ts';
+import type { Topology } from '../membership/topology.ts';
+import type { Resync } from '../rejoin/resync.ts';
+import type { Store } from '../store/store.ts';
+import type { Guest } from './guest.ts';
+import { isAtRest } from './next-view.ts';
+import { reportIntervalMs, stewardsIn } from './steward.ts';
+import type { ViewAdoption } from './views.ts';
+
+export interface ReporterOptions {
+  readonly topology: Topology;
+  readonly store: Pick<Store, 'storeId' | 'syncState' | 'view' | 'whenDurable' | 'atRest'>;
+  readonly ledger: Pick<Ledger, 'undecided' | 'parse'>;
+  readonly core: Pick<CommitCore, 'coordinator' | 'recovery'>;
+  readonly views: Pick<ViewAdoption, 'oldestAskedFor'>;
+  readonly guest: Pick<Guest, 'copied' | 'toCopy'>;
+  readonly resync: Pick<Resync, 'lacksEvidence'>;
+  /** At which this node is dialled. */
+  readonly url: string;
+  readonly outbox: Outbox;
+  readonly nowMs: () => number;
+  readonly during: (work: () => void) => void;
+}
+
+/** While more partitions are on their way, one checkpoint in so long does for all that have come. */
+const checkpointIntervalMs = 10_000;
+
+export class Reporter {
+  readonly #options: ReporterOptions;
+  /** By partition, the epoch of the move whose evidence is in the table. */
+  readonly #durable = new Map<number, number>();
+  #undurableSinceMs: number | null = null;
+  #isCheckpointing = false;
+  #isSending = false;
+  #last = { text: '', atMs: 0 };
+
+  constructor(options: ReporterOptions) {
+    this.#options = options;
+  }
+
+  tick(): void {
+    const { topology, store, url, outbox, nowMs, during } = this.#options;
+    const { full, member } = topology;
+    if (full === null || this.#isSending || !store.view.isWritten) return;
+    if (isAtRest(full) && member?.disk === store.storeId && member.url === url) return;
+    const unsettled = this.#unsettled(full);
+    this.#makeDurable(unsettled);
+    const report = this.#report(full, unsettled);
+    const text = JSON.stringify(report);
+    if (text === this.#last.text && nowMs() - this.#last.atMs < reportIntervalMs) return;
+    this.#last = { text, atMs: nowMs() };
+    this.#isSending = true;
+    store.whenDurable(() => during(() => {
+      this.#isSending = false;
+      for (const node of stewardsIn(topology)) outbox.send(node, report);
+    }));
+  }
+
+  #report({ epoch, members }: FullView, unsettled: number[]): ReportMessage {
+    const { topology, store: { storeId, syncState }, ledger, core: { coordinator, recovery }, views, guest, url } = this.#options;
+    const held = [...ledger.undecided];
+    const needs = held.reduce((least, record) => Math.min(least, record.epoch), Math.min(views.oldestAskedFor, coordinator.oldestEpoch));
+    const blocked = held.flatMap(({ id, body }) => (body === null || recovery.blockedAt(id) === null ? [] : ledger.parse(body).partitions));
+    const isBusy = (node: string): boolean => (
+      held.some(({ id }) => id.node === node) || (node === topology.self && coordinator.runningCount > 0)
+    );
+    const coordinators = members.filter(({ id, state }) => state !== 'in' && isBusy(id)).map(({ id }) => id);
+    const outOfSync = syncState.count === 0 ? [] : topology.partitionsWhere((each) => topology.isMine(each) && !syncState.isInSync(each));
+    return [Tag.report, epoch, needs, storeId, url, guest.copied, outOfSync, unsettled, [...new Set(blocked)], coordinators];
+  }
+
+  /** Partitions to which this node has come, or in which it stays while another is removed. */
+  #unsettled({ moves }: FullView): number[] {
+    const { topology } = this.#options;
+    return moves.filter(({ epoch, partition, added }) => {
+      const isOurs = topology.isMine(partition) && (added === null || added === topology.self);
+      return isOurs && topology.unsettledMoveOf(partition)?.epoch === epoch && this.#durable.get(partition) !== epoch;
+    }).map(({ partition }) => partition);
+  }
+
+  /** What an exchange has brought is in no journal. */
+  #makeDurable(unsettled: readonly number[]): void {
+    const { topology, store, resync, guest, nowMs } = this.#options;
+    const complete = unsettled.filter((partition) => !resync.lacksEvidence(partition));
+    if (complete.length === 0 || this.#isCheckpointing) return;
+    this.#undurableSinceMs ??= nowMs();
+    const isMoreToCome = complete.length < unsettled.length || guest.toCopy.length > 0;
+    if (isMoreToCome && nowMs() - this.#undurableSinceMs < checkpointIntervalMs) return;
+    const moves = complete.flatMap((partition) => topology.unsettledMoveOf(partition) ?? []);
+    this.#undurableSinceMs = null;
+    this.#isCheckpointing = true;
+    store.atRest((_rest, resume) => {
+      this.#isCheckpointing = false;
+      for (const { partition, epoch } of moves) this.#durable.set(partition, epoch);
+      resume();
+    });
+  }
+}

@@ -1,0 +1,88 @@
+/**
+ * The steward takes the steps of a change (next-view.ts). It is the first replica of the view's key that reports, and needs no memory.
+ * Two that take themselves for it do no harm: of two successors of one view at most one is committed.
+ */
+import { encodeView } from '../../client/wire/full-view-codec.ts';
+import { viewKey, type FullView } from '../../client/wire/full-view.ts';
+import { Tag, type Aborted, type Committed, type Failed, type ReportMessage } from '../../client/wire/messages.ts';
+import type { Outbox } from '../membership/outbox.ts';
+import type { Topology } from '../membership/topology.ts';
+import type { OwnCommits } from '../reserved/own-commits.ts';
+import { nextView, type Report, type Reports } from './next-view.ts';
+import type { ViewAdoption } from './views.ts';
+
+export interface StewardOptions {
+  readonly topology: Topology;
+  readonly views: Pick<ViewAdoption, 'current'>;
+  readonly ownCommits: Pick<OwnCommits, 'write'>;
+  readonly outbox: Outbox;
+  readonly nowMs: () => number;
+}
+
+export const reportIntervalMs = 1_000;
+/** A member that is connected and silent for so long has a disk that takes no writes. */
+const silenceMsMax = 3 * reportIntervalMs;
+
+/** Those who may be the steward, in their order. */
+export function stewardsIn(topology: Topology): readonly string[] {
+  return topology.coordinatorsOf(topology.partitionOf(viewKey));
+}
+
+export class Steward {
+  readonly #options: StewardOptions;
+  readonly #heard = new Map<string, Report & { readonly epoch: number; readonly atMs: number }>();
+  #hasNews = false;
+  #isWriting = false;
+
+  constructor(options: StewardOptions) {
+    this.#options = options;
+  }
+
+  get isThisNode(): boolean {
+    const { topology } = this.#options;
+    const { reports } = this;
+    return stewardsIn(topology).find((id) => id === topology.self || reports.has(id)) === topology.self;
+  }
+
+  /** The latest of each member that is not silent, of whichever epoch. */
+  get reports(): Reports {
+    return this.#reportsFrom(0);
+  }
+
+  onReport(from: string, [, epoch, needs, disk, url, copied, outOfSync, unsettled, blocked, coordinators]: ReportMessage): void {
+    this.#heard.set(from, {
+      epoch, needs, disk, url, coordinators, atMs: this.#options.nowMs(),
+      copied: new Set(copied), outOfSync: new Set(outOfSync), unsettled: new Set(unsettled), blocked: new Set(blocked),
+    });
+    this.#hasNews = true;
+  }
+
+  peerDown(node: string): void {
+    this.#heard.delete(node);
+  }
+
+  tick(): void {
+    const { full } = this.#options.topology;
+    if (full === null || !this.#hasNews || this.#isWriting || !this.isThisNode) return;
+    this.#hasNews = false;
+    const next = nextView(full, this.#reportsFrom(full.epoch));
+    if (next === null) return;
+    this.#isWriting = true;
+    this.write(next, () => (this.#isWriting = false));
+  }
+
+  /** Commits a successor of the present view, unless that has another one. */
+  write(next: FullView, done: (answer: Committed | Aborted | Failed, bytes: Uint8Array) => void): void {
+    const { topology, views, ownCommits, outbox } = this.#options;
+    const bytes = encodeView(next);
+    ownCommits.write(viewKey, bytes, views.current.version, (answer) => {
+      if (answer[0] === Tag.committed) outbox.send(topology.self, [Tag.notice, viewKey, answer[2], bytes]);
+      done(answer, bytes);
+    });
+  }
+
+  #reportsFrom(epochMin: number): Reports {
+    const sinceMs = this.#options.nowMs() - silenceMsMax;
+    return new Map([...this.#heard].filter(([, { epoch, atMs }]) => epoch >= epochMin && atMs > sinceMs));
+  }
+}

@@ -1,0 +1,129 @@
+/**
+ * How a node goes from view to view.
+ *
+ * It adopts the newest that it hears of at once, and tells it to each peer before anything else that it says from then on. So nobody hears
+ * a message of a view that he lacks. Whatever it promises in the view follows the view in its journal (store/stored-view.ts).
+ */
+import { decodeView, encodeView, type VersionedView } from '../../client/wire/full-view-codec.ts';
+import { fullViewOf, viewKey, type FullView } from '../../client/wire/full-view.ts';
+import { Tag, type Notice } from '../../client/wire/messages.ts';
+import type { Version } from '../../client/wire/transaction.ts';
+import { invariant } from '../invariant.ts';
+import type { Topology } from '../membership/topology.ts';
+import { Kind, type ViewRecord } from '../store/records.ts';
+import type { Store } from '../store/store.ts';
+
+export interface ViewAdoptionOptions {
+  readonly topology: Topology;
+  readonly store: Pick<Store, 'append' | 'view' | 'syncState' | 'ownIdentity' | 'storeId'>;
+  /** What the table has. */
+  readonly stored: ViewRecord | null;
+  readonly nowMs: () => number;
+  readonly outcomeRetentionMs: number;
+}
+
+export interface ViewListener {
+  tellPeers(notice: Notice): void;
+  /** False if this node can't go on in that view, and stops. */
+  mayAdopt(view: VersionedView): boolean;
+  adopted(view: VersionedView): void;
+}
+
+/** So long clients may go on in a view that is over. Those of the first release learn of another one only by being refused. */
+const graceMs = 5_000;
+
+export function viewOfRecord([, , bytes]: ViewRecord): FullView {
+  const view = decodeView(bytes);
+  invariant(typeof view !== 'string', 'a view that was committed can’t be read', typeof view === 'string' ? view : null);
+  return view;
+}
+
+export class ViewAdoption {
+  readonly #options: ViewAdoptionOptions;
+  #record: ViewRecord | null;
+  #listener: ViewListener | null = null;
+  /** When this node left which epoch, the oldest first. Of the time before its start it knows nothing. */
+  #left: { readonly epoch: number; readonly atMs: number }[];
+
+  constructor(options: ViewAdoptionOptions) {
+    this.#options = options;
+    this.#record = options.stored;
+    this.#left = [{ epoch: 0, atMs: options.nowMs() }];
+  }
+
+  reportTo(listener: ViewListener): void {
+    this.#listener = listener;
+  }
+
+  get current(): VersionedView {
+    return { view: fullViewOf(this.#options.topology.view), version: this.#record?.[1] ?? 0 };
+  }
+
+  get bytes(): Uint8Array {
+    return this.#record?.[2] ?? encodeView(this.current.view);
+  }
+
+  /** Null while there is nothing to tell. */
+  get notice(): Notice | null {
+    return this.#record && [Tag.notice, viewKey, this.#record[1], this.#record[2]];
+  }
+
+  /** The oldest epoch of which a client may still ask for an outcome: half the retention is more than the longest deadline. */
+  get oldestAskedFor(): number {
+    return this.#epochBefore(this.#options.outcomeRetentionMs / 2);
+  }
+
+  /** A committed version of the view's key, from wherever. */
+  learn(version: Version, bytes: Uint8Array): void {
+    const { store, topology, nowMs } = this.#options;
+    if (!this.#isNewer(version)) return;
+    // The bytes may be a part of a frame, and live long here.
+    const record: ViewRecord = [Kind.view, version, new Uint8Array(bytes)];
+    const view = viewOfRecord(record);
+    invariant(view.epoch > topology.epoch, 'two views of one epoch', view.epoch, topology.epoch);
+    this.#listener?.tellPeers([Tag.notice, viewKey, version, bytes]);
+    if (this.#listener?.mayAdopt({ view, version }) === false) return;
+    store.append(record);
+    this.#left = [...this.#left.filter(({ epoch }) => epoch >= this.oldestAskedFor), { epoch: topology.epoch, atMs: nowMs() }];
+    this.#adopt(record, view);
+  }
+
+  replay(record: ViewRecord): void {
+    const [kind, version, bytes] = record;
+    if (this.#isNewer(version)) this.#adopt([kind, version, new Uint8Array(bytes)], viewOfRecord(record));
+  }
+
+  tick(): void {
+    const { topology } = this.#options;
+    if (topology.clientEpochMin < topology.epoch) topology.clientEpochMin = Math.max(topology.clientEpochMin, this.#epochBefore(graceMs));
+  }
+
+  #isNewer(version: Version): boolean {
+    return version > (this.#record?.[1] ?? 0);
+  }
+
+  #epochBefore(ms: number): number {
+    const { topology, nowMs } = this.#options;
+    return this.#left.find(({ atMs }) => atMs > nowMs() - ms)?.epoch ?? topology.epoch;
+  }
+
+  #adopt(record: ViewRecord, view: FullView): void {
+    const { topology, store } = this.#options;
+    const [, version, bytes] = record;
+    const since = this.#record === null ? 1 : topology.epoch;
+    // It began with a view that it was told, so it is not known by which placement a loss of its data was made good.
+    const isUnplaced = since !== topology.epoch && store.ownIdentity.current.rebornAt > 0;
+    const had = new Set(isUnplaced || since < view.needed ? [] : topology.partitionsWhere((partition) => topology.vouchesFor(partition)));
+    // A disk that a view has named is older than all later moves: no other disk of this node can have voted in their groups.
+    const isNamed = since === topology.epoch && topology.member?.disk === store.storeId;
+    topology.adopt(view);
+    this.#record = record;
+    for (const partition of topology.partitionsWhere((each) => topology.vouchesFor(each))) {
+      const hasArrived = topology.movesOf(partition).some(({ epoch, added }) => epoch > since && added === topology.self);
+      if (hasArrived && isNamed) store.syncState.markArriving(partition);
+      else if (hasArrived || !had.has(partition)) store.syncState.markOutOfSync([partition], 'the partition has moved here');
+    }
+    this.#listener?.adopted({ view, version });
+    store.view.keep(version, bytes);
+  }
+}
