@@ -3,10 +3,12 @@
  * the same data on all replicas. A cluster that gives right answers and never gets there has failed too.
  */
 import type { ChangeStatus } from '../../client/wire/change-status.ts';
+import { viewKey } from '../../client/wire/full-view.ts';
 import { isReserved } from '../../client/wire/reserved-keys.ts';
 import type { Key, Version } from '../../client/wire/transaction.ts';
 import { noticesIn } from '../../node/store/notice-rows.ts';
 import { dataFrom, dataTo, decodeRow, keyOfDataKey } from '../../node/store/rows.ts';
+import { viewIn } from '../../node/store/stored-view.ts';
 import { Tombstones } from '../../node/store/tombstones.ts';
 import { decodeKey } from '../../client/keys.ts';
 import { factsOn } from './directory-facts.ts';
@@ -130,7 +132,8 @@ export function differencesOnDisk(cluster: SimCluster): string[] {
 
 /** Every node keeps the newest version of each reserved key, whoever has its replicas. */
 function noticesMissedBy(cluster: SimCluster, id: string, reserved: ReadonlyMap<Key, Version>): string[] {
-  const kept = new Map(noticesIn(cluster.world.host(id).disk.table).map(({ key, version }) => [key, version]));
+  const { table } = cluster.world.host(id).disk;
+  const kept = new Map(noticesIn(table).map(({ key, version }) => [key, version])).set(viewKey, viewIn(table)?.[1] ?? 0);
   return [...reserved].filter(([key, version]) => kept.get(key) !== version).map(([key, version]) => (
     `notice-missed: ${id} knows ${JSON.stringify(key)} as of ${kept.get(key) ?? 0}, and it was written at ${version}`));
 }
