@@ -71,6 +71,6 @@ describe('a view with a list', () => {
 
   it.each([
     null, {}, { groups: [[0, 1]] }, { groups: [[0, 1]], groupOf: [0] }, { groups: [[0, 1]], groupOf: [0, 1] },
-    { groups: [[0, 0]], groupOf: [0, 0] }, { groups: [[0, 3]], groupOf: [0, 0] }, { groups: [[0]], groupOf: [0, 0] },
+    { groups: [[0, 0]], groupOf: [0, 0] }, { groups: [[0, 3]], groupOf: [0, 0] }, { groups: [[]], groupOf: [0, 0] },
   ])('is refused if that is %j', (replicas) => expect(validateView({ ...viewOf(3, 2, 2), replicas })).toMatch(/group/));
 });

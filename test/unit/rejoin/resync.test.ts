@@ -4,7 +4,7 @@ import { Tag, type Drained, type Message } from '../../../client/wire/messages.t
 import { Topology } from '../../../node/membership/topology.ts';
 import { Resync } from '../../../node/rejoin/resync.ts';
 import { Replica } from '../commit/replica.ts';
-import { partitionWhere, viewOf } from '../commit/topologies.ts';
+import { partitionWhere, viewOf, withMove } from '../commit/topologies.ts';
 
 class Bench {
   readonly topology: Topology;
@@ -144,5 +144,64 @@ describe('a partition that is out of sync', () => {
     expect(bench.replica.ledger.readWatermark(3)).toBe(9_000_000_000_000);
     expect(bench.replica.clock.last).toBeGreaterThanOrEqual(9_000_000_000_000);
     expect(bench.hurried).toEqual(['n2']);
+  });
+});
+
+describe('a partition that moves', () => {
+  /** n1 is a replica of it afterwards; `before` is its group until then. */
+  function moved(nodes: number, before: string, added: string | null, removed: string | null) {
+    const bench = new Bench(nodes, before.split(' ').length);
+    const partition = partitionWhere(bench.topology, (members) => members.join(' ') === before);
+    const view = withMove(bench.topology.view, partition, added, removed);
+    const { syncState } = bench.replica.store;
+    bench.topology.adopt(view);
+    if (added === 'n1') syncState.markArriving(partition);
+    bench.resync.viewChanged();
+    const isDoneAfter = (...peers: string[]): boolean => {
+      for (const peer of peers) {
+        bench.resync.tick();
+        bench.said();
+        bench.attest(peer, partition);
+      }
+      return !bench.resync.lacksEvidence(partition);
+    };
+    return { bench, partition, view, isDoneAfter, forget: () => syncState.markOutOfSync([partition], 'of a test') };
+  }
+
+  it('is in sync at the newcomer on the word of the group before, who has left included', () => {
+    const { isDoneAfter } = moved(4, 'n2 n3 n4', 'n1', 'n4');
+    expect([isDoneAfter('n4'), isDoneAfter('n2')]).toEqual([false, true]);
+  });
+
+  it('needs both groups at a newcomer that may have forgotten votes', () => {
+    const { isDoneAfter, forget } = moved(4, 'n2 n3 n4', 'n1', 'n4');
+    forget();
+    expect([isDoneAfter('n4', 'n2'), isDoneAfter('n3')]).toEqual([false, true]);
+  });
+
+  it('needs an answer of both of a group of two', () => {
+    const { isDoneAfter } = moved(3, 'n2 n3', 'n1', null);
+    expect([isDoneAfter('n2'), isDoneAfter('n3')]).toEqual([false, true]);
+  });
+
+  it('does not count a witness that has lost its data since', () => {
+    const { bench, isDoneAfter } = moved(4, 'n2 n3 n4', 'n1', 'n4');
+    isDoneAfter('n2');
+    bench.replica.ledger.histories.learnIdentity('n2', { storeId: 'another', incarnation: 9, rebornAt: 9, nonce: 1 });
+    expect([isDoneAfter('n3'), isDoneAfter('n3', 'n4')]).toEqual([false, true]);
+  });
+
+  it('is level after a removal with two others of five, and in sync all the time', () => {
+    const { bench, partition, isDoneAfter } = moved(5, 'n1 n2 n3 n4 n5', null, 'n5');
+    expect([isDoneAfter('n2'), bench.isInSync(partition), isDoneAfter('n5')]).toEqual([false, true, true]);
+  });
+
+  it('does not count, once it is settled, what was attested before', () => {
+    const { bench, view, isDoneAfter, forget } = moved(5, 'n1 n2 n3 n4 n5', null, 'n5');
+    forget();
+    expect(isDoneAfter('n2', 'n3')).toBe(false);
+    bench.topology.adopt({ ...view, epoch: view.epoch + 1, change: null, moves: view.moves.map((move) => ({ ...move, isSettled: true })) });
+    bench.resync.viewChanged();
+    expect([isDoneAfter('n4'), isDoneAfter('n2')]).toEqual([false, true]);
   });
 });

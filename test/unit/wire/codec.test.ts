@@ -135,7 +135,8 @@ describe('a bad frame is refused with its reason:', () => {
   });
 
   it.each(allSamples.map((message) => [message[0], message] as const))('tag %i with each field in turn replaced by what it can never be', (_tag, message) => {
-    const unchecked = message[0] === Tag.welcome ? 9 : message[0] === Tag.statusIs ? 2 : message[0] === Tag.ready ? 1 : 0;
+    const maps: Record<number, number> = { [Tag.welcome]: 9, [Tag.statusIs]: 2, [Tag.ready]: 1, [Tag.view]: 1, [Tag.propose]: 2 };
+    const unchecked = maps[message[0]];
     for (let field = 1; field < message.length; field++) {
       if (field === unchecked) continue;
       const bad = [...message] as unknown[];

@@ -1,0 +1,70 @@
+import { describe, expect, it } from 'vitest';
+import { decodeView, encodeView } from '../../../client/wire/full-view-codec.ts';
+import { successorBy } from '../../../client/wire/proposal.ts';
+import { Topology } from '../../../node/membership/topology.ts';
+import { isAtRest } from '../../../node/moves/next-view.ts';
+import { end, founded, groupIn, steps, towards, type Exceptions } from './stage.ts';
+
+const first = new Set([0]);
+const replacing = towards(founded('abc'), 'abd');
+
+describe('the steward', () => {
+  it.each([
+    'a b', 'a ab abc', 'ab abc ac', 'abc abd', 'abc bcd cde def', 'abc abcd abcde', 'abcde abce abc', 'abc ac a',
+  ])('goes by one replica at a time: %s', (way) => {
+    const groups = way.split(' ');
+    const views = steps(towards(founded(groups[0]!), groups.at(-1)!));
+    expect([...new Set(views.map(groupIn))]).toEqual(groups);
+    expect(views.at(-1)?.members.map(({ id }) => id).join('')).toBe(groups.at(-1));
+    expect(isAtRest(views.at(-1)!)).toBe(true);
+    for (const view of views) expect(decodeView(encodeView(view))).toEqual(view);
+  });
+
+  it.each<[string, Exceptions]>([
+    ['the guest has no copy', { d: { copied: new Set() } }],
+    ['one who stays is down', { b: null }],
+    ['one who stays is out of sync', { b: { outOfSync: first } }],
+    ['a transaction is blocked', { c: { blocked: first } }],
+  ])('does not switch while %s', (_why, exceptions) => expect(groupIn(end(replacing, exceptions))).toBe('abc'));
+
+  it('names the disk of a newcomer in a view before the one that gives it a partition', () => {
+    const named = steps(replacing).find(({ members }) => members.at(-1)?.disk === 'd');
+    expect(groupIn(named!)).toBe('abc');
+  });
+
+  it('removes a second replica only when all who stay are level', () => {
+    expect(groupIn(end(towards(founded('abcde'), 'abc'), { b: { unsettled: first } }))).toBe('abce');
+  });
+
+  it('replaces a newcomer that dies, though its move is not settled', () => {
+    const waiting = end(replacing, { d: { unsettled: first, outOfSync: first } });
+    const over = end(towards(waiting, 'abc', { dead: ['d'] }));
+    expect([groupIn(waiting), groupIn(over), over.gone.map(({ id }) => id)]).toEqual(['abd', 'abc', ['d']]);
+  });
+
+  it('has newcomers silent in a thirty-second of the partitions at most', () => {
+    const all = new Set(Array(256).keys());
+    expect(end(towards(founded('abc', 256), 'abd'), { d: { outOfSync: all, unsettled: all } }).moves).toHaveLength(8);
+  });
+
+  it.each<[string, Exceptions]>([
+    ['its group is needed', { a: { needs: 1 } }], ['it is down', { c: null }], ['it has coordinated', { a: { coordinators: ['c'] } }],
+  ])('lets nobody go while %s', (_why, exceptions) => {
+    expect(end(replacing, exceptions)).toMatchObject({ change: null, gone: [] });
+  });
+
+  it('writes down where a member is, but not at an address that was taken from it or is another’s', () => {
+    const replaced = successorBy(founded('abc'), { basis: 1, id: 'c', url: 'ws://new:1' });
+    const urls = ['ws://newer:1', 'ws://c:7101', 'ws://a:7101'].map((url) => end(replaced, { c: { url } }).members[2]?.url);
+    expect(urls).toEqual(['ws://newer:1', 'ws://new:1', 'ws://new:1']);
+  });
+});
+
+describe('the newest view', () => {
+  it('tells the groups of all that are needed', () => {
+    const views = steps(towards(founded('abc'), 'defgh'), { a: { needs: 1 } });
+    const topology = new Topology(views.at(-1)!, 'a');
+    expect(views.map(({ epoch }) => topology.at(epoch).groupOf(0).members.join(''))).toEqual(views.map(groupIn));
+    expect([topology.isMine(0), topology.vouchesFor(0), topology.keeps(0)]).toEqual([false, false, true]);
+  });
+});
