@@ -199,7 +199,7 @@ export interface Sizes {
 export interface ClusterConfig {
   /** The first view of a new cluster. */
   readonly view: View;
-  /** A later one, that a member has told: for a disk that is empty, or has none and does not fit the first. */
+  /** A later one, that a member has told: it is adopted before the node serves. */
   readonly toldView?: VersionedView;
   /** What the file says, where that is not `view`; null if there is no file. */
   readonly writtenView?: View | null;

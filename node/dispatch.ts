@@ -25,10 +25,11 @@ type PeerHandlers = { readonly [K in Tag]?: (from: string, message: MessageOf<K>
 type ClientHandlers = { readonly [K in Tag]?: (client: Caller, message: MessageOf<K>) => void };
 type Handler<From> = (from: From, message: Message) => void;
 
-const ofRejoin = ({ closedIncarnations, peerIdentities, resync, resyncAnswers, exchange }: Parts): PeerHandlers => ({
+const ofRejoin = ({ closedIncarnations, peerIdentities, resync, resyncAnswers, exchange, steward }: Parts): PeerHandlers => ({
   [Tag.claims]: (from, message) => {
     closedIncarnations.onClaims(from, message);
     peerIdentities.onClaims(from, message);
+    steward.heardOf(from);
   },
   [Tag.vouch]: (from, message) => resyncAnswers.onVouch(from, message),
   [Tag.fenced]: (from, message) => resync.onFenced(from, message),

@@ -31,7 +31,7 @@ import { Readiness } from './http/readiness.ts';
 import { assemble, type Parts } from './parts.ts';
 import type { Listener, Runtime } from './runtime/runtime.ts';
 import { Standstill } from './standstill.ts';
-import { Kind } from './store/records.ts';
+import { Kind, type ViewRecord } from './store/records.ts';
 import { Store, type JournalOwner } from './store/store.ts';
 import { levelOfLists } from './store/stored-placement.ts';
 import { TraceRecorder } from './commit/trace-recorder.ts';
@@ -91,8 +91,9 @@ export class Node {
   /** Opens the store, then listens. Throws StoreError if the data directory is not this node's or is damaged. */
   start(ready: (error?: Error) => void): void {
     const { toldView, timing: { outcomeRetentionMs } } = this.#config;
-    const { stored, told } = this.#store.readView(toldView === undefined ? null : [Kind.view, toldView.version, encodeView(toldView.view)]);
-    const record = stored ?? told;
+    const told: ViewRecord | null = toldView === undefined ? null : [Kind.view, toldView.version, encodeView(toldView.view)];
+    const { stored, fitsLabel } = this.#store.readView(told);
+    const record = stored ?? (fitsLabel ? null : told);
     this.#topology = new Topology(record === null ? this.#firstView() : viewOfRecord(record), this.#id);
     const common = { topology: this.#topology, store: this.#store, nowMs: this.#nowMs, outcomeRetentionMs };
     const views = (this.#views = new ViewAdoption({ ...common, stored }));
@@ -100,6 +101,7 @@ export class Node {
     const owner: JournalOwner = {
       replay: (each) => (each[0] === Kind.view ? views.replay(each) : ledger.replay(each)),
       carry: (beforeSegment) => ledger.carry(beforeSegment),
+      lossAccepted: () => views.lossAccepted(),
       persist: () => ledger.persist(),
     };
     this.#store.open(owner, (suffix, value) => ledger.restore(suffix, value), (error) => {
@@ -140,6 +142,11 @@ export class Node {
   /** Others know a life of this node that it does not remember: it falls silent, and begins anew as what it is. */
   #lose(by: string | null, above: number, why: string): void {
     if (this.#stopping) return;
+    // Alone in its configuration it has founded a cluster of its own, whose rows must not get into the true one.
+    if (this.#topology.full === null && this.#topology.active.length === 1) {
+      return this.#remove(`node ${this.#id} runs alone, and is a member of a larger cluster, which knows it with another disk. `
+        + 'Move its data directory away, and start it by dtp node --join.');
+    }
     this.#runtime.log.error({ by, above, why }, 'this node has forgotten what it did: it begins anew');
     this.#store.ownIdentity.lose({ above, why: 'its disk was lost, or is an older one' }, this.#fallSilent());
   }
@@ -248,7 +255,8 @@ export class Node {
     this.#parts.peers.reportTo(this.#dispatch);
     const { peers, exchange } = this.#parts;
     this.#views.reportTo({
-      tellPeers: (notice) => peers.sendToAll(notice), mayAdopt: (next) => this.#mayAdopt(next), adopted: (view) => this.#adopted(view),
+      tellPeers: (notice) => peers.sendToAll(notice), mayAdopt: (next) => this.#mayAdopt(next),
+      adopted: (view) => this.#adopted(view),
     });
     const agreements = () => exchange.agreements;
     const readiness = new Readiness({ nowMs: this.#nowMs, store: this.#store, agreements, isUp: (node) => peers.isUp(node) });
@@ -256,7 +264,8 @@ export class Node {
     const url = this.#url;
     this.#listener = this.#runtime.listen(url, (connection) => this.#accept(connection), (error) => {
       if (error !== undefined) return ready(error);
-      if (this.#topology.full !== null) this.#loopback.during(() => this.#beganIn(this.#views.current));
+      this.#loopback.during(() => this.#views.compareWithKey());
+      if (this.#topology.full !== null && !this.#stopping) this.#loopback.during(() => this.#beganIn(this.#views.current));
       if (this.#stopping) return;
       this.#loopback.during(() => (this.#parts as Parts).peers.start());
       this.#tick();

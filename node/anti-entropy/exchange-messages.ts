@@ -33,8 +33,7 @@ export const shortBytes = 6;
 
 /** The partitions that both we and the peer keep, in order. */
 export function sharedWith(topology: Topology, peer: string): number[] {
-  const all = Array.from({ length: topology.view.partitions }, (_, partition) => partition);
-  return all.filter((partition) => topology.isMine(partition) && topology.groupOf(partition).members.includes(peer));
+  return topology.own.filter((partition) => topology.groupOf(partition).members.includes(peer));
 }
 
 export function blockOf(partition: number): number {

@@ -80,6 +80,7 @@ export class Exchange {
   #current: Current | null = null;
   #sources: readonly ErrandSource[] = [];
   #errandsAtMs = 0;
+  #hasCopied = false;
   #lastRequest = 0;
   readonly #counters = { exchanges: 0, keysPulled: 0, sameVersionDiffers: 0 };
 
@@ -195,9 +196,10 @@ export class Exchange {
     if (this.#current !== null) return;
     const next = this.#schedule.next();
     const errand = this.#nextErrand();
-    // A copy may take hours, and a resync may be waiting.
-    const isAwaited = next !== undefined && this.#schedule.outOfSync(next).some((each) => !this.#options.topology.unsettledMoveOf(each));
-    const progress = errand !== null && (errand.isUrgent || !isAwaited) ? this.#schedule.of(errand.peer) : undefined;
+    // A copy may take hours, so it takes turns with the exchanges that are due.
+    const isDue = errand !== null && (errand.isUrgent || next === undefined || !this.#hasCopied);
+    const progress = isDue ? this.#schedule.of(errand.peer) : undefined;
+    if (errand?.isUrgent !== true) this.#hasCopied = isDue;
     if (progress !== undefined) this.#begin(progress, errand);
     else if (next !== undefined) this.#begin(next, null);
   }

@@ -63,7 +63,7 @@ export class Scrub {
   /** The pass goes on at the same share of its way; what it leaves out by that, the next one reads. */
   viewChanged(): void {
     const { topology } = this.#options;
-    const partitions = topology.partitionsWhere((partition) => topology.isMine(partition));
+    const partitions = topology.own;
     if (partitions.join() === this.#partitions.join()) return;
     const share = this.#next / Math.max(1, this.#branches);
     this.#partitions = partitions;

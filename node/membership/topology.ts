@@ -42,6 +42,7 @@ export class Topology {
   #placement!: Placement;
   #groups: Group[] = [];
   #mine: boolean[] = [];
+  #own: readonly number[] = [];
   #wanted: boolean[] = [];
   #moves = new Map<number, readonly GroupMove[]>();
   #interned = new Map<string, Group>();
@@ -62,6 +63,7 @@ export class Topology {
     this.#placement = placement;
     this.#groups = Array.from({ length: view.partitions }, (_, partition) => intern(placement.coordinatorsOf(partition)));
     this.#mine = this.#groups.map(({ members }) => members.includes(this.self));
+    this.#own = this.partitionsWhere((partition) => this.isMine(partition));
     this.#wanted = full?.change ? groupsIn(full.change.to).map((group) => group.includes(this.self)) : [];
     this.#moves = new Map();
     for (const move of full?.moves.toReversed() ?? []) {
@@ -104,12 +106,17 @@ export class Topology {
 
   /** It keeps nothing yet, or nothing any more, and begins no transaction: nobody is to wait for it. */
   get isBystander(): boolean {
-    return this.#full !== null && this.member?.state !== 'in' && !this.#mine.includes(true);
+    return this.#full !== null && this.member?.state !== 'in' && this.#own.length === 0;
   }
 
   /** The ids of all members but dead ones. */
   get active(): readonly string[] {
     return this.#active;
+  }
+
+  /** The partitions of which this node is a replica, in order. */
+  get own(): readonly number[] {
+    return this.#own;
   }
 
   get epoch(): number {

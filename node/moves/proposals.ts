@@ -11,7 +11,7 @@ import type { ViewAdoption } from './views.ts';
 
 export interface ProposalsOptions {
   readonly views: Pick<ViewAdoption, 'current' | 'bytes'>;
-  readonly steward: Pick<Steward, 'write'>;
+  readonly steward: Pick<Steward, 'write' | 'mayBeBehind'>;
   readonly levels: Pick<Levels, 'status'>;
   readonly store: Pick<Store, 'ownIdentity'>;
 }
@@ -39,10 +39,12 @@ export class Proposals {
   }
 
   #successorBy(proposal: Proposal): FullView | DtpError {
-    const { views, levels: { status: level }, store } = this.#options;
+    const { views, levels: { status: level }, store, steward } = this.#options;
     const { view } = views.current;
     if (store.ownIdentity.isBootstrapping) return new DtpError('unavailable', 'This node is new, and has not met all others yet.');
-    if (proposal.basis > view.epoch || level.risesInMs === 0) return new DtpError('unavailable', 'This node is behind the others.');
+    if (typeof proposal.basis !== 'number') return new DtpError('invalid-argument', 'A proposal names the view that it was made from.');
+    const isBehind = proposal.basis > view.epoch || level.risesInMs === 0 || steward.mayBeBehind;
+    if (isBehind) return new DtpError('unavailable', 'This node is behind the others.');
     if (level.cluster < levelOfChanges) {
       const first = level.heldBackBy.length === 0 ? '' : `start this version on ${level.heldBackBy.join(', ')}, then `;
       return new DtpError('change-refused', `The upgrade of the cluster is not finished: ${first}run dtp upgrade --finish.`);

@@ -70,7 +70,7 @@ export class Reporter {
       held.some(({ id }) => id.node === node) || (node === topology.self && coordinator.runningCount > 0)
     );
     const coordinators = members.filter(({ id, state }) => state !== 'in' && isBusy(id)).map(({ id }) => id);
-    const outOfSync = syncState.count === 0 ? [] : topology.partitionsWhere((each) => topology.isMine(each) && !syncState.isInSync(each));
+    const outOfSync = topology.own.filter((partition) => !syncState.isInSync(partition));
     return [Tag.report, epoch, needs, storeId, url, guest.copied, outOfSync, unsettled, [...new Set(blocked)], coordinators];
   }
 

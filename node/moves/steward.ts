@@ -8,6 +8,7 @@ import { Tag, type Aborted, type Committed, type Failed, type ReportMessage } fr
 import type { Outbox } from '../membership/outbox.ts';
 import type { Topology } from '../membership/topology.ts';
 import type { OwnCommits } from '../reserved/own-commits.ts';
+import type { Store } from '../store/store.ts';
 import { nextView, type Report, type Reports } from './next-view.ts';
 import type { ViewAdoption } from './views.ts';
 
@@ -15,6 +16,7 @@ export interface StewardOptions {
   readonly topology: Topology;
   readonly views: Pick<ViewAdoption, 'current'>;
   readonly ownCommits: Pick<OwnCommits, 'write'>;
+  readonly store: Pick<Store, 'storeId'>;
   readonly outbox: Outbox;
   readonly nowMs: () => number;
 }
@@ -31,6 +33,8 @@ export function stewardsIn(topology: Topology): readonly string[] {
 export class Steward {
   readonly #options: StewardOptions;
   readonly #heard = new Map<string, Report & { readonly epoch: number; readonly atMs: number }>();
+  /** Since this node's start. A peer tells its view first. */
+  readonly #met = new Set<string>();
   #hasNews = false;
   #isWriting = false;
 
@@ -57,13 +61,25 @@ export class Steward {
     this.#hasNews = true;
   }
 
+  heardOf(node: string): void {
+    this.#met.add(node);
+  }
+
+  /** The only replica of the view's key was restored, and may have an old one: a successor of that would be the second. */
+  get mayBeBehind(): boolean {
+    const { topology, store } = this.#options;
+    const isOtherDisk = (topology.member?.disk ?? store.storeId) !== store.storeId;
+    if (!isOtherDisk || stewardsIn(topology).join() !== topology.self) return false;
+    return topology.full?.members.some(({ id, state }) => state === 'in' && id !== topology.self && !this.#met.has(id)) === true;
+  }
+
   peerDown(node: string): void {
     this.#heard.delete(node);
   }
 
   tick(): void {
     const { full } = this.#options.topology;
-    if (full === null || !this.#hasNews || this.#isWriting || !this.isThisNode) return;
+    if (full === null || !this.#hasNews || this.#isWriting || !this.isThisNode || this.mayBeBehind) return;
     this.#hasNews = false;
     const next = nextView(full, this.#reportsFrom(full.epoch));
     if (next === null) return;

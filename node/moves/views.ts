@@ -5,7 +5,7 @@
  * a message of a view that he lacks. Whatever it promises in the view follows the view in its journal (store/stored-view.ts).
  */
 import { decodeView, encodeView, type VersionedView } from '../../client/wire/full-view-codec.ts';
-import { fullViewOf, viewKey, type FullView } from '../../client/wire/full-view.ts';
+import { fullViewOf, levelOfChanges, viewKey, type FullView } from '../../client/wire/full-view.ts';
 import { Tag, type Notice } from '../../client/wire/messages.ts';
 import type { Version } from '../../client/wire/transaction.ts';
 import { invariant } from '../invariant.ts';
@@ -15,7 +15,7 @@ import type { Store } from '../store/store.ts';
 
 export interface ViewAdoptionOptions {
   readonly topology: Topology;
-  readonly store: Pick<Store, 'append' | 'view' | 'syncState' | 'ownIdentity' | 'storeId'>;
+  readonly store: Pick<Store, 'append' | 'view' | 'syncState' | 'ownIdentity' | 'storeId' | 'format' | 'entry' | 'install'>;
   /** What the table has. */
   readonly stored: ViewRecord | null;
   readonly nowMs: () => number;
@@ -93,6 +93,29 @@ export class ViewAdoption {
     if (this.#isNewer(version)) this.#adopt([kind, version, new Uint8Array(bytes)], viewOfRecord(record));
   }
 
+  /** At the start. The key is ahead where this node stopped for that view, and behind where its only replica was restored. */
+  compareWithKey(): void {
+    const { topology, store } = this.#options;
+    const partition = topology.partitionOf(viewKey);
+    if (store.format.level < levelOfChanges || !topology.isMine(partition)) return;
+    if (this.#record !== null) store.install(partition, viewKey, this.#record[1], this.#record[2]);
+    const entry = store.entry(viewKey);
+    if (entry?.value) this.learn(entry.version, entry.value);
+  }
+
+  /** An operator has given up what only this node had. All else the others still have to tell it. */
+  lossAccepted(): void {
+    const { topology, store: { syncState } } = this.#options;
+    if (topology.full === null) return;
+    syncState.dismiss();
+    for (const partition of topology.partitionsWhere((each) => topology.vouchesFor(each))) {
+      const move = topology.unsettledMoveOf(partition);
+      const wasAlone = [move?.before, topology.groupOf(partition)].some((group) => group?.members.join() === topology.self);
+      if (!wasAlone) syncState.markOutOfSync([partition], 'it was restored from a recovery point');
+      else if (move?.added === topology.self) syncState.markArriving(partition);
+    }
+  }
+
   tick(): void {
     const { topology } = this.#options;
     if (topology.clientEpochMin < topology.epoch) topology.clientEpochMin = Math.max(topology.clientEpochMin, this.#epochBefore(graceMs));
@@ -120,7 +143,7 @@ export class ViewAdoption {
     this.#record = record;
     for (const partition of topology.partitionsWhere((each) => topology.vouchesFor(each))) {
       const hasArrived = topology.movesOf(partition).some(({ epoch, added }) => epoch > since && added === topology.self);
-      if (hasArrived && isNamed) store.syncState.markArriving(partition);
+      if (hasArrived && isNamed) store.syncState.markArriving(partition, this.#listener !== null);
       else if (hasArrived || !had.has(partition)) store.syncState.markOutOfSync([partition], 'the partition has moved here');
     }
     this.#listener?.adopted({ view, version });

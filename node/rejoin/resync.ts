@@ -268,7 +268,7 @@ export class Resync {
 
   #wantedFrom(peer: string): number[] {
     const { topology, store: { syncState } } = this.#options;
-    return topology.partitionsWhere((partition) => {
+    return topology.own.filter((partition) => {
       if (!this.lacksEvidence(partition) || syncState.damaged.has(partition)) return false;
       const isWitness = witnessGroups(topology, syncState, partition).some(({ members }) => members.includes(peer));
       return isWitness && this.#evidence.get(partition)?.attestedBy.has(peer) !== true;

@@ -89,13 +89,12 @@ export class Store {
     return found === 'ring' ? null : found;
   }
 
-  /** Before that: the view that is stored; or the one told, to be replayed first, if the disk is new or does not fit the label. */
-  readView(told: ViewRecord | null): { readonly stored: ViewRecord | null; readonly told: ViewRecord | null } {
-    return this.#reading((table) => {
-      const stored = readFacts(table, this.#label, this.#runtime, true) && viewIn(table);
-      this.#toldView = stored === null && !isPlacedAs(table, this.#label) ? told : null;
-      return { stored, told: this.#toldView };
-    });
+  /** Before that: the view that is stored, and whether the disk was placed as its label says. `told` is replayed before the journal. */
+  readView(told: ViewRecord | null): { readonly stored: ViewRecord | null; readonly fitsLabel: boolean } {
+    this.#toldView = told;
+    return this.#reading((table) => (
+      { stored: readFacts(table, this.#label, this.#runtime, true) && viewIn(table), fitsLabel: isPlacedAs(table, this.#label) }
+    ));
   }
 
   #reading<T>(read: (table: InventoriedTable) => T): T {
@@ -341,6 +340,7 @@ export class Store {
     });
     this.#counts.replayedBytes = survey.segments.reduce((bytes, { end }) => bytes + end, 0);
     this.#replaying = null;
+    if (opened.facts?.lost?.isFinal === true) this.#owner.lossAccepted?.();
     this.#counts.replayMs = clock.monotonicMs() - startedMs;
     this.#beginJournal(survey);
     return { puts: putsOfOpening(opened, this.#opening), survey };

@@ -46,6 +46,8 @@ export class SyncState {
   #changed = false;
   readonly #damaged = new Set<number>();
   readonly #arriving = new Set<number>();
+  /** Of these, the ones that certainly have not been in sync yet: damage there makes this node forget nothing that it has said. */
+  readonly #neverInSync = new Set<number>();
   /** Called for each partition that gets out of sync, also when it was already: what had been found out about it before does not count. */
   onOutOfSync: (partition: number) => void = () => {};
 
@@ -83,7 +85,7 @@ export class SyncState {
       if (this.#outOfSync[partition] === 0) this.#count++;
       this.#outOfSync[partition] = 1;
       this.#recorded[partition] = 1;
-      this.#arriving.delete(partition);
+      if (!this.#neverInSync.has(partition)) this.#arriving.delete(partition);
       this.#recovered.delete(partition);
       this.#recoveredAtFreeze.delete(partition);
       this.#why = why;
@@ -93,9 +95,10 @@ export class SyncState {
   }
 
   /** It is out of sync only because it has moved here: this node has said nothing in its new group, so it has forgotten nothing. */
-  markArriving(partition: number): void {
+  markArriving(partition: number, isNow = false): void {
     this.markOutOfSync([partition], this.#count === 0 ? 'the partition has moved here' : this.#why);
     this.#arriving.add(partition);
+    if (isNow) this.#neverInSync.add(partition);
   }
 
   /** Of one that is out of sync. */
@@ -124,6 +127,7 @@ export class SyncState {
   markInSync(partition: number): void {
     if (this.#outOfSync[partition] !== 1) return;
     this.#outOfSync[partition] = 0;
+    this.#neverInSync.delete(partition);
     this.#recovered.add(partition);
     this.#count--;
     this.#changed = true;

@@ -24,6 +24,8 @@ export interface StoreOptions {
 
 /** What the store needs of whoever writes the journal. */
 export interface JournalOwner {
+  /** After the replay, in a store that goes on from a recovery point: all of it counts as in sync, unless this says otherwise. */
+  lossAccepted?(): void;
   /**
    * Takes back a record of the journal, in order, while the store opens; `store.segment` is the one it lies in. May install and ask for
    * heads.
