@@ -249,6 +249,7 @@ export class SimCluster {
           if (error !== undefined) return runtime.fatal('the node could not start', { error });
           this.nodes.set(id, node);
           this.programs.serves(id);
+          if (this.roster.hasChanged && lacksLocks(node)) this.failures.push(`locks-lost: ${id} starts with undecided votes and no lock`);
           if (at.spoilt === 'surely') this.failures.push(`rot-unnoticed: ${id} serves, and a record of its journal that was durable has changed`);
         });
       } catch (error) {
@@ -303,6 +304,12 @@ export class SimCluster {
 /** Did the node stop because what it read was not what it had written, and did it say what to do? */
 function foundDamage(exit: Exit): boolean {
   return exit.kind === 'fatal' && String(exit.details['code']).startsWith('corrupt-') && exit.reason.includes('Move its data directory away');
+}
+
+/** No message shows the locks of a partition that has moved away, for nobody may ask there any more. */
+function lacksLocks(node: Node): boolean {
+  const { undecided, locks } = node.status['transactions'] as { undecided: number; locks: number };
+  return undecided > 0 && locks === 0;
 }
 
 function scrubOf(node: Node): { passes: number; damagedBranches: number } {

@@ -11,6 +11,8 @@ export interface DirectoryFacts {
   readonly strange: string | null;
   /** The list that it has stored, if any. */
   readonly replicas?: Replicas | undefined;
+  /** The partitions that are out of sync there: a bit for each, in base 64. */
+  readonly doubtful?: string | undefined;
 }
 
 /** Asked for with each message, and changed seldom. */
@@ -25,10 +27,11 @@ export function factsOn({ table }: Pick<SimDisk, 'table'>): DirectoryFacts {
 function read(table: TableImage): DirectoryFacts {
   const { level = 1 } = readRow(table, 'identity');
   const { replicas } = readRow(table, 'view');
-  return { level, replicas, strange: level > 1 ? null : (table.rows.find(isReserved)?.key.toString('hex') ?? null) };
+  const { doubtful } = readRow(table, 'doubts');
+  return { level, replicas, doubtful, strange: level > 1 ? null : (table.rows.find(isReserved)?.key.toString('hex') ?? null) };
 }
 
-function readRow(table: TableImage, name: 'identity' | 'view'): Partial<DirectoryFacts> {
+function readRow(table: TableImage, name: 'identity' | 'view' | 'doubts'): Partial<DirectoryFacts> {
   const key = metaKey(name);
   const row = table.get(key);
   if (row === undefined) return {};

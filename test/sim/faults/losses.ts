@@ -10,6 +10,7 @@ import type { DiskImage } from '../disk.ts';
 import type { Random } from '../random.ts';
 import type { TableImage } from '../table-image.ts';
 import { list, ms, type Fault, type Particulars, type Scene, type Site } from './fault.ts';
+import { momentsOfMoves, wait } from './moments.ts';
 
 const draw = (random: Random, { dispensable = [] }: Scene): Particulars | null => (dispensable.length === 0 ? null : { on: random.shuffled(dispensable).slice(0, 1 + random.below(dispensable.length)).sort(), amount: random.float() });
 
@@ -59,6 +60,18 @@ export const losses: readonly Fault[] = [
       return true;
     },
     words: ({ on, lastsMs }) => `${list(on)} killed, back after ${ms(lastsMs)} with an empty disk`,
+  },
+  {
+    name: 'lost-at-move',
+    everyMs: [800, 3_000],
+    weight: () => 3,
+    draw: (random, { hasChanges = false, dispensable = [] }) => (
+      hasChanges && dispensable.length > 0 ? { on: [random.pick(dispensable)], moment: random.pick(momentsOfMoves) } : null),
+    begin: (site, injection) => wait(site, injection, (host) => site.undoAfter(1, () => {
+      site.cluster.crash(host, injection.lastsMs / 20);
+      site.cluster.wipe(host);
+    })),
+    words: ({ on, moment, lastsMs }) => `${list(on)} killed after its next '${moment}', back after ${ms(lastsMs / 20)} with an empty disk`,
   },
   {
     name: 'old-image',

@@ -16,10 +16,13 @@ export const moments = [
 /** These go to more than one node, so it makes a difference who gets them. */
 const spread = ['send prepare', 'send accept', 'send decide', 'send recover', 'send marks', 'send claims'] as const;
 
+/** A node has just adopted a view, or has asked for evidence, given it, or said that it has it. */
+export const momentsOfMoves = ['send notice', 'send vouch', 'receive vouch', 'send attested', 'receive attested', 'send report'] as const;
+
 const oneNode = (random: Random, { nodes }: Scene): string => random.pick(nodes);
 
 /** Arms it: until its moment comes, or all faults end. */
-function wait(site: Site, injection: Injection, action: (host: string) => void): boolean {
+export function wait(site: Site, injection: Injection, action: (host: string) => void): boolean {
   for (const host of injection.on) {
     site.undoAtEnd(site.frames.once(host, injection.moment, () => {
       site.happens(injection);
@@ -36,6 +39,16 @@ export const momentous: readonly Fault[] = [
     draw: (random, scene) => ({ on: [oneNode(random, scene)], moment: random.pick(scene.moments ?? moments), amount: random.below(5) }),
     begin: (site, injection) => wait(site, injection, (host) => site.cluster.crashAfter(host, injection.amount, injection.lastsMs)),
     words: ({ on, moment, amount, lastsMs }) => `${list(on)} killed at its next '${moment}', ${amount} effects later; back after ${ms(lastsMs)}`,
+  },
+  {
+    name: 'crash-at-move',
+    everyMs: [150, 2_000],
+    weight: () => 3,
+    draw: (random, scene) => (
+      scene.hasChanges === true ? { on: [oneNode(random, scene)], moment: random.pick(momentsOfMoves), amount: random.below(8) } : null),
+    begin: (site, injection) => wait(site, injection, (host) => site.cluster.crashAfter(host, injection.amount, injection.lastsMs / 5)),
+    words: ({ on, moment, amount, lastsMs }) => (
+      `${list(on)} killed at its next '${moment}', ${amount} effects later; back after ${ms(lastsMs / 5)}`),
   },
   {
     name: 'pause-at-message',

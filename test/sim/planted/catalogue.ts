@@ -6,9 +6,11 @@ import { collectingBugs } from './bugs/collecting.ts';
 import { decidingBugs } from './bugs/deciding.ts';
 import { forgettingBugs } from './bugs/forgetting.ts';
 import { healingBugs } from './bugs/healing.ts';
+import { movingBugs } from './bugs/moving.ts';
 import { placingBugs } from './bugs/placing.ts';
 import { rememberingBugs } from './bugs/remembering.ts';
 import { roundBugs } from './bugs/rounds.ts';
+import { steeringBugs } from './bugs/steering.ts';
 import { stoppingBugs } from './bugs/stopping.ts';
 import { storingBugs } from './bugs/storing.ts';
 import { tellingBugs } from './bugs/telling.ts';
@@ -18,5 +20,5 @@ import { votingBugs } from './bugs/voting.ts';
 export const catalogue: readonly PlantedBug[] = [
   ...decidingBugs, ...votingBugs, ...rememberingBugs, ...storingBugs, ...healingBugs, ...forgettingBugs, ...collectingBugs, ...batchBugs,
   ...roundBugs, ...cachingBugs, ...stoppingBugs, ...tellingBugs, ...upgradingBugs,
-  ...placingBugs,
+  ...placingBugs, ...movingBugs, ...steeringBugs,
 ];

@@ -3,12 +3,12 @@
  * majority, each of which was told of the move before it was asked.
  *
  * - A new replica neither votes, answers nor attests before it has evidence from the group before.
- * - A move is settled only when the new replica has it; after a removal, when all who stay have it, each counting itself.
+ * - A move is settled only when the new replica has it on its disk; after a removal, when all who stay have it, counting themselves.
  * - Who loses its data before the move is settled needs evidence from both groups.
  */
-import { fieldsOf } from '../../../../client/wire/fields.ts';
+import { fieldsOf, type Fields } from '../../../../client/wire/fields.ts';
 import type { FullView } from '../../../../client/wire/full-view.ts';
-import { Tag, Vote } from '../../../../client/wire/messages.ts';
+import { Tag, Vote, type ReportMessage } from '../../../../client/wire/messages.ts';
 import type { Key } from '../../../../client/wire/transaction.ts';
 import { getOrAdd } from '../get-or-add.ts';
 import { keysOf, type History } from '../history.ts';
@@ -39,7 +39,8 @@ export class NewcomersHaveEvidence implements Rule {
     history.views.onSettled.push((settled, view) => this.#checkSettled(settled, view));
   }
 
-  sent({ atMs, from, to, process, message }: Observed): void {
+  sent(observed: Observed): void {
+    const { atMs, from, to, process, message } = observed;
     const { views, answered } = this.#history;
     if (views.newest === null) return;
     switch (message[0]) {
@@ -55,6 +56,8 @@ export class NewcomersHaveEvidence implements Rule {
         }
         return;
       }
+      case Tag.report:
+        return this.#checkReport(observed, fieldsOf(message));
       case Tag.vote: {
         const transaction = this.#history.transaction(fieldsOf(message));
         if (fieldsOf(message).vote === Vote.ok) this.#speaksOf(from, keysOf(transaction), transaction.epoch, 'votes on');
@@ -86,6 +89,16 @@ export class NewcomersHaveEvidence implements Rule {
     // It may have come back in sync before it heard of the move.
     if (since.some((attestation) => attestation.epoch < last.epoch)) return;
     for (const group of [last.before, last.after]) this.#demand(group, since.map(({ witness }) => witness), `${words} after a loss,`);
+  }
+
+  #checkReport({ from, process, directory: { doubtful = '' } }: Observed, { epoch, unsettled }: Fields<ReportMessage>): void {
+    const { views } = this.#history;
+    if (views.toldBy(process) !== epoch) return;
+    for (const { partition, added, isSettled } of views.at(epoch)?.moves ?? []) {
+      if (isSettled || added !== from || unsettled.includes(partition)) continue;
+      if (((Buffer.from(doubtful, 'base64')[partition >> 3] ?? 0) & (1 << (partition & 7))) === 0) continue;
+      this.#findings.check(() => this.#findings.violation(`${from} reports partition ${partition} as settled, unlike its disk`));
+    }
   }
 
   #checkSettled(settled: Switch, { members }: FullView): void {

@@ -15,7 +15,7 @@ export const forgettingBugs: readonly PlantedBug[] = [
     name: 'one-witness-is-enough', seed: 21,
     wrong: 'One other replica is enough to make a doubtful one sure again.',
     patches: [{
-      module: 'node/rejoin/resync.ts',
+      module: 'node/rejoin/evidence.ts',
       find: '$members.length - $majority + 1', replace: 'Math.min(1, $members.length - $majority + 1)',
     }],
   },
@@ -27,7 +27,7 @@ export const forgettingBugs: readonly PlantedBug[] = [
   {
     name: 'gate-open-to-all', seed: 335,
     wrong: 'Who has heard that a node was reborn votes for coordinators too that still count on its former self.',
-    patches: [{ module: 'node/membership/vote-gate.ts', find: 'if (($told.get($node) ?? 0) < $rebornAt) return false;', replace: '' }],
+    patches: [{ module: 'node/membership/vote-gate.ts', find: '($told.get($node) ?? 0) < $rebornAt', replace: '$rebornAt < 0' }],
   },
   {
     name: 'reborn-answers-recoverers', seed: 21,

@@ -2,6 +2,7 @@
 import type { PlantedBug } from '../bug.ts';
 
 const agreement = 'node/membership/placement-agreement.ts';
+const clientReads = 'node/commit/reads/client-reads.ts';
 const stored = 'node/store/stored-placement.ts';
 
 export const placingBugs: readonly PlantedBug[] = [
@@ -39,7 +40,7 @@ export const placingBugs: readonly PlantedBug[] = [
     name: 'founded-before-list-is-durable', seed: 21, releases: 'present', faults: ['crash'],
     wrong: 'A founder takes part while its placement is still being written.',
     patches: [{
-      module: 'node/rejoin/bootstrap.ts', find: 'this.$options.whenPlaced(() => this.$end())', replace: 'this.$end()',
+      module: 'node/rejoin/bootstrap.ts', find: '$whenPlaced(() => $isFirst && this.$end())', replace: '$isFirst && this.$end()',
     }],
   },
   {
@@ -50,9 +51,10 @@ export const placingBugs: readonly PlantedBug[] = [
   {
     name: 'reads-what-it-does-not-keep', seed: 7, releases: 'both', faults: ['crash'],
     wrong: 'A node answers from its own table for keys that others keep.',
-    patches: [{
-      module: 'node/commit/reads/client-reads.ts', find: '$topology.isMine($topology.partitionOf($key))', replace: 'true',
-    }],
+    patches: [
+      { module: clientReads, find: '$topology.isMine($partition) && ($isInSync || $isOld)', replace: '$isInSync || $isOld' },
+      { module: clientReads, find: '$topology.isMine($partition)', replace: 'true' },
+    ],
   },
   {
     name: 'audits-not-passed-on', seed: 7, releases: 'both', faults: ['crash'],

@@ -96,7 +96,7 @@ export const rememberingBugs: readonly PlantedBug[] = [
     wrong: 'A dead coordinator’s life is closed when those have spoken that have nothing undecided of it; the others aren’t awaited.',
     patches: [{
       module: 'node/rejoin/closed-incarnations.ts',
-      find: '$topology.view.members.map(({ id: $id }) => $claimants.get($id) ?? 0)', replace: '[...$claimants.values()]',
+      find: '$topology.active.map(($id) => $claimants.get($id) ?? 0)', replace: '[...$claimants.values()]',
     }],
   },
   {

@@ -23,7 +23,7 @@ export const upgradingBugs: readonly PlantedBug[] = [
     wrong: 'A level counts from the moment on in which the disk is given it.',
     patches: [{
       module: format, find: 'return this.$durableLevel;',
-      where: ['this.$current = { ...this.$current, format: $formats.named, level: $level };'],
+      where: ['this.$current = atLevel(this.$current, $level);'],
       replace: 'return this.$current.level;',
     }],
   },
@@ -70,7 +70,7 @@ export const upgradingBugs: readonly PlantedBug[] = [
     name: 'answers-in-its-own-version', seed: 1, releases: 'both',
     wrong: 'A greeting is answered in the newest version, not in that in which it was said.',
     patches: [{
-      module: peers,
+      module: 'node/membership/introductions.ts',
       find: `[Tag.welcome, $version, ${answer}]`, replace: `[Tag.welcome, 2, ${answer}]`,
     }],
   },

@@ -57,7 +57,7 @@ export const votingBugs: readonly PlantedBug[] = [
   {
     name: 'get-ignores-locks', seed: 1,
     wrong: 'A linearizable read doesn’t wait for the writer that holds the key, which may be committed already.',
-    patches: [{ module: reads, in: 'onPeek', find: 'this.$whenUnlocked($keys, $answer)', replace: '$answer()' }],
+    patches: [{ module: reads, in: 'onPeek', find: 'this.$whenUnlocked($keys, $answer);', replace: '$answer();' }],
   },
   {
     name: 'get-from-one-replica', seed: 129,
@@ -73,7 +73,7 @@ export const votingBugs: readonly PlantedBug[] = [
   {
     name: 'confirm-ignores-locks', seed: 1,
     wrong: 'The check of a read-only transaction doesn’t wait for writers, so half of what one of them wrote may be seen.',
-    patches: [{ module: reads, in: 'onConfirm', find: 'this.$whenUnlocked($keys, $answer)', replace: '$answer()' }],
+    patches: [{ module: reads, in: 'onConfirm', find: 'this.$whenUnlocked($keys, $answer);', replace: '$answer();' }],
   },
   {
     name: 'confirm-by-one-replica', seed: 7,

@@ -1,0 +1,50 @@
+/** Mistakes in how one view follows another. */
+import type { PlantedBug } from '../bug.ts';
+
+const nextView = 'node/moves/next-view.ts';
+const reporter = 'node/moves/reporter.ts';
+const views = 'node/moves/views.ts';
+
+export const steeringBugs: readonly PlantedBug[] = [
+  {
+    name: 'successor-written-blindly', seed: 1, releases: 'present', faults: ['membership'],
+    wrong: 'A successor is written without having read the view, so that a view may get two.',
+    patches: [{ module: 'node/moves/steward.ts', find: '$views.current.version', replace: 'null' }],
+  },
+  {
+    name: 'view-used-before-durable', seed: 1, releases: 'present', faults: ['membership', 'crash-at-move', 'slow-disk'],
+    wrong: 'A node acts on a view that is not on its disk yet.',
+    patches: [
+      { module: views, find: '$store.append($record);', replace: '' },
+      { module: reporter, find: '!$store.view.isWritten', replace: 'false' },
+    ],
+  },
+  {
+    name: 'moves-again-unsettled', seed: 1, releases: 'present', faults: ['membership'],
+    wrong: 'A partition changes again before its last move is settled.',
+    patches: [{ module: nextView, find: '$last === undefined || $isRidOfDead', replace: 'true' }],
+  },
+  {
+    name: 'removal-settled-at-once', seed: 1, releases: 'present', faults: ['membership'],
+    wrong: 'After a removal the next change may come before all who stay have evidence.',
+    patches: [{ module: reporter, find: '$added === null || $added === $topology.self', replace: '$added === $topology.self' }],
+  },
+  {
+    name: 'two-removed-at-once', seed: 1, releases: 'present', faults: ['membership'],
+    wrong: 'A group loses all replicas that it has too many in one step, from five to three.',
+    patches: [{
+      module: nextView, find: 'const $after = $groupAfter($group, $step);', where: ['$to.filter(($id) => $after.includes($id))'],
+      replace: 'const $after = $step.added === null ? $to : $groupAfter($group, $step);',
+    }],
+  },
+  {
+    name: 'settled-before-durable', seed: 1, releases: 'present', faults: ['membership'],
+    wrong: 'A move is settled while the new replica has what it was told only in memory.',
+    patches: [{ module: reporter, find: '$store.atRest($then);', replace: '$then(null as never, () => {});' }],
+  },
+  {
+    name: 'gone-while-needed', seed: 1, releases: 'present', faults: ['membership'],
+    wrong: 'A member is removed while a view that is still needed names it.',
+    patches: [{ module: nextView, find: '$moves.map(({ removed: $removed }) => $removed)', replace: '[]' }],
+  },
+];
