@@ -1,5 +1,6 @@
 /** What a run needs in which operators change the members of the cluster: see faults/membership.ts. */
 import type { Random } from '../random.ts';
+import { drawConditions, slownessOf, type Conditions } from './conditions.ts';
 import type { ClusterShape } from './shape.ts';
 
 /** Of the runs that draw their faults, and whose nodes are not all of the first release. */
@@ -15,4 +16,10 @@ export function withChanges(random: Random, shape: ClusterShape): ClusterShape {
     // Who leaves stays for half of this, and a run waits for that.
     timing: { ...shape.timing, outcomeRetentionMs: random.pick([1_000, 1_000, 10_000]) },
   };
+}
+
+/** The faster of two networks: each move takes some twenty round trips, so on a slow one a run sees few of them. */
+export function drawBriskConditions(random: Random, nodes: readonly string[]): Conditions {
+  const [one, other] = [drawConditions(random, nodes), drawConditions(random, nodes)];
+  return slownessOf(other) < slownessOf(one) ? other : one;
 }

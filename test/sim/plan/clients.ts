@@ -31,8 +31,8 @@ export function clientName(number: number): string {
 
 export function drawClients(random: Random, { nodes, replicationFactor, changes }: ClusterShape, lengthMs: number): ClientPlan[] {
   const count = random.pick(clientCounts);
-  const operations = Math.ceil(random.pick(operationsMax) / count);
-  const pauseMs = Math.round(random.pick([0.2, 0.5, 0.9]) * lengthMs / operations);
+  const operations = Math.ceil(random.pick(changes === undefined ? operationsMax : operationsMax.slice(0, -1)) / count);
+  const pauseMs = Math.round(random.pick(changes === undefined ? [0.2, 0.5, 0.9] : [0.9]) * lengthMs / operations);
   const burst = random.pick([1, 5, 25]);
   const abreast = random.fork('abreast').pick([1, 1, 4, 8, 16]);
   // Those who don't reach the same nodes are served by different coordinators, and what they do meets at the replicas only.

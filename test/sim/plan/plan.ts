@@ -13,7 +13,7 @@ import { losses } from '../faults/losses.ts';
 import { rot } from '../faults/rot.ts';
 import { Random } from '../random.ts';
 import { workloads } from '../workloads/registry.ts';
-import { changesChance, withChanges } from './changes.ts';
+import { changesChance, drawBriskConditions, withChanges } from './changes.ts';
 import { clientName, drawClients, type ClientPlan } from './clients.ts';
 import { drawConditions, longLatencyMs, slownessOf, type Conditions } from './conditions.ts';
 import { drawCrowds, type CrowdPlan } from './crowds.ts';
@@ -52,7 +52,8 @@ export interface PlanOptions {
 /** A run shall have a few injections of each class rather than a hail in which nothing is ever done. */
 const injectionsMax = 200;
 /** Whatever its length, a run has as many faults as one of the usual length. */
-const durationMs = { least: 500, leastWithChanges: 2_000, usual: 6_000, most: 8_000 } as const;
+const durationMs = { least: 500, usual: 6_000, most: 8_000 } as const;
+const durationWithChangesMs = { least: 2_000, most: 4_000 } as const;
 
 /** A protocol that waits for its coordinator waits for ever if that has forgotten what it decided; these don't. */
 export const enduring: readonly CommitProtocolName[] = ['dtp', '3pc'];
@@ -80,19 +81,21 @@ export function drawPlan({ seed, workload, faults: classes, protocols: named, re
   const isLarge = mixture !== 'first' && random.fork('large').chance(largeCluster.chance);
   const founded = drawShape(random.fork('shape'), nodes ?? (isLarge ? largeCluster.nodes : undefined));
   const drawn = hasChanges ? withChanges(ofChanges, founded) : founded;
-  const conditions = drawConditions(random.fork('conditions'), machineIds(drawn));
+  const conditions = (hasChanges ? drawBriskConditions : drawConditions)(random.fork('conditions'), machineIds(drawn));
   const shape = { ...withPatience(drawn, conditions), releases: drawReleases(ofReleases, drawn.nodes, mixture) };
-  const leastMs = hasChanges ? durationMs.leastWithChanges : durationMs.least;
-  const lengthMs = Math.round(slownessOf(conditions) * leastMs * (durationMs.most / leastMs) ** random.fork('duration').float());
+  const { least, most } = hasChanges ? durationWithChangesMs : durationMs;
+  const lengthMs = Math.round(slownessOf(conditions) * least * (most / least) ** random.fork('duration').float());
   const clients = drawClients(random.fork('clients'), shape, lengthMs);
   const scene = { nodes: machineIds(shape), hasChanges, dispensable: drawDispensable(random.fork('dispensable'), shape), clients: clients.map(({ number }) => clientName(number)), moments: drawMoments(random.fork('moments')), exchanged: shape.releases.exchanged, hasLine: shape.releases.nodes.some((release) => release !== 'first') };
   const injections = drawInjections(random.fork('faults'), scene, lengthMs, classes, named?.every((protocol) => enduring.includes(protocol)) ?? true);
   // Damage that nobody reads is to be found all the same before the end, or seen to be none; elsewhere a scrub must find nothing.
   const isScrubbed = random.fork('scrub').chance(0.2) || injections.some(({ fault }) => fault.startsWith('rot'));
   const protocols = named ?? drawProtocols(random.fork('protocols'), injections.some((each) => forgetful.has(each.fault) || losesNode(each)) ? enduring : commitProtocols);
+  // Runs with changes are longer and have more nodes, and are to cost no more.
+  const leisure = slownessOf(conditions) * (hasChanges ? 3 : 1);
   const passerBy = random.fork('passer-by');
-  const passerByPauseMs = passerBy.chance(0.5) ? Math.ceil(passerBy.pick([5, 20]) * slownessOf(conditions)) : null;
-  return { seed: String(seed), workload: name, shape: isScrubbed ? { ...shape, healing: { ...shape.healing, scrubIntervalMs: 5_000 } } : shape, conditions, protocols, clients, passerByPauseMs, crowds: drawCrowds(random.fork('crowds'), slownessOf(conditions), protocols), durationMs: lengthMs, injections };
+  const passerByPauseMs = passerBy.chance(0.5) ? Math.ceil(passerBy.pick([5, 20]) * leisure) : null;
+  return { seed: String(seed), workload: name, shape: isScrubbed ? { ...shape, healing: { ...shape.healing, scrubIntervalMs: 5_000 } } : shape, conditions, protocols, clients, passerByPauseMs, crowds: drawCrowds(random.fork('crowds'), leisure, protocols), durationMs: lengthMs, injections };
 }
 
 /** Nobody configures timeouts that a healthy network of theirs does not keep: with them hardly anything is ever done, and nothing is tested. */
