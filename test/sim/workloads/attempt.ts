@@ -12,6 +12,10 @@ import type { Client } from '../client.ts';
 /** Errors that a correct program may see while nodes die; any other one is a failure of the database or of the workload. */
 const expectedErrors: ReadonlySet<ErrorCode> = new Set(['conflict', 'outcome-unknown', 'deadline-exceeded', 'cancelled', 'unreachable', 'unavailable', 'overloaded', 'not-ready']);
 
+/** A call whose deadline passes tells its last obstacle, and that may be a view that had just changed. */
+const isExpected = ({ code, message }: DtpError): boolean => (
+  expectedErrors.has(code) || (code === 'wrong-view' && message.includes('until the deadline')));
+
 /** Whoever loses so often loses for another reason than others' luck. */
 const attemptsMax = 100;
 
@@ -31,7 +35,7 @@ export async function ended<R>(operation: Promise<R>, alsoExpected: readonly Err
     return { outcome: 'ok', result: await operation };
   } catch (error) {
     if (error instanceof Leave) return { outcome: 'failed' };
-    if (!(error instanceof DtpError) || !(expectedErrors.has(error.code) || alsoExpected.includes(error.code))) throw error;
+    if (!(error instanceof DtpError) || !(isExpected(error) || alsoExpected.includes(error.code))) throw error;
     if ((error.details['attempts'] as number) >= attemptsMax) throw error;
     return { outcome: error.definite ? 'failed' : 'unknown', error };
   }
