@@ -57,7 +57,8 @@ room('moves', '^node/moves/', ...coordinator, 'reserved', 'rejoin', 'anti-entrop
 room('status', '^node/admin/status[.]ts$', ...coordinator, 'anti-entropy', 'clients', 'reserved', 'moves');
 const all = [...coordinator, 'reserved', 'moves', 'admin', 'status', 'anti-entropy', 'rejoin', 'http', 'clients'];
 room('node', '^node/(?!(config|invariant|main|start-faults|restore-command)[.]ts$)[^/]+$', ...all);
-room('main', '^node/(main|start-faults|restore-command)[.]ts$', ...logic, 'node', 'admin', 'http', 'claims', 'client/config');
+room('start', '^node/start/', ...ground, 'config', 'client/config');
+room('main', '^node/(main|start-faults|restore-command)[.]ts$', ...logic, 'start', 'node', 'admin', 'http', 'claims', 'client/config');
 
 // Whatever is run from a command line must not lose what it says.
 room('output', '^client/cli/output[.]ts$');

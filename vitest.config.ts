@@ -70,7 +70,7 @@ const long = (chosen ?? []).map((name, groupOrder) => ({
   plugins: [asBuilt],
   test: {
     ...everywhere, ...longLimits, name, include: parts.get(name)?.files ?? [], sequence: { groupOrder }, maxConcurrency: 2,
-    fileParallelism: !['processes', 'tools'].includes(name),
+    fileParallelism: !['members', 'processes', 'tools'].includes(name),
   },
 }));
 

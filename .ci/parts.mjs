@@ -20,6 +20,7 @@ const table = [
   { name: 'hunts', pattern: /sim[/]planted/, what: 'planted bugs, which the simulation must catch' },
   { name: 'orders', pattern: /sim[/]explore/, what: 'every order of events in small cases, and the mistakes that this must find' },
   { name: 'seeds', pattern: /test[/]sim[/]/, what: 'simulated clusters under faults, most from seeds that nobody has run before' },
+  { name: 'members', pattern: /(cluster|compat)[/]members/, what: 'real nodes that join, leave, are replaced and are killed' },
   {
     name: 'processes', pattern: /test[/](cluster|compat)[/]/,
     what: 'real nodes that are killed, cut off, filled up and restored under load, also beside those of the release',

@@ -241,6 +241,11 @@ export function configOf({ file: name, document }: { readonly file: string; read
   throw new ClusterFileError(faults.map(({ at, message, place }) => faultLine(name, place, dotted(at), message)).join('\n'));
 }
 
+/** Of a node without a file. */
+export function defaultSettings(): Omit<ClusterConfig, 'view'> {
+  return file.pick({ dataDirectory: true, protocol: true, timing: true, store: true, healing: true, upgrade: true, log: true }).parse({});
+}
+
 /** The same for what the text stands for. */
 export function checkConfig(content: unknown): ConfigResult {
   const result = check(content);

@@ -5,22 +5,32 @@
  *   node main.js --config cluster.config.json --id n1 [--data-directory <directory>] [--json]
  *   node main.js --config cluster.config.json --id n1 --restore <recovery point> [--accept-loss] [--json]
  *   node main.js --config cluster.config.json --check
+ *   node main.js --id n4 --url ws://host:port --vet
  *
  * What keeps it from starting is one line on standard error that says what, where, and what to do; nothing was touched
  * then. A parent that opened an IPC channel gets `{ event: 'ready', id, url }` when the node serves, and the node stops
- * when that channel closes: nobody is left to stop it otherwise.
+ * when that channel closes: nobody is left to stop it otherwise. It gets `{ event: 'removed' }` before a node ends that is
+ * no member any more.
  */
 import path from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { format, parseArgs } from 'node:util';
 import { cleanAddress } from '../client/config/address.ts';
-import { ClusterFile } from '../client/config/cluster-file.ts';
+import { ClusterFile, dataDirectoryDefault } from '../client/config/cluster-file.ts';
 import { ClusterFileError } from '../client/config/fault.ts';
+import { isLocalFile } from '../client/config/find.ts';
+import { GrowthMark } from '../client/config/growth-mark.ts';
+import { newestOf } from '../client/config/known-members.ts';
+import { hasData, ViewNoteWriter } from '../client/config/view-note.ts';
+import type { VersionedView } from '../client/wire/full-view-codec.ts';
+import { whyRemoved } from '../client/wire/full-view.ts';
+import { realEnvironment } from '../client/wire/real-environment.ts';
 import { validateView } from '../client/wire/view-check.ts';
 import { configOf } from './config.ts';
 import type { ClusterConfig } from './config.ts';
 import { Node } from './node.ts';
 import { restoreFrom } from './restore-command.ts';
-import { lockDirectory } from './runtime/directory-lock.ts';
+import { lockDirectory, type DirectoryLock } from './runtime/directory-lock.ts';
 import { endProcess } from './runtime/ending.ts';
 import { nodeExitCodes as exitCodes } from './runtime/exit-codes.ts';
 import { parseListenAddress, type ListenAddress } from './runtime/listen-address.ts';
@@ -30,26 +40,32 @@ import { addressSpaceFault, isInMemory, warnOfMeans } from './runtime/machine.ts
 import { say } from './runtime/output.ts';
 import { probeAddress } from './runtime/probe-address.ts';
 import { realRuntime } from './runtime/real.ts';
-import { keepToOwner } from './runtime/rights.ts';
+import { checkRights, keepToOwner } from './runtime/rights.ts';
 import { TableDamaged, TableHalted, type Log } from './runtime/runtime.ts';
 import { clearStage, findPoint, isInterrupted } from './runtime/staging.ts';
 import { end, orElse, startFault } from './start-faults.ts';
+import { findStanding, type Given, type Standing } from './start/standing.ts';
 import { headBytes } from './store/heads.ts';
 import { damagedTable, restartNeeded } from './store/store-error.ts';
 
 /** Signals within this time are one. */
 const insistenceMs = 1_000;
+/** How long a node that ends waits for its note: its disk may hang. */
+const noteMsMax = 1_000;
 
 const usage = `usage: node main.js --config <file> --id <node id> [--data-directory <directory>] [--json]
-                    [--listen <address>] [--url <address>]
+                    [--listen <address>] [--url <address>] [--peer <id>=<address>]... [--join <address>]... [--vet]
        node main.js --config <file> --id <node id> --restore <recovery point> [--accept-loss] [--json]
        node main.js --config <file> --check
 
-  --config          the cluster's configuration, cluster.config.json
+  --config          the cluster's configuration, cluster.config.json; a node that has joined needs none
   --id              which of its nodes this process is
   --data-directory  in place of the configuration's dataDirectory; the node's files are in <directory>/<id>
   --listen          where to accept connections, as 0.0.0.0:7101 or :7101, if not at the address that others dial
   --url             the address that others dial, in place of the configuration's
+  --peer            the same for another member
+  --join            a further member to ask for the view; it is dtp node that makes a new one
+  --vet             see whether a node could start at --url and in this directory, and no more
   --json            log as JSON also on a terminal
   --restore         put a recovery point, by its name or its directory, in the place of the node's data, and no more
   --accept-loss     do so where no other node has what was written since
@@ -59,11 +75,14 @@ exit codes: ${Object.entries(exitCodes).map(([ending, code]) => `${code} ${endin
 `;
 
 interface Arguments {
-  readonly config: string;
+  readonly config: string | undefined;
   readonly id: string | undefined;
   readonly dataDirectory: string | undefined;
   readonly listen: string | undefined;
   readonly url: string | undefined;
+  readonly peer: readonly string[];
+  readonly join: readonly string[];
+  readonly vet: boolean;
   readonly json: boolean;
   readonly restore: string | undefined;
   readonly acceptLoss: boolean;
@@ -71,86 +90,143 @@ interface Arguments {
 
 function readArguments(): Arguments {
   const text = { type: 'string' } as const;
+  const texts = { type: 'string', multiple: true } as const;
   const flag = { type: 'boolean', default: false } as const;
   try {
     const { values } = parseArgs({
       options: {
         'config': text, 'id': text, 'data-directory': text, 'listen': text, 'url': text, 'json': flag, 'restore': text, 'accept-loss': flag,
-        'check': flag, 'help': flag,
+        'peer': texts, 'join': texts, 'vet': flag, 'check': flag, 'help': flag,
       },
     });
     if (values.help) {
       say(usage, ['stdout', 'stderr']);
       process.exit(exitCodes.stopped);
     }
-    if (values.config === undefined) throw new TypeError('--config is missing');
+    if (values.config === undefined && values.check) throw new TypeError('--config is missing');
     if ((values.id === undefined) !== values.check) throw new TypeError('name the node by --id, or ask for --check');
-    const { config, id, listen, url, json, restore } = values;
-    return { config, id, dataDirectory: values['data-directory'], listen, url, json, restore, acceptLoss: values['accept-loss'] };
+    const { 'data-directory': dataDirectory, 'accept-loss': acceptLoss, config, id, listen, url, json, restore, vet } = values;
+    return { config, id, dataDirectory, listen, url, peer: values.peer ?? [], join: values.join ?? [], vet, json, restore, acceptLoss };
   } catch (error) {
     return end('usage', `${(error as Error).message}\n\n${usage.trimEnd()}`);
   }
 }
 
-/** The configuration with another address for this node. It tells its clients that one; the other nodes dial what their own file says. */
-function withAddress(config: ClusterConfig, id: string, text: string): ClusterConfig {
+function addressOf(flag: string, text: string): string {
   const clean = cleanAddress(text);
-  if ('message' in clean) return end('usage', `--url: "${text}": ${clean.message}`);
-  const members = config.view.members.map((member) => (member.id === id ? { ...member, url: clean.url } : member));
-  const view = validateView({ ...config.view, members });
-  return typeof view === 'string' ? end('usage', `--url: it would make ${view}`) : { ...config, view };
+  return 'message' in clean ? end('usage', `${flag}: "${text}": ${clean.message}`) : clean.url;
+}
+
+function addressesOf({ peer, url }: Arguments, id: string): Map<string, string> {
+  const addresses = new Map(peer.map((text) => text.split('=')).map(([name = '', text = '']) => [name, addressOf('--peer', text)]));
+  return url === undefined ? addresses : addresses.set(id, addressOf('--url', url));
+}
+
+/** A parent that is just going hears nothing more. */
+function tellParent(message: object): void {
+  process.send?.(message, undefined, undefined, () => {});
 }
 
 async function main(): Promise<void> {
   // A bound on the size of files is one more way in which a disk can be full, and no end.
   process.on('SIGXFSZ', () => {});
-  const { config: file, id, dataDirectory, listen, url, json, restore: from, acceptLoss } = readArguments();
+  const args = readArguments();
+  const { config: file, id, json, restore: from, acceptLoss } = args;
   const refuse = (error: unknown): never => end(error instanceof ClusterFileError ? 'configuration' : 'fatal', (error as Error).message);
-  const clusterFile = orElse(() => new ClusterFile(file), refuse);
-  const written = orElse(() => configOf(clusterFile), refuse);
+  const clusterFile = file === undefined ? null : orElse(() => new ClusterFile(file), refuse);
+  const written = clusterFile && orElse(() => configOf(clusterFile), refuse);
   if (id === undefined) return;
-  const config = url === undefined ? written : withAddress(written, id, url);
-  const member = config.view.members.find((each) => each.id === id);
-  if (member === undefined) {
-    return end('usage', `${file} has no node "${id}"; it has ${config.view.members.map((each) => each.id).join(', ')}`);
-  }
-  const directory = path.join(dataDirectory ?? orElse(() => clusterFile.dataDirectory, refuse), id);
+  const dataDirectory = args.dataDirectory ?? orElse(() => clusterFile?.dataDirectory ?? dataDirectoryDefault, refuse);
+  const directory = path.join(dataDirectory, id);
+  const placeAt = (url: string): Place => {
+    const refuseAddress = (error: unknown): never => end('usage', `--listen: ${(error as Error).message}`);
+    const text = args.listen ?? written?.listen?.get(id) ?? url;
+    return { id, url, directory, listenAt: orElse(() => parseListenAddress(text, Number(new URL(url).port)), refuseAddress) };
+  };
+  if (args.vet) return vet(placeAt(addressOf('--url', args.url ?? '')));
 
-  if (from !== undefined) {
-    const stamp = new Date().toISOString().replaceAll(/[:.]/g, '-');
-    const onProgress = (work: object): void => void process.send?.({ event: 'progress', work }, undefined, undefined, () => {});
-    const how = { directory, config, id, acceptLoss, json, stamp, onProgress };
-    process.exitCode = exitCodes[await restoreFrom(findPoint(directory, from), how)];
-    return;
+  const mark = file !== undefined && written?.view.members.every((each) => each.id === id) === true ? new GrowthMark(file) : null;
+  const joined = hasData(directory) ? [] : mark?.urls ?? [];
+  const seeds = [...args.join.map((text) => addressOf('--join', text)), ...joined];
+  const given = { id, written, dataDirectory, addresses: addressesOf(args, id), seeds };
+  const standing = await findStanding(realEnvironment(), given, (line) => say(`${line}\n`, ['stderr']));
+  if (joined.length > 0 && standing.newest === null) {
+    end('directory', `node ${id} has no data, and none of those who have joined it answers: ${joined.join(', ')}. Start them first; or, `
+      + `to begin a cluster without them, delete ${mark?.file}.`);
   }
-
-  const port = Number(new URL(member.url).port);
-  const refuseAddress = (error: unknown): never => end('usage', `--listen: ${(error as Error).message}`);
-  const listenAt = orElse(() => parseListenAddress(listen ?? config.listen?.get(id) ?? member.url, port), refuseAddress);
-  await serve({ config, id, url: member.url, directory, listenAt, json });
+  const { config, url } = asMember(standing, given, args);
+  if (from === undefined) {
+    // That file is kept by `dtp up`, and names the founders for ever.
+    const isLocal = file !== undefined && isLocalFile(file);
+    return serve(placeAt(url), isLocal ? { ...config, writtenView: null } : config, json, mark);
+  }
+  const stamp = new Date().toISOString().replaceAll(/[:.]/g, '-');
+  const onProgress = (work: object): void => tellParent({ event: 'progress', work });
+  const how = { directory, config, id, url, acceptLoss, json, stamp, onProgress };
+  process.exitCode = exitCodes[await restoreFrom(findPoint(directory, from), how)];
 }
 
-interface ServeOptions {
-  readonly config: ClusterConfig;
+/** Ends the process unless it may act as that member. */
+function asMember({ newest, config }: Standing, given: Given, args: Arguments): { config: ClusterConfig; url: string } {
+  const { id, written, dataDirectory } = given;
+  const refused = `node ${id} ${args.restore === undefined ? 'did not start' : 'was not restored'}`;
+  if (config === null) {
+    return end('configuration', `${refused}: there is no configuration, ${path.join(dataDirectory, id)} tells of no cluster, and no member `
+      + 'has answered. Name one that runs (--join ws://host:port), or a configuration (--config).');
+  }
+  const { cluster, members, partitions } = config.view;
+  const url = members.find((each) => each.id === id)?.url;
+  // A restore listens nowhere.
+  const removal = newest && whyRemoved(newest.view, id, args.restore === undefined ? url ?? null : null);
+  if (removal !== null) {
+    tellParent({ event: 'removed' });
+    return end('directory', `${refused}, and nothing was touched: ${removal}`);
+  }
+  if (url === undefined) {
+    const lacks = `has no node "${id}"; it has ${members.map((each) => each.id).join(', ')}`;
+    return end('usage', newest === null ? `${args.config} ${lacks}` : `cluster ${cluster} ${lacks}. To add one: dtp node --join`);
+  }
+  if (written !== null && written.view.partitions !== partitions) {
+    end('directory', `${refused}: cluster ${cluster} has ${partitions} partitions. Correct ${args.config}, which says otherwise.`);
+  }
+  // By a later view, another member may have had this address until now.
+  const checked = newest === null ? validateView(config.view) : null;
+  return typeof checked === 'string' ? end('usage', `--url: it would make ${checked}`) : { config, url };
+}
+
+interface Place {
   readonly id: string;
   /** That others dial. */
   readonly url: string;
   readonly directory: string;
   readonly listenAt: ListenAddress;
-  readonly json: boolean;
 }
 
-/** Takes the address and the data directory, and runs the node until it is asked to stop. */
-async function serve({ config, id, url, directory, listenAt, json }: ServeOptions): Promise<void> {
-  const failToStart = (error: unknown): never => {
-    const [ending, words] = startFault(error, listenAt.text, directory);
-    return end(ending, `node ${id} did not start: ${words}`);
-  };
+const failureAt = ({ id, directory, listenAt }: Place) => (error: unknown): never => {
+  const [ending, words] = startFault(error, listenAt.text, directory);
+  return end(ending, `node ${id} did not start: ${words}`);
+};
+
+/** Tries the address, and takes the data directory. */
+async function claim(place: Place): Promise<DirectoryLock> {
   const fault = addressSpaceFault();
-  if (fault !== null) end('configuration', `node ${id} did not start: ${fault}`);
-  await probeAddress(listenAt).catch(failToStart);
-  orElse(() => keepToOwner(directory), failToStart);
-  const lock = await lockDirectory(directory).catch(failToStart);
+  if (fault !== null) end('configuration', `node ${place.id} did not start: ${fault}`);
+  await probeAddress(place.listenAt).catch(failureAt(place));
+  orElse(() => keepToOwner(place.directory), failureAt(place));
+  return lockDirectory(place.directory).catch(failureAt(place));
+}
+
+/** A cluster that has admitted a node waits for it: what would keep it from starting is better known before. */
+async function vet(place: Place): Promise<void> {
+  await claim(place);
+  orElse(() => checkRights(place.directory), failureAt(place));
+}
+
+/** Runs the node until it is asked to stop, or is removed. */
+async function serve(place: Place, config: ClusterConfig, json: boolean, mark: GrowthMark | null): Promise<void> {
+  const { id, url, directory, listenAt } = place;
+  const failToStart = failureAt(place);
+  const lock = await claim(place);
   if (isInterrupted(directory)) {
     end('directory', `node ${id} did not start: ${directory}: a restore was interrupted before it had put the recovery point in place. `
       + 'Run dtp restore again.');
@@ -163,11 +239,24 @@ async function serve({ config, id, url, directory, listenAt, json }: ServeOption
   warnOfMeans(log, config.store.overlayBytesMax + headBytes * config.store.headCacheEntries);
   if (isInMemory(directory)) log.warn({ directory }, 'the data directory is in memory (tmpfs): it is gone when the machine is restarted');
   const runtime = orElse(() => realRuntime({ directory, log, listenAt }), failToStart);
+  const note = new ViewNoteWriter(directory, ({ message }) => log.warn({ error: message }, 'the note of the view can’t be written'));
+  let toldView = config.toldView ?? null;
+  const noteView = (adopted: VersionedView | null): void => {
+    toldView = newestOf([toldView, adopted]);
+    if (toldView === null) return;
+    note.keep({ ...toldView, url });
+    mark?.keep(toldView.view.members.filter((each) => each.id !== id).map((each) => each.url), ({ message }) => {
+      log.warn({ error: message }, 'name all members in the configuration: without its data this node would found another cluster');
+    });
+  };
   const running = new RunningNode({
-    make: () => new Node(runtime, config, id),
-    // A parent that is just going hears nothing more.
-    serving: () => process.send?.({ event: 'ready', id, url }, undefined, undefined, () => {}),
-    release: () => lock.release(),
+    make: () => new Node(runtime, { ...config, ...(toldView !== null && { toldView }) }, id),
+    noteView,
+    serving: () => {
+      noteView(null);
+      tellParent({ event: 'ready', id, url });
+    },
+    release: () => Promise.race([note.written, sleep(noteMsMax)]).then(() => lock.release()),
     failToStart,
     log,
   });
@@ -190,6 +279,7 @@ async function serve({ config, id, url, directory, listenAt, json }: ServeOption
 
 interface RunningOptions {
   readonly make: () => Node;
+  readonly noteView: (view: VersionedView) => void;
   readonly serving: () => void;
   /** Lets go of the data directory. */
   readonly release: () => Promise<unknown>;
@@ -221,6 +311,8 @@ class RunningNode {
       // Once it was asked to stop, its disk is being closed.
       if (this.state !== 'stopping') this.begin();
     };
+    node.onView = this.#options.noteView;
+    node.onRemoved = (why, isDrained) => void this.#removed(why, isDrained);
     node.onRestart = () => this.stop('an operator wants it started again', 'restart');
     orElse(() => node.start((error?: Error) => {
       if (error !== undefined) return failToStart(error);
@@ -238,6 +330,16 @@ class RunningNode {
     this.#askedAtMs = performance.now();
     this.#options.log.info({ reason }, 'asked to stop');
     this.#node?.stop(() => void this.#options.release().then(() => endProcess(exitCodes[this.#wish])));
+  }
+
+  async #removed(why: string, isDrained: boolean): Promise<void> {
+    const isPlanned = isDrained && this.state !== 'starting';
+    this.state = 'stopping';
+    tellParent({ event: 'removed' });
+    await this.#options.release();
+    if (!isPlanned) end('directory', why);
+    this.#options.log.info({ why }, 'this node is drained, and stops: its directory may be deleted');
+    endProcess(exitCodes.stopped);
   }
 
   #askedAgain(wish: Wish): void {

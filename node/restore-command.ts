@@ -1,6 +1,7 @@
 /** `dtp restore`, in the process of the node: checks a recovery point and puts it in the place of the node's data. */
+import { writeViewNote } from '../client/config/view-note.ts';
 import type { Work } from '../client/wire/work.ts';
-import { isAlone, pointFor, restore, type Restored } from './admin/restore.ts';
+import { isAlone, LossNotAccepted, pointFor, restore, type Restored } from './admin/restore.ts';
 import type { ClusterConfig } from './config.ts';
 import { lockDirectory } from './runtime/directory-lock.ts';
 import type { NodeEnding as Ending } from './runtime/exit-codes.ts';
@@ -14,6 +15,7 @@ export interface RestoreArguments {
   readonly directory: string;
   readonly config: ClusterConfig;
   readonly id: string;
+  readonly url: string;
   readonly acceptLoss: boolean;
   readonly json: boolean;
   /** In the name of the directory to which the data of before is moved. */
@@ -23,6 +25,7 @@ export interface RestoreArguments {
 
 /** Why a point is not restored, in words: about the point, or about the node's directory. */
 function restoreFault(error: unknown, point: string, directory: string): readonly [Ending, string] {
+  if (error instanceof LossNotAccepted) return ['usage', error.message];
   const { code } = error as NodeJS.ErrnoException;
   if (code === 'ENOENT' || code === 'ENOTDIR') {
     const kept = keptPoints(directory);
@@ -39,14 +42,13 @@ export async function restoreFrom(from: string, how: RestoreArguments): Promise<
     return end(ending, `node ${id} was not restored: ${words}`);
   };
   const point = orElse(() => pointFor(config, id, readNote(from)), refuse);
-  if (isAlone(config) && !acceptLoss) {
-    end('usage', `node ${id} was not restored: each key has one replica, so no other node has what was written since the recovery point `
-      + 'was taken. All of it would be lost; say --accept-loss if it may be.');
-  }
+  if (isAlone(config, id) && !acceptLoss) refuse(new LossNotAccepted());
   orElse(() => keepToOwner(directory), refuse);
   const lock = await lockDirectory(directory).catch(refuse);
+  // The point must never be started without it.
+  if (config.toldView !== undefined) await writeViewNote(directory, { ...config.toldView, url: how.url }).catch(refuse);
   const staging = orElse(() => new Staging(directory, from), refuse);
-  const { keys, movedTo } = await new Promise<Restored>((resolve, reject) => {
+  const { keys, movedTo, isFinal } = await new Promise<Restored>((resolve, reject) => {
     restore(staging, point, how, (error, restored) => (restored === undefined ? reject(error) : resolve(restored)));
   }).catch((error: unknown) => {
     if (!isInterrupted(directory)) staging.discard();
@@ -55,7 +57,7 @@ export async function restoreFrom(from: string, how: RestoreArguments): Promise<
   await lock.release();
   const { takenAt } = point;
   const { bytes } = staging;
-  const next = isAlone(config)
+  const next = isFinal
     ? 'start it: what was written after that moment is lost'
     : 'start it: it takes no part in votes and answers no reads until it has got from the others what was written since; '
       + 'dtp status shows how far it is';

@@ -2,7 +2,7 @@
 import { Option } from 'commander';
 import type { Command } from 'commander';
 import { ClusterFile, clusterFileName } from '../config/cluster-file.ts';
-import { addressesIn, findCluster, findClusterFile, noConfiguration } from '../config/find.ts';
+import { addressesBy, addressesIn, findCluster, findClusterFile, noConfiguration } from '../config/find.ts';
 import type { FoundCluster } from '../config/find.ts';
 import { connect, DtpError, limits } from '../index.ts';
 import type { Database } from '../index.ts';
@@ -82,5 +82,5 @@ async function connectTo({ nodes, cluster, isLocal }: FoundCluster, timeoutMs: n
 function clusterOf(config: string | undefined): FoundCluster {
   if (config === undefined) return findCluster();
   const file = new ClusterFile(config);
-  return { nodes: file.nodes.map(({ url }) => url), cluster: file.cluster, isLocal: false };
+  return { nodes: addressesBy(file), cluster: file.cluster, isLocal: false };
 }

@@ -130,12 +130,13 @@ export function exitCodesHelp(command: string, { isLocal = false } = {}): string
 }
 
 const endingsOfNodes: Readonly<Record<NodeEnding, string>> = {
-  stopped: 'stopped as asked',
+  stopped: 'stopped as asked, or drained',
   usage: 'wrong command line',
   configuration: 'wrong configuration, or limits (ulimit) under which no node can run',
   address: 'an address is in use, or does not belong to this machine',
   fatal: 'a node stopped itself, because an invariant was broken',
-  directory: 'a data directory is in use, belongs to another node, can\'t be made, or has files that this user may not use',
+  directory: 'a data directory is in use, belongs to another node, can\'t be made, or has files that this user may not use;\n'
+    + '      or the node was removed or replaced',
   disk: 'a disk fails, or what is on it is damaged',
   restart: 'to be started again: as asked for, or because only a new process can go on; all is sound',
 };

@@ -5,8 +5,9 @@ import { Option } from 'commander';
 import type { Command } from 'commander';
 import { ClusterFile, clusterFileName } from '../config/cluster-file.ts';
 import { findClusterFile, localDirectoryName, projectFolder } from '../config/find.ts';
+import { changedViewIn, stayingIn } from '../config/known-members.ts';
 import { exitCodesHelp, InputError } from './exit-codes.ts';
-import { clusterNameFor, freePorts, keepOutOfGit, otherNumber, urlOf } from './local-cluster.ts';
+import { clusterNameFor, freePorts, keepOutOfGit, urlOf } from './local-cluster.ts';
 import { numberOfNodes } from './plan.ts';
 import type { Terminal } from './terminal.ts';
 
@@ -56,10 +57,11 @@ async function init(nodes: number | undefined): Promise<Written> {
   if (found?.isLocal === false) throw new InputError(`${found.file} is there already, and was left as it is.`, 'refused');
   const local = found === undefined ? undefined : new ClusterFile(path.resolve(found.file));
   const folder = local === undefined ? projectFolder() : path.dirname(path.dirname(local.file));
-  if (local !== undefined && nodes !== undefined && nodes !== local.nodes.length) {
-    throw new InputError(otherNumber(localDirectoryName, local.nodes.length), 'usage');
+  const content = local === undefined ? await newCluster(folder, nodes) : contentOf(local);
+  if (nodes !== undefined && nodes !== content.nodes.length) {
+    const advice = 'Leave it out; dtp up --nodes adds nodes, and dtp drain removes them.';
+    throw new InputError(`--nodes is for new clusters; the one in ${localDirectoryName} has ${content.nodes.length}. ${advice}`, 'usage');
   }
-  const content = local === undefined ? await newCluster(folder, nodes) : local.document.content as Content;
   const directory = local?.dataDirectory ?? path.join(folder, localDirectoryName);
   mkdirSync(directory, { recursive: true });
   if (path.basename(directory) === localDirectoryName) keepOutOfGit(directory);
@@ -67,6 +69,15 @@ async function init(nodes: number | undefined): Promise<Written> {
   const dataDirectory = path.relative(folder, directory);
   writeFileSync(file, configurationText({ ...content, dataDirectory }), { flag: 'wx' });
   return { file, cluster: content.cluster, dataDirectory, keepsData: content.nodes.some(({ id }) => existsSync(path.join(directory, id))) };
+}
+
+/** With the members of today. */
+function contentOf(local: ClusterFile): Content {
+  const content = local.document.content as Content;
+  const view = changedViewIn(local.dataDirectory, local.cluster);
+  if (view === null) return content;
+  const nodes = stayingIn(view).map(({ id, url, weight, zone }) => ({ id, url, ...(weight !== 1 && { weight }), ...(zone && { zone }) }));
+  return { ...content, nodes, replicationFactor: view.replicationFactor };
 }
 
 async function newCluster(folder: string, nodes = 3): Promise<Content> {
@@ -92,7 +103,8 @@ function configurationText({ cluster, dataDirectory, nodes, replicationFactor = 
 ${nodes.map((node) => `    ${inLine(node)},`).join('\n')}
   ],
 
-  // How many nodes keep each key: of three, any one may be down. Fixed once there is data, as are the ids of the nodes.
+  // How many nodes keep each key: of three, any one may be down.
+  // Once there is data, this and the members are changed by commands: dtp change, dtp node --join, dtp drain.
   "replicationFactor": ${inLine(replicationFactor)},
 
   // "debug", "info", "warn" or "error".

@@ -2,7 +2,8 @@
  * The cluster of a folder that has no configuration: `dtp up` makes one for it, once, in `.dtp/` beside its data.
  *
  * It is a configuration like any other, so that every command, `connect()` and `dtp init` can go on from it. Only its addresses may change:
- * data is bound to the cluster's name and to its nodes, but not to ports. So it is given others if somebody else has taken one.
+ * data is bound to the cluster's name and to its nodes, but not to ports. So it is given others if somebody else has taken one. It
+ * names the founders for ever; who has joined or left since, the notes beside the data tell.
  */
 import { randomBytes } from 'node:crypto';
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
@@ -11,7 +12,9 @@ import { DirectoryLocked, lockDirectory, lockName } from '../../node/runtime/dir
 import type { DirectoryLock } from '../../node/runtime/directory-lock.ts';
 import { probeAddress } from '../../node/runtime/probe-address.ts';
 import { ClusterFile, clusterFileName } from '../config/cluster-file.ts';
-import { homeFileName, localDirectoryName, originalOf } from '../config/find.ts';
+import { addressesBy, homeFileName, localDirectoryName, originalOf } from '../config/find.ts';
+import { changedViewIn } from '../config/known-members.ts';
+import type { FullView } from '../index.ts';
 import { InputError } from './exit-codes.ts';
 
 const firstPort = 7_101;
@@ -21,52 +24,67 @@ const endingMsMax = 10_000;
 const endingStepMs = 50;
 
 export const urlOf = (port: number): string => `ws://127.0.0.1:${port}`;
+export const portOf = (url: string): number => Number(new URL(url).port);
+
+/** Those that members have, and those at which they may not start. */
+export const portsIn = ({ members }: FullView): number[] => members.flatMap(({ url, formerUrls }) => [url, ...formerUrls]).map(portOf);
+
+type Nodes = ClusterFile['nodes'];
+
+export interface LocalCluster {
+  readonly file: ClusterFile;
+  /** These of its nodes at ports that are free, which the file has from then on. `view`: null before the first change of members. */
+  readonly place: (nodes: Nodes, view: FullView | null) => Promise<Nodes>;
+}
 
 /**
- * Takes the cluster of this folder for as long as the process lives, makes it if there is none, and gives it ports that are free. The
- * number of nodes is that of the data; `nodes` is for a new cluster.
+ * Takes the cluster of this folder for as long as the process lives, and makes it, of so many `nodes`, if there is none.
  *
- * @throws DirectoryLocked if it runs already; InputError if it has another number of nodes.
+ * @throws DirectoryLocked if it runs already.
  */
-export async function takeLocalCluster(folder: string, nodes: number | undefined): Promise<ClusterFile> {
+export async function takeLocalCluster(folder: string, nodes: number | undefined): Promise<LocalCluster> {
   const directory = path.join(folder, localDirectoryName);
   await lockDirectory(directory);
   keepOutOfGit(directory);
   const original = originalOf(folder);
-  const file = await fileWithPorts(folder, nodes, original === undefined ? [] : portsOf(localFile(original)));
-  replaceFile(path.join(directory, homeFileName), path.resolve(folder));
-  return file;
+  // They are another cluster's, even if it does not run.
+  const avoided = original === undefined ? [] : addressesBy(localFile(original)).map(portOf);
+  const kept = keptFile(folder, nodes);
+  const file = kept ?? await newFile(folder, nodes ?? nodesDefault);
+  const place: LocalCluster['place'] = async (here, view) => {
+    const others = view === null ? [] : portsIn(view).filter((port) => here.every(({ url }) => portOf(url) !== port));
+    const placed = kept === null ? here : await withFreePorts(file, here, [...avoided, ...others]);
+    replaceFile(path.join(directory, homeFileName), path.resolve(folder));
+    return placed;
+  };
+  return { file, place };
 }
 
 function localFile(folder: string): ClusterFile {
   return new ClusterFile(path.join(folder, localDirectoryName, clusterFileName));
 }
 
-function portsOf(file: ClusterFile): number[] {
-  return file.nodes.map(({ url }) => Number(new URL(url).port));
+function storesOf({ dataDirectory }: ClusterFile, nodes: Nodes): string[] {
+  return nodes.map(({ id }) => path.join(dataDirectory, id)).filter((store) => existsSync(store));
 }
 
-/** `avoided`: ports that are another cluster's, even if it does not run. */
-async function fileWithPorts(folder: string, nodes: number | undefined, avoided: readonly number[]): Promise<ClusterFile> {
-  const directory = path.join(folder, localDirectoryName);
-  const name = path.join(directory, clusterFileName);
-  if (existsSync(name)) {
-    const file = new ClusterFile(name);
-    const stores = file.nodes.map(({ id }) => path.join(file.dataDirectory, id)).filter((store) => existsSync(store));
-    if (nodes === undefined || nodes === file.nodes.length) {
-      for (const store of stores) await untilFree(store);
-      return withFreePorts(file, avoided);
-    }
-    if (stores.length > 0) throw new InputError(otherNumber(path.relative('', directory), file.nodes.length), 'usage');
-  }
-  const ports = await freePorts(Array.from({ length: nodes ?? nodesDefault }, () => undefined));
-  replaceFile(name, localConfiguration(folder, ports));
-  return new ClusterFile(name);
+/** Null if there is none, or one of another size under which nothing was stored. */
+function keptFile(folder: string, nodes: number | undefined): ClusterFile | null {
+  if (!existsSync(path.join(folder, localDirectoryName, clusterFileName))) return null;
+  const file = localFile(folder);
+  const isUsed = storesOf(file, file.nodes).length > 0 || changedViewIn(file.dataDirectory, file.cluster) !== null;
+  return isUsed || nodes === undefined || nodes === file.nodes.length ? file : null;
+}
+
+async function newFile(folder: string, nodes: number): Promise<ClusterFile> {
+  const ports = await freePorts(Array.from({ length: nodes }, () => undefined));
+  replaceFile(path.join(folder, localDirectoryName, clusterFileName), localConfiguration(folder, ports));
+  return localFile(folder);
 }
 
 /** The nodes of a `dtp up` that was killed need a moment to end. Their ports are this cluster's still. */
-async function untilFree(store: string): Promise<void> {
-  for (const untilMs = performance.now() + endingMsMax; ;) {
+export async function untilFree(store: string, waitMs = endingMsMax): Promise<void> {
+  for (const untilMs = performance.now() + waitMs; ;) {
     try {
       const lock = await lockDirectory(store);
       return await lock.release();
@@ -75,12 +93,6 @@ async function untilFree(store: string): Promise<void> {
     }
     await new Promise((resume) => setTimeout(resume, endingStepMs));
   }
-}
-
-export function otherNumber(where: string, nodes: number): string {
-  const number = nodes === 1 ? '1 node' : `${nodes} nodes`;
-  return `The cluster in ${where} has ${number}, and their number is fixed when a cluster is made. ` +
-    `Leave --nodes out to start it; for a new cluster, move ${where} away first: it holds the data.`;
 }
 
 /** Nobody should publish a database by `git add .`. */
@@ -108,23 +120,28 @@ export function clusterNameFor(folder: string): string {
   return `${words || 'local'}-${randomBytes(4).toString('hex')}`;
 }
 
-async function withFreePorts(file: ClusterFile, avoided: readonly number[]): Promise<ClusterFile> {
-  const before = portsOf(file);
-  const after = await freePorts(before, avoided);
-  if (after.every((port, index) => port === before[index])) return file;
+async function withFreePorts(file: ClusterFile, nodes: Nodes, avoided: readonly number[]): Promise<Nodes> {
+  for (const store of storesOf(file, nodes)) await untilFree(store);
+  const before = nodes.map(({ url }) => portOf(url));
+  // No address may stand in the file twice.
+  const ofFormer = file.nodes.map(({ url }) => portOf(url)).filter((port) => !before.includes(port));
+  const after = await freePorts(before, [...avoided, ...ofFormer]);
+  if (after.every((port, index) => port === before[index])) return nodes;
   // Whatever else stands there may be somebody's, comments too.
   const ports = new Map(before.map((port, index) => [String(port), after[index]]));
-  const text = readFileSync(file.file, 'utf8').replace(/(?<="ws:\/\/127\.0\.0\.1:)\d+(?=")/g, (port) => String(ports.get(port) ?? port));
-  replaceFile(file.file, text);
-  return new ClusterFile(file.file);
+  const moved = (text: string): string => text.replace(/(?<=ws:\/\/127\.0\.0\.1:)\d+(?="|$)/g, (port) => String(ports.get(port) ?? port));
+  replaceFile(file.file, moved(readFileSync(file.file, 'utf8')));
+  return nodes.map(({ id, url }) => ({ id, url: moved(url) }));
 }
 
-/** The ports asked for where they can be had, and the next free ones for the others. */
-export async function freePorts(wanted: readonly (number | undefined)[], avoided: readonly number[] = []): Promise<number[]> {
+/** The ports asked for where they can be had, and for the others the next free ones, `from` on. */
+export async function freePorts(
+  wanted: readonly (number | undefined)[], avoided: readonly number[] = [], from = firstPort,
+): Promise<number[]> {
   const isHad = async (port: number | undefined): Promise<boolean> => port !== undefined && !avoided.includes(port) && (await take(port));
   const had = await Promise.all(wanted.map(async (port) => ((await isHad(port)) ? port : undefined)));
   const ports: number[] = [];
-  let next = firstPort;
+  let next = from;
   for (const port of had) {
     let found = port;
     for (; found === undefined; next++) {

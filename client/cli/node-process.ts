@@ -23,12 +23,18 @@ const program = fileURLToPath(new URL('../../node/main.js', import.meta.url));
 
 export interface NodeOptions {
   readonly id: string;
-  /** The configuration file. */
-  readonly config: string;
+  /** The configuration file; a node that has joined needs none. */
+  readonly config: string | undefined;
   readonly dataDirectory?: string | undefined;
   /** Where it accepts connections, and where others dial it, if not as the configuration says. */
   readonly listen?: string | undefined;
   readonly url?: string | undefined;
+  /** Where other members are, whatever the configuration and the view say. */
+  readonly peers?: readonly { readonly id: string; readonly url: string }[] | undefined;
+  /** Further members to ask for the view. */
+  readonly join?: readonly string[] | undefined;
+  /** Instead of serving, see whether its address and its directory can be had. */
+  readonly vet?: boolean | undefined;
   /** Log as JSON even to a terminal. */
   readonly json?: boolean | undefined;
   /** The compiled node/main; the one beside this program unless told. */
@@ -58,14 +64,17 @@ export type OnLine = (stream: 'stdout' | 'stderr', line: string) => void;
 
 /** With `onLine` the node's lines go there, else to this process's own output. */
 export function spawnNode(options: NodeOptions, onLine?: OnLine): NodeProcess {
-  const { id, config, dataDirectory, listen, url, json = false, restore } = options;
+  const { id, config, dataDirectory, listen, url, peers = [], join = [], vet = false, json = false, restore } = options;
   const addresses = [...(listen === undefined ? [] : ['--listen', listen]), ...(url === undefined ? [] : ['--url', url])];
   const output = onLine === undefined ? 'inherit' : 'pipe';
   const stdio: StdioOptions = ['ignore', output, output, 'ipc'];
   const flags = [
-    '--config', config, '--id', id,
+    ...(config === undefined ? [] : ['--config', config]), '--id', id,
     ...(dataDirectory === undefined ? [] : ['--data-directory', dataDirectory]),
     ...addresses,
+    ...peers.flatMap((peer) => ['--peer', `${peer.id}=${peer.url}`]),
+    ...join.flatMap((seed) => ['--join', seed]),
+    ...(vet ? ['--vet'] : []),
     ...(json ? ['--json'] : []),
     ...(restore === undefined ? [] : ['--restore', restore.from, ...(restore.acceptLoss ? ['--accept-loss'] : [])]),
   ];

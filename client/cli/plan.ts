@@ -1,20 +1,27 @@
 /** Which cluster `dtp up` starts, with what, and what its user should know of it beforehand. */
 import path from 'node:path';
 import { DirectoryLocked } from '../../node/runtime/directory-lock.ts';
-import { ClusterFile } from '../config/cluster-file.ts';
+import { ClusterFile, dataDirectoryDefault } from '../config/cluster-file.ts';
 import { findClusterFile, isInPackages, projectFolder } from '../config/find.ts';
-import { limits } from '../index.ts';
+import { changedViewIn, stayingIn } from '../config/known-members.ts';
+import { limits, type FullView } from '../index.ts';
 import { InputError } from './exit-codes.ts';
-import { takeLocalCluster } from './local-cluster.ts';
+import { takeLocalCluster, type LocalCluster } from './local-cluster.ts';
+import { membersHere, type NodeAddress } from './members-here.ts';
 
 export interface Plan {
-  /** The configuration. */
-  readonly file: string;
+  /** The configuration; a machine that has joined may have none. */
+  readonly file: string | undefined;
   readonly cluster: string;
-  readonly nodes: readonly { readonly id: string; readonly url: string }[];
+  /** Those to start. */
+  readonly nodes: readonly NodeAddress[];
+  /** The members have changed, so the nodes can't tell one another's addresses by the file. */
+  readonly hasChanged: boolean;
+  /** How many members there are to be, where some have yet to join, or may not have got their partitions. */
+  readonly growsTo: number | null;
   /** As an absolute path. */
   readonly dataDirectory: string;
-  /** What this cluster can't survive. */
+  /** What this cluster can't survive, and which members are not started. */
   readonly warnings: readonly string[];
 }
 
@@ -36,23 +43,34 @@ export function numberOfNodes(text: string): number {
  * @throws ClusterFileError, InputError, and what `directoryFault` has words for.
  */
 export async function planOf(options: PlanOptions): Promise<Plan> {
+  const { file, place } = await chosenCluster(options);
   // Loaded here alone: the schema takes longer than most commands.
-  const [{ configOf }, file] = await Promise.all([import('../../node/config.ts'), chosenFile(options)]);
-  const { cluster, members, replicationFactor } = configOf(file).view;
-  const dataDirectory = path.resolve(options.dataDirectory ?? file.dataDirectory);
-  const weakness = weaknessOf(members.length, replicationFactor);
-  const warnings = weakness === undefined ? [] : [weakness];
+  const written = file && (await import('../../node/config.ts')).configOf(file).view;
+  const dataDirectory = path.resolve(options.dataDirectory ?? file?.dataDirectory ?? dataDirectoryDefault);
+  const view = changedViewIn(dataDirectory, written?.cluster);
+  const { cluster, replicationFactor } = (view ?? written) as Pick<FullView, 'cluster' | 'replicationFactor'>;
+  const named = file?.nodes ?? [];
+  const count = (view === null ? named : stayingIn(view)).length;
+  const { nodes: wanted = count } = options;
+  if (wanted < count) {
+    const advice = 'Leave it out to start the cluster, and then have nodes leave: dtp drain <id>';
+    throw new InputError(`Cluster ${cluster} has ${count} nodes, and --nodes only adds some. ${advice}`, 'usage');
+  }
+  const { nodes, leftOut } = view === null ? { nodes: named, leftOut: [] } : await membersHere(view, dataDirectory, named);
+  const weakness = wanted > count ? undefined : weaknessOf(count, replicationFactor);
+  const warnings = weakness === undefined ? leftOut : [weakness, ...leftOut];
   if (isInPackages(dataDirectory)) warnings.push(`npm may empty ${dataDirectory} at any time, with the data: name another dataDirectory.`);
-  return { file: file.file, cluster, nodes: file.nodes, dataDirectory, warnings };
+  const growsTo = wanted > count || (view?.change && leftOut.length === 0) ? options.nodes ?? null : null;
+  const placed = await place?.(nodes, view) ?? nodes;
+  return { file: file?.file, cluster, nodes: placed, hasChanged: view !== null, growsTo, dataDirectory, warnings };
 }
 
-async function chosenFile({ config, nodes }: PlanOptions): Promise<ClusterFile> {
+/** Without a file only where the data directory has a view. */
+async function chosenCluster({ config, nodes, dataDirectory = dataDirectoryDefault }: PlanOptions): Promise<Partial<LocalCluster>> {
   const found = config === undefined ? findClusterFile() : { file: config, isLocal: false };
-  if (found === undefined) return takeLocalCluster(projectFolder(), nodes);
+  if (found === undefined) return changedViewIn(dataDirectory, undefined) === null ? takeLocalCluster(projectFolder(), nodes) : {};
   if (found.isLocal) return takeLocalCluster(path.dirname(path.dirname(path.resolve(found.file))), nodes);
-  const file = new ClusterFile(found.file);
-  if (nodes === undefined || nodes === file.nodes.length) return file;
-  throw new InputError(`--nodes is for folders without a configuration; ${file.file} names ${file.nodes.length}`, 'usage');
+  return { file: new ClusterFile(found.file) };
 }
 
 /** What a cluster with fewer replicas than the usual three can't survive. A majority of two is both. */

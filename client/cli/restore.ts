@@ -1,7 +1,8 @@
 /** `dtp restore`: a node that does not run gets the data of a recovery point. */
 import type { Command } from 'commander';
+import { addressesIn, findClusterFile } from '../config/find.ts';
 import type { Work } from '../index.ts';
-import { configDefault, configFile } from './connection.ts';
+import { configDefault } from './connection.ts';
 import { shellCode, spawnNode } from './node-process.ts';
 import { withProgress } from './progress.ts';
 import type { Terminal } from './terminal.ts';
@@ -11,6 +12,7 @@ interface RestoreOptions {
   readonly from: string;
   readonly config?: string;
   readonly dataDirectory?: string;
+  readonly join?: readonly string[];
   readonly acceptLoss?: boolean;
   readonly json?: boolean;
 }
@@ -28,7 +30,7 @@ Exit codes:
   0   restored
   64  wrong command line, or no such recovery point
   65  wrong configuration
-  73  the node runs, or the recovery point is of another node or cluster
+  73  the node runs or was removed, or the recovery point is of another node or cluster
   74  the disk fails, or the recovery point is damaged; or restored, but standard output did not take the result`;
 
 export function registerRestore(program: Command, terminal: Terminal, finish: (code: number) => void): void {
@@ -40,11 +42,12 @@ export function registerRestore(program: Command, terminal: Terminal, finish: (c
     .requiredOption('--from <point>', 'the recovery point: its name, or its directory')
     .option('--config <file>', `the cluster’s configuration (${configDefault})`)
     .option('--data-directory <directory>', 'where the nodes keep their data, in place of what the configuration says')
+    .option('--join <urls>', 'a member that runs, where neither a configuration nor the node’s directory tells of any', addressesIn)
     .option('--accept-loss', 'where each key has one replica: what was written since may be lost')
     .option('--json', 'answer in JSON')
     .addHelpText('after', help)
-    .action(async ({ node, from, config, dataDirectory, acceptLoss = false, json }: RestoreOptions) => {
-      const options = { id: node, config: configFile(config), dataDirectory, json, restore: { from, acceptLoss } };
+    .action(async ({ node, from, config, dataDirectory, join, acceptLoss = false, json }: RestoreOptions) => {
+      const options = { id: node, config: config ?? findClusterFile()?.file, dataDirectory, join, json, restore: { from, acceptLoss } };
       finish(shellCode(await withProgress(terminal, { json }, (show) => {
         const { child, ended } = spawnNode(options, (stream, line) => (stream === 'stdout' ? terminal.out(line) : terminal.note(line)));
         child.on('message', ({ event, work }: { event: string; work: Work }) => event === 'progress' && show(work));

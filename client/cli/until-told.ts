@@ -37,7 +37,9 @@ export async function untilTold(watched: Watched, isEnough: (nodes: readonly Nod
   return false;
 }
 
-/** Each node is founded and connected with all others: until then a new cluster has nobody who may vote. */
-export function isBootstrapped(nodes: readonly NodeStatus[]): boolean {
-  return nodes.every((node) => node.reachable && node['founded'] === true && (node['peers'] as { up: boolean }[]).every(({ up }) => up));
+/** Each of these is founded and connected with all others of them: until then a new cluster has nobody who may vote. */
+export function isBootstrapped(nodes: readonly NodeStatus[], ids: readonly string[]): boolean {
+  const isConnected = (node: NodeStatus): boolean => (
+    (node['peers'] as { id: string; up: boolean }[]).every(({ id, up }) => up || !ids.includes(id)));
+  return ids.every((id) => nodes.some((node) => node.id === id && node.reachable && node['founded'] === true && isConnected(node)));
 }

@@ -1,5 +1,5 @@
 /**
- * `dtp up`: all nodes of the configuration as processes of this machine, until Ctrl-C.
+ * `dtp up`: the nodes of the cluster as processes of this machine, until Ctrl-C.
  *
  * It starts a node again that has ended to be started again (restarts.ts), and nothing else: a node that stopped itself had a reason, which
  * somebody should see.
@@ -11,9 +11,10 @@ import type { Command } from 'commander';
 import { nodeExitCodes } from '../../node/runtime/exit-codes.ts';
 import { ClusterFileError } from '../config/fault.ts';
 import { localDirectoryName } from '../config/find.ts';
-import type { NodeStatus } from '../index.ts';
+import { DtpError, type NodeStatus } from '../index.ts';
 import { configDefault } from './connection.ts';
-import { exitCodes, processExitCodesHelp } from './exit-codes.ts';
+import { endingOf, exitCodes, processExitCodesHelp } from './exit-codes.ts';
+import { logFileOf, type NodeAddress } from './members-here.ts';
 import { adviceOnLogs, formatLogLine, isForOperator, LogFile, parseLogLine } from './node-log.ts';
 import { adviceAfter, describeEnding, shellCode, spawnNode } from './node-process.ts';
 import type { Ended, NodeProcess } from './node-process.ts';
@@ -26,6 +27,7 @@ import { Restarts, restartInWords } from './restarts.ts';
 import { describeOutOfSync } from './status-text.ts';
 import type { Terminal } from './terminal.ts';
 import { isBootstrapped, untilTold, type Watched } from './until-told.ts';
+import { grow } from './up-growth.ts';
 
 /** Said when a node takes long: it may be replaying its journal, and silence looks like a fault. */
 const patienceMs = 5_000;
@@ -44,7 +46,7 @@ interface UpOptions extends PlanOptions {
 }
 
 const description = `Start all nodes of the configuration on this machine, each in a process of its own, and stop them on Ctrl-C. `
-  + `Their logs are in files beside their data; warnings are shown.
+  + `Their logs are in files beside their data; warnings are shown. Once the members have changed, it starts those whose data lies here.
 
 Where there is no configuration, the folder gets a cluster of its own: `
   + `its data is in ${localDirectoryName}/, beside package.json, and it keeps its ports while they are free.`;
@@ -55,7 +57,7 @@ export function registerUp(program: Command, terminal: Terminal, finish: (code: 
     .summary('start all nodes of the cluster on this machine')
     .description(description)
     .option('--config <file>', `the cluster’s configuration (${configDefault})`)
-    .addOption(new Option('--nodes <number>', 'without a configuration: the nodes of a new cluster (default: 3)').argParser(numberOfNodes))
+    .addOption(new Option('--nodes <number>', 'of a new cluster (default: 3); a smaller one grows to so many').argParser(numberOfNodes))
     .option('--data-directory <directory>', 'where the nodes keep their data, in place of what the configuration says')
     .option('--verbose', 'show every line of the nodes’ logs')
     .option('--json', 'one JSON object a line for each event')
@@ -80,6 +82,11 @@ class Cluster {
   readonly #plan: Plan;
   readonly #options: UpOptions;
   readonly #terminal: Terminal;
+  /** With those that have joined since the start, and without those that were removed. */
+  #nodes: readonly NodeAddress[];
+  readonly #ends: Promise<void>[] = [];
+  #isAwaited = false;
+  #isGrowing = false;
   readonly #running = new Map<string, NodeProcess>();
   readonly #ready = new Set<string>();
   readonly #logs = new Map<string, LogFile>();
@@ -96,6 +103,7 @@ class Cluster {
 
   constructor(plan: Plan, options: UpOptions, terminal: Terminal) {
     this.#plan = plan;
+    this.#nodes = plan.nodes;
     this.#options = options;
     this.#terminal = terminal;
     this.#idWidth = Math.max(...plan.nodes.map(({ id }) => id.length));
@@ -109,7 +117,7 @@ class Cluster {
     // Whoever read our output is gone, as a closed terminal is.
     for (const stream of [process.stdout, process.stderr]) stream.on('error', () => this.#stop());
     try {
-      for (const { id } of nodes) this.#logs.set(id, new LogFile(path.join(dataDirectory, 'logs', `${id}.log`)));
+      for (const { id } of nodes) this.#logs.set(id, new LogFile(logFileOf(dataDirectory, id)));
     } catch (error) {
       const advice = adviceOnLogs(error as NodeJS.ErrnoException, dataDirectory);
       this.#terminal.note(`the logs of the nodes can’t be written: ${(error as Error).message}. ${advice}`);
@@ -121,8 +129,10 @@ class Cluster {
 
     const slow = setTimeout(() => this.#sayWaiting(), patienceMs);
     void this.#showStart();
-    const ends = nodes.map(({ id, url }) => this.#keep(id, url));
-    await Promise.all(ends);
+    this.#ends.push(...nodes.map(({ id, url }) => this.#keep(id, url)));
+    // Newcomers are added meanwhile.
+    for (const end of this.#ends) await end;
+    this.#stop();
     clearTimeout(slow);
     for (const log of this.#logs.values()) log.close();
     this.#say('stopped', { code: this.#code }, this.#code === exitCodes.done ? 'All nodes have stopped.' : `All nodes have stopped; exit code ${this.#code}.`);
@@ -148,11 +158,15 @@ class Cluster {
   }
 
   async #run(id: string, url: string): Promise<Ended> {
-    const node = spawnNode({ id, config: this.#plan.file, dataDirectory: this.#plan.dataDirectory, json: true }, (stream, line) => {
+    const { file: config, dataDirectory, hasChanged } = this.#plan;
+    const node = spawnNode({ id, config, dataDirectory, peers: hasChanged ? this.#nodes : [], json: true }, (stream, line) => {
       this.#record(id, line);
       this.#show(id, stream, line);
     });
     this.#running.set(id, node);
+    node.child.on('message', ({ event }: { event: string }) => {
+      if (event === 'removed') this.#nodes = this.#nodes.filter((each) => each.id !== id);
+    });
     void node.ready.then(() => this.#onReady(id, url, node.child.pid));
     const ended = await node.ended;
     // A process manager signals all processes at once, and ours may come a moment after the node's.
@@ -165,16 +179,47 @@ class Cluster {
     const isBack = this.#ready.has(id);
     this.#ready.add(id);
     this.#say(isBack ? 'restarted' : 'ready', { id, url, pid }, `  ${this.#terminal.paint('green', '●')} ${this.#terminal.paint('bold', id.padEnd(this.#idWidth))}  ${url}`);
-    if (!isBack && this.#ready.size === this.#plan.nodes.length) void this.#awaitBootstrap();
+    void this.#awaitBootstrap();
   }
 
+  /** Begins once, when all serve. */
   async #awaitBootstrap(): Promise<void> {
-    const { nodes } = this.#plan;
-    const isEnough = (answers: readonly NodeStatus[]): boolean => isBootstrapped(this.#answers = answers);
-    if (!(await untilTold(this.#whileIt('starting', 100), isEnough)) || this.#state !== 'starting') return;
+    if (this.#isAwaited || !this.#nodes.every(({ id }) => this.#ready.has(id))) return;
+    this.#isAwaited = true;
+    const isEnough = (answers: readonly NodeStatus[]): boolean => (
+      isBootstrapped(this.#answers = this.#ownOf(answers), this.#nodes.map(({ id }) => id)));
+    const untilConnected = (): Promise<boolean> => untilTold(this.#whileIt('starting', 100), isEnough);
+    const { growsTo } = this.#plan;
+    if (growsTo !== null && await untilConnected()) await this.#grow(growsTo);
+    if (!(await untilConnected()) || this.#state !== 'starting') return;
+    const nodes = this.#nodes;
     this.#state = 'up';
     this.#say('up', { nodes }, [...this.#answers.flatMap(describeOutOfSync).map((line) => this.#terminal.paint('yellow', `  ${line}`)), this.#nextSteps()].join('\n'));
     if (this.#answers.some(({ doubtful }) => doubtful !== null)) await this.#showCatchingUp();
+  }
+
+  #ownOf(answers: readonly NodeStatus[]): NodeStatus[] {
+    return answers.filter((answer) => this.#nodes.some(({ id }) => id === answer.id));
+  }
+
+  async #grow(count: number): Promise<void> {
+    this.#isGrowing = true;
+    const { signal } = this.#stopped;
+    const start = ({ id, url }: NodeAddress): void => {
+      if (signal.aborted) return;
+      this.#logs.set(id, new LogFile(logFileOf(this.#plan.dataDirectory, id)));
+      this.#nodes = [...this.#nodes, { id, url }];
+      this.#ends.push(this.#keep(id, url));
+    };
+    try {
+      await grow({ plan: this.#plan, count, start, json: this.#options.json, signal, say: this.#say.bind(this) }, this.#terminal);
+    } catch (error) {
+      if (signal.aborted) return;
+      const [advice, code] = error instanceof DtpError ? [error.advice, exitCodes[endingOf(error.code)]] : ['', nodeExitCodes.directory];
+      this.#terminal.note(`The cluster has not grown to ${count} nodes: ${(error as Error).message} ${advice}`.trimEnd());
+      this.#fail(code);
+      this.#stop();
+    }
   }
 
   #whileIt(is: 'starting' | 'up', intervalMs: number): Watched {
@@ -185,7 +230,7 @@ class Cluster {
   /** With --json its events tell as much. */
   async #showStart(): Promise<void> {
     if (this.#options.json !== true) await withProgress(this.#terminal, {}, async (show) => {
-      while (this.#state === 'starting') {
+      while (this.#state === 'starting' && !this.#isGrowing) {
         show({ what: 'starting', done: this.#ready.size, total: this.#plan.nodes.length, unit: 'nodes' });
         await sleep(startIntervalMs, undefined, this.#stopped).catch(() => {});
       }
@@ -197,11 +242,12 @@ class Cluster {
     await withProgress(this.#terminal, this.#options, (show) => untilTold(this.#whileIt('up', catchingUpIntervalMs), (nodes) => {
       const heard = work.heard(nodes);
       if (heard !== null) show(heard);
-      return nodes.every(({ reachable, doubtful }) => reachable && doubtful === null);
+      return this.#ownOf(nodes).every(({ reachable, doubtful }) => reachable && doubtful === null);
     }));
   }
 
   #onEnded(id: string, ended: Ended): void {
+    if (!this.#nodes.some((node) => node.id === id)) return this.#onRemoved(id, ended);
     // Stopped as asked; by the signal itself where the program had not been loaded yet.
     const isSound = ended.code === exitCodes.done || ended.code === nodeExitCodes.restart;
     if (this.#state === 'stopping' && (isSound || (isAsked(ended) && !this.#ready.has(id)))) return;
@@ -229,6 +275,14 @@ class Cluster {
       this.#crashed = id;
     }
     this.#say('exited', { id, code: ended.code, signal: ended.signal }, this.#terminal.paint('yellow', text));
+  }
+
+  #onRemoved(id: string, ended: Ended): void {
+    const what = ended.code === exitCodes.done ? 'is drained, and has left the cluster' : 'is no member here any more';
+    const directory = this.#relative(path.join(this.#plan.dataDirectory, id));
+    this.#say('removed', { id, code: ended.code }, `${id} ${what}. What it had is still in ${directory}.`);
+    if (this.#nodes.length === 0) this.#fail(shellCode(ended));
+    else void this.#awaitBootstrap();
   }
 
   /** The first fault is the one to tell. */
@@ -274,8 +328,8 @@ class Cluster {
   }
 
   #sayWaiting(): void {
-    if (this.#state !== 'starting') return;
-    const waiting = this.#plan.nodes.map(({ id }) => id).filter((id) => !this.#ready.has(id));
+    if (this.#state !== 'starting' || this.#isGrowing) return;
+    const waiting = this.#nodes.map(({ id }) => id).filter((id) => !this.#ready.has(id));
     const text = waiting.length > 0 ? `for ${waiting.join(', ')}; after an unclean stop a node reads its journal first` : 'until all nodes are connected with one another: a new cluster takes no transactions before';
     this.#say('waiting', { nodes: waiting }, `  still waiting ${text}`);
   }

@@ -13,6 +13,8 @@ import { expandPath } from './paths.ts';
 import { decodeText, fileBytesMax } from './text.ts';
 
 export const clusterFileName = 'cluster.config.json';
+/** Beside the file; without one, in the current folder. */
+export const dataDirectoryDefault = 'data';
 
 const nodeExample = '{ "id": "n1", "url": "ws://127.0.0.1:7101" }';
 
@@ -55,7 +57,7 @@ export class ClusterFile {
 
   /** As an absolute path; relative to the file. @throws ClusterFileError if a variable in it is not set. */
   get dataDirectory(): string {
-    const { dataDirectory = 'data' } = this.#content;
+    const { dataDirectory = dataDirectoryDefault } = this.#content;
     const from = path.dirname(this.file);
     const literal = path.resolve(from, String(dataDirectory));
     // A directory of that very name holds data already.

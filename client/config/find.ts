@@ -5,8 +5,9 @@
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import path from 'node:path';
-import { ClusterFile, clusterFileName } from './cluster-file.ts';
+import { ClusterFile, clusterFileName, dataDirectoryDefault } from './cluster-file.ts';
 import { ClusterFileError } from './fault.ts';
+import { addressesNotedIn } from './known-members.ts';
 
 /** What `dtp up` makes where there is no configuration: one of its own, and the data beside it. */
 export const localDirectoryName = '.dtp';
@@ -18,6 +19,10 @@ export interface FoundFile {
   readonly file: string;
   /** Made by `dtp up`, which may also change it. */
   readonly isLocal: boolean;
+}
+
+export function isLocalFile(file: string): boolean {
+  return path.resolve(file).endsWith(path.join(path.sep, localDirectoryName, clusterFileName));
 }
 
 export function findClusterFile(from = process.cwd()): FoundFile | undefined {
@@ -94,13 +99,29 @@ export function findCluster(): FoundCluster {
   const named = addressesIn(process.env[nodesVariable] ?? '');
   if (named.length > 0) return { nodes: named, cluster: undefined, isLocal: false };
   const found = findClusterFile();
-  if (found === undefined) throw noConfiguration();
+  if (found === undefined) {
+    const joined = addressesNotedIn(dataDirectoryDefault, undefined);
+    if (joined.length === 0) throw noConfiguration();
+    return { nodes: joined, cluster: undefined, isLocal: false };
+  }
   const original = found.isLocal ? originalOf(path.dirname(path.dirname(path.resolve(found.file)))) : undefined;
   if (original !== undefined) {
     throw new ClusterFileError(`This project is a copy of ${original}, and its own cluster has not been started yet: npx dtp up`);
   }
   const file = new ClusterFile(found.file);
-  return { nodes: file.nodes.map(({ url }) => url), cluster: file.cluster, isLocal: found.isLocal };
+  return { nodes: addressesBy(file), cluster: file.cluster, isLocal: found.isLocal };
+}
+
+/** Those that it names, who may all have left, and those of the members in its data directory. */
+export function addressesBy(file: ClusterFile): string[] {
+  const named = file.nodes.map(({ url }) => url);
+  try {
+    return [...new Set([...named, ...addressesNotedIn(file.dataDirectory, file.cluster)])];
+  } catch (error) {
+    // A variable in the directory's name need be set only where nodes run.
+    if (error instanceof ClusterFileError) return named;
+    throw error;
+  }
 }
 
 export function noConfiguration(): ClusterFileError {

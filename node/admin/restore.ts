@@ -1,30 +1,58 @@
 /** `dtp restore`: a node's data is replaced by a recovery point of its own, while it does not run. */
+import { decodeView } from '../../client/wire/full-view-codec.ts';
+import { groupsIn } from '../../client/wire/full-view.ts';
 import { partitionOf } from '../../client/wire/placement.ts';
 import type { Work } from '../../client/wire/work.ts';
 import { placementInWords } from '../membership/topology.ts';
 import type { ClusterConfig } from '../config.ts';
+import type { Table } from '../runtime/runtime.ts';
 import type { Staging } from '../runtime/staging.ts';
 import { markLost, type StoreLabel } from '../store/meta.ts';
 import { checkPoint } from '../store/recovery-point-check.ts';
 import { decodePoint, type Point } from '../store/recovery-point.ts';
 import { StoreError } from '../store/store-error.ts';
+import { viewIn } from '../store/stored-view.ts';
 
 export interface Restored {
   /** Deleted ones that are remembered included. */
   readonly keys: number;
   /** Where the data is now that was there before; null if there was none. */
   readonly movedTo: string | null;
+  /** What came after the point is lost. */
+  readonly isFinal: boolean;
 }
 
-/** Is this node the only one that keeps its data? Then nobody can tell it what came after the recovery point. */
-export function isAlone(config: ClusterConfig): boolean {
-  return config.view.replicationFactor === 1;
+export class LossNotAccepted extends Error {
+  constructor() {
+    super('each key has one replica, so no other node has what was written since the recovery point was taken. All of it would be lost; '
+      + 'say --accept-loss if it may be.');
+  }
 }
 
-const identityOf = ({ view }: ClusterConfig, node: string): StoreLabel =>
-  ({ cluster: view.cluster, node, partitions: view.partitions, placement: placementInWords(view) });
+/** Is this node the only one that keeps some of its data? Then nobody can tell it what came after the recovery point. */
+export function isAlone({ view, toldView }: ClusterConfig, id: string): boolean {
+  if (toldView === undefined) return view.replicationFactor === 1;
+  return groupsIn(toldView.view).some((group) => group.length === 1 && group[0] === id);
+}
 
-const facts = ['cluster', 'node', 'partitions', 'placement'] as const;
+/** Once the members have changed, a point may be of any placement: the node takes from it what it still keeps. */
+function identityOf({ view, toldView }: ClusterConfig, node: string, point: Point): StoreLabel {
+  const { cluster, partitions } = view;
+  return { cluster, node, partitions, placement: toldView === undefined ? placementInWords(view) : point.placement };
+}
+
+/** Where the node's directory is lost and no member answers, the point may know better than the file. */
+function withViewOf(table: Table, config: ClusterConfig): ClusterConfig {
+  const record = viewIn(table);
+  if (record === null) return config;
+  const [, version, bytes] = record;
+  const view = decodeView(bytes);
+  if (typeof view === 'string') throw new StoreError('corrupt-point', `the recovery point has ${view}. Nothing was changed.`);
+  return view.epoch > (config.toldView?.view.epoch ?? 0) ? { ...config, toldView: { view, version } } : config;
+}
+
+/** Whether the placement counts, only the point's table tells. */
+const facts = ['cluster', 'node', 'partitions'] as const;
 
 /** The recovery point that a note tells of, if it can take the place of this node's data. Throws StoreError. */
 export function pointFor(config: ClusterConfig, id: string, note: string): Point {
@@ -33,7 +61,7 @@ export function pointFor(config: ClusterConfig, id: string, note: string): Point
     const reason = 'point.json, the note in the recovery point, can’t be read, or was written by another version of the program';
     throw new StoreError('corrupt-point', `${reason}. Nothing was changed.`);
   }
-  const expected = identityOf(config, id);
+  const expected = identityOf(config, id, point);
   for (const fact of facts) {
     const [found, wanted] = [point[fact], expected[fact]].map((each) => JSON.stringify(each));
     if (found === wanted) continue;
@@ -46,6 +74,7 @@ export function pointFor(config: ClusterConfig, id: string, note: string): Point
 export interface Place {
   readonly config: ClusterConfig;
   readonly id: string;
+  readonly acceptLoss: boolean;
   /** In the name of the directory to which the data of before is moved. */
   readonly stamp: string;
   /** Is told how far it is. */
@@ -61,21 +90,24 @@ type Done = (error: Error | null, restored?: Restored) => void;
  * Checks the copy that was staged, marks it as a store that has forgotten - so that it never votes as its former self, and asks the
  * others for what came later -, and puts it in place. Until the last step nothing of the node's own has changed. Gives StoreError.
  */
-export function restore(staging: Staging, point: Point, { config, id, stamp, onProgress }: Place, done: Done): void {
+export function restore(staging: Staging, point: Point, { config, id, acceptLoss, stamp, onProgress }: Place, done: Done): void {
   const { disk } = staging;
   const table = disk.openTable();
   let keys: number;
+  let isFinal: boolean;
   try {
     const total = config.view.partitions;
-    keys = checkPoint(table, point, identityOf(config, id), (key) => partitionOf(key, total), (done) => {
+    keys = checkPoint(table, point, identityOf(config, id, point), (key) => partitionOf(key, total), (done) => {
       const isStep = done % Math.ceil(total / stepsMax) === 0 || done === total;
       if (isStep) onProgress({ what: 'checking the recovery point', done, total, unit: 'partitions' });
     });
+    isFinal = isAlone(withViewOf(table, config), id);
+    if (isFinal && !acceptLoss) throw new LossNotAccepted();
   } catch (error) {
     return table.close(() => done(error as Error));
   }
   table.close(() => {
-    markLost(disk, { above: point.incarnation, why: `it was restored from the recovery point of ${point.takenAt}`, isFinal: isAlone(config) }, (error) => {
+    markLost(disk, { above: point.incarnation, why: `it was restored from the recovery point of ${point.takenAt}`, isFinal }, (error) => {
       if (error !== undefined) return done(error);
       let movedTo: string | null;
       try {
@@ -83,7 +115,7 @@ export function restore(staging: Staging, point: Point, { config, id, stamp, onP
       } catch (failed) {
         return done(failed as Error);
       }
-      done(null, { keys, movedTo });
+      done(null, { keys, movedTo, isFinal });
     });
   });
 }

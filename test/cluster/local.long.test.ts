@@ -114,7 +114,7 @@ describe('a project without a configuration', () => {
     await stop(fourth);
   });
 
-  it('shares no port and no name with another that starts at the same moment; a number of nodes is for new clusters', async () => {
+  it('shares no port and no name with another that starts at the same moment; a number of nodes removes none', async () => {
     const [a, b] = [makeProject('a/app').folder, makeProject('b/app').folder];
     const [one, two] = await Promise.all([up(a, '--nodes', '1'), up(b, '--nodes', '2')]);
     expect(new Set([...one.ports, ...two.ports]).size).toBe(3);
@@ -134,9 +134,9 @@ describe('a project without a configuration', () => {
     expect(third.ports).not.toEqual(one.ports);
     expect(await runDtp(['get', 'whose', '--timeout', '300'], a)).toMatchObject({ code: 3 });
     await stop(third);
-    expect(await runDtp(['up', '--nodes', '3'], a)).toMatchObject({
-      code: 64, stderr: containing('The cluster in .dtp has 1 node, and their number is fixed'),
+    expect(await runDtp(['up', '--nodes', '1'], b)).toMatchObject({
+      code: 64, stderr: containing('has 2 nodes, and --nodes only adds some'),
     });
-    expect(existsSync(path.join(a, '.dtp', 'n1'))).toBe(true);
+    expect(existsSync(path.join(b, '.dtp', 'n2'))).toBe(true);
   });
 });

@@ -1,0 +1,33 @@
+/** What a machine knows of the members and their addresses before any node runs: from notes, and from a file that may be out of date. */
+import type { VersionedView } from '../wire/full-view-codec.ts';
+import { shapeOf, whyRemoved, type FullMember, type FullView } from '../wire/full-view.ts';
+import type { Member } from '../wire/view.ts';
+import { viewNotesIn, type ViewNote } from './view-note.ts';
+
+export function newestOf(views: readonly (VersionedView | null | undefined)[]): VersionedView | null {
+  return views.reduce<VersionedView | null>((newest, each) => (each && each.view.epoch > (newest?.view.epoch ?? 0) ? each : newest), null);
+}
+
+/** What former members left behind counts for nobody else: a new cluster of the same name may have been made beside it. */
+export function notesOfMembers(notes: ReadonlyMap<string, ViewNote>): ViewNote[] {
+  return [...notes].filter(([id, { view, url }]) => whyRemoved(view, id, url) === null).map(([, note]) => note);
+}
+
+/** The newest that is noted in a data directory; null as long as the members have never changed. */
+export function changedViewIn(dataDirectory: string, cluster: string | undefined): FullView | null {
+  const notes = notesOfMembers(viewNotesIn(dataDirectory, cluster));
+  return newestOf(notes.filter(({ view }) => view.epoch > 1))?.view ?? null;
+}
+
+export const stayingIn = (view: FullView): readonly Member[] => shapeOf(view).members;
+
+/** The first address that `dtp replace` has not taken from the member; if it has taken all, the first of those. */
+export function firstAddress(member: FullMember | undefined, ...addresses: (string | undefined)[]): string | undefined {
+  const known = addresses.filter((url) => url !== undefined);
+  return known.find((url) => member?.formerUrls.includes(url) !== true) ?? known[0];
+}
+
+/** Where the members ran last whose data lies in this directory. */
+export function addressesNotedIn(dataDirectory: string, cluster: string | undefined): string[] {
+  return notesOfMembers(viewNotesIn(dataDirectory, cluster)).map(({ url }) => url);
+}

@@ -1,0 +1,90 @@
+/**
+ * Asks the members for a newer view, as a client would, before a node touches its directory.
+ *
+ * All are greeted in version 1 of the protocol, which nodes of every release answer without complaint, and which tells the epoch. The
+ * view itself is fetched only if it is newer, so an ordinary start costs one greeting.
+ */
+import type { Environment } from '../../client/wire/environment.ts';
+import { fieldsOf } from '../../client/wire/fields.ts';
+import { decodeView, type VersionedView } from '../../client/wire/full-view-codec.ts';
+import { Tag, type Hello } from '../../client/wire/messages.ts';
+import { presentRelease } from '../../client/wire/release.ts';
+import { Session, sessionDefaults } from '../../client/wire/session.ts';
+import { validateView } from '../../client/wire/view-check.ts';
+
+/** For the first answer. Only machines that are silent take so long: a port at which nobody listens says so at once. */
+const firstAnswerMs = 1_000;
+/** For the others after it, of which one may know more. */
+const furtherAnswersMs = 150;
+
+export interface Question {
+  readonly urls: readonly string[];
+  /** Any, if it is not known. */
+  readonly cluster: string | undefined;
+  /** What is known already; 0 for nothing. */
+  readonly epoch: number;
+  /** A node of another cluster has answered. */
+  readonly onStranger: (url: string, cluster: string) => void;
+}
+
+interface Greeted {
+  readonly url: string;
+  readonly epoch: number;
+}
+
+/** It names no cluster: a node of another one would refuse it, and log that. */
+const helloIn = (version: number): Hello => [Tag.hello, version, null, null, null, 0, 0, 0, 0, null, presentRelease.level];
+
+/** Null if nobody who answers has a newer one. */
+export async function askMembers(environment: Environment, question: Question): Promise<VersionedView | null> {
+  const ahead = (await greetAll(environment, question)).filter(({ epoch }) => epoch > question.epoch);
+  for (const { url } of ahead.sort((a, b) => b.epoch - a.epoch)) {
+    const told = await fetchView(environment, url);
+    if (told !== null) return told;
+  }
+  return null;
+}
+
+async function greetAll(environment: Environment, { urls, cluster, epoch, onStranger }: Question): Promise<Greeted[]> {
+  const greeted: Greeted[] = [];
+  const sessions: Session[] = [];
+  const giveUp = (): void => sessions.forEach((session) => session.abort('the node starts without this answer'));
+  // Who knows nothing can't start without an answer.
+  let timer = environment.after(epoch === 0 ? sessionDefaults.greetingTimeoutMs : firstAnswerMs, giveUp);
+  const heard = (url: string, session: Session): void => {
+    const view = validateView(fieldsOf(session.welcome).view);
+    session.close('the epoch was all that was wanted');
+    if (typeof view === 'string') return;
+    if (view.cluster !== (cluster ?? view.cluster)) return onStranger(url, view.cluster);
+    greeted.push({ url, epoch: view.epoch });
+    timer.cancel();
+    timer = environment.after(furtherAnswersMs, giveUp);
+  };
+  await Promise.all([...new Set(urls)].map((url) => new Promise((closed) => {
+    const handlers = { judge: () => null, opened: (session: Session) => heard(url, session), received: () => {}, closed };
+    sessions.push(Session.dial(environment, url, helloIn(1), sessionDefaults, handlers));
+  })));
+  timer.cancel();
+  return greeted;
+}
+
+function fetchView(environment: Environment, url: string): Promise<VersionedView | null> {
+  return new Promise((resolve) => {
+    const timer = environment.after(sessionDefaults.greetingTimeoutMs, () => session.abort('no view was told in time'));
+    const session = Session.dial(environment, url, helloIn(presentRelease.protocolVersion), sessionDefaults, {
+      judge: () => null,
+      opened: () => session.send([Tag.viewWanted, 1]),
+      received: (_session, message) => {
+        if (message[0] !== Tag.viewIs) return;
+        const { version, view: bytes } = fieldsOf(message);
+        const view = decodeView(bytes);
+        if (typeof view !== 'string') resolve({ view, version });
+        session.close('the view was all that was wanted');
+      },
+      closed: () => {
+        timer.cancel();
+        resolve(null);
+      },
+    });
+  });
+}

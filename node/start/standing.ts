@@ -1,0 +1,70 @@
+/**
+ * Who a process is in its cluster, found out before it touches its directory: from its file, the notes in the data directory and the
+ * members that answer. A file founds a cluster; once the members have changed, it gives only settings and addresses.
+ */
+import { firstAddress, newestOf, notesOfMembers } from '../../client/config/known-members.ts';
+import { viewNotesIn } from '../../client/config/view-note.ts';
+import type { Environment } from '../../client/wire/environment.ts';
+import type { VersionedView } from '../../client/wire/full-view-codec.ts';
+import { plainMember } from '../../client/wire/full-view.ts';
+import type { Member, View } from '../../client/wire/view.ts';
+import { defaultSettings, type ClusterConfig } from '../config.ts';
+import { askMembers } from './ask-members.ts';
+
+/** What the process was started with. */
+export interface Given {
+  readonly id: string;
+  /** Null without a file. */
+  readonly written: ClusterConfig | null;
+  readonly dataDirectory: string;
+  /** From the command line, by id; they go before all others. */
+  readonly addresses: ReadonlyMap<string, string>;
+  /** Further addresses to ask at. */
+  readonly seeds: readonly string[];
+}
+
+export interface Standing {
+  /** Null if nothing newer is known than the file. */
+  readonly newest: VersionedView | null;
+  /** With the addresses to go by. Its members may lack this node. Null if nothing is known at all. */
+  readonly config: ClusterConfig | null;
+}
+
+const memberIn = (view: View | undefined, id: string): Member | undefined => view?.members.find((each) => each.id === id);
+
+export async function findStanding(environment: Environment, given: Given, warn: (line: string) => void): Promise<Standing> {
+  const { id, written, dataDirectory, seeds } = given;
+  const cluster = written?.view.cluster ?? viewNotesIn(dataDirectory, undefined).get(id)?.view.cluster;
+  const notes = cluster === undefined ? new Map<string, never>() : viewNotesIn(dataDirectory, cluster);
+  const own = notes.get(id);
+  const epochWritten = memberIn(written?.view, id) === undefined ? 0 : 1;
+  const noted = newestOf([own, ...notesOfMembers(notes)].filter((note) => note !== undefined && note.view.epoch > epochWritten));
+  // The file may name members that came after the note.
+  const known = [...written?.view.members ?? [], ...configBy(given, noted, own?.url)?.view.members ?? []];
+  const others = new Map(known.filter((each) => each.id !== id).map((each) => [each.id, each.url]));
+  const onStranger = (url: string, theirs: string): void => {
+    if (!seeds.includes(url)) return;
+    warn(`node ${id} is of cluster ${cluster}, and stays so; ${url} is of cluster ${theirs}. To join that one, take an empty directory.`);
+  };
+  const epoch = noted?.view.epoch ?? epochWritten;
+  const told = await askMembers(environment, { urls: [...seeds, ...others.values()], cluster, epoch, onStranger });
+  const newest = newestOf([noted, told]);
+  return { newest, config: configBy(given, newest, own?.url) };
+}
+
+/** `lastUrl`: where the node of this directory ran last. */
+function configBy({ id, written, addresses }: Given, newest: VersionedView | null, lastUrl?: string): ClusterConfig | null {
+  if (newest === null) {
+    if (written === null) return null;
+    const members = written.view.members.map((member) => ({ ...member, url: addresses.get(member.id) ?? member.url }));
+    return { ...written, view: { ...written.view, members } };
+  }
+  const { epoch, cluster, partitions, replicationFactor } = newest.view;
+  const members = newest.view.members.map((member) => {
+    // A machine that was replaced must not take the address of its successor for its own.
+    const url = firstAddress(member, memberIn(written?.view, member.id)?.url, member.id === id ? lastUrl : member.url);
+    return { ...plainMember(member), url: addresses.get(member.id) ?? url ?? member.url };
+  });
+  const view = { epoch: 1, cluster, partitions, replicationFactor, members };
+  return { ...written ?? defaultSettings(), view, writtenView: written?.view ?? null, ...(epoch > 1 && { toldView: newest }) };
+}

@@ -1,0 +1,176 @@
+/** Changes of members under bank transfers, with a SIGKILL in each of their phases. No file is ever brought up to date. */
+import { expect, it } from 'vitest';
+import { connect, type Database } from '../../../client/index.ts';
+import { eventually, useClusters, type TestCluster } from '../harness.ts';
+import { expectTurnedAway, Machine, untilInPlace, untilView } from './machines.ts';
+import { Transfers } from './transfers.ts';
+
+const makeCluster = useClusters();
+
+/** Copies are slow, so that each phase lasts until somebody is killed in it; earlier groups are needed as briefly as may be. */
+const config = { partitions: 128, healing: { bytesPerSecondMax: 256 * 1_024 }, timing: { outcomeRetentionMs: 121_000 } };
+
+/** `retention`: all is in place, and the groups of before are still needed. `deletion`: they have just ceased to be. */
+type Phase = 'copy' | 'switch' | 'retention' | 'deletion';
+const moving: readonly Phase[] = ['copy', 'switch'];
+
+class Site {
+  readonly db: Database;
+  readonly transfers: Transfers;
+  readonly cluster: TestCluster;
+  readonly machines: Machine[];
+
+  constructor(cluster: TestCluster, machines: Machine[], db: Database, transfers: Transfers) {
+    this.cluster = cluster;
+    this.machines = machines;
+    this.db = db;
+    this.transfers = transfers;
+  }
+
+  static async of(nodes: number): Promise<Site> {
+    const cluster = await makeCluster({ nodes, config });
+    const machines = await Machine.founders(cluster);
+    const db = await connect({ nodes: cluster.urls });
+    await untilInPlace(db, machines.map(({ id }) => id), Math.min(3, nodes));
+    return new Site(cluster, machines, db, await Transfers.begin(db));
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.db.close();
+  }
+
+  /** The latest of that name. */
+  machine(id: string): Machine {
+    return this.machines.findLast((each) => each.id === id) as Machine;
+  }
+
+  async empty(id: string): Promise<Machine> {
+    this.machines.push((await Machine.joining(this.cluster, id, this.machine('n1'))).withFileOf(this.cluster));
+    return this.machine(id);
+  }
+
+  async join(id: string): Promise<void> {
+    await (await this.empty(id)).start();
+  }
+
+  /** In each phase kills a node, by its id or its role, and gives its command again. */
+  async kill(who: string, phases: readonly Phase[]): Promise<void> {
+    for (const phase of phases) {
+      await this.#untilIn(phase);
+      const victim = this.machine(who === 'steward' || who === 'bystander' ? await this.#oneWho(who === 'steward') : who);
+      await victim.kill();
+      console.info(`${new Date().toISOString()} killed in phase ${phase}: ${who}${who === victim.id ? '' : ` ${victim.id}`}`);
+      await victim.start();
+    }
+  }
+
+  async inPlace(ids: string, replicas = 3): Promise<void> {
+    await untilInPlace(this.db, ids.split(' '), replicas);
+    await this.transfers.progress();
+  }
+
+  async #oneWho(isSteward: boolean): Promise<string> {
+    let found: string | undefined;
+    await eventually('somebody has that role', async () => {
+      const staying = (await this.db.status()).filter(({ id, membership }) => isSteward || membership?.members[id] === undefined);
+      found = staying.find(({ membership }) => membership?.isSteward === isSteward)?.id;
+      return found !== undefined;
+    });
+    return found as string;
+  }
+
+  #untilIn(phase: Phase): Promise<void> {
+    const { db } = this;
+    switch (phase) {
+      case 'copy': return eventually('a node copies', async () => (await db.status()).some((node) => Number(node.membership?.toCopy) > 0));
+      case 'switch': return untilView(db, 'a move is not settled', ({ moves }) => moves.some(({ isSettled }) => !isSettled));
+      case 'retention': return untilView(db, 'all is in place', ({ change, moves }) => change === null && moves.length > 0);
+      case 'deletion': return untilView(db, 'no earlier group is needed', ({ change, moves }) => change === null && moves.length === 0);
+    }
+  }
+}
+
+it('one node becomes three, five, and three without the founder', async () => {
+  await using site = await Site.of(1);
+  const { db, transfers } = site;
+  await site.join('n2');
+  await site.kill('n2', moving);
+  await site.inPlace('n1 n2', 2);
+  await site.join('n3');
+  await site.kill('steward', moving);
+  await site.inPlace('n1 n2 n3');
+
+  await site.join('n4');
+  await site.kill('n4', [...moving, 'retention']);
+  await site.inPlace('n1 n2 n3 n4');
+  await site.join('n5');
+  await site.kill('bystander', [...moving, 'retention', 'deletion']);
+  await site.inPlace('n1 n2 n3 n4 n5');
+
+  await db.changeMembers({ drain: ['n1'] });
+  await site.kill('n1', [...moving, 'retention']);
+  await site.inPlace('n2 n3 n4 n5');
+  await db.changeMembers({ drain: ['n4'] });
+  await site.kill('steward', [...moving, 'retention', 'deletion']);
+  for (const id of ['n1', 'n4']) {
+    expect(await site.machine(id).ended).toMatchObject({ code: 0, stdout: expect.stringContaining('this node is drained') as string });
+    await expectTurnedAway(site.machine(id), /was removed from cluster test/);
+  }
+  // Its command names a member that is gone, and so does its file.
+  await site.kill('n5', ['deletion']);
+  await site.inPlace('n2 n3 n5');
+  await transfers.check(db);
+});
+
+it('a machine is replaced, and a dead one removed; neither gets in again', async () => {
+  await using site = await Site.of(4);
+  const { db, transfers } = site;
+  const [old, dead] = [site.machine('n3'), site.machine('n2')];
+  await transfers.underDtpAlone(() => old.kill());
+  const heir = await site.empty('n3');
+  await db.changeMembers({ replace: 'n3', url: heir.url });
+  await heir.start();
+  await heir.kill();
+  await heir.start();
+  await site.inPlace('n1 n2 n3 n4');
+  await expectTurnedAway(old, /n3 was replaced/);
+  await expectTurnedAway(new Machine(site.cluster, 'n3', old.url).withFileOf(site.cluster), /n3 was replaced/);
+
+  await transfers.underDtpAlone(() => dead.kill());
+  await db.changeMembers({ dead: ['n2'] });
+  await site.kill('steward', moving);
+  await expectTurnedAway(dead, /n2 was removed from cluster test as dead/);
+  await site.inPlace('n1 n3 n4');
+  await untilView(db, 'n2 is gone', ({ gone }) => gone.length === 1);
+  await expectTurnedAway(dead, /n2 was removed from cluster test in epoch/);
+  await expectTurnedAway(await site.empty('n2'), /n2 was removed/);
+  await transfers.check(db);
+});
+
+it('a drain is taken back, and three replicas become five, and three again', async () => {
+  await using site = await Site.of(5);
+  const { db, transfers } = site;
+  const all = 'n1 n2 n3 n4 n5';
+  await db.changeMembers({ drain: ['n5'] });
+  await untilView(db, 'partitions have moved', ({ moves }) => moves.length > 20);
+  await db.changeMembers({ abort: true });
+  await site.kill('n5', ['switch']);
+  await site.inPlace(all);
+
+  await db.changeMembers({ replicas: 5 });
+  await site.kill('bystander', moving);
+  await site.kill('steward', ['switch']);
+  await site.inPlace(all, 5);
+  const two = ['n1', 'n2'].map((id) => site.machine(id));
+  await transfers.underDtpAlone(async () => {
+    await Promise.all(two.map((machine) => machine.kill()));
+    await transfers.progress();
+    await Promise.all(two.map((machine) => machine.start()));
+  });
+
+  await db.changeMembers({ replicas: 3 });
+  await site.kill('steward', ['switch']);
+  await site.inPlace(all);
+  expect((await db.members()).view.gone).toEqual([]);
+  await transfers.check(db);
+});

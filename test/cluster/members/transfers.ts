@@ -1,0 +1,103 @@
+/**
+ * Bank transfers under all commit protocols, a few a second. Each is entered in the statements of both its accounts, which are the lists
+ * from which the checker of the simulation infers the order of all transactions.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { expect, onTestFinished } from 'vitest';
+import { commitProtocols, type CommitProtocol, type Database } from '../../../client/index.ts';
+import { checkAppend } from '../../sim/checker/append.ts';
+import type { ListOperation } from '../../sim/checker/history.ts';
+import { Recorder } from '../../sim/checker/recorder.ts';
+import { eventually } from '../harness.ts';
+
+interface Account {
+  readonly balance: number;
+  readonly statement: readonly number[];
+}
+
+const accounts = Array.from({ length: 96 }, (_, index) => `account ${index}`);
+const openingBalance = 100;
+/** Written once: only copying brings them to a new replica. */
+const documents = Array.from({ length: 1_000 }, (_, index) => `document ${index}`);
+const textOf = (key: string): string => key.padEnd(2_000, key);
+const pauseMs = 150;
+/** No call is to fail because it had to wait. */
+const patiently = { timeoutMs: 60_000, maxAttempts: 10_000 };
+
+export class Transfers {
+  readonly #recorder = new Recorder<ListOperation>(() => performance.now());
+  readonly #errors: unknown[] = [];
+  readonly #made: number[] = [];
+  readonly #work: Promise<unknown>;
+  #isOn = true;
+  #mayBlock = true;
+
+  static async begin(db: Database, ...others: Database[]): Promise<Transfers> {
+    await db.transaction((tx) => accounts.forEach((key) => tx.set(key, { balance: openingBalance, statement: [] })), patiently);
+    await db.transaction((tx) => documents.forEach((key) => tx.set(key, textOf(key))), patiently);
+    return new Transfers([db, ...others]);
+  }
+
+  private constructor(clients: readonly Database[]) {
+    onTestFinished(() => void (this.#isOn = false));
+    this.#work = Promise.all(clients.flatMap((db) => commitProtocols.map(async (protocol) => {
+      const teller = this.#made.push(0) - 1;
+      while (this.#isOn) {
+        await this.#transfer(db, teller, this.#mayBlock ? protocol : 'dtp');
+        await sleep(pauseMs);
+      }
+    })));
+  }
+
+  /** Until each teller has begun a transfer, and made it. */
+  async progress(): Promise<void> {
+    const before = [...this.#made];
+    await eventually('all tellers go on', () => before.every((made, teller) => (this.#made[teller] ?? 0) >= made + 2));
+  }
+
+  /** For the loss of a disk: what its node coordinated under other protocols would wait for an operator. */
+  async underDtpAlone(work: () => Promise<unknown>): Promise<void> {
+    this.#mayBlock = false;
+    await this.progress();
+    await work();
+    this.#mayBlock = true;
+  }
+
+  /** Ends the work. `tolerated`: the codes with which calls may have failed. */
+  async check(db: Database, tolerated: readonly string[] = []): Promise<void> {
+    await this.progress();
+    this.#isOn = false;
+    await this.#work;
+    const last = this.#recorder.begin(this.#made.length);
+    const found = await db.getMany<Account>(accounts);
+    this.#recorder.ok(last, found.map(({ statement: list }, index) => ({ type: 'read-list', key: accounts[index] as string, list })));
+    expect(found.reduce((sum, { balance }) => sum + balance, 0)).toBe(accounts.length * openingBalance);
+    const verdict = checkAppend(this.#recorder.history());
+    expect(verdict).toMatchObject({ outcome: 'valid', anomalies: [] });
+    expect(verdict.observations).toBeGreaterThan(accounts.length);
+    const texts = await db.getMany<string>(documents);
+    expect(documents.filter((key, index) => texts[index] !== textOf(key))).toEqual([]);
+    expect(await db.verify()).toMatchObject({ identical: true });
+    expect(this.#errors.filter((error) => !tolerated.includes(String((error as { code?: string }).code))).map(String)).toEqual([]);
+    console.info(`${last} transfers, of which ${this.#errors.length} failed`);
+  }
+
+  async #transfer(db: Database, teller: number, protocol: CommitProtocol): Promise<void> {
+    const id = this.#recorder.begin(teller);
+    const keys = [id * 7, id * 7 + 1 + (id % 13)].map((index) => accounts[index % accounts.length] as string);
+    try {
+      await db.transaction(async (tx) => {
+        this.#recorder.plan(id, (await tx.getMany<Account>(keys)).flatMap(({ balance, statement }, side): ListOperation[] => {
+          const key = keys[side] as string;
+          tx.set(key, { balance: balance + (side === 0 ? -1 : 1), statement: [...statement, id] });
+          return [{ type: 'read-list', key, list: statement }, { type: 'append', key, element: id }];
+        }));
+      }, { protocol, ...patiently });
+      this.#recorder.ok(id);
+      (this.#made[teller] as number)++;
+    } catch (error) {
+      this.#errors.push(error);
+      this.#recorder[(error as { code?: string }).code === 'outcome-unknown' ? 'unknown' : 'fail'](id);
+    }
+  }
+}
