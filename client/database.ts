@@ -229,7 +229,7 @@ export class Database {
    * says in which order.
    *
    * Rejects also with `unavailable`, before anything is done, if one of the others is not up and equal to the rest; and with `not-returned`
-   * if the node has not come back in time, or the signal ended the waiting.
+   * if the node has not come back in time, or the signal ended the waiting; and with `removed` if it leaves the cluster meanwhile.
    */
   async restartAndWait(node: string, options: RestartAndWaitOptions = {}): Promise<Restarted> {
     return new RestartAndWait(this.#router, node, options).run();

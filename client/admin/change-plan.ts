@@ -1,5 +1,5 @@
 /** A wish, worked out against a view: the proposal to send, and what it would move. */
-import { refuseUnknown } from '../options.ts';
+import { invalid, refuseUnknown } from '../options.ts';
 import { hasEqualWeights } from '../wire/circle.ts';
 import { groupsIn, shapeOf, type FullView, type Goal, type Shape } from '../wire/full-view.ts';
 import { successorBy, type Proposal } from '../wire/proposal.ts';
@@ -42,6 +42,7 @@ export function planFor(view: FullView, wish: Wish): ChangePlan {
   }
   if ('abort' in wish) {
     refuseUnknown(wish, { abort: true }, 'the way back');
+    if (wish.abort !== true) throw invalid('abort', 'true', wish.abort);
     return planOf(view, { basis, goal: goalFor(view, shapeBefore(view)), isReturn: true }, []);
   }
   const shape = shapeFor(view, wish);

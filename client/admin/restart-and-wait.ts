@@ -2,9 +2,8 @@
  * Restarting nodes without anybody noticing: one at a time, and the next when the last one is equal to the others again. Whether it is, its
  * status tells, which nodes of all releases have, wherever they are.
  */
-import { InquiryCall } from './inquiry.ts';
 import { restart } from './restart.ts';
-import { statusInquiry, type NodeStatus } from './status.ts';
+import { statusOfMembers, type NodeStatus } from './status.ts';
 import { boundedInteger, invalid, refuseUnknown } from '../options.ts';
 import { pause } from '../retry.ts';
 import type { Router } from '../routing.ts';
@@ -36,17 +35,18 @@ export interface RestartOrder {
 }
 
 export function restartOrder(router: Router): RestartOrder {
-  const { partitions, replicationFactor, members } = router.view;
+  const { partitions, members } = router.view;
   const coordinated = new Map(members.map(({ id }) => [id, 0]));
+  let callsWait = false;
   for (let partition = 0; partition < partitions; partition++) {
     const [first = ''] = router.coordinatorsOf(partition);
     coordinated.set(first, (coordinated.get(first) ?? 0) + 1);
+    callsWait ||= router.groupOf(partition).length < 3;
   }
   // One that can't be asked comes first: that is said before any other is touched.
   for (const { id, peer } of router.members) if (peer.session?.version === firstRelease.protocolVersion) coordinated.set(id, -1);
   const nodes = [...coordinated].sort(([, a], [, b]) => a - b).map(([id]) => id);
-  const majority = Math.floor(replicationFactor / 2) + 1;
-  return { nodes, callsWait: replicationFactor - 1 < majority };
+  return { nodes, callsWait };
 }
 
 const optionNames: Record<keyof RestartAndWaitOptions, true> = { timeoutMs: true, onProgress: true, signal: true };
@@ -84,7 +84,7 @@ export class RestartAndWait {
     try {
       return await this.#untilBack(before, askedAtMs);
     } catch (error) {
-      if (!(error instanceof DtpError) || !error.definite) throw error;
+      if (!(error instanceof DtpError) || !error.definite || error.code === 'removed') throw error;
       // What ended the waiting undoes nothing.
       const told = `Node ${this.#node} was asked to restart, and nobody waited until it was back.`;
       throw new DtpError('not-returned', told, { node: this.#node }, { cause: error });
@@ -135,8 +135,10 @@ export class RestartAndWait {
     }
   }
 
-  #look(): Promise<NodeStatus[]> {
-    return new InquiryCall(this.#router, { timeoutMs: answerMs, signal: this.#options.signal }, statusInquiry).begin();
+  async #look(): Promise<NodeStatus[]> {
+    const nodes = await statusOfMembers(this.#router, { timeoutMs: answerMs, signal: this.#options.signal });
+    if (nodes.some(({ id }) => id === this.#node)) return nodes;
+    throw new DtpError('removed', `Node ${this.#node} has left the cluster.`, { node: this.#node });
   }
 }
 

@@ -4,6 +4,8 @@
  * Every node reads all of its rows and tells digests of what is there, by ranges of hashes. Where replicas of a partition differ, the keys
  * of those ranges are compared, one by one. Under load they differ all the time, by what is being written; so they are looked
  * at twice, and a replica diverges in a key only if it is behind, or other, in the same way a moment later.
+ *
+ * While members change, it compares the replicas that there were when it began, for as long as they stay.
  */
 import { decodeKey, type Key } from '../keys.ts';
 import { NodeCall } from './node-call.ts';
@@ -81,6 +83,8 @@ const questionTimeoutMs = 60_000;
 const auditedAtOnce = 64;
 const examplesMax = 5;
 const overloadPauseMs = 250;
+/** A node and this client may hear of a view so far apart; and a new replica is out of sync for about so long. */
+const viewLagMs = 2_000;
 
 interface Replica {
   readonly ranges: Uint8Array;
@@ -132,39 +136,61 @@ export class Verifier {
       const found = this.#divergenceOf(partition, faults);
       if (found !== null) divergent.push(found);
     }
-    const nodes = this.#router.members.map(({ id, url }): NodeVerification => ({ id, url, ...(this.#tallies.get(id) as Tally) }));
+    const nodes = this.#router.members.filter(({ id }) => this.#tallies.has(id))
+      .map(({ id, url }): NodeVerification => ({ id, url, ...(this.#tallies.get(id) as Tally) }));
     const identical = divergent.length === 0 && nodes.every(({ reachable }) => reachable);
     return { identical, nodes, divergent };
   }
 
   /** Has one node read all of its partitions. */
   async #audit(id: string): Promise<void> {
-    const tally = this.#tallies.get(id) as Tally;
     const todo = this.#partitions.filter((partition) => this.#router.groupOf(partition).includes(id));
     this.#toRead += todo.length;
+    const putOff = await this.#auditEach(id, todo, true);
+    if (putOff.length === 0) return;
+    await pause(this.#router.environment, viewLagMs);
+    await this.#auditEach(id, putOff, false);
+  }
+
+  /** Resolves to those that may just be moving to the node, if they can be put off. */
+  async #auditEach(id: string, todo: number[], mayPutOff: boolean): Promise<number[]> {
+    const tally = this.#tallies.get(id) as Tally;
+    const putOff: number[] = [];
+    const mayMove = (): boolean => mayPutOff && this.#router.epoch > 1;
     while (todo.length > 0 && tally.reachable) {
       const answer = await this.#ask<Audited>(id, (request) => [Tag.audit, request, todo.slice(0, auditedAtOnce)], Tag.audited);
-      if (answer === null) return;
+      if (answer === null) return [];
       const { audited } = fieldsOf(answer);
-      if (audited.length === 0) return this.#giveUp(id, 'it has another view of which partitions it keeps');
+      if (audited.length === 0) {
+        const partition = todo.shift() as number;
+        if (!this.#router.groupOf(partition).includes(id)) this.#toRead--;
+        else if (mayMove()) putOff.push(partition);
+        else this.#giveUp(id, 'it has another view of which partitions it keeps');
+      }
       for (const [partition, keys, damaged, facts, collected, ranges] of each<AuditRow>(audited, 6)) {
         todo.shift();
+        tally.damaged += damaged;
+        if (facts === AuditFact.doubtful && mayMove()) {
+          putOff.push(partition);
+          continue;
+        }
         tally.partitions++;
         tally.keys += keys;
-        tally.damaged += damaged;
         if ((facts & AuditFact.doubtful) !== 0) tally.doubtful++;
         if ((facts & AuditFact.misdigested) !== 0) tally.misdigested++;
         this.#replicasOf(partition).set(id, { ranges, facts, collected });
         this.#options.onProgress?.(++this.#read, this.#toRead);
       }
     }
+    return putOff;
   }
 
   /** Which key, in the ranges that differ, is held how by each replica. */
   async #holdings(partition: number): Promise<Holdings> {
     const replicas = this.#replicasOf(partition);
-    const ranges = suspectRanges(replicas) as Uint8Array;
+    const ranges = suspectRanges(replicas);
     const held: Holdings = new Map();
+    if (ranges === null) return held;
     await Promise.all([...replicas.keys()].map(async (id) => {
       let after: EncodedKey | null = null;
       for (let more = true; more; ) {
@@ -215,6 +241,7 @@ export class Verifier {
   #replicasOf(partition: number): Map<string, Replica> {
     let replicas = this.#replicas.get(partition);
     if (replicas === undefined) this.#replicas.set(partition, (replicas = new Map()));
+    for (const id of replicas.keys()) if (!this.#router.groupOf(partition).includes(id)) replicas.delete(id);
     return replicas;
   }
 

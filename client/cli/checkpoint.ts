@@ -72,7 +72,7 @@ async function checkpoint(name: string | undefined, options: CheckpointOptions, 
   check(name, options);
   const { node, list = false, remove = false, keep } = options;
   return withDatabase(options, async (db) => {
-    const members = await untilComplete(() => db.recoveryPoints(), (answers) => answers.every(({ reachable }) => reachable));
+    const members = await untilComplete(() => pointsOfMembers(db), (answers) => answers.every(({ reachable }) => reachable));
     const ids = members.map(({ id }) => id);
     if (node !== undefined && !ids.includes(node)) throw new InputError(`there is no node ${node}; there are ${ids.join(', ')}`);
     const chosen = members.filter(({ id }) => node === undefined || id === node);
@@ -87,6 +87,12 @@ async function checkpoint(name: string | undefined, options: CheckpointOptions, 
     })));
     return Math.max(...await showWork(work, { db, what: `recovery point ${common}`, terminal, options }));
   });
+}
+
+/** Who was removed as dead is not missed. */
+async function pointsOfMembers(db: Database): Promise<NodeRecoveryPoints[]> {
+  const [all, members] = await Promise.all([db.recoveryPoints(), db.status()]);
+  return all.filter(({ id }) => members.some((member) => member.id === id));
 }
 
 async function keepPoint(db: Database, node: string, name: string, { json }: CheckpointOptions, terminal: Terminal): Promise<void> {

@@ -74,7 +74,8 @@ async function restart(node: string | undefined, options: RestartCommandOptions,
   if (since !== undefined && since > startedAt) throw new InputError('--since: that time is still to come', 'usage');
   return withDatabase(options, async (db) => {
     const nodes = await untilComplete(() => db.status(), (all) => all.every(({ reachable }) => reachable));
-    const { nodes: order, callsWait } = db.restartOrder();
+    const { nodes: named, callsWait } = db.restartOrder();
+    const order = named.filter((id) => nodes.some((each) => each.id === id));
     if (node !== undefined && !order.includes(node)) {
       throw new InputError(`there is no node ${node}; there are ${nodes.map(({ id }) => id).join(', ')}`);
     }
@@ -154,6 +155,10 @@ class Restarts {
       return exitCodes.done;
     } catch (error) {
       if (!(error instanceof DtpError)) throw error;
+      if (error.code === 'removed' || !this.#db.restartOrder().nodes.includes(node)) {
+        this.#terminal.out(json === true ? JSON.stringify({ node, restarted: false }) : `${node} has left the cluster meanwhile`);
+        return exitCodes.done;
+      }
       const rest = this.#restOf(error.definite ? index : index + 1);
       const message = [error.message, ...rest].join('\n');
       if (this.#signal === null) throw new DtpError(error.code, message, { ...error.details }, { cause: error });
