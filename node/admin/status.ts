@@ -55,6 +55,7 @@ export class Status {
 
   get report(): Record<string, unknown> {
     const { topology, store, clients, levels, line, peers, exchange, collection, scrub, nowMs, startedAtMs } = this.#options;
+    const { dataBytes } = store;
     return {
       id: topology.self,
       incarnation: store.incarnation,
@@ -87,6 +88,7 @@ export class Status {
       /** Equal on nodes that replicate the same partitions and hold the same versions. */
       digest: Buffer.from(store.digest()).toString('hex'),
       store: store.stats,
+      ...(dataBytes !== undefined && { dataBytes }),
       disk: { ...store.diskHealth.status, refusal: store.admission.refusal },
     };
   }

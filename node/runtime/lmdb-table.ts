@@ -67,6 +67,16 @@ export class LmdbTable implements Table {
     this.#onClosed = onClosed;
   }
 
+  get usedBytes(): number | undefined {
+    try {
+      const stats = this.#database.getStats() as Record<'pageSize' | 'treeLeafPageCount' | 'overflowPages', number>;
+      return stats.pageSize * (stats.treeLeafPageCount + stats.overflowPages);
+    } catch {
+      // It is closed or has halted, which those learn who read or write.
+      return undefined;
+    }
+  }
+
   get(key: Buffer): Buffer | undefined {
     return reading(() => this.#database.get(key));
   }

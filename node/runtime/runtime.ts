@@ -111,6 +111,8 @@ export class TableHalted extends Error {
 
 /** An ordered key-value store (bytewise order) whose batches are atomic and durable. */
 export interface Table {
+  /** What its rows take, without free pages; told by disks that know it. */
+  readonly usedBytes?: number | undefined;
   /** A value committed before, or undefined. The buffer is the caller's to keep. */
   get(key: Buffer): Buffer | undefined;
   /** Entries with from <= key < to, in order, as they were when the iteration began. */

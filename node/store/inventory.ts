@@ -49,6 +49,10 @@ export class InventoriedTable implements Table {
     throw new StoreError('corrupt-table', message, { found, written: rows });
   }
 
+  get usedBytes(): number | undefined {
+    return this.#table.usedBytes;
+  }
+
   get(key: Buffer): Buffer | undefined {
     return this.#table.get(key);
   }

@@ -300,6 +300,12 @@ export class Store {
     this.#checkpoints.atRest(action);
   }
 
+  /** Roughly: a key that is in both table and overlay counts twice. */
+  get dataBytes(): number | undefined {
+    const { table: { usedBytes }, overlay } = this.#versions;
+    return usedBytes === undefined ? undefined : usedBytes + overlay.bytes;
+  }
+
   get stats(): StoreStats {
     const { flushes, bytesWritten, fileCount, liveBytes, backlogBytes } = this.#journal;
     return {
