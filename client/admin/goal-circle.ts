@@ -1,12 +1,12 @@
 /** The circle of a chain after a change. Neighbours stay neighbours, so that most groups stay as they are. */
 import { circleOf, zoneFaults } from '../wire/circle.ts';
-import { groupsIn, type FullView, type Goal, type Shape } from '../wire/full-view.ts';
-import type { Member } from '../wire/view.ts';
+import { groupsIn, type FullView, type Shape } from '../wire/full-view.ts';
+import type { Member, PlacementKind } from '../wire/view.ts';
 
 /** Null if none is found that keeps the replicas of each group in distinct zones. */
 export function circleFor(view: FullView, { members, replicationFactor }: Shape): Member[] | null {
-  const ties = new Ties(view);
-  const before = (view.change?.to.placement === 'chain' ? new Ties(view.change.to) : ties).circle();
+  const ties = new Ties(groupsBeforeChange(view), view.placement);
+  const before = (view.change?.to.placement === 'chain' ? new Ties(groupsIn(view.change.to), 'chain') : ties).circle();
   const newcomers = members.filter(({ id }) => !before.includes(id));
   // In the place of one who leaves, a newcomer takes over its partitions, and nothing else moves.
   const heirOf = (id: string): Member[] => {
@@ -16,6 +16,15 @@ export function circleFor(view: FullView, { members, replicationFactor }: Shape)
   const staying = before.flatMap((id) => members.find((member) => member.id === id) ?? heirOf(id));
   const grown = newcomers.reduce((circle, newcomer) => withNewcomer(circle, newcomer, ties, replicationFactor), staying);
   return [grown, circleOf(members)].find((circle) => zoneFaults(circle, replicationFactor) === 0) ?? null;
+}
+
+/** As far as the view remembers: the way back leads to the circle of these. */
+function groupsBeforeChange(view: FullView): (readonly string[])[] {
+  const groups = groupsIn(view);
+  for (const { partition, added, removed } of view.moves.filter(({ epoch }) => view.change !== null && epoch > view.proposedAt).reverse()) {
+    groups[partition] = [...(groups[partition] ?? []).filter((id) => id !== added), ...removed === null ? [] : [removed]];
+  }
+  return groups;
 }
 
 /** Where zones allow it; there beside those with whom it still shares partitions, else where there is most to take over. */
@@ -33,13 +42,14 @@ function withNewcomer(circle: readonly Member[], newcomer: Member, ties: Ties, s
 class Ties {
   readonly #shared = new Map<string, Map<string, number>>();
 
-  constructor(placed: Pick<Goal, 'members' | 'replicas'>) {
-    for (const group of groupsIn(placed)) {
+  constructor(groups: readonly (readonly string[])[], placement: PlacementKind) {
+    for (const group of groups) {
       for (const from of group) {
         const row = this.#shared.get(from) ?? new Map<string, number>();
         this.#shared.set(from, row);
         // From the first of a group to the second counts twice: so the circle keeps its direction, and groups their coordinators.
-        for (const to of group) row.set(to, (row.get(to) ?? 0) + (from === group[0] && to === group[1] ? 2 : 1));
+        const next = placement === 'chain' && from === group[0] ? group[1] : undefined;
+        for (const to of group) row.set(to, (row.get(to) ?? 0) + (to === next ? 2 : 1));
       }
     }
   }

@@ -10,8 +10,12 @@ import type { Proposal } from '../wire/proposal.ts';
 import { firstRelease } from '../wire/release.ts';
 import { isFulfilled } from './change-plan.ts';
 import { NodeCall } from './node-call.ts';
+import { statusOfMembers, type NodeStatus } from './status.ts';
+import { refusal } from './wish.ts';
 
 const retryPauseMs = 100;
+/** For a cluster that has just been started, and a handle that has just met its first node. */
+const foundingMsMax = 1_000;
 const finalCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'change-refused', 'wrong-version', 'invalid-argument', 'bad-message', 'cancelled', 'closed',
 ]);
@@ -31,6 +35,7 @@ export async function propose(router: Router, proposal: Proposal, options: Opera
   const deadlineAtMs = router.nowMs() + timeoutMsOf(options?.timeoutMs, router.settings.timeoutMs);
   const inTime = (): OperationOptions => ({ ...options, timeoutMs: Math.max(retryPauseMs, Math.floor(deadlineAtMs - router.nowMs())) });
   const message = (request: number): Message => [Tag.propose, request, proposal];
+  if (proposal.basis === 1) await untilFounded(router, inTime);
   let mayBeCommitted = false;
   for (let attempt = 0; ; attempt++) {
     try {
@@ -48,6 +53,23 @@ export async function propose(router: Router, proposal: Proposal, options: Opera
     }
     await pause(router.environment, retryPauseMs);
   }
+}
+
+async function untilFounded(router: Router, inTime: () => OperationOptions): Promise<void> {
+  for (const untilMs = router.nowMs() + foundingMsMax; ; await pause(router.environment, retryPauseMs)) {
+    const nodes = await statusOfMembers(router, inTime());
+    if (nodes.every(({ founded }) => founded === true) || router.nowMs() >= untilMs) return checkFounded(nodes);
+  }
+}
+
+/** Before the first change: a founder that meets a second view before it has met all others takes its disk for a lost one. */
+export function checkFounded(nodes: readonly NodeStatus[]): void {
+  const unfounded = nodes.filter(({ founded }) => founded === false).map(({ id }) => id);
+  if (unfounded.length === 0) return;
+  throw refusal(
+    `The cluster is not founded yet: not all nodes have been met by ${unfounded.join(', ')}.`,
+    'Start all nodes of the configuration once; dtp status says who is missing.',
+  );
 }
 
 function unknownOutcome(cause: DtpError): DtpError {

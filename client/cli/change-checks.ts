@@ -1,5 +1,6 @@
 /** Refuses changes that are lawful, but unwise or bound to stand still with the nodes as they are at this moment. */
 import { isSameShape } from '../admin/goal.ts';
+import { checkFounded } from '../admin/members.ts';
 import { refusal } from '../admin/wish.ts';
 import { upgradeIn, type ChangePlan, type NodeStatus, type Wish } from '../index.ts';
 import { levelOfChanges, shapeOf } from '../wire/full-view.ts';
@@ -38,15 +39,9 @@ interface Peer {
 /** A cluster that has changed before has passed this. */
 function checkCluster({ view }: ChangePlan, nodes: readonly NodeStatus[]): void {
   if (view.epoch > 1) return;
+  checkFounded(nodes);
   const { level, heldBackBy, risesInMs } = upgradeIn(nodes);
   if (level === null || level >= levelOfChanges || risesInMs === 0) return;
-  const unfounded = nodes.filter(({ founded }) => founded === false).map(({ id }) => id);
-  if (unfounded.length > 0) {
-    throw refusal(
-      `The cluster is not founded yet: not all nodes have been met by ${unfounded.join(', ')}.`,
-      'Start all nodes of the configuration once; dtp status says who is missing.',
-    );
-  }
   const first = heldBackBy.length === 0 ? 'Finish it' : `Start this version on ${heldBackBy.join(', ')}, then finish it`;
   throw refusal('Members can’t change before the upgrade of the cluster is finished.', `${first}: dtp upgrade --finish.`);
 }

@@ -35,7 +35,8 @@ function underWay(plan: ChangePlan, partitions: number): FullView {
 /** By which part of an equal share the node is off that is farthest off. */
 function imbalanceOf({ nodes, shape }: ChangePlan): number {
   const share = 1_024 * shape.replicationFactor / shape.members.length;
-  return Math.max(...nodes.filter(({ id }) => shape.members.some((each) => each.id === id)).map(({ after }) => Math.abs(after / share - 1)));
+  return Math.max(...nodes.filter(({ id }) => shape.members.some((each) => each.id === id))
+    .map(({ after }) => Math.abs(after / share - 1)));
 }
 
 describe('a chain', () => {
