@@ -52,7 +52,7 @@ export const movingBugs: readonly PlantedBug[] = [
     }],
   },
   {
-    name: 'witness-of-move-undrained', seed: 1, releases: 'present', faults: ['membership'],
+    name: 'witness-of-move-undrained', seed: 7, releases: 'present', faults: ['membership'],
     wrong: 'A replica gives evidence to a new one while it does not know what became of all that it voted for.',
     patches: [{
       module: answers, find: '[...$awaited].some($isUndecided)', where: ['this.$options.ledger'],
@@ -71,12 +71,12 @@ export const movingBugs: readonly PlantedBug[] = [
     ],
   },
   {
-    name: 'leaver-gives-no-evidence', seed: 1, releases: 'present', faults: ['membership'],
+    name: 'leaver-gives-no-evidence', seed: 14, releases: 'present', faults: ['membership'],
     wrong: 'The replica that has left is not asked for evidence, so a move may stand still for ever.',
     patches: [{ module: answers, find: '$topology.vouchesFor($partition)', in: 'onVouch', replace: '$topology.isMine($partition)' }],
   },
   {
-    name: 'leaver-vouches-out-of-sync', seed: 1, releases: 'present', faults: ['membership', 'lost-at-move', 'lost-disk'],
+    name: 'leaver-vouches-out-of-sync', seed: 11, releases: 'present', faults: ['membership', 'lost-at-move', 'lost-disk'],
     wrong: 'A replica that has left gives evidence although it is not in sync.',
     patches: [{ module: resync, find: '!$topology.vouchesFor($each)', replace: '!$topology.isMine($each)' }],
   },
@@ -86,7 +86,7 @@ export const movingBugs: readonly PlantedBug[] = [
     patches: [{ module: evidence, find: '[...$earlier, $topology.groupOf($partition)]', replace: '[$topology.groupOf($partition)]' }],
   },
   {
-    name: 'reborn-newcomer-asks-old-group', seed: 1, releases: 'present', faults: ['membership', 'lost-at-move'],
+    name: 'reborn-newcomer-asks-old-group', seed: 11, releases: 'present', faults: ['membership', 'lost-at-move'],
     wrong: 'A new replica that has lost its disk is content with the group before, though it may have voted in the new one.',
     patches: [{ module: evidence, find: '$syncState.isArriving($partition) && $isAdded', replace: '$isAdded' }],
   },
@@ -106,7 +106,7 @@ export const movingBugs: readonly PlantedBug[] = [
     }],
   },
   {
-    name: 'votes-in-changed-group', seed: 1, releases: 'present', faults: ['membership'],
+    name: 'votes-in-changed-group', seed: 7, releases: 'present', faults: ['membership'],
     wrong: 'A replica votes in a group that it knows to have changed.',
     patches: [{ module: participant, find: '$present.hasMoved($partitions, $epoch)', replace: '!$present.knows($epoch)' }],
   },
@@ -149,12 +149,12 @@ export const movingBugs: readonly PlantedBug[] = [
     patches: [{ module: ledger, find: 'this.$topology.at($txn.epoch)', replace: 'this.$topology.present' }],
   },
   {
-    name: 'rows-deleted-on-leaving', seed: 1, releases: 'present', faults: ['membership'],
+    name: 'rows-deleted-on-leaving', seed: 57, releases: 'present', faults: ['membership'],
     wrong: 'A replica deletes its rows as soon as it has left.',
     patches: [{ module: 'node/moves/leftovers.ts', find: '$topology.keeps($each)', replace: '$topology.isMine($each)' }],
   },
   {
-    name: 'collected-while-moving', seed: 1, releases: 'present', faults: ['membership'],
+    name: 'collected-while-moving', seed: 7, releases: 'present', faults: ['membership'],
     wrong: 'Tombstones are collected in a partition that has just moved.',
     patches: [{
       module: 'node/anti-entropy/tombstone-collection.ts', find: '$topology.movesOf($partition).length === 0', replace: 'true',

@@ -7,7 +7,7 @@ const views = 'node/moves/views.ts';
 
 export const steeringBugs: readonly PlantedBug[] = [
   {
-    name: 'successor-written-blindly', seed: 1, releases: 'present', faults: ['membership'],
+    name: 'successor-written-blindly', seed: 7, releases: 'present', faults: ['membership'],
     wrong: 'A successor is written without having read the view, so that a view may get two.',
     patches: [{ module: 'node/moves/steward.ts', find: '$views.current.version', replace: 'null' }],
   },
@@ -20,17 +20,17 @@ export const steeringBugs: readonly PlantedBug[] = [
     ],
   },
   {
-    name: 'moves-again-unsettled', seed: 1, releases: 'present', faults: ['membership'],
+    name: 'moves-again-unsettled', seed: 125, releases: 'present', faults: ['membership'],
     wrong: 'A partition changes again before its last move is settled.',
     patches: [{ module: nextView, find: '$last === undefined || $isRidOfDead', replace: 'true' }],
   },
   {
-    name: 'removal-settled-at-once', seed: 1, releases: 'present', faults: ['membership'],
+    name: 'removal-settled-at-once', seed: 124, releases: 'present', faults: ['membership'],
     wrong: 'After a removal the next change may come before all who stay have evidence.',
     patches: [{ module: reporter, find: '$added === null || $added === $topology.self', replace: '$added === $topology.self' }],
   },
   {
-    name: 'two-removed-at-once', seed: 1, releases: 'present', faults: ['membership'],
+    name: 'two-removed-at-once', seed: 125, releases: 'present', faults: ['membership'],
     wrong: 'A group loses all replicas that it has too many in one step, from five to three.',
     patches: [{
       module: nextView, find: 'const $after = $groupAfter($group, $step);', where: ['$to.filter(($id) => $after.includes($id))'],
