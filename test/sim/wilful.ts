@@ -34,7 +34,8 @@ export function bend(router: Router, routing: Routing, random: Random): void {
   const usual = router.coordinatorFor.bind(router);
   router.coordinatorFor = (partition: number, avoid: Peer | null): Peer | null => {
     const group = router.groupOf(partition);
-    const live = router.members.filter(({ id, peer }) => group.includes(id) && peer.takesWork && peer !== avoid);
+    // While a view is taken over, a new member has no peer yet.
+    const live = router.members.filter(({ id, peer }) => group.includes(id) && peer?.takesWork && peer !== avoid);
     const first = orderFor(partition).find((id) => live.some((member) => member.id === id));
     return live.find(({ id }) => id === first)?.peer ?? usual(partition, avoid);
   };

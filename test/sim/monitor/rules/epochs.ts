@@ -4,6 +4,7 @@
  * - It neither votes nor answers in a group that it knew to have changed when it was asked.
  * - It tells a peer of a view before it asks it anything by that view.
  * - It begins a transaction only in the groups that its client knew, for those the client will ask for the outcome.
+ * - It recovers a transaction in the groups of that one's epoch, and turns to later replicas only when those have answered.
  * - It has no tombstones collected in a partition whose earlier groups are still needed.
  * - A view by which it has voted, given evidence or reported is on its disk: it never goes by an older one again.
  */
@@ -22,6 +23,8 @@ export class EpochsAreKept implements Rule {
   readonly #whenAsked = new Map<string, number>();
   /** By the coordinator's process and the number, the epoch of the client. */
   readonly #requested = new Map<string, number>();
+  /** Process and transaction, once somebody has answered a recovery. */
+  readonly #answered = new Set<string>();
   /** By node, the newest epoch that must be on its disk. */
   readonly #durable = new Map<string, number>();
 
@@ -33,6 +36,7 @@ export class EpochsAreKept implements Rule {
 
   received({ from, process, message }: Observed): void {
     const { views } = this.#history;
+    if (message[0] === Tag.promise || message[0] === Tag.finished) this.#answered.add(`${process} ${formatTxnId(fieldsOf(message))}`);
     if (message[0] === Tag.commit) this.#requested.set(`${process} ${fieldsOf(message).number}`, fieldsOf(message).epoch);
     if (views.newest === null) return;
     if (message[0] === Tag.prepare) this.#whenAsked.set(`${process} ${formatTxnId(fieldsOf(message))}`, views.toldBy(process));
@@ -66,6 +70,8 @@ export class EpochsAreKept implements Rule {
         if (answered === null || refusedEpoch !== 0) return;
         return this.#checkGroups(observed, `${to} ${request}`, answered.keys, answered.epoch, `answers a read of ${to}`);
       }
+      case Tag.recover:
+        return this.#checkRecovery(observed, fieldsOf(message));
       case Tag.attested:
         return this.#reliesOn(from, this.#whenAsked.get(`${process} ${to} vouch ${fieldsOf(message).request}`) ?? 1);
       case Tag.report:
@@ -91,6 +97,15 @@ export class EpochsAreKept implements Rule {
     // The keys of a batch are those of several clients.
     const moved = others.length === 0 ? this.#moveBetween(known, epoch, keysOf(transaction)) : undefined;
     if (moved !== undefined) this.#broken(`${name} begins, and partition ${moved.partition} has moved since its client's epoch ${known}`);
+  }
+
+  #checkRecovery({ from, to, process }: Observed, id: TxnId): void {
+    const transaction = this.#history.transaction(id);
+    const { name, epoch } = transaction;
+    // A single replica answers itself.
+    if (to === id.node || this.#answered.has(`${process} ${name}`) || this.#history.views.hasHadSingles) return;
+    const isReplica = (at?: number): boolean => keysOf(transaction).some((key) => this.#history.isReplica(to, key, at));
+    if (isReplica() && !isReplica(epoch)) this.#broken(`${from} asks ${to} about ${name}, which was no replica in its epoch ${epoch}`);
   }
 
   #moveBetween(since: number, upTo: number, keys: readonly Key[]): Switch | undefined {

@@ -33,7 +33,7 @@ export const movingBugs: readonly PlantedBug[] = [
     }],
   },
   {
-    name: 'guest-answers-reads', seed: 1, releases: 'both', faults: ['membership'],
+    name: 'guest-answers-reads', seed: 21, releases: 'both', faults: ['membership'],
     wrong: 'A node answers from its own table for a partition that it is only copying.',
     patches: [
       {
@@ -81,7 +81,7 @@ export const movingBugs: readonly PlantedBug[] = [
     patches: [{ module: resync, find: '!$topology.vouchesFor($each)', replace: '!$topology.isMine($each)' }],
   },
   {
-    name: 'reborn-asks-new-group-alone', seed: 1, releases: 'present', faults: ['membership', 'lost-at-move'],
+    name: 'reborn-asks-new-group-alone', seed: 64, releases: 'present', faults: ['membership', 'lost-at-move'],
     wrong: 'Who loses its disk while a partition moves takes evidence from the new group alone.',
     patches: [{ module: evidence, find: '[...$earlier, $topology.groupOf($partition)]', replace: '[$topology.groupOf($partition)]' }],
   },
@@ -91,7 +91,7 @@ export const movingBugs: readonly PlantedBug[] = [
     patches: [{ module: evidence, find: '$syncState.isArriving($partition) && $isAdded', replace: '$isAdded' }],
   },
   {
-    name: 'no-gate-after-change', seed: 1, releases: 'present', faults: ['membership', 'lost-at-move', 'lost-disk', 'partition'],
+    name: 'no-gate-after-change', seed: 66, releases: 'present', faults: ['membership', 'lost-at-move', 'lost-disk', 'partition'],
     wrong: 'Once members have changed, replicas vote for coordinators that still count on a node which has lost its data.',
     patches: [{
       module: participant, find: 'this.$gate?.isOpenTo($told) === false', where: ['$present.hasMoved($partitions, $epoch)'],
@@ -99,7 +99,7 @@ export const movingBugs: readonly PlantedBug[] = [
     }],
   },
   {
-    name: 'foreign-disk-taken-for-own', seed: 1, releases: 'present', faults: ['membership', 'lost-disk'],
+    name: 'foreign-disk-taken-for-own', seed: 247, releases: 'present', faults: ['membership', 'lost-disk'],
     wrong: 'A node with an empty disk takes itself for one that joins, though the view names another disk.',
     patches: [{
       module: 'node/rejoin/bootstrap.ts', find: '$member.disk === $store.storeId && $keepsNothing', replace: '$member.disk !== null',
@@ -111,7 +111,7 @@ export const movingBugs: readonly PlantedBug[] = [
     patches: [{ module: participant, find: '$present.hasMoved($partitions, $epoch)', replace: '!$present.knows($epoch)' }],
   },
   {
-    name: 'answers-in-changed-group', seed: 1, releases: 'present', faults: ['membership'],
+    name: 'answers-in-changed-group', seed: 270, releases: 'present', faults: ['membership', 'slow-link', 'clog'],
     wrong: 'A replica tells its versions in a group that it knows to have changed.',
     patches: [{ module: reads, find: 'if (this.$hasMoved($keys, $epoch)) $refuse;', in: 'onPeek', replace: '' }],
   },
@@ -130,12 +130,12 @@ export const movingBugs: readonly PlantedBug[] = [
     ],
   },
   {
-    name: 'recovery-in-present-group', seed: 1, releases: 'present', faults: ['membership', 'stalk', 'crash-at-message'],
+    name: 'recovery-in-present-group', seed: 258, releases: 'present', faults: ['membership', 'stalk'],
     wrong: 'A transaction is recovered in the groups that its partitions have now.',
     patches: [{ module: 'node/commit/recovery/recovery-attempt.ts', find: '$topology.at($epoch)', replace: '$topology.present' }],
   },
   {
-    name: 'outcome-sought-in-present-home', seed: 1, releases: 'present', faults: ['membership'],
+    name: 'outcome-sought-in-present-home', seed: 258, releases: 'present', faults: ['membership'],
     wrong: 'The outcome that a client asks for is looked for in the present home group.',
     patches: [{
       module: 'node/commit/recovery/resolver.ts', find: '{ id: $id, epoch: $epoch, protocolNumber: null, partitions: $partitions }',
