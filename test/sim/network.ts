@@ -61,12 +61,14 @@ export class Network {
   readonly #partitions = new Set<Partition>();
   readonly #refusals = new Set<readonly [from: string, by: string]>();
   #halfOpenChance: number;
+  /** Each end of a connection has a number. */
+  #ends = 0;
   /** Sees each frame just before a process sends it, or handles it; what it does to the process counts at once. */
   onFrame: ((direction: 'send' | 'receive', host: string, remoteHost: string, frame: Uint8Array) => void) | null = null;
   /** Sees each frame that has left a process, whether it will arrive or not. */
-  onSent: ((host: string, remoteHost: string, frame: Uint8Array) => void) | null = null;
+  onSent: ((host: string, remoteHost: string, frame: Uint8Array, connection: number) => void) | null = null;
   /** Sees each frame that a process is handling from now on. */
-  onReceived: ((host: string, remoteHost: string, frame: Uint8Array) => void) | null = null;
+  onReceived: ((host: string, remoteHost: string, frame: Uint8Array, connection: number) => void) | null = null;
 
   constructor(scheduler: Scheduler, random: Random, trace: Trace, options: NetworkOptions) {
     this.#scheduler = scheduler;
@@ -210,6 +212,7 @@ export class Network {
   }
 
   #connection(process: SimProcess, remoteHost: string): SimConnection {
+    const number = ++this.#ends;
     const connection = new SimConnection(this.#scheduler, this.#trace, {
       process,
       remoteHost,
@@ -219,8 +222,8 @@ export class Network {
       windowBytes: this.#options.windowBytes,
       onClosed: (closed) => this.#connections.delete(closed),
       onFrame: (direction, frame) => this.onFrame?.(direction, process.host, remoteHost, frame),
-      onSent: (frame) => this.onSent?.(process.host, remoteHost, frame),
-      onReceived: (frame) => this.onReceived?.(process.host, remoteHost, frame),
+      onSent: (frame) => this.onSent?.(process.host, remoteHost, frame, number),
+      onReceived: (frame) => this.onReceived?.(process.host, remoteHost, frame, number),
       newsIsLost: () => this.#halfOpenChance > 0 && this.#random.chance(this.#halfOpenChance),
     });
     this.#connections.add(connection);

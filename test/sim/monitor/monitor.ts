@@ -95,18 +95,20 @@ export function monitorMessages(world: World, view: View, failures: string[], is
   const monitor = new ProtocolMonitor(failures, view, (findings, history) => (
     [...everyRule(findings, history), new StopsAreNotFelt(findings, isStoppingWell)]));
   // One literal for each message: to spread another object into it takes a tenth of a run's time.
-  const observedAt = (host: string, from: string, to: string, message: Message): Observed => {
+  const observedAt = (host: string, from: string, to: string, message: Message, connection: number): Observed => {
     const { process, disk } = world.host(host);
-    return { atMs: world.nowMs, from, to, message, process: process?.name ?? '', remembers: !disk.isSpoilt, directory: factsOn(disk) };
+    return {
+      atMs: world.nowMs, from, to, message, connection, process: process?.name ?? '', remembers: !disk.isSpoilt, directory: factsOn(disk),
+    };
   };
-  world.network.onSent = (from, to, frame) => {
+  world.network.onSent = (from, to, frame, connection) => {
     const { process, disk } = world.host(from);
     // What a process sends when it goes on after a pause was true when it was paused.
     const isOfNow = (process?.turnMs ?? world.nowMs) === world.nowMs;
-    for (const message of messagesIn(frame)) monitor.sent(observedAt(from, from, to, message), isOfNow && !disk.hasRotted);
+    for (const message of messagesIn(frame)) monitor.sent(observedAt(from, from, to, message, connection), isOfNow && !disk.hasRotted);
   };
-  world.network.onReceived = (to, from, frame) => {
+  world.network.onReceived = (to, from, frame, connection) => {
     if (!monitor.isNode(to)) return;
-    for (const message of messagesIn(frame)) monitor.received(observedAt(to, from, to, message));
+    for (const message of messagesIn(frame)) monitor.received(observedAt(to, from, to, message, connection));
   };
 }

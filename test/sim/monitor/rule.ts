@@ -10,6 +10,8 @@ export interface Observed {
   readonly message: Message;
   /** Which run of the program sends or handles it: a node that was restarted is another process. */
   readonly process: string;
+  /** Tells the connections of that process apart: two nodes that dial each other have two for a moment. */
+  readonly connection?: number;
   /** False if the disk of that process has lost or changed something that was durable on it. */
   readonly remembers: boolean;
   readonly directory: DirectoryFacts;

@@ -9,29 +9,29 @@ import type { Findings, Observed, Rule } from '../rule.ts';
 
 export class AnswersHaveQuestions implements Rule {
   readonly #findings: Findings;
-  /** By who was asked and who asked: the numbers of the questions that have arrived in the present session. */
+  /** By who was asked, who asked and the connection: the numbers of the questions that have arrived in the present session. */
   readonly #questions = new Map<string, Set<number>>();
 
   constructor(findings: Findings) {
     this.#findings = findings;
   }
 
-  received({ from, to, message }: Observed): void {
+  received({ from, to, connection, message }: Observed): void {
     if (message[0] !== Tag.peek && message[0] !== Tag.confirm) return;
-    getOrAdd(this.#questions, `${to} ${from}`, () => new Set()).add(fieldsOf(message).request);
+    getOrAdd(this.#questions, `${to} ${from} ${connection}`, () => new Set()).add(fieldsOf(message).request);
   }
 
-  sent({ from, to, message }: Observed): void {
+  sent({ from, to, connection, message }: Observed): void {
     switch (message[0]) {
       case Tag.hello:
       case Tag.welcome:
-        this.#questions.delete(`${from} ${to}`);
+        this.#questions.delete(`${from} ${to} ${connection}`);
         return;
       case Tag.peeked:
       case Tag.confirmed:
       case Tag.declined: {
         const { request } = fieldsOf(message);
-        if (this.#questions.get(`${from} ${to}`)?.has(request) === true) return;
+        if (this.#questions.get(`${from} ${to} ${connection}`)?.has(request) === true) return;
         const what = `${from} answers question ${request} of ${to}, which nobody asked in this session`;
         this.#findings.check(() => this.#findings.violation(what));
         return;

@@ -47,9 +47,9 @@ export class LevelsAreKept implements Rule {
   readonly #durable = new Map<string, number>();
   /** By process, the highest that it has spoken of. */
   readonly #spoken = new Map<string, number>();
-  /** By process and the other node. */
+  /** By process, the other node and the connection. */
   readonly #sessions = new Map<string, Session>();
-  /** By process and the dialing node, what the program of that one knows. */
+  /** Likewise, what the program of a dialing node knows. */
   readonly #greeted = new Map<string, number>();
 
   constructor(findings: Findings, history: History) {
@@ -58,9 +58,9 @@ export class LevelsAreKept implements Rule {
     this.#nodes = history.views.nodes;
   }
 
-  received({ from, process, message, directory: { level } }: Observed): void {
+  received({ from, process, connection, message, directory: { level } }: Observed): void {
     if (!this.#nodes.has(from)) return;
-    const name = `${process} ${from}`;
+    const name = `${process} ${from} ${connection}`;
     if (message[0] === Tag.hello) this.#greeted.set(name, fieldsOf(message).level);
     if (message[0] === Tag.welcome) this.#begin(name, fieldsOf(message).level);
     const session = this.#sessions.get(name);
@@ -70,12 +70,12 @@ export class LevelsAreKept implements Rule {
   }
 
   sent(observed: Observed): void {
-    const { from, to, process, message, directory: { level, strange } } = observed;
+    const { from, to, process, connection, message, directory: { level, strange } } = observed;
     if (!this.#nodes.has(from) || !this.#nodes.has(to)) return;
     if (strange !== null) this.#broken(`the disk of ${from} is at level ${level}, and has the row ${strange}`);
     if (message[0] === Tag.hello || message[0] === Tag.welcome) this.#checkDisk(observed, fieldsOf(message).storeId ?? '');
     if (message[0] === Tag.hello || message[0] === Tag.refuse) return;
-    const name = `${process} ${to}`;
+    const name = `${process} ${to} ${connection}`;
     if (message[0] === Tag.welcome) this.#begin(name, this.#greeted.get(name) ?? 0);
     const session = this.#sessions.get(name);
     if (session === undefined) return;
