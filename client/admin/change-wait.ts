@@ -23,7 +23,7 @@ export interface ChangeProgress {
 }
 
 const optionNames: Record<keyof WaitForChangeOptions, true> = { gone: true, onProgress: true, signal: true };
-const lookIntervalMs = 250;
+const lookIntervalMs = 500;
 const answerMs = 2_000;
 
 export async function waitForChange(router: Router, options: WaitForChangeOptions, epochMin: number): Promise<FullView> {

@@ -10,7 +10,7 @@ export interface Assigned {
 
 interface Target {
   readonly group: Group;
-  /** By the number of replicas that they would keep in this group, partitions; first those that would keep their coordinator too. */
+  /** By the number of replicas that they would keep in this group, the partitions. */
   readonly candidates: readonly number[][];
 }
 
@@ -33,6 +33,8 @@ export class Assignment {
     };
     const lists = new Map(Array.from(new Set(now), (present) => [present, listsOf(present)]));
     now.forEach((present, partition) => lists.get(present)?.forEach((list) => list.push(partition)));
+    if (now.every(({ length }) => length === this.#size)) return;
+    // With more or fewer replicas several groups are equally near. It comes out even if each partition keeps its coordinator.
     for (const { group: [first], candidates } of this.#targets) {
       for (const list of candidates.slice(1)) list.sort((a, b) => Number(now[b]?.[0] === first) - Number(now[a]?.[0] === first));
     }

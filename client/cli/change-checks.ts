@@ -3,7 +3,7 @@ import { isSameShape } from '../admin/goal.ts';
 import { checkFounded } from '../admin/members.ts';
 import { refusal } from '../admin/wish.ts';
 import { upgradeIn, type ChangePlan, type NodeStatus, type Wish } from '../index.ts';
-import { levelOfChanges, shapeOf } from '../wire/full-view.ts';
+import { groupsIn, levelOfChanges, shapeOf } from '../wire/full-view.ts';
 
 /** @throws DtpError `change-refused`. */
 export function checkChange(wish: Wish, plan: ChangePlan, nodes: readonly NodeStatus[]): void {
@@ -47,7 +47,13 @@ function checkCluster({ view }: ChangePlan, nodes: readonly NodeStatus[]): void 
 }
 
 /** In sentences, for a plan. */
-export function absencesIn({ proposal, shape }: ChangePlan, nodes: readonly NodeStatus[]): string[] {
-  const absent = nodes.filter(({ id, reachable }) => !reachable && 'goal' in proposal && shape.members.some((member) => member.id === id));
-  return absent.map(({ id }) => `${id} does not answer: the change will wait for it.`);
+export function absencesIn({ view, proposal, shape }: ChangePlan, nodes: readonly NodeStatus[]): string[] {
+  if ('goal' in proposal) {
+    const absent = nodes.filter(({ id, reachable }) => !reachable && shape.members.some((member) => member.id === id));
+    return absent.map(({ id }) => `${id} does not answer: the change will wait for it.`);
+  }
+  const others = new Set(nodes.filter(({ id, reachable }) => reachable && id !== proposal.id).map(({ id }) => id));
+  const needsIt = (group: readonly string[]): boolean => 2 * group.filter((id) => others.has(id)).length <= group.length;
+  const { length } = groupsIn(view).filter((group) => group.includes(proposal.id) && needsIt(group));
+  return length === 0 ? [] : [`Until ${proposal.id} runs at its new address, ${length} partitions have no majority and can’t be used.`];
 }

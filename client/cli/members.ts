@@ -2,6 +2,7 @@
 import { Option, type Command } from 'commander';
 import { cleanAddress } from '../config/address.ts';
 import { ClusterFile } from '../config/cluster-file.ts';
+import { isLocalFile } from '../config/find.ts';
 import { limits, type Database, type NodeStatus, type ShapeWish, type Wish } from '../index.ts';
 import { shapeOf } from '../wire/full-view.ts';
 import { ChangeRun, type ChangeOptions } from './change-run.ts';
@@ -94,6 +95,9 @@ async function change(options: Options, terminal: Terminal): Promise<number> {
   const isWished = Object.values(wish).some((value) => value !== undefined);
   if (!isWished && !writeConfig) throw new InputError('say what: --replicas, --weight, --zone, --placement or --write-config', 'usage');
   const file = writeConfig ? new ClusterFile(configFile(options.config)) : null;
+  if (file !== null && isLocalFile(file.file)) {
+    throw new InputError(`${file.file} is kept by dtp up, which finds the members by itself: leave out --write-config`, 'usage');
+  }
   return withDatabase(options, async (db) => {
     const nodes = await statusOf(db);
     const { cluster } = (await db.members()).view;

@@ -335,6 +335,16 @@ describe('dtp get, set, delete and status', () => {
     expect(nodes.reduce((sum, node) => sum + (node['partitions'] as { primary: number }).primary, 0)).toBe(1_024);
   });
 
+  it('plan a change of members, with the size of the data, and refuse what can’t be done', async () => {
+    const planned = await cluster.dtp('change', '--replicas', '2', '--weight', 'n1=2', '--zone', 'n2=b', '--dry-run', '--json');
+    const members = [{ weight: 2 }, { zone: 'b' }, { weight: 1, zone: null }];
+    expect(JSON.parse(planned.stdout)).toMatchObject({ plan: { replicationFactor: 2, members, partitions: 1_024, bytes: 0 } });
+    const replaced = await cluster.dtp('replace', 'n3', '--with', 'ws://127.0.0.1:1', '--dry-run');
+    expect(replaced.stdout).toMatch(/copies 1024 partitions, about [\d.]+ [KM]iB/);
+    expect(await cluster.dtp('drain', 'n3')).toMatchObject({ code: 5, stderr: expect.stringContaining('--replicas 2') });
+    expect((await cluster.dtp('change', '--write-config')).stdout).toContain('has now 3 replicas of each key on n1, n2, n3');
+  });
+
   it('go on without one node, and say so without two or all', async () => {
     await cluster.node('n3').kill();
     expect(await cluster.dtp('set', 'one-down', '1')).toMatchObject({ code: 0 });

@@ -51,6 +51,15 @@ describe('dtp drain', () => {
   }));
 });
 
+it('dtp replace tells how to go on, and warns where the others are no majority', () => operate({ nodes: 3 }, async (desk) => {
+  const { run, cluster, sleep } = desk;
+  const wish = { replace: 'n3', url: 'ws://n3:7999' };
+  expect((await run(wish, { dryRun: true })).text).not.toContain('majority');
+  cluster.crash('n1');
+  await sleep(2_000);
+  expect((await run(wish, { wait: false })).text).toMatch(/16 partitions have no majority[^]*--join ws:..n2\S* --id n3 --url ws:..n3:7999/);
+}));
+
 describe('a change that has to wait', () => {
   it('says for whom, can be interrupted, and is taken back once', () => operate({ nodes: 5 }, async ({ db, run, cluster, sleep }) => {
     cluster.crash('n5');

@@ -67,6 +67,10 @@ describe('a chain', () => {
     expect(drain.copies).toBeLessThanOrEqual(1.5 * drain.nodes[0]!.before);
   });
 
+  it('of five nodes gives away only what the leaver had, but for rounding', () => {
+    expect(planFor(founded(5), { drain: ['n5'] }).copies).toBeLessThan(1.02 * 3_072 / 5);
+  });
+
   it('gives a newcomer the place of one who leaves', () => {
     const { nodes } = planFor(founded(8), { join: [node(9)], drain: ['n3'] });
     expect(nodes.filter(({ gains }) => gains > 0)).toEqual([{ id: 'n9', before: 0, after: 384, gains: 384, loses: 0 }]);
