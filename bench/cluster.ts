@@ -53,6 +53,8 @@ interface Managed {
   isAskedToEnd: boolean;
 }
 
+const down = { state: 'down', pid: 0, child: null, ended: Promise.resolve(), isAskedToEnd: false } as const;
+
 export class LocalCluster {
   /** Holds configuration, data and logs. */
   readonly directory: string;
@@ -87,7 +89,6 @@ export class LocalCluster {
     this.directory = mkdtempSync(path.join(os.tmpdir(), 'dtp-cluster-'));
     this.#configFile = path.join(this.directory, 'cluster.config.json');
     writeFileSync(this.#configFile, JSON.stringify({ ...options.settings, cluster: 'bench', dataDirectory: 'data', nodes }, null, 2));
-    const down = { state: 'down', pid: 0, child: null, ended: Promise.resolve(), isAskedToEnd: false } as const;
     this.#nodes = nodes.map(({ id, url }) => ({ id, url, ...down }));
     process.on('exit', this.#onExit);
   }
@@ -98,6 +99,13 @@ export class LocalCluster {
 
   get urls(): string[] {
     return this.#nodes.map(({ url }) => url);
+  }
+
+  /** Resolves to the address of one more node, which can be started once the cluster has admitted it. */
+  async add(id: string): Promise<string> {
+    const url = `ws://127.0.0.1:${(await freePorts(1)).join()}`;
+    this.#nodes.push({ id, url, ...down });
+    return url;
   }
 
   /** Starts a node that is down. Resolves when it serves. */

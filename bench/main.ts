@@ -5,6 +5,7 @@ import { registerCompare } from './figures/compare.ts';
 import { registerFloor } from './floor/command.ts';
 import { registerGrowth } from './growth/command.ts';
 import { registerHealing } from './healing/command.ts';
+import { registerMembers } from './members/command.ts';
 import { registerMicro } from './micro/command.ts';
 import { runProgram } from './options.ts';
 import { registerProtocols } from './protocols.ts';
@@ -21,6 +22,7 @@ Without a command: figures. Each has options of its own:
   npm run bench -- healing --keys 100000
   npm run bench -- timeline --target dtp,etcd
   npm run bench -- restarts --program present,released
+  npm run bench -- members --short
   npm run bench -- micro
   npm run bench -- floor
   npm run bench -- protocols --out bench-results`);
@@ -30,6 +32,7 @@ registerGrowth(program);
 registerHealing(program);
 registerTimeline(program);
 registerRestarts(program);
+registerMembers(program);
 registerMicro(program);
 registerFloor(program);
 registerProtocols(program);

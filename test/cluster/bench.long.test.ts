@@ -66,6 +66,14 @@ describe('the benchmarks', () => {
     expect(foreground.windows.map(({ name }) => name)).toEqual(['healing', 'restarted', 'calm']);
   });
 
+  it('members: move data under transfers, and lose nothing', async () => {
+    const { code, errors } = await bench('members', '--short', '--rate', '50', '--out', directory);
+    expect({ code, errors }).toEqual({ code: 0, errors: '' });
+    const report = JSON.parse(readFileSync(path.join(directory, 'members.json'), 'utf8')) as { largeJoin: { keysCopied: number } };
+    expect(report).toMatchObject({ pairs: [{ moving: { errors: 0, p99Ms: expect.any(Number) } }], largeJoin: { felt: { errors: 0 } } });
+    expect(report.largeJoin.keysCopied).toBeGreaterThan(14_000);
+  });
+
   it('timeline: kill and freeze each member, and lose nothing', async () => {
     const { code, output } = await bench('timeline', '--rate', '30', '--keys', '50', '--calm-seconds', '1', '--away-seconds', '1', '--out', directory);
     expect(code, output).toBe(0);

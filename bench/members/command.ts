@@ -1,0 +1,101 @@
+/** `npm run bench -- members`: what a change of members costs. */
+import { Option, type Command } from 'commander';
+import { exitOnSignals } from '../cluster.ts';
+import { whole } from '../options.ts';
+import { writeFiles } from '../report/files.ts';
+import { spreadOf } from '../report/spread.ts';
+import { milliseconds, number, table } from '../report/table.ts';
+import { describeMachine, machine } from '../usage.ts';
+import { measureLargeJoin, measurePairs, type LargeJoin, type LoadOptions, type Pair } from './moving.ts';
+import { measureJoins, measurePlacing, type Join, type Placing } from './placing.ts';
+
+interface Options extends LoadOptions {
+  readonly rounds: number;
+  readonly pairs: number;
+  readonly pairKeys: number;
+  readonly keys: number;
+  readonly out: string;
+}
+
+const say = (line: string): void => void process.stdout.write(`${line}\n`);
+const times = (ratio: number): string => ratio.toFixed(2);
+const placements = ['ring', 'chain'] as const;
+const sizesShown = [4, 5, 11, 31, 64];
+
+function joinsTable(joins: readonly Join[]): string {
+  const against = [['perShare', 'an equal share'], ['perGained', 'what the newcomer gets']] as const;
+  const rows = placements.flatMap((placement) => against.map(([figure, words]) => {
+    const own = joins.filter((join) => join.placement === placement);
+    const all = own.map((join) => join[figure]);
+    const shown = own.filter(({ nodes }) => sizesShown.includes(nodes)).map((join) => join[figure]);
+    return [`${placement}, against ${words}`, ...[...shown, spreadOf(all).median, Math.max(...all)].map(times)];
+  }));
+  return table([['moved by a join', ...sizesShown.map((nodes) => `${nodes - 1} → ${nodes}`), 'median', 'most'], ...rows]);
+}
+
+function placingTable(placings: readonly Placing[]): string {
+  return table([['placing 16,384 partitions', 'median', 'longest'], ...placings.map(({ placement, nodes, medianMs, longestMs }) => (
+    [`${placement}, ${nodes} nodes`, milliseconds(medianMs), milliseconds(longestMs)]))]);
+}
+
+function pairsTable(pairs: readonly Pair[]): string {
+  const row = (what: string, of: (pair: Pair) => number, text: (value: number) => string): string[] => {
+    const all = pairs.map(of);
+    return [what, ...[spreadOf(all).median, Math.min(...all), Math.max(...all)].map(text)];
+  };
+  return table([
+    [`a third of the data moves, ${pairs.length} times`, 'median', 'least', 'most'],
+    row('p99, calm', ({ calm }) => calm.p99Ms, milliseconds),
+    row('p99, moving against calm', ({ moving, calm }) => moving.p99Ms / calm.p99Ms, times),
+    row('transfers/s, calm', ({ calm }) => calm.perSecond, number),
+    row('rate, moving against calm', ({ moving, calm }) => moving.perSecond / calm.perSecond, times),
+    row('longest wait, moving', ({ moving }) => moving.longestMs, milliseconds),
+    row('longest wait, a node merely starts', ({ starting }) => starting.longestMs, milliseconds),
+    row('the first less the second', ({ moving, starting }) => moving.longestMs - starting.longestMs, (ms) => `${ms.toFixed(0)} ms`),
+    row('failed calls, moving', ({ moving }) => moving.errors, String),
+  ]);
+}
+
+function largeJoinTable({ felt, keysCopied, bytesCopied, epochs, busy, diskBytesWritten }: LargeJoin): string {
+  const perSecond = (bytes: number): string => `${(bytes / 2 ** 20 / felt.seconds).toFixed(2)} MiB/s`;
+  return table([
+    ['a fourth node joins', `${felt.seconds.toFixed(1)} s, in ${epochs} views`],
+    ['copied', `${number(keysCopied)} keys, ${number(keysCopied / felt.seconds)}/s, ${perSecond(bytesCopied)}`],
+    ['of a processor', Object.entries(busy).map(([name, part]) => `${name} ${Math.round(100 * part)} %`).join(', ')],
+    ['written to the disk', perSecond(diskBytesWritten)],
+    ['transfers', `${number(felt.perSecond)}/s, p99 ${milliseconds(felt.p99Ms)}, longest ${milliseconds(felt.longestMs)}`],
+    ['failed calls', String(felt.errors)],
+  ]);
+}
+
+async function measure(options: Options): Promise<void> {
+  exitOnSignals();
+  const { rounds, pairKeys, keys, out } = options;
+  const here = machine();
+  say(`On ${describeMachine(here)}.`);
+  const placed = rounds > 0 ? placements : [];
+  const placings = placed.flatMap((placement) => [3, 100].map((nodes) => measurePlacing(placement, nodes, rounds)));
+  const joins = placed.flatMap(measureJoins);
+  if (rounds > 0) say(`\n${joinsTable(joins)}\n\n${placingTable(placings)}\n`);
+  const pairs = options.pairs > 0 ? await measurePairs(pairKeys, options.pairs, options, say) : [];
+  if (pairs.length > 0) say(`\n${pairsTable(pairs)}\n`);
+  if (keys > 0) say(`Three nodes with ${number(keys)} keys ...`);
+  const largeJoin = keys > 0 ? await measureLargeJoin(keys, options) : null;
+  if (largeJoin !== null) say(`\n${largeJoinTable(largeJoin)}\n`);
+  const report = { format: 1, kind: 'members', machine: here, settings: options, joins, placings, pairs, largeJoin };
+  say(`Written: ${writeFiles(out, 'members', report, null).join(', ')}`);
+}
+
+export function registerMembers(program: Command): void {
+  program.command('members')
+    .description('what a change of members costs: data moved, time to place, what callers feel, and a large join under load')
+    .option('--rounds <n>', 'of placing; 0 to leave that and the data moved out', whole(0, 100), 5)
+    .option('--pairs <n>', 'of windows with and without a change; 0 to leave them out', whole(0, 50), 10)
+    .option('--pair-keys <n>', 'held by the cluster in those', whole(100, 100_000_000), 20_000)
+    .option('--keys <n>', 'held by the cluster that gets a fourth node; 0 to leave that out', whole(0, 100_000_000), 1_000_000)
+    .option('--callers <n>', 'that transfer at once', whole(1, 10_000), 16)
+    .option('--rate <n>', 'transfers a second, in an open loop (default: as many as the callers can)', whole(1, 1_000_000))
+    .addOption(new Option('--short', 'a little of each').implies({ rounds: 1, pairs: 1, pairKeys: 2_000, keys: 10_000 }))
+    .option('--out <directory>', 'where members.json is written', 'bench-results')
+    .action(measure);
+}

@@ -1,0 +1,138 @@
+/** Changes of members with real processes, under transfers: what callers feel, and how long a large join takes. */
+import { setTimeout as delay } from 'node:timers/promises';
+import { connect, type Database } from '../../client/index.ts';
+import { LocalCluster } from '../cluster.ts';
+import { Dataset } from '../healing/dataset.ts';
+import { Observer } from '../healing/observer.ts';
+import { Load } from '../load/client.ts';
+import { longestMs, percentileMs } from '../load/histogram.ts';
+import { inWindow } from '../load/recorder.ts';
+import { DtpSession } from '../targets/dtp.ts';
+import { diskUse, processorMs } from '../usage.ts';
+
+export interface LoadOptions {
+  readonly callers: number;
+  /** Transfers a second, in an open loop; else each caller goes on when it is answered. */
+  readonly rate?: number;
+}
+
+/** Of the transfers that ended in a window. */
+export interface Felt {
+  readonly seconds: number;
+  readonly perSecond: number;
+  readonly p99Ms: number;
+  readonly longestMs: number;
+  readonly errors: number;
+}
+
+export type Pair = Readonly<Record<'moving' | 'starting' | 'calm', Felt>>;
+
+export interface LargeJoin {
+  readonly felt: Felt;
+  readonly keysCopied: number;
+  readonly bytesCopied: number;
+  /** Views that it took. */
+  readonly epochs: number;
+  /** By process, as a part of one processor. */
+  readonly busy: Readonly<Record<string, number>>;
+  readonly diskBytesWritten: number;
+}
+
+interface Stage {
+  readonly cluster: LocalCluster;
+  readonly db: Database;
+  readonly load: Load;
+  readonly dataset: Dataset;
+}
+
+/** Since 1970. */
+type Window = readonly [fromMs: number, toMs: number];
+
+const valueBytes = 100;
+const accountsMax = 10_000;
+const warmUpMs = 5_000;
+const calmMs = 4_000;
+/** For what a change or a start leaves to do: it belongs to that, and to no calm window. */
+const aftermathMs = 500;
+const timeoutMs = 30 * 60_000;
+const epochMs = (): number => performance.timeOrigin + performance.now();
+
+/** In each pair a new node takes the place of the third, so that a third of all replicas is copied, and the cluster stays alike. */
+export async function measurePairs(keys: number, pairs: number, options: LoadOptions, say: (line: string) => void): Promise<Pair[]> {
+  const [taken, feltIn] = await underLoad(keys, options, async (stage) => {
+    const windows: Record<keyof Pair, Window>[] = [];
+    for (let pair = 0; pair < pairs; pair++) {
+      const moving = await join(stage, `n${pair + 4}`, [`n${pair + 3}`]);
+      const [fromMs, toMs] = moving;
+      say(`pair ${pair + 1} of ${pairs}: moved in ${((toMs - fromMs) / 1_000).toFixed(1)} s`);
+      const bystander = await LocalCluster.start({ size: 1 });
+      await delay(aftermathMs);
+      await bystander.stop();
+      const calmFromMs = epochMs();
+      await delay(calmMs);
+      windows.push({ moving, starting: [toMs, Math.min(2 * toMs - fromMs, epochMs())], calm: [calmFromMs, epochMs()] });
+    }
+    return windows;
+  });
+  return taken.map(({ moving, starting, calm }) => ({ moving: feltIn(moving), starting: feltIn(starting), calm: feltIn(calm) }));
+}
+
+export async function measureLargeJoin(keys: number, options: LoadOptions): Promise<LargeJoin> {
+  const [{ window, ...figures }, feltIn] = await underLoad(keys, options, async (stage) => {
+    const { cluster, db, load, dataset } = stage;
+    const used = (): Map<string, number> => new Map([...cluster.nodes.map(({ id, pid }) => [id, pid] as const),
+      ...Object.entries(load.processes)].map(([name, pid]) => [name, processorMs(pid)]));
+    const [usedBefore, diskBefore] = [used(), diskUse()];
+    const [fromMs, toMs] = await join(stage, 'n4', []);
+    const busy = Object.fromEntries([...used()].map(([name, ms]) => [name, (ms - (usedBefore.get(name) ?? 0)) / (toMs - fromMs)]));
+    const keysCopied = (await new Observer(db).node('n4')).lag?.keysPulled ?? 0;
+    return {
+      window: [fromMs, toMs] as const, busy, keysCopied, bytesCopied: dataset.bytesOf(keysCopied),
+      epochs: (await db.members()).view.epoch - 1, diskBytesWritten: diskUse().writtenBytes - diskBefore.writtenBytes,
+    };
+  });
+  return { ...figures, felt: feltIn(window) };
+}
+
+/** From the proposal on, the start of the process included. */
+async function join({ cluster, db }: Stage, id: string, drain: readonly string[]): Promise<Window> {
+  const plan = await db.planChange({ join: [{ id, url: await cluster.add(id) }], drain });
+  const fromMs = epochMs();
+  await db.changeMembers(plan);
+  await cluster.start(id);
+  await db.waitForChange({ signal: AbortSignal.timeout(timeoutMs) });
+  await delay(aftermathMs);
+  return [fromMs, epochMs()];
+}
+
+/** Rejects unless the sums are right afterwards, and all keys are there, alike in three replicas. */
+async function underLoad<T>(
+  keys: number, { callers, rate }: LoadOptions, work: (stage: Stage) => Promise<T>,
+): Promise<[T, (window: Window) => Felt]> {
+  const cluster = await LocalCluster.start();
+  const load = new Load();
+  try {
+    await using db = await connect({ nodes: cluster.urls });
+    const dataset = new Dataset(new DtpSession(db), keys, valueBytes);
+    const accounts = Math.min(keys, accountsMax);
+    await dataset.write();
+    await load.prepare({ target: 'dtp', urls: cluster.urls }, 'transfer', { keys: accounts, valueBytes, distribution: 'uniform' });
+    const running = load.run({ callers, perSecond: rate, warmUpMs: 0, measureMs: null, slots: true });
+    // Or the checkpoints of the filling would count for the change.
+    const isWarm = Promise.all([delay(warmUpMs), new Observer(db).settled(timeoutMs)]);
+    const working = isWarm.then(() => work({ cluster, db, load, dataset })).finally(() => load.finish());
+    const [{ slots }, result] = await Promise.all([running, working]);
+    const faults = [...await load.verify()];
+    const { identical, nodes } = await db.verify();
+    const rows = nodes.reduce((sum, node) => sum + node.keys, 0);
+    if (!identical || rows < 3 * (keys + accounts)) faults.push(`replicas differ, or keys are lost: ${JSON.stringify(nodes)}`);
+    if (faults.length > 0) throw new Error(faults.join('\n'));
+    return [result, (window) => {
+      const { calls, errors, seconds, histogram } = inWindow(slots, ...window);
+      return { seconds, perSecond: calls / seconds, p99Ms: percentileMs(histogram, 99), longestMs: longestMs(histogram), errors };
+    }];
+  } finally {
+    await load.stop();
+    await cluster.stop();
+  }
+}

@@ -1,0 +1,58 @@
+/** What needs no cluster: how much a join moves, and how long placing takes. */
+import { planFor } from '../../client/admin/change-plan.ts';
+import { goalFor } from '../../client/admin/goal.ts';
+import { fullViewOf, type FullView, type Shape } from '../../client/wire/full-view.ts';
+import { limits } from '../../client/wire/limits.ts';
+import type { GoalProposal } from '../../client/wire/proposal.ts';
+import type { Member, PlacementKind } from '../../client/wire/view.ts';
+import { spreadOf } from '../report/spread.ts';
+
+export interface Join {
+  readonly placement: PlacementKind;
+  /** Afterwards. */
+  readonly nodes: number;
+  /** Replicas copied, by an equal share of all; and by what the newcomer gets. */
+  readonly perShare: number;
+  readonly perGained: number;
+}
+
+export interface Placing {
+  readonly placement: PlacementKind;
+  readonly nodes: number;
+  readonly medianMs: number;
+  readonly longestMs: number;
+}
+
+const memberOf = (id: string): Member => ({ id, url: `ws://${id}:7101`, weight: 1, zone: null });
+
+function shapeOf(nodes: number, placement: PlacementKind, prefix: string): Shape {
+  const ids = Array.from({ length: nodes }, (_, i) => `${prefix}${i + 1}`).sort();
+  return { members: ids.map(memberOf), replicationFactor: Math.min(3, nodes), placement };
+}
+
+const viewOf = (shape: Shape, partitions: number): FullView => fullViewOf({ epoch: 1, cluster: 'bench', partitions, ...shape });
+
+/** A cluster grows from three nodes to the most, one by one. */
+export function measureJoins(placement: PlacementKind): Join[] {
+  let view = viewOf(shapeOf(3, 'ring', 'n'), 1_024);
+  const joins: Join[] = [];
+  for (let nodes = 4; nodes <= limits.membersMax; nodes++) {
+    const plan = planFor(view, { join: [memberOf(`n${nodes}`)], placement });
+    const gained = plan.nodes.find(({ before }) => before === 0)?.after ?? 0;
+    joins.push({ placement, nodes, perShare: plan.copies / (3 * view.partitions / nodes), perGained: plan.copies / gained });
+    view = viewOf((plan.proposal as GoalProposal).goal, view.partitions);
+  }
+  return joins;
+}
+
+/** Of the join of the last node. Each round has other ids, for the last ring is kept. */
+export function measurePlacing(placement: PlacementKind, nodes: number, rounds: number): Placing {
+  const tookMs = Array.from({ length: rounds }, (_, round) => {
+    const shape = (count: number): Shape => shapeOf(count, placement, `r${round}n`);
+    const before = viewOf(goalFor(viewOf(shape(1), limits.partitionsMax), shape(nodes - 1)), limits.partitionsMax);
+    const beganAtMs = performance.now();
+    goalFor(before, shape(nodes));
+    return performance.now() - beganAtMs;
+  });
+  return { placement, nodes, medianMs: spreadOf(tookMs).median, longestMs: Math.max(...tookMs) };
+}
