@@ -3,6 +3,7 @@ import { messageBundles } from './bundles.ts';
 import { encodeFrame, encodeFrames } from './codec.ts';
 import type { Connection, Environment } from './environment.ts';
 import { withoutNames } from './fields.ts';
+import { limits } from './limits.ts';
 import type { Message } from './messages.ts';
 
 export interface SendQueueOptions {
@@ -37,7 +38,9 @@ export class SendQueue {
   readonly flush = (): void => {
     const { connection, version } = this.#options;
     const messages = this.#messages;
+    const isOneFrame = messages.length > 0 && messages.length <= limits.frameMessagesMax && this.bytes <= limits.frameBytesTarget;
     this.clear();
+    if (isOneFrame && version() > 1) return connection.send(this.#encodeBundled(messages));
     const frames = version() === 1 ? encodeFrames(messages.map(withoutNames)) : encodeFrames(messages, this.#encodeBundled);
     for (const frame of frames) connection.send(frame);
   };
