@@ -33,33 +33,23 @@ const asBuilt = {
   },
 };
 
-/** Without disks, processes or settings of their own: one process for many files saves them half of their time. */
-const plain = ['test/unit/{admin,anti-entropy,bench,checker,client,clients,commit,http,membership,rejoin,sim,store,wire}/**/*.test.ts'];
+/** With sockets, terminals or settings of their own, or a compiler that fills the heap: each gets a new process. */
+const apart = ['test/unit/{cli,runtime}/**/*.test.ts', 'test/unit/config-file.test.ts', 'test/sim/planted/*.test.ts', 'test/*.test.ts'];
 const processes = ['test/{cluster,install}/**/*.test.ts', 'test/compat/**/*.test.ts'];
 const longOnly = ['**/*.long.test.ts'];
 
 const quick = [
   {
     plugins: [asBuilt],
+    // One process for many files: loading a node, and compiling it until it runs fast, takes longer than most of them.
     test: {
       ...everywhere, ...limits, name: 'unit', isolate: false,
-      include: plain, exclude: [...everywhere.exclude, ...longOnly], sequence: { groupOrder: 0 },
+      include: ['test/**/*.test.ts'], exclude: [...everywhere.exclude, ...longOnly, ...apart, ...processes],
     },
   },
   {
     plugins: [asBuilt],
-    test: {
-      ...everywhere, ...limits, name: 'whole',
-      include: ['test/**/*.test.ts'], exclude: [...everywhere.exclude, ...longOnly, ...plain, ...processes], sequence: { groupOrder: 0 },
-    },
-  },
-  {
-    plugins: [asBuilt],
-    // Real processes, each with a disk and a socket: one file at a time, and after all others, or they starve one another.
-    test: {
-      ...everywhere, ...limits, name: 'cluster',
-      include: processes, exclude: [...everywhere.exclude, ...longOnly], fileParallelism: false, sequence: { groupOrder: 1 },
-    },
+    test: { ...everywhere, ...limits, name: 'apart', include: [...apart, ...processes], exclude: [...everywhere.exclude, ...longOnly] },
   },
 ];
 

@@ -59,9 +59,13 @@ const views: View[] = [
 describe('what PROTOCOL.md says of placement', () => {
   const md5 = (input: string): Buffer => createHash('md5').update(input).digest();
 
-  function groupOf(view: View, partition: number): string[] {
+  const rings = new Map(views.map((view) => {
     const points = view.members.flatMap(({ id, weight }) => Array.from({ length: Math.round(256 * weight) }, (_, i) => md5(`${id}-${i}`)).flatMap((digest) => [0, 4, 8, 12].map((at) => ({ id, point: digest.readUInt32LE(at) }))));
-    points.sort((a, b) => a.point - b.point);
+    return [view, points.sort((a, b) => a.point - b.point)];
+  }));
+
+  function groupOf(view: View, partition: number): string[] {
+    const points = rings.get(view) ?? [];
     const start = md5(`partition-${partition}`).readUInt32LE(0);
     const met = [...new Set([...points.filter(({ point }) => point >= start), ...points.filter(({ point }) => point < start)].map(({ id }) => id))];
     const zoneOf = (id: string): string => view.members.find((member) => member.id === id)?.zone ?? `own ${id}`;
