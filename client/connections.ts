@@ -199,9 +199,9 @@ export class Connections {
     this.#cluster = view.cluster;
     this.#placement = new Placement(view);
     const urls = new Map(view.members.map(({ id, url }) => [id, url]));
+    for (const id of urls.keys()) if (!this.#peers.has(id)) this.#peers.set(id, new Peer(id, this.#timers));
     for (const line of this.#lines) if (line.peer !== null && !urls.has(line.peer.id)) this.#drop(line, 'it is no member any more');
     for (const id of this.#peers.keys()) if (!urls.has(id)) this.#peers.delete(id);
-    for (const id of urls.keys()) if (!this.#peers.has(id)) this.#peers.set(id, new Peer(id, this.#timers));
     if (this.#phase !== 'opening') this.#dialMissing();
     return view;
   }

@@ -66,10 +66,16 @@ export class Topology {
     this.#own = this.partitionsWhere((partition) => this.isMine(partition));
     this.#wanted = full?.change ? groupsIn(full.change.to).map((group) => group.includes(this.self)) : [];
     this.#moves = new Map();
+    // Of thousands of moves, most are from the same group to the same.
+    const befores = new Map<string, Group>();
     for (const move of full?.moves.toReversed() ?? []) {
       const later = this.movesOf(move.partition);
       const after = later[0]?.before ?? this.groupOf(move.partition);
-      this.#moves.set(move.partition, [{ ...move, before: intern(groupBefore(after.members, move)) }, ...later]);
+      const { epoch, partition, added, removed, isSettled } = move;
+      const way = `${after.members.join()} +${added ?? ''} -${removed ?? ''}`;
+      const before = befores.get(way) ?? intern(groupBefore(after.members, move));
+      befores.set(way, before);
+      this.#moves.set(partition, [{ epoch, partition, added, removed, isSettled, before }, ...later]);
     }
   }
 

@@ -89,7 +89,8 @@ export class Reporter {
     const complete = unsettled.filter((partition) => !resync.lacksEvidence(partition));
     if (complete.length === 0 || this.#isCheckpointing) return;
     this.#undurableSinceMs ??= nowMs();
-    const isMoreToCome = complete.length < unsettled.length || guest.toCopy.length > 0;
+    const maySwitch = (partition: number): boolean => topology.unsettledMoveOf(partition) === undefined;
+    const isMoreToCome = complete.length < unsettled.length || [...guest.toCopy, ...guest.copied].some(maySwitch);
     if (isMoreToCome && nowMs() - this.#undurableSinceMs < checkpointIntervalMs) return;
     const moves = complete.flatMap((partition) => topology.unsettledMoveOf(partition) ?? []);
     this.#undurableSinceMs = null;
