@@ -6,12 +6,13 @@ import { writeFiles } from '../report/files.ts';
 import { spreadOf } from '../report/spread.ts';
 import { milliseconds, number, table } from '../report/table.ts';
 import { describeMachine, machine } from '../usage.ts';
-import { measureLargeJoin, measurePairs, type LargeJoin, type LoadOptions, type Pair } from './moving.ts';
+import { measureLargeJoin, measurePairs, type LargeJoin, type LoadOptions, type Pair, type Way } from './moving.ts';
 import { measureJoins, measurePlacing, type Join, type Placing } from './placing.ts';
 
 interface Options extends LoadOptions {
   readonly rounds: number;
   readonly pairs: number;
+  readonly by: Way;
   readonly pairKeys: number;
   readonly keys: number;
   readonly out: string;
@@ -91,6 +92,7 @@ export function registerMembers(program: Command): void {
     .description('what a change of members costs: data moved, time to place, what callers feel, and a large join under load')
     .option('--rounds <n>', 'of placing; 0 to leave that and the data moved out', whole(0, 100), 5)
     .option('--pairs <n>', 'of windows with and without a change; 0 to leave them out', whole(0, 50), 10)
+    .addOption(new Option('--by <way>', 'what moves the data in those').choices(['weights', 'replacement']).default('weights'))
     .option('--pair-keys <n>', 'held by the cluster in those', whole(100, 100_000_000), 20_000)
     .option('--keys <n>', 'held by the cluster that gets a fourth node; 0 to leave that out', whole(0, 100_000_000), 1_000_000)
     .option('--callers <n>', 'that transfer at once', whole(1, 10_000), 16)

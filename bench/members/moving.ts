@@ -51,26 +51,46 @@ type Window = readonly [fromMs: number, toMs: number];
 const valueBytes = 100;
 const accountsMax = 10_000;
 const warmUpMs = 5_000;
+const [light, heavy] = [0.6, 1.6];
 const calmMs = 4_000;
 /** For what a change or a start leaves to do: it belongs to that, and to no calm window. */
 const aftermathMs = 500;
 const timeoutMs = 30 * 60_000;
 const epochMs = (): number => performance.timeOrigin + performance.now();
 
-/** In each pair a new node takes the place of the third, so that a third of all replicas is copied, and the cluster stays alike. */
-export async function measurePairs(keys: number, pairs: number, options: LoadOptions, say: (line: string) => void): Promise<Pair[]> {
+/** Each gives the window in which data moves. */
+const ways = {
+  /** Two of four nodes on the ring swap their weights: processes and groups are the same in both windows, so only the moving differs. */
+  weights: async ({ db }: Stage, pair: number): Promise<Window> => {
+    const [n3, n4] = pair % 2 === 0 ? [heavy, light] : [light, heavy];
+    const plan = await db.planChange({ weights: { n3, n4 } });
+    if (plan.partitions < plan.view.partitions / 3) throw new Error(`only ${plan.partitions} partitions would move`);
+    const fromMs = epochMs();
+    await db.changeMembers(plan);
+    return untilChanged(db, fromMs);
+  },
+  /** A new node takes the place of the third: meanwhile there are four processes and two groups, in the calm three and one. */
+  replacement: (stage: Stage, pair: number): Promise<Window> => join(stage, `n${pair + 4}`, [`n${pair + 3}`]),
+};
+export type Way = keyof typeof ways;
+
+export async function measurePairs(
+  keys: number, pairs: number, options: LoadOptions & { readonly by: Way }, say: (line: string) => void,
+): Promise<Pair[]> {
   const [taken, feltIn] = await underLoad(keys, options, async (stage) => {
     const windows: Record<keyof Pair, Window>[] = [];
+    if (options.by === 'weights') await join(stage, 'n4', [], { n3: light, n4: heavy });
     for (let pair = 0; pair < pairs; pair++) {
-      const moving = await join(stage, `n${pair + 4}`, [`n${pair + 3}`]);
+      const moving = await ways[options.by](stage, pair);
       const [fromMs, toMs] = moving;
       say(`pair ${pair + 1} of ${pairs}: moved in ${((toMs - fromMs) / 1_000).toFixed(1)} s`);
       const bystander = await LocalCluster.start({ size: 1 });
       await delay(aftermathMs);
       await bystander.stop();
       const calmFromMs = epochMs();
-      await delay(calmMs);
-      windows.push({ moving, starting: [toMs, Math.min(2 * toMs - fromMs, epochMs())], calm: [calmFromMs, epochMs()] });
+      // The longest of a window grows with its length.
+      await delay(Math.max(calmMs, 2 * toMs - fromMs - calmFromMs));
+      windows.push({ moving, starting: [toMs, 2 * toMs - fromMs], calm: [calmFromMs, epochMs()] });
     }
     return windows;
   });
@@ -95,11 +115,15 @@ export async function measureLargeJoin(keys: number, options: LoadOptions): Prom
 }
 
 /** From the proposal on, the start of the process included. */
-async function join({ cluster, db }: Stage, id: string, drain: readonly string[]): Promise<Window> {
-  const plan = await db.planChange({ join: [{ id, url: await cluster.add(id) }], drain });
+async function join({ cluster, db }: Stage, id: string, drain: readonly string[], weights = {}): Promise<Window> {
+  const plan = await db.planChange({ join: [{ id, url: await cluster.add(id) }], drain, weights });
   const fromMs = epochMs();
   await db.changeMembers(plan);
   await cluster.start(id);
+  return untilChanged(db, fromMs);
+}
+
+async function untilChanged(db: Database, fromMs: number): Promise<Window> {
   await db.waitForChange({ signal: AbortSignal.timeout(timeoutMs) });
   await delay(aftermathMs);
   return [fromMs, epochMs()];
