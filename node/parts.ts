@@ -256,9 +256,10 @@ function reservedOf({ runtime }: Surroundings, common: Common, { levels, commits
 
 /** Changes of members. */
 function moversOf(
-  { views, url }: Surroundings, common: Common, { levels, core, commits, resync }: Pick<Parts, 'levels' | 'core' | 'commits' | 'resync'>,
+  { views, url }: Surroundings, common: Common,
+  { levels, core, pacer, commits, resync }: Pick<Parts, 'levels' | 'core' | 'pacer' | 'commits' | 'resync'>,
 ) {
-  const steward = new Steward({ ...common, views, ownCommits: new OwnCommits({ ...common, commits }) });
+  const steward = new Steward({ ...common, views, pacer, ownCommits: new OwnCommits({ ...common, commits }) });
   const guest = new Guest(common);
   const reporter = new Reporter({ ...common, core, views, guest, resync, url });
   const proposals = new Proposals({ ...common, views, steward, levels });

@@ -21,9 +21,10 @@ const packr = new Packr({ useRecords: false, mapsAsObjects: true, variableMapSiz
 
 export function encodeView(view: FullView): Uint8Array {
   const positions = new Map<string | null, number>(view.members.map(({ id }, position) => [id, position]));
-  const moves = view.moves.flatMap(({ epoch, partition, added, removed, isSettled }): MoveFields => (
-    [epoch, partition, positions.get(added) ?? -1, positions.get(removed) ?? -1, Number(isSettled)]
-  ));
+  const moves: number[] = [];
+  for (const { epoch, partition, added, removed, isSettled } of view.moves) {
+    moves.push(epoch, partition, positions.get(added) ?? -1, positions.get(removed) ?? -1, Number(isSettled));
+  }
   return new Uint8Array(packr.pack({ ...view, moves } satisfies Encoded));
 }
 
@@ -36,7 +37,7 @@ export function decodeView(bytes: Uint8Array): FullView | string {
     const routing = validateView(encoded);
     if (typeof routing === 'string') return routing;
     if (routing.replicas === undefined || !(encoded.needed <= routing.epoch)) return 'a view without its history';
-    const idAt = (position: number): string | null => encoded.members[position]?.id ?? null;
+    const idAt = (position: number): string | null => (position < 0 ? null : encoded.members[position]?.id ?? null);
     const moves = [...each<MoveFields>(encoded.moves, 5)].map(([epoch, partition, added, removed, isSettled]) => (
       { epoch, partition, added: idAt(added), removed: idAt(removed), isSettled: isSettled === 1 }
     ));

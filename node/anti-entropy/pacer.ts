@@ -79,6 +79,10 @@ export class Pacer {
     return this.#bytesPerSecond;
   }
 
+  get hasForegroundWork(): boolean {
+    return !this.#isAlone;
+  }
+
   /** How large one piece of work may be: beside foreground work about a millisecond, for it holds up everything else. */
   get pieceBytes(): number {
     return Math.min(pieceBytesMax, Math.max(pieceBytesMin, Math.round((this.#bytesPerSecond * pieceMs) / 1_000)));

@@ -156,7 +156,7 @@ export class Topology {
   /** May one of these partitions have had another group at any time since that epoch? */
   hasMoved(partitions: readonly number[], since: number): boolean {
     if (since === this.epoch) return false;
-    return !this.knows(since) || partitions.some((partition) => this.movesOf(partition).some(({ epoch }) => epoch > since));
+    return !this.knows(since) || partitions.some((partition) => (this.movesOf(partition).at(-1)?.epoch ?? 0) > since);
   }
 
   /** Since the oldest view that is needed, the oldest first. */
@@ -191,7 +191,9 @@ export class Topology {
   }
 
   partitionsWhere(holds: (partition: number) => boolean): number[] {
-    return [...this.#groups.keys()].filter(holds);
+    const partitions: number[] = [];
+    for (let partition = 0; partition < this.#groups.length; partition++) if (holds(partition)) partitions.push(partition);
+    return partitions;
   }
 
   readonly partitionOf = (key: Key): number => this.#placement.partitionOf(key);

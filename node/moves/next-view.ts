@@ -156,7 +156,7 @@ function cleanedUp(view: FullView, reports: Reports, isWritten: boolean): FullVi
   const named = new Set([...new Set(groups), moves.map(({ removed }) => removed), ...all.map(({ coordinators }) => coordinators)].flat());
   const members = view.members.filter(({ id, state }) => state === 'in' || state === 'joining' || named.has(id));
   const leavers = view.members.filter((member) => !members.includes(member)).map(({ id }) => ({ id, epoch: view.epoch + 1 }));
-  const makesRoom = moves.length < view.moves.length && (moves.length === 0 || view.change !== null);
+  const makesRoom = moves.length < view.moves.length && (moves.length === 0 || view.moves.length > limits.movesMax / 2);
   const closes = view.gone.some(({ epoch }) => epoch > view.needed && epoch <= needed);
   if (!isWritten && !makesRoom && !closes && leavers.length === 0) return view;
   return { ...view, needed, moves, members, replicas: listOf(members, groups), gone: [...view.gone, ...leavers] };

@@ -17,6 +17,7 @@ export interface StewardOptions {
   readonly views: Pick<ViewAdoption, 'current'>;
   readonly ownCommits: Pick<OwnCommits, 'write'>;
   readonly store: Pick<Store, 'storeId'>;
+  readonly pacer: { readonly hasForegroundWork: boolean };
   readonly outbox: Outbox;
   readonly nowMs: () => number;
 }
@@ -24,6 +25,10 @@ export interface StewardOptions {
 export const reportIntervalMs = 1_000;
 /** A member that is connected and silent for so long has a disk that takes no writes. */
 const silenceMsMax = 3 * reportIntervalMs;
+
+/** Each view holds up every node for some milliseconds, the longer the more partitions there are. Under load they come so far apart. */
+const pauseMsPerPartition = 1;
+const pauseMsMax = 2_000;
 
 /** Those who may be the steward, in their order. */
 export function stewardsIn(topology: Topology): readonly string[] {
@@ -37,6 +42,7 @@ export class Steward {
   readonly #met = new Set<string>();
   #hasNews = false;
   #isWriting = false;
+  #wroteAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: StewardOptions) {
     this.#options = options;
@@ -78,12 +84,14 @@ export class Steward {
   }
 
   tick(): void {
-    const { full } = this.#options.topology;
+    const { topology: { full }, pacer, nowMs } = this.#options;
     if (full === null || !this.#hasNews || this.#isWriting || !this.isThisNode || this.mayBeBehind) return;
+    if (pacer.hasForegroundWork && nowMs() - this.#wroteAtMs < Math.min(pauseMsMax, pauseMsPerPartition * full.partitions)) return;
     this.#hasNews = false;
     const next = nextView(full, this.#reportsFrom(full.epoch));
     if (next === null) return;
     this.#isWriting = true;
+    this.#wroteAtMs = nowMs();
     this.write(next, () => (this.#isWriting = false));
   }
 
