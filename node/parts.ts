@@ -228,7 +228,12 @@ function rejoiningOf(
   { levels, placement, peers, gate, core: { coordinator }, exchange, commits }:
   Pick<Parts, 'levels' | 'placement' | 'peers' | 'gate' | 'core' | 'exchange' | 'commits'>,
 ) {
-  const resyncAnswers = new ResyncAnswers({ ...common, nextNumber: () => commits.nextNumber });
+  const renewNumbersFor = (peer: string): boolean => {
+    const isDue = levels.known > 1 && (common.ledger.histories.latestOf(peer)?.rebornAt ?? 0) > 0;
+    if (isDue) commits.renewNumbers();
+    return isDue;
+  };
+  const resyncAnswers = new ResyncAnswers({ ...common, nextNumber: () => commits.nextNumber, renewNumbersFor });
   const resync = new Resync({
     ...common, exchangeSoon: (peer, isErrand) => (isErrand ? exchange.errandSoon() : exchange.exchangeSoon(peer)),
     outOfSync: (partition) => resyncAnswers.outOfSync(partition),

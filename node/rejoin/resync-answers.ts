@@ -30,6 +30,8 @@ export interface ResyncAnswersOptions {
   readonly incarnation: number;
   /** No transaction of this incarnation with this number, or one above it, has begun. */
   readonly nextNumber: () => number;
+  /** If the peer has lost its data, has clients give up the numbers below `nextNumber`, and says so. */
+  readonly renewNumbersFor?: (peer: string) => boolean;
 }
 
 /** Most transactions are decided by then, and with a single replica its keys wait meanwhile. */
@@ -52,6 +54,8 @@ export class ResyncAnswers {
   readonly #options: ResyncAnswersOptions;
   /** By the peer that asked. */
   readonly #incoming = new Map<string, IncomingRequest>();
+  /** Told in this session to peers that lost their data: each new one would cost all clients their numbers again. */
+  readonly #horizons = new Map<string, number>();
 
   constructor(options: ResyncAnswersOptions) {
     this.#options = options;
@@ -81,6 +85,7 @@ export class ResyncAnswers {
 
   peerDown(peer: string): void {
     this.#incoming.delete(peer);
+    this.#horizons.delete(peer);
   }
 
   viewChanged(): void {
@@ -99,11 +104,11 @@ export class ResyncAnswers {
   }
 
   tick(): void {
-    const { store: { syncState }, outbox, clock, incarnation, nextNumber } = this.#options;
+    const { store: { syncState }, outbox, clock } = this.#options;
     const mayTellHorizon = this.#isNewestIncarnation;
     for (const [peer, incoming] of this.#incoming) {
       const { request, waiting, drained } = incoming;
-      if (mayTellHorizon && !incoming.hasHorizon) incoming.hasHorizon = outbox.send(peer, [Tag.fenced, request, incarnation, nextNumber()]);
+      if (mayTellHorizon && !incoming.hasHorizon) incoming.hasHorizon = this.#tellHorizon(peer, request);
       const due = [...waiting].filter(([partition, awaited]) => awaited === null && syncState.isInSync(partition));
       if (due.length > 0) this.#takeStock(due.map(([partition]) => partition), waiting);
       const now: number[] = [];
@@ -115,6 +120,18 @@ export class ResyncAnswers {
       }
       if (now.length > 0) outbox.send(peer, [Tag.drained, request, now, clock.last]);
     }
+  }
+
+  /**
+   * Clients hold numbers from below the horizon. If they went on with those, the peer would be silent about new transactions for long after
+   * it is in sync, and the loss of another disk would leave them undecided for ever.
+   */
+  #tellHorizon(peer: string, request: number): boolean {
+    const { outbox, incarnation, nextNumber, renewNumbersFor } = this.#options;
+    const horizon = this.#horizons.get(peer) ?? nextNumber();
+    const isSent = outbox.send(peer, [Tag.fenced, request, incarnation, horizon]);
+    if (isSent && !this.#horizons.has(peer) && renewNumbersFor?.(peer) === true) this.#horizons.set(peer, horizon);
+    return isSent;
   }
 
   /**

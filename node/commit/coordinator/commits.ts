@@ -157,6 +157,11 @@ export class Commits {
     return this.#numbers.next;
   }
 
+  /** Clients go on from `nextNumber`; what they have sent by then still counts. */
+  renewNumbers(): void {
+    for (const client of this.#numbers.olderThan(0, this.#options.nowMs())) this.clientOpened(client);
+  }
+
   clientOpened(client: Client): void {
     const { first, count } = this.#numbers.grant(client, this.#options.nowMs());
     client.send([Tag.grant, first, count]);

@@ -79,7 +79,11 @@ export class Numbers<Holder> {
    * outcomes are forgotten.
    */
   aged(nowMs: number, outcomeRetentionMs: number): Holder[] {
-    const ageMs = Math.max(ageMsMin, outcomeRetentionMs / 4);
+    return this.olderThan(Math.max(ageMsMin, outcomeRetentionMs / 4), nowMs);
+  }
+
+  /** The same for any age. */
+  olderThan(ageMs: number, nowMs: number): Holder[] {
     const aged: Holder[] = [];
     for (const [holder, ranges] of this.#ranges) {
       const newest = ranges.at(-1);

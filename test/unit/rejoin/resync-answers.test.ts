@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { Tag, type Message } from '../../../client/wire/messages.ts';
 import { ABORT, type Key } from '../../../client/wire/transaction.ts';
 import { Topology } from '../../../node/membership/topology.ts';
-import { ResyncAnswers } from '../../../node/rejoin/resync-answers.ts';
+import { ResyncAnswers, type ResyncAnswersOptions } from '../../../node/rejoin/resync-answers.ts';
 import { Kind } from '../../../node/store/records.ts';
 import { bodyOf } from '../commit/bodies.ts';
 import { Replica } from '../commit/replica.ts';
@@ -21,10 +21,10 @@ class Bench {
   readonly resyncAnswers: ResyncAnswers;
   readonly ownIdentity = { isBootstrapping: false, current: { rebornAt: 0 } };
 
-  constructor() {
+  constructor(options: Partial<ResyncAnswersOptions> = {}) {
     const { store, ledger, clock, outbox, loopback } = this.replica;
     const { syncState } = store;
-    this.resyncAnswers = new ResyncAnswers({ topology, store: { syncState, ownIdentity: this.ownIdentity, whenDurable: (action) => store.whenDurable(action) }, ledger, clock, outbox, during: (work) => loopback.during(work), incarnation: 1, nextNumber: () => 1_025 });
+    this.resyncAnswers = new ResyncAnswers({ topology, store: { syncState, ownIdentity: this.ownIdentity, whenDurable: (action) => store.whenDurable(action) }, ledger, clock, outbox, during: (work) => loopback.during(work), incarnation: 1, nextNumber: () => 1_025, ...options });
     store.syncState.onOutOfSync = (partition) => this.resyncAnswers.outOfSync(partition);
   }
 
@@ -48,6 +48,19 @@ class Bench {
 }
 
 describe('a replica that is asked by a peer out of sync', () => {
+  it('has its clients go on above the horizon of a peer that lost its data, once in each session', () => {
+    let next = 1_025;
+    const bench = new Bench({ nextNumber: () => next, renewNumbersFor: () => (next += 1_024) > 0 });
+    const ask = (request: number): unknown[] => {
+      bench.resyncAnswers.onVouch('n2', [Tag.vouch, request, []]);
+      return [...bench.heard(), next];
+    };
+    expect(ask(4)).toEqual([[Tag.fenced, 4, 1, 1_025], 2_049]);
+    expect(ask(5)).toEqual([[Tag.fenced, 5, 1, 1_025], 2_049]);
+    bench.resyncAnswers.peerDown('n2');
+    expect(ask(1)).toEqual([[Tag.fenced, 1, 1, 2_049], 3_073]);
+  });
+
   it('names partitions when what was undecided there is decided, and no others', () => {
     const bench = new Bench();
     bench.prepare(1, key);

@@ -269,6 +269,15 @@ describe('transaction numbers', () => {
     expect(client.nextNumber()).toBeGreaterThan(drawn.at(-1) as number);
   });
 
+  it('that are under way when all are renewed are good, and the next ones were never granted before', () => {
+    const bench = new Bench();
+    const client = bench.client();
+    const [drawn, horizon] = [client.nextNumber(), bench.commits.nextNumber];
+    bench.commits.renewNumbers();
+    bench.commits.onCommit(client, [Tag.commit, 1, 5_000, drawn, 7, 0, 0, false, bodyOf({}, { [a]: 'x' }), null]);
+    expect([client.take(), bench.commits.pendingCount, client.nextNumber()]).toEqual([[], 1, horizon]);
+  });
+
   it('hold the watermark back until used, and no longer than others need thousands', () => {
     const bench = new Bench();
     const [idle, busy] = [bench.client(), bench.client()];
