@@ -12,6 +12,7 @@ const config = { partitions: 128, healing: { bytesPerSecondMax: 256 * 1_024 }, t
 
 /** `retention`: all is in place, and the groups of before are still needed. `deletion`: they have just ceased to be. */
 type Phase = 'copy' | 'switch' | 'retention' | 'deletion';
+/** Only for a node that the change has to wait for: without any other, it may be over before that one is back. */
 const moving: readonly Phase[] = ['copy', 'switch'];
 
 class Site {
@@ -104,14 +105,15 @@ it('one node becomes three, five, and three without the founder', async () => {
   await site.kill('n4', [...moving, 'retention']);
   await site.inPlace('n1 n2 n3 n4');
   await site.join('n5');
-  await site.kill('bystander', [...moving, 'retention', 'deletion']);
+  await site.kill('bystander', ['switch', 'retention']);
   await site.inPlace('n1 n2 n3 n4 n5');
 
   await db.changeMembers({ drain: ['n1'] });
-  await site.kill('n1', [...moving, 'retention']);
+  await site.kill('n1', ['copy', 'retention']);
   await site.inPlace('n2 n3 n4 n5');
   await db.changeMembers({ drain: ['n4'] });
-  await site.kill('steward', [...moving, 'retention', 'deletion']);
+  await site.kill('n4', ['switch']);
+  await site.kill('steward', ['retention', 'deletion']);
   for (const id of ['n1', 'n4']) {
     expect(await site.machine(id).ended).toMatchObject({ code: 0, stdout: expect.stringContaining('this node is drained') as string });
     await expectTurnedAway(site.machine(id), /was removed from cluster test/);
@@ -138,10 +140,12 @@ it('a machine is replaced, and a dead one removed; neither gets in again', async
 
   await transfers.underDtpAlone(() => dead.kill());
   await db.changeMembers({ dead: ['n2'] });
-  await site.kill('steward', moving);
+  await site.kill('steward', ['switch']);
   await expectTurnedAway(dead, /n2 was removed from cluster test as dead/);
   await site.inPlace('n1 n3 n4');
   await untilView(db, 'n2 is gone', ({ gone }) => gone.length === 1);
+  await site.kill('bystander', ['deletion']);
+  await site.inPlace('n1 n3 n4');
   await expectTurnedAway(dead, /n2 was removed from cluster test in epoch/);
   await expectTurnedAway(await site.empty('n2'), /n2 was removed/);
   await transfers.check(db);
@@ -159,7 +163,6 @@ it('a drain is taken back, and three replicas become five, and three again', asy
 
   await db.changeMembers({ replicas: 5 });
   await site.kill('bystander', moving);
-  await site.kill('steward', ['switch']);
   await site.inPlace(all, 5);
   const two = ['n1', 'n2'].map((id) => site.machine(id));
   await transfers.underDtpAlone(async () => {
