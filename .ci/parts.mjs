@@ -18,7 +18,10 @@ const table = [
     what: 'the benchmarks, and the simulation itself: its commands and its judges',
   },
   { name: 'hunts', pattern: /sim[/]planted/, what: 'planted bugs, which the simulation must catch' },
-  { name: 'orders', pattern: /sim[/]explore/, what: 'every order of events in small cases, and the mistakes that this must find' },
+  {
+    name: 'orders', pattern: /sim[/]explore|test[/]models/,
+    what: 'every order of events in small cases and in the models, and the mistakes that this must find',
+  },
   { name: 'seeds', pattern: /test[/]sim[/]/, what: 'simulated clusters under faults, most from seeds that nobody has run before' },
   { name: 'members', pattern: /(cluster|compat)[/]members/, what: 'real nodes that join, leave, are replaced and are killed' },
   {

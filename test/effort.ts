@@ -21,6 +21,7 @@ const efforts = {
   'deaths of a coordinator': [1, 6],
   // Small cases of which every order is tried.
   'scopes': [17, 21],
+  'large models': [0, 1],
   // Parts of a node.
   'stores under faults': [100, 5_000],
   'ledgers': [3, 500],
