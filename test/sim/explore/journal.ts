@@ -7,7 +7,12 @@ import { commonRecords, type JournalRecord } from '../../../node/store/records.t
 import type { Head } from '../../../node/store/store.ts';
 import type { LedgerStore } from '../../../node/commit/replica/ledger.ts';
 import type { ParticipantStore } from '../../../node/commit/replica/participant.ts';
+import type { Table } from '../../../node/runtime/runtime.ts';
+import { SyncState } from '../../../node/store/sync-state.ts';
 import type { Mistake } from './mistake.ts';
+import { partitions } from './scope.ts';
+
+const emptyTable: Pick<Table, 'get'> = { get: () => undefined };
 
 interface Waiting {
   /** So many records must be durable first. */
@@ -18,12 +23,12 @@ interface Waiting {
 export class MemoryStore implements LedgerStore, ParticipantStore {
   readonly segment = 1;
   readonly full = false;
-  readonly ownIdentity = { current: { rebornAt: 0 } };
-  readonly syncState = { isInSync: () => true };
+  readonly ownIdentity = { isBootstrapping: false, current: { rebornAt: 0 } };
+  readonly syncState = new SyncState(emptyTable as Table, partitions, () => 0);
   readonly admission = { refusal: null, whenAccepting: (action: () => void): void => action() };
   readonly versions = {
     newerThan: (_partition: number, key: Key, seen: Version): Version => {
-      const version = this.#versions.get(key) ?? 0;
+      const version = this.newestOf(key);
       return version > seen ? version : 0;
     },
     tombstones: { collected: (): number => 0 },
@@ -33,6 +38,8 @@ export class MemoryStore implements LedgerStore, ParticipantStore {
   /** What a crash loses, turn by turn. */
   readonly volatile: JournalRecord[][] = [];
   readonly #versions = new Map<Key, Version>();
+  /** What an exchange has brought. It is in no journal, so a crash loses it. */
+  readonly #copies = new Map<Key, Version>();
   readonly #waiting: Waiting[] = [];
   readonly #honest: boolean;
   readonly #writes: Mistake['writes'];
@@ -82,8 +89,8 @@ export class MemoryStore implements LedgerStore, ParticipantStore {
   }
 
   head(key: Key): Head | undefined {
-    const version = this.#versions.get(key);
-    return version === undefined ? undefined : { version, tombstone: false, checksum: 0 };
+    const version = this.newestOf(key);
+    return version === 0 ? undefined : { version, tombstone: false, checksum: 0 };
   }
 
   install(_partition: number, key: Key, version: Version, _value: Value): boolean {
@@ -92,6 +99,15 @@ export class MemoryStore implements LedgerStore, ParticipantStore {
     return true;
   }
 
+  copy(key: Key, version: Version): void {
+    if (version > this.newestOf(key)) this.#copies.set(key, version);
+  }
+
+  newestOf(key: Key): Version {
+    return Math.max(this.versionOf(key), this.#copies.get(key) ?? 0);
+  }
+
+  /** By the journal alone. */
   versionOf(key: Key): Version {
     return this.#versions.get(key) ?? 0;
   }

@@ -9,7 +9,7 @@ import { messageBundles } from '../../../client/wire/bundles.ts';
 import { Tag, Vote, type Message } from '../../../client/wire/messages.ts';
 import { UNDECIDED, type Decision, type TxnId } from '../../../client/wire/transaction.ts';
 import { Loopback, type Outbox } from '../../../node/membership/outbox.ts';
-import type { Topology } from '../../../node/membership/topology.ts';
+import { Topology } from '../../../node/membership/topology.ts';
 import { Kind, type JournalRecord } from '../../../node/store/records.ts';
 import { Batches } from '../../../node/commit/coordinator/batches.ts';
 import { Rounds } from '../../../node/commit/coordinator/rounds.ts';
@@ -19,13 +19,23 @@ import { Ledger } from '../../../node/commit/replica/ledger.ts';
 import type { CommitProtocol } from '../../../node/commit/protocols/protocol.ts';
 import { protocols } from '../../../node/commit/protocols/registry.ts';
 import type { CoordinationRequest } from '../../../node/commit/coordinator/coordination.ts';
+import { diskOf, epochs } from './change.ts';
 import { MemoryStore } from './journal.ts';
 import type { Mistake } from './mistake.ts';
+import { Mover, restoreViews, type Enclosure } from './mover.ts';
 import type { Bodies, Plan, Scope } from './scope.ts';
 
+/** A message as it arrives. */
+export interface Letter {
+  readonly message: Message;
+  readonly incarnation: number;
+  readonly enclosure: Enclosure | null;
+}
+
 export type LifeEvent =
-  | { readonly kind: 'deliver'; readonly from: number; readonly incarnation: number; readonly message: Message }
+  | { readonly kind: 'deliver'; readonly from: number } & Letter
   | { readonly kind: 'flush' }
+  | { readonly kind: 'adopt' }
   | { readonly kind: 'wait' | 'expire' | 'handOver' | 'retry' }
   | { readonly kind: 'start'; readonly batch: number; readonly body: number }
   | { readonly kind: 'recover' | 'ask'; readonly plan: number; readonly incarnation: number }
@@ -55,19 +65,22 @@ const leaps = { wait: timing.prepareTimeoutMs - 1, expire: timing.prepareTimeout
 /** The first moment of the clock's own epoch, so that timestamps count from 1. */
 const wallMs = 1_735_689_600_000;
 
-const diskOf = (node: string): string => `disk of ${node}`;
-
 /** All have met in their first lives. */
 export const firstJournal = ({ nodes }: Scope): JournalRecord[] => nodes.map((node) => [Kind.floor, node, diskOf(node), 1]);
 
-/** A ledger with its store and clock, as a restart makes them of a journal. */
-export function restore(topology: Topology, journal: readonly JournalRecord[], nowMs: () => number, mistake: Mistake | null, hearing: () => Message | null = () => null): { store: MemoryStore; ledger: Ledger; clock: HybridClock } {
+/** A ledger with its store, clock and view, as a restart makes them of a journal. */
+export function restore(
+  { nodes, topologies, change }: Scope, self: string, journal: readonly JournalRecord[], nowMs: () => number, mistake: Mistake | null,
+  hearing: () => Message | null = () => null,
+) {
+  const topology = change === null ? topologies[nodes.indexOf(self)] as Topology : new Topology(change.before, self);
   const store = new MemoryStore(journal, mistake?.hasty !== true, mistake?.writes);
   const clock = new HybridClock({ monotonicMs: nowMs, wallMs: () => wallMs });
   const ledger = new Ledger({ topology, store, clock, nowMs, outcomeRetentionMs: Number.MAX_SAFE_INTEGER });
-  mistake?.spoils?.(ledger, hearing);
-  for (const record of journal) ledger.replay(record);
-  return { store, ledger, clock };
+  const views = change && restoreViews(change, topology, store);
+  mistake?.spoils?.(ledger, hearing, topology);
+  for (const record of journal) if (record[0] !== Kind.view) ledger.replay(record);
+  return { topology, views, store, ledger, clock };
 }
 
 export class Life {
@@ -77,6 +90,7 @@ export class Life {
   readonly ledger: Ledger;
   readonly clock: HybridClock;
   readonly core: CommitCore;
+  readonly mover: Mover | null;
   readonly up = new Set<string>();
   /** The plans that were begun in this life. */
   readonly begun = new Set<number>();
@@ -98,9 +112,9 @@ export class Life {
   #handOvers = 0;
 
   constructor(happening: Happening, self: number, incarnation: number, journal: readonly JournalRecord[]) {
-    const topology = happening.scope.topologies[self] as Topology;
+    const { scope, scope: { nodes, keys, change }, mistake } = happening;
     const nowMs = (): number => this.#nowMs;
-    const { store, ledger, clock } = restore(topology, journal, nowMs, happening.mistake, () => this.#hearing);
+    const { topology, views, store, ledger, clock } = restore(scope, nodes[self] as string, journal, nowMs, mistake, () => this.#hearing);
     this.#happening = happening;
     this.mistake = happening.mistake;
     this.incarnation = incarnation;
@@ -120,6 +134,11 @@ export class Life {
       },
     };
     this.core = new CommitCore(shared);
+    this.mover = change && views && new Mover({ ...shared, change, keys, views, core: this.core });
+    if (this.mover !== null) {
+      const { resync, answers } = this.mover;
+      mistake?.misleads?.({ topology, ledger, resync, answers, syncState: store.syncState, core: this.core });
+    }
     // An outcome that is held back is one that is long on its way, and no round follows for which a timer would matter.
     const peers = { holdOutcomes() {}, releaseOutcomes() {} };
     const rounds = happening.scope.isRound ? new Rounds({ ...shared, peers, crowdMin: 1, after: () => ({ cancel() {} }) }) : undefined;
@@ -138,6 +157,7 @@ export class Life {
     if (event.kind === 'flush') this.store.flush();
     else this.#loopback.during(() => this.#enter(event));
     while (this.#deferred.length > 0) this.#deferred.shift()!();
+    this.mover?.tick();
     this.store.endTurn();
     if (this.#happening.scope.isRound) this.#bundle();
   }
@@ -156,9 +176,14 @@ export class Life {
   }
 
   #enter(event: Exclude<LifeEvent, { kind: 'flush' }>): void {
-    const { nodes } = this.#happening.scope;
+    const { nodes, epoch } = this.#happening.scope;
+    // Nobody works on a transaction whose view he lacks.
+    if (epoch === epochs.after && ['start', 'recover', 'ask'].includes(event.kind)) this.mover?.adopt();
     switch (event.kind) {
+      case 'adopt':
+        return this.mover?.adopt();
       case 'deliver':
+        if (event.enclosure !== null && this.mover?.hear(nodes[event.from] as string, event.message, event.enclosure) === true) return;
         return this.#handle(nodes[event.from] as string, event.incarnation, event.message);
       case 'start':
         if (!this.#happening.scope.isRound) return this.#start(event.batch, event.body);
@@ -170,12 +195,14 @@ export class Life {
         const peer = nodes[event.peer] as string;
         if ((this.ledger.histories.latestOf(peer)?.incarnation ?? 0) < event.incarnation) this.ledger.enterDurably([Kind.floor, peer, diskOf(peer), event.incarnation]);
         this.up.add(peer);
-        return this.core.peerUp(peer);
+        this.core.peerUp(peer);
+        return this.mover?.resync.peerUp(peer);
       }
       case 'down': {
         const peer = nodes[event.peer] as string;
         this.up.delete(peer);
-        return this.core.peerDown(peer);
+        this.core.peerDown(peer);
+        return this.mover?.peerDown(peer);
       }
       case 'marks': {
         const marks = this.core.coordinator.marks(event.lowestPending);
@@ -205,13 +232,13 @@ export class Life {
 
   /** What is added in one turn departs together at its end. */
   #start(batch: number, body: number): void {
-    const { bodies } = this.#happening;
+    const { bodies, scope: { epoch } } = this.#happening;
     const protocolNumber = this.#protocolOf(batch);
     for (const { plan, versions, bytes } of bodies.parts(body)) {
       this.begun.add(plan);
       for (const version of versions) this.clock.observe(version);
       this.#batches.add({
-        number: plan + 1, protocolNumber, protocol: protocols[protocolNumber] as CommitProtocol,
+        number: plan + 1, epoch, protocolNumber, protocol: protocols[protocolNumber] as CommitProtocol,
         bytes, body: this.ledger.parse(bytes), deadlineAtMs: Number.POSITIVE_INFINITY, isAlone: this.#happening.scope.isRound,
         onOutcome: (decision) => void this.facts.push({ plan, decision }),
         onHandedOver: () => {},
@@ -236,7 +263,7 @@ export class Life {
    * wrong about the groups. Of a part but a client asks.
    */
   #recover(plan: number, incarnation: number, isAsked: boolean): void {
-    const { plans, batches } = this.#happening.scope;
+    const { plans, batches, epoch } = this.#happening.scope;
     const { batch } = plans[plan] as Plan;
     const mates = batches[batch] as readonly number[];
     const touchedBy = (some: readonly number[]): number[] => {
@@ -246,7 +273,7 @@ export class Life {
     const isPart = mates.at(-1) !== plan;
     const what = isAsked ? { protocolNumber: null, partitions: touchedBy([plan]).slice(-1) } : isPart ? { protocolNumber: null, partitions: touchedBy([plan]) } : { protocolNumber: this.#protocolOf(batch), partitions: touchedBy(mates) };
     this.askedFor |= 1 << plan;
-    this.core.recovery.start({ id: this.idOf(plan, incarnation), epoch: this.topology.epoch, ...what }, 'explored', (decision) => {
+    this.core.recovery.start({ id: this.idOf(plan, incarnation), epoch, ...what }, 'explored', (decision) => {
       this.askedFor &= ~(1 << plan);
       if (decision !== UNDECIDED) this.facts.push({ plan, decision });
     });

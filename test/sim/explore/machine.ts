@@ -8,15 +8,15 @@
  * began with, event by event.
  */
 import { createHash } from 'node:crypto';
-import { Tag, type Message } from '../../../client/wire/messages.ts';
+import { Tag } from '../../../client/wire/messages.ts';
 import type { JournalRecord } from '../../../node/store/records.ts';
-import { firstJournal, Life, type Fact, type Happening, type LifeEvent } from './life.ts';
+import { firstJournal, Life, type Fact, type Happening, type Letter, type LifeEvent } from './life.ts';
 import { examine, type View } from './snapshot.ts';
 
 /** An event of one node: its kind, a node, a plan or a batch, and a message, a body or an incarnation. */
 export type Event = number;
 
-export const Kind = { deliver: 0, flush: 1, start: 2, wait: 3, expire: 4, handOver: 5, recover: 6, retry: 7, up: 8, down: 9, crash: 10, marks: 11, ask: 12 } as const;
+export const Kind = { deliver: 0, flush: 1, start: 2, wait: 3, expire: 4, handOver: 5, recover: 6, retry: 7, up: 8, down: 9, crash: 10, marks: 11, ask: 12, adopt: 13 } as const;
 export type Kind = (typeof Kind)[keyof typeof Kind];
 
 export const event = (kind: Kind, who = 0, what = 0): Event => kind | (who << 4) | (what << 8);
@@ -47,21 +47,21 @@ interface LocalState {
 
 /** Messages by number: equal ones have the same. */
 export class Messages {
-  readonly #all: { readonly message: Message; readonly incarnation: number }[] = [];
+  readonly #all: Letter[] = [];
   readonly #numbers = new Map<string, number>();
 
   /** Only marks are heard differently from another life of the same sender. */
-  numberOf(message: Message, incarnation: number): number {
+  numberOf({ message, incarnation, enclosure }: Letter): number {
     const heardOf = message[0] === Tag.marks ? incarnation : 0;
-    const name = `${heardOf}${JSON.stringify(message)}`;
+    const name = `${heardOf}${JSON.stringify([message, enclosure])}`;
     const known = this.#numbers.get(name);
     if (known !== undefined) return known;
-    const number = this.#all.push({ message, incarnation: heardOf }) - 1;
+    const number = this.#all.push({ message, incarnation: heardOf, enclosure }) - 1;
     this.#numbers.set(name, number);
     return number;
   }
 
-  get(number: number): { readonly message: Message; readonly incarnation: number } {
+  get(number: number): Letter {
     return this.#all[number]!;
   }
 
@@ -79,7 +79,7 @@ export class Messages {
   }
 
   /** Who is concerned by what others reply, if it is a reply. */
-  audienceOf(number: number): 'coordinator' | 'recoverer' | 'everybody' | 'replica' {
+  audienceOf(number: number): 'coordinator' | 'recoverer' | 'asker' | 'everybody' | 'replica' {
     const { message } = this.#all[number]!;
     switch (message[0]) {
       case Tag.vote:
@@ -91,6 +91,9 @@ export class Messages {
       case Tag.finished:
       case Tag.batched:
         return 'recoverer';
+      case Tag.drained:
+      case Tag.attested:
+        return 'asker';
       case Tag.decide:
         return 'everybody';
       default:
@@ -194,7 +197,9 @@ export class Machine {
     } catch (error) {
       return { next: state, sends: [], facts: [], inward: false, fault: `${life.topology.self}: ${error instanceof Error ? error.message : String(error)}` };
     }
-    const sends = life.said.flatMap(([to, message]) => (to === life.topology.self ? [] : [scope.nodes.indexOf(to), messages.numberOf(message, life.incarnation)]));
+    const numberOf = (message: Letter['message']): number => (
+      messages.numberOf({ message, incarnation: life.incarnation, enclosure: life.mover?.enclosureOf(message) ?? null }));
+    const sends = life.said.flatMap(([to, message]) => (to === life.topology.self ? [] : [scope.nodes.indexOf(to), numberOf(message)]));
     const inward = life.said.some(([to, [tag]]) => to === life.topology.self && tag !== Tag.decided);
     const { facts, hollow } = life;
     const next = this.#enter(life, { state, event: code });
@@ -242,6 +247,8 @@ export class Machine {
         return { kind: 'deliver', from: who, ...this.#options.messages.get(what) };
       case Kind.flush:
         return { kind: 'flush' };
+      case Kind.adopt:
+        return { kind: 'adopt' };
       case Kind.start:
         return { kind: 'start', batch: who, body: what };
       case Kind.wait:

@@ -5,6 +5,20 @@ import type { JournalRecord } from '../../../node/store/records.ts';
 import type { Ledger } from '../../../node/commit/replica/ledger.ts';
 import type { CommitProtocol } from '../../../node/commit/protocols/protocol.ts';
 import { protocols } from '../../../node/commit/protocols/registry.ts';
+import type { CommitCore } from '../../../node/commit/core.ts';
+import type { Topology } from '../../../node/membership/topology.ts';
+import type { ResyncAnswers } from '../../../node/rejoin/resync-answers.ts';
+import type { Resync } from '../../../node/rejoin/resync.ts';
+import type { SyncState } from '../../../node/store/sync-state.ts';
+
+export interface Parts {
+  readonly topology: Topology;
+  readonly syncState: SyncState;
+  readonly ledger: Ledger;
+  readonly core: CommitCore;
+  readonly resync: Resync;
+  readonly answers: ResyncAnswers;
+}
 
 export interface Mistake {
   readonly says: string;
@@ -18,7 +32,9 @@ export interface Mistake {
   /** Everything counts as durable at once. */
   readonly hasty?: boolean;
   /** Makes something wrong with a replica's memory. `hearing`: what it is being told, if it is. */
-  readonly spoils?: (ledger: Ledger, hearing: () => Message | null) => void;
+  readonly spoils?: (ledger: Ledger, hearing: () => Message | null, topology: Topology) => void;
+  /** The same with the other parts, in scopes where a partition moves. */
+  readonly misleads?: (parts: Parts) => void;
   /** What is said instead. */
   readonly utters?: (message: Message) => Message;
 }

@@ -9,6 +9,7 @@ import { dtp as dtpRule } from '../../../node/commit/protocols/dtp.ts';
 import { coordinatorAlone, highestAccepted, type Progress, type Step } from '../../../node/commit/protocols/protocol.ts';
 import { batchMistakes } from './batch-mistakes.ts';
 import type { Mistake } from './mistake.ts';
+import { moveMistakes } from './move-mistakes.ts';
 import { roundMistakes } from './round-mistakes.ts';
 
 const voting = ({ proposed }: Progress): boolean => proposed === UNDECIDED;
@@ -108,6 +109,7 @@ export const mistakes = {
   },
   ...batchMistakes,
   ...roundMistakes,
+  ...moveMistakes,
 } as const satisfies Readonly<Record<string, Mistake>>;
 
 export type MistakeName = keyof typeof mistakes;

@@ -68,6 +68,30 @@ const ofSiblings: readonly Run[] = (['2pc', 'o2pc', '3pc'] as const).flatMap((si
   run('overlap/update', { protocols: [sibling], crashes: 1, delays: 1, promptDisk: true }),
 ]);
 
+const changes = ['replace', 'add', 'remove'];
+
+const ofMoves: readonly Run[] = [
+  ...changes.flatMap((layout) => [
+    run(`${layout}/early`),
+    run(`${layout}/late`),
+    run(`${layout}/early`, { crashes: 1, delays: 0, promptDisk: true }),
+    run(`${layout}/early`, { recoveries: 1, delays: 0, promptDisk: true }),
+  ]),
+  run('pass/early', { crashes: 1, recoveries: 1 }),
+  run('pass/batch', { asks: 1 }),
+  run('pass/round', { crashes: 1 }),
+  run('double/late', { crashes: 1 }),
+  run('double/early', { breaks: 1, marks: 1 }),
+  run('halve/early', { crashes: 1 }),
+  run('add/alone'),
+  run('leave/early', { asks: 1, delays: 0, promptDisk: true }),
+  ...(['2pc', 'o2pc', '3pc'] as const).flatMap((sibling) => [
+    ...changes.map((layout) => run(`${layout}/early`, { protocols: [sibling] })),
+    run('pass/early', { protocols: [sibling], crashes: 1 }),
+    run('leave/early', { protocols: [sibling], crashes: 1, delays: 0, promptDisk: true }),
+  ]),
+];
+
 const pairs = commitProtocols.flatMap((first, i) => commitProtocols.slice(i + 1).map((second) => [first, second] as const));
 
 const ofPairs: readonly Run[] = [
@@ -76,7 +100,7 @@ const ofPairs: readonly Run[] = [
 ];
 
 /** Bounds as wide as a minute or so allows for each. */
-export const program: readonly Run[] = [...ofDtp, ...ofBatches, ...ofRounds, ...ofSiblings, ...ofPairs];
+export const program: readonly Run[] = [...ofDtp, ...ofBatches, ...ofRounds, ...ofSiblings, ...ofPairs, ...ofMoves];
 
 /** For each mistake a search that soon comes to it. */
 export const shows: Readonly<Record<MistakeName, Run>> = {
@@ -109,6 +133,13 @@ export const shows: Readonly<Record<MistakeName, Run>> = {
   'one-acknowledgement-for-all': run('chain/round'),
   'recovered-by-another-part': run('two/clash', { crashes: 1 }),
   'forgotten-with-its-first-part': run('chain/round', { marks: 1 }),
+  'witness-does-not-wait': run('add/early'),
+  'one-witness-is-enough': run('replace/early', { delays: 1, promptDisk: true }),
+  'watermark-stays-behind': run('pass/early'),
+  'vote-in-changed-group': run('add/early'),
+  'recovery-in-present-group': run('pass/early', { crashes: 1 }),
+  'locks-by-present-groups': run('pass/early', { crashes: 1 }),
+  'leaver-is-silent': run('pass/early'),
   'log-is-skipped': run('two/alone', { protocols: ['2pc'], crashes: 1 }),
   'replicas-decide': run('three/alone', { protocols: ['2pc'], crashes: 1, recoveries: 1, delays: 1 }),
   'vote-is-never-forced': run('two/alone', { protocols: ['o2pc'], crashes: 1 }),

@@ -1,6 +1,7 @@
 /** What must be true in every state. */
 import { ABORT, type Decision, type Version } from '../../../client/wire/transaction.ts';
 import type { State } from './action.ts';
+import { epochs, movingPartition } from './change.ts';
 import type { Scope } from './scope.ts';
 import type { View } from './snapshot.ts';
 
@@ -32,7 +33,7 @@ export function faultOfOutcomes(world: Judged, state: State): string | null {
   const { plans } = world.scope;
   for (let plan = 0; plan < plans.length; plan++) {
     if (world.decisionOf(state, plan) <= ABORT) continue;
-    const fault = faultOfReads(world, state, plan) ?? faultOfHolding(world, state, plan);
+    const fault = faultOfReads(world, state, plan) ?? faultOfHolding(world, state, plan) ?? faultOfNewGroup(world, state, plan);
     if (fault !== null) return fault;
   }
   return null;
@@ -80,4 +81,24 @@ function faultOfHolding(world: Judged, state: State, plan: number): string | nul
     return `T${plan + 1} is committed at ${timestamp}, but of ${group.map((node) => nodes[node]).join(', ')} only ${holders.map((node) => nodes[node]).join(', ') || 'none'} would still know after a crash`;
   }
   return null;
+}
+
+/**
+ * A replica is *ignorant* of a commit if it is in sync, and has neither its locks nor its versions and read watermark. No majority of the
+ * new group is, and of what the old group committed nobody is who has gathered evidence: the next move builds on that.
+ */
+function faultOfNewGroup(world: Judged, state: State, plan: number): string | null {
+  const { change, moving, epoch, plans, batches, keys, nodes, topologies } = world.scope;
+  if (change === null) return null;
+  const { reads, writes, batch } = plans[plan]!;
+  const timestamp = world.decisionOf(state, plan);
+  const ignorant = change.group.filter((node) => {
+    const { standing, locked, versions, watermarks } = world.view(state, node);
+    const isInSync = standing === 'before' ? topologies[node]!.isMine(movingPartition) : standing !== 'outOfSync';
+    return isInSync && (locked & (1 << batches[batch]!.at(-1)!)) === 0 && moving.some((at) => (
+      (versions[at]! < timestamp && writes.includes(keys[at]!)) || (watermarks[at]! < timestamp && reads.includes(keys[at]!))));
+  });
+  const isMisled = epoch === epochs.before && ignorant.some((node) => world.view(state, node).standing === 'level');
+  if (!isMisled && 2 * ignorant.length <= change.group.length) return null;
+  return `T${plan + 1} is committed at ${timestamp}; in sync and ignorant of it: ${ignorant.map((node) => nodes[node]).join(', ')}`;
 }

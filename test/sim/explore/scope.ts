@@ -3,6 +3,7 @@ import { encodeBody } from '../../../client/wire/codec.ts';
 import type { Key, Version } from '../../../client/wire/transaction.ts';
 import type { View } from '../../../client/wire/view.ts';
 import { Topology } from '../../../node/membership/topology.ts';
+import { changeOf, epochs, movingPartition, type Change } from './change.ts';
 
 export interface Plan {
   /** The node whose coordinator runs it. Its number there is one more than its place among the plans. */
@@ -21,7 +22,12 @@ export interface Scope {
   readonly keys: readonly Key[];
   /** What to call them. */
   readonly letters: readonly string[];
-  /** For each key, the nodes that keep it. */
+  /** Of the view by which clients send their transactions, and ask for them. */
+  readonly epoch: number;
+  readonly change: Change | null;
+  /** The places among the keys of those whose partition moves. */
+  readonly moving: readonly number[];
+  /** For each key, the nodes that keep it in that view. */
   readonly groups: readonly (readonly number[])[];
   readonly plans: readonly Plan[];
   /** What travels together, plan by plan in ascending order; one alone is a batch of one. In the name of the last a batch is committed. */
@@ -37,6 +43,8 @@ interface Layout {
   /** Which nodes keep x, and which keep y. */
   readonly x: readonly string[];
   readonly y: readonly string[];
+  /** Where the partition of x moves to, if it does; then y lies where x does at first. */
+  readonly to?: readonly string[];
   /** Who coordinates the first and the second transaction. */
   readonly coordinators: readonly [number, number];
 }
@@ -49,6 +57,14 @@ interface Conflict {
   readonly isOfOne?: boolean;
   /** The same, and all leave in one round. */
   readonly isRound?: boolean;
+  /** Where a partition moves, clients have the new view. */
+  readonly isLate?: boolean;
+}
+
+function moving(says: string, from: readonly number[], to: readonly number[]): Layout {
+  const named = (group: readonly number[]): string[] => group.map((node) => `n${node}`);
+  const nodes = Math.max(...from, ...to);
+  return { says, nodes, replicationFactor: from.length, x: named(from), y: named(from), to: named(to), coordinators: [0, 1] };
 }
 
 /** By name: where the keys x and y lie; read watermarks are kept by partition, and theirs are two. */
@@ -59,6 +75,13 @@ export const layouts: Readonly<Record<string, Layout>> = {
   guest: { says: 'one group of three, the first coordinator outside it', nodes: 4, replicationFactor: 3, x: ['n2', 'n3', 'n4'], y: ['n2', 'n3', 'n4'], coordinators: [0, 1] },
   chain: { says: 'two groups of two that share a node', nodes: 3, replicationFactor: 2, x: ['n1', 'n2'], y: ['n2', 'n3'], coordinators: [0, 2] },
   overlap: { says: 'two groups of three that share two nodes', nodes: 4, replicationFactor: 3, x: ['n1', 'n2', 'n3'], y: ['n2', 'n3', 'n4'], coordinators: [0, 3] },
+  pass: moving('the only replica of x is replaced', [1], [2]),
+  double: moving('x gets a second replica', [1], [1, 2]),
+  halve: moving('of two replicas of x the coordinator is removed', [1, 2], [2]),
+  add: moving('x gets a third replica', [1, 2], [1, 2, 3]),
+  remove: moving('of three replicas of x one is removed', [1, 2, 3], [1, 2]),
+  replace: moving('of three replicas of x one is replaced', [1, 2, 3], [1, 2, 4]),
+  leave: moving('of three replicas of x the coordinator is replaced', [1, 2, 3], [2, 3, 4]),
 };
 
 /** By name: what the transactions do to the keys; z lies in the partition of x. */
@@ -75,6 +98,8 @@ export const conflicts: Readonly<Record<string, Conflict>> = {
     transactions: [{ reads: '', writes: 'x', batch: 0 }, { reads: '', writes: 'y', batch: 1 }, { reads: '', writes: 'z', batch: 0 }] },
   company: { says: 'two that travel together, and one that writes what one of them writes', transactions: [{ reads: '', writes: 'x', batch: 0 }, { reads: 'z', writes: 'z', batch: 0 }, { reads: '', writes: 'x', batch: 1 }] },
   convoy: { says: 'two that travel together, and one that reads what one of them writes, and writes what the other one does and a key besides', transactions: [{ reads: 'x', writes: 'x', batch: 0 }, { reads: '', writes: 'z', batch: 0 }, { reads: 'x', writes: 'yz', batch: 1 }] },
+  early: { says: 'one transaction that reads and writes x, sent before x moves', transactions: [{ reads: 'x', writes: 'x' }] },
+  late: { says: 'the same, sent in the new view', isLate: true, transactions: [{ reads: 'x', writes: 'x' }] },
   round: { says: 'two parts of a round, apart', isRound: true, transactions: [{ reads: 'x', writes: 'x' }, { reads: '', writes: 'y' }] },
   wide: {
     says: 'two parts of a round, one of them on both keys', isRound: true,
@@ -86,7 +111,7 @@ export const conflicts: Readonly<Record<string, Conflict>> = {
   },
 };
 
-const partitions = 16;
+export const partitions = 16;
 
 /** `layout/conflict`, as in 'three/update'. Throws RangeError for an unknown one. */
 export function scopeOf(name: string): Scope {
@@ -99,9 +124,11 @@ export function scopeOf(name: string): Scope {
   const members = Array.from({ length: layout.nodes }, (_, i) => ({ id: `n${i + 1}`, url: `ws://127.0.0.1:${7_101 + i}`, weight: 1, zone: null }));
   const view: View = { epoch: 1, cluster: 'explored', partitions, replicationFactor: layout.replicationFactor, members };
   const nodes = members.map(({ id }) => id);
-  const topologies = nodes.map((node) => new Topology(view, node));
+  const change = layout.to === undefined ? null : changeOf(view, layout.x, layout.to);
+  const isLate = change !== null && conflict.isLate === true;
+  const topologies = nodes.map((node) => new Topology(change?.before ?? view, node));
   const topology = topologies[0] as Topology;
-  const x = findKey(topology, (partition) => isKeptBy(topology, partition, layout.x));
+  const x = findKey(topology, (partition) => (change === null ? isKeptBy(topology, partition, layout.x) : partition === movingPartition));
   const y = findKey(topology, (partition) => isKeptBy(topology, partition, layout.y) && partition !== topology.partitionOf(x));
   const z = findKey(topology, (partition, key) => partition === topology.partitionOf(x) && key !== x);
   const keyOf = (letter: string): Key => (letter === 'x' ? x : letter === 'y' ? y : z);
@@ -110,8 +137,10 @@ export function scopeOf(name: string): Scope {
   const batchOf = conflict.transactions.map(({ batch }, i) => batch ?? i);
   const keys = letters.map(keyOf);
   return {
-    name, nodes, topologies, keys, letters, isRound: conflict.isRound === true,
-    groups: keys.map((key) => topology.groupOf(topology.partitionOf(key)).members.map((member) => nodes.indexOf(member))),
+    name, nodes, topologies, keys, letters, isRound: conflict.isRound === true, change, epoch: isLate ? epochs.after : topology.epoch,
+    moving: keys.flatMap((key, at) => (change !== null && topology.partitionOf(key) === movingPartition ? [at] : [])),
+    groups: keys.map(topology.partitionOf).map((partition) => (
+      isLate && partition === movingPartition ? change.group : topology.groupOf(partition).members.map((id) => nodes.indexOf(id)))),
     plans: conflict.transactions.map(({ reads, writes }, i) => {
       const batch = batchOf[i] as number;
       return { coordinator: layout.coordinators[(conflict.isOfOne ?? conflict.isRound) === true ? 0 : batch] as number, batch, reads: [...reads].map(keyOf), writes: [...writes].map(keyOf) };

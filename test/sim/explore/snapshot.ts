@@ -9,8 +9,10 @@ import { UNDECIDED, type Decision, type Version } from '../../../client/wire/tra
 import type { Topology } from '../../../node/membership/topology.ts';
 import { Kind, type JournalRecord } from '../../../node/store/records.ts';
 import type { Ledger } from '../../../node/commit/replica/ledger.ts';
+import { epochs, movingPartition } from './change.ts';
 import type { MemoryStore } from './journal.ts';
 import { restore, type Life } from './life.ts';
+import type { Standing } from './mover.ts';
 import type { Plan, Scope } from './scope.ts';
 
 /** What is true of a life, for the explorer to judge. */
@@ -20,6 +22,9 @@ export interface View {
   readonly outcomes: readonly Decision[];
   /** By key, of those kept here: the version in memory. */
   readonly versions: readonly Version[];
+  /** By key: the read watermark of its partition. */
+  readonly watermarks: readonly number[];
+  readonly standing: Standing;
   /** By key: the version that a restart would find. */
   readonly durableVersions: readonly Version[];
   /** By plan: would a restart find it prepared and undecided, with its locks? */
@@ -66,15 +71,15 @@ function ledgerText({ nodes, keys, plans }: Scope, ledger: Ledger, store: Memory
 const watermarksOf = (scope: Scope, ledger: Ledger, life: Life): number[] => scope.keys.map((key) => ledger.readWatermark(life.topology.partitionOf(key)));
 
 /** As a restart would find it. */
-function restoreDurable(life: Life, durable: readonly JournalRecord[]): { ledger: Ledger; store: MemoryStore; clockLast: number } {
-  const { ledger, store, clock } = restore(life.topology, durable, () => 0, life.mistake);
+function restoreDurable(life: Life, scope: Scope, durable: readonly JournalRecord[]) {
+  const { ledger, store, clock } = restore(scope, life.topology.self, durable, () => 0, life.mistake);
   return { ledger, store, clockLast: clock.last };
 }
 
 /** A life as text and as a view, and what it should not be, whatever the others are. It can't be lived on afterwards, unless nothing waits for its disk. */
 export function examine(life: Life, scope: Scope, keeps: (record: JournalRecord) => boolean): { text: string; view: View; lockFault: string | null; restartFault: string | null } {
   const { ledger, store, core: { coordinator, recovery }, topology } = life;
-  const kept = restoreDurable(life, store.durable.filter(keeps));
+  const kept = restoreDurable(life, scope, store.durable.filter(keeps));
   const running = coordinator.describe();
   const attempts = recovery.describe();
   const now = ledgerText(scope, ledger, store);
@@ -82,7 +87,9 @@ export function examine(life: Life, scope: Scope, keeps: (record: JournalRecord)
   const view: View = {
     incarnation: life.incarnation,
     outcomes: scope.plans.map((plan, i) => outcomeOf(ledger, scope.nodes[plan.coordinator] as string, i + 1)),
-    versions: scope.keys.map((key) => store.versionOf(key)),
+    versions: scope.keys.map((key) => store.newestOf(key)),
+    watermarks: watermarksOf(scope, ledger, life),
+    standing: life.mover?.standing ?? 'unconcerned',
     durableVersions: scope.keys.map((key) => kept.store.versionOf(key)),
     durablyLocked: scope.plans.map(({ batch, coordinator: by }) => [...kept.ledger.undecided].some(({ id }) => scope.plans[id.number - 1]!.batch === batch && id.node === scope.nodes[by])),
     up: scope.nodes.reduce((mask, node, i) => (life.up.has(node) ? mask | (1 << i) : mask), 0),
@@ -95,13 +102,18 @@ export function examine(life: Life, scope: Scope, keeps: (record: JournalRecord)
     recovering: attempts.reduce((mask, { id }) => mask | (1 << (id.number - 1)), life.askedFor),
     idle: life.askedFor === 0 && ledger.undecided.size === 0 && ledger.locks.size === 0 && attempts.length === 0 && running.every(({ phase }) => phase === 'decided'),
   };
-  const restartFault = store.volatile.length === 0 && now !== later ? `${topology.self} would not be the same after a restart: ${now} would be ${later}` : null;
-  // Timestamps are proposed at the beginning of a transaction, and only there.
-  const clockMatters = scope.plans.some(({ coordinator: by }, plan) => scope.nodes[by] === topology.self && !life.begun.has(plan));
+  // A newcomer may gain by a restart: it applies outcomes that it heard before it had the view.
+  const isNewcomer = topology.unsettledMoveOf(movingPartition)?.added === topology.self && scope.epoch === epochs.before;
+  const differs = store.volatile.length === 0 && now !== later && !isNewcomer;
+  const restartFault = differs ? `${topology.self} would not be the same after a restart: ${now} would be ${later}` : null;
+  // Timestamps are proposed at the beginning of a transaction, and told by witnesses.
+  const clockMatters = scope.change !== null
+    || scope.plans.some(({ coordinator: by }, plan) => scope.nodes[by] === topology.self && !life.begun.has(plan));
   const text = [
     life.incarnation, view.up, life.askedFor, clockMatters ? life.clock.last : '', watermarksOf(scope, ledger, life).join(), now, JSON.stringify(running.sort((a, b) => a.number - b.number).map(essence)),
     JSON.stringify(attempts.map((attempt) => ({ ...attempt, witnesses: attempt.witnesses.sort((a, b) => (a.node < b.node ? -1 : 1)) })).sort((a, b) => a.id.number - b.id.number)),
     clockMatters ? kept.clockLast : '', watermarksOf(scope, kept.ledger, life).join(), later, JSON.stringify(store.volatile),
+    life.mover?.describe(),
   ].join('\n');
   const lockFault = lockFaultOf(scope, ledger, topology);
   return { text: store.volatile.length === 0 ? text : `${text}\n${whatWaits(life)}`, view, lockFault, restartFault };
@@ -124,7 +136,7 @@ function whatWaits(life: Life): string {
     while (life.store.volatile.length > 0) {
       life.said = [];
       life.handle({ kind: 'flush' });
-      turns.push(JSON.stringify(life.said));
+      turns.push(JSON.stringify([life.said, life.mover?.describe()]));
     }
   } catch (error) {
     // Its time to fail will come, if it comes to this.
@@ -142,7 +154,7 @@ function outcomeOf(ledger: Ledger, node: string, number: number): Decision {
 }
 
 /** A key is locked exactly while somebody prepared here and undecided wants it. */
-function lockFaultOf({ keys, plans, batches }: Scope, ledger: Ledger, topology: Topology): string | null {
+function lockFaultOf({ keys, plans, batches, epoch }: Scope, ledger: Ledger, topology: Topology): string | null {
   const prepared = [...ledger.undecided].flatMap(({ id }) => batches[plans[id.number - 1]!.batch]!.map((plan) => ({ id, plan: plans[plan] as Plan })));
   for (const { id } of prepared) if (ledger.find(id)?.outcome !== UNDECIDED) return `${id.node}:${id.incarnation}:${id.number} is decided and counts as undecided`;
   for (const key of keys) {
@@ -150,7 +162,7 @@ function lockFaultOf({ keys, plans, batches }: Scope, ledger: Ledger, topology: 
     const reader = prepared.find(({ plan }) => plan.reads.includes(key));
     const holder = ledger.locks.holderOf(key, true);
     if (holder !== null && writer === undefined && reader === undefined) return `${key} is locked by ${holder.id.node}:${holder.id.number}, which is not prepared and undecided here`;
-    if (holder === null && (writer ?? reader) !== undefined && topology.isMine(topology.partitionOf(key))) return `${key} is not locked, though ${(writer ?? reader)!.id.node}:${(writer ?? reader)!.id.number} is prepared and undecided here`;
+    if (holder === null && (writer ?? reader) !== undefined && topology.at(epoch).isMine(topology.partitionOf(key))) return `${key} is not locked, though ${(writer ?? reader)!.id.node}:${(writer ?? reader)!.id.number} is prepared and undecided here`;
   }
   return null;
 }

@@ -8,6 +8,7 @@ import type { World } from './world.ts';
 const names: Readonly<Partial<Record<Act, string>>> = {
   [Act.flush]: 'flushes its journal', [Act.wait]: 'has waited for the last votes', [Act.expire]: 'has waited for votes long enough', [Act.handOver]: 'has waited for its proposal long enough',
   [Act.retry]: 'begins its recoveries again', [Act.crash]: 'crashes and starts again', [Act.marks]: 'tells what may be forgotten',
+  [Act.adopt]: 'adopts the new view',
 };
 
 /** The actions in words, numbered. They must be possible one after another. From `chosen` on nothing more goes wrong. */
@@ -44,8 +45,9 @@ function line(world: World, state: State, code: Action): string {
       const item = world.queues.head(state[world.queueOf(from, to)]!);
       if (item === closed) return `${nodes[to]} notices that its session with ${nodes[from]} is closed`;
       if (item === welcome) return `${nodes[to]} has a new session with ${nodes[from]}`;
-      const [tag, ...fields] = world.messages.get(item - messageItems).message;
-      return `${nodes[to]} hears ${tagNames.get(tag)} of ${nodes[from]}: ${JSON.stringify(fields)}`;
+      const { message: [tag, ...fields], enclosure } = world.messages.get(item - messageItems);
+      const adopts = enclosure !== null && world.view(state, to).standing === 'before' ? 'adopts the new view and ' : '';
+      return `${nodes[to]} ${adopts}hears ${tagNames.get(tag)} of ${nodes[from]}: ${JSON.stringify(fields)}`;
     }
     case Act.connect:
     case Act.break: {

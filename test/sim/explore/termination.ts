@@ -60,6 +60,7 @@ export class Termination {
     const world = this.#world;
     const actions: Action[] = [];
     world.ordinaryActions(state, actions);
+    world.adoptions(state, actions);
     const ordinary = actions.find((code) => actOf(code) !== Act.start);
     if (ordinary !== undefined) return ordinary;
     const timers: Action[] = [];
@@ -82,7 +83,11 @@ export class Termination {
 
   #waiting(state: State): string {
     const { nodes, plans } = this.#world.scope;
-    const waiting = nodes.flatMap((node, i) => (this.#world.view(state, i).idle ? [] : [node]));
+    const waiting = nodes.flatMap((node, i) => {
+      const { idle, standing } = this.#world.view(state, i);
+      if (standing === 'outOfSync' || standing === 'unlevel') return [`${node} for evidence`];
+      return idle ? [] : [node];
+    });
     const isUndecided = (plan: number): boolean => this.#world.decisionOf(state, plan) === UNDECIDED && this.#world.isBegun(state, plan);
     const undecided = plans.flatMap((_plan, i) => (isUndecided(i) ? [`T${i + 1}`] : []));
     return waiting.length === 0 ? '' : `${waiting.join(', ')}${undecided.length > 0 ? `; ${undecided.join(', ')} undecided` : ''}`;

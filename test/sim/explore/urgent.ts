@@ -31,18 +31,24 @@ export function urgentAction(world: World, state: State, promptDisk: boolean): A
     const isCounted = isSafe && world.messages.tagOf(number) === Tag.decided;
     if (!isCounted && !isForGoodIfIdle(world, state, to, number)) continue;
     const { next, sends, facts, fault } = world.machines[to]!.step(state[to]!, event(Kind.deliver, from, number));
-    if (fault === null && (isCounted || next === state[to]) && sends.length === 0 && facts.length === 0) return action(Act.deliver, link);
+    if (fault === null && keepsStanding(world, state, to, next) && (isCounted || next === state[to]) && sends.length + facts.length === 0) {
+      return action(Act.deliver, link);
+    }
   }
   const mayCrash = world.left(state, 'crashes') > 0;
   for (let node = 0; node < world.machines.length; node++) {
     const { hasVolatile, flushForgets } = world.view(state, node);
     if (mayCrash || !hasVolatile || flushForgets) continue;
-    const { sends, inward, fault } = world.machines[node]!.step(state[node]!, event(Kind.flush));
-    if (fault !== null || inward) continue;
+    const { next, sends, inward, fault } = world.machines[node]!.step(state[node]!, event(Kind.flush));
+    if (fault !== null || inward || !keepsStanding(world, state, node, next)) continue;
     if (promptDisk || (isSafe && sends.every((item, i) => i % 2 === 0 || world.messages.tagOf(item) === Tag.decided))) return action(Act.flush, node);
   }
   return null;
 }
+
+/** When a node adopts a view, or comes in sync, shows in its votes. */
+const keepsStanding = (world: World, state: State, node: number, next: number): boolean => (
+  world.machines[node]!.view(next).standing === world.view(state, node).standing);
 
 /**
  * If hearing this message now changes nothing, is that so for ever? Replies to a coordinator: yes. Replies to a recoverer: unless it
@@ -52,6 +58,7 @@ function isForGoodIfIdle(world: World, state: State, to: number, number: number)
   const { voting, proposing, recovering } = world.view(state, to);
   switch (world.messages.audienceOf(number)) {
     case 'coordinator':
+    case 'asker':
       return true;
     case 'recoverer':
       return world.left(state, 'recoveries') === 0 && world.left(state, 'asks') === 0 && voting === 0 && proposing === 0 && (recovering & matesOf(world, world.messages.planOf(number))) === 0;

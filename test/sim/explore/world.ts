@@ -138,11 +138,16 @@ export class World implements Judged {
 
   /** What is bounded. */
   faultActions(state: State, into: Action[]): void {
+    this.adoptions(state, into);
     if (this.left(state, 'recoveries') > 0) this.recoveryActions(state, into);
     if (this.left(state, 'asks') > 0) this.#recoverings(state, Act.ask, into);
     if (this.left(state, 'crashes') > 0) for (let node = 0; node < this.#nodeCount; node++) into.push(action(Act.crash, node));
     if (this.left(state, 'breaks') > 0) for (let pair = 0; pair < this.pairs.length; pair++) if (this.#isConnected(state, pair)) into.push(action(Act.break, pair));
     if (this.left(state, 'marks') > 0) for (const { coordinator } of this.scope.plans) into.push(action(Act.marks, coordinator));
+  }
+
+  adoptions(state: State, into: Action[]): void {
+    for (let node = 0; node < this.#nodeCount; node++) if (this.view(state, node).standing === 'before') into.push(action(Act.adopt, node));
   }
 
   recoveryActions(state: State, into: Action[]): void {
@@ -174,6 +179,8 @@ export class World implements Judged {
         return this.#deliver(next, a);
       case Act.flush:
         return this.#step(next, a, event(Kind.flush));
+      case Act.adopt:
+        return this.#step(next, a, event(Kind.adopt));
       case Act.start:
         return this.#start(next, a, secondOf(code));
       case Act.connect:

@@ -1,0 +1,162 @@
+/**
+ * What a life has besides its commit core where a partition moves: the real adoption of views, and both sides of a resync.
+ *
+ * Two things travel with messages instead of by themselves. The notice of a view comes with whatever its sender says next; that it comes
+ * sooner is the same as an adoption out of the blue, which is tried everywhere. And the exchange is one step: it brings what the witness
+ * had when it said `drained`, the least that a real one can bring.
+ */
+import { Tag, type Drained, type Message, type Vouch } from '../../../client/wire/messages.ts';
+import type { Key, Version } from '../../../client/wire/transaction.ts';
+import type { HybridClock } from '../../../node/commit/clock.ts';
+import type { CommitCore } from '../../../node/commit/core.ts';
+import type { Ledger } from '../../../node/commit/replica/ledger.ts';
+import type { Outbox } from '../../../node/membership/outbox.ts';
+import type { Topology } from '../../../node/membership/topology.ts';
+import { ViewAdoption, type ViewAdoptionOptions } from '../../../node/moves/views.ts';
+import { ResyncAnswers } from '../../../node/rejoin/resync-answers.ts';
+import { Resync } from '../../../node/rejoin/resync.ts';
+import { Kind, type JournalRecord } from '../../../node/store/records.ts';
+import { diskOf, epochs, movingPartition, type Change } from './change.ts';
+import type { MemoryStore } from './journal.ts';
+
+/** What comes with a message of a node that has the new view. */
+export interface Enclosure {
+  readonly rows: readonly (readonly [Key, Version])[];
+}
+
+/** Of a node towards the partition that moves. `level`: it has gathered its evidence. */
+export type Standing = 'before' | 'outOfSync' | 'unlevel' | 'level' | 'unconcerned';
+
+export interface MoverOptions {
+  readonly change: Change;
+  readonly keys: readonly Key[];
+  readonly views: ViewAdoption;
+  readonly topology: Topology;
+  readonly store: MemoryStore;
+  readonly ledger: Ledger;
+  readonly clock: HybridClock;
+  readonly core: CommitCore;
+  readonly outbox: Outbox;
+  readonly during: (work: () => void) => void;
+  readonly incarnation: number;
+}
+
+/** A restart finds the view in the table, so it has that before it replays the votes of earlier ones. */
+export function restoreViews({ records: [stored] }: Change, topology: Topology, memory: MemoryStore): ViewAdoption {
+  const { syncState, ownIdentity } = memory;
+  const append = (record: JournalRecord): void => memory.append(record);
+  const store = { syncState, ownIdentity, append, storeId: diskOf(topology.self), view: { keep() {} } };
+  const views = new ViewAdoption({
+    topology, stored, store: store as unknown as ViewAdoptionOptions['store'], nowMs: () => 0, outcomeRetentionMs: Number.MAX_SAFE_INTEGER,
+  });
+  for (const record of memory.durable) if (record[0] === Kind.view) views.replay(record);
+  return views;
+}
+
+export class Mover {
+  readonly resync: Resync;
+  readonly answers: ResyncAnswers;
+  readonly #options: MoverOptions;
+  /** The states of these two follow from what was said. By peer: the last word to it in this session, as asker and as witness. */
+  readonly #asked = new Map<string, Tag>();
+  readonly #answered = new Map<string, 'waiting' | 'drained'>();
+  /** What outlasts a session: whose `vouch` waits for the disk, and what witnesses have said. */
+  readonly #waiting: string[] = [];
+  readonly #evidence = new Map<string, 'answered' | 'attested'>();
+  /** A session has one request, which travels as number 0: its own number only tells in which order sessions were opened. */
+  readonly #requests = new Map<string, number>();
+
+  constructor(options: MoverOptions) {
+    this.#options = options;
+    const outbox: Outbox = { isUp: (peer) => options.outbox.isUp(peer), send: (to, message) => this.#send(to, message) };
+    this.answers = new ResyncAnswers({ ...options, outbox, nextNumber: () => 0 });
+    this.resync = new Resync({ ...options, outbox, exchangeSoon: () => 0, outOfSync: (partition) => this.answers.outOfSync(partition) });
+    const adopted = (): void => [this.answers, this.resync, options.core].forEach((part) => part.viewChanged());
+    options.views.reportTo({ tellPeers() {}, mayAdopt: () => true, adopted });
+  }
+
+  #send(to: string, message: Message): boolean {
+    const { outbox } = this.#options;
+    if (message[0] === Tag.drained) this.#answered.set(to, message[2].length === 0 ? 'waiting' : 'drained');
+    if (message[0] !== Tag.vouch && message[0] !== Tag.attest) return this.#isIdle(message) || outbox.send(to, message);
+    if (message[0] === Tag.vouch && this.#asked.has(to)) throw new Error(`${to} is asked for evidence twice in one session`);
+    this.#asked.set(to, message[0]);
+    this.#requests.set(to, message[1]);
+    return outbox.send(to, [message[0], 0, message[2]]);
+  }
+
+  /** Left out: memory horizons, for nobody has lost a disk; and bare answers in a group of odd size, whose witnesses are a majority. */
+  #isIdle(message: Message): boolean {
+    const isOdd = this.#options.topology.at(epochs.before).groupOf(movingPartition).members.length % 2 === 1;
+    return message[0] === Tag.fenced || (message[0] === Tag.drained && message[2].length === 0 && isOdd);
+  }
+
+  get standing(): Standing {
+    const { topology, store } = this.#options;
+    const move = topology.unsettledMoveOf(movingPartition);
+    if (move === undefined) return 'before';
+    if (!store.syncState.isInSync(movingPartition)) return 'outOfSync';
+    if (this.resync.lacksEvidence(movingPartition)) return 'unlevel';
+    return topology.isMine(movingPartition) && (move.added ?? topology.self) === topology.self ? 'level' : 'unconcerned';
+  }
+
+  describe(): string {
+    const { store, keys } = this.#options;
+    const asking = this.standing === 'level' ? [] : [...this.#asked, ...this.#evidence].sort();
+    const answering = [this.#waiting.toSorted(), [...this.#answered].sort()];
+    return JSON.stringify([this.standing, asking, answering, keys.map((key) => store.newestOf(key))]);
+  }
+
+  adopt(): void {
+    const { views, change: { records: [, [, version, bytes]] } } = this.#options;
+    views.learn(version, bytes);
+  }
+
+  enclosureOf(message: Message): Enclosure | null {
+    const { topology, store, keys } = this.#options;
+    if (topology.epoch !== epochs.after) return null;
+    const drained = message[0] === Tag.drained ? keys.filter((key) => message[2].includes(topology.partitionOf(key))) : [];
+    return { rows: drained.map((key) => [key, store.newestOf(key)]) };
+  }
+
+  /** False if the message is for the commit core. */
+  hear(from: string, message: Message, { rows }: Enclosure): boolean {
+    const request = this.#requests.get(from) ?? 0;
+    this.adopt();
+    if (message[0] === Tag.vouch) this.#onVouch(from, message);
+    else if (message[0] === Tag.attest) this.answers.onAttest(from, message);
+    else if (message[0] === Tag.drained) this.#exchange(from, [Tag.drained, request, message[2], message[3]], rows);
+    else if (message[0] === Tag.attested) this.resync.onAttested(from, [Tag.attested, request, message[2]]);
+    else return false;
+    if (message[0] === Tag.drained && message[2].length === 0 && !this.#evidence.has(from)) this.#evidence.set(from, 'answered');
+    if (message[0] === Tag.attested) this.#evidence.set(from, 'attested');
+    return true;
+  }
+
+  #onVouch(from: string, message: Vouch): void {
+    this.answers.onVouch(from, message);
+    this.#waiting.push(from);
+    this.#options.store.whenDurable(() => this.#waiting.shift());
+  }
+
+  #exchange(from: string, message: Drained, rows: Enclosure['rows']): void {
+    this.resync.onDrained(from, message);
+    for (const partition of this.resync.nextErrand()?.partitions ?? []) {
+      for (const [key, version] of rows) this.#options.store.copy(key, version);
+      this.resync.passed(from, partition, 1);
+    }
+  }
+
+  peerDown(peer: string): void {
+    this.resync.peerDown(peer);
+    this.answers.peerDown(peer);
+    this.#asked.delete(peer);
+    this.#answered.delete(peer);
+  }
+
+  /** After every event: to speak later is to be heard later. */
+  tick(): void {
+    this.answers.tick();
+    this.resync.tick();
+  }
+}
