@@ -99,7 +99,7 @@ export const movingBugs: readonly PlantedBug[] = [
     }],
   },
   {
-    name: 'foreign-disk-taken-for-own', seed: 247, releases: 'present', faults: ['membership', 'lost-disk'],
+    name: 'foreign-disk-taken-for-own', seed: 247, releases: 'present', faults: ['membership', 'lost-disk', 'isolate'],
     wrong: 'A node with an empty disk takes itself for one that joins, though the view names another disk.',
     patches: [{
       module: 'node/rejoin/bootstrap.ts', find: '$member.disk === $store.storeId && $keepsNothing', replace: '$member.disk !== null',
@@ -144,7 +144,7 @@ export const movingBugs: readonly PlantedBug[] = [
     }],
   },
   {
-    name: 'locks-restored-by-present-groups', seed: 1, releases: 'present', faults: ['membership', 'crash-at-move'],
+    name: 'locks-restored-by-present-groups', seed: 883, releases: 'present', faults: ['membership', 'crash-at-move'],
     wrong: 'After a restart, a vote has the locks of the partitions that the node keeps now.',
     patches: [{ module: ledger, find: 'this.$topology.at($txn.epoch)', replace: 'this.$topology.present' }],
   },

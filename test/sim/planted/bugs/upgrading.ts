@@ -33,7 +33,7 @@ export const upgradingBugs: readonly PlantedBug[] = [
     patches: [{ module: levels, find: 'this.$raise($level, this.$listener?.hold($from))', replace: 'this.$raise($level)' }],
   },
   {
-    name: 'level-rises-past-who-went-back', seed: 7607, releases: 'both',
+    name: 'level-rises-past-who-went-back', seed: 1, releases: 'both', faults: ['exchange', 'exchange-killed'],
     wrong: 'A member that was met with an older program again no longer holds the level back.',
     patches: [{
       module: levels, find: 'if ($level <= this.current) this.$next = null; else if (this.$next?.level !== $level) $set;',
@@ -46,7 +46,7 @@ export const upgradingBugs: readonly PlantedBug[] = [
     patches: [{ module: levels, find: 'Math.min($known, ...$others)', replace: 'Math.max(...$others, 1)' }],
   },
   {
-    name: 'old-programs-not-refused', seed: 6087, releases: 'both',
+    name: 'old-programs-not-refused', seed: 1, releases: 'both', faults: ['exchange-killed', 'lost-disk'],
     wrong: 'Members whose programs know less than the cluster’s level are spoken with as before.',
     patches: [{ module: levels, find: 'if ($known >= this.current) return null;', replace: 'if ($known > 0) return null;' }],
   },
