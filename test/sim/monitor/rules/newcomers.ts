@@ -5,10 +5,12 @@
  * - A new replica neither votes, answers nor attests before it has evidence from the group before.
  * - A move is settled only when the new replica has it on its disk; after a removal, when all who stay have it, counting themselves.
  * - Who loses its data before the move is settled needs evidence from both groups.
+ * - Who starts in a view that names another disk of it knows that it has lost its data.
  */
 import { fieldsOf, type Fields } from '../../../../client/wire/fields.ts';
 import type { FullView } from '../../../../client/wire/full-view.ts';
-import { Tag, Vote, type ReportMessage } from '../../../../client/wire/messages.ts';
+import { namesInHello } from '../../../../client/wire/greeting.ts';
+import { Tag, Vote, type Hello, type ReportMessage } from '../../../../client/wire/messages.ts';
 import type { Key } from '../../../../client/wire/transaction.ts';
 import { getOrAdd } from '../get-or-add.ts';
 import { keysOf, type History } from '../history.ts';
@@ -32,6 +34,8 @@ export class NewcomersHaveEvidence implements Rule {
   readonly #questions = new Map<string, number>();
   /** By node and partition. */
   readonly #attestations = new Map<string, Attestation[]>();
+  /** Processes that have sent anything. */
+  readonly #started = new Set<string>();
 
   constructor(findings: Findings, history: History) {
     this.#findings = findings;
@@ -42,6 +46,8 @@ export class NewcomersHaveEvidence implements Rule {
   sent(observed: Observed): void {
     const { atMs, from, to, process, message } = observed;
     const { views, answered } = this.#history;
+    if (message[0] === Tag.hello && !this.#started.has(process)) this.#checkDisk(from, message);
+    this.#started.add(process);
     if (views.newest === null) return;
     switch (message[0]) {
       case Tag.vouch:
@@ -69,6 +75,14 @@ export class NewcomersHaveEvidence implements Rule {
         return;
       default:
     }
+  }
+
+  #checkDisk(node: string, hello: Hello): void {
+    const { storeId, rebornAt } = fieldsOf(hello);
+    const epoch = (namesInHello(hello).view as Partial<FullView> | undefined)?.epoch ?? 1;
+    const disk = this.#history.views.at(epoch)?.members.find(({ id }) => id === node)?.disk ?? storeId;
+    if (disk === storeId || rebornAt > 0) return;
+    this.#findings.check(() => this.#findings.violation(`${node} knows of no loss, and its view of epoch ${epoch} names another disk`));
   }
 
   #speaksOf(node: string, keys: readonly Key[], epoch: number, what: string): void {

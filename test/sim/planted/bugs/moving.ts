@@ -99,7 +99,7 @@ export const movingBugs: readonly PlantedBug[] = [
     }],
   },
   {
-    name: 'foreign-disk-taken-for-own', seed: 247, releases: 'present', faults: ['membership', 'lost-disk', 'isolate'],
+    name: 'foreign-disk-taken-for-own', seed: 247, releases: 'present', faults: ['membership', 'lost-disk'],
     wrong: 'A node with an empty disk takes itself for one that joins, though the view names another disk.',
     patches: [{
       module: 'node/rejoin/bootstrap.ts', find: '$member.disk === $store.storeId && $keepsNothing', replace: '$member.disk !== null',
