@@ -7,10 +7,10 @@ const orders = {
   drain: 'drain a node',
   replace: 'give a node another address',
   replicas: 'change the number of replicas',
+  abort: 'take back the change that is under way',
   weight: 'change a weight',
   zones: 'change the zones',
   placement: 'change the placement',
-  abort: 'take back the change that is under way',
   'replace-empty': 'give another address and an empty disk to',
   dead: 'remove as dead',
 } as const;
