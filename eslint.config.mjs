@@ -91,7 +91,10 @@ export default defineConfig(
     ignores: doors,
     rules: {
       'no-restricted-globals': ['error', ...worldlyGlobals.map((name) => ({ name, message: `It is global; ${handedIn}.` }))],
-      'no-restricted-imports': ['error', { patterns: [{ regex: worldlyModules, message: `It opens the world; ${handedIn}.` }] }],
+      // A digest is the same in every run.
+      'no-restricted-imports': [
+        'error', { patterns: [{ regex: worldlyModules, allowImportNames: ['hash'], message: `It opens the world; ${handedIn}.` }] },
+      ],
       'no-restricted-properties': ['error', ...worldlyProperties],
       'no-restricted-syntax': ['error', ...worldlySyntax],
     },
