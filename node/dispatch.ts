@@ -197,6 +197,7 @@ export class Dispatch implements PeerListener {
   /** The topology has adopted another view. */
   viewChanged(): void {
     const { bootstrap, guest, exchange, reads, resyncAnswers, resync, commits, peers, core, collection, scrub, leftovers } = this.#parts;
+    this.#parts.levels.viewChanged();
     bootstrap.lookAtView();
     const parts = [guest, reads, resyncAnswers, resync, exchange, commits, peers, core, collection, scrub, leftovers];
     for (const part of parts) part.viewChanged();

@@ -1,5 +1,5 @@
 /**
- * Who dials whom. Of each pair of nodes the one whose id sorts first keeps a link, to the address of its configuration, or else of the view.
+ * Who dials whom. Of each pair the one whose id sorts first keeps a link, to the address of its configuration, or else of the view.
  *
  * Once members have changed that is not enough: the other one may be at an address that this one does not know, or be unknown to it. So a
  * node that lacks a session also *knocks*, once a second, wherever no link tries. A node that nobody dials finds out by that why not.

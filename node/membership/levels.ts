@@ -114,6 +114,11 @@ export class Levels {
     else this.#raise(this.#next.level, done);
   }
 
+  /** Who held it back may be gone, and who joins may know less. */
+  viewChanged(): void {
+    this.#consider();
+  }
+
   tick(): void {
     if (this.#isDeaf) this.#listener?.judgeAgain();
     if (this.#next !== null && this.#next.level > this.#begun && this.#risesInMs === 0) this.#raise(this.#next.level);

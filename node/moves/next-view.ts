@@ -164,5 +164,6 @@ function cleanedUp(view: FullView, reports: Reports, isWritten: boolean): FullVi
 
 /** Is there nothing left to do in this view, as long as no member has another disk or address? */
 export function isAtRest({ change, moves, members, gone, needed }: FullView): boolean {
-  return change === null && moves.length === 0 && members.every(({ state }) => state === 'in') && gone.every(({ epoch }) => epoch <= needed);
+  if (change !== null || moves.length > 0) return false;
+  return members.every(({ state }) => state === 'in') && gone.every(({ epoch }) => epoch <= needed);
 }
