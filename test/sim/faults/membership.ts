@@ -8,9 +8,9 @@ const orders = {
   replace: 'give a node another address',
   replicas: 'change the number of replicas',
   abort: 'take back the change that is under way',
+  placement: 'change the placement',
   weight: 'change a weight',
   zones: 'change the zones',
-  placement: 'change the placement',
   'replace-empty': 'give another address and an empty disk to',
   dead: 'remove as dead',
 } as const;

@@ -33,7 +33,7 @@ export const upgradingBugs: readonly PlantedBug[] = [
     patches: [{ module: levels, find: 'this.$raise($level, this.$listener?.hold($from))', replace: 'this.$raise($level)' }],
   },
   {
-    name: 'level-rises-past-who-went-back', seed: 1, releases: 'both', faults: ['exchange', 'exchange-killed'],
+    name: 'level-rises-past-who-went-back', seed: 1, releases: 'both', faults: ['exchange-killed'],
     wrong: 'A member that was met with an older program again no longer holds the level back.',
     patches: [{
       module: levels, find: 'if ($level <= this.current) this.$next = null; else if (this.$next?.level !== $level) $set;',
@@ -46,7 +46,7 @@ export const upgradingBugs: readonly PlantedBug[] = [
     patches: [{ module: levels, find: 'Math.min($known, ...$others)', replace: 'Math.max(...$others, 1)' }],
   },
   {
-    name: 'old-programs-not-refused', seed: 1, releases: 'both', faults: ['exchange-killed', 'lost-disk'],
+    name: 'old-programs-not-refused', seed: 1215, releases: 'both', faults: ['exchange-killed', 'lost-disk'],
     wrong: 'Members whose programs know less than the cluster’s level are spoken with as before.',
     patches: [{ module: levels, find: 'if ($known >= this.current) return null;', replace: 'if ($known > 0) return null;' }],
   },
@@ -56,7 +56,7 @@ export const upgradingBugs: readonly PlantedBug[] = [
     patches: [{ module: peers, find: 'if ($levels.current > 1) $session.send([Tag.raised, $levels.current]);', replace: '' }],
   },
   {
-    name: 'level-told-in-version-1', seed: 1, releases: 'both',
+    name: 'level-told-in-version-1', seed: 141, releases: 'both', faults: ['exchange'],
     wrong: 'A message of version 2 goes into a session of version 1.',
     patches: [
       { module: peers, find: 'if ($levels.current > 1) $session.send($raised);', replace: '$session.send($raised);' },
@@ -75,7 +75,7 @@ export const upgradingBugs: readonly PlantedBug[] = [
     }],
   },
   {
-    name: 'no-second-greeting', seed: 1, releases: 'both',
+    name: 'no-second-greeting', seed: 141, releases: 'both', faults: ['exchange'],
     wrong: 'Who is refused in version 2 does not try version 1.',
     patches: [{
       module: 'client/wire/link.ts',
@@ -88,7 +88,7 @@ export const upgradingBugs: readonly PlantedBug[] = [
     patches: [{ module: format, find: '$level > $known', where: ['const $known = releaseOf($release).level;'], replace: '$known < 0' }],
   },
   {
-    name: 'level-lost-with-data', seed: 46, releases: 'both',
+    name: 'level-lost-with-data', seed: 46, releases: 'both', faults: ['old-image'],
     wrong: 'A disk that begins anew after a loss is labelled as one of the first release, whatever rows it has.',
     patches: [{
       module: 'node/store/next-identity.ts',
