@@ -14,7 +14,9 @@ export const movingBugs: readonly PlantedBug[] = [
   {
     name: 'newcomer-in-sync-at-once', seed: 1, releases: 'present', faults: ['membership'],
     wrong: 'A new replica takes the copy that it made as a guest for complete.',
-    patches: [{ module: views, find: '$store.syncState.markArriving($partition, $isNow)', replace: '$store.syncState.markInSync($partition)' }],
+    patches: [{
+      module: views, find: '$store.syncState.markArriving($partition, $isNow)', replace: '$store.syncState.markInSync($partition)',
+    }],
   },
   {
     name: 'newcomer-votes', seed: 1, releases: 'present', faults: ['membership'],

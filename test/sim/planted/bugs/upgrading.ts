@@ -33,7 +33,7 @@ export const upgradingBugs: readonly PlantedBug[] = [
     patches: [{ module: levels, find: 'this.$raise($level, this.$listener?.hold($from))', replace: 'this.$raise($level)' }],
   },
   {
-    name: 'level-rises-past-who-went-back', seed: 1, releases: 'both', faults: ['exchange-killed'],
+    name: 'level-rises-past-who-went-back', seed: 287, releases: 'both', faults: ['exchange-killed'],
     wrong: 'A member that was met with an older program again no longer holds the level back.',
     patches: [{
       module: levels, find: 'if ($level <= this.current) this.$next = null; else if (this.$next?.level !== $level) $set;',
