@@ -57,8 +57,11 @@ class Site {
   /** In each phase kills a node, by its id or its role, and gives its command again. */
   async kill(who: string, phases: readonly Phase[]): Promise<void> {
     for (const phase of phases) {
+      const choose = async (): Promise<string> => (who === 'steward' || who === 'bystander' ? this.#oneWho(who === 'steward') : who);
+      // After the last step nobody steers any more.
+      const chosen = phase === 'deletion' ? await choose() : null;
       await this.#untilIn(phase);
-      const victim = this.machine(who === 'steward' || who === 'bystander' ? await this.#oneWho(who === 'steward') : who);
+      const victim = this.machine(chosen ?? await choose());
       await victim.kill();
       console.info(`${new Date().toISOString()} killed in phase ${phase}: ${who}${who === victim.id ? '' : ` ${victim.id}`}`);
       await victim.start();
