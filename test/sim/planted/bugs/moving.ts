@@ -35,7 +35,7 @@ export const movingBugs: readonly PlantedBug[] = [
     }],
   },
   {
-    name: 'guest-answers-reads', seed: 21, releases: 'both', faults: ['membership'],
+    name: 'guest-answers-reads', seed: 653, releases: 'both', faults: ['membership'],
     wrong: 'A node answers from its own table for a partition that it is only copying.',
     patches: [
       {
@@ -54,7 +54,7 @@ export const movingBugs: readonly PlantedBug[] = [
     }],
   },
   {
-    name: 'witness-of-move-undrained', seed: 7, releases: 'present', faults: ['membership'],
+    name: 'witness-of-move-undrained', seed: 1, releases: 'present', faults: ['membership'],
     wrong: 'A replica gives evidence to a new one while it does not know what became of all that it voted for.',
     patches: [{
       module: answers, find: '[...$awaited].some($isUndecided)', where: ['this.$options.ledger'],
@@ -83,7 +83,7 @@ export const movingBugs: readonly PlantedBug[] = [
     patches: [{ module: resync, find: '!$topology.vouchesFor($each)', replace: '!$topology.isMine($each)' }],
   },
   {
-    name: 'reborn-asks-new-group-alone', seed: 64, releases: 'present', faults: ['membership', 'lost-at-move'],
+    name: 'reborn-asks-new-group-alone', seed: 54, releases: 'present', faults: ['membership', 'lost-at-move'],
     wrong: 'Who loses its disk while a partition moves takes evidence from the new group alone.',
     patches: [{ module: evidence, find: '[...$earlier, $topology.groupOf($partition)]', replace: '[$topology.groupOf($partition)]' }],
   },
@@ -108,7 +108,7 @@ export const movingBugs: readonly PlantedBug[] = [
     }],
   },
   {
-    name: 'votes-in-changed-group', seed: 7, releases: 'present', faults: ['membership'],
+    name: 'votes-in-changed-group', seed: 11, releases: 'present', faults: ['membership'],
     wrong: 'A replica votes in a group that it knows to have changed.',
     patches: [{ module: participant, find: '$present.hasMoved($partitions, $epoch)', replace: '!$present.knows($epoch)' }],
   },

@@ -25,7 +25,7 @@ export const steeringBugs: readonly PlantedBug[] = [
     patches: [{ module: nextView, find: '$last === undefined || $isRidOfDead', replace: 'true' }],
   },
   {
-    name: 'removal-settled-at-once', seed: 124, releases: 'present', faults: ['membership'],
+    name: 'removal-settled-at-once', seed: 215, releases: 'present', faults: ['membership'],
     wrong: 'After a removal the next change may come before all who stay have evidence.',
     patches: [{ module: reporter, find: '$added === null || $added === $topology.self', replace: '$added === $topology.self' }],
   },
