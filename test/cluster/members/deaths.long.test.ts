@@ -167,6 +167,8 @@ it('a drain is taken back, and three replicas become five, and three again', asy
   await db.changeMembers({ replicas: 5 });
   await site.kill('bystander', moving);
   await site.inPlace(all, 5);
+  // Until then a commit of which no replica has heard can be ruled out only by majorities of the earlier groups too.
+  await untilView(db, 'no group of three is needed', ({ moves }) => moves.length === 0);
   const two = ['n1', 'n2'].map((id) => site.machine(id));
   await transfers.underDtpAlone(async () => {
     await Promise.all(two.map((machine) => machine.kill()));

@@ -63,8 +63,8 @@ export class Transfers {
     this.#mayBlock = true;
   }
 
-  /** Ends the work. `tolerated`: the codes with which calls may have failed. */
-  async check(db: Database, tolerated: readonly string[] = []): Promise<void> {
+  /** Ends the work. No call may have failed. */
+  async check(db: Database): Promise<void> {
     await this.progress();
     this.#isOn = false;
     await this.#work;
@@ -78,8 +78,8 @@ export class Transfers {
     const texts = await db.getMany<string>(documents);
     expect(documents.filter((key, index) => texts[index] !== textOf(key))).toEqual([]);
     expect(await db.verify()).toMatchObject({ identical: true });
-    expect(this.#errors.filter((error) => !tolerated.includes(String((error as { code?: string }).code))).map(String)).toEqual([]);
-    console.info(`${last} transfers, of which ${this.#errors.length} failed`);
+    expect(this.#errors.map(String)).toEqual([]);
+    console.info(`${last} transfers`);
   }
 
   async #transfer(db: Database, teller: number, protocol: CommitProtocol): Promise<void> {
