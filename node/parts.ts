@@ -266,7 +266,7 @@ function moversOf(
 ) {
   const steward = new Steward({ ...common, views, pacer, ownCommits: new OwnCommits({ ...common, commits }) });
   const guest = new Guest(common);
-  const reporter = new Reporter({ ...common, core, views, guest, resync, url });
+  const reporter = new Reporter({ ...common, core, views, guest, resync, pacer, url });
   const proposals = new Proposals({ ...common, views, steward, levels });
   return { views, steward, guest, reporter, proposals, leftovers: new Leftovers(common) };
 }

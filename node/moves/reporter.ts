@@ -22,6 +22,7 @@ export interface ReporterOptions {
   readonly resync: Pick<Resync, 'lacksEvidence'>;
   /** At which this node is dialled. */
   readonly url: string;
+  readonly pacer: { readonly hasForegroundWork: boolean };
   readonly outbox: Outbox;
   readonly nowMs: () => number;
   readonly during: (work: () => void) => void;
@@ -85,7 +86,7 @@ export class Reporter {
 
   /** What an exchange has brought is in no journal. */
   #makeDurable(unsettled: readonly number[]): void {
-    const { topology, store, resync, guest, nowMs } = this.#options;
+    const { topology, store, resync, guest, pacer, nowMs } = this.#options;
     const complete = unsettled.filter((partition) => !resync.lacksEvidence(partition));
     if (complete.length === 0 || this.#isCheckpointing) return;
     this.#undurableSinceMs ??= nowMs();
@@ -99,6 +100,6 @@ export class Reporter {
       this.#isCheckpointing = false;
       for (const { partition, epoch } of moves) this.#durable.set(partition, epoch);
       resume();
-    });
+    }, !pacer.hasForegroundWork);
   }
 }

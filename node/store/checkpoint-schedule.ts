@@ -28,6 +28,8 @@ export class CheckpointSchedule {
   #state: 'new' | 'none' | 'asked' | 'running' | 'held' = 'new';
   /** None but a last one may begin. */
   #isEnding = false;
+  /** The next one is written without pauses. */
+  #isHurried = false;
   /** Records were appended since the last one began, so the owner's state may have changed. */
   #appended = false;
   #timer: Timer | null = null;
@@ -67,9 +69,10 @@ export class CheckpointSchedule {
   }
 
   /** See `Store.atRest`. */
-  atRest(action: AtRest): void {
+  atRest(action: AtRest, isHurried: boolean): void {
     this.#whenAtRest.push(action);
-    this.#spread.hurry();
+    this.#isHurried ||= isHurried;
+    if (isHurried) this.#spread.hurry();
     this.#ask();
   }
 
@@ -138,7 +141,8 @@ export class CheckpointSchedule {
     this.#appended = false;
     this.#timer?.cancel();
     const whenAtRest = this.#whenAtRest.splice(0);
-    this.#spread.begin(this.#isEnding || whenAtRest.length > 0);
+    this.#spread.begin(this.#isEnding || this.#isHurried);
+    this.#isHurried = false;
     const pause = (written: number, next: () => void): void => this.#spread.pause(written, next);
     takeCheckpoint({ ...parts, sliceKeys: options.checkpointSliceKeys, pause }, owner, (rows) => {
       this.#checkpoints++;

@@ -296,8 +296,8 @@ export class Store {
    * Takes a checkpoint of all there is, then runs the action: the table holds that, and nothing later until `resume` is called. Soon, for
    * until then the overlay fills. Not called if the store is closed first.
    */
-  atRest(action: (rest: Rest, resume: () => void) => void): void {
-    this.#checkpoints.atRest(action);
+  atRest(action: (rest: Rest, resume: () => void) => void, isHurried = true): void {
+    this.#checkpoints.atRest(action, isHurried);
   }
 
   /** Roughly: a key that is in both table and overlay counts twice. */
