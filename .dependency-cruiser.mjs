@@ -63,8 +63,9 @@ room('main', '^node/(main|start-faults|restore-command)[.]ts$', ...logic, 'start
 // Whatever is run from a command line must not lose what it says.
 room('output', '^client/cli/output[.]ts$');
 // What any program can do with the package is enough for the command line too. But `dtp up` checks the configuration, and takes
-// directories and ports, as nodes do.
-room('client/cli', '^client/cli/(?!output[.]ts$)', 'client/index', 'client/config', 'config', 'claims', 'output');
+// directories and ports, as nodes do; and to explain a change of members takes the functions of views that planned it.
+room('client/cli', '^client/cli/(?!output[.]ts$)', 'client/index', 'client/config', 'config', 'claims', 'output',
+  'client/admin', 'client/wire');
 
 const product = Object.keys(rooms).filter((name) => name !== 'scripts');
 room('sim', '^test/sim/(?!testing[.]ts$|planted/|.*[.]test[.]ts$)', ...product);
@@ -72,7 +73,7 @@ room('testing', '^test/sim/testing[.]ts$', ...product, 'sim');
 room('planted', '^test/sim/planted/(?!.*[.]test[.]ts$)', ...product, 'sim', 'testing');
 room('released', '^test/compat/released[.]ts$');
 // What has to happen at an exact moment is measured in a simulated cluster, by way of what any program can import.
-room('bench', '^bench/', 'output', 'client/index', 'client', 'client/wire', 'testing', 'released');
+room('bench', '^bench/', 'output', 'client/index', 'client', 'client/admin', 'client/wire', 'testing', 'released');
 room('test', '^test/(?!sim/|compat/released[.]ts$)|^test/sim/.*[.]test[.]ts$', ...Object.keys(rooms));
 
 const own = '^([.]ci|client|node|bench|test)/';

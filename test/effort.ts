@@ -6,7 +6,7 @@ const isLong = process.env['DTP_CLUSTER_PARTS'] !== undefined;
 /** Seeds, inputs or rounds: in `npm test`, and in the long parts. */
 const efforts = {
   // Whole clusters under virtual time.
-  'covering seeds': [16, 90],
+  'covering seeds': [17, 90],
   'fresh seeds': [0, 1_000],
   'seeds for each size of cluster': [1, 15],
   'seeds that are run again': [2, 10],

@@ -40,7 +40,7 @@ export const steeringBugs: readonly PlantedBug[] = [
   {
     name: 'settled-before-durable', seed: 1, releases: 'present', faults: ['membership'],
     wrong: 'A move is settled while the new replica has what it was told only in memory.',
-    patches: [{ module: reporter, find: '$store.atRest($then);', replace: '$then(null as never, () => {});' }],
+    patches: [{ module: reporter, find: '$store.atRest($then, $isHurried);', replace: '$then(null as never, () => {});' }],
   },
   {
     name: 'gone-while-needed', seed: 1, releases: 'present', faults: ['membership'],
