@@ -53,7 +53,8 @@ export function progressIn(nodes: readonly NodeStatus[]): ChangeProgress | null 
   const { moves } = newest;
   const silent = nodes.filter(({ reachable }) => !reachable).map(({ id }) => `${id}, which does not answer`);
   return {
-    moves: moves && { done: Math.max(0, moves.total - moves.left - moves.unsettled), total: moves.total },
+    // Counted from the switch: moves are settled by the hundred, many seconds apart.
+    moves: moves && { done: moves.total - moves.left, total: moves.total },
     waitsFor: newestOf(nodes.filter(({ membership }) => membership?.isSteward))?.waitsFor ?? silent,
   };
 }
