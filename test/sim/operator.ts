@@ -17,7 +17,8 @@ const attemptsMax = 5;
 const replicasMax = 5;
 /** These need not wait for the end of another change. */
 const urgent: readonly OrderKind[] = ['abort', 'dead', 'replace', 'replace-empty'];
-const refusals: readonly ErrorCode[] = ['view-changed', 'change-refused'];
+/** The last: the only node that it reaches has gone back to the first release, before it heard that the level has risen. */
+const refusals: readonly ErrorCode[] = ['view-changed', 'change-refused', 'wrong-version'];
 
 /** Carries out the next order, if there is one. */
 export async function operate(cluster: SimCluster, plan: ChangesPlan, client: Client): Promise<void> {
