@@ -61,14 +61,20 @@ export class Introductions {
     }
     if (expectedNodeId !== null && expectedNodeId !== self) return refusal('wrong-node', `this is node ${self}, not ${expectedNodeId}`);
     const objection = nodeId === null ? null : this.#objectionToDialer(nodeId, hello) ?? this.#objectionTo(nodeId, hello);
+    // The first release ignores what else a view has.
+    const isUnderrated = nodeId !== null && protocolVersion === 1 && levels.known > 1;
     return objection ?? [
       Tag.welcome, protocolVersion, view.cluster, self, identity.storeId, identity.incarnation, identity.rebornAt, identity.nonce,
-      openedAt, view, levels.known,
+      openedAt, isUnderrated ? { ...view, speaksLater: true } : view, levels.known,
     ];
   }
 
   judgeWelcome(expected: string, welcome: Welcome): Refuse | null {
     const { view } = fieldsOf(welcome);
+    // It was upgraded between its refusal of version 2 and this dial. For as long as the session lasted, the level could not rise.
+    if (this.#options.levels.known > 1 && (view as { speaksLater?: unknown } | null)?.speaksLater === true) {
+      return refusal('not-ready', 'both nodes speak a later version of the protocol by now');
+    }
     return this.#removalOf(expected, null) ?? this.#objectionTo(expected, welcome) ?? this.#options.placement.meet(expected, view);
   }
 
