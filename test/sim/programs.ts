@@ -80,6 +80,8 @@ export class Programs {
   serves(node: string): void {
     if (this.#tooOld.has(node)) this.#fails(node, 'serves');
     const [before, level] = [this.#opened.get(node) ?? 1, factsOn(this.#options.world.host(node).disk).level];
+    // A label in which a bit has flipped since tells no level.
+    if (this.#options.world.host(node).disk.hasRotted) return;
     if (level < before) this.#options.failures.push(`level-fell: the disk of ${node} was at level ${before}, and is at level ${level}`);
   }
 

@@ -67,6 +67,8 @@ export class History {
   readonly #incarnations = new Map<string, Incarnation>();
   /** By who asks, who is asked, and the question's number; null if it is answered, or two have the same. */
   readonly #questions = new Map<string, Question | null>();
+  /** By which each has come. */
+  readonly #connections = new WeakMap<Question, number | undefined>();
   /** What the present message answers. */
   answered: Question | null = null;
   /** Transactions that delete the key. */
@@ -161,6 +163,8 @@ export class History {
       case Tag.values: {
         const { request } = fieldsOf(message);
         const question = this.questionOf(to, from, request);
+        // It answers a process that is dead, whose successor has given that number to another question.
+        if (question !== null && this.#connections.get(question) !== observed.connection) return;
         // No message says in which of the two ways a node has answered that has come or gone.
         this.answered = question?.isRead === true && question.keys.some((key) => this.#hasMoved(from, key)) ? null : question;
         this.#questions.set(`${to}>${from}:${request}`, null);
@@ -174,6 +178,12 @@ export class History {
       default:
         this.#learn(from, message);
     }
+  }
+
+  received({ from, to, message, connection }: Observed): void {
+    if (message[0] !== Tag.peek && message[0] !== Tag.confirm && message[0] !== Tag.read && message[0] !== Tag.get) return;
+    const question = this.questionOf(from, to, fieldsOf(message).request);
+    if (question !== null) this.#connections.set(question, connection);
   }
 
   #hasMoved(node: string, key: Key): boolean {
@@ -196,6 +206,10 @@ export class History {
       case Tag.decide: {
         const fields = fieldsOf(message);
         if (message[0] === Tag.prepare) this.transaction(fields).epoch = fieldsOf(message).epoch;
+        // A coordinator that is cut off asks only itself.
+        if (message[0] === Tag.promise && fields.body !== null && keysOf(this.transaction(fields)).length === 0) {
+          this.transaction(fields).epoch = Math.max(1, fieldsOf(message).epoch);
+        }
         if (fields.body !== null) this.#learnBody(fields, fields.body);
         if ('decision' in fields) this.#learnDecision(fields, fields.decision);
         return;

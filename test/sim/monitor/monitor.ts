@@ -69,6 +69,7 @@ export class ProtocolMonitor {
 
   /** It counts from now on against what its receiver sends. */
   received(observed: Observed): void {
+    this.#history.received(observed);
     this.#begin(observed.atMs);
     for (const rule of this.#rules) rule.received?.(observed);
   }
