@@ -55,17 +55,17 @@ export class Introductions {
   judgeHello(hello: Hello): Welcome | Refuse {
     const { protocolVersion, clusterId, nodeId, expectedNodeId } = fieldsOf(hello);
     const { topology: { self }, identity, openedAt, levels, placement } = this.#options;
-    const view = placement.viewIn(protocolVersion);
+    // The first release ignores what else a view has.
+    const isUnderrated = nodeId !== null && protocolVersion === 1 && levels.known > 1;
+    const view = { ...placement.viewIn(protocolVersion), ...(isUnderrated && { speaksLater: true }) };
     if (clusterId !== null && clusterId !== view.cluster) {
       return refusal('wrong-cluster', `this is cluster ${view.cluster}, not ${clusterId}`);
     }
     if (expectedNodeId !== null && expectedNodeId !== self) return refusal('wrong-node', `this is node ${self}, not ${expectedNodeId}`);
     const objection = nodeId === null ? null : this.#objectionToDialer(nodeId, hello) ?? this.#objectionTo(nodeId, hello);
-    // The first release ignores what else a view has.
-    const isUnderrated = nodeId !== null && protocolVersion === 1 && levels.known > 1;
     return objection ?? [
       Tag.welcome, protocolVersion, view.cluster, self, identity.storeId, identity.incarnation, identity.rebornAt, identity.nonce,
-      openedAt, isUnderrated ? { ...view, speaksLater: true } : view, levels.known,
+      openedAt, view, levels.known,
     ];
   }
 
