@@ -83,7 +83,7 @@ export const movingBugs: readonly PlantedBug[] = [
     patches: [{ module: resync, find: '!$topology.vouchesFor($each)', replace: '!$topology.isMine($each)' }],
   },
   {
-    name: 'reborn-asks-new-group-alone', seed: 54, releases: 'present', faults: ['membership', 'lost-at-move'],
+    name: 'reborn-asks-new-group-alone', seed: 66, releases: 'present', faults: ['membership', 'lost-at-move'],
     wrong: 'Who loses its disk while a partition moves takes evidence from the new group alone.',
     patches: [{ module: evidence, find: '[...$earlier, $topology.groupOf($partition)]', replace: '[$topology.groupOf($partition)]' }],
   },
