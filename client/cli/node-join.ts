@@ -96,7 +96,9 @@ export async function join(options: JoinOptions, directory: string, terminal: Te
   // A founder has no note before the first change.
   if (!isEmpty && named !== undefined) return;
   const url = options.url ?? named?.url;
-  if (url === undefined) throw new InputError('--join needs the address at which the others reach this node: --url ws://host:port', 'usage');
+  if (url === undefined) {
+    throw new InputError('--join needs the address at which the others reach this node: --url ws://host:port', 'usage');
+  }
   const newcomer = { id, url, weight: options.weight ?? named?.weight, zone: options.zone ?? named?.zone };
   const vet = async (): Promise<void> => {
     const wasThere = existsSync(directory);

@@ -162,7 +162,10 @@ function lockFaultOf({ keys, plans, batches, epoch }: Scope, ledger: Ledger, top
     const reader = prepared.find(({ plan }) => plan.reads.includes(key));
     const holder = ledger.locks.holderOf(key, true);
     if (holder !== null && writer === undefined && reader === undefined) return `${key} is locked by ${holder.id.node}:${holder.id.number}, which is not prepared and undecided here`;
-    if (holder === null && (writer ?? reader) !== undefined && topology.at(epoch).isMine(topology.partitionOf(key))) return `${key} is not locked, though ${(writer ?? reader)!.id.node}:${(writer ?? reader)!.id.number} is prepared and undecided here`;
+    if (holder === null && (writer ?? reader) !== undefined && topology.at(epoch).isMine(topology.partitionOf(key))) {
+      const { node, number } = (writer ?? reader)!.id;
+      return `${key} is not locked, though ${node}:${number} is prepared and undecided here`;
+    }
   }
   return null;
 }

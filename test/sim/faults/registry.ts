@@ -12,4 +12,7 @@ import { exchanges } from './releases.ts';
 import { rot } from './rot.ts';
 import { stalking } from './stalking.ts';
 
-export const faults: ReadonlyMap<string, Fault> = new Map([...crashes, ...momentous, ...answering, ...stalking, ...connections, ...machines, ...rot, ...losses, ...exchanges, ...histories, membership].map((fault) => [fault.name, fault]));
+export const faults: ReadonlyMap<string, Fault> = new Map([
+  ...crashes, ...momentous, ...answering, ...stalking, ...connections, ...machines, ...rot, ...losses, ...exchanges, ...histories,
+  membership,
+].map((fault) => [fault.name, fault]));

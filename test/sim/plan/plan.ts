@@ -86,7 +86,11 @@ export function drawPlan({ seed, workload, faults: classes, protocols: named, re
   const { least, most } = hasChanges ? durationWithChangesMs : durationMs;
   const lengthMs = Math.round(slownessOf(conditions) * least * (most / least) ** random.fork('duration').float());
   const clients = drawClients(random.fork('clients'), shape, lengthMs);
-  const scene = { nodes: machineIds(shape), hasChanges, dispensable: drawDispensable(random.fork('dispensable'), shape), clients: clients.map(({ number }) => clientName(number)), moments: drawMoments(random.fork('moments')), exchanged: shape.releases.exchanged, hasLine: shape.releases.nodes.some((release) => release !== 'first') };
+  const scene = {
+    nodes: machineIds(shape), hasChanges, dispensable: drawDispensable(random.fork('dispensable'), shape),
+    clients: clients.map(({ number }) => clientName(number)), moments: drawMoments(random.fork('moments')),
+    exchanged: shape.releases.exchanged, hasLine: shape.releases.nodes.some((release) => release !== 'first'),
+  };
   const injections = drawInjections(random.fork('faults'), scene, lengthMs, classes, named?.every((protocol) => enduring.includes(protocol)) ?? true);
   // Damage that nobody reads is to be found all the same before the end, or seen to be none; elsewhere a scrub must find nothing.
   const isScrubbed = random.fork('scrub').chance(0.2) || injections.some(({ fault }) => fault.startsWith('rot'));
