@@ -5,6 +5,9 @@
  * socket. That is what lets a whole cluster, clients included, run in one thread under virtual time, and lets one
  * number replay any failure. A node's further doors (its disk, its log) are in `node/runtime`.
  */
+import type { Channel } from './channel.ts';
+import type { ErrorCode } from './errors.ts';
+
 export interface Environment {
   readonly clock: Clock;
 
@@ -63,8 +66,14 @@ export interface Connection {
   /** The frames can flow. Called at once (in a later turn) for an accepted connection too. */
   onOpen: () => void;
   onFrame: (frame: Uint8Array) => void;
-  /** Called exactly once, whoever closed, also when the connection never opened. */
-  onClose: (reason: string) => void;
+  /** Called exactly once, whoever closed, also when the connection never opened. With a code if trying again won't help. */
+  onClose: (reason: string, code?: ErrorCode) => void;
+
+  /** Known from `onOpen` on, and at once if the connection was accepted. Without it, `localChannel`. */
+  readonly channel?: Channel | undefined;
+
+  /** The greeting is done: the listener's bounds on strangers hold no longer for this connection. */
+  admit?(): void;
 
   /** Queues a frame; the buffer must not be changed afterwards. Ignored once the connection is closing. */
   send(frame: Uint8Array): void;
