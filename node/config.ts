@@ -118,6 +118,13 @@ const store = section({
   headCacheEntries: whole(0, 100_000_000).default(200_000),
 });
 
+const history = section({
+  /** How far back snapshots and watches reach: time to notice a mistake, or to restart a consumer. */
+  windowMs: whole(0, 31_536_000_000).default(300_000),
+  /** What that may take of a node's disk. Beyond it the oldest goes before its time: five minutes of some 20,000 small writes a second. */
+  bytesMax: whole(0, 2 ** 40).default(1_024 * MiB),
+});
+
 const healing = section({
   /** Of a node's comparing and catching up with the others, sent and received, when it has nothing else to do; under load it takes less. A quarter of a gigabit link: 100 GB in an hour. */
   bytesPerSecondMax: whole(64 * 1_024, 65_536 * MiB).default(32 * MiB),
@@ -170,6 +177,7 @@ const file = section({
   nodes: z.array(node, must('a list of nodes')).min(1, 'must name at least one node').max(limits.membersMax, `must name at most ${limits.membersMax} nodes`),
   timing: timing.prefault({}),
   store: store.prefault({}),
+  history: history.prefault({}),
   healing: healing.prefault({}),
   upgrade: upgrade.prefault({}),
   log: section({
@@ -180,6 +188,7 @@ const file = section({
 
 export type Timing = z.output<typeof timing>;
 export type StoreSettings = z.output<typeof store>;
+export type HistorySettings = z.output<typeof history>;
 export type Healing = z.output<typeof healing>;
 export type Upgrade = z.output<typeof upgrade>;
 
@@ -211,6 +220,7 @@ export interface ClusterConfig {
   readonly protocol: CommitProtocolName;
   readonly timing: Readonly<Timing>;
   readonly store: Readonly<StoreSettings>;
+  readonly history: Readonly<HistorySettings>;
   readonly healing: Readonly<Healing>;
   readonly upgrade: Readonly<Upgrade>;
   readonly sizes?: Sizes;
@@ -243,7 +253,7 @@ export function configOf({ file: name, document }: { readonly file: string; read
 
 /** Of a node without a file. */
 export function defaultSettings(): Omit<ClusterConfig, 'view'> {
-  return file.pick({ dataDirectory: true, protocol: true, timing: true, store: true, healing: true, upgrade: true, log: true }).parse({});
+  return file.pick({ dataDirectory: true, protocol: true, timing: true, store: true, history: true, healing: true, upgrade: true, log: true }).parse({});
 }
 
 /** The same for what the text stands for. */
@@ -259,9 +269,9 @@ function check(content: unknown): { readonly config: ClusterConfig } | { readonl
   const findings = findingsBetween(values);
   if (findings.length > 0) return { findings };
   const members: Member[] = values.nodes.map(({ id, url, weight, zone }) => ({ id, url, weight, zone })).sort((a, b) => (a.id < b.id ? -1 : 1));
-  const { cluster, partitions, replicationFactor, dataDirectory, protocol, timing, store, healing, upgrade, log } = values;
+  const { cluster, partitions, replicationFactor, dataDirectory, protocol, timing, store, history, healing, upgrade, log } = values;
   const listen = new Map(values.nodes.flatMap((each) => (each.listen === undefined ? [] : [[each.id, each.listen]])));
-  return { config: { listen, view: { epoch: 1, cluster, partitions, replicationFactor, members }, dataDirectory, protocol, timing, store, healing, upgrade, log } };
+  return { config: { listen, view: { epoch: 1, cluster, partitions, replicationFactor, members }, dataDirectory, protocol, timing, store, history, healing, upgrade, log } };
 }
 
 /** What must hold between values that are each well formed: pairs of (is it wrong, where, what is allowed). */

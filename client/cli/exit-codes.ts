@@ -41,6 +41,8 @@ const endings: Record<ErrorCode, Ending> = {
   'unavailable': 'unreachable',
   'not-ready': 'unreachable',
   'closed': 'internal',
+  'history-gone': 'refused',
+  'not-supported': 'refused',
   'not-blocked': 'refused',
   'view-changed': 'refused',
   'change-refused': 'refused',

@@ -27,6 +27,8 @@ export const errorCodes = {
   'operand-unsupported': { definite: true, retryable: false, advice: 'add, min and max need a number or a bigint, of the same kind as the stored value.' },
   'transaction-too-large': { definite: true, retryable: false, advice: 'Split the work over several transactions.' },
   'invalid-argument': { definite: true, retryable: false, advice: 'Read the message: it names the argument and what is allowed.' },
+  'history-gone': { definite: true, retryable: false, advice: 'Begin anew with a list of the present, or raise history.windowMs.' },
+  'not-supported': { definite: true, retryable: false, advice: 'Upgrade all nodes, then run dtp upgrade --finish.' },
   'unknown-protocol': { definite: true, retryable: false, advice: 'Name one of the commit protocols that the message lists.' },
   'not-blocked': { definite: true, retryable: false, advice: 'Only a transaction that waits for a coordinator that is away takes an operator’s decision; dtp status lists them.' },
   'view-changed': { definite: true, retryable: false, advice: 'Look at the members as they are now (dtp status), and ask again.' },

@@ -2,6 +2,7 @@
 import { Tag, type Message } from './messages.ts';
 
 const transaction = ['node', 'incarnation', 'number'] as const;
+const bounds = ['from', 'to', 'first', 'end'] as const;
 const bundle = ['node', 'incarnation', 'parts'] as const;
 
 /** Named as in messages.ts, in the order in which they follow the tag. */
@@ -55,6 +56,18 @@ export const fieldNames = {
   [Tag.confirm]: ['request', 'epoch', 'keys', 'versions'],
   [Tag.confirmed]: ['request', 'refusedEpoch', 'staleKey'],
   [Tag.declined]: ['request'],
+  [Tag.range]: ['request', 'deadlineMs', 'epoch', ...bounds, 'at', 'limit', 'flags', 'line'],
+  [Tag.watch]: ['request', 'deadlineMs', 'epoch', ...bounds, 'since', 'resume', 'flags', 'line'],
+  [Tag.ranged]: ['request', 'at', 'line', 'rows', 'count', 'next', 'holdMs'],
+  [Tag.scan]: ['request', 'epoch', 'waitMs', ...bounds, 'at', 'isNewest', 'since', 'resume', 'limit', 'flags'],
+  [Tag.scanned]: ['request', 'at', 'clock', 'rows', 'upTo', 'next', 'unsure', 'gone', 'readableFrom'],
+  [Tag.unscanned]: ['request', 'isLocked', 'why'],
+  [Tag.listen]: ['request', 'waitMs', ...bounds, 'since'],
+  [Tag.heard]: ['request', 'version'],
+  [Tag.hold]: ['at', 'isBackup'],
+  [Tag.confirmAt]: ['request', 'epoch', 'keys', 'versions', 'at'],
+  [Tag.recall]: ['request', 'partitions', 'from', 'keysAndVersions'],
+  [Tag.recalled]: ['request', 'readableFrom', 'rows', 'done'],
   [Tag.blocks]: ['request', 'blocks', 'digests'],
   [Tag.roots]: ['request', 'isBusy', 'differing'],
   [Tag.compare]: ['request', 'partitions', 'roots'],

@@ -6,6 +6,7 @@ import { EventKind, eventStride, type EventRow } from './events.ts';
 import { limits } from './limits.ts';
 import { AbortReason, firstTagOfVersion2, Gathered, PointState, Tag, tagNames, Vote, type MessageOf } from './messages.ts';
 import { commitProtocols } from './protocols.ts';
+import { EXPIRED, type Cell } from './range-messages.ts';
 import type { Key, Value } from './transaction.ts';
 
 type Check<V> = ((value: unknown) => boolean) & { readonly checks?: V };
@@ -45,6 +46,11 @@ const atMost = <V>(groups: number, fieldsPerGroup: number, inner: Check<V[]>): C
 const keys = atMost(limits.transactionKeysMax, 1, flat(key));
 
 const partitions = atMost(limits.partitionsMax, 1, flat(uint));
+/** Of a range: it may be empty, or lie behind the longest key. */
+const bound = check<Key>((v) => typeof v === 'string' && v.length <= limits.keyBytesMax + 1 && binaryString.test(v));
+const partitionBound = check<number>((v) => uint(v) && (v as number) <= limits.partitionsMax);
+const bounds = [bound, bound, partitionBound, partitionBound] as const;
+const rows = flat(key, uint, check<Cell>((v) => uint(v) || value(v) || v === EXPIRED));
 const id = [name, uint, uint] as const;
 /** Between nodes only protocols that there are. A client that names another one is told so. */
 const protocol = check<number>((v) => Number.isSafeInteger(v) && (v as number) >= 0 && (v as number) < commitProtocols.length);
@@ -104,6 +110,19 @@ const grammar: { readonly [K in Tag]: Checks<MessageOf<K>> } = {
   [Tag.confirmed]: [uint, uint, orNull(key)],
   [Tag.declined]: [uint],
 
+  [Tag.range]: [uint, uint, uint, ...bounds, atLeastMinusOne, uint, uint, orNull(name)],
+  [Tag.watch]: [uint, uint, uint, ...bounds, uint, orNull(bound), uint, orNull(name)],
+  [Tag.ranged]: [uint, uint, name, rows, uint, orNull(bound), uint],
+  [Tag.scan]: [uint, uint, uint, ...bounds, uint, bool, orNull(uint), orNull(bound), uint, uint],
+  [Tag.scanned]: [uint, uint, uint, rows, uint, orNull(bound), partitions, partitions, uint],
+  [Tag.unscanned]: [uint, bool, text],
+  [Tag.listen]: [uint, uint, ...bounds, uint],
+  [Tag.heard]: [uint, uint],
+  [Tag.hold]: [uint, bool],
+  [Tag.confirmAt]: [uint, uint, keys, flat(uint), uint],
+  [Tag.recall]: [uint, partitions, uint, flat(key, uint)],
+  [Tag.recalled]: [uint, flat(uint), rows, uint],
+
   [Tag.blocks]: [uint, flat(uint), bytes],
   [Tag.roots]: [uint, bool, flat(uint, bytes)],
   [Tag.compare]: [uint, flat(uint), bytes],
@@ -161,6 +180,7 @@ const grammar: { readonly [K in Tag]: Checks<MessageOf<K>> } = {
 
 const isReads = flat(key, uint);
 const isWrites = flat(key, value);
+const isRanges = atMost(limits.transactionRangesMax, 5, flat(...bounds, uint));
 const isNumbers = atMost(limits.transactionKeysMax, 1, flat(uint));
 
 /**
@@ -186,10 +206,12 @@ export function faultOf(message: unknown, version = 2): string | null {
 
 /** What is wrong with a decoded transaction body, or null. Checks shapes and limits, not whether the keys are ours. */
 export function bodyFaultOf(body: unknown): string | null {
-  if (!Array.isArray(body) || (body.length !== 2 && body.length !== 3)) return 'a transaction body that is not [reads, writes]';
+  if (!Array.isArray(body) || body.length < 2 || body.length > 5) return 'a transaction body that is not [reads, writes]';
   if (!isReads(body[0])) return 'a transaction body with bad reads';
   if (!isWrites(body[1])) return 'a transaction body with bad writes';
-  if (body.length === 3 && !isNumbers(body[2])) return 'the body of a batch with bad numbers';
+  if (body.length > 2 && !isNumbers(body[2])) return 'the body of a batch with bad numbers';
+  if (body.length > 3 && !isRanges(body[3])) return 'a transaction body with bad ranges';
+  if (body.length > 4 && !uint(body[4])) return 'a transaction body with a bad time of expiry';
   const fields = (body[0] as unknown[]).length + (body[1] as unknown[]).length;
   if (fields / 2 > 2 * limits.transactionKeysMax) return 'a transaction body with too many keys';
   return null;

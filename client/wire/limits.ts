@@ -9,6 +9,12 @@ export const limits = {
   valueBytesMax: 512 * 1_024,
   /** Distinct keys a transaction reads, writes or operates on. */
   transactionKeysMax: 1_000,
+  /** Ranges that a transaction lists, and the rows in all of them: each replica may have to go through these before it votes. */
+  transactionRangesMax: 100,
+  transactionRowsMax: 10_000,
+  /** One page of a list or a watch. It ends with the row that reaches the bytes. */
+  pageRowsMax: 1_000,
+  pageBytesTarget: 512 * 1_024,
   /** Values in one answer to a read, and to a lost attempt, which hold the first of what was asked for: as many as stay below this, but one at least. */
   answerBytesTarget: 4 * 1_024 * 1_024,
   /** All encoded keys and values of one transaction, as one `prepare` carries them. */

@@ -5,6 +5,7 @@
  * Positional arrays cost a quarter of what maps cost to encode and decode, and any MessagePack library reads them.
  */
 import type { EventRow } from './events.ts';
+import { RangeTag, type MessageOfRanges } from './range-messages.ts';
 import type { Decision, Key, Operations, Value, Version } from './transaction.ts';
 
 export const Tag = {
@@ -26,6 +27,7 @@ export const Tag = {
   audit: 80, audited: 81, auditKeys: 82, auditedKeys: 83, heal: 84, lead: 85,
 
   // Of version 2.
+  ...RangeTag,
   ready: 100, raised: 101, holding: 102, notice: 103, stopping: 104, restart: 105, raiseLevel: 106,
   prepares: 107, votes: 108, accepts: 109, acceptances: 110, decisions: 111, gather: 112, farewell: 113,
   view: 114, viewWanted: 115, viewIs: 116, propose: 117, report: 118,
@@ -334,7 +336,7 @@ export type Message =
   | Marks | Claims | Settled | Bundle
   | Vouch | Fenced | Drained | Attest | Attested | Forgot
   | Raised | Holding | Notice | ViewMessage | ViewWanted | ViewIs | Propose | ReportMessage
-  | Peek | Peeked | Confirm | Confirmed | Declined
+  | Peek | Peeked | Confirm | Confirmed | Declined | MessageOfRanges
   | Blocks | Roots | Compare | Differ | Descend | Children | List | Listed | Pull | Pulled | Repair
   | Cut | Bar | Barred | Collect
   | Get | Read | Values | Commit | Committed | Aborted | Resolve | GiveUp | Grant

@@ -17,6 +17,7 @@
  */
 import { hash } from 'node:crypto';
 import HashRing from 'hashring';
+import { familyOf } from './families.ts';
 import type { Key } from './transaction.ts';
 import type { Member, Replicas, View } from './view.ts';
 import { xxh32 } from './xxh32.ts';
@@ -57,10 +58,12 @@ export function partitionOf(key: Key, partitions: number): number {
 }
 
 /**
- * The part of an encoded key that decides its partition: all of it, or the text between the first '{' and the next '}'
+ * The part of an encoded key that decides its partition: all of it, its family, or the text between the first '{' and the next '}'
  * of a key that is a single string, unless that is empty (as in Redis Cluster). Keys with one tag share a partition.
  */
 export function routedPart(key: Key): string {
+  const family = familyOf(key);
+  if (family !== null) return family;
   const open = key.indexOf('{');
   if (open < 0 || !isSingleString(key)) return key;
   const close = key.indexOf('}', open + 1);

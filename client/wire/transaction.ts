@@ -29,8 +29,10 @@ export interface TxnId {
  * Between nodes it may be the
  * body of a batch: `others` are the numbers of the transactions of the same coordinator's incarnation that are committed with it,
  * in its name.
+ *
+ * Ranges that were listed, flat: from, to, first, end (key-range.ts), instant. `dueMs`: it deletes what has run out by then.
  */
-export type Body = [reads: (Key | Version)[], writes: (Key | Value)[], others?: number[]];
+export type Body = [reads: (Key | Version)[], writes: (Key | Value)[], others?: number[], ranges?: (Key | number)[], dueMs?: number];
 
 /** Server-side operations flat: kind, key, operand, min, max; operand and bounds as encoded values, null for none. */
 export type Operations = (number | Key | Value)[];

@@ -12,6 +12,7 @@
  */
 import xxhash, { type XXHashAPI } from 'xxhash-wasm';
 import type { Key } from '../../client/wire/transaction.ts';
+import { familyOf } from '../../client/wire/families.ts';
 import { limits } from '../../client/wire/limits.ts';
 import { xxh32 } from '../../client/wire/xxh32.ts';
 
@@ -29,7 +30,7 @@ export const slots = 65_536;
 
 /** The slot of its partition that a key lies in. The top bits: partitions are cut by the low ones of the same hash. */
 export function slotOf(key: Key): number {
-  return xxh32(key) >>> 16;
+  return xxh32(familyOf(key) ?? key) >>> 16;
 }
 
 /** Bytes behind the key in the scratch: version (float64), checksum (uint32), tombstone (uint8). */
