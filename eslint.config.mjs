@@ -34,6 +34,8 @@ const worldlyModules = [
   `^node:(?!(${harmlessModules.join('|')})$)`, '^(ws|lmdb|pino|pino-pretty|bufferutil)($|/)',
 ].join('|');
 
+const digests = ['hash', 'createHmac', 'scryptSync', 'timingSafeEqual'];
+
 /** Where a value gets another name, under which nobody sees which of its members is used. */
 const renaming = ':matches(VariableDeclarator[id.type="Identifier"], Property, CallExpression)';
 const renamed = `Identifier:matches(.init, .value, .arguments)[name=/^(${Object.keys(worldlyMembers).join('|')})$/]`;
@@ -93,7 +95,7 @@ export default defineConfig(
       'no-restricted-globals': ['error', ...worldlyGlobals.map((name) => ({ name, message: `It is global; ${handedIn}.` }))],
       // A digest is the same in every run.
       'no-restricted-imports': [
-        'error', { patterns: [{ regex: worldlyModules, allowImportNames: ['hash'], message: `It opens the world; ${handedIn}.` }] },
+        'error', { patterns: [{ regex: worldlyModules, allowImportNames: digests, message: `It opens the world; ${handedIn}.` }] },
       ],
       'no-restricted-properties': ['error', ...worldlyProperties],
       'no-restricted-syntax': ['error', ...worldlySyntax],

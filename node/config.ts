@@ -11,6 +11,7 @@ import { z } from 'zod';
 import { cleanAddress } from '../client/config/address.ts';
 import type { Document, Path } from '../client/config/document.ts';
 import { ClusterFileError, dotted, faultLine } from '../client/config/fault.ts';
+import { loginModes, type LoginMode } from '../client/wire/access-record.ts';
 import type { VersionedView } from '../client/wire/full-view-codec.ts';
 import { limits } from '../client/wire/limits.ts';
 import { commitProtocols, type CommitProtocolName } from '../client/wire/protocols.ts';
@@ -175,6 +176,8 @@ const file = section({
   replicationFactor: whole(1, limits.membersMax).optional(),
   protocol: oneOf(commitProtocols).default('dtp'),
   nodes: z.array(node, must('a list of nodes')).min(1, 'must name at least one node').max(limits.membersMax, `must name at most ${limits.membersMax} nodes`),
+  /** Whether clients must say who they are; `optional` is for the time between the other two. */
+  login: oneOf(loginModes).default('none'),
   timing: timing.prefault({}),
   store: store.prefault({}),
   history: history.prefault({}),
@@ -218,6 +221,7 @@ export interface ClusterConfig {
   readonly dataDirectory: string;
   /** The commit protocol of transactions that name none. */
   readonly protocol: CommitProtocolName;
+  readonly login: LoginMode;
   readonly timing: Readonly<Timing>;
   readonly store: Readonly<StoreSettings>;
   readonly history: Readonly<HistorySettings>;
@@ -253,7 +257,7 @@ export function configOf({ file: name, document }: { readonly file: string; read
 
 /** Of a node without a file. */
 export function defaultSettings(): Omit<ClusterConfig, 'view'> {
-  return file.pick({ dataDirectory: true, protocol: true, timing: true, store: true, history: true, healing: true, upgrade: true, log: true }).parse({});
+  return file.omit({ cluster: true, partitions: true, replicationFactor: true, nodes: true }).parse({});
 }
 
 /** The same for what the text stands for. */
@@ -269,9 +273,9 @@ function check(content: unknown): { readonly config: ClusterConfig } | { readonl
   const findings = findingsBetween(values);
   if (findings.length > 0) return { findings };
   const members: Member[] = values.nodes.map(({ id, url, weight, zone }) => ({ id, url, weight, zone })).sort((a, b) => (a.id < b.id ? -1 : 1));
-  const { cluster, partitions, replicationFactor, dataDirectory, protocol, timing, store, history, healing, upgrade, log } = values;
+  const { cluster, partitions, replicationFactor, dataDirectory, protocol, login, timing, store, history, healing, upgrade, log } = values;
   const listen = new Map(values.nodes.flatMap((each) => (each.listen === undefined ? [] : [[each.id, each.listen]])));
-  return { config: { listen, view: { epoch: 1, cluster, partitions, replicationFactor, members }, dataDirectory, protocol, timing, store, history, healing, upgrade, log } };
+  return { config: { listen, view: { epoch: 1, cluster, partitions, replicationFactor, members }, dataDirectory, protocol, login, timing, store, history, healing, upgrade, log } };
 }
 
 /** What must hold between values that are each well formed: pairs of (is it wrong, where, what is allowed). */

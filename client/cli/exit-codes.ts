@@ -17,6 +17,8 @@ export const exitCodes = {
   refused: 5,
   /** `verify`: replicas have diverged. */
   diverged: 6,
+  /** The login failed, or the user lacks the right. */
+  denied: 7,
   /** The command line is wrong. */
   usage: 64,
   /** A key, a value or the configuration is wrong. */
@@ -47,6 +49,8 @@ const endings: Record<ErrorCode, Ending> = {
   'view-changed': 'refused',
   'change-refused': 'refused',
   'removed': 'refused',
+  'login-failed': 'denied',
+  'not-allowed': 'denied',
   'point-exists': 'refused',
   'point-unknown': 'refused',
   'not-returned': 'unknown',
@@ -95,6 +99,7 @@ const withCluster: Partial<Record<Ending, string>> = {
   unreachable: 'no effect, too few nodes could be reached',
   unknown: 'unknown whether it took effect: read before you repeat it',
   refused: 'refused: other nodes than those meant, or another version',
+  denied: 'the login failed, or the user lacks the right',
 };
 
 const ofChanges: Partial<Record<Ending, string>> = {

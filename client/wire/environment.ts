@@ -29,6 +29,12 @@ export interface Environment {
    */
   readonly background?: Environment;
 
+  /** scrypt beside the event loop. Without it, that is computed on the spot. */
+  scrypt?(
+    password: string, salt: Uint8Array, bytes: number, costs: { N: number; r: number; p: number; maxmem: number },
+    done: (error: Error | null, key: Uint8Array) => void,
+  ): void;
+
   /** In tests, the earlier release that this process stands for. */
   readonly release?: Release;
 

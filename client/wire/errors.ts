@@ -34,6 +34,8 @@ export const errorCodes = {
   'view-changed': { definite: true, retryable: false, advice: 'Look at the members as they are now (dtp status), and ask again.' },
   'change-refused': { definite: true, retryable: false, advice: 'Nothing was changed; the message says what is in the way.' },
   'removed': { definite: true, retryable: false, advice: 'This node is no member any more, or not at this address; leave it off.' },
+  'login-failed': { definite: true, retryable: false, advice: 'Give a token (DTP_TOKEN), a user with a password, or a certificate.' },
+  'not-allowed': { definite: true, retryable: false, advice: 'An administrator can give the user a role with this right (dtp role).' },
   'point-exists': { definite: true, retryable: false, advice: 'Choose another name, or remove that recovery point first (dtp checkpoint --remove).' },
   'point-unknown': { definite: true, retryable: false, advice: 'dtp checkpoint --list shows which recovery points there are.' },
   'not-returned': { definite: false, retryable: false, advice: 'Read the node’s log, and see who is to start it again.' },

@@ -12,6 +12,10 @@ export const fieldNames = {
   ],
   [Tag.welcome]: ['protocolVersion', 'clusterId', 'nodeId', 'storeId', 'incarnation', 'rebornAt', 'nonce', 'position', 'view', 'level'],
   [Tag.ready]: ['told'],
+  [Tag.challenge]: ['clusterId', 'nodeId', 'nonce', 'salt', 'costs'],
+  [Tag.prove]: ['proof'],
+  [Tag.accessWanted]: ['request'],
+  [Tag.setAccess]: ['request', 'seen', 'record'],
   [Tag.refuse]: ['code', 'message', 'detail'],
   [Tag.ping]: ['sentAtMs'],
   [Tag.pong]: ['sentAtMs'],
@@ -145,6 +149,15 @@ const readers = new Map(Object.entries(fieldNames).map(([tag, fields]) => [Numbe
 export function fieldsOf<M extends Message>(message: M): Fields<M> {
   const Reader = readers.get(message[0]) as new (message: Message) => object;
   return new Reader(message) as Fields<M>;
+}
+
+/** What follows the fields of a message, from version 2 on. All of it is unchecked. */
+export function namesOf(message: Message): Readonly<Record<string, unknown>> {
+  return (message[fieldNames[message[0]].length + 1] ?? {}) as Record<string, unknown>;
+}
+
+export function addNames<M extends Message>(message: M, names: Readonly<Record<string, unknown>>): M {
+  return [...withoutNames(message), { ...namesOf(message), ...names }] as unknown as M;
 }
 
 /** As version 1 has it, which knows nothing of the names that may follow a message's fields. */

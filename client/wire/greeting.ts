@@ -6,15 +6,16 @@
  *
  * Everybody else sees the one form that messages.ts has, whichever version was spoken.
  */
+import type { Challenge, Prove } from './access-messages.ts';
 import { BadFrame, decodePlain, encodeFrame } from './codec.ts';
 import { DtpError } from './errors.ts';
-import { fieldNames } from './fields.ts';
+import { addNames, fieldNames, namesOf } from './fields.ts';
 import { faultOf } from './grammar.ts';
 import { limits } from './limits.ts';
 import { Tag, tagNames, type Hello, type Message, type Refuse, type Welcome } from './messages.ts';
 
-export type Greeting = Hello | Welcome | Refuse;
-type Introduction = Exclude<Greeting, Refuse>;
+export type Greeting = Hello | Challenge | Prove | Welcome | Refuse;
+type Introduction = Hello | Welcome;
 
 /** Elements of a hello and of a welcome of version 1, and the level of every program that speaks no later one. */
 const first = { length: 10, level: 1 } as const;
@@ -22,7 +23,7 @@ const first = { length: 10, level: 1 } as const;
 /** What stands for a field that is not there, if that isn't nil. */
 const absent: Readonly<Record<string, unknown>> = { incarnation: 0, rebornAt: 0, nonce: 0, position: 0 };
 
-/** What a node tells in its hello by name, behind the fields, as every message grows. All of it is unchecked. */
+/** What a hello tells by name, behind the fields, as every message grows. All of it is unchecked. */
 export interface HelloNames {
   /** Unless it is the ring of its configuration; without the list once the members have changed. */
   readonly view?: unknown;
@@ -30,23 +31,21 @@ export interface HelloNames {
   readonly url?: unknown;
   /** It dials out of turn (node/membership/dialer.ts). */
   readonly knocks?: unknown;
+  /** Of a client: who it says that it is (login.ts), and a nonce. */
+  readonly login?: unknown;
 }
 
-export function withNames(hello: Hello, { view, url, knocks }: HelloNames): Hello {
-  const told = Object.entries({ view, url, knocks }).filter(([, value]) => value !== undefined);
-  return told.length === 0 ? hello : [...hello, Object.fromEntries(told)] as unknown as Hello;
+export function withNames(hello: Hello, { view, url, knocks, login }: HelloNames): Hello {
+  const told = Object.entries({ view, url, knocks, login }).filter(([, value]) => value !== undefined);
+  return told.length === 0 ? hello : addNames(hello, Object.fromEntries(told));
 }
 
 export function namesInHello(hello: Hello): HelloNames {
-  return namesBehind(hello);
-}
-
-function namesBehind(greeting: Introduction): Record<string, unknown> {
-  return (greeting[fieldNames[greeting[0]].length + 1] ?? {}) as Record<string, unknown>;
+  return namesOf(hello);
 }
 
 export function encodeGreeting(greeting: Greeting): Uint8Array {
-  if (greeting[0] === Tag.refuse) return encodeFrame([greeting]);
+  if (greeting[0] !== Tag.hello && greeting[0] !== Tag.welcome) return encodeFrame([greeting]);
   const [tag, version] = greeting;
   const frame: unknown[] = version === 1 ? [greeting.slice(0, first.length)] : [[tag, version, toNames(greeting)]];
   if (tag === Tag.welcome && version > 1) {
@@ -68,8 +67,8 @@ export function decodeGreeting(bytes: Uint8Array, versionMax: number, isDialled 
   const [said, ...others] = (Array.isArray(messages) ? messages : []) as unknown[];
   if (!Array.isArray(said)) throw new BadFrame('a greeting that is no message');
   const [tag, version] = said as unknown[];
-  if (tag !== Tag.hello && tag !== Tag.welcome && tag !== Tag.refuse) throw new BadFrame('a session that begins without a greeting');
-  if (tag === Tag.refuse) return checked(said, others);
+  if (tag === Tag.refuse || tag === Tag.challenge || tag === Tag.prove) return checked(said, others);
+  if (tag !== Tag.hello && tag !== Tag.welcome) throw new BadFrame('a session that begins without a greeting');
   if (Number.isSafeInteger(version) && ((version as number) < 1 || (version as number) > versionMax)) {
     const spoken = versionMax === 1 ? '1' : `1 to ${versionMax}`;
     throw new DtpError('wrong-version', `protocol version ${String(version)}, spoken here is ${spoken}`);
@@ -90,7 +89,7 @@ function checked(greeting: unknown[], others: readonly unknown[]): Greeting {
 function toNames(greeting: Introduction): Record<string, unknown> {
   const fields = fieldNames[greeting[0]].map((name, i) => [name, greeting[i + 1]] as const);
   const said = fields.filter(([name, value]) => name !== 'protocolVersion' && value !== (absent[name] ?? null));
-  return { ...Object.fromEntries(said), ...namesBehind(greeting) };
+  return { ...Object.fromEntries(said), ...namesOf(greeting) };
 }
 
 /** Takes the `ready` that belongs to a welcome from the messages that follow it. */
@@ -98,7 +97,9 @@ function fromNames(tag: Introduction[0], said: readonly unknown[], others: unkno
   const told = namesIn(said, 2);
   if (tag === Tag.welcome) Object.assign(told, namesIn(others.shift(), 1));
   const greeting = [tag, ...fieldNames[tag].map((name) => (name === 'protocolVersion' ? said[1] : told[name] ?? absent[name] ?? null))];
-  return tag === Tag.hello ? withNames(greeting as Hello, told) : greeting;
+  if (tag === Tag.hello) return withNames(greeting as Hello, told);
+  const { signature } = told;
+  return signature === undefined ? greeting : addNames(greeting as Welcome, { signature });
 }
 
 function namesIn(message: unknown, at: number): Record<string, unknown> {

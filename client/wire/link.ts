@@ -50,7 +50,9 @@ export interface LinkHandlers {
 }
 
 /** Refusals that the same attempt will meet again until somebody changes a configuration or a version. */
-const lasting: ReadonlySet<ErrorCode | null> = new Set<ErrorCode>(['wrong-cluster', 'wrong-node', 'wrong-version', 'bad-message']);
+const lasting: ReadonlySet<ErrorCode | null> = new Set<ErrorCode>([
+  'wrong-cluster', 'wrong-node', 'wrong-version', 'bad-message', 'login-failed',
+]);
 
 export class Link {
   readonly url: string;

@@ -4,6 +4,7 @@
  *
  * Positional arrays cost a quarter of what maps cost to encode and decode, and any MessagePack library reads them.
  */
+import { accessTags, type AccessMessage } from './access-messages.ts';
 import type { EventRow } from './events.ts';
 import { RangeTag, type MessageOfRanges } from './range-messages.ts';
 import type { Decision, Key, Operations, Value, Version } from './transaction.ts';
@@ -28,6 +29,7 @@ export const Tag = {
 
   // Of version 2.
   ...RangeTag,
+  ...accessTags,
   ready: 100, raised: 101, holding: 102, notice: 103, stopping: 104, restart: 105, raiseLevel: 106,
   prepares: 107, votes: 108, accepts: 109, acceptances: 110, decisions: 111, gather: 112, farewell: 113,
   view: 114, viewWanted: 115, viewIs: 116, propose: 117, report: 118,
@@ -331,7 +333,7 @@ export const PointState = { kept: 0, underWay: 1, failed: 2 } as const;
 export type PointState = (typeof PointState)[keyof typeof PointState];
 
 export type Message =
-  | Hello | Welcome | Ready | Refuse | Ping | Pong
+  | Hello | Welcome | Ready | Refuse | Ping | Pong | AccessMessage
   | Prepare | VoteMessage | Accept | Accepted | Recover | Promised | Rejected | Decide | Decided | Finished | Batched
   | Marks | Claims | Settled | Bundle
   | Vouch | Fenced | Drained | Attest | Attested | Forgot

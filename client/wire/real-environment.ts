@@ -10,7 +10,7 @@
  * in memory. So both are begun in the context in which this module was loaded.
  */
 import { AsyncResource } from 'node:async_hooks';
-import { randomFillSync } from 'node:crypto';
+import { randomFillSync, scrypt } from 'node:crypto';
 import type { Connection, Environment, Timer } from './environment.ts';
 import { clock, runLater, startTimer } from './real-clock.ts';
 import { WebSocketConnection } from './websocket-connection.ts';
@@ -36,6 +36,7 @@ export function realEnvironment(): Environment {
       return pool[taken++]!;
     },
     defer: runLater,
+    scrypt,
     warn: (message: string) => process.emitWarning(message, 'DtpWarning'),
   };
   const doors = (isIdle: boolean): Environment => ({

@@ -2,8 +2,7 @@
  * A session: one conversation between two process incarnations over one connection. Messages arrive in order, at most
  * once; when it breaks, any suffix of what was sent is lost, and nothing sent in it is delivered in a later one.
  *
- * It begins with a greeting, one message each way in a frame of its own: the dialer's hello, then a welcome, or a
- * refusal with a code and words. Before that is done the peer is unknown, so frames are short and nothing is kept.
+ * It begins with a greeting (handshake.ts). Before that is done the peer is unknown, so frames are short and nothing is kept.
  *
  * Everything sent in a turn of the event loop leaves as one frame at the turn's end. What waits for a peer that does
  * not take it is bounded; beyond the bound the session is aborted, for a message silently dropped would break the
@@ -15,6 +14,7 @@
  * between two sends.
  */
 import { messageBundles } from './bundles.ts';
+import { localChannel, type Channel } from './channel.ts';
 import { decodeFrame, encodeFrame, estimatedBytes } from './codec.ts';
 import type { Connection, Environment, Timer } from './environment.ts';
 import { DtpError, isErrorCode } from './errors.ts';
@@ -24,13 +24,19 @@ import type { HeartbeatOptions } from './heartbeat.ts';
 import { limits } from './limits.ts';
 import { livenessDefaults } from './liveness.ts';
 import { fieldsOf } from './fields.ts';
-import { decodeGreeting, encodeGreeting } from './greeting.ts';
+import { decodeGreeting, type Greeting } from './greeting.ts';
+import { Accepting, Dialing, refusal, type Handshake, type Threshold, type Verdict } from './handshake.ts';
+import type { Login } from './login.ts';
 import { firstTagOfVersion2, Tag } from './messages.ts';
 import type { Hello, Message, Ping, Pong, Ready, Refuse, Welcome } from './messages.ts';
 import { releaseOf } from './release.ts';
 import { SendQueue } from './send-queue.ts';
 
+export { refusal };
+
 export interface SessionOptions extends HeartbeatOptions {
+  /** Of a client that dials. */
+  readonly login?: Login | undefined;
   /** From dialing, or accepting, to the end of the greeting. */
   readonly greetingTimeoutMs: number;
   /** Bytes that may wait for the peer, here and in the connection; and of what it said, those that may wait for `release`. */
@@ -82,7 +88,7 @@ export interface DialHandlers extends SessionHandlers {
 }
 
 /** What is left of the messages above the session. */
-export type SessionMessage = Exclude<Message, Hello | Welcome | Ready | Refuse | Ping | Pong>;
+export type SessionMessage = Exclude<Message, Greeting | Ready | Ping | Pong>;
 
 type State = 'connecting' | 'greeting' | 'open' | 'closed';
 
@@ -92,8 +98,7 @@ export class Session {
   readonly #connection: Connection;
   readonly #options: SessionOptions;
   readonly #handlers: SessionHandlers;
-  /** What to do with the greeting that this side waits for. */
-  readonly #greet: (greeting: Hello | Welcome | Refuse) => void;
+  readonly #handshake: Handshake;
 
   #peer: Peer | null = null;
   #welcome: Welcome | null = null;
@@ -111,21 +116,9 @@ export class Session {
 
   /** Opens a session. What becomes of it is told to the handlers, never before this call returns. */
   static dial(environment: Environment, url: string, hello: Hello, options: SessionOptions, handlers: DialHandlers): Session {
-    const connection = environment.dial(url);
-    const session = new Session('connecting', environment, connection, options, handlers, (greeting) => {
-      if (greeting[0] === Tag.hello) return session.#refuse(refusal('bad-message', 'a hello in answer to a hello'));
-      if (greeting[0] === Tag.refuse) return session.#refused(greeting);
-      const objection = handlers.judge(greeting);
-      if (objection !== null) return session.#refuse(objection);
-      const { nodeId, storeId, incarnation, rebornAt, nonce, level } = fieldsOf(greeting);
-      session.#open({ role: 'node', nodeId, storeId, incarnation, rebornAt, nonce, level }, greeting);
-    });
-    connection.onOpen = () => {
-      if (session.#state !== 'connecting') return;
-      session.#state = 'greeting';
-      connection.send(encodeGreeting(hello));
-    };
-    return session;
+    const judge = (welcome: Welcome): Refuse | null => handlers.judge(welcome);
+    const greet = (threshold: Threshold): Handshake => new Dialing(threshold, { environment, hello, login: options.login, judge });
+    return new Session('connecting', environment, environment.dial(url), options, handlers, greet);
   }
 
   /**
@@ -135,22 +128,11 @@ export class Session {
   static accept(
     environment: Environment,
     connection: Connection,
-    judge: (hello: Hello) => Welcome | Refuse,
+    judge: (hello: Hello) => Verdict,
     options: SessionOptions,
     handlers: SessionHandlers,
   ): Session {
-    const session = new Session('greeting', environment, connection, options, handlers, (greeting) => {
-      if (greeting[0] === Tag.refuse) return session.#refused(greeting);
-      if (greeting[0] === Tag.welcome) return session.#refuse(refusal('bad-message', 'a welcome in place of a hello'));
-      const { nodeId, storeId, incarnation, rebornAt, nonce, level } = fieldsOf(greeting);
-      if ((nodeId === null) !== (storeId === null))
-        return session.#refuse(refusal('bad-message', 'a hello with only one of node id and store id'));
-      const answer = judge(greeting);
-      if (answer[0] === Tag.refuse) return session.#refuse(answer);
-      connection.send(encodeGreeting(answer));
-      session.#open({ role: nodeId === null ? 'client' : 'node', nodeId, storeId, incarnation, rebornAt, nonce, level }, answer);
-    });
-    return session;
+    return new Session('greeting', environment, connection, options, handlers, (threshold) => new Accepting(threshold, judge));
   }
 
   private constructor(
@@ -159,7 +141,7 @@ export class Session {
     connection: Connection,
     options: SessionOptions,
     handlers: SessionHandlers,
-    greet: (greeting: Hello | Welcome | Refuse) => void,
+    greet: (threshold: Threshold) => Handshake,
   ) {
     this.#state = state;
     this.#isDialer = state === 'connecting';
@@ -167,14 +149,25 @@ export class Session {
     this.#connection = connection;
     this.#options = options;
     this.#handlers = handlers;
-    this.#greet = greet;
+    this.#handshake = greet({
+      channel: () => this.channel, send: (frame) => connection.send(frame),
+      refuse: (objection) => this.#refuse(objection), open: (theirs, welcome) => this.#open(theirs, welcome),
+    });
     this.#queue = new SendQueue({ environment, connection, version: () => this.#version, counters: options.frames });
     this.#greetingTimeout = environment.after(options.greetingTimeoutMs, () => {
       this.#end({ code: 'unreachable', message: `no greeting within ${options.greetingTimeoutMs} ms` }, 'abort');
     });
-    connection.onOpen = () => {};
+    connection.onOpen = () => {
+      if (this.#state !== 'connecting') return;
+      this.#state = 'greeting';
+      this.#handshake.begin?.();
+    };
     connection.onFrame = (frame) => this.#onFrame(frame);
-    connection.onClose = (reason) => this.#onClose(reason);
+    connection.onClose = (reason, code) => this.#onClose(reason, code);
+  }
+
+  get channel(): Channel {
+    return this.#connection.channel ?? localChannel;
   }
 
   get open(): boolean {
@@ -300,6 +293,8 @@ export class Session {
         case Tag.hello:
         case Tag.welcome:
         case Tag.ready:
+        case Tag.challenge:
+        case Tag.prove:
           return this.#refuse(refusal('bad-message', 'a second greeting'));
         default:
           this.#handOn(message);
@@ -324,7 +319,8 @@ export class Session {
 
   #onGreeting(frame: Uint8Array): void {
     const greeting = this.#decode((bytes) => decodeGreeting(bytes, releaseOf(this.#environment).protocolVersion, this.#isDialer), frame);
-    if (greeting !== null) this.#greet(greeting);
+    if (greeting?.[0] === Tag.refuse) this.#refused(greeting);
+    else if (greeting !== null) this.#handshake.heard(greeting, frame);
   }
 
   /** What the frame holds; null if it was bad, which ends the session. */
@@ -338,9 +334,11 @@ export class Session {
     }
   }
 
-  #open(peer: Peer, welcome: Welcome): void {
+  #open(theirs: Hello | Welcome, welcome: Welcome): void {
+    const { nodeId, storeId, incarnation, rebornAt, nonce, level } = fieldsOf(theirs);
+    this.#connection.admit?.();
     this.#state = 'open';
-    this.#peer = peer;
+    this.#peer = { role: nodeId === null ? 'client' : 'node', nodeId, storeId, incarnation, rebornAt, nonce, level };
     this.#welcome = welcome;
     this.#version = fieldsOf(welcome).protocolVersion;
     this.#greetingTimeout.cancel();
@@ -374,9 +372,9 @@ export class Session {
     this.#connection[how](end.message);
   }
 
-  #onClose(reason: string): void {
+  #onClose(reason: string, told: ErrorCode | undefined): void {
     if (this.#state === 'closed') return;
-    const code = this.#state === 'open' ? null : 'unreachable';
+    const code = told ?? (this.#state === 'open' ? null : 'unreachable');
     this.#finish();
     this.#handlers.closed(this, { code, message: reason });
   }
@@ -388,10 +386,6 @@ export class Session {
     this.#queue.clear();
     this.#held = null;
   }
-}
-
-export function refusal(code: ErrorCode, message: string, detail = 0): Refuse {
-  return [Tag.refuse, code, message, detail];
 }
 
 /** The code of a refusal, if this version knows it. */

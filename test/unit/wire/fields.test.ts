@@ -1,11 +1,13 @@
 /** Fields have the names that the types of messages give them. */
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import ts from 'typescript';
 import { describe, expect, it } from 'vitest';
 import { fieldsOf } from '../../../client/wire/fields.ts';
 import { Tag, Vote, type Message } from '../../../client/wire/messages.ts';
 
-const source = ts.createSourceFile('messages.ts', readFileSync('client/wire/messages.ts', 'utf8'), ts.ScriptTarget.Latest, true);
+const files = readdirSync('client/wire').filter((name) => name.endsWith('messages.ts'));
+const text = files.map((name) => readFileSync(`client/wire/${name}`, 'utf8')).join('');
+const source = ts.createSourceFile('messages.ts', text, ts.ScriptTarget.Latest, true);
 const transaction = ['node', 'incarnation', 'number'];
 
 /** By tag, what the fields of its tuple are called; `...Id` is the name of a transaction. */
