@@ -17,7 +17,7 @@ room('client/wire', '^client/wire/');
 // One reader of the configuration for nodes, clients and commands.
 room('client/config', '^client/config/', 'client/wire');
 // What all calls share, then what operators call, then the class that has a method for each.
-room('client', '^client/(?!(database|index)[.]ts$)[^/]+$', 'client/wire', 'client/config');
+room('client', '^client/(?!(database|index)[.]ts$)(ranges/)?[^/]+$', 'client/wire', 'client/config');
 room('client/admin', '^client/admin/', 'client/wire', 'client');
 room('client/database', '^client/database[.]ts$', 'client/wire', 'client', 'client/admin');
 room('client/index', '^client/index[.]ts$', 'client/wire', 'client', 'client/admin', 'client/database');

@@ -11,6 +11,7 @@
  */
 import { LRUCache } from 'lru-cache';
 import type { EncodedKey } from './keys.ts';
+import { hasExpiry } from './wire/expiry.ts';
 import type { Value, Version } from './wire/transaction.ts';
 
 /** How often a key that has misled must be found unchanged before it is believed again. */
@@ -57,12 +58,12 @@ export class Cache {
     return entry === undefined || entry.isOver || entry.penalty > 0 || this.#nowMs() - entry.learnedAtMs > ageMsMax ? undefined : entry;
   }
 
-  /** It has this value since that version, or had a moment ago. Of an absent key nothing is kept. */
+  /** It has this value since that version, or had a moment ago. Nothing is kept of an absent key, nor of one that may run out. */
   learn(key: EncodedKey, version: Version, value: Value): void {
     if (this.#entries === null) return;
     const known = this.#entries.peek(key);
     if (known !== undefined && known.version > version) return;
-    if (value === null) return this.forget(key);
+    if (value === null || hasExpiry(value)) return this.forget(key);
     const penalty = known === undefined ? 0 : Math.max(0, known.penalty - Number(known.version === version));
     const learnedAtMs = this.#nowMs();
     const copy = known?.version === version && Buffer.compare(known.value, value) === 0 ? known.value : detached(value);

@@ -10,7 +10,8 @@
  * one node after another, until there is an answer or no time left.
  */
 import type { Obstacle } from './call.ts';
-import { keysOf, type Order } from './footprint.ts';
+import { isOfFirstRelease, refuseNovelties } from './first-release.ts';
+import { bodyOf, keysOf, type Order } from './footprint.ts';
 import type { Answer, Exchange, Peer, Request } from './peer.ts';
 import { Reservation } from './reservation.ts';
 import { backoffMs, errorOf, remedyFor } from './retry.ts';
@@ -76,7 +77,7 @@ export class Commit implements Exchange {
     this.#router = router;
     this.#committer = committer;
     this.#order = order;
-    this.#body = encodeBody([order.reads, order.writes]);
+    this.#body = encodeBody(bodyOf(order));
     this.#protocol = protocol;
     this.#wantsReservation = wantsReservation;
     this.#reservation = reservation;
@@ -115,6 +116,7 @@ export class Commit implements Exchange {
     this.#peer = peer;
     const size = this.#body.length + (this.#order.operations === null ? 0 : estimatedBytes(this.#order.operations));
     try {
+      if (isOfFirstRelease(peer)) refuseNovelties(peer, this.#order);
       const compose = (request: number, number: number): Message => this.#compose(peer, request, number);
       const { members, replicationFactor } = this.#router.view;
       // Callers that one node has answered together go on to all others, a few to each.
@@ -134,9 +136,10 @@ export class Commit implements Exchange {
     return partition === null ? this.#hub : this.#router.coordinatorFor(partition, null);
   }
 
-  /** Not for what only reads, which is in no round, nor for operations that a replica can apply without asking anybody. */
+  /** Not for what lists or only reads, which is in no round, nor for operations that a replica can apply without asking anybody. */
   get #hub(): Peer | null {
     const { partitions, writes, operations } = this.#order;
+    if (this.#order.ranges.length > 0) return null;
     const hub = this.#body.length > gatheredBytesMax ? null : this.#router.hubFor(partitions);
     return hub !== null && (operations === null ? writes.length > 0 : this.#router.isAcrossGroups(partitions)) ? hub : null;
   }

@@ -6,6 +6,12 @@ import {
 } from './options.ts';
 import { withNodes } from './nearby.ts';
 import { Numbers } from './numbers.ts';
+import { deleteAll, type DeleteAllOptions } from './ranges/delete-all.ts';
+import { count, Listing, type CountOptions, type ListOptions } from './ranges/list.ts';
+import type { Row } from './ranges/rows.ts';
+import type { Selector, TypedSelector } from './ranges/selector.ts';
+import { openSnapshot, type Snapshot, type SnapshotOptions } from './ranges/snapshot.ts';
+import { Watch, type WatchOptions } from './ranges/watch.ts';
 import { Router, type ClientStats } from './routing.ts';
 import { planFor, type ChangePlan } from './admin/change-plan.ts';
 import { waitForChange, type WaitForChangeOptions } from './admin/change-wait.ts';
@@ -16,12 +22,12 @@ import { keepPoint, pointsInquiry, removePoint, type NodeRecoveryPoints, type Re
 import { restart } from './admin/restart.ts';
 import { OperatorDecisionCall, type Settled } from './admin/operator-decision.ts';
 import { heal, Verifier, type Verification, type VerifyOptions } from './admin/verify.ts';
-import { decodeOf, encodeFor } from './stored.ts';
+import { decodeOf } from './stored.ts';
 import {
   RestartAndWait, restartOrder, type RestartAndWaitOptions, type Restarted, type RestartOrder,
 } from './admin/restart-and-wait.ts';
 import { statusOfMembers, type NodeStatus } from './admin/status.ts';
-import { GetCall, WriteCall, type Written } from './single.ts';
+import { GetCall, setCall, WriteCall, type SetOptions, type Written } from './single.ts';
 import { explainInquiry, recentInquiry, storyOf, summariesOf, type Story, type TransactionSummary } from './admin/trace.ts';
 import { parseTransaction } from './admin/transaction-name.ts';
 import { finishUpgrade, type Upgrade } from './admin/upgrade.ts';
@@ -111,11 +117,11 @@ export class Database {
   }
 
   /**
-   * Sets a key, whatever it held. Durable on a majority of its replicas when it resolves, to the version it has got.
+   * Sets a key, whatever value and expiry it had. Durable on a majority of its replicas when it resolves, to the version it has got.
    * Rejects also with `value-unsupported` and `value-too-large`, before anything is sent, and with TransactionOutcomeUnknown.
    */
-  set<K extends Key>(key: K, value: InputOf<K>, options?: WriteOptions): Promise<Written> {
-    return begin(() => new WriteCall(this.#router, key, encodeFor(key, value), options));
+  set<K extends Key>(key: K, value: InputOf<K>, options?: SetOptions): Promise<Written> {
+    return begin(() => setCall(this.#router, key, value, options));
   }
 
   /** Deletes a key, whether it is there or not. Otherwise as `set`. */
@@ -139,6 +145,40 @@ export class Database {
    */
   transaction<R>(fn: (tx: Transaction) => R | PromiseLike<R>, options?: TransactionOptions): Promise<R> {
     return begin(() => new TransactionRun(this.#router, fn, options, this.#numbers));
+  }
+
+  /**
+   * The rows of a range in the order of their keys, all as they were at one instant. Fastest inside a family. What is wrong with selector
+   * or cursor is thrown at once; the rows reject also with `history-gone`.
+   */
+  list(selector: Selector, options: ListOptions & { keysOnly: true }): Listing<Row<undefined>>;
+  list<Value>(selector: TypedSelector<Value>, options?: ListOptions): Listing<Row<Value, TypedKey<Value>>>;
+  list<T = unknown>(selector: Selector, options?: ListOptions): Listing<Row<T>>;
+  list(selector: Selector, options?: ListOptions): Listing {
+    return new Listing(this.#router, selector, options);
+  }
+
+  /** How many rows `list` would give. Nodes go through all of them. */
+  count(selector: Selector, options?: CountOptions): Promise<number> {
+    return count(this.#router, selector, options);
+  }
+
+  /** The database as it is now, or was within `history.windowMs`, until the snapshot is closed. Rejects also with `history-gone`. */
+  snapshot(options?: SnapshotOptions): Promise<Snapshot> {
+    return openSnapshot(this.#router, options);
+  }
+
+  /** Deletes the keys of a range, and resolves to their number. Not atomic: if it fails some may be gone, and the same call goes on. */
+  deleteAll(selector: Selector, options?: DeleteAllOptions): Promise<number> {
+    return deleteAll(this.#router, (fn, each) => this.transaction(fn, each), selector, options);
+  }
+
+  /** Every commit in a range, in order and once, whichever nodes fail. Who falls behind by `history.windowMs` gets `history-gone`. */
+  watch(selector: Selector, options: WatchOptions & { keysOnly: true }): Watch<undefined>;
+  watch<Value>(selector: TypedSelector<Value>, options?: WatchOptions): Watch<Value, TypedKey<Value>>;
+  watch<T = unknown>(selector: Selector, options?: WatchOptions): Watch<T>;
+  watch(selector: Selector, options?: WatchOptions): Watch {
+    return new Watch(this.#router, selector, options);
   }
 
   /** What every node says of itself. Nodes that don't answer within the timeout are told as `reachable: false`. */

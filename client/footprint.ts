@@ -7,9 +7,13 @@
  */
 import { encodeKey, decodeKey, type EncodedKey, type Key } from './keys.ts';
 import { DtpError } from './wire/errors.ts';
+import { hasExpiry } from './wire/expiry.ts';
+import type { KeyRange } from './wire/key-range.ts';
 import { limits } from './wire/limits.ts';
 import type { Cache } from './cache.ts';
-import { type Operations, type Value, type Version, operationKinds, operationStride, type OperationKind } from './wire/transaction.ts';
+import {
+  type Body, type Operations, type Value, type Version, operationKinds, operationStride, type OperationKind,
+} from './wire/transaction.ts';
 
 export interface Write {
   readonly kind: 'write';
@@ -64,11 +68,21 @@ interface Offered {
   readonly value: Value;
 }
 
+/** As much of a range as the function has seen, and at which instant. It grows with each row. */
+export interface Listed extends KeyRange {
+  from: EncodedKey;
+  to: EncodedKey;
+  at: Version;
+}
+
+const noRanges: readonly Listed[] = [];
+
 /** A transaction as it is sent, keys in the order of (partition, key) that all nodes agree on. */
 export interface Order {
   readonly reads: (EncodedKey | Version)[];
   readonly writes: (EncodedKey | Value)[];
   readonly operations: Operations | null;
+  readonly ranges: readonly Listed[];
   /** Every partition touched, once; the home partition, which decides who coordinates, first. */
   readonly partitions: number[];
 }
@@ -84,6 +98,8 @@ export class Footprint {
   readonly #fresh: ReadonlyMap<EncodedKey, Offered> | null;
   #bytes = 0;
   #operations = 0;
+  #listed = noRanges;
+  #rows = 0;
 
   /** `fresh`: flat key, version, value. */
   constructor(partitionOf: (key: EncodedKey) => number, cache: Cache, fresh: readonly (EncodedKey | Version | Value)[] | null) {
@@ -130,9 +146,23 @@ export class Footprint {
     entry.change = { kind: 'operate', operations: [...before, operation] };
   }
 
+  /** A list begins, of which nothing is seen yet. */
+  list(range: KeyRange): Listed {
+    const allowed = limits.transactionRangesMax;
+    if (this.#listed.length === allowed) throw tooLarge('lists', allowed + 1, allowed);
+    this.#grow(range.from.length + range.to.length);
+    const listed = { ...range, to: range.from, at: 0 };
+    this.#listed = [...this.#listed, listed];
+    return listed;
+  }
+
+  countRow(): void {
+    if (++this.#rows > limits.transactionRowsMax) throw tooLarge('rows in its lists', this.#rows, limits.transactionRowsMax);
+  }
+
   /** The user's form of a key that a node named, if it is one of this transaction's. */
   nameOf(key: EncodedKey | null): Key | undefined {
-    return key !== null && this.#entries.has(key) ? decodeKey(key) : undefined;
+    return key !== null && (this.#entries.has(key) || this.hasRead(key)) ? decodeKey(key) : undefined;
   }
 
   /** All entries, in the order in which they were reached. */
@@ -146,11 +176,11 @@ export class Footprint {
 
   get hasReads(): boolean {
     for (const entry of this.#entries.values()) if (entry.read === 'seen') return true;
-    return false;
+    return this.#listed.some(isSeen);
   }
 
   hasRead(key: EncodedKey): boolean {
-    return this.#entries.get(key)?.read === 'seen';
+    return this.#entries.get(key)?.read === 'seen' || this.#listed.some(({ from, to }) => key >= from && key < to);
   }
 
   get hasChanges(): boolean {
@@ -181,7 +211,8 @@ export class Footprint {
       if (entry.read === 'seen') reads.push(entry);
       if (entry.change !== null && what === 'all') changes.push(entry);
     }
-    return orderOf(reads.sort(byPartitionAndKey), changes.sort(byPartitionAndKey));
+    const order = orderOf(reads.sort(byPartitionAndKey), changes.sort(byPartitionAndKey));
+    return this.#listed === noRanges ? order : withRanges(order, this.#listed.filter(isSeen));
   }
 
   #grow(bytes: number): void {
@@ -194,8 +225,11 @@ export class Footprint {
 /** `fresh`: flat key, version, value. */
 function offeredBy(fresh: readonly (EncodedKey | Version | Value)[]): Map<EncodedKey, Offered> {
   const offered = new Map<EncodedKey, Offered>();
-  for (let i = 0; i < fresh.length; i += 3)
-    offered.set(fresh[i] as EncodedKey, { version: fresh[i + 1] as Version, value: fresh[i + 2] as Value });
+  for (let i = 0; i < fresh.length; i += 3) {
+    const value = fresh[i + 2] as Value;
+    // Whether it has run out by now is for a node to say.
+    if (!hasExpiry(value)) offered.set(fresh[i] as EncodedKey, { version: fresh[i + 1] as Version, value });
+  }
   return offered;
 }
 
@@ -203,7 +237,7 @@ function offeredBy(fresh: readonly (EncodedKey | Version | Value)[]): Map<Encode
 function orderOf(reads: readonly Entry[], changes: readonly Entry[]): Order {
   const order = {
     reads: [] as (EncodedKey | Version)[], writes: [] as (EncodedKey | Value)[], operations: null as Operations | null,
-    partitions: [] as number[],
+    ranges: noRanges, partitions: [] as number[],
   };
   // Changes first: the home is the partition of the first of them, if there are any. Sorted, so equal partitions are neighbours.
   for (const { key, partition, change } of changes) {
@@ -219,6 +253,21 @@ function orderOf(reads: readonly Entry[], changes: readonly Entry[]): Order {
   return order;
 }
 
+function isSeen({ from, to }: Listed): boolean {
+  return from < to;
+}
+
+function withRanges(order: Order, ranges: readonly Listed[]): Order {
+  const partitions = new Set(order.partitions);
+  for (const { first, end } of ranges) for (let partition = first; partition < end; partition++) partitions.add(partition);
+  return { ...order, ranges, partitions: [...partitions] };
+}
+
+export function bodyOf({ reads, writes, ranges }: Order): Body {
+  if (ranges.length === 0) return [reads, writes];
+  return [reads, writes, [], ranges.flatMap(({ from, to, first, end, at }) => [from, to, first, end, at])];
+}
+
 /** All keys of an order, some of them twice. */
 export function* keysOf({ reads, writes, operations }: Order): Generator<EncodedKey> {
   for (let i = 0; i < writes.length; i += 2) yield writes[i] as EncodedKey;
@@ -228,7 +277,7 @@ export function* keysOf({ reads, writes, operations }: Order): Generator<Encoded
 
 /** The order of a lone write, as a whole transaction. */
 export function orderOfWrite(key: EncodedKey, partition: number, value: Value): Order {
-  return { reads: [], writes: [key, value], operations: null, partitions: [partition] };
+  return { reads: [], writes: [key, value], operations: null, ranges: noRanges, partitions: [partition] };
 }
 
 function byPartitionAndKey(a: Entry, b: Entry): number {

@@ -13,7 +13,7 @@ const told = new Set<unknown>();
 
 /** Tells it once for all keys that begin alike. */
 export function tellOfForgotten(environment: Environment, key: Key): void {
-  const first = typeof key === 'string' ? key : key[0];
+  const first = typeof key === 'string' ? key : key.flat()[0];
   if (environment.warn === undefined || told.size >= toldMax || told.has(first)) return;
   told.add(first);
   environment.warn(`The function of a transaction has returned without waiting for ${inspect(key)}: is an await missing?`);

@@ -5,24 +5,23 @@
  * library `fdb-tuple`. It keeps order: encoded keys sort, byte by byte, as their tuples do, part by part, and a tuple
  * before every tuple it is a prefix of. Parts of different types sort as
  *
- *     bytes < string < bigint < number < false < true
+ *     bytes < string < family < bigint < number < false < true
  *
  * bytes by their values, strings by code point, bigints and numbers by size. A number and a bigint are different parts,
  * `1` and `1n` name different keys; so every number travels as a double, whole or not. `-0` is `0`.
  */
 import { types } from 'node:util';
-import { pack, unpack } from 'fdb-tuple';
+import { pack } from 'fdb-tuple';
 import { inspect } from './inspect.ts';
+import { decodeParts, type KeyPart } from './key-parts.ts';
 import { DtpError } from './wire/errors.ts';
 import { limits } from './wire/limits.ts';
 import type { Key as EncodedKey } from './wire/transaction.ts';
 
-export type KeyPart = string | number | bigint | boolean | Uint8Array;
-
 /** The name of a value: a string, or a tuple of at least one part. `'a'` and `['a']` are the same key. */
 export type Key = string | readonly KeyPart[];
 
-export type { EncodedKey };
+export type { EncodedKey, KeyPart };
 
 /** The format's own maximum for one integer, in bytes. */
 const bigintBytesMax = 255;
@@ -39,7 +38,7 @@ export function encodeKey(key: Key): EncodedKey {
   } else {
     if (!Array.isArray(key)) throw new DtpError('key-unsupported', `A key is a string or an array, not ${typeName(key)}.`, { key });
     if (key.length === 0) throw new DtpError('key-unsupported', 'A key tuple needs at least one part.', { key });
-    encoded = encodePart(key[0], 0, key);
+    encoded = Array.isArray(key[0]) ? encodeFamily(key[0], key) : encodePart(key[0], 0, key);
     for (let position = 1; position < key.length; position++) encoded += encodePart(key[position], position, key);
   }
   if (encoded.length > limits.keyBytesMax) throw tooLarge(key, encoded.length);
@@ -48,22 +47,16 @@ export function encodeKey(key: Key): EncodedKey {
 
 /** The key that `encodeKey` made this of; a tuple of one string comes back as that string. */
 export function decodeKey(encoded: EncodedKey): Key {
-  const parts = unpack(Buffer.from(encoded, 'latin1'), true).map((part): KeyPart => {
-    switch (typeof part) {
-      case 'string':
-      case 'boolean':
-      case 'bigint':
-        return part;
-      case 'number': // The library's short form of a small integer; doubles come as objects.
-        return BigInt(part);
-      default:
-        if (Buffer.isBuffer(part)) return new Uint8Array(part);
-        if (part !== null && 'type' in part && part.type === 'double') return part.value;
-        throw new DtpError('bad-message', 'A key holds a part of a type that keys do not have.', { encoded });
-    }
-  });
+  const parts = decodeParts(encoded);
   const only = parts[0];
   return parts.length === 1 && typeof only === 'string' ? only : parts;
+}
+
+function encodeFamily(parts: readonly unknown[], key: Key): string {
+  if (parts.length === 0) throw unsupported(key, 0, 'an empty array, which names no family');
+  let encoded = '\x05';
+  for (const part of parts) encoded += encodePart(part, 0, key);
+  return `${encoded}\0`;
 }
 
 function encodePart(part: unknown, position: number, key: Key): string {
@@ -125,7 +118,7 @@ function tooLarge(key: unknown, actual: number): DtpError {
 
 function typeName(value: unknown): string {
   if (value === null) return 'null';
-  if (Array.isArray(value)) return 'an array';
+  if (Array.isArray(value)) return 'an array where none may be (only the first part may be one, of plain parts)';
   if (typeof value === 'object') return `an object (${value.constructor?.name ?? 'no prototype'})`;
   return typeof value === 'undefined' ? 'undefined' : `a ${typeof value}`;
 }

@@ -70,7 +70,7 @@ export interface Settings {
 }
 
 const connectOptionNames: Record<keyof ConnectOptionsInEnvironment, true> = { nodes: true, cluster: true, connectTimeoutMs: true, timeoutMs: true, maxAttempts: true, protocol: true, cacheBytes: true, environment: true };
-const operationOptionNames: Record<keyof TransactionOptions, true> = { timeoutMs: true, signal: true, protocol: true, maxAttempts: true };
+export const operationOptionNames: Record<keyof TransactionOptions, true> = { timeoutMs: true, signal: true, protocol: true, maxAttempts: true };
 
 /** An option that is mistyped would be one that is silently not heeded. */
 export function refuseUnknown(options: unknown, known: object, what: string): void {
@@ -129,6 +129,11 @@ export function protocolOf(given: CommitProtocolName | undefined, otherwise: num
 export function boundedInteger(name: string, value: unknown, max: number): number {
   if (Number.isSafeInteger(value) && (value as number) >= 1 && (value as number) <= max) return value as number;
   throw invalid(name, `a whole number from 1 to ${max}`, value);
+}
+
+export function flagOf(name: string, value: unknown): boolean {
+  if (value === undefined || typeof value === 'boolean') return value === true;
+  throw invalid(name, 'true or false', value);
 }
 
 function isNodeUrl(url: unknown): url is string {

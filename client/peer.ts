@@ -19,10 +19,11 @@ import {
 } from './wire/messages.ts';
 import type { Value } from './wire/transaction.ts';
 import type { Message, Points, StatusIs, Values, ViewIs } from './wire/messages.ts';
+import type { Ranged } from './wire/range-messages.ts';
 import type { Session, SessionMessage } from './wire/session.ts';
 import { TransientMap } from './wire/transient.ts';
 
-export type Answer = Values | Committed | Aborted | StatusIs | Explained | Points | Audited | AuditedKeys | ViewIs | Failed;
+export type Answer = Values | Ranged | Committed | Aborted | StatusIs | Explained | Points | Audited | AuditedKeys | ViewIs | Failed;
 
 /** Who asks. Exactly one of the two is called, once, unless the question is dropped first. */
 export interface Exchange {
@@ -221,6 +222,7 @@ export class Peer {
   received(message: SessionMessage): void {
     switch (message[0]) {
       case Tag.values:
+      case Tag.ranged:
       case Tag.committed:
       case Tag.aborted:
       case Tag.statusIs:

@@ -6,6 +6,7 @@
  * anew each time it starts: it keeps those that go where its first key goes, and leaves the others to a further reading.
  */
 import type { Obstacle } from './call.ts';
+import { isOfFirstRelease, refuseFamilies } from './first-release.ts';
 import type { Exchange, Peer, Request } from './peer.ts';
 import { backoffMs, errorOf, remedyFor } from './retry.ts';
 import type { Router } from './routing.ts';
@@ -124,6 +125,7 @@ export class Reading<L extends Located> implements Exchange {
     const others = this.#part(peer, avoid);
     this.#peer = peer;
     try {
+      if (isOfFirstRelease(peer)) refuseFamilies(peer, this.#items.map(({ key }) => key));
       this.#request = peer.ask(this, { kind: 'read', size: this.#items.length, compose: (request) => this.#compose(request) });
     } catch (error) {
       if (!(error instanceof DtpError)) throw error;

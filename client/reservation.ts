@@ -26,7 +26,7 @@ export class Reservation {
     if (!this.#alive) return false;
     const keys = new Set(keysOf(order));
     for (const key of keysOf(this.#order)) if (keys.has(key)) return true;
-    return false;
+    return order.ranges.some(({ from, to }) => this.#order.ranges.some((held) => from < held.to && held.from < to));
   }
 
   /** Lets the next one in line go ahead. */

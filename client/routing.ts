@@ -172,8 +172,8 @@ export class Router {
   }
 
   /** A timer that does not outlive the router. */
-  later(delayMs: number, action: () => void): Timer {
-    return this.#timers.later(delayMs, action);
+  later(delayMs: number, action: () => void, environment?: Environment): Timer {
+    return this.#timers.later(delayMs, action, environment);
   }
 
   /** A write or a transaction is tried, for the nth time. */

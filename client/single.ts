@@ -2,13 +2,14 @@
 import { tellOfWrite } from './aside.ts';
 import { Call, type Obstacle } from './call.ts';
 import { Commit, pauseMs, type Committer } from './commit.ts';
+import { expiring, expiryNames, type Expiry } from './expiring.ts';
 import { orderOfWrite, type Order } from './footprint.ts';
 import { inspect } from './inspect.ts';
 import { encodeKey, type EncodedKey, type Key } from './keys.ts';
-import { protocolOf, type OperationOptions, type WriteOptions } from './options.ts';
+import { operationOptionNames, protocolOf, refuseUnknown, type OperationOptions, type WriteOptions } from './options.ts';
 import { Reading, type Located, type Reader } from './reading.ts';
 import type { Router } from './routing.ts';
-import { withKey } from './stored.ts';
+import { encodeFor, withKey } from './stored.ts';
 import type { Timer } from './wire/environment.ts';
 import { fieldsOf } from './wire/fields.ts';
 import { Tag, type Aborted } from './wire/messages.ts';
@@ -77,6 +78,18 @@ export interface Written {
   readonly version: number;
   /** The name of the transaction that it was, as logs and `explain` know it. */
   readonly transaction: string;
+}
+
+export interface SetOptions extends WriteOptions, Expiry {}
+
+const setOptionNames = { ...operationOptionNames, ...expiryNames };
+
+export function setCall(router: Router, key: Key, value: unknown, options: SetOptions | undefined): WriteCall {
+  const encoded = encodeFor(key, value);
+  if (options === undefined) return new WriteCall(router, key, encoded, options);
+  refuseUnknown(options, setOptionNames, 'the options of the operation');
+  const { timeoutMs, signal, protocol } = options;
+  return new WriteCall(router, key, expiring(key, encoded, options), { timeoutMs, signal, protocol });
 }
 
 /** A write of one key that depends on nothing: a transaction of one message, repeated while it collides. */

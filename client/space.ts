@@ -6,6 +6,7 @@
  * that too, and values are checked on their way in and out.
  */
 import { inspect } from './inspect.ts';
+import type { PlainPart } from './key-parts.ts';
 import type { Key, KeyPart } from './keys.ts';
 import { DtpError } from './wire/errors.ts';
 import { encodeValue } from './wire/values.ts';
@@ -30,7 +31,11 @@ export type NumericKey<N extends number | bigint> =
   | (readonly KeyPart[] & { readonly [held]?: { readonly value: N; readonly input: N } });
 
 /** Makes the keys of one kind of record: `account('alice')` is the key `['account', 'alice']`. */
-export type Space<Value, Input = Value> = (...parts: KeyPart[]) => TypedKey<Value, Input>;
+export interface Space<Value, Input = Value> {
+  (...parts: KeyPart[]): TypedKey<Value, Input>;
+  /** Makes the keys of one family: `order.family('bob')(17)` is the key `[['order', 'bob'], 17]`. */
+  family(...parts: PlainPart[]): (...parts: KeyPart[]) => TypedKey<Value, Input>;
+}
 
 interface Issue {
   readonly message: string;
@@ -65,20 +70,25 @@ export function space<Value>(name: string): Space<Value>;
 export function space<Input, Output>(name: string, schema: Schema<Input, Output>): Space<Output, Input>;
 export function space(name: string, schema?: Schema): Space<unknown> {
   if (typeof name !== 'string') throw unfit('name', name, `A space is named by a string, not ${inspect(name)}.`);
-  if (schema === undefined) return (...parts) => [name, ...parts] as readonly KeyPart[] as TypedKey<unknown>;
-  const checker = new Checker(name, schema);
-  return (...parts) => {
-    const key: KeyPart[] = [name, ...parts];
-    // Not enumerable: the key looks, prints and compares as one without.
-    Object.defineProperty(key, checkerOf, { value: checker });
-    return key as readonly KeyPart[] as TypedKey<unknown>;
-  };
+  const checker = schema === undefined ? undefined : new Checker(name, schema);
+  const keysUnder = (first: KeyPart) => (...parts: KeyPart[]) => checkedBy(checker, [first, ...parts]) as TypedKey<unknown>;
+  return Object.assign(keysUnder(name), { family: (...parts: PlainPart[]) => keysUnder([name, ...parts]) });
 }
 
 const checkerOf = Symbol('checker');
 
 function checkerFor(key: Key): Checker | undefined {
   return typeof key === 'string' ? undefined : (key as { readonly [checkerOf]?: Checker })[checkerOf];
+}
+
+/** Not enumerable: the key looks, prints and compares as one without. */
+function checkedBy(checker: Checker | undefined, key: KeyPart[]): readonly KeyPart[] {
+  return checker === undefined ? key : Object.defineProperty(key, checkerOf, { value: checker });
+}
+
+/** Gives a key that was listed the schema of the key by which it was. */
+export function inSpaceOf(model: Key, key: KeyPart[]): readonly KeyPart[] {
+  return checkedBy(checkerFor(model), key);
 }
 
 /** What is to be stored for a value that somebody sets. Throws `value-invalid`. */

@@ -3,6 +3,7 @@ import { inspect } from './inspect.ts';
 import type { Key } from './keys.ts';
 import { valueStored, valueToStore } from './space.ts';
 import { DtpError } from './wire/errors.ts';
+import { withoutExpiry } from './wire/expiry.ts';
 import type { Value } from './wire/transaction.ts';
 import { decodeValue, encodeValue } from './wire/values.ts';
 
@@ -22,7 +23,7 @@ export function encodeFor(key: Key, value: unknown): Uint8Array {
 export function decodeOf(key: Key, value: Value): unknown {
   if (value === null) return undefined;
   try {
-    return valueStored(key, decodeValue(value));
+    return valueStored(key, decodeValue(withoutExpiry(value)));
   } catch (error) {
     throw withKey(error, key);
   }

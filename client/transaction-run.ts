@@ -20,6 +20,7 @@ import { inspect } from './inspect.ts';
 import type { EncodedKey, Key } from './keys.ts';
 import { DrawnNumbers, type Numbers } from './numbers.ts';
 import { invalid, maxAttemptsOf, protocolOf, type TransactionOptions } from './options.ts';
+import { AttemptLists, type Lister } from './ranges/attempt-lists.ts';
 import { Reading, type Reader } from './reading.ts';
 import type { Router } from './routing.ts';
 import { decodeOf } from './stored.ts';
@@ -53,7 +54,8 @@ const suspectAfter = 3;
 const spoiledMax = 3;
 
 /** A transaction from the call to its end, over all its attempts. */
-export class TransactionRun<R> extends Call<R> implements Committer, Reader<Entry>, Watched {
+export class TransactionRun<R> extends Call<R> implements Committer, Reader<Entry>, Watched, Lister {
+  readonly namedProtocol: Lister['namedProtocol'];
   readonly #run: (tx: Transaction) => R | PromiseLike<R>;
   /** The context (AsyncLocalStorage) of who called: what has the function run again is a message, and those arrive in another one. */
   readonly #caller = new AsyncResource('DTP_TRANSACTION');
@@ -63,6 +65,7 @@ export class TransactionRun<R> extends Call<R> implements Committer, Reader<Entr
   #attempts = 0;
   #phase: Phase = { at: 'over' };
   #footprint!: Footprint;
+  #lists: AttemptLists | null = null;
   #transaction!: Transaction;
   #result: R | undefined;
   /** In a row, up to the last attempt. */
@@ -86,6 +89,7 @@ export class TransactionRun<R> extends Call<R> implements Committer, Reader<Entr
     if (typeof run !== 'function') throw invalid('fn', 'a function', run);
     this.#run = run;
     this.#maxAttempts = maxAttemptsOf(options?.maxAttempts, router.settings.maxAttempts);
+    this.namedProtocol = options?.protocol;
     this.#protocol = protocolOf(options?.protocol, router.settings.protocol);
   }
 
@@ -100,7 +104,7 @@ export class TransactionRun<R> extends Call<R> implements Committer, Reader<Entr
   protected get obstacle(): Obstacle | null {
     if (this.#phase.at === 'committing') return this.#phase.commit.obstacle;
     for (const { obstacle } of this.#readings) if (obstacle !== null) return obstacle;
-    return null;
+    return this.#lists?.obstacle ?? null;
   }
 
   protected details(): Record<string, unknown> {
@@ -140,7 +144,8 @@ export class TransactionRun<R> extends Call<R> implements Committer, Reader<Entr
     this.#aside = [];
     this.#footprint = new Footprint(this.router.partitionOf, this.router.cache, fresh);
     const fetch = (entries: readonly Entry[]): void => void Reading.start(this.router, Tag.read, this, entries);
-    const transaction = new Transaction(this.#footprint, fetch, this.#numbers.forRun());
+    this.#lists = new AttemptLists(this, this.#footprint);
+    const transaction = new Transaction(this.#footprint, fetch, this.#numbers.forRun(), this.#lists);
     this.#transaction = transaction;
     const isCurrent = (): boolean => this.#phase.at === 'running' && this.#transaction === transaction;
     // An async function that awaits nothing is done before this is true.
@@ -207,7 +212,10 @@ export class TransactionRun<R> extends Call<R> implements Committer, Reader<Entr
     const reservation = this.#reservation?.serves(order) === true ? this.#reservation : null;
     if (reservation === null) this.#giveUpReservation();
     this.#reservation = null;
-    const commit = new Commit(this.router, this, order, this.#protocol, order.reads.length > 0, reservation);
+    // Nodes commit what has listed by DTP, whatever the default of the cluster or of this handle.
+    const hasListed = order.ranges.length > 0;
+    const protocol = hasListed ? null : this.#protocol;
+    const commit = new Commit(this.router, this, order, protocol, hasListed || order.reads.length > 0, reservation);
     if (this.#transaction.name === undefined) this.#transaction.sentBy(commit);
     if (what === 'all') this.#footprint.forgetChanged();
     if (what === 'all' && isAnybodyWatched()) this.#caller.runInAsyncScope(() => this.#footprint.changedKeys.forEach(tellOfWrite));

@@ -4,14 +4,19 @@
  * Reads that are begun together, as with `Promise.all`, leave as one message to each node concerned. How attempts
  * are made, sent and repeated is told in transaction-run.ts.
  */
+import { expiring, expiryNames, type Expiry } from './expiring.ts';
 import { rejectBy } from './failure.ts';
 import { noWaiters, type Entry, type Footprint, type Waiter } from './footprint.ts';
 import { inspect } from './inspect.ts';
 import type { Key } from './keys.ts';
 import { refuseUnknown } from './options.ts';
+import type { AttemptLists } from './ranges/attempt-lists.ts';
+import type { Row, RowOptions, Rows } from './ranges/rows.ts';
+import type { Selector, TypedSelector } from './ranges/selector.ts';
 import { decodeOf, encodeFor } from './stored.ts';
 import type { InputOf, NumericKey, TypedKey, ValuesOf } from './space.ts';
 import { DtpError } from './wire/errors.ts';
+import { dueMsOf } from './wire/expiry.ts';
 import type { OperationKind, Value, Version } from './wire/transaction.ts';
 import { encodeValue } from './wire/values.ts';
 
@@ -20,6 +25,8 @@ export interface VersionedValue<T> {
   readonly value: T;
   /** A timestamp: larger in every later write of the key. 0 for what the transaction itself has written and not committed yet. */
   readonly version: number;
+  /** When it is due to be deleted, if it was given an expiry. */
+  readonly expiresAt?: Date;
 }
 
 /** Inclusive limits for the result of `add`, of the same kind as what is added. */
@@ -43,6 +50,7 @@ export class Transaction {
   readonly #footprint: Footprint;
   readonly #fetch: (entries: readonly Entry[]) => void;
   readonly #draw: (key: Key) => Promise<number>;
+  readonly #lists: AttemptLists;
   /** Keys of which a number is on its way. */
   readonly #drawing = new Set<Key>();
   /** Keys to be asked for in the next microtask, so that reads begun together travel together. */
@@ -52,7 +60,8 @@ export class Transaction {
   #commit: { readonly name: string | undefined } | null = null;
 
   /** Made by `db.transaction`. */
-  constructor(footprint: Footprint, fetch: (entries: readonly Entry[]) => void, draw: (key: Key) => Promise<number>) {
+  constructor(footprint: Footprint, fetch: (entries: readonly Entry[]) => void, draw: (key: Key) => Promise<number>, lists: AttemptLists) {
+    this.#lists = lists;
     this.#footprint = footprint;
     this.#fetch = fetch;
     this.#draw = draw;
@@ -89,12 +98,33 @@ export class Transaction {
   entry<Value>(key: TypedKey<Value, unknown>): Promise<VersionedValue<Value> | undefined>;
   entry<T = unknown>(key: Key): Promise<VersionedValue<T> | undefined>;
   entry(key: Key): Promise<VersionedValue<unknown> | undefined> {
-    return this.#load(key, (version, value) => entryOf(key, version, value));
+    return this.#load(key, (version, value) => entryOf(key, version, value, version || this.#lists.presumedVersion));
+  }
+
+  /**
+   * The rows of a range, with what this transaction has changed there before the call. If a key appears, changes or vanishes before the
+   * commit in as much of the range as was read, the function runs again.
+   */
+  list(selector: Selector, options: RowOptions & { keysOnly: true }): Rows<Row<undefined>>;
+  list<Value>(selector: TypedSelector<Value>, options?: RowOptions): Rows<Row<Value, TypedKey<Value>>>;
+  list<T = unknown>(selector: Selector, options?: RowOptions): Rows<Row<T>>;
+  list(selector: Selector, options?: RowOptions): Rows<Row> {
+    return this.#lists.list(selector, options);
+  }
+
+  /** How many rows `list` would give, with the same promise. */
+  count(selector: Selector): Promise<number> {
+    const count = async (): Promise<number> => (await this.#lists.list(selector, { keysOnly: true }).toArray()).length;
+    const counted = count();
+    counted.catch(nothing);
+    return counted;
   }
 
   /** Sets a key. The value is encoded at once: changing the object later changes nothing. Throws `value-unsupported`, `value-too-large`, `transaction-too-large`. */
-  set<K extends Key>(key: K, value: InputOf<K>): void {
-    this.#write(key, encodeFor(key, value));
+  set<K extends Key>(key: K, value: InputOf<K>, expiry?: Expiry): void {
+    if (expiry === undefined) return this.#write(key, encodeFor(key, value));
+    refuseUnknown(expiry, expiryNames, 'the options of tx.set');
+    this.#write(key, expiring(key, encodeFor(key, value), expiry));
   }
 
   /** Deletes a key, if it is there. */
@@ -105,9 +135,9 @@ export class Transaction {
   /**
    * Adds to the number or bigint that the key holds at the commit; an absent key counts as zero. If the result would lie
    * outside the bounds, nothing of the transaction is written and it rejects with BoundCrossed; if the value there is
-   * not of the same kind as `delta`, with `operand-unsupported`.
+   * not of the same kind as `delta`, with `operand-unsupported`. An expiry is for a key that was absent: one that is there keeps what it has.
    */
-  add<N extends number | bigint>(key: NumericKey<N>, delta: N, bounds?: Bounds<N>): void {
+  add<N extends number | bigint>(key: NumericKey<N>, delta: N, bounds?: Bounds<N> & Expiry): void {
     this.#operate('add', key, delta, bounds);
   }
 
@@ -177,6 +207,7 @@ export class Transaction {
   /** The attempt is over, for this reason: whatever the function still tries fails with it. @internal */
   end(why: () => DtpError): void {
     this.#over = why;
+    this.#lists.end(why);
     this.#wanted = [];
     for (const entry of this.#footprint.entries) {
       if (entry.read === 'asked') for (const waiter of takeWaiters(entry)) waiter.reject(why());
@@ -228,7 +259,7 @@ export class Transaction {
     this.#footprint.write(entry, value);
   }
 
-  #operate(kind: OperationKind, key: Key, operand: number | bigint, bounds: Bounds<number | bigint> | undefined): void {
+  #operate(kind: OperationKind, key: Key, operand: number | bigint, bounds: (Bounds<number | bigint> & Expiry) | undefined): void {
     const entry = this.#reach(key);
     if (entry.change?.kind === 'write') throw new DtpError('invalid-argument', `The key ${inspect(key)} has been written in this transaction: set it to the result instead of using ${kind}.`, { key });
     checkOperand(key, kind, operand);
@@ -240,7 +271,8 @@ export class Transaction {
       const told = `${kind} takes ${typeof operand} and ${typeof bound} together; they must be of one kind.`;
       throw new DtpError('operand-unsupported', `Key ${inspect(key)}: ${told}`, { key });
     }
-    this.#footprint.operate(entry, { kind, operand: encodeValue(operand), min: encodeBound(bounds?.min), max: encodeBound(bounds?.max) });
+    const encoded = bounds ? expiring(key, encodeValue(operand), bounds) : encodeValue(operand);
+    this.#footprint.operate(entry, { kind, operand: encoded, min: encodeBound(bounds?.min), max: encodeBound(bounds?.max) });
   }
 }
 
@@ -290,11 +322,15 @@ function takeWaiters(entry: Entry): readonly Waiter[] {
   return waiters;
 }
 
-export function entryOf(key: Key, version: Version, value: Value): VersionedValue<unknown> | undefined {
-  return value === null ? undefined : { value: decodeOf(key, value), version };
+/** `writtenAt`: from when an expiry counts. */
+export function entryOf(key: Key, version: Version, value: Value, writtenAt = version): VersionedValue<unknown> | undefined {
+  if (value === null) return undefined;
+  const entry = { value: decodeOf(key, value), version };
+  const dueMs = dueMsOf(value, writtenAt);
+  return dueMs === null ? entry : { ...entry, expiresAt: new Date(dueMs) };
 }
 
-const boundNames = { min: true, max: true };
+const boundNames = { min: true, max: true, ...expiryNames };
 
 function checkOperand(key: Key, what: string, operand: unknown): void {
   if (typeof operand === 'bigint' || (typeof operand === 'number' && Number.isFinite(operand))) return;

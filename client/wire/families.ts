@@ -5,6 +5,7 @@
 import type { Key } from './transaction.ts';
 
 const code = { end: 0x00, bytes: 0x01, string: 0x02, nested: 0x05, negative: 0x0b, zero: 0x14, positive: 0x1d, double: 0x21 } as const;
+export { code as partCode };
 const booleans = [0x26, 0x27];
 
 /** The encoded first part of a key of a family; null for any other. */
@@ -16,7 +17,7 @@ export function familyOf(key: Key): Key | null {
 }
 
 /** Not below the key's length if no whole part begins there. */
-function endOfPart(key: Key, at: number): number {
+export function endOfPart(key: Key, at: number): number {
   const type = key.charCodeAt(at);
   if (type === code.bytes || type === code.string) {
     let end = key.indexOf('\0', at + 1);

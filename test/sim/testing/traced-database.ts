@@ -3,6 +3,7 @@
  * led to it, and by which of them the client had to repeat.
  */
 import { Database, DtpError, type Key, type OperationOptions, type Transaction, type TransactionOptions, type VersionedValue, type WriteOptions, type Written } from '../../../client/index.ts';
+import type { CountOptions, DeleteAllOptions, Selector, SetOptions, Snapshot, SnapshotOptions } from '../../../client/index.ts';
 import { inspect } from '../../../client/inspect.ts';
 import type { Router } from '../../../client/routing.ts';
 
@@ -40,12 +41,19 @@ export class Calls {
   }
 }
 
+interface Stream {
+  next(): Promise<unknown>;
+  toArray?(): Promise<unknown>;
+}
+
 export class TracedDatabase extends Database {
   readonly #calls: Calls;
 
   constructor(router: Router, calls: Calls) {
     super(router);
     this.#calls = calls;
+    this.list = this.#toldRows('list', this.list) as Database['list'];
+    this.watch = this.#toldRows('watch', this.watch) as Database['watch'];
   }
 
   override get<T = unknown>(key: Key, options?: OperationOptions): Promise<T> {
@@ -56,7 +64,7 @@ export class TracedDatabase extends Database {
     return this.#told(`entry ${inspect(key)}`, () => super.entry<T>(key, options));
   }
 
-  override set(key: Key, value: unknown, options?: WriteOptions): Promise<Written> {
+  override set(key: Key, value: unknown, options?: SetOptions): Promise<Written> {
     return this.#told(`set ${inspect(key)} ${inspect(value)}`, () => super.set(key, value, options));
   }
 
@@ -73,6 +81,30 @@ export class TracedDatabase extends Database {
       overhear(tx, (what) => this.#calls.note(number, what));
       return fn(tx);
     }, options));
+  }
+
+  override count(selector: Selector, options?: CountOptions): Promise<number> {
+    return this.#told(`count ${inspect(selector)}`, () => super.count(selector, options));
+  }
+
+  override deleteAll(selector: Selector, options?: DeleteAllOptions): Promise<number> {
+    return this.#told(`deleteAll ${inspect(selector)}`, () => super.deleteAll(selector, options));
+  }
+
+  override snapshot(options?: SnapshotOptions): Promise<Snapshot> {
+    return this.#told('snapshot', () => super.snapshot(options));
+  }
+
+  /** Each wait for rows counts as a call: a test that hangs in a watch is told so. */
+  #toldRows<O>(name: string, method: (selector: Selector, options?: O) => Stream): (selector: Selector, options?: O) => Stream {
+    return (selector, options) => {
+      const stream = method.call(this, selector, options);
+      const what = `${name} ${inspect(selector)}`;
+      const { next, toArray } = stream;
+      stream.next = () => this.#told(`next of ${what}`, () => next.call(stream));
+      if (toArray !== undefined) stream.toArray = () => this.#told(what, () => toArray.call(stream));
+      return stream;
+    };
   }
 
   async #told<R>(what: string, call: (number: number) => Promise<R>): Promise<R> {
@@ -98,6 +130,8 @@ function overhear(tx: Transaction, tell: (what: string) => void): void {
   // Types of generic methods don't survive a wrapper; what is called stays the same.
   tx.get = told('get', tx.get) as Transaction['get'];
   tx.entry = told('entry', tx.entry) as Transaction['entry'];
+  tx.list = told('list', tx.list) as Transaction['list'];
+  tx.count = told('count', tx.count);
   tx.set = told('set', tx.set);
   tx.delete = told('delete', tx.delete);
   tx.add = told('add', tx.add) as Transaction['add'];

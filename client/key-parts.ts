@@ -1,0 +1,73 @@
+/** The parts of keys, and their decoder. A list decodes a key for each row, so only what is rare is left to the library. */
+import { unpack } from 'fdb-tuple';
+import { DtpError } from './wire/errors.ts';
+import { endOfPart, partCode } from './wire/families.ts';
+import type { Key as EncodedKey } from './wire/transaction.ts';
+
+export type PlainPart = string | number | bigint | boolean | Uint8Array;
+
+/** The first part of a key may be a tuple. Keys with the same one are a *family*: they lie side by side in one partition. */
+export type KeyPart = PlainPart | readonly PlainPart[];
+
+const double = new DataView(new ArrayBuffer(8));
+
+/** @throws DtpError `bad-message` if the bytes are no key: some other client's work. */
+export function decodeParts(encoded: EncodedKey): KeyPart[] {
+  let parts: KeyPart[] = [];
+  let isInFamily = encoded.charCodeAt(0) === partCode.nested;
+  for (let at = Number(isInFamily); at < encoded.length;) {
+    const code = encoded.charCodeAt(at);
+    let end = code === partCode.string ? endOfAscii(encoded, at) : 0;
+    if (end > 0) {
+      parts.push(encoded.slice(at + 1, end - 1));
+    } else if (code === partCode.double && at + 9 <= encoded.length) {
+      end = at + 9;
+      parts.push(doubleAt(encoded, at + 1));
+    } else if (code === partCode.end && isInFamily) {
+      end = at + 1;
+      parts = [parts as PlainPart[]];
+      isInFamily = false;
+    } else {
+      end = endOfPart(encoded, at);
+      parts.push(rarePart(encoded, at, end));
+    }
+    at = end;
+  }
+  if (isInFamily) throw noKey(encoded);
+  return parts;
+}
+
+/** Behind the string that begins there, if it is its own encoding; else 0. */
+function endOfAscii(encoded: EncodedKey, at: number): number {
+  for (let i = at + 1; i < encoded.length; i++) {
+    const byte = encoded.charCodeAt(i);
+    if (byte > 0x7f) break;
+    if (byte === 0) return i + 1 < encoded.length && encoded.charCodeAt(i + 1) === 0xff ? 0 : i + 1;
+  }
+  return 0;
+}
+
+/** For the sake of their order, positive numbers have their sign flipped, and negative ones all bits. */
+function doubleAt(encoded: EncodedKey, at: number): number {
+  const flipped = encoded.charCodeAt(at) < 0x80 ? 0xff : 0;
+  double.setUint8(0, encoded.charCodeAt(at) ^ (flipped | 0x80));
+  for (let i = 1; i < 8; i++) double.setUint8(i, encoded.charCodeAt(at + i) ^ flipped);
+  return double.getFloat64(0);
+}
+
+function rarePart(encoded: EncodedKey, at: number, end: number): PlainPart {
+  let part: unknown;
+  try {
+    [part] = unpack(Buffer.from(encoded.slice(at, end), 'latin1'), true);
+  } catch (cause) {
+    throw noKey(encoded, { cause });
+  }
+  if (typeof part === 'string' || typeof part === 'boolean' || typeof part === 'bigint') return part;
+  if (Number.isInteger(part)) return BigInt(part as number); // The library's short form of a small integer.
+  if (Buffer.isBuffer(part)) return new Uint8Array(part);
+  throw noKey(encoded);
+}
+
+function noKey(encoded: EncodedKey, options?: ErrorOptions): DtpError {
+  return new DtpError('bad-message', 'A key holds a part of a type that keys do not have.', { encoded }, options);
+}

@@ -1,0 +1,99 @@
+/** The lists of one attempt of a transaction. Each shows the present with the attempt's own changes, and notes how far it was read. */
+import type { Obstacle } from '../call.ts';
+import type { Footprint } from '../footprint.ts';
+import type { EncodedKey } from '../keys.ts';
+import { invalid, refuseUnknown } from '../options.ts';
+import type { Router } from '../routing.ts';
+import type { DtpError } from '../wire/errors.ts';
+import { instantAt } from '../wire/instants.ts';
+import { keyBehind } from '../wire/key-range.ts';
+import type { CommitProtocolName } from '../wire/protocols.ts';
+import type { Version } from '../wire/transaction.ts';
+import { present } from './instant.ts';
+import { OwnChanges } from './own-changes.ts';
+import { PageCall, type Ask } from './page-call.ts';
+import { Pager } from './pages.ts';
+import { flagsOf, rowOf, rowOptionNames, Rows, type Row, type RowOptions } from './rows.ts';
+import { select, type Selector } from './selector.ts';
+
+export interface Lister {
+  readonly router: Router;
+  readonly deadlineAtMs: number;
+  /** The one in the options of this transaction. */
+  readonly namedProtocol: CommitProtocolName | undefined;
+}
+
+export class AttemptLists {
+  readonly #lister: Lister;
+  readonly #footprint: Footprint;
+  #calls: PageCall[] = [];
+  #over: (() => DtpError) | null = null;
+
+  constructor(lister: Lister, footprint: Footprint) {
+    this.#lister = lister;
+    this.#footprint = footprint;
+  }
+
+  get obstacle(): Obstacle | null {
+    return this.#calls.find(({ settled, obstacle }) => !settled && obstacle !== null)?.obstacle ?? null;
+  }
+
+  /** What the attempt has written has no version yet: its expiry is told as if it were committed now. */
+  get presumedVersion(): Version {
+    return instantAt(this.#lister.router.environment.clock.wallMs());
+  }
+
+  list(selector: Selector, options: RowOptions = {}): Rows<Row> {
+    const { router, namedProtocol = 'dtp' } = this.#lister;
+    if (this.#over !== null) throw this.#over();
+    if (namedProtocol !== 'dtp') throw invalid('protocol', 'for a transaction that lists, dtp', namedProtocol);
+    refuseUnknown(options, rowOptionNames, 'the options of tx.list');
+    const { range, model } = select(selector, router.view.partitions);
+    const pager = new Pager(router, this.#ask, { range, moment: present, flags: flagsOf(options), isUrgent: true });
+    const own = new OwnChanges(this.#footprint.entries, range, options);
+    const listed = this.#footprint.list(range);
+    const seen = (from: EncodedKey, to: EncodedKey): void => {
+      if (this.#over !== null) throw this.#over();
+      listed.from = from;
+      listed.to = to;
+      listed.at = pager.moment.at;
+    };
+    return new AttemptRows({
+      isDone: () => pager.isDone,
+      page: async (limit) => {
+        const { rows, next } = await pager.next(limit);
+        return { rows: limit === 0 ? [] : own.mergedWith(rows, next) };
+      },
+      row: (key, version, cell) => {
+        this.#footprint.countRow();
+        if (options.reverse === true) seen(key, range.to);
+        else seen(range.from, keyBehind(key));
+        const row = rowOf(model, key, version, cell, version || this.presumedVersion);
+        return options.keysOnly === true && version === 0 ? { ...row, value: undefined } : row;
+      },
+      ended: () => seen(range.from, range.to),
+    }, options);
+  }
+
+  end(why: () => DtpError): void {
+    this.#over = why;
+    for (const call of this.#calls) if (!call.settled) call.abandon(why());
+  }
+
+  readonly #ask: Ask = (question) => {
+    if (this.#over !== null) throw this.#over();
+    const { router, deadlineAtMs } = this.#lister;
+    const call = new PageCall(router, question, { timeoutMs: Math.max(1, Math.round(deadlineAtMs - router.nowMs())) });
+    this.#calls = [...this.#calls.filter(({ settled }) => !settled), call];
+    return call.begin();
+  };
+}
+
+/** As with a read: the function may have thrown for something else before it awaited this, which must not end the process. */
+class AttemptRows extends Rows<Row> {
+  override toArray(): Promise<Row[]> {
+    const rows = super.toArray();
+    rows.catch(() => {});
+    return rows;
+  }
+}

@@ -1,0 +1,55 @@
+/** Where a list or a watch stands, as a text that fits into a URL. Its checksum is against mistakes: anybody can read and make one. */
+import type { EncodedKey } from '../keys.ts';
+import { invalid } from '../options.ts';
+import { DtpError } from '../wire/errors.ts';
+import type { KeyRange } from '../wire/key-range.ts';
+import { limits } from '../wire/limits.ts';
+import { xxh32 } from '../wire/xxh32.ts';
+import type { Moment } from './instant.ts';
+
+const kinds = { f: 'a list', r: 'a list in reverse', w: 'a watch' } as const;
+type Kind = keyof typeof kinds;
+
+export interface Place extends Moment {
+  /** Of a list: where the rest begins, or, in reverse, before which key it ends. */
+  readonly bound: EncodedKey;
+}
+
+const hashOf = (text: string): string => xxh32(text).toString(36);
+const armoured = (text: string): string => (text === '' ? '' : Buffer.from(text, 'latin1').toString('base64url'));
+const bare = (text: string): string => Buffer.from(text, 'base64url').toString('latin1');
+
+/** The cursors of one range. Their fields: kind, cluster, range, line, instant, bound, checksum. */
+export class Cursors {
+  readonly #kind: Kind;
+  readonly #cluster: string;
+  readonly #range: string;
+
+  constructor(kind: Kind, cluster: string, { from, to, first, end }: KeyRange) {
+    this.#kind = kind;
+    this.#cluster = hashOf(cluster);
+    this.#range = hashOf(`${first} ${end} ${from.length} ${from}${to}`);
+  }
+
+  write({ line, at, bound }: Place): string {
+    const text = `${this.#kind}.${this.#cluster}.${this.#range}.${armoured(line ?? '')}.${at.toString(36)}.${armoured(bound)}`;
+    return `${text}.${hashOf(text)}`;
+  }
+
+  /** @throws DtpError `invalid-argument`; `history-gone` if it is another cluster's, as after a restore. */
+  read(argument: string, cursor: unknown): Place {
+    const fields = typeof cursor === 'string' ? cursor.split('.') : [];
+    const [kind = '', cluster, range, line = '', at = '', bound = '', sum] = fields;
+    const place = { at: Number.parseInt(at, 36), line: bare(line) || null, bound: bare(bound) };
+    const isWhole = fields.length === 7 && Object.hasOwn(kinds, kind) && sum === hashOf(fields.slice(0, -1).join('.'));
+    const fits = (place.line ?? '').length <= limits.nameLengthMax && place.bound.length <= limits.keyBytesMax + 1;
+    const expected = kinds[this.#kind];
+    if (!isWhole || !fits || !Number.isSafeInteger(place.at) || place.at < 0) throw invalid(argument, `the cursor of ${expected}`, cursor);
+    const misfit = (code: 'invalid-argument' | 'history-gone', whose: string): DtpError =>
+      new DtpError(code, `${argument}: this is the cursor of ${whose}.`, { argument, value: cursor });
+    if (kind !== this.#kind) throw misfit('invalid-argument', `${kinds[kind as Kind]}, not of ${expected}`);
+    if (cluster !== this.#cluster) throw misfit('history-gone', 'another cluster');
+    if (range !== this.#range) throw misfit('invalid-argument', 'another range; give the selector with which it was made');
+    return place;
+  }
+}

@@ -1,0 +1,78 @@
+/** Lists and counts outside of transactions: all pages show one instant. */
+import { refuseUnknown, type OperationOptions } from '../options.ts';
+import type { Router } from '../routing.ts';
+import { keyBehind, type KeyRange } from '../wire/key-range.ts';
+import { limits } from '../wire/limits.ts';
+import { NEWEST, RangeFlag } from '../wire/range-messages.ts';
+import { Cursors } from './cursor.ts';
+import { momentOf, type Instant, type Moment } from './instant.ts';
+import { asking } from './page-call.ts';
+import { Pager, restOf } from './pages.ts';
+import { flagsOf, rowOf, rowOptionNames, Rows, type Row, type RowOptions } from './rows.ts';
+import { select, type Selector, type Share } from './selector.ts';
+
+/** `timeoutMs` is for each page. */
+export interface CountOptions extends OperationOptions {
+  /** By default now, or the instant of the cursor. */
+  at?: Instant | undefined;
+  /** Only the keys in these partitions: several workers divide a range so. */
+  partitions?: Share | undefined;
+}
+
+export interface ListOptions extends CountOptions, RowOptions {
+  /** Go on where a list of the same selector and direction has stopped, in whichever process. */
+  cursor?: string | undefined;
+}
+
+const countOptionNames: Record<keyof CountOptions, true> = { at: true, partitions: true, timeoutMs: true, signal: true };
+const listOptionNames: Record<keyof ListOptions, true> = { ...rowOptionNames, cursor: true, ...countOptionNames };
+
+export class Listing<R = Row> extends Rows<R> {
+  readonly #pager: Pager;
+  readonly #cursors: () => Cursors;
+  readonly #range: KeyRange;
+  readonly #isReverse: boolean;
+
+  /** Made by `list`. `fixed`: the moment of a snapshot. */
+  constructor(router: Router, selector: Selector, options: ListOptions = {}, fixed?: Moment) {
+    refuseUnknown(options, listOptionNames, 'the options of list');
+    const { range: whole, model } = select(selector, router.view.partitions, options.partitions);
+    const isReverse = options.reverse === true;
+    const cursors = (): Cursors => new Cursors(isReverse ? 'r' : 'f', router.view.cluster, whole);
+    const place = options.cursor === undefined ? null : cursors().read('cursor', options.cursor);
+    const range = place === null ? whole : restOf(whole, place.bound, isReverse);
+    const moment = fixed ?? (place !== null && options.at === undefined ? place : momentOf('at', options.at));
+    const pager = new Pager(router, asking(router, options), { range, moment, flags: flagsOf(options) });
+    super({
+      isDone: () => pager.isDone, page: (limit) => pager.next(limit), row: (key, version, cell) => rowOf(model, key, version, cell) as R,
+    }, options);
+    this.#pager = pager;
+    this.#cursors = cursors;
+    this.#range = range;
+    this.#isReverse = isReverse;
+  }
+
+  /** The instant that the list shows, as a version; known when the first row, or the end, has been awaited. */
+  get at(): number | undefined {
+    const { at } = this.#pager.moment;
+    return at === NEWEST ? undefined : at;
+  }
+
+  /** Behind the last row that was given; `undefined` if the range is known to have no more. */
+  get cursor(): string | undefined {
+    if (this.isExhausted || this.at === undefined) return undefined;
+    const last = this.lastGiven;
+    const forwards = last === null ? this.#range.from : keyBehind(last);
+    return this.#cursors().write({ ...this.#pager.moment, bound: this.#isReverse ? (last ?? this.#range.to) : forwards });
+  }
+}
+
+export async function count(router: Router, selector: Selector, options: CountOptions = {}, fixed?: Moment): Promise<number> {
+  refuseUnknown(options, countOptionNames, 'the options of count');
+  const { range } = select(selector, router.view.partitions, options.partitions);
+  const moment = fixed ?? momentOf('at', options.at);
+  const pager = new Pager(router, asking(router, options), { range, moment, flags: RangeFlag.keysOnly | RangeFlag.countOnly });
+  let keys = 0;
+  while (!pager.isDone) keys += (await pager.next(limits.pageRowsMax)).count;
+  return keys;
+}

@@ -1,0 +1,58 @@
+/**
+ * What a transaction had changed in a range when it began to list it, laid over the pages. Later changes are not: a loop that inserts
+ * ahead of itself would never end.
+ */
+import type { Change, Entry, Operation } from '../footprint.ts';
+import type { EncodedKey } from '../keys.ts';
+import { dueMsOf, expiryBytes, ExpiryKind, hasExpiry, withExpiry, withoutExpiry } from '../wire/expiry.ts';
+import { each } from '../wire/flat.ts';
+import { contains, type KeyRange } from '../wire/key-range.ts';
+import type { Cell, Rows } from '../wire/range-messages.ts';
+import type { Version } from '../wire/transaction.ts';
+import { decodeValue, encodeValue } from '../wire/values.ts';
+import type { RowOptions } from './rows.ts';
+
+type FlatRow = [key: EncodedKey, version: Version, cell: Cell];
+
+export class OwnChanges {
+  readonly #isReverse: boolean;
+  /** Those that no page has reached yet. */
+  readonly #changes = new Map<EncodedKey, Change>();
+
+  constructor(entries: Iterable<Entry>, range: KeyRange, { reverse }: RowOptions) {
+    this.#isReverse = reverse === true;
+    for (const { key, partition, change } of entries) if (change !== null && contains(range, key, partition)) this.#changes.set(key, change);
+  }
+
+  /** `next`: where the page ends, unless it is the last. */
+  mergedWith(page: Rows, next: EncodedKey | null): Rows {
+    const reached = [...this.#changes].filter(([key]) => next === null || key < next !== this.#isReverse);
+    if (reached.length === 0) return page;
+    const rows = new Map([...each<FlatRow>(page, 3)].map((row) => [row[0], row]));
+    for (const [key, change] of reached) {
+      this.#changes.delete(key);
+      const cell = change.kind === 'write' ? change.value : operated(rows.get(key), change.operations);
+      if (cell === null) rows.delete(key);
+      else rows.set(key, [key, 0, cell]);
+    }
+    return [...rows.values()].sort(([a], [b]) => (a < b === this.#isReverse ? 1 : -1)).flat();
+  }
+}
+
+/** What the commit will make of the row: the range is checked, so it starts from the same value. Bounds are for the commit to check. */
+function operated(row: FlatRow | undefined, operations: readonly Operation[]): Cell {
+  const [, version, cell] = row ?? ['', 0, (operations[0] as Operation).operand];
+  if (typeof cell !== 'object' || cell === null) return cell;
+  const result = encodeValue(operations.slice(row === undefined ? 1 : 0).reduce(apply, decodeValue(withoutExpiry(cell))));
+  if (!hasExpiry(cell)) return result;
+  if (row === undefined) return Buffer.concat([cell.subarray(0, expiryBytes), result]);
+  return withExpiry(result, ExpiryKind.at, dueMsOf(cell, version) as number);
+}
+
+/** A value of another kind than the operand stays, and the commit will refuse the operation. */
+function apply(value: unknown, { kind, operand: bytes }: Operation): unknown {
+  const operand = decodeValue(withoutExpiry(bytes)) as number;
+  if (typeof value !== typeof operand) return value;
+  if (kind === 'add') return (value as number) + operand;
+  return (value as number) < operand === (kind === 'min') ? value : operand;
+}

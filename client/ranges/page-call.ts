@@ -1,0 +1,127 @@
+/** One question about a range, put to one node after another until one answers. It changes nothing, so it may always be repeated. */
+import { Call, type Obstacle } from '../call.ts';
+import { isOfFirstRelease, notSupported } from '../first-release.ts';
+import type { OperationOptions } from '../options.ts';
+import type { Answer, Exchange, Peer, Request } from '../peer.ts';
+import { backoffMs, errorOf, remedyFor } from '../retry.ts';
+import type { Router } from '../routing.ts';
+import type { Timer } from '../wire/environment.ts';
+import { DtpError } from '../wire/errors.ts';
+import { fieldsOf, type Fields } from '../wire/fields.ts';
+import { Tag, type Failed } from '../wire/messages.ts';
+import type { Ranged, RangeMessage, Watch } from '../wire/range-messages.ts';
+
+export type Page = Omit<Fields<Ranged>, 'request'>;
+
+/** Where the questions of one list or watch go: to a replica of the partition, or, once that has failed, to who answered in its place. */
+export interface Route {
+  readonly partition: number;
+  detour: Peer | null;
+}
+
+export interface PageQuestion {
+  readonly route: Route;
+  /** It stays open while nothing changes, so it must not take the turn of others. */
+  readonly isWatch: boolean;
+  readonly compose: (request: number, deadlineMs: number, epoch: number) => RangeMessage | Watch;
+}
+
+export type Ask = (question: PageQuestion) => Promise<Page>;
+
+/** One node's chance: if it is cut off from the majority, another one may not be. */
+const attemptMs = 3_000;
+/** Of the time that is left: a node's word on what is in the way is to arrive before the caller stops waiting. */
+const nodesShare = 0.75;
+
+/** Each page is a call of its own, with its own deadline. */
+export function asking(router: Router, { timeoutMs, signal }: OperationOptions): Ask {
+  return (question) => new PageCall(router, question, { timeoutMs, signal }).begin();
+}
+
+export class PageCall extends Call<Page> implements Exchange {
+  readonly #question: PageQuestion;
+  #peer: Peer | null = null;
+  #request: Request | null = null;
+  #timer: Timer | null = null;
+  #failures = 0;
+  #obstacle: Obstacle | null = null;
+
+  constructor(router: Router, question: PageQuestion, options: OperationOptions) {
+    super(router, options);
+    this.#question = question;
+  }
+
+  get obstacle(): Obstacle | null {
+    return this.#obstacle;
+  }
+
+  protected get inFlight(): boolean {
+    return false;
+  }
+
+  protected details(): Record<string, unknown> {
+    return {};
+  }
+
+  protected release(): void {
+    this.#timer?.cancel();
+    this.#request?.drop();
+  }
+
+  protected start(): void {
+    const { route, isWatch, compose } = this.#question;
+    const { router } = this;
+    const peer = route.detour?.takesWork === true ? route.detour : router.replicaFor(route.partition, null);
+    this.#peer = peer;
+    if (peer === null) {
+      this.#obstacle = 'unreachable';
+      return this.#later();
+    }
+    if (this.#obstacle === 'unreachable') this.#obstacle = null;
+    if (isOfFirstRelease(peer)) return this.fail(notSupported(peer, 'lists, snapshots or watches'));
+    const deadlineMs = (): number => Math.max(1, Math.floor(Math.min(attemptMs, nodesShare * (this.deadlineAtMs - router.nowMs()))));
+    try {
+      const kind = isWatch ? 'other' : 'question';
+      this.#request = peer.ask(this, { kind, size: 1, compose: (request) => compose(request, deadlineMs(), router.epoch) });
+    } catch (error) {
+      this.fail(error);
+    }
+  }
+
+  /** Who asked has ended, for this reason. */
+  abandon(why: DtpError): void {
+    this.fail(why);
+  }
+
+  answered(answer: Answer): void {
+    if (answer[0] === Tag.ranged) return this.succeed(fieldsOf(answer));
+    if (answer[0] === Tag.failed) return this.#failed(answer);
+    this.fail(new DtpError('bad-message', `Node ${this.#peer?.id} gave an answer that doesn't fit the question.`));
+  }
+
+  lost(): void {
+    this.#later();
+  }
+
+  #failed(answer: Failed): void {
+    const remedy = remedyFor(answer);
+    if (remedy === 'final') return this.fail(withOldest(errorOf(answer)));
+    this.#obstacle = answer;
+    if (remedy === 'refresh') this.router.refreshView(this.#peer);
+    if (remedy === 'elsewhere') {
+      const { route } = this.#question;
+      const live = this.router.liveNodes(route.partition, '');
+      route.detour = live[(live.indexOf(this.#peer as Peer) + 1) % live.length] ?? null;
+    }
+    this.#later();
+  }
+
+  #later(): void {
+    this.#timer = this.router.later(backoffMs(this.router.environment, ++this.#failures), () => this.start());
+  }
+}
+
+function withOldest(error: DtpError): DtpError {
+  const oldest = error.code === 'history-gone' ? /the oldest instant is (\d+)/.exec(error.message)?.[1] : undefined;
+  return oldest === undefined ? error : new DtpError(error.code, error.message, { oldest: Number(oldest) });
+}

@@ -1,0 +1,79 @@
+/** A range at one instant, page by page, with keys and values as they travel. */
+import type { EncodedKey } from '../keys.ts';
+import type { OperationOptions } from '../options.ts';
+import type { Router } from '../routing.ts';
+import { keyRange, type KeyRange } from '../wire/key-range.ts';
+import { limits } from '../wire/limits.ts';
+import { Tag } from '../wire/messages.ts';
+import { RangeFlag } from '../wire/range-messages.ts';
+import { present, type Moment } from './instant.ts';
+import { asking, type Ask, type Page, type PageQuestion, type Route } from './page-call.ts';
+import { isEmpty } from './selector.ts';
+
+export interface Scan {
+  readonly range: KeyRange;
+  readonly moment: Moment;
+  /** Of `RangeFlag`. */
+  readonly flags: number;
+  /** Others wait for it, so it does not give way to commits however long it is. */
+  readonly isUrgent?: boolean;
+}
+
+export class Pager {
+  readonly #ask: Ask;
+  readonly #scan: Scan;
+  readonly #route: Route;
+  readonly #isEmpty: boolean;
+  #rest: KeyRange;
+  #rows = 0;
+  /** From the first page on, that of all pages. */
+  moment: Moment;
+  isDone = false;
+
+  constructor(router: Router, ask: Ask, scan: Scan) {
+    this.#ask = ask;
+    this.#scan = scan;
+    this.moment = scan.moment;
+    this.#isEmpty = isEmpty(scan.range);
+    // A range without keys has an instant like any other.
+    this.#rest = this.#isEmpty ? keyRange('\0', '\0\0', router.view.partitions) : scan.range;
+    const { first, end } = this.#rest;
+    this.#route = { partition: end - first === 1 ? first : first + (router.environment.randomUint32() % (end - first)), detour: null };
+  }
+
+  /** Up to `limit` rows, perhaps none though more follow. With a limit of 0 only the instant. */
+  async next(limit: number): Promise<Page> {
+    const page = await this.#ask(this.#question(this.#isEmpty ? 0 : limit));
+    this.moment = { at: page.at, line: page.line };
+    this.#rows += Math.max(page.count, page.rows.length / 3);
+    if (limit > 0 && page.next !== null) this.#rest = restOf(this.#rest, page.next, (this.#scan.flags & RangeFlag.reverse) !== 0);
+    this.isDone = this.#isEmpty || (limit > 0 && page.next === null) || isEmpty(this.#rest);
+    return page;
+  }
+
+  #question(limit: number): PageQuestion {
+    const { from, to, first, end } = this.#rest;
+    const { at, line } = this.moment;
+    const isLong = this.#rows >= limits.pageRowsMax && this.#scan.isUrgent !== true;
+    const flags = this.#scan.flags | (isLong ? RangeFlag.bulk | RangeFlag.hold : 0);
+    return {
+      route: this.#route, isWatch: false,
+      compose: (request, deadlineMs, epoch) => [Tag.range, request, deadlineMs, epoch, from, to, first, end, at, limit, flags, line],
+    };
+  }
+}
+
+/** What is left when all up to the bound has been read. Never more than the range, whoever made the bound. */
+export function restOf(range: KeyRange, bound: EncodedKey, isReverse: boolean): KeyRange {
+  if (isReverse) return bound < range.to ? { ...range, to: bound } : range;
+  return bound > range.from ? { ...range, from: bound } : range;
+}
+
+/** All pages of a range, one at least. */
+export async function* pages(
+  router: Router, range: KeyRange, options: OperationOptions & Partial<Moment> & { flags?: number } = {},
+): AsyncGenerator<Page, void> {
+  const { at = present.at, line = null, flags = 0 } = options;
+  const pager = new Pager(router, asking(router, options), { range, moment: { at, line }, flags });
+  while (!pager.isDone) yield await pager.next(limits.pageRowsMax);
+}

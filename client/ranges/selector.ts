@@ -1,0 +1,97 @@
+/** How callers say which keys they mean, and the range of encoded keys that it comes to. */
+import { types } from 'node:util';
+import { inspect } from '../inspect.ts';
+import { encodeKey, type EncodedKey, type Key, type KeyPart } from '../keys.ts';
+import { invalid, refuseUnknown } from '../options.ts';
+import type { TypedKey } from '../space.ts';
+import { DtpError } from '../wire/errors.ts';
+import { endOfKeys, keyRange, type KeyRange } from '../wire/key-range.ts';
+
+/** The keys that meet all of these; at least one is needed. */
+export interface Conditions<K> {
+  /** Keys that begin with these whole parts, and the key that has no others. */
+  prefix?: K | (() => K) | undefined;
+  /** The same, but the last part need only begin so: a string, bytes, or the tuple of a family. */
+  startsWith?: K | (() => K) | undefined;
+  /** This key and later ones. */
+  start?: K | undefined;
+  /** Keys before this one. */
+  end?: K | undefined;
+}
+
+/** An array or a space is a prefix; `[]` is everything. */
+export type Selector = readonly KeyPart[] | (() => readonly KeyPart[]) | Conditions<Key>;
+export type TypedSelector<Value> = TypedKey<Value, unknown> | (() => TypedKey<Value, unknown>) | Conditions<TypedKey<Value, unknown>>;
+
+/** The partitions from `first` to before `end`. */
+export type Share = readonly [first: number, end: number];
+
+export interface Selection {
+  readonly range: KeyRange;
+  /** A key of the selector: rows belong to its space. */
+  readonly model: Key;
+}
+
+type Span = [from: EncodedKey, to: EncodedKey];
+
+const conditionNames: Record<keyof Conditions<Key>, true> = { prefix: true, startsWith: true, start: true, end: true };
+const selectors = 'an array of first parts ([] for everything), { prefix }, { startsWith } or { start, end }';
+
+/** @throws DtpError `invalid-argument`, and what `encodeKey` throws. */
+export function select(selector: Selector, partitions: number, share?: Share): Selection {
+  const { prefix, startsWith, start, end } = conditionsOf(selector);
+  const model = prefix ?? startsWith ?? start ?? end;
+  if (model === undefined) throw invalid('selector', selectors, selector);
+  let from = start === undefined ? '' : encodeKey(start);
+  let to = end === undefined ? endOfKeys : encodeKey(end);
+  if (from > to) {
+    const told = `selector: start ${inspect(start)} lies behind end ${inspect(end)}; start is the lower key, also in reverse.`;
+    throw new DtpError('invalid-argument', told, { argument: 'selector', value: selector });
+  }
+  const narrow = ([lower, upper]: Span): void => {
+    if (lower > from) from = lower;
+    if (upper < to) to = upper;
+  };
+  if (prefix !== undefined) narrow(below(keyOf(prefix)));
+  if (startsWith !== undefined) narrow(beginningWith(keyOf(startsWith)));
+  const range = keyRange(from, to, partitions);
+  return { range: share === undefined ? range : shareOf(range, share, partitions), model: keyOf(model) };
+}
+
+export function isEmpty({ from, to, first, end }: KeyRange): boolean {
+  return from >= to || first >= end;
+}
+
+function conditionsOf(selector: Selector): Conditions<Key> {
+  if (Array.isArray(selector) || typeof selector === 'function') return { prefix: selector };
+  if (typeof selector !== 'object' || selector === null) throw invalid('selector', selectors, selector);
+  refuseUnknown(selector, conditionNames, 'selector');
+  return selector as Conditions<Key>;
+}
+
+function keyOf(given: Key | (() => Key)): Key {
+  return typeof given === 'function' ? given() : given;
+}
+
+/** No part begins with FF; behind a string, that byte would make it a longer string. */
+function below(prefix: Key): Span {
+  const from = Array.isArray(prefix) && prefix.length === 0 ? '' : encodeKey(prefix);
+  return [from, `${from}\xff`];
+}
+
+function beginningWith(key: Key): Span {
+  const from = encodeKey(key).slice(0, -1);
+  const last = typeof key === 'string' ? key : key.at(-1);
+  if (typeof last === 'string' || Array.isArray(last)) return [from, `${from}\xff`];
+  if (!types.isUint8Array(last)) throw invalid('startsWith', 'a key that ends with a string, bytes or a family', key);
+  const stem = from.replace(/\xff+$/, '');
+  return [from, stem.slice(0, -1) + String.fromCharCode(stem.charCodeAt(stem.length - 1) + 1)];
+}
+
+function shareOf(range: KeyRange, share: Share, partitions: number): KeyRange {
+  const isPair = Array.isArray(share) && share.length === 2 && share.every(Number.isInteger);
+  if (!isPair || share[0] < 0 || share[0] >= share[1] || share[1] > partitions) {
+    throw invalid('partitions', `[first, end] with 0 <= first < end <= ${partitions}`, share);
+  }
+  return { ...range, first: Math.max(range.first, share[0]), end: Math.min(range.end, share[1]) };
+}

@@ -1,0 +1,127 @@
+/** The whole database at one instant. Nodes are told again and again to keep that readable, until it is closed. */
+import { encodeKey, type Key } from '../keys.ts';
+import { checkOperationOptions, invalid, refuseUnknown, type OperationOptions } from '../options.ts';
+import type { Router } from '../routing.ts';
+import type { TypedKey, ValuesOf } from '../space.ts';
+import { entryOf, type VersionedValue } from '../transaction.ts';
+import type { Timer } from '../wire/environment.ts';
+import { DtpError } from '../wire/errors.ts';
+import { wallMsOf } from '../wire/instants.ts';
+import { endOfKeys, keyBehind, keyRange } from '../wire/key-range.ts';
+import { RangeFlag } from '../wire/range-messages.ts';
+import type { Value, Version } from '../wire/transaction.ts';
+import { momentOf, type Instant, type Moment } from './instant.ts';
+import { count, Listing, type CountOptions, type ListOptions } from './list.ts';
+import { asking, type Page } from './page-call.ts';
+import { Pager } from './pages.ts';
+import type { Row } from './rows.ts';
+import type { Selector, TypedSelector } from './selector.ts';
+
+export interface SnapshotOptions extends OperationOptions {
+  /** By default now. */
+  at?: Instant | undefined;
+}
+
+type Timeless<Options> = Omit<Options, 'at'>;
+
+const optionNames: Record<keyof SnapshotOptions, true> = { at: true, timeoutMs: true, signal: true };
+/** Two renewals may fail before the nodes let go. */
+const renewalsPerHold = 3;
+const renewalMsMin = 50;
+
+export async function openSnapshot(router: Router, options: SnapshotOptions = {}): Promise<Snapshot> {
+  refuseUnknown(options, optionNames, 'the options of snapshot');
+  return new Snapshot(router, await hold(router, momentOf('at', options.at), options));
+}
+
+function hold(router: Router, moment: Moment, options: OperationOptions): Promise<Page> {
+  const range = keyRange('', endOfKeys, router.view.partitions);
+  return new Pager(router, asking(router, options), { range, moment, flags: RangeFlag.hold }).next(0);
+}
+
+/** Its methods are those of the database. They reject also with `history-gone` if the nodes had no room to keep the instant. */
+export class Snapshot {
+  /** The instant, as a version: all commits up to it are seen, and no later one. */
+  readonly at: number;
+  /** The same by the clocks of the nodes. */
+  readonly time: Date;
+  readonly #router: Router;
+  readonly #moment: Moment;
+  /** Null once it is closed. */
+  #renewal: Timer | null;
+
+  /** Made by `db.snapshot`. */
+  constructor(router: Router, { at, line, holdMs }: Page) {
+    this.at = at;
+    this.time = new Date(wallMsOf(at));
+    this.#router = router;
+    this.#moment = { at, line };
+    this.#renewal = this.#renewEvery(Math.max(renewalMsMin, holdMs / renewalsPerHold));
+  }
+
+  get<Value>(key: TypedKey<Value, unknown>, options?: OperationOptions): Promise<Value | undefined>;
+  get<T = unknown>(key: Key, options?: OperationOptions): Promise<T>;
+  async get(key: Key, options?: OperationOptions): Promise<unknown> {
+    return (await this.entry(key, options))?.value;
+  }
+
+  getMany<const K extends readonly TypedKey<unknown, unknown>[]>(keys: K, options?: OperationOptions): Promise<ValuesOf<K>>;
+  getMany<T = unknown>(keys: readonly Key[], options?: OperationOptions): Promise<T[]>;
+  async getMany(keys: readonly Key[], options?: OperationOptions): Promise<unknown[]> {
+    if (!Array.isArray(keys)) throw invalid('keys', 'an array', keys);
+    return Promise.all(keys.map((key: Key) => this.get(key, options)));
+  }
+
+  entry<Value>(key: TypedKey<Value, unknown>, options?: OperationOptions): Promise<VersionedValue<Value> | undefined>;
+  entry<T = unknown>(key: Key, options?: OperationOptions): Promise<VersionedValue<T> | undefined>;
+  async entry(key: Key, options: OperationOptions = {}): Promise<VersionedValue<unknown> | undefined> {
+    checkOperationOptions(options);
+    const encoded = encodeKey(key);
+    const range = keyRange(encoded, keyBehind(encoded), this.#router.view.partitions);
+    const pager = new Pager(this.#router, asking(this.#router, options), { range, moment: this.#momentFor(options), flags: 0 });
+    while (!pager.isDone) {
+      const { rows: [, version, value] } = await pager.next(1);
+      if (version !== undefined) return entryOf(key, version as Version, value as Value);
+    }
+    return undefined;
+  }
+
+  list(selector: Selector, options: Timeless<ListOptions> & { keysOnly: true }): Listing<Row<undefined>>;
+  list<Value>(selector: TypedSelector<Value>, options?: Timeless<ListOptions>): Listing<Row<Value, TypedKey<Value>>>;
+  list<T = unknown>(selector: Selector, options?: Timeless<ListOptions>): Listing<Row<T>>;
+  list(selector: Selector, options?: Timeless<ListOptions>): Listing {
+    return new Listing(this.#router, selector, options, this.#momentFor(options));
+  }
+
+  async count(selector: Selector, options?: Timeless<CountOptions>): Promise<number> {
+    return count(this.#router, selector, options, this.#momentFor(options));
+  }
+
+  /** Lets the nodes forget the instant. May be called again. */
+  close(): Promise<void> {
+    this.#renewal?.cancel();
+    this.#renewal = null;
+    return Promise.resolve();
+  }
+
+  /** For `await using`. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  #momentFor(options: CountOptions | undefined): Moment {
+    if (this.#renewal === null) throw new DtpError('closed', 'The snapshot was closed.', { advice: 'Open another with db.snapshot.' });
+    if (options?.at !== undefined) throw invalid('at', 'in a snapshot, which has its instant, none', options.at);
+    return this.#moment;
+  }
+
+  /** A snapshot that nobody closes keeps no process from ending. What a renewal meets, the next read will tell. */
+  #renewEvery(intervalMs: number): Timer {
+    const again = (error?: unknown): void => {
+      const isHopeless = this.#router.closed || (error instanceof DtpError && !error.retryable);
+      if (this.#renewal !== null && !isHopeless) this.#renewal = this.#renewEvery(intervalMs);
+    };
+    const renew = (): void => void hold(this.#router, this.#moment, {}).then(() => again(), again);
+    return this.#router.later(intervalMs, renew, this.#router.environment.background);
+  }
+}

@@ -1,0 +1,205 @@
+/**
+ * Every commit in a range, in order and once. One question is repeated: what has changed since this instant? It is put only when the
+ * consumer wants more, so nothing piles up for a slow one; and any node can answer it, so nothing is lost with a connection.
+ */
+import type { EncodedKey, Key, KeyPart } from '../keys.ts';
+import { boundedInteger, invalid, refuseUnknown, timeoutMsOf } from '../options.ts';
+import type { Router } from '../routing.ts';
+import { DtpError } from '../wire/errors.ts';
+import type { KeyRange } from '../wire/key-range.ts';
+import { limits } from '../wire/limits.ts';
+import { Tag } from '../wire/messages.ts';
+import { EXPIRED, NEWEST, type Cell, type Rows } from '../wire/range-messages.ts';
+import type { Version } from '../wire/transaction.ts';
+import { xxh32 } from '../wire/xxh32.ts';
+import { Cursors } from './cursor.ts';
+import { momentOf, present, type Instant, type Moment } from './instant.ts';
+import { PageCall, type Ask, type Route } from './page-call.ts';
+import { Pager } from './pages.ts';
+import { flagsOf, rowOf, type Row } from './rows.ts';
+import { isEmpty, select, type Selector, type Share } from './selector.ts';
+
+export interface WatchOptions {
+  /** Tell what was committed after this cursor, version or time. By default now: see `ready`. */
+  from?: string | Instant | undefined;
+  /** Only the keys in these partitions: several consumers divide a feed so. */
+  partitions?: Share | undefined;
+  /** Values are not fetched, and are `undefined`. */
+  keysOnly?: boolean | undefined;
+  /** After so long without a change comes a batch without any, for its cursor. By default 30,000; `Infinity` for never. */
+  heartbeatMs?: number | undefined;
+  /** Give up when an answer is overdue by so long. By default a watch waits for the cluster however long it is away. */
+  timeoutMs?: number | undefined;
+  /** Ends the watch with `cancelled`. */
+  signal?: AbortSignal | undefined;
+}
+
+export type Change<Value = unknown, K = readonly KeyPart[]> =
+  | (Row<Value, K> & { readonly deleted: false; readonly expired: false })
+  | (Row<undefined, K> & { readonly deleted: true; readonly expired: boolean });
+
+/** All that was committed in the range at one version, in the order of the keys. */
+export interface ChangeBatch<Value = unknown, K = readonly KeyPart[]> {
+  readonly version: number;
+  /** None in a heartbeat. */
+  readonly changes: readonly Change<Value, K>[];
+  /** A watch `from` it begins with the next batch. */
+  readonly cursor: string;
+}
+
+const optionNames: Record<keyof WatchOptions, true> = {
+  from: true, partitions: true, keysOnly: true, heartbeatMs: true, timeoutMs: true, signal: true,
+};
+/** A tenth of the past that is kept by default. */
+const heartbeatMsDefault = 30_000;
+/** Nodes keep a question open for about a second while nothing changes. */
+const quietAnswerMs = 2_000;
+
+export class Watch<Value = unknown, K = readonly KeyPart[]> implements AsyncIterableIterator<ChangeBatch<Value, K>> {
+  /** Resolves when it is settled where the watch begins: whatever is written from then on will be told. */
+  readonly ready: Promise<void>;
+  readonly #router: Router;
+  readonly #options: WatchOptions;
+  readonly #range: KeyRange;
+  readonly #model: Key;
+  readonly #flags: number;
+  readonly #heartbeatMs: number;
+  readonly #timeoutMs: number;
+  readonly #route: Route;
+  readonly #cursors: Cursors;
+  /** All up to it has been fetched; of the next version, the keys below `#resume`. */
+  #fetched: Moment;
+  #resume: EncodedKey | null = null;
+  #rows: Rows = [];
+  #index = 0;
+  /** All up to it has been given. */
+  #given: Version;
+  #givenAtMs: number;
+  #loading: Promise<void> | null = null;
+  #call: PageCall | null = null;
+  #isClosed = false;
+
+  /** Made by `db.watch`. */
+  constructor(router: Router, selector: Selector, options: WatchOptions = {}) {
+    refuseUnknown(options, optionNames, 'the options of watch');
+    const { from, heartbeatMs = heartbeatMsDefault } = options;
+    const { range, model } = select(selector, router.view.partitions, options.partitions);
+    if (isEmpty(range)) throw invalid('selector', 'a range that can hold a key, in the partitions that are watched,', selector);
+    this.#router = router;
+    this.#options = { ...options };
+    this.#range = range;
+    this.#model = model;
+    this.#flags = flagsOf(options);
+    this.#heartbeatMs = heartbeatMs === Infinity ? Infinity : boundedInteger('heartbeatMs', heartbeatMs, Number.MAX_SAFE_INTEGER);
+    this.#timeoutMs = Math.min(limits.deadlineMsMax, quietAnswerMs + timeoutMsOf(options.timeoutMs, limits.deadlineMsMax));
+    // Watches of one range meet at one node, where they share their rounds.
+    this.#route = { partition: range.first + (xxh32(range.from) % (range.end - range.first)), detour: null };
+    this.#cursors = new Cursors('w', router.view.cluster, range);
+    this.#fetched = typeof from === 'string' && from !== 'now' ? this.#cursors.read('from', from) : momentOf('from', from);
+    this.#given = this.#fetched.at;
+    this.#givenAtMs = router.nowMs();
+    if (this.#given === NEWEST) this.#loading = this.#begin();
+    this.ready = this.#loading ?? Promise.resolve();
+    this.ready.catch(() => {}); // The loop is told as well.
+  }
+
+  /** Behind all that has been given; while the loop waits, it follows the present. `undefined` before `ready`. */
+  get cursor(): string | undefined {
+    return this.#given === NEWEST ? undefined : this.#cursors.write({ at: this.#given, line: this.#fetched.line, bound: '' });
+  }
+
+  [Symbol.asyncIterator](): this {
+    return this;
+  }
+
+  async next(): Promise<IteratorResult<ChangeBatch<Value, K>, undefined>> {
+    while (!this.#isClosed) {
+      const { signal } = this.#options;
+      if (signal?.aborted === true) throw new DtpError('cancelled', 'The AbortSignal ended the watch.', {}, { cause: signal.reason });
+      const batch = this.#take();
+      if (batch !== null) return { done: false, value: batch };
+      try {
+        await (this.#loading ??= this.#load());
+      } catch (error) {
+        if (!this.#isClosed) throw error;
+      }
+    }
+    return { done: true, value: undefined };
+  }
+
+  /** Leaving the loop closes the watch. */
+  async return(): Promise<IteratorReturnResult<undefined>> {
+    await this.close();
+    return { done: true, value: undefined };
+  }
+
+  /** Ends the loop without an error, also one that waits. May be called again. */
+  close(): Promise<void> {
+    this.#isClosed = true;
+    this.#call?.abandon(new DtpError('closed', 'The watch was closed.'));
+    return Promise.resolve();
+  }
+
+  /** For `await using`. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  #take(): ChangeBatch<Value, K> | null {
+    const rows = this.#rows;
+    const version = Math.min((rows[this.#index + 1] as Version | undefined) ?? Infinity, this.#fetched.at);
+    if (version <= this.#given) return null;
+    const changes: Change[] = [];
+    for (let i = this.#index; rows[i + 1] === version; i += 3) {
+      changes.push(changeOf(this.#model, rows[i] as EncodedKey, version, rows[i + 2] as Cell));
+    }
+    this.#index += 3 * changes.length;
+    this.#given = version;
+    const nowMs = this.#router.nowMs();
+    if (changes.length === 0 && nowMs - this.#givenAtMs < this.#heartbeatMs) return null;
+    this.#givenAtMs = nowMs;
+    return { version, changes: changes as Change<Value, K>[], cursor: this.cursor as string };
+  }
+
+  async #begin(): Promise<void> {
+    const { at, line } = await new Pager(this.#router, this.#ask, { range: this.#range, moment: present, flags: 0 }).next(0);
+    this.#fetched = { at, line };
+    this.#given = at;
+    this.#loading = null;
+  }
+
+  async #load(): Promise<void> {
+    const { from, to, first, end } = this.#range;
+    const { at: since, line } = this.#fetched;
+    const page = await this.#ask({
+      route: this.#route, isWatch: true,
+      compose: (request, ms, epoch) => [Tag.watch, request, ms, epoch, from, to, first, end, since, this.#resume, this.#flags, line],
+    });
+    // What is left is the beginning of a version that did not fit into its page.
+    this.#rows = this.#index === this.#rows.length ? page.rows : this.#rows.slice(this.#index).concat(page.rows);
+    this.#index = 0;
+    this.#fetched = { at: Math.max(since, page.at), line: page.line };
+    this.#resume = page.next;
+    this.#loading = null;
+  }
+
+  readonly #ask: Ask = async (question) => {
+    const { signal, timeoutMs } = this.#options;
+    for (;;) {
+      const call = new PageCall(this.#router, question, { signal, timeoutMs: this.#timeoutMs });
+      this.#call = call;
+      try {
+        return await call.begin();
+      } catch (error) {
+        if (this.#isClosed || timeoutMs !== undefined || this.#router.nowMs() < call.deadlineAtMs) throw error;
+      }
+    }
+  };
+}
+
+function changeOf(model: Key, encoded: EncodedKey, version: Version, cell: Cell): Change {
+  const { key, value, expiresAt } = rowOf(model, encoded, version, cell);
+  if (cell === null || cell === EXPIRED) return { key, value: undefined, version, deleted: true, expired: cell === EXPIRED };
+  const change = { key, value, version, deleted: false, expired: false } as const;
+  return expiresAt === undefined ? change : { ...change, expiresAt };
+}
