@@ -29,7 +29,7 @@ const ground = ['client/wire', 'invariant'];
 room('runtime', '^node/runtime/(?!(directory-lock|probe-address|listen-address|exit-codes)[.]ts$)', ...ground, 'claims');
 room('store/ground', '^node/store/(records|store-error|disk-health)[.]ts$', ...ground, 'runtime');
 room('store/journal', '^node/store/journal/', ...ground, 'runtime', 'store/ground');
-room('store', '^node/store/(?!(records|store-error|disk-health)[.]ts$)[^/]+$', ...ground, 'runtime', 'store/ground', 'store/journal');
+room('store', '^node/store/(?!(records|store-error|disk-health)[.]ts$|journal/)', ...ground, 'runtime', 'store/ground', 'store/journal');
 room('config', '^node/config[.]ts$', ...ground, 'client/config', 'claims', 'store');
 const storage = [...ground, 'runtime', 'store/ground', 'store/journal', 'store', 'config'];
 room('http', '^node/http/', ...storage);
@@ -53,9 +53,11 @@ room('commit/core', '^node/commit/core[.]ts$', ...replica, 'recovery', 'coordina
 const coordinator = [...replica, 'recovery', 'reads', 'coordinator', 'commit/core'];
 // It looks into all of them.
 room('reserved', '^node/reserved/', ...coordinator);
+room('ranges', '^node/ranges/', ...replica, 'recovery', 'reads', 'anti-entropy');
+room('expiry', '^node/expiry/', ...coordinator, 'reserved');
 room('moves', '^node/moves/', ...coordinator, 'reserved', 'rejoin', 'anti-entropy');
 room('status', '^node/admin/status[.]ts$', ...coordinator, 'anti-entropy', 'clients', 'reserved', 'moves');
-const all = [...coordinator, 'reserved', 'moves', 'admin', 'status', 'anti-entropy', 'rejoin', 'http', 'clients'];
+const all = [...coordinator, 'ranges', 'expiry', 'reserved', 'moves', 'admin', 'status', 'anti-entropy', 'rejoin', 'http', 'clients'];
 room('node', '^node/(?!(config|invariant|main|start-faults|restore-command)[.]ts$)[^/]+$', ...all);
 room('start', '^node/start/', ...ground, 'config', 'client/config');
 room('main', '^node/(main|start-faults|restore-command)[.]ts$', ...logic, 'start', 'node', 'admin', 'http', 'claims', 'client/config');

@@ -81,9 +81,11 @@ export class LmdbTable implements Table {
     return reading(() => this.#database.get(key));
   }
 
-  * range(from: Buffer, to: Buffer): Iterable<{ readonly key: Buffer; readonly value: Buffer }> {
+  * range(from: Buffer, to: Buffer, isReverse = false): Iterable<{ readonly key: Buffer; readonly value: Buffer }> {
     try {
-      yield* this.#database.getRange({ start: from, end: to });
+      yield* this.#database.getRange(
+        isReverse ? { start: to, end: from, reverse: true, exclusiveStart: true, inclusiveEnd: true } : { start: from, end: to },
+      );
     } catch (error) {
       throw whileReading(error);
     }

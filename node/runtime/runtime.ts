@@ -75,6 +75,8 @@ export interface Disk {
   removeLog(name: string): void;
   /** The data table, created if it is not there. At most one is open at a time. */
   openTable(): Table;
+  /** How much more it takes; told by disks that know it. */
+  freeBytes?(): number;
   /** The copies of the table that are kept, sorted by name. One that a crash cut is not among them. */
   copies(): KeptCopy[];
   /** Removes a copy; it is gone, durably, when `done` comes without an error. */
@@ -115,8 +117,8 @@ export interface Table {
   readonly usedBytes?: number | undefined;
   /** A value committed before, or undefined. The buffer is the caller's to keep. */
   get(key: Buffer): Buffer | undefined;
-  /** Entries with from <= key < to, in order, as they were when the iteration began. */
-  range(from: Buffer, to: Buffer): Iterable<{ readonly key: Buffer; readonly value: Buffer }>;
+  /** Entries with from <= key < to, in order or backwards, as they were when the iteration began. */
+  range(from: Buffer, to: Buffer, isReverse?: boolean): Iterable<{ readonly key: Buffer; readonly value: Buffer }>;
   /** Writes all puts or none; durable, and visible to `get`, when `done` comes without an error. In order of calls. */
   write(puts: readonly Put[], done: (error?: Error) => void): void;
   /**

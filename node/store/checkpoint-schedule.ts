@@ -10,7 +10,7 @@ export interface CheckpointsEnvironment {
   readonly runtime: Runtime;
   readonly options: StoreOptions;
   readonly owner: JournalOwner;
-  readonly parts: Pick<CheckpointParts, 'versions' | 'journal' | 'syncState' | 'write'>;
+  readonly parts: Pick<CheckpointParts, 'versions' | 'past' | 'journal' | 'syncState' | 'write'>;
   /** Of the store, for whoever gets hold of what is in the table. */
   readonly label: () => Rest['label'];
   /** No new work is taken in before this one ends. */
@@ -110,8 +110,8 @@ export class CheckpointSchedule {
 
   /** Is there anything that one would change? */
   get #isDue(): boolean {
-    const { versions, journal, syncState } = this.#environment.parts;
-    return this.#appended || !versions.overlay.isActiveEmpty || journal.oldest < journal.segment || syncState.changed;
+    const { versions, past, journal, syncState } = this.#environment.parts;
+    return this.#appended || !versions.overlay.isActiveEmpty || journal.oldest < journal.segment || syncState.changed || past.isDue;
   }
 
   /**
@@ -119,9 +119,9 @@ export class CheckpointSchedule {
    * quarter of the journal's bound.
    */
   get #filled(): number {
-    const { options: { overlayBytesMax, journalBytesMax }, parts: { versions, journal } } = this.#environment;
+    const { options: { overlayBytesMax, journalBytesMax }, parts: { versions, past, journal } } = this.#environment;
     const journalBytes = journal.bytesWritten - this.#carriedAtBytes;
-    return Math.max((versions.overlay.activeBytes * 2) / overlayBytesMax, (journalBytes * 4) / journalBytesMax);
+    return Math.max((versions.overlay.activeBytes * 2) / overlayBytesMax, (journalBytes * 4) / journalBytesMax, past.filled);
   }
 
   /** For the end of the turn: right now the owner may be in the middle of a record's effects. */

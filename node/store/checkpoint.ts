@@ -14,6 +14,7 @@
  * - Up to when a partition's tombstones were collected rests on its versions, and rows may go because of it: so it is
  *   written after the ones and not after the others.
  * - Segments go only after the last slice, which names the first that counts from then on, is durable.
+ * - History and index come before the data rows; what is taken out of them, after.
  * - That a partition is in sync again comes with the last slice, behind the rows on which it rests.
  *
  * A slice that the disk refuses is written again until it is there; meanwhile the overlay and the journal keep everything.
@@ -22,16 +23,18 @@ import type { Key } from '../../client/wire/transaction.ts';
 import { invariant } from '../invariant.ts';
 import type { Put } from '../runtime/runtime.ts';
 import type { SyncState } from './sync-state.ts';
+import type { Past } from './history/past.ts';
 import type { Journal } from './journal/journal.ts';
 import { journalPut } from './meta.ts';
 import { absent } from './heads.ts';
 import type { Generation, OverlayEntry } from './overlay.ts';
 import { bookkeepingPut, dataKey, digestKey, encodeRow, ownerKey } from './rows.ts';
-import type { JournalOwner } from './types.ts';
+import type { JournalOwner, Step } from './types.ts';
 import type { Versions } from './versions.ts';
 
 export interface CheckpointParts {
   readonly versions: Versions;
+  readonly past: Pick<Past, 'freeze' | 'filled' | 'isDue'>;
   readonly journal: Journal;
   readonly syncState: SyncState;
   readonly sliceKeys: number;
@@ -59,6 +62,7 @@ const emptySlice = (): Slice => ({ puts: [], keys: [], count: 0, rowBytes: 0 });
 export function takeCheckpoint(parts: CheckpointParts, owner: JournalOwner, done: (rows: number) => void): void {
   const { journal, versions: { overlay, heads, digests, tableDigests } } = parts;
   const first = journal.segment;
+  const side = parts.past.freeze();
   const frozen = overlay.freeze();
   const state = owner.persist();
   if (journal.oldest < first) for (const record of owner.carry(first)) journal.append(record);
@@ -66,6 +70,18 @@ export function takeCheckpoint(parts: CheckpointParts, owner: JournalOwner, done
   const slices = slicesOf(parts, frozen, state, first);
   const total = frozen.entries.size + state.length;
   let written = 0;
+  let sideWork = 0;
+  const pause = (then: () => void): void => {
+    const all = total + (side?.work ?? 0);
+    parts.pause(all === 0 ? 1 : Math.min(1, (written + sideWork) / all), then);
+  };
+  const writeSteps = (steps: Iterator<Step, unknown>, then: () => void): void => {
+    for (let step = steps.next(); step.done !== true; step = steps.next()) {
+      sideWork += step.value.work;
+      if (step.value.puts.length > 0) return parts.write(step.value.puts, () => pause(() => writeSteps(steps, then)));
+    }
+    then();
+  };
 
   const next = (): void => {
     const step = slices.next();
@@ -74,7 +90,7 @@ export function takeCheckpoint(parts: CheckpointParts, owner: JournalOwner, done
       overlay.drop();
       invariant(!overlay.isEmpty || tableDigests.equals(digests), 'the digests in the table are not those of what was written');
       journal.trim(first);
-      done(frozen.entries.size);
+      writeSteps((side?.after ?? [])[Symbol.iterator](), () => done(frozen.entries.size));
       return;
     }
     const { puts, keys, count } = step.value;
@@ -84,10 +100,10 @@ export function takeCheckpoint(parts: CheckpointParts, owner: JournalOwner, done
         heads.update(key, version === 0 ? absent : { version, tombstone, checksum });
       }
       written += count;
-      parts.pause(total === 0 ? 1 : written / total, next);
+      pause(next);
     });
   };
-  journal.whenDurable(next);
+  journal.whenDurable(() => writeSteps((side?.before ?? [])[Symbol.iterator](), next));
 }
 
 /** Each slice is made when the one before is durable. */

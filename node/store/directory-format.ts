@@ -13,7 +13,7 @@ import type { TableWriter } from './table-writer.ts';
 const formats = { first: 4, named: 5 } as const;
 
 /** Names of what directories may use: each begins with its first row or record. */
-export const featureNames = ['notices', 'views', 'members'] as const;
+export const featureNames = ['notices', 'views', 'members', 'history'] as const;
 export type FeatureName = (typeof featureNames)[number];
 
 /** As it stands in the directory. */

@@ -9,12 +9,12 @@
  */
 import type { CopySteps, Put, Table } from '../runtime/runtime.ts';
 import { checksumOfRow } from './hash.ts';
-import { bookkeepingPut, bookkeepingValue, dataBounds, isMemory, metaKey } from './rows.ts';
+import { bookkeepingPut, bookkeepingValue, bulkKinds, isMemory, metaKey } from './rows.ts';
 import { replaceNode, StoreError } from './store-error.ts';
 
 const inventoryKey = metaKey('inventory');
 const nothing = new Uint8Array(0);
-const bounds = [[Buffer.from([0]), dataBounds[0]], [dataBounds[1], Buffer.from([0xff])]] as const;
+const bounds = [...bulkKinds, 0xff].map((kind, i) => [Buffer.from([(bulkKinds[i - 1] ?? -1) + 1]), Buffer.from([kind])] as const);
 
 interface Account {
   readonly rows: number;
@@ -57,13 +57,13 @@ export class InventoriedTable implements Table {
     return this.#table.get(key);
   }
 
-  range(from: Buffer, to: Buffer): Iterable<{ readonly key: Buffer; readonly value: Buffer }> {
-    return this.#table.range(from, to);
+  range(from: Buffer, to: Buffer, isReverse = false): Iterable<{ readonly key: Buffer; readonly value: Buffer }> {
+    return this.#table.range(from, to, isReverse);
   }
 
   /** Batches come in order, and one that was refused comes again before any other, so what they leave is known when they are given. */
   write(puts: readonly Put[], done: (error?: Error) => void): void {
-    for (const [key, value] of puts) if (key[0] !== dataBounds[0][0]) this.#note(key, value);
+    for (const [key, value] of puts) if (!bulkKinds.includes(key[0] as number)) this.#note(key, value);
     const account = { rows: this.#shares.size, sum: this.#sum };
     if (account.rows === this.#written.rows && account.sum === this.#written.sum) return this.#table.write(puts, done);
     this.#table.write([...puts, bookkeepingPut(inventoryKey, Buffer.from(JSON.stringify(account)))], (error) => {

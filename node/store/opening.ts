@@ -9,6 +9,7 @@ import type { Put, Runtime } from '../runtime/runtime.ts';
 import { Damage } from './damage.ts';
 import { atLevel, DirectoryFormat, firstFormat } from './directory-format.ts';
 import type { DiskHealth } from './disk-health.ts';
+import { Past } from './history/past.ts';
 import type { InventoriedTable } from './inventory.ts';
 import { asNumber, type Survey } from './journal/survey.ts';
 import { labelPut, openPlacementPut, readFacts, type Facts, type StoreLabel } from './meta.ts';
@@ -43,6 +44,7 @@ export interface Opened {
   readonly view: StoredView;
   readonly notices: NoticeRows;
   readonly versions: Versions;
+  readonly past: Past;
   readonly syncState: SyncState;
   readonly damage: Damage;
   readonly tableWriter: TableWriter;
@@ -75,10 +77,11 @@ export function openParts(
   );
   for (const partition of syncState.damaged) versions.markIncomplete(partition);
   for (const partition of versions.tombstones.damaged) damage.markOutOfSync(partition, 'its record of what was deleted was damaged');
+  const past = new Past({ ...options, versions, format, partitions: label.partitions, partitionOf, log: runtime.log });
   const notices = new NoticeRows(table, tableWriter, format);
   const placement = new StoredPlacement({ proposal, partitions: label.partitions, format, syncState, table: tableWriter });
   const view = new StoredView({ format, syncState, table: tableWriter });
-  return { table, facts, survey, ownIdentity, format, placement, view, notices, versions, syncState, damage, tableWriter };
+  return { table, facts, survey, ownIdentity, format, placement, view, notices, versions, past, syncState, damage, tableWriter };
 }
 
 /** Gives the owner of the journal what it has persisted, but for what a disk that lost data must not believe. */

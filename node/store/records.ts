@@ -7,7 +7,9 @@ import type { Decision } from '../../client/wire/transaction.ts';
 
 type Id = [node: string, incarnation: number, number: number];
 
-export const Kind = { prepared: 1, promised: 2, accepted: 3, outcome: 4, marks: 5, floor: 6, closed: 7, settled: 8, view: 9 } as const;
+export const Kind = {
+  prepared: 1, promised: 2, accepted: 3, outcome: 4, marks: 5, floor: 6, closed: 7, settled: 8, view: 9, ceiling: 13,
+} as const;
 export type Kind = (typeof Kind)[keyof typeof Kind];
 
 /** The replica voted OK at `timestamp` and holds the transaction's locks. */
@@ -34,8 +36,12 @@ export type SettledRecord = [kind: typeof Kind.settled, ...Id, decision: Decisio
 /** The node goes by this view from here on (stored-view.ts). */
 export type ViewRecord = [kind: typeof Kind.view, version: number, view: Uint8Array];
 
+/** The replica may have answered for instants up to this one (ranges/bars.ts). */
+export type CeilingRecord = [kind: typeof Kind.ceiling, instant: number];
+
 export type JournalRecord =
-  | Prepared | PromisedRecord | AcceptedRecord | Outcome | MarksRecord | IdentityRecord | Closed | SettledRecord | ViewRecord;
+  | Prepared | PromisedRecord | AcceptedRecord | Outcome | MarksRecord | IdentityRecord | Closed | SettledRecord | ViewRecord
+  | CeilingRecord;
 
 /** Records of one kind in a row, as the votes and the outcomes of a round are. Only blocks of the journal hold it, from level 2 on. */
 export type CommonRecord = [kind: 10 | 11 | 12, node: string, incarnation: number, parts: unknown[]];

@@ -4,6 +4,7 @@
  *   'd' partition (u16) slot (u16) key   a data row: the newest committed version of the key here
  *   'g' partition (u16) branch (u16)     16 leaf digests of the partition's data rows, as they are in this very table
  *   't' partition (u16)                  its tombstones: up to when they were collected (float64), how many there are (u32)
+ *   'h', 'k', 'e'                        the history, the index of keys, and the queue of what runs out (history/)
  *   'm' name                             the store's own few facts (meta.ts), and the account of all rows but the data (inventory.ts)
  *   'o' suffix (utf-8)                   the small state of whoever writes the journal
  *
@@ -11,18 +12,17 @@
  * it those of each leaf of its digests (digests.ts), for whoever compares replicas or looks for damage goes leaf by leaf.
  *
  * A data row: flags (u8), checksum (u32), version (float64, an integer below 2^53), value; little-endian. Flags:
- * bit 0 is set for a tombstone, whose value is empty. Bit 1 is kept for an expiry (its time follows the version, 8
- * bytes), bit 2 for older versions (a list behind the value, with its length in front). A row with a flag that this
+ * bit 0 is set for a tombstone, whose value is empty. A row with a flag that this
  * program does not know is refused rather than misread.
  *
- * Every other row: a checksum (u32) over key and value, then the value.
+ * Every other row, but those of index and queue: a checksum (u32) over key and value, then the value.
  */
 import type { Key } from '../../client/wire/transaction.ts';
 import type { Put } from '../runtime/runtime.ts';
 import { checksumOf, checksumOfRow, slots } from './hash.ts';
 import { CorruptValue, replaceNode, StoreError } from './store-error.ts';
 
-const prefix = { data: 0x64, digest: 0x67, meta: 0x6d, owner: 0x6f, tombstone: 0x74 } as const;
+const prefix = { data: 0x64, due: 0x65, digest: 0x67, history: 0x68, index: 0x6b, meta: 0x6d, owner: 0x6f, tombstone: 0x74 } as const;
 
 const placeBytes = 5;
 
@@ -74,6 +74,23 @@ export function placeOfDigestKey(tableKey: Buffer): { partition: number; branch:
 export function tombstoneKey(partition: number): Buffer {
   return placedKey(prefix.tombstone, partition, 0, 0).subarray(0, 3);
 }
+
+export function historyKey(run: number, row: number): Buffer {
+  const bytes = Buffer.allocUnsafe(9);
+  bytes.writeUInt32BE(row, bytes.writeUInt32BE(run, bytes.writeUInt8(prefix.history)));
+  return bytes;
+}
+
+export function indexKey(key: Key): Buffer {
+  return Buffer.from(`k${key}`, 'latin1');
+}
+
+export function dueKey(place: string): Buffer {
+  return Buffer.from(`e${place}`, 'latin1');
+}
+
+/** The first bytes of rows whose number grows with the data, in order. */
+export const bulkKinds: readonly number[] = [prefix.data, prefix.due, prefix.history, prefix.index];
 
 export function metaKey(name: string): Buffer {
   return Buffer.from(`m${name}`, 'latin1');

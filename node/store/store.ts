@@ -24,6 +24,7 @@ import { Closing } from './closing.ts';
 import type { Tree } from './digests.ts';
 import type { DirectoryFormat } from './directory-format.ts';
 import { DiskHealth } from './disk-health.ts';
+import type { Past } from './history/past.ts';
 import { InventoriedTable } from './inventory.ts';
 import { Journal } from './journal/journal.ts';
 import { affirmEnd, asNumber, replayJournal, type Survey } from './journal/survey.ts';
@@ -37,7 +38,7 @@ import { unwritten } from './store-error.ts';
 import type { StoredPlacement } from './stored-placement.ts';
 import { viewIn, type StoredView } from './stored-view.ts';
 import type { SyncState } from './sync-state.ts';
-import type { Entry, Head, JournalOwner, Rest, StoreOptions, StoreStats } from './types.ts';
+import type { Entry, Head, JournalOwner, Origin, Rest, StoreOptions, StoreStats } from './types.ts';
 import type { Finding, Versions } from './versions.ts';
 
 export { CorruptValue, StoreError, type StoreErrorCode } from './store-error.ts';
@@ -155,6 +156,10 @@ export class Store {
     return this.#opened.notices;
   }
 
+  get past(): Past {
+    return this.#opened.past;
+  }
+
   get storeId(): string {
     return this.#opened.ownIdentity.current.storeId;
   }
@@ -182,9 +187,7 @@ export class Store {
     this.#journal.append(record);
   }
 
-  /**
-   * Runs the action when all that was appended so far is durable, for which it is flushed; at once if it is. Actions run in order of calls.
-   */
+  /** Runs the action when all that was appended so far is durable, for which it is flushed; at once if it is. In order of calls. */
   whenDurable(action: () => void): void {
     this.#journal.whenDurable(action);
   }
@@ -200,13 +203,11 @@ export class Store {
     this.diskHealth.tick();
     this.#opened.tableWriter.tick();
     this.#opened.damage.tick();
+    this.past.tick();
     this.#checkpoints.look();
   }
 
-  /**
-   * For which partitions this store still has all that it ever had. To be asked after reading, for reading may find damage. Once it is
-   * open.
-   */
+  /** For which partitions this store still has all that it ever had. To be asked after reading, which may find damage. */
   get syncState(): SyncState {
     return this.#syncState;
   }
@@ -227,18 +228,17 @@ export class Store {
   }
 
   /** Takes in a committed version if it is newer than what is there, and says whether it was. */
-  install(partition: number, key: Key, version: Version, value: Value): boolean {
-    const isNewer = this.#versions.install(partition, key, version, value);
+  install(partition: number, key: Key, version: Version, value: Value, origin: Origin = 'copy'): boolean {
+    const isNewer = this.#versions.install(partition, key, version, value, origin);
     if (isNewer && isReserved(key)) this.#opened.notices.met({ key, version, value });
     if (isNewer && this.#state === 'open') this.#checkpoints.look();
     return isNewer;
   }
 
-  /**
-   * What else there is to ask about versions, and what is done with those that were deleted. Once the store is open, or is being replayed.
-   */
+  /** What else there is to ask about versions, and what is done with deleted ones. Once the store is open, or is being replayed. */
   get versions(): Pick<
     Versions, 'newerThan' | 'changedSince' | 'absentAt' | 'isNewer' | 'collect' | 'remove' | 'discard' | 'tombstones' | 'snapshots'
+    | 'entryFound'
   > {
     return this.#versions;
   }
@@ -368,7 +368,7 @@ export class Store {
       options: this.#options,
       owner: this.#owner,
       parts: {
-        versions: this.#versions, journal: this.#journal, syncState: this.#syncState,
+        versions: this.#versions, past: this.past, journal: this.#journal, syncState: this.#syncState,
         write: (puts, done) => this.#opened.tableWriter.write(puts, done),
       },
       label: () => ({ ...this.#label, storeId: this.storeId, incarnation: this.incarnation }),

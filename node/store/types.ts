@@ -1,6 +1,7 @@
 /** What the store takes and gives. */
-import type { Value, Version } from '../../client/wire/transaction.ts';
-import type { Table } from '../runtime/runtime.ts';
+import type { EXPIRED } from '../../client/wire/range-messages.ts';
+import type { Key, Value, Version } from '../../client/wire/transaction.ts';
+import type { Put, Table } from '../runtime/runtime.ts';
 import type { StoreLabel } from './meta.ts';
 import type { JournalRecord } from './records.ts';
 
@@ -53,6 +54,31 @@ export interface Entry {
   readonly version: Version;
   /** Null for a tombstone. */
   readonly value: Value;
+}
+
+/** How a version comes to a replica: as the outcome of a transaction, of one that deletes what has run out, or from another replica. */
+export type Origin = 'commit' | 'expiry' | 'copy';
+
+export interface VersionListener {
+  /** `before` has a value unless that is in the table alone. Version 0 is none. */
+  replacing(partition: number, key: Key, before: Head & Partial<Entry>, version: Version, value: Value): void;
+  /** An outcome was applied, after which `newest` is the key's version. */
+  committed(partition: number, key: Key, version: Version, value: Value | typeof EXPIRED, newest: Version): void;
+  /** Its row was read again, and is sound. */
+  checked(key: Key): void;
+}
+
+/** Rows that are written together. `work`: as much as so many data rows. */
+export interface Step {
+  readonly puts: Put[];
+  readonly work: number;
+}
+
+/** What a checkpoint writes before its data rows, which is `work`, and after them. Each step is made when the last one is durable. */
+export interface SideWork {
+  readonly work: number;
+  readonly before: Iterable<Step>;
+  readonly after: Iterable<Step>;
 }
 
 export interface StoreStats {

@@ -3,6 +3,7 @@
  * Digests are kept twice: of table plus overlay, which is what replicas compare, and of the table alone, which is what
  * lies in the table and what a restart begins with.
  */
+import { EXPIRED } from '../../client/wire/range-messages.ts';
 import type { Key, Value, Version } from '../../client/wire/transaction.ts';
 import { invariant } from '../invariant.ts';
 import type { Put, Table } from '../runtime/runtime.ts';
@@ -17,7 +18,7 @@ import {
 } from './rows.ts';
 import type { CorruptValue } from './store-error.ts';
 import { Tombstones } from './tombstones.ts';
-import type { Entry, Head } from './types.ts';
+import type { Entry, Head, Origin, VersionListener } from './types.ts';
 
 const none = { a: 0n, b: 0n };
 
@@ -51,6 +52,7 @@ export class Versions {
   readonly snapshots: DigestSnapshots;
   /** What must be written in place of digests that could not be read back. */
   readonly damagedDigests: Put[] = [];
+  listener: VersionListener | null = null;
   /** The partition whose tombstones are being counted anew. */
   #recount: Recount | null = null;
   readonly #partitionOf: (key: Key) => number;
@@ -100,7 +102,22 @@ export class Versions {
     return this.heads.get(key) === absent ? undefined : this.#readRow(this.#partitionOf(key), key);
   }
 
-  install(partition: number, key: Key, version: Version, value: Value): boolean {
+  /** The same for one of many in a row, which pushes nothing out of the cache. `row`: the table's, if it is at hand. */
+  entryFound(partition: number, key: Key, row: Buffer | undefined): Entry | undefined {
+    const installed = this.overlay.get(key);
+    if (installed !== undefined) return installed.version === 0 ? undefined : installed;
+    return row === undefined ? this.rowInTable(partition, key) : this.#decode(partition, key, row) ?? undefined;
+  }
+
+  install(partition: number, key: Key, version: Version, value: Value, origin: Origin = 'copy'): boolean {
+    const isNewer = this.#takeIfNewer(partition, key, version, value);
+    if (origin === 'copy' || version <= this.tombstones.collected(partition)) return isNewer;
+    const newest = isNewer ? version : this.head(key)?.version ?? 0;
+    this.listener?.committed(partition, key, version, origin === 'expiry' ? EXPIRED : value, newest);
+    return isNewer;
+  }
+
+  #takeIfNewer(partition: number, key: Key, version: Version, value: Value): boolean {
     invariant(Number.isSafeInteger(version) && version > 0, 'no version', version);
     const covered = this.overlay.get(key);
     // Of what comes in by the thousands nobody will ask soon: it is to push nothing out of the cache.
@@ -185,6 +202,7 @@ export class Versions {
 
   /** Puts one version, or none, in the place of another; keeps account of it. */
   #replace(partition: number, key: Key, covered: OverlayEntry | undefined, before: Head, { version, tombstone, checksum, value }: Head & { value: Value }): void {
+    this.listener?.replacing(partition, key, before, version, value);
     const slot = covered?.slot ?? slotOf(key);
     const leaf = this.digests.leafOf(slot);
     const was = covered !== undefined || before === absent ? none : itemOf(key, before.version, before.checksum, before.tombstone);
@@ -240,6 +258,7 @@ export class Versions {
       const lane = 2 * (this.digests.leafOf(slotOf(key)) - first);
       lanes[lane] = (lanes[lane] as bigint) + a;
       lanes[lane + 1] = (lanes[lane + 1] as bigint) + b;
+      this.listener?.checked(key);
       rows++;
       tombstones += Number(row.tombstone);
     }
@@ -289,7 +308,9 @@ export class Versions {
     const from = after === null ? dataFrom(partition, fromSlot) : dataBehind(partition, slotOf(after), after);
     const keys: Key[] = [];
     const lastBranch = this.#branchOf(partition, this.digests.leafOf(toSlot - 1));
-    for (let branch = this.#branchOf(partition, this.digests.leafOf(fromSlot)); branch <= lastBranch; branch++) keys.push(...this.overlay.keysOf(branch));
+    for (let branch = this.#branchOf(partition, this.digests.leafOf(fromSlot)); branch <= lastBranch; branch++) {
+      for (const key of this.overlay.keysOf(branch)) keys.push(key);
+    }
     return this.#walk(partition, from, dataFrom(partition, toSlot), keys, damaged);
   }
 
@@ -329,16 +350,16 @@ export class Versions {
 
   /** The table's row; its head is remembered. */
   #readRow(partition: number, key: Key): Row | undefined {
-    const row = this.#rowInTable(partition, key);
+    const row = this.rowInTable(partition, key);
     this.heads.set(key, row === undefined ? absent : { version: row.version, tombstone: row.tombstone, checksum: row.checksum });
     return row;
   }
 
   #headInTable(partition: number, key: Key): Head {
-    return this.#rowInTable(partition, key) ?? absent;
+    return this.rowInTable(partition, key) ?? absent;
   }
 
-  #rowInTable(partition: number, key: Key): Row | undefined {
+  rowInTable(partition: number, key: Key): Row | undefined {
     const bytes = this.table.get(dataKey(partition, slotOf(key), key));
     return bytes === undefined ? undefined : this.#decode(partition, key, bytes) ?? undefined;
   }

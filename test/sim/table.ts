@@ -32,7 +32,8 @@ export class SimTable implements Table {
     return this.#disk.table.get(key);
   }
 
-  range(from: Buffer, to: Buffer): Iterable<{ readonly key: Buffer; readonly value: Buffer }> {
+  range(from: Buffer, to: Buffer, isReverse = false): Iterable<{ readonly key: Buffer; readonly value: Buffer }> {
+    if (isReverse) return [...this.#disk.table.range(from, to)].reverse();
     return { [Symbol.iterator]: () => this.#disk.table.range(from, to) };
   }
 

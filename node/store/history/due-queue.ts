@@ -1,0 +1,109 @@
+/**
+ * Versions that run out, in order of time: rows `e due version key`, the numbers as big-endian float64. Like those of the index they come
+ * before their data and go after it, so some are of versions that are not the newest any more.
+ */
+import { dueMsOf } from '../../../client/wire/expiry.ts';
+import { isReserved } from '../../../client/wire/reserved-keys.ts';
+import type { Key, Value, Version } from '../../../client/wire/transaction.ts';
+import type { Put } from '../../runtime/runtime.ts';
+import { dueKey } from '../rows.ts';
+import type { Step } from '../types.ts';
+import type { Versions } from '../versions.ts';
+import { merged, SortedStrings } from './sorted.ts';
+
+export interface Due {
+  readonly key: Key;
+  readonly version: Version;
+  readonly dueMs: number;
+}
+
+/** Null if it never runs out. The values of the cluster's own keys may begin with any byte. */
+export function dueOf(key: Key, version: Version, value: Value): Due | null {
+  const dueMs = dueMsOf(value, version);
+  return dueMs === null || isReserved(key) ? null : { key, version, dueMs };
+}
+
+const numbers = Buffer.alloc(16);
+const nothing = Buffer.alloc(0);
+/** Of what a data row costs a checkpoint, about. */
+const workPerRow = 1 / 2;
+
+function placeOf({ key, version, dueMs }: Due): string {
+  numbers.writeDoubleBE(version, numbers.writeDoubleBE(dueMs));
+  return numbers.toString('latin1') + key;
+}
+
+export class DueQueue {
+  /** Told the place of each that is added. */
+  onAdded: (place: string) => void = () => {};
+  readonly #versions: Pick<Versions, 'table' | 'entry'>;
+  #active = new SortedStrings();
+  #frozen = new SortedStrings();
+  #over = new Set<string>();
+
+  constructor(versions: Pick<Versions, 'table' | 'entry'>) {
+    this.#versions = versions;
+  }
+
+  get isDue(): boolean {
+    return this.#over.size > 0;
+  }
+
+  add(due: Due): void {
+    const place = placeOf(due);
+    this.#active.add(place);
+    this.#over.delete(place);
+    this.onAdded(place);
+  }
+
+  remove(due: Due): void {
+    this.#over.add(placeOf(due));
+  }
+
+  /** In order, from a place on, of those that are due by then. To be ended in the turn in which it was begun. */
+  places(from: string, byMs: number): Iterable<string> {
+    const to = placeOf({ key: '', version: 0, dueMs: Math.floor(byMs) + 1 });
+    if (from >= to) return [];
+    return merged([this.#stored(from, to), this.#frozen.between(from, to), this.#active.between(from, to)], (a, b) => a < b);
+  }
+
+  /** What is due at the place, by the value itself, for no checksum covers the place; else null, and the place goes. */
+  confirm(place: string): Due | null {
+    if (this.#over.has(place)) return null;
+    const key = place.slice(numbers.length);
+    const entry = this.#versions.entry(key);
+    const due = entry === undefined ? null : dueOf(key, entry.version, entry.value);
+    if (due !== null && placeOf(due) === place) return due;
+    this.#over.add(place);
+    return null;
+  }
+
+  /** Along with the overlay. Gives how much work `write` will be. */
+  freeze(): number {
+    this.#frozen = this.#active;
+    this.#active = new SortedStrings();
+    return workPerRow * this.#frozen.size;
+  }
+
+  * write(workPerStep: number): Generator<Step> {
+    yield* steps(this.#frozen, nothing, workPerStep);
+    this.#frozen = new SortedStrings();
+  }
+
+  * clear(workPerStep: number): Generator<Step> {
+    const over = this.#over;
+    this.#over = new Set();
+    yield* steps(over, null, workPerStep);
+  }
+
+  * #stored(from: string, to: string): Generator<string> {
+    for (const { key } of this.#versions.table.range(dueKey(from), dueKey(to))) yield key.toString('latin1', 1);
+  }
+}
+
+function* steps(places: Iterable<string>, value: Buffer | null, workPerStep: number): Generator<Step> {
+  const puts: Put[] = [];
+  const step = (): Step => ({ work: workPerRow * puts.length, puts: puts.splice(0) });
+  for (const place of places) if (workPerRow * puts.push([dueKey(place), value]) >= workPerStep) yield step();
+  yield step();
+}

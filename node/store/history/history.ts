@@ -1,0 +1,220 @@
+/**
+ * What this replica has applied lately, and the versions that are not the newest any more.
+ *
+ * From `readableFrom` on it lacks no version that the replica voted for. Whatever loses one (age, room, damage) raises that, so it is to be
+ * asked after reading. History is neither compared nor healed: a read from a majority needs of each replica only its own votes.
+ */
+import type { Key, Value, Version } from '../../../client/wire/transaction.ts';
+import type { Log, Put } from '../../runtime/runtime.ts';
+import { bookkeepingPut, bookkeepingValue, historyKey, metaKey } from '../rows.ts';
+import type { Entry, Step } from '../types.ts';
+import type { Versions } from '../versions.ts';
+import { hashOf, Recent, type Note, type Notes } from './recent.ts';
+import { Run, RunWriter, type RunFacts } from './run.ts';
+import { merged } from './sorted.ts';
+
+export interface HistoryOptions {
+  readonly versions: Pick<Versions, 'table' | 'tombstones' | 'entry' | 'rowInTable'>;
+  readonly partitions: number;
+  /** In memory. Writes never wait for history: beyond this it is given up. */
+  readonly pendingBytesMax: number;
+  readonly log: Pick<Log, 'warn'>;
+}
+
+interface Stored {
+  readonly floor: Version;
+  /** Of partitions, where they are above it. */
+  readonly floors: readonly (readonly [partition: number, floor: Version])[];
+  readonly runs: readonly RunFacts[];
+  readonly nextRun: number;
+}
+
+const rowKey = metaKey('history');
+const stepBytesMax = 1_024 * 1_024;
+/** Of what a data row costs a checkpoint, about. */
+const work = { change: 1 / 16, replaced: 1 / 2 } as const;
+
+export class History {
+  /** Nobody is to read before this instant, and the table is to hold no more than these bytes (ranges/horizon.ts). */
+  horizon: Version = 0;
+  bytesMax = Number.POSITIVE_INFINITY;
+  /** No change is above it. */
+  latest: Version;
+  readonly #options: HistoryOptions;
+  #active = new Recent();
+  #frozen: Recent | null = null;
+  /** The oldest first. */
+  readonly #runs: Run[];
+  #nextRun: number;
+  #floor: Version;
+  readonly #floors: Float64Array;
+  readonly #latestIn: Float64Array;
+  #hasRisen = false;
+
+  /** Throws StoreError. */
+  constructor(options: HistoryOptions) {
+    const row = options.versions.table.get(rowKey);
+    const none: Stored = { floor: 0, floors: [], runs: [], nextRun: 0 };
+    const { floor, floors, runs, nextRun } = row === undefined ? none : JSON.parse(bookkeepingValue(rowKey, row).toString()) as Stored;
+    this.#options = options;
+    this.#floor = floor;
+    this.#floors = new Float64Array(options.partitions);
+    for (const [partition, own] of floors) this.#floors[partition] = own;
+    this.#runs = runs.map((facts) => this.#open(facts));
+    this.#nextRun = nextRun;
+    this.latest = this.#runs.reduce((latest, run) => Math.max(latest, run.latest), 0);
+    this.#latestIn = new Float64Array(options.partitions).fill(this.latest);
+  }
+
+  /** Never below `collected`: a key whose tombstone has gone would be missing in the past. */
+  readableFrom(partition: number): Version {
+    return Math.max(this.horizon, this.#floor, this.#floors[partition] as number, this.#options.versions.tombstones.collected(partition));
+  }
+
+  /** Something may be missing before this instant: in one partition, or in all. */
+  raiseFloor(instant: Version, partition: number | null = null): void {
+    if (instant <= Math.max(this.#floor, partition === null ? 0 : this.#floors[partition] as number)) return;
+    this.#hasRisen = true;
+    if (partition === null) this.#floor = instant;
+    else this.#floors[partition] = instant;
+  }
+
+  /** No change in the partition is above it. */
+  latestIn(partition: number): Version {
+    return this.#latestIn[partition] as number;
+  }
+
+  get bytes(): number {
+    return this.#runs.reduce((bytes, run) => bytes + run.bytes, 0);
+  }
+
+  get pendingBytes(): number {
+    return this.#active.bytes;
+  }
+
+  /** Would a checkpoint change anything? */
+  get isDue(): boolean {
+    return this.#active.bytes > 0 || this.#hasRisen || this.#isOldestOver;
+  }
+
+  note(note: Note): void {
+    if (note.until > 0) {
+      this.#active.addReplaced(note);
+    } else {
+      this.#active.addChange(note);
+      this.latest = Math.max(this.latest, note.version);
+      this.#latestIn[note.partition] = Math.max(this.latestIn(note.partition), note.version);
+    }
+    if (this.#active.bytes <= this.#options.pendingBytesMax) return;
+    this.#options.log.warn({ bytes: this.#active.bytes }, 'the past is given up: the disk does not keep up with it');
+    this.raiseFloor(this.#active.latest);
+    this.#active = new Recent();
+  }
+
+  /** The newest version up to the instant, a tombstone too. `head`: the newest of all. */
+  entryAt(key: Key, instant: Version, head: Entry | undefined = this.#options.versions.entry(key)): Entry | undefined {
+    if (head === undefined || head.version <= instant) return head;
+    const hash = hashOf(key);
+    let best: Note | undefined;
+    for (const notes of this.#after(instant)) {
+      const note = notes.replacedAt(key, hash, instant);
+      // What took its place by then may be a tombstone that was collected.
+      if (note !== undefined && note.until > instant && note.version > (best?.version ?? 0)) best = note;
+      if (best?.version === instant) break;
+    }
+    const value = best && this.#valueOf(best);
+    return best === undefined || value === undefined ? undefined : { version: best.version, value };
+  }
+
+  /** In order of version, some of them twice. To be ended in the turn in which it was begun. */
+  changesAfter(since: Version): Iterable<Note> {
+    return merged(this.#after(since).map((notes) => notes.changesAfter(since)), (a, b) => a.version < b.version);
+  }
+
+  /** Along with the overlay. Gives how much work `write` will be. */
+  freeze(): number {
+    this.#frozen = this.#active;
+    this.#active = new Recent();
+    return work.change * this.#frozen.changeCount + work.replaced * this.#frozen.replacedCount;
+  }
+
+  /** Before the checkpoint's data rows, which overwrite replaced versions. Each of these is told to `met`. */
+  * write(workPerStep: number, met: (note: Note, value: Value) => void): Generator<Step> {
+    const frozen = this.#frozen as Recent;
+    const writer = new RunWriter(this.#nextRun, frozen.replacedCount);
+    let [done, bytes] = [0, 0];
+    const step = (): Step => {
+      const taken = { puts: writer.puts.splice(0), work: done };
+      [done, bytes] = [0, writer.bytes];
+      return taken;
+    };
+    for (const note of frozen.changesAfter(0)) {
+      writer.add(0, note, note.value ? undefined : note.value);
+      if ((done += work.change) >= workPerStep) yield step();
+    }
+    for (const [hash, notes] of frozen.replaced()) {
+      for (let at = notes.length - 1; at >= 0; at--) {
+        const note = notes[at] as Note;
+        const value = this.#valueOf(note);
+        if (value === undefined) continue;
+        met(note, value);
+        writer.add(hash, note, value);
+        if ((done += work.replaced) >= workPerStep || writer.bytes - bytes >= stepBytesMax) yield step();
+      }
+    }
+    const added = frozen.bytes === 0 ? [] : [this.#open(writer.end(frozen.latest))];
+    this.#nextRun += added.length;
+    while (this.#isOldestOver) this.raiseFloor((this.#runs.shift() as Run).latest);
+    if (added.length > 0 || this.#hasRisen) writer.puts.push(this.#put([...this.#runs, ...added]));
+    yield step();
+    this.#runs.push(...added);
+    this.#frozen = null;
+  }
+
+  /** Takes away the rows of runs that are over, and what a crash has left of unfinished ones before them. */
+  * clear(rowsPerStep: number): Generator<Step> {
+    const end = historyKey(this.#runs[0]?.number ?? this.#nextRun, 0);
+    for (let from = historyKey(0, 0); ;) {
+      const puts: Put[] = [];
+      let bytes = 0;
+      for (const { key, value } of this.#options.versions.table.range(from, end)) {
+        from = Buffer.concat([key, Buffer.alloc(1)]);
+        if (puts.push([key, null]) >= rowsPerStep || (bytes += value.length) >= 4 * stepBytesMax) break;
+      }
+      if (puts.length === 0) return;
+      yield { puts, work: 0 };
+    }
+  }
+
+  get #isOldestOver(): boolean {
+    const [oldest] = this.#runs;
+    return oldest !== undefined && (oldest.latest <= Math.max(this.horizon, this.#floor) || this.bytes > this.bytesMax);
+  }
+
+  #after(instant: Version): Notes[] {
+    return [...this.#runs, this.#frozen, this.#active].filter((notes): notes is Run | Recent => notes !== null && notes.latest > instant);
+  }
+
+  /** Undefined if it is lost. */
+  #valueOf({ key, partition, version, until, value }: Note): Value | undefined {
+    if (value !== undefined) return value || null;
+    const row = this.#options.versions.rowInTable(partition, key);
+    if (row?.version === version) return row.value;
+    this.raiseFloor(until, partition);
+    return undefined;
+  }
+
+  #open(facts: RunFacts): Run {
+    return new Run(facts, this.#options.versions.table, ({ number, latest }) => {
+      if (latest > this.#floor) this.#options.log.warn({ run: number }, 'a row of the history is damaged: others answer for that time');
+      this.raiseFloor(latest);
+    });
+  }
+
+  #put(runs: readonly Run[]): Put {
+    const floors = [...this.#floors.entries()].filter(([, floor]) => floor > this.#floor);
+    const stored: Stored = { floor: this.#floor, floors, runs: runs.map(({ facts }) => facts), nextRun: this.#nextRun };
+    this.#hasRisen = false;
+    return bookkeepingPut(rowKey, Buffer.from(JSON.stringify(stored)));
+  }
+}

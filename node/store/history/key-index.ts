@@ -1,0 +1,160 @@
+/**
+ * The keys of all partitions of this node in their order: a row `k key` for each, and one for a whole family, whose data rows lie in order
+ * anyway. That one holds about how many they are (u32).
+ *
+ * A row comes before its data and goes after it, so a crash leaves at most one that leads nowhere.
+ */
+import { familyOf } from '../../../client/wire/families.ts';
+import { familyAround, isSingleKey, type KeyRange } from '../../../client/wire/key-range.ts';
+import type { Key } from '../../../client/wire/transaction.ts';
+import type { Put } from '../../runtime/runtime.ts';
+import { slotOf } from '../hash.ts';
+import { dataKey, indexKey, keyOfDataKey } from '../rows.ts';
+import type { Step } from '../types.ts';
+import type { Versions } from '../versions.ts';
+import { merged, SortedStrings } from './sorted.ts';
+
+/** A key that may have a version here, with its row in the table if that was on the way. */
+export interface Found {
+  readonly key: Key;
+  readonly partition: number;
+  readonly row: Buffer | undefined;
+}
+
+interface Pending {
+  readonly added: SortedStrings;
+  readonly removed: Set<Key>;
+}
+
+/** A family is one leaf of the digests, which is checked and compared as a whole. */
+const largeFamilyKeys = 200_000;
+/** Of what a data row costs a checkpoint, about. */
+const workPerKey = 1 / 2;
+const nothing = Buffer.alloc(0);
+const newPending = (): Pending => ({ added: new SortedStrings(), removed: new Set() });
+
+export class KeyIndex {
+  /** With about how many keys each has. */
+  readonly largeFamilies = new Map<Key, number>();
+  readonly #versions: Pick<Versions, 'table' | 'overlay'>;
+  readonly #partitionOf: (key: Key) => number;
+  #active = newPending();
+  #frozen = newPending();
+
+  constructor(versions: Pick<Versions, 'table' | 'overlay'>, partitionOf: (key: Key) => number) {
+    this.#versions = versions;
+    this.#partitionOf = partitionOf;
+  }
+
+  get pendingBytes(): number {
+    return this.#active.added.bytes;
+  }
+
+  add(key: Key): void {
+    this.#active.added.add(key);
+    this.#active.removed.delete(key);
+  }
+
+  remove(key: Key): void {
+    this.#active.removed.add(key);
+  }
+
+  /** The key has a version here. No digest covers the index, so whoever checks the data looks at it too. */
+  check(key: Key): void {
+    const { table, overlay } = this.#versions;
+    if (overlay.get(key) === undefined && table.get(indexKey(familyOf(key) ?? key)) === undefined) this.add(key);
+  }
+
+  /** In order, some of them twice, and also those of other partitions. To be ended in the turn in which it was begun. */
+  keys(range: KeyRange, isReverse: boolean): Iterable<Found> {
+    const { from, to } = range;
+    if (from >= to) return [];
+    if (isSingleKey(range)) return this.#placed([from]);
+    const family = familyAround(range);
+    const sources = [family === null ? this.#indexed(from, to, isReverse) : this.#members(family, from, to, isReverse)];
+    for (const { added } of [this.#frozen, this.#active]) {
+      if (added.size > 0 && added.between(from, to).next().done !== true) sources.push(this.#placed(added.between(from, to, isReverse)));
+    }
+    return merged(sources, isReverse ? (a, b) => a.key > b.key : (a, b) => a.key < b.key);
+  }
+
+  /** Along with the overlay. Gives how much work `write` will be. */
+  freeze(): number {
+    this.#frozen = this.#active;
+    this.#active = newPending();
+    return workPerKey * this.#frozen.added.size;
+  }
+
+  /** Before the checkpoint's data rows. */
+  write(workPerStep: number): Generator<Step> {
+    return steps(this.#frozen.added, workPerStep, (key) => [indexKey(key), nothing], (family, keys) => this.#counted(family, keys));
+  }
+
+  /** When they are durable. */
+  * clear(workPerStep: number): Generator<Step> {
+    yield* steps([...this.#frozen.removed].sort(), workPerStep, (key) => [indexKey(key), null], (family, keys) => {
+      const [left] = this.#members(family, family, behind(family), false);
+      if (left !== undefined) return this.#counted(family, -keys);
+      this.largeFamilies.delete(family);
+      return [indexKey(family), null];
+    });
+    this.#frozen = newPending();
+  }
+
+  #counted(family: Key, more: number): Put {
+    const before = this.#versions.table.get(indexKey(family));
+    const keys = Math.min(2 ** 32 - 1, Math.max(0, (before?.length === 4 ? before.readUInt32LE() : 0) + more));
+    if (keys >= largeFamilyKeys) this.largeFamilies.set(family, keys);
+    else this.largeFamilies.delete(family);
+    const value = Buffer.allocUnsafe(4);
+    value.writeUInt32LE(keys);
+    return [indexKey(family), value];
+  }
+
+  * #placed(keys: Iterable<Key>): Generator<Found> {
+    for (const key of keys) yield { key, partition: this.#partitionOf(key), row: undefined };
+  }
+
+  * #indexed(from: Key, to: Key, isReverse: boolean): Generator<Found> {
+    for (const { key: at } of this.#versions.table.range(indexKey(familyOf(from) ?? from), indexKey(to), isReverse)) {
+      const key = at.toString('latin1', 1);
+      if (familyOf(key) === key) yield* this.#members(key, key > from ? key : from, to.startsWith(key) ? to : behind(key), isReverse);
+      else if (key >= from) yield { key, partition: this.#partitionOf(key), row: undefined };
+    }
+  }
+
+  * #members(family: Key, from: Key, to: Key, isReverse: boolean): Generator<Found> {
+    const partition = this.#partitionOf(family);
+    const slot = slotOf(family);
+    for (const { key, value } of this.#versions.table.range(dataKey(partition, slot, from), dataKey(partition, slot, to), isReverse)) {
+      yield { key: keyOfDataKey(key), partition, row: value };
+    }
+  }
+}
+
+/** The first key behind the family's, which ends with a 0. */
+function behind(family: Key): Key {
+  return `${family.slice(0, -1)}\x01`;
+}
+
+function* steps(
+  keys: Iterable<Key>, workPerStep: number, ofKey: (key: Key) => Put, ofFamily: (family: Key, keys: number) => Put,
+): Generator<Step> {
+  const puts: Put[] = [];
+  const families = new Map<Key, number>();
+  let work = 0;
+  const step = (): Step => {
+    const taken = { puts: [...puts.splice(0), ...[...families].map(([family, count]) => ofFamily(family, count))], work };
+    families.clear();
+    work = 0;
+    return taken;
+  };
+  for (const key of keys) {
+    const family = familyOf(key);
+    if (family === null) puts.push(ofKey(key));
+    else families.set(family, (families.get(family) ?? 0) + 1);
+    work += workPerKey;
+    if (workPerKey * (puts.length + families.size) >= workPerStep || work >= 16 * workPerStep) yield step();
+  }
+  yield step();
+}

@@ -1,0 +1,159 @@
+/**
+ * What the store keeps beside the newest versions from level 2 on, so that ranges can be read at an instant: the history, the index of
+ * keys, and the queue of what runs out. It hears of every version, and has its part in each checkpoint.
+ *
+ * Keys from before are indexed in the background. The past begins at the newest version that is met on the way.
+ */
+import { EXPIRED } from '../../../client/wire/range-messages.ts';
+import type { Key, Value, Version } from '../../../client/wire/transaction.ts';
+import type { Log, Put } from '../../runtime/runtime.ts';
+import type { DirectoryFormat } from '../directory-format.ts';
+import { bookkeepingPut, bookkeepingValue, dataBounds, metaKey } from '../rows.ts';
+import type { Entry, Head, SideWork, Step, StoreOptions, VersionListener } from '../types.ts';
+import type { Versions } from '../versions.ts';
+import { dueOf, DueQueue } from './due-queue.ts';
+import { History } from './history.ts';
+import { KeyIndex } from './key-index.ts';
+import type { Note } from './recent.ts';
+
+export const levelOfRanges = 2;
+
+export interface PastOptions extends Pick<StoreOptions, 'overlayBytesMax' | 'checkpointSliceKeys'> {
+  readonly versions: Versions;
+  readonly format: Pick<DirectoryFormat, 'level' | 'begin'>;
+  readonly partitions: number;
+  readonly partitionOf: (key: Key) => number;
+  readonly log: Log;
+}
+
+/** All keys of partitions below `partition` are indexed, and those of that one up to `after`. */
+interface Progress {
+  readonly partition: number;
+  readonly after: Key | null;
+}
+
+const rowKey = metaKey('index');
+/** Some milliseconds. */
+const rowsPerTick = 2_000;
+const rowsPerSeek = 8;
+/** Simulated overlays are tiny. */
+const pendingBytesMin = 16 * 1_024 * 1_024;
+
+export class Past implements VersionListener {
+  readonly history: History;
+  readonly index: KeyIndex;
+  readonly due: DueQueue;
+  /** Told of each change. */
+  onChange: (change: Note) => void = () => {};
+  readonly #options: PastOptions;
+  /** Null below the level. */
+  #progress: Progress | null = null;
+  #written = '';
+
+  /** Throws StoreError. */
+  constructor(options: PastOptions) {
+    const { versions, partitionOf, overlayBytesMax } = options;
+    this.#options = options;
+    this.history = new History({ ...options, pendingBytesMax: Math.max(pendingBytesMin, 2 * overlayBytesMax) });
+    this.index = new KeyIndex(versions, partitionOf);
+    this.due = new DueQueue(versions);
+    versions.listener = this;
+    const row = versions.table.get(rowKey);
+    if (row === undefined) return;
+    this.#written = bookkeepingValue(rowKey, row).toString();
+    const { progress, largeFamilies } = JSON.parse(this.#written) as { progress: Progress; largeFamilies: [Key, number][] };
+    this.#progress = progress;
+    for (const [family, keys] of largeFamilies) this.index.largeFamilies.set(family, keys);
+  }
+
+  get isKept(): boolean {
+    if (this.#progress !== null) return true;
+    const { format, partitions, versions: { table, overlay } } = this.#options;
+    if (format.level < levelOfRanges) return false;
+    const [row] = table.range(...dataBounds);
+    this.#progress = { partition: row === undefined && overlay.isEmpty ? partitions : 0, after: null };
+    return true;
+  }
+
+  /** Before, nothing may be said of ranges. */
+  get isIndexed(): boolean {
+    return this.isKept && this.#progress?.partition === this.#options.partitions;
+  }
+
+  /** Which share is used up of what may gather until the next checkpoint. */
+  get filled(): number {
+    return (2 * (this.history.pendingBytes + this.index.pendingBytes)) / this.#options.overlayBytesMax;
+  }
+
+  /** Would a checkpoint change anything? */
+  get isDue(): boolean {
+    return this.isKept && (this.history.isDue || this.due.isDue || this.index.pendingBytes > 0);
+  }
+
+  replacing(partition: number, key: Key, before: Head & Partial<Entry>, version: Version, value: Value): void {
+    if (!this.isKept) return;
+    if (version === 0) return this.index.remove(key);
+    if (before.version === 0) this.index.add(key);
+    else this.history.note({ key, partition, version: before.version, until: version, value: before.tombstone ? null : before.value });
+    const due = dueOf(key, version, value);
+    if (due !== null) this.due.add(due);
+  }
+
+  committed(partition: number, key: Key, version: Version, value: Value | typeof EXPIRED, newest: Version): void {
+    if (!this.isKept) return;
+    // This replica may have voted for it, and learned of a newer one by healing before the outcome came.
+    if (version < newest) this.history.note({ key, partition, version, until: newest, value: value === EXPIRED ? null : value });
+    const change = { key, partition, version, until: 0, value };
+    this.history.note(change);
+    this.onChange(change);
+  }
+
+  checked(key: Key): void {
+    if (this.isIndexed) this.index.check(key);
+  }
+
+  /** Goes on with the index. To be called now and then. */
+  tick(): void {
+    for (let rows = 0; rows < rowsPerTick && this.isKept && !this.isIndexed && this.filled < 1; rows += rowsPerSeek) {
+      const { partition, after } = this.#progress as Progress;
+      this.#progress = { partition: partition + 1, after: null };
+      for (const [key, { version }] of this.#options.versions.rows(partition, null, after)) {
+        this.index.add(key);
+        this.history.raiseFloor(version);
+        if (++rows < rowsPerTick) continue;
+        this.#progress = { partition, after: key };
+        break;
+      }
+    }
+  }
+
+  /** In the turn in which the overlay is frozen. */
+  freeze(): SideWork | null {
+    if (!this.isKept) return null;
+    const work = this.history.freeze() + this.index.freeze() + this.due.freeze();
+    return { work, before: this.#before(this.#progress as Progress), after: this.#after() };
+  }
+
+  * #before(progress: Progress): Generator<Step> {
+    const { format, checkpointSliceKeys } = this.#options;
+    yield { puts: format.begin('history'), work: 0 };
+    yield* this.history.write(checkpointSliceKeys, ({ key, version }, value) => {
+      const due = dueOf(key, version, value);
+      if (due !== null) this.due.remove(due);
+    });
+    yield* this.index.write(checkpointSliceKeys);
+    yield* this.due.write(checkpointSliceKeys);
+    yield { puts: this.#putsOf(progress), work: 0 };
+  }
+
+  * #after(): Generator<Step> {
+    for (const part of [this.index, this.due, this.history]) yield* part.clear(this.#options.checkpointSliceKeys);
+  }
+
+  #putsOf(progress: Progress): Put[] {
+    const text = JSON.stringify({ progress, largeFamilies: [...this.index.largeFamilies] });
+    if (text === this.#written) return [];
+    this.#written = text;
+    return [bookkeepingPut(rowKey, Buffer.from(text))];
+  }
+}

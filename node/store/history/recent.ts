@@ -1,0 +1,102 @@
+/** The history of one generation of the overlay, until a checkpoint makes a run of it (run.ts). */
+import type { EXPIRED } from '../../../client/wire/range-messages.ts';
+import type { Key, Value, Version } from '../../../client/wire/transaction.ts';
+import { xxh32 } from '../../../client/wire/xxh32.ts';
+import { firstWhere } from './sorted.ts';
+
+/** A *change*, which says that a version was committed, or a *replaced version*. */
+export interface Note {
+  readonly key: Key;
+  readonly partition: number;
+  readonly version: Version;
+  /** Of a replaced version: a later one of its key. 0 for a change. */
+  readonly until: Version;
+  /** Undefined: it lies elsewhere. That of a replaced version in the table's row, that of a change wherever its version is. */
+  readonly value: Value | typeof EXPIRED | undefined;
+}
+
+/** Changes are in order of version, replaced versions by the hash of their keys and from new to old. */
+export interface Notes {
+  /** No `version` or `until` is above it. */
+  readonly latest: Version;
+  changesAfter(since: Version): Iterable<Note>;
+  /** The newest replaced version of the key up to the instant. */
+  replacedAt(key: Key, hash: number, instant: Version): Note | undefined;
+}
+
+const hashBits = 30;
+const bucketBits = 8;
+/** What one takes besides its key and value, about. */
+const changeBytes = 100;
+const replacedBytes = 200;
+
+/** Small enough for V8 to keep it unboxed, and never 0, which stands for changes. */
+export function hashOf(key: Key): number {
+  return (xxh32(key) >>> (32 - hashBits)) || 1;
+}
+
+export class Recent implements Notes {
+  latest = 0;
+  bytes = 0;
+  replacedCount = 0;
+  readonly #changes: Note[] = [];
+  /** Versions arrive nearly in order. So many are, and none of the others is below that version. */
+  #sortedCount = 0;
+  #leastUnsorted = Number.POSITIVE_INFINITY;
+  /** By the first bits of the hash, so that no sorting takes long; then by hash, from old to new. */
+  readonly #buckets: (Map<number, Note[]> | undefined)[] = [];
+
+  get changeCount(): number {
+    return this.#changes.length;
+  }
+
+  addChange(note: Note): void {
+    const isInOrder = this.#sortedCount === this.#changes.length && (this.#changes.at(-1)?.version ?? 0) <= note.version;
+    if (isInOrder) this.#sortedCount++;
+    else this.#leastUnsorted = Math.min(this.#leastUnsorted, note.version);
+    this.#changes.push(note);
+    this.latest = Math.max(this.latest, note.version);
+    this.bytes += changeBytes + note.key.length;
+  }
+
+  addReplaced(note: Note): void {
+    const hash = hashOf(note.key);
+    const bucket = (this.#buckets[hash >>> (hashBits - bucketBits)] ??= new Map<number, Note[]>());
+    const notes = bucket.get(hash);
+    if (notes === undefined) bucket.set(hash, [note]);
+    else if ((notes.at(-1) as Note).version < note.version) notes.push(note);
+    else if (this.replacedAt(note.key, hash, note.version)?.version === note.version) return;
+    else notes.splice(firstAfter(notes, note.version), 0, note);
+    this.replacedCount++;
+    this.latest = Math.max(this.latest, note.until);
+    this.bytes += replacedBytes + (note.value ? note.value.length : 0);
+  }
+
+  * changesAfter(since: Version): Generator<Note> {
+    const changes = this.#changes;
+    if (this.#sortedCount < changes.length) {
+      const tail = changes.splice(firstAfter(changes, this.#leastUnsorted, this.#sortedCount));
+      for (const note of tail.sort((a, b) => a.version - b.version)) changes.push(note);
+      this.#sortedCount = changes.length;
+      this.#leastUnsorted = Number.POSITIVE_INFINITY;
+    }
+    for (let at = firstAfter(changes, since); at < changes.length; at++) yield changes[at] as Note;
+  }
+
+  replacedAt(key: Key, hash: number, instant: Version): Note | undefined {
+    const notes = this.#buckets[hash >>> (hashBits - bucketBits)]?.get(hash) ?? [];
+    for (let at = firstAfter(notes, instant) - 1; at >= 0; at--) if (notes[at]?.key === key) return notes[at];
+    return undefined;
+  }
+
+  /** By hash; of each from old to new. */
+  * replaced(): Generator<readonly [hash: number, notes: readonly Note[]]> {
+    for (const bucket of this.#buckets) {
+      if (bucket !== undefined) for (const hash of Int32Array.from(bucket.keys()).sort()) yield [hash, bucket.get(hash) as Note[]];
+    }
+  }
+}
+
+function firstAfter(notes: readonly Note[], version: Version, length = notes.length): number {
+  return firstWhere(length, (at) => (notes[at] as Note).version > version);
+}
