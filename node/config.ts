@@ -121,7 +121,7 @@ const store = section({
 
 const history = section({
   /** How far back snapshots and watches reach: time to notice a mistake, or to restart a consumer. */
-  windowMs: whole(0, 31_536_000_000).default(300_000),
+  windowMs: whole(100, 31_536_000_000).default(300_000),
   /** What that may take of a node's disk. Beyond it the oldest goes before its time: five minutes of some 20,000 small writes a second. */
   bytesMax: whole(0, 2 ** 40).default(1_024 * MiB),
 });

@@ -67,6 +67,18 @@ const ofReads = ({ reads, affinity }: Parts): PeerHandlers => ({
   [Tag.lead]: (_from, message) => affinity.onLead(message),
 });
 
+const ofRanges = ({ reads, scans, scanAnswers, listeners, watches, horizon, takeover }: Parts): PeerHandlers => ({
+  [Tag.scan]: (from, message) => scanAnswers.onScan(from, message),
+  [Tag.scanned]: (from, message) => scans.onScanned(from, message),
+  [Tag.unscanned]: (from, message) => scans.onUnscanned(from, message),
+  [Tag.listen]: (from, message) => listeners.onListen(from, message),
+  [Tag.heard]: (_from, message) => watches.onHeard(message),
+  [Tag.hold]: (_from, message) => horizon.onHold(message),
+  [Tag.confirmAt]: (from, message) => reads.onConfirmAt(from, message),
+  [Tag.recall]: (from, message) => takeover.onRecall(from, message),
+  [Tag.recalled]: (from, message) => takeover.onRecalled(from, message),
+});
+
 const ofAntiEntropy = ({ exchange, collection }: Parts): PeerHandlers => ({
   [Tag.blocks]: (from, message) => exchange.onQuestion(from, message),
   [Tag.roots]: (from, message) => exchange.onAnswer(from, message),
@@ -93,9 +105,11 @@ const ofAudits = ({ auditRelay }: Parts): PeerHandlers => ({
   [Tag.failed]: (from, message) => auditRelay.onAnswer(from, message),
 });
 
-const ofClients = ({ clientReads, commits, resolver }: Parts): ClientHandlers => ({
+const ofClients = ({ clientReads, clientRanges, commits, resolver }: Parts): ClientHandlers => ({
   [Tag.get]: (client, message) => clientReads.onGet(client, message),
   [Tag.read]: (client, message) => clientReads.onRead(client, message),
+  [Tag.range]: (client, message) => clientRanges.onRange(client, message),
+  [Tag.watch]: (client, message) => clientRanges.onWatch(client, message),
   [Tag.commit]: (client, message) => commits.onCommit(client, message),
   [Tag.giveUp]: (client, [, lease]) => commits.onGiveUp(client, lease),
   [Tag.resolve]: (client, message) => resolver.onResolve(client, message),
@@ -147,7 +161,9 @@ export class Dispatch implements PeerListener {
     const { parts, trace, restart } = options;
     this.#options = options;
     this.#parts = parts;
-    this.#fromPeers = { ...ofMembership(parts), ...ofRejoin(parts), ...ofReads(parts), ...ofAntiEntropy(parts), ...ofAudits(parts) };
+    this.#fromPeers = {
+      ...ofMembership(parts), ...ofRanges(parts), ...ofRejoin(parts), ...ofReads(parts), ...ofAntiEntropy(parts), ...ofAudits(parts),
+    };
     this.#fromClients = { ...ofClients(parts), ...ofOperators(parts, trace, restart) };
   }
 
@@ -164,8 +180,9 @@ export class Dispatch implements PeerListener {
     const body = bodyOf(message);
     if (body === null) return null;
     try {
-      const { partitions, others } = parseBody(body, this.#options.topology.partitionOf);
+      const { partitions, others, dueMs } = parseBody(body, this.#options.topology.partitionOf);
       if (others.length > 0 && message[0] === Tag.commit) return 'a batch from a client';
+      if (dueMs > 0 && message[0] === Tag.commit) return 'an expiry from a client';
       return partitions.length === 0 && message[0] !== Tag.commit ? 'a transaction that touches nothing' : null;
     } catch (error) {
       if (error instanceof DtpError) return error.message;
@@ -182,7 +199,7 @@ export class Dispatch implements PeerListener {
   }
 
   ofClient(client: Caller, message: Message): void {
-    const refusal = refusalOf(message, this.#options.topology.partitionOf);
+    const refusal = refusalOf(message, this.#options.topology.partitionOf) ?? this.#parts.rangeGuard.refusalOf(message);
     if (refusal === null) (this.#fromClients[message[0]] as Handler<Caller>)(client, message);
     else client.send(refusal);
   }
@@ -199,7 +216,7 @@ export class Dispatch implements PeerListener {
     const { bootstrap, guest, exchange, reads, resyncAnswers, resync, commits, peers, core, collection, scrub, leftovers } = this.#parts;
     this.#parts.levels.viewChanged();
     bootstrap.lookAtView();
-    const parts = [guest, reads, resyncAnswers, resync, exchange, commits, peers, core, collection, scrub, leftovers];
+    const parts = [guest, reads, resyncAnswers, resync, exchange, commits, peers, core, collection, scrub, leftovers, this.#parts.scans];
     for (const part of parts) part.viewChanged();
   }
 
@@ -215,6 +232,7 @@ export class Dispatch implements PeerListener {
     commits.peerDown();
     core.peerDown(node);
     reads.peerDown(node);
+    for (const part of [this.#parts.scans, this.#parts.scanAnswers, this.#parts.takeover]) part.peerDown(node);
     gate.forget(node);
     bootstrap.peerDown(node);
     resync.peerDown(node);
@@ -229,6 +247,8 @@ export class Dispatch implements PeerListener {
     for (const part of parts) part.tick();
     const { gathering, peers, views, reporter, steward, leftovers } = this.#parts;
     for (const part of [gathering, peers, views, reporter, steward, leftovers]) part.tick();
+    const { horizon, bars, scanAnswers, scans, listeners, watches, takeover, sweeper } = this.#parts;
+    for (const part of [horizon, bars, scanAnswers, scans, listeners, watches, takeover, sweeper]) part.tick();
     peers.sayFarewells(commits);
     const { store, tickIntervalMs } = this.#options;
     store.flush();

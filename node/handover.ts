@@ -17,7 +17,7 @@ import type { Clients } from './clients/clients.ts';
 import type { Parts } from './parts.ts';
 
 export interface HandoverOptions {
-  readonly parts: Pick<Parts, 'peers' | 'commits' | 'core' | 'reads' | 'resolver'>;
+  readonly parts: Pick<Parts, 'sweeper' | 'peers' | 'commits' | 'core' | 'reads' | 'resolver'>;
   readonly clients: Pick<Clients, 'sessions' | 'hasUnsent'>;
   readonly nowMs: () => number;
   /** Runs an action later, as an entrance from outside. */
@@ -44,6 +44,7 @@ export class Handover {
     for (const session of options.clients.sessions) this.tell(session);
     options.parts.peers.takeLeave();
     options.parts.commits.endReservations();
+    options.parts.sweeper.stop();
     this.#look();
   }
 

@@ -36,6 +36,8 @@ import { Store, type JournalOwner } from './store/store.ts';
 import { levelOfLists } from './store/stored-placement.ts';
 import { TraceRecorder } from './commit/trace-recorder.ts';
 import { HybridClock } from './commit/clock.ts';
+import type { ListedRange } from './commit/body.ts';
+import { mayHaveChanged } from './commit/replica/range-locks.ts';
 import { Ledger } from './commit/replica/ledger.ts';
 
 export class Node {
@@ -97,7 +99,8 @@ export class Node {
     this.#topology = new Topology(record === null ? this.#firstView() : viewOfRecord(record), this.#id);
     const common = { topology: this.#topology, store: this.#store, nowMs: this.#nowMs, outcomeRetentionMs };
     const views = (this.#views = new ViewAdoption({ ...common, stored }));
-    const ledger = (this.#ledger = new Ledger({ ...common, clock: this.#clock }));
+    const isStale = (range: ListedRange): boolean => mayHaveChanged(this.#store, this.#topology, range);
+    const ledger = (this.#ledger = new Ledger({ ...common, clock: this.#clock, isStale }));
     const owner: JournalOwner = {
       replay: (each) => (each[0] === Kind.view ? views.replay(each) : ledger.replay(each)),
       carry: (beforeSegment) => ledger.carry(beforeSegment),
@@ -134,6 +137,7 @@ export class Node {
     this.#listener?.close();
     this.#clients.close('the node stops');
     this.#parts?.peers.stop();
+    this.#parts?.expiry.stop();
     this.#runtime.log.info({}, 'stopping');
     // What was sent leaves at the end of this turn.
     this.#runtime.defer(() => this.#store.close(done, goesOn));
@@ -241,7 +245,7 @@ export class Node {
     this.#parts = assemble({
       runtime: this.#runtime, timing, healing, upgrade, ...(sizes !== undefined && { sizes }), defaultProtocol: protocolNumber(protocol),
       topology: this.#topology, clock: this.#clock, store: this.#store, ledger: this.#ledger, loopback: this.#loopback, trace: this.#trace,
-      clients: this.#clients, startedAtMs: this.#startedAtMs,
+      clients: this.#clients, startedAtMs: this.#startedAtMs, history: this.#config.history,
       views: this.#views, url: this.#url, configured: this.#config.view.members, writtenView: this.#writtenView,
       removed: (why) => this.#remove(why),
       received: (from, session, message) => this.#receive(from, session, message),

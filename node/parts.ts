@@ -1,4 +1,5 @@
 /** The composition root: makes the parts of a node and connects them. */
+import { limits } from '../client/wire/limits.ts';
 import { releaseOf } from '../client/wire/release.ts';
 import type { Session, SessionMessage } from '../client/wire/session.ts';
 import type { Member, View } from '../client/wire/view.ts';
@@ -13,7 +14,7 @@ import { Levels } from './membership/levels.ts';
 import { Peers } from './membership/peers.ts';
 import { PlacementAgreement, type PlacementAgreementOptions } from './membership/placement-agreement.ts';
 import type { Topology } from './membership/topology.ts';
-import type { Healing, Sizes, Timing, Upgrade } from './config.ts';
+import type { Healing, HistorySettings, Sizes, Timing, Upgrade } from './config.ts';
 import { Audits } from './admin/audit.ts';
 import { AuditRelay } from './admin/audit-relay.ts';
 import { Status } from './admin/status.ts';
@@ -27,6 +28,11 @@ import { PassedPartitions } from './anti-entropy/passed-partitions.ts';
 import { RecoveryPoints } from './admin/recovery-points.ts';
 import { Scrub } from './anti-entropy/scrub.ts';
 import { ResyncAnswers } from './rejoin/resync-answers.ts';
+import { Expiry } from './expiry/expiry.ts';
+import { Sweeper } from './expiry/sweeper.ts';
+import { ClientRanges } from './ranges/client-ranges.ts';
+import { Confirmations } from './ranges/confirmations.ts';
+import { rangePartsOf, type RangeParts } from './ranges/parts.ts';
 import { ClusterLine } from './reserved/cluster-line.ts';
 import { Notices } from './reserved/notices.ts';
 import { OwnCommits } from './reserved/own-commits.ts';
@@ -54,6 +60,7 @@ export interface Surroundings {
   readonly runtime: Runtime;
   readonly timing: Readonly<Timing>;
   readonly healing: Readonly<Healing>;
+  readonly history: Readonly<HistorySettings>;
   readonly upgrade: Readonly<Upgrade>;
   readonly sizes?: Sizes;
   /** The commit protocol of transactions that name none. */
@@ -79,7 +86,7 @@ export interface Surroundings {
   readonly giveWay: PlacementAgreementOptions['giveWay'];
 }
 
-export interface Parts {
+export interface Parts extends RangeParts {
   readonly levels: Levels;
   readonly placement: PlacementAgreement;
   readonly notices: Notices;
@@ -98,6 +105,9 @@ export interface Parts {
   readonly affinity: CoordinatorAffinity;
   readonly reads: Reads;
   readonly clientReads: ClientReads;
+  readonly clientRanges: ClientRanges;
+  readonly expiry: Expiry;
+  readonly sweeper: Sweeper;
   readonly resolver: Resolver;
   readonly blocked: BlockedView;
   readonly closedIncarnations: ClosedIncarnations;
@@ -143,7 +153,12 @@ export function assemble(given: Surroundings): Parts {
     ...common, ...timing, gate, pacer, release: releaseOf(runtime), randomUint32: () => runtime.randomUint32(),
     wallMs: () => runtime.clock.wallMs(), fatal: (reason, details) => runtime.fatal(reason, details),
   });
-  const basis = { levels, placement, peers, gate, pacer, core };
+  const pageRowsMax = Math.min(limits.pageRowsMax, given.sizes?.rowsPerAnswer ?? limits.pageRowsMax);
+  const ranges = rangePartsOf({
+    ...common, ...given.history, levels, gate, pacer, pageRowsMax, hedgeMs: timing.readHedgeDelayMs,
+    freeBytes: () => runtime.disk.freeBytes?.() ?? 0,
+  });
+  const basis = { levels, placement, peers, gate, pacer, core, ...ranges };
   const healers = healersOf(given, common, pacer);
   const servants = servantsOf(given, common, { ...basis, ...healers });
   const rejoining = rejoiningOf(given, common, { ...basis, ...healers, ...servants });
@@ -151,7 +166,8 @@ export function assemble(given: Surroundings): Parts {
   const reserved = reservedOf(given, common, { ...basis, ...servants });
   const movers = moversOf(given, common, { ...basis, ...servants, ...rejoining });
   healers.exchange.takeErrandsFrom(rejoining.resync, movers.guest);
-  const parts = { ...basis, ...healers, ...servants, ...rejoining, ...reserved, ...movers };
+  const clientRanges = new ClientRanges({ ...common, ...basis, expiry: servants.expiry, line: reserved.line, pageRowsMax });
+  const parts = { clientRanges, ...basis, ...healers, ...servants, ...rejoining, ...reserved, ...movers };
   return { ...parts, ...administrationOf(given, common, parts) };
 }
 
@@ -169,7 +185,10 @@ function commonOf({ runtime, topology, store, ledger, clock, trace, loopback }: 
 function healersOf({ timing, healing, sizes }: Surroundings, common: Common, pacer: Pacer) {
   const { store, clock } = common;
   const scrub = new Scrub({ ...common, intervalMs: healing.scrubIntervalMs, nonce: store.ownIdentity.current.nonce });
-  const collection = new TombstoneCollection({ ...common, intervalMs: timing.tombstoneCollectionIntervalMs });
+  const collection = new TombstoneCollection({
+    ...common, intervalMs: timing.tombstoneCollectionIntervalMs,
+    isPastOver: (instant) => !store.past.isKept || store.past.history.horizon >= instant,
+  });
   const passedPartitions = new PassedPartitions(collection);
   const exchange = new Exchange({
     ...common, pacer, intervalMs: timing.healIntervalMs, ...(sizes !== undefined && { sizes }), missedSince: clock.last,
@@ -186,12 +205,12 @@ function healersOf({ timing, healing, sizes }: Surroundings, common: Common, pac
 /** What serves clients. */
 function servantsOf(
   { runtime, timing, sizes, defaultProtocol, clients }: Surroundings, common: Common,
-  { peers, core, exchange, scrub }: Pick<Parts, 'peers' | 'core' | 'exchange' | 'scrub'>,
+  { peers, core, exchange, scrub, bars, scans }: Pick<Parts, 'bars' | 'scans' | 'peers' | 'core' | 'exchange' | 'scrub'>,
 ) {
   const { topology, store } = common;
   const { coordinator, recovery } = core;
   const reads = new Reads({
-    ...common, hedgeMs: timing.readHedgeDelayMs,
+    ...common, bars, hedgeMs: timing.readHedgeDelayMs,
     repair: (member, entries) => exchange.readRepair.tell(member, entries),
     foundNewer: (partition, key) => scrub.suspect(partition, store.tree.leafOf(slotOf(key))),
   });
@@ -202,9 +221,14 @@ function servantsOf(
   const crowdMin = crowdMinOf(sizes?.partsPerBatch);
   const rounds = new Rounds({ ...common, peers, crowdMin });
   const release = releaseOf(runtime);
+  // It commits, and commits wait for it.
+  const expiry: Expiry = new Expiry({
+    ...common, randomUint32: () => runtime.randomUint32(),
+    ownCommits: { commit: (...request) => new OwnCommits({ topology, commits }).commit(...request) },
+  });
   const commits = new Commits({
     ...common, turnLeaseMs, outcomeRetentionMs, coordinator, reads, affinity, blocked, defaultProtocol, partsPerBatch: sizes?.partsPerBatch,
-    backlogBytes: () => peers.backlogBytes, isStaying, release,
+    backlogBytes: () => peers.backlogBytes, isStaying, release, expiry, confirmations: new Confirmations({ ...common, reads, scans }),
     get rounds() {
       return goesByRounds(topology.view, release) ? rounds : undefined;
     },
@@ -214,19 +238,20 @@ function servantsOf(
     busyShare: () => runtime.busyShare?.() ?? 0,
   });
   const clientReads = new ClientReads({
-    ...common, reads, blocked, asksOthers: releaseOf(runtime).level > 1,
+    ...common, reads, blocked, expiry, asksOthers: releaseOf(runtime).level > 1,
     isBehind: (partition) => exchange.missedWrites.isBehind(partition), askedMajority: (wasBehind) => exchange.missedWrites.askedMajority(wasBehind),
   });
   const resolver = new Resolver({ ...common, recovery, blocked });
   const watermarks = new Watermarks({ topology, coordinator, commits, outbox: peers, contacts: peers.contacts });
-  return { reads, blocked, affinity, rounds, gathering, commits, clientReads, resolver, watermarks };
+  const sweeper = new Sweeper({ ...common, expiry });
+  return { expiry, sweeper, reads, blocked, affinity, rounds, gathering, commits, clientReads, resolver, watermarks };
 }
 
 /** What a node needs that may have forgotten something, and what the others say to it. */
 function rejoiningOf(
   { refused }: Surroundings, common: Common,
-  { levels, placement, peers, gate, core: { coordinator }, exchange, commits }:
-  Pick<Parts, 'levels' | 'placement' | 'peers' | 'gate' | 'core' | 'exchange' | 'commits'>,
+  { levels, placement, peers, gate, core: { coordinator }, exchange, commits, takeover }:
+  Pick<Parts, 'levels' | 'placement' | 'peers' | 'gate' | 'core' | 'exchange' | 'commits' | 'takeover'>,
 ) {
   const renewNumbersFor = (peer: string): boolean => {
     const isDue = levels.known > 1 && (common.ledger.histories.latestOf(peer)?.rebornAt ?? 0) > 0;
@@ -236,8 +261,9 @@ function rejoiningOf(
   const resyncAnswers = new ResyncAnswers({ ...common, nextNumber: () => commits.nextNumber, renewNumbersFor });
   const resync = new Resync({
     ...common, exchangeSoon: (peer, isErrand) => (isErrand ? exchange.errandSoon() : exchange.exchangeSoon(peer)),
-    outOfSync: (partition) => resyncAnswers.outOfSync(partition),
+    outOfSync: (partition) => resyncAnswers.outOfSync(partition), takeover,
   });
+  takeover.onDone = () => resync.tick();
   // After the resync, which hears of every partition that a new node is not sure of.
   const bootstrap = new Bootstrap({
     ...common, refused, ended: () => levels.bootstrapped(),

@@ -31,9 +31,9 @@ export function withoutExpiry<V extends Value>(value: V): V | Uint8Array {
   return value !== null && hasExpiry(value) ? value.subarray(expiryBytes) : value;
 }
 
-/** In whole milliseconds since 1970; null for never. */
+/** In whole milliseconds since 1970, from 1 on; null for never. */
 export function dueMsOf(value: Value, version: Version): number | null {
   if (value === null || !hasExpiry(value)) return null;
   const ms = new DataView(value.buffer, value.byteOffset).getFloat64(2);
-  return ms >= 0 ? Math.min(msMax, Math.ceil(ms) + (value[1] === ExpiryKind.after ? wallMsOf(version) : 0)) : 0;
+  return ms >= 0 ? Math.min(msMax, Math.ceil(ms) + (value[1] === ExpiryKind.after ? wallMsOf(version) : 0)) || 1 : 1;
 }

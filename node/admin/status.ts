@@ -1,4 +1,5 @@
 /** What a node says of itself: what `dtp status` shows, and `--json` gives to programs. */
+import { ticksPerMs } from '../../client/wire/instants.ts';
 import { presentRelease } from '../../client/wire/release.ts';
 import { ABORT, formatTxnId } from '../../client/wire/transaction.ts';
 import type { Work } from '../../client/wire/work.ts';
@@ -42,6 +43,9 @@ export interface StatusOptions extends ChangeStatusSources {
   readonly collection: TombstoneCollection;
   readonly scrub: Scrub;
   readonly recoveryPoints: { readonly progress: Work | null };
+  readonly clock: { readonly last: number; readonly wall: number };
+  readonly watches: { readonly count: number };
+  readonly expiry: { readonly count: number };
   readonly nowMs: () => number;
   readonly startedAtMs: number;
 }
@@ -84,12 +88,27 @@ export class Status {
       tombstones: {
         kept: store.versions.tombstones.keptTotal, collected: collection.counters.tombstonesCollected, rounds: collection.counters.rounds,
       },
+      ...(store.past.isKept && { history: this.#history }),
       scrub: { ...scrub.counters },
       /** Equal on nodes that replicate the same partitions and hold the same versions. */
       digest: Buffer.from(store.digest()).toString('hex'),
       store: store.stats,
       ...(dataBytes !== undefined && { dataBytes }),
       disk: { ...store.diskHealth.status, refusal: store.admission.refusal },
+    };
+  }
+
+  get #history(): Record<string, unknown> {
+    const { topology, store: { past: { history, index, isIndexed } }, clock, watches, expiry } = this.#options;
+    return {
+      readableFrom: topology.own.reduce((latest, partition) => Math.max(latest, history.readableFrom(partition)), 0),
+      bytes: history.bytes,
+      isIndexed,
+      /** By so much versions are ahead of this node's wall clock, and values live longer. */
+      clockLeadMs: Math.max(0, Math.floor((clock.last - clock.wall) / ticksPerMs)),
+      largeFamilies: [...index.largeFamilies].map(([family, keys]) => ({ key: Buffer.from(family, 'latin1').toString('hex'), keys })),
+      watches: watches.count,
+      expired: expiry.count,
     };
   }
 

@@ -13,7 +13,7 @@
  *      the timestamp that it voted for is undecided, it notes the snapshot's digest; and answers with it when all that it stands for would
  *      survive a crash.
  *   3. `collect`, where all n answers came and are equal: each drops its tombstones up to the timestamp, and keeps the timestamp in place
- *      of them all (tombstones.ts).
+ *      of them all (tombstones.ts). It is sent when nobody reads the past before the timestamp any more.
  *
  * Why that is safe. Let w be a write to the partition that is committed, ever, up to the snapshot's timestamp. A majority voted for it,
  * each at most at that timestamp, so each before it closed the timestamp; when it did, each of them found w decided, and so had applied it
@@ -51,6 +51,8 @@ export interface TombstoneCollectionOptions {
   readonly log: Pick<Log, 'error'>;
   readonly nowMs: () => number;
   readonly during: (work: () => void) => void;
+  /** May the past before this instant go? Always, unless told. */
+  readonly isPastOver?: (instant: number) => boolean;
   /** Between rounds. */
   readonly intervalMs: number;
 }
@@ -77,6 +79,8 @@ interface Round {
   readonly members: readonly string[];
   readonly sinceMs: number;
   isClosed: boolean;
+  /** Its partitions are those on which all agree. */
+  isAgreed: boolean;
   /** By member and partition. */
   readonly answers: Map<string, Map<number, Uint8Array>>;
 }
@@ -110,6 +114,8 @@ export class TombstoneCollection {
       if (nowMs() >= this.#nextAtMs) this.#begin();
     } else if (!this.#round.isClosed) {
       if (nowMs() - this.#round.sinceMs >= Math.min(closeAfterMsMax, intervalMs)) this.#closeTimestamp(this.#round);
+    } else if (this.#round.isAgreed) {
+      this.#collectIfOver(this.#round);
     } else if (nowMs() - this.#round.sinceMs >= roundMsMax) {
       this.#end(this.#round);
     }
@@ -191,7 +197,7 @@ export class TombstoneCollection {
     this.counters.rounds++;
     const members = [...new Set(partitions.flatMap((partition) => topology.groupOf(partition).members))];
     const at = clock.ahead(Math.min(snapshotAheadMsMax, intervalMs / 4));
-    this.#round = { at, partitions, members, sinceMs: nowMs(), isClosed: false, answers: new Map() };
+    this.#round = { at, partitions, members, sinceMs: nowMs(), isClosed: false, isAgreed: false, answers: new Map() };
     this.#tell(this.#round, partitions, Tag.cut);
   }
 
@@ -210,13 +216,18 @@ export class TombstoneCollection {
 
   #end(round: Round): void {
     const { topology } = this.#options;
-    this.#round = null;
     const agreed = round.partitions.filter((partition) => {
       const digests = topology.groupOf(partition).members.map((member) => round.answers.get(member)?.get(partition));
       const [first] = digests;
       return first !== undefined && digests.every((digest) => digest !== undefined && Buffer.compare(digest, first) === 0);
     });
-    this.#tell(round, agreed, Tag.collect);
+    this.#collectIfOver(Object.assign(round, { partitions: agreed, isAgreed: true }));
+  }
+
+  #collectIfOver(round: Round): void {
+    if (round.partitions.length > 0 && this.#options.isPastOver?.(round.at) === false) return;
+    this.#round = null;
+    this.#tell(round, round.partitions, Tag.collect);
   }
 
   /** Tells each member about those of these partitions that it keeps. */

@@ -11,6 +11,7 @@ import { limits } from '../../client/wire/limits.ts';
 import { Tag, type Message } from '../../client/wire/messages.ts';
 import type { Session, SessionMessage } from '../../client/wire/session.ts';
 import { TransientMap } from '../../client/wire/transient.ts';
+import { withPlainValues } from './first-protocol.ts';
 
 /** What may wait for the network, and as much again is being read. A connection is busy with it for longer than it takes to look again. */
 const answerBytesMax = 2 * 1_024 * 1_024;
@@ -18,10 +19,10 @@ const answerBytesMax = 2 * 1_024 * 1_024;
 const answerBytesAtFirst = answerBytesMax / 16;
 
 /** Answered soon, once, and perhaps at length. */
-const questionTags = [Tag.get, Tag.read, Tag.status, Tag.explain, Tag.recent] as const;
+const questionTags = [Tag.get, Tag.read, Tag.range, Tag.status, Tag.explain, Tag.recent] as const;
 type Question = Extract<SessionMessage, readonly [(typeof questionTags)[number], ...unknown[]]>;
 const questions: ReadonlySet<Tag> = new Set(questionTags);
-const answers: ReadonlySet<Tag> = new Set([Tag.values, Tag.statusIs, Tag.explained, Tag.failed]);
+const answers: ReadonlySet<Tag> = new Set([Tag.values, Tag.ranged, Tag.statusIs, Tag.explained, Tag.failed]);
 
 export interface CallerOptions {
   readonly session: Pick<Session, 'send' | 'open' | 'queuedBytes' | 'version'>;
@@ -57,8 +58,9 @@ export class Caller {
     else this.#options.handle(this, message);
   }
 
-  send(message: Message): void {
+  send(said: Message): void {
     const { session } = this.#options;
+    const message = session.version === 1 ? withPlainValues(said) : said;
     const load = answers.has(message[0]) ? this.#asked.get(message[1] as number) : undefined;
     if (load === undefined) return session.send(message);
     const before = session.queuedBytes;

@@ -6,10 +6,15 @@
  * node share one parse, and the memo lives no longer than the bytes do.
  */
 import { decodeBody } from '../../client/wire/codec.ts';
+import type { KeyRange } from '../../client/wire/key-range.ts';
 import { Tag } from '../../client/wire/messages.ts';
 import type { Body, Key, Value, Version } from '../../client/wire/transaction.ts';
 import { fieldsOf } from '../../client/wire/fields.ts';
 import type { SessionMessage } from '../../client/wire/session.ts';
+
+export interface ListedRange extends KeyRange {
+  readonly at: Version;
+}
 
 export interface ParsedBody {
   readonly readKeys: readonly Key[];
@@ -23,6 +28,9 @@ export interface ParsedBody {
   readonly partitions: readonly number[];
   /** Of a batch, the numbers of the other transactions that it is. */
   readonly others: readonly number[];
+  readonly ranges: readonly ListedRange[];
+  /** Not 0 if it deletes what has run out by then. */
+  readonly dueMs: number;
 }
 
 const memo = Symbol('what these bytes hold');
@@ -55,19 +63,36 @@ export function bodyOf(message: SessionMessage): Uint8Array | null {
   }
 }
 
-function parse([reads, writes, others = none]: Body, partitionOf: (key: Key) => number): ParsedBody {
+function parse([reads, writes, others = none, listed, dueMs = 0]: Body, partitionOf: (key: Key) => number): ParsedBody {
   const readKeys = column<Key>(reads, 0);
   const writeKeys = column<Key>(writes, 0);
   const writePartitions = writeKeys.map(partitionOf);
   // Mostly what is read is written.
   const readPartitions = readKeys.map((key, i) => (key === writeKeys[i] ? writePartitions[i] as number : partitionOf(key)));
+  const ranges = listed === undefined ? none : rangesOf(listed);
+  const ofKeys = writePartitions.concat(readPartitions);
   return {
     readKeys, readVersions: column<Version>(reads, 1), readPartitions, writeKeys, writeValues: column<Value>(writes, 1), writePartitions,
-    partitions: distinct(writePartitions.concat(readPartitions)), others,
+    partitions: distinct(ranges.length === 0 ? ofKeys : ofKeys.concat(partitionsIn(ranges))), others, ranges, dueMs,
   };
 }
 
-const none: number[] = [];
+const none: never[] = [];
+
+function rangesOf(flat: readonly (Key | number)[]): ListedRange[] {
+  return Array.from({ length: flat.length / 5 }, (_, i) => {
+    const [from, to, first, end, at] = flat.slice(5 * i, 5 * i + 5) as [Key, Key, number, number, Version];
+    return { from, to, first, end, at };
+  });
+}
+
+function partitionsIn(ranges: readonly KeyRange[]): number[] {
+  const partitions: number[] = [];
+  for (const { first, end } of ranges.toSorted((a, b) => a.first - b.first)) {
+    for (let partition = Math.max(first, (partitions.at(-1) ?? -1) + 1); partition < end; partition++) partitions.push(partition);
+  }
+  return partitions;
+}
 
 /** Made at its size: an array that is pushed to has room for 17, and most bodies have one key or two. */
 function column<T>(pairs: readonly unknown[], at: 0 | 1): T[] {

@@ -7,11 +7,13 @@
  * nothing but, at worst, an extra round trip.
  */
 import type { Clock } from '../../client/wire/environment.ts';
+import { instantAt, ticksPerMs } from '../../client/wire/instants.ts';
 
-const epochMs = 1_735_689_600_000; // 2025-01-01T00:00:00Z
-export const ticksPerMs = 4_096;
+export { ticksPerMs };
 /** A minute: far more than clocks that are kept at all differ by. */
 const claimLeadMax = 60_000 * ticksPerMs;
+/** A reader's clock may be so far ahead. Versions are by as much once it has read, so it is little. */
+const instantLeadMax = 1_000 * ticksPerMs;
 
 export class HybridClock {
   readonly #clock: Clock;
@@ -23,7 +25,7 @@ export class HybridClock {
 
   /** A timestamp above all that this clock gave or saw before. */
   next(): number {
-    this.#last = Math.max(this.#last + 1, this.#wall());
+    this.#last = Math.max(this.#last + 1, this.wall);
     return this.#last;
   }
 
@@ -43,7 +45,7 @@ export class HybridClock {
    * Nothing is lost by the rest: the replicas that hold the version raise the timestamp above it.
    */
   observeClaim(timestamp: number): void {
-    if (timestamp <= this.#wall() + claimLeadMax) this.observe(timestamp);
+    if (timestamp <= this.wall + claimLeadMax) this.observe(timestamp);
   }
 
   /** The largest timestamp given or seen. */
@@ -51,7 +53,22 @@ export class HybridClock {
     return this.#last;
   }
 
-  #wall(): number {
-    return (Math.floor(this.#clock.wallMs()) - epochMs) * ticksPerMs;
+  /** What it shows, without giving a timestamp away. */
+  get now(): number {
+    return Math.max(this.#last, this.wall);
+  }
+
+  /** May a client read at this instant, by which the clocks of replicas come to it? */
+  isPlausible(instant: number): boolean {
+    return instant <= this.#last || instant <= this.wall + instantLeadMax;
+  }
+
+  get wallMs(): number {
+    return this.#clock.wallMs();
+  }
+
+  /** The wall clock alone, as a timestamp. */
+  get wall(): number {
+    return instantAt(this.wallMs);
   }
 }

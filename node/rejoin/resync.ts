@@ -8,7 +8,7 @@
  *   1. `vouch` begins it. The peer answers `fenced`: where the numbers of its own transactions stand, which is this node's memory horizon;
  *   2. `drained`: every transaction that the peer had voted for there when it was asked, and was undecided, is decided and applied. With it
  *      comes the latest timestamp that the peer knows: no write shall come before what was read meanwhile;
- *   3. then an exchange that begins now brings whatever is newer there, to its end;
+ *   3. then an exchange that begins now brings whatever is newer there, to its end, and the peer's past is taken over;
  *   4. `attest`, `attested`: the peer's copy has been in sync all the time.
  *
  * It begins anew with every session, and for a partition whenever one of the two finds damage there. What was attested stays true: it is in
@@ -44,12 +44,16 @@ export interface ResyncOptions {
   readonly during: (work: () => void) => void;
   /** Has an exchange, or only an errand, begin as soon as it can. All that begin from now on have ordinals above the one given back. */
   readonly exchangeSoon: (peer: string, isErrand: boolean) => number;
+  /** See ranges/takeover.ts. Without it there is no past. */
+  readonly takeover?: { take(peer: string, partition: number, isWanted: () => boolean, done: () => void): void };
   /** This node's copy of the partition is out of sync: it must not confirm it to others. */
   readonly outOfSync: (partition: number) => void;
 }
 
 /** A partition on its way with one peer: asked for; drained there, so that an exchange counts that begins later; exchanged. */
-type Stage = { readonly at: 'asked' | 'exchanged' } | { readonly at: 'drained'; readonly after: number; readonly isErrand: boolean };
+type Stage =
+  | { readonly at: 'asked' | 'recalling' | 'exchanged' }
+  | { readonly at: 'drained'; readonly after: number; readonly isErrand: boolean };
 
 /** The peers that have attested a partition, and those that have answered at all. */
 interface Evidence {
@@ -192,8 +196,15 @@ export class Resync {
     const outgoing = this.#outgoing.get(peer);
     const stage = outgoing?.partitions.get(partition);
     if (outgoing === undefined || stage?.at !== 'drained' || ordinal <= stage.after) return;
-    outgoing.partitions.set(partition, exchanged);
-    outgoing.exchanged.push(partition);
+    const { takeover } = this.#options;
+    const recalling: Stage = { at: 'recalling' };
+    const done = (): void => {
+      outgoing.partitions.set(partition, exchanged);
+      outgoing.exchanged.push(partition);
+    };
+    outgoing.partitions.set(partition, recalling);
+    if (takeover === undefined) done();
+    else takeover.take(peer, partition, () => this.#outgoing.get(peer)?.partitions.get(partition) === recalling, done);
   }
 
   onAttested(from: string, [, request, partitions]: Attested): void {

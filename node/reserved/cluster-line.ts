@@ -33,6 +33,7 @@ export class ClusterLine {
   #lackingSinceMs: number | null = null;
   #nextAtMs = 0;
   #isDrawing = false;
+  #known: { readonly value: Uint8Array | null; readonly text: string | null } = { value: null, text: null };
 
   constructor(options: ClusterLineOptions) {
     this.#options = options;
@@ -41,7 +42,13 @@ export class ClusterLine {
   /** 32 hex digits; null before there is one. */
   get current(): string | null {
     const value = this.#options.notices.get(lineKey)?.value ?? null;
-    return value === null ? null : Buffer.from(value).toString('hex');
+    if (value !== this.#known.value) this.#known = { value, text: value && Buffer.from(value).toString('hex') };
+    return this.#known.text;
+  }
+
+  /** Its version. */
+  get drawnAt(): number {
+    return this.#options.notices.get(lineKey)?.version ?? 0;
   }
 
   tick(): void {

@@ -1,12 +1,12 @@
 /** Transactions of the node's own: it asks its coordinator for them as a client does. */
 import { encodeBody } from '../../client/wire/codec.ts';
 import { Tag, type Aborted, type Committed, type Failed, type Message } from '../../client/wire/messages.ts';
-import type { Key, Value, Version } from '../../client/wire/transaction.ts';
+import type { Body, Key, Value, Version } from '../../client/wire/transaction.ts';
 import type { Client } from '../commit/client.ts';
 import type { Commits } from '../commit/coordinator/commits.ts';
 import type { Topology } from '../membership/topology.ts';
 
-const deadlineMs = 10_000;
+const writeDeadlineMs = 10_000;
 /** DTP: the others may wait for a coordinator that is gone. */
 const protocol = 0;
 
@@ -24,6 +24,10 @@ export class OwnCommits {
 
   /** Writes the key, if its newest version is `seen` (0: there is none); whatever it is, if that is null. */
   write(key: Key, value: Value, seen: Version | null, done: (answer: Committed | Aborted | Failed) => void): void {
+    this.commit([seen === null ? [] : [key, seen], [key, value]], writeDeadlineMs, done);
+  }
+
+  commit(content: Body, deadlineMs: number, done: (answer: Committed | Aborted | Failed) => void): void {
     const { commits, topology } = this.#options;
     let number = 0;
     const client: Client = {
@@ -37,7 +41,7 @@ export class OwnCommits {
     };
     // Numbers hold the watermark back until they are used, so they are drawn when there is use for one.
     commits.clientOpened(client);
-    const body = encodeBody([seen === null ? [] : [key, seen], [key, value]]);
+    const body = encodeBody(content);
     commits.onCommit(client, [Tag.commit, 1, deadlineMs, number, topology.epoch, protocol, 0, false, body, null]);
   }
 }

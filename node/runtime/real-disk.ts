@@ -29,6 +29,11 @@ export class RealDisk implements Disk {
     this.#copies = new TableCopies(join(directory, 'recovery-points'));
   }
 
+  freeBytes(): number {
+    const { bavail, bsize } = fs.statfsSync(this.#data);
+    return bavail * bsize;
+  }
+
   logs(): string[] {
     return fs.readdirSync(this.#journal).sort();
   }

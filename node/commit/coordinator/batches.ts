@@ -139,9 +139,10 @@ export class Batches {
     return isFollowed;
   }
 
-  #staysAlone({ isAlone, body: { readKeys, writeKeys } }: BatchMember, group: Group): boolean {
+  #staysAlone({ isAlone, body: { readKeys, writeKeys, ranges, dueMs } }: BatchMember, group: Group): boolean {
     const { rounds, topology } = this.#options;
     if (isAlone === true || Math.max(readKeys.length, writeKeys.length) > keysMax) return true;
+    if (ranges.length > 0 || dueMs > 0) return true;
     // What it has read could not be checked here. As a part of its own it has company too, and if it is stale it takes nobody along.
     return rounds !== undefined && readKeys.length > 0 && !group.members.includes(topology.self);
   }

@@ -4,7 +4,7 @@ import { fieldsOf } from '../../../client/wire/fields.ts';
 import { limits } from '../../../client/wire/limits.ts';
 import type { Commit } from '../../../client/wire/messages.ts';
 import { objectionToEpoch } from '../../membership/client-view.ts';
-import { groupDown } from '../../membership/reachable.ts';
+import { groupDown, groupDownAmong } from '../../membership/reachable.ts';
 import type { Topology } from '../../membership/topology.ts';
 import type { Store } from '../../store/store.ts';
 import { parseBody, type ParsedBody } from '../body.ts';
@@ -34,6 +34,7 @@ export interface RefusedCommit {
   readonly refusal: readonly [code: ErrorCode, message: string];
 }
 
+const dtp = 0;
 const refused = (code: ErrorCode, message: string): RefusedCommit => ({ refusal: [code, message] });
 
 export class CommitAdmission {
@@ -52,7 +53,7 @@ export class CommitAdmission {
 
   /** `isGranted`: the session may use the transaction's number. `underWay`: transactions that this node is busy with. */
   judge(message: Commit, isGranted: boolean, underWay: number, onTurn: () => void): AdmittedCommit | RefusedCommit {
-    const { number, epoch, protocol: namedProtocol } = fieldsOf(message);
+    const { number, epoch, protocol: namedProtocol, body } = fieldsOf(message);
     const { topology, store, defaultProtocol } = this.#options;
     if (!isGranted) return refused('number-void', `transaction number ${number} is not granted to this session`);
     if (store.ownIdentity.isBootstrapping) {
@@ -60,7 +61,10 @@ export class CommitAdmission {
     }
     const objection = objectionToEpoch(topology, epoch);
     if (objection !== null) return refused(...objection);
-    const protocolNumber = namedProtocol ?? defaultProtocol;
+    // A range that stayed locked for a coordinator that is gone would stop all writes into it.
+    const hasRanges = parseBody(body, topology.partitionOf).ranges.length > 0;
+    const protocolNumber = namedProtocol ?? (hasRanges ? dtp : defaultProtocol);
+    if (hasRanges && protocolNumber !== dtp) return refused('invalid-argument', 'a transaction that lists is committed by DTP alone');
     const protocol = protocols[protocolNumber];
     if (protocol === undefined) return refused('unknown-protocol', `no commit protocol has number ${protocolNumber}`);
     if (underWay >= limits.coordinatorTransactionsMax) return refused('overloaded', 'too many transactions are under way here');
@@ -82,7 +86,8 @@ export class CommitAdmission {
     }
     const place = placeFor(body.readKeys, [...body.writeKeys, ...operands], onTurn);
     if (bytes.length > bodyBytesMax || place.keys.length > limits.transactionKeysMax) return refused(...tooLarge);
-    const down = groupDown(topology, isStaying, place.keys);
+    const down = groupDown(topology, isStaying, place.keys)
+      ?? (body.ranges.length === 0 ? null : groupDownAmong(topology, isStaying, body.partitions));
     if (down !== null) return refused('unavailable', down);
     const obstacle = body.writeKeys.length + operands.length > 0 ? this.writeObstacle : null;
     return obstacle === null ? { protocolNumber, protocol, body, place } : refused('unavailable', obstacle);

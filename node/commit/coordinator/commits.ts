@@ -8,66 +8,34 @@
  *
  * Server-side operations need none of that: they are applied to the values of the moment they are first in line.
  */
-import type { Release } from '../../../client/wire/environment.ts';
 import { EventKind } from '../../../client/wire/events.ts';
 import { fieldsOf } from '../../../client/wire/fields.ts';
 import { limits } from '../../../client/wire/limits.ts';
 import { AbortReason, Tag, type Commit } from '../../../client/wire/messages.ts';
 import { ABORT, formatTxnId, type Key, type Version } from '../../../client/wire/transaction.ts';
 import { TransientSet } from '../../../client/wire/transient.ts';
-import type { Outbox } from '../../membership/outbox.ts';
 import { groupDown } from '../../membership/reachable.ts';
-import type { Topology } from '../../membership/topology.ts';
-import type { Store } from '../../store/store.ts';
+import { hasChanged } from '../../store/history/pages.ts';
 import type { Client } from '../client.ts';
-import type { HybridClock } from '../clock.ts';
 import { localEntries } from '../reads/local-entries.ts';
 import { freshValues } from '../reads/answer-values.ts';
-import type { ReadEntry, Reads } from '../reads/quorum-reads.ts';
-import type { BlockedView } from '../recovery/blocked.ts';
-import type { Ledger } from '../replica/ledger.ts';
-import type { TraceRecorder } from '../trace-recorder.ts';
-import type { CoordinatorAffinity } from './affinity.ts';
-import { Batches, type BatchesOptions } from './batches.ts';
-import { CommitAdmission, type CommitAdmissionOptions } from './commit-admission.ts';
+import type { ReadEntry } from '../reads/quorum-reads.ts';
+import { Batches } from './batches.ts';
+import { CommitAdmission } from './commit-admission.ts';
 import { CommitAnswers } from './commit-answers.ts';
 import { CommitTrace } from './commit-trace.ts';
-import { CongestionWindow, type CongestionWindowOptions } from './congestion-window.ts';
+import type { CommitsOptions } from './commits-options.ts';
+import { CongestionWindow } from './congestion-window.ts';
 import { inabilities, moved, type Refusal } from './coordination.ts';
-import type { Coordinator } from './coordinator.ts';
 import type { CommitLoad } from './gathering.ts';
 import { KeyQueue, meet } from './key-queue.ts';
 import { Numbers } from './numbers.ts';
 import { isReadOnly, type CommitSteps, type PendingCommit } from './pending-commit.ts';
+import { RangeTurns } from './range-turns.ts';
 import { ReadOnlyCommits } from './read-only-commits.ts';
 import { RecentWrites } from './recent-writes.ts';
 import { Reservations } from './reservations.ts';
 import { ServerSideOperations } from './server-side-operations.ts';
-
-export interface CommitsOptions
-  extends Pick<BatchesOptions, 'partsPerBatch' | 'rounds'>, Pick<CommitAdmissionOptions, 'isStaying'>, CongestionWindowOptions {
-  readonly topology: Topology;
-  readonly store: Store;
-  readonly ledger: Ledger;
-  readonly clock: HybridClock;
-  readonly outbox: Outbox;
-  readonly coordinator: Coordinator;
-  readonly reads: Reads;
-  readonly affinity: CoordinatorAffinity;
-  readonly blocked: Pick<BlockedView, 'inTheWayOf'>;
-  readonly during: (work: () => void) => void;
-  /** Runs an action at the end of this turn of the event loop. */
-  readonly defer: (action: () => void) => void;
-  readonly turnLeaseMs: number;
-  readonly outcomeRetentionMs: number;
-  /** The protocol of transactions that name none, by its number. */
-  readonly defaultProtocol: number;
-  readonly incarnation: number;
-  /** The present one, unless told. */
-  readonly release?: Release;
-  /** Where what happens is noted for whoever asks how a transaction went; nothing depends on it. */
-  readonly trace?: TraceRecorder;
-}
 
 export class Commits {
   readonly #options: CommitsOptions;
@@ -79,6 +47,7 @@ export class Commits {
   readonly #trace: CommitTrace;
   readonly #congestion: CongestionWindow;
   readonly #reservations: Reservations;
+  readonly #rangeTurns: RangeTurns;
   readonly #answers: CommitAnswers;
   readonly #operations: ServerSideOperations;
   readonly #readOnly: ReadOnlyCommits;
@@ -93,6 +62,7 @@ export class Commits {
     const steps: CommitSteps = {
       enterQueue: (commit) => this.#enterQueue(commit),
       waitForBatch: (commit, follows) => this.#waitForBatch(commit, follows),
+      stepAside: (commit) => this.#stepAside(commit),
       start: (commit) => this.#start(commit),
       lost: (commit, refusal) => this.#lost(commit, refusal),
     };
@@ -104,6 +74,7 @@ export class Commits {
     this.#admission = new CommitAdmission(options);
     this.#congestion = new CongestionWindow(options);
     this.#reservations = new Reservations(options);
+    this.#rangeTurns = new RangeTurns(options);
     this.#operations = new ServerSideOperations({ ...options, batches, answers, steps });
     this.#readOnly = new ReadOnlyCommits({ ...options, trace, answers, steps });
   }
@@ -209,8 +180,8 @@ export class Commits {
       client, request, number, epoch, deadlineAtMs: nowMs() + Math.min(deadlineMs, limits.deadlineMsMax), protocolNumber, protocol,
       wantTurn, turns: returned?.turns ?? 0, runMs: returned?.runMs ?? 0,
       operations: operations !== null && operations.length > 0 ? operations : null,
-      bytes, body, place, mayFollow: body.readKeys.length === 0 && this.#batches.takes(place.keys),
-      isAlone: false, state: 'waiting', isFollowed: false, isOverwritten: false, answered: false,
+      bytes, body, place, mayFollow: body.readKeys.length + body.ranges.length === 0 && this.#batches.takes(place.keys),
+      isAlone: false, state: 'waiting', isFollowed: false, isOverwritten: false, answered: false, deletesDue: true,
     };
     this.#pending.add(commit);
     this.#trace.note(EventKind.requested, commit, 0, protocolNumber);
@@ -251,7 +222,7 @@ export class Commits {
   }
 
   #begin(commit: PendingCommit, held: PendingCommit | null): void {
-    if (held !== null && meet(held.place, commit.place)) {
+    if (held !== null && (this.#rangeTurns.pass(held, commit) || meet(held.place, commit.place))) {
       // The new attempt steps into the place of the old one. It may have other keys, as the one under the next number of a counter.
       this.#reservations.counters.turnsTaken++;
       this.#pending.delete(held);
@@ -267,6 +238,7 @@ export class Commits {
   }
 
   #enterQueue(commit: PendingCommit): void {
+    if (!this.#pending.has(commit)) return;
     const behind = this.#queue.enter(commit.place);
     if (behind !== null) this.#trace.note(EventKind.queued, commit, 0, 0, 0, behind);
   }
@@ -275,9 +247,11 @@ export class Commits {
   #run(commit: PendingCommit): void {
     if (!this.#pending.has(commit) || commit.answered || !commit.client.open) return this.#leave(commit);
     if (this.#waitForLock(commit) || this.#waitForBatch(commit, commit.mayFollow ? commit.protocolNumber : null)) return;
+    if (this.#rangeTurns.wait(commit, this.#runAgain)) return;
+    this.#rangeTurns.take(commit);
     const staleKey = this.#staleKeyOf(commit);
     // This replica knows better, and nobody has a lock here: what it has itself is as good a guess as what a majority has.
-    if (staleKey !== null) {
+    if (staleKey !== null || this.#hasStaleRange(commit)) {
       return this.#lost(commit, { reason: AbortReason.stale, key: staleKey }, this.#knownEntries(commit.place.keys));
     }
     if (isReadOnly(commit)) return this.#readOnly.confirm(commit, true);
@@ -287,6 +261,20 @@ export class Commits {
     commit.state = 'running';
     if (commit.operations === null) this.#start(commit);
     else this.#operations.run(commit, commit.operations);
+  }
+
+  readonly #runAgain = (commit: PendingCommit): void => this.#run(commit);
+
+  #stepAside(commit: PendingCommit): void {
+    commit.state = 'waiting';
+    this.#congestion.leave(commit);
+    this.#rangeTurns.leave(commit);
+    this.#queue.leave(commit.place);
+  }
+
+  #hasStaleRange({ body: { ranges } }: PendingCommit): boolean {
+    const { store } = this.#options;
+    return ranges.length > 0 && ranges.some((range) => hasChanged(store, range, range.at));
   }
 
   /** Looks again when the first of its keys that is locked here is free; returns false if none is. */
@@ -379,6 +367,7 @@ export class Commits {
     // Without a reservation too, a stale replica of ours has to catch up, or it would mislead whatever comes next in the same way.
     if (!isWorthIt || !(mayReserve || reason === AbortReason.stale) || !commit.client.open || commit.answered) return abort();
     commit.state = 'offering';
+    if (this.#pending.has(commit)) this.#rangeTurns.take(commit);
     const offer = (entries: ReadEntry[]): void => {
       if (!this.#pending.has(commit) || commit.answered) return;
       if (!mayReserve || !this.#reservations.mayHave(commit)) return abort();
@@ -391,6 +380,7 @@ export class Commits {
   }
 
   #leave(commit: PendingCommit): void {
+    this.#rangeTurns.leave(commit);
     this.#congestion.leave(commit);
     if (this.#pending.delete(commit)) this.#queue.leave(commit.place);
   }

@@ -3,6 +3,8 @@
  * transfer is one call and never a retry. An absent key counts as zero (add) or as the operand (min, max).
  */
 import { DtpError } from '../../../client/wire/errors.ts';
+import { dueMsOf, expiryBytes, ExpiryKind, hasExpiry, withExpiry, withoutExpiry } from '../../../client/wire/expiry.ts';
+import { limits } from '../../../client/wire/limits.ts';
 import { AbortReason } from '../../../client/wire/messages.ts';
 import { operationStride, type Key, type Operations, type Value, type Version } from '../../../client/wire/transaction.ts';
 import { encodeBody } from '../../../client/wire/codec.ts';
@@ -60,8 +62,8 @@ export function applyOperations(operations: Operations, entryOf: (key: Key) => {
     if (typeof result === 'number' && !Number.isFinite(result)) return clash(AbortReason.operand);
     if (min !== null && result < min) return clash(AbortReason.boundMin);
     if (max !== null && result > max) return clash(AbortReason.boundMax);
-    const encoded = orNull(() => encodeValue(result));
-    if (encoded === null) return clash(AbortReason.operand); // a bigint larger than values may be
+    const encoded = orNull(() => expiringLike(present ?? operandBytes, present === entry.value ? entry : null, encodeValue(result)));
+    if (encoded === null || encoded.length > limits.valueBytesMax) return clash(AbortReason.operand); // a bigint larger than values may be
     writes.set(key, encoded);
   }
   return { reads, writes, clash: null };
@@ -73,7 +75,7 @@ export function applyOperations(operations: Operations, entryOf: (key: Key) => {
  * current, that key.
  */
 export function bodyWith(
-  { readKeys, readVersions, writeKeys, writeValues }: ParsedBody, { reads, writes }: Applied,
+  { readKeys, readVersions, writeKeys, writeValues, ranges }: ParsedBody, { reads, writes }: Applied,
   partitionOf: (key: Key) => number,
 ): Uint8Array | Key {
   const torn = readKeys.find((key, i) => reads.has(key) && (reads.get(key) === 0) !== (readVersions[i] === 0));
@@ -84,7 +86,16 @@ export function bodyWith(
   // Sorted as the client sorts, so that both name the same home partition.
   const sorted = [...writes].map(([key, value]) => ({ key, value, partition: partitionOf(key) }));
   sorted.sort((a, b) => a.partition - b.partition || (a.key < b.key ? -1 : 1));
-  return encodeBody([[...reads].flat(), sorted.flatMap(({ key, value }) => [key, value])]);
+  const keys = [[...reads].flat(), sorted.flatMap(({ key, value }) => [key, value])] as const;
+  const listed = ranges.flatMap(({ from, to, first, end, at }) => [from, to, first, end, at]);
+  return encodeBody(listed.length === 0 ? [...keys] : [...keys, [], listed]);
+}
+
+/** The result runs out when the model does. A duration counts from a version, so that of a committed value becomes an instant. */
+function expiringLike(model: Value, stored: { version: Version; value: Value } | null, result: Uint8Array): Uint8Array {
+  if (model === null || !hasExpiry(model)) return result;
+  const dueMs = stored === null || stored.version === 0 ? null : dueMsOf(stored.value, stored.version);
+  return dueMs === null ? Buffer.concat([model.subarray(0, expiryBytes), result]) : withExpiry(result, ExpiryKind.at, dueMs);
 }
 
 /** By the order of `operationKinds`: add, min, max. */
@@ -97,7 +108,7 @@ function compute(kind: number, current: Numeric | null, operand: Numeric): Numer
 
 function numeric(value: Value): Numeric | null | 'other' {
   if (value === null) return null;
-  const decoded = orNull(() => decodeValue(value)); // Nobody has looked yet whether a client's bytes are a value at all.
+  const decoded = orNull(() => decodeValue(withoutExpiry(value))); // Nobody has looked yet whether these bytes are a value at all.
   return typeof decoded === 'number' || typeof decoded === 'bigint' ? decoded : 'other';
 }
 

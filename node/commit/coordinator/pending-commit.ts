@@ -52,6 +52,8 @@ export interface PendingCommit {
   /** Another one of its batch has written one of its keys after it. */
   isOverwritten: boolean;
   answered: boolean;
+  /** See `Expirer`. */
+  deletesDue: boolean;
 }
 
 /** Where a commit goes from whoever has worked on it. */
@@ -59,6 +61,8 @@ export interface CommitSteps {
   enterQueue(commit: PendingCommit): void;
   /** Returns true, and has it looked at again later, if a batch is under way that changes one of its keys and that it may not follow. */
   waitForBatch(commit: PendingCommit, followsProtocol: number | null): boolean;
+  /** It gives up its turn, and waits outside the queue until it enters again. */
+  stepAside(commit: PendingCommit): void;
   /** Its writes are known: the replicas are asked. */
   start(commit: PendingCommit): void;
   /** Somebody else was first: its client may run again. */

@@ -4,13 +4,20 @@
  */
 import { EventKind } from '../../../client/wire/events.ts';
 import { AbortReason } from '../../../client/wire/messages.ts';
-import type { Reads } from '../reads/quorum-reads.ts';
+import type { Key } from '../../../client/wire/transaction.ts';
+import type { ParsedBody } from '../body.ts';
+import type { ReadFailure } from '../reads/quorum-reads.ts';
 import type { CommitAnswers } from './commit-answers.ts';
 import type { CommitTrace } from './commit-trace.ts';
 import type { CommitSteps, PendingCommit } from './pending-commit.ts';
 
 export interface ReadOnlyCommitsOptions {
-  readonly reads: Pick<Reads, 'confirm'>;
+  /** See ranges/confirmations.ts. */
+  readonly confirmations: {
+    confirm(
+      body: ParsedBody, deadlineAtMs: number, done: (stale: { key: Key | null } | null) => void, failed: (why: ReadFailure) => void,
+    ): void;
+  };
   readonly trace: CommitTrace;
   readonly answers: CommitAnswers;
   readonly steps: CommitSteps;
@@ -25,15 +32,14 @@ export class ReadOnlyCommits {
 
   /** `isQueued`: it has its turn in the queue, which it enters only to run again on fresh values. */
   confirm(commit: PendingCommit, isQueued: boolean): void {
-    const { reads, trace, answers, steps } = this.#options;
+    const { confirmations, trace, answers, steps } = this.#options;
     commit.state = 'running';
     trace.note(EventKind.confirming, commit);
-    const { readKeys, readVersions } = commit.body;
-    reads.confirm(
-      readKeys, readVersions, commit.deadlineAtMs,
-      (staleKey) => {
-        if (staleKey === null) return answers.committed(commit, 0);
-        const lose = (): void => steps.lost(commit, { reason: AbortReason.stale, key: staleKey });
+    confirmations.confirm(
+      commit.body, commit.deadlineAtMs,
+      (stale) => {
+        if (stale === null) return answers.committed(commit, 0);
+        const lose = (): void => steps.lost(commit, { reason: AbortReason.stale, key: stale.key });
         if (isQueued || !commit.wantTurn) return lose();
         commit.state = 'waiting';
         commit.place.onTurn = lose;

@@ -3,12 +3,13 @@
  * the queue, and what comes out is committed as if the client had written it.
  */
 import { AbortReason } from '../../../client/wire/messages.ts';
-import type { Operations } from '../../../client/wire/transaction.ts';
+import type { Key, Operations } from '../../../client/wire/transaction.ts';
 import type { Topology } from '../../membership/topology.ts';
 import type { Store } from '../../store/store.ts';
 import { parseBody } from '../body.ts';
+import { duesOf, type Expirer } from '../reads/expirer.ts';
 import { localEntries } from '../reads/local-entries.ts';
-import type { Reads } from '../reads/quorum-reads.ts';
+import type { ReadEntry, Reads } from '../reads/quorum-reads.ts';
 import type { Batches } from './batches.ts';
 import type { CommitAnswers } from './commit-answers.ts';
 import { applyOperations, bodyWith, operationKeys, type Applied, type Clash } from './operations.ts';
@@ -19,6 +20,7 @@ export interface ServerSideOperationsOptions {
   readonly store: Store;
   readonly reads: Pick<Reads, 'get' | 'confirm'>;
   readonly batches: Pick<Batches, 'uncommittedValue'>;
+  readonly expiry?: Expirer;
   readonly answers: CommitAnswers;
   readonly steps: CommitSteps;
 }
@@ -36,6 +38,7 @@ export class ServerSideOperations {
     const keys = operationKeys(operations);
     const own = localEntries(keys, this.#options);
     if (own !== null) {
+      if (this.#deletesFirst(commit, keys, own)) return;
       const applied = applyOperations(
         operations, (key) => batches.uncommittedValue(key, protocolNumber) ?? own[keys.indexOf(key)] ?? absent,
       );
@@ -48,9 +51,23 @@ export class ServerSideOperations {
     reads.get(
       keys,
       commit.deadlineAtMs,
-      (entries) => this.#start(commit, applyOperations(operations, (key) => entries[keys.indexOf(key)] ?? absent)),
+      (entries) => {
+        if (this.#deletesFirst(commit, keys, entries)) return;
+        this.#start(commit, applyOperations(operations, (key) => entries[keys.indexOf(key)] ?? absent));
+      },
       (why) => answers.readFailed(commit, why),
     );
+  }
+
+  /** To an operation, what has run out is absent. */
+  #deletesFirst(commit: PendingCommit, keys: readonly Key[], entries: readonly ReadEntry[]): boolean {
+    const { expiry, answers, steps } = this.#options;
+    const dues = duesOf(keys, entries);
+    if (dues.length === 0 || !commit.deletesDue || expiry === undefined) return false;
+    const again = (deletesDue: boolean): void => steps.enterQueue(Object.assign(commit, { deletesDue }));
+    const isDeleting = expiry.deletes(dues, commit.deadlineAtMs, again, (code, why) => answers.failed(commit, code, why));
+    if (isDeleting) steps.stepAside(commit);
+    return isDeleting;
   }
 
   #start(commit: PendingCommit, applied: Applied): void {

@@ -7,14 +7,16 @@
  * over, so the keys that are asked for most are healed first.
  */
 import type { ErrorCode } from '../../../client/wire/errors.ts';
+import { hasExpiry } from '../../../client/wire/expiry.ts';
 import { limits } from '../../../client/wire/limits.ts';
 import { Tag, type Get, type Message, type Read } from '../../../client/wire/messages.ts';
-import type { Key, Version } from '../../../client/wire/transaction.ts';
+import type { Key, Value, Version } from '../../../client/wire/transaction.ts';
 import { objectionToEpoch } from '../../membership/client-view.ts';
 import type { Topology } from '../../membership/topology.ts';
 import type { Store } from '../../store/store.ts';
 import type { BlockedView } from '../recovery/blocked.ts';
 import { firstThatFit } from './answer-values.ts';
+import { duesOf, type Expirer } from './expirer.ts';
 import type { ReadEntry, ReadFailure, Reads } from './quorum-reads.ts';
 
 export interface ClientReadsOptions {
@@ -22,6 +24,7 @@ export interface ClientReadsOptions {
   readonly store: Pick<Store, 'entry' | 'syncState' | 'versions'>;
   readonly reads: Pick<Reads, 'get' | 'pendingCount'>;
   readonly blocked: Pick<BlockedView, 'inTheWayOf'>;
+  readonly expiry?: Expirer;
   /** Whether keys that this node does not keep are read from those who do; the first release refuses them. */
   readonly asksOthers: boolean;
   readonly nowMs: () => number;
@@ -49,19 +52,34 @@ export class ClientReads {
 
   /** Linearizable. */
   onGet(client: Client, [, request, deadlineMs, epoch, keys]: Get): void {
-    const { topology, reads, blocked } = this.#options;
+    const { topology } = this.#options;
     if (this.#isFull) return client.send([Tag.failed, request, 'overloaded', 'too many reads are under way here']);
     const objection = objectionToEpoch(topology, epoch);
     if (objection !== null) return client.send([Tag.failed, request, ...objection]);
+    this.#get(client, request, keys, this.#deadlineAtMs(deadlineMs), true);
+  }
+
+  #get(client: Client, request: number, keys: readonly Key[], deadlineAtMs: number, deletesDue: boolean): void {
+    const { reads, blocked } = this.#options;
     reads.get(
       keys,
-      this.#deadlineAtMs(deadlineMs),
-      (entries) => client.send([Tag.values, request, firstThatFit(entries)]),
+      deadlineAtMs,
+      (entries) => {
+        if (deletesDue && this.#deletesFirst(client, request, keys, entries, deadlineAtMs)) return;
+        client.send([Tag.values, request, firstThatFit(entries)]);
+      },
       (why) => {
         const [code, words] = failures[why];
         client.send([Tag.failed, request, code, (why === 'timeout' ? blocked.inTheWayOf(keys) : null) ?? words]);
       },
     );
+  }
+
+  #deletesFirst(client: Client, request: number, keys: readonly Key[], entries: readonly ReadEntry[], deadlineAtMs: number): boolean {
+    return entries.some(runsOut) && this.#options.expiry?.deletes(
+      duesOf(keys, entries), deadlineAtMs, (deletesDue) => this.#get(client, request, keys, deadlineAtMs, deletesDue),
+      (code, why) => client.send([Tag.failed, request, code, why]),
+    ) === true;
   }
 
   /** The latest that this node knows. */
@@ -72,13 +90,13 @@ export class ClientReads {
     // Clients of the first release look for keys on the ring, and others may have their view from a node that was new.
     if (!isHere && asksOthers) return this.onGet(client, [Tag.get, request, deadlineMs, epoch, keys]);
     if (!isHere) return client.send([Tag.failed, request, 'wrong-view', 'this node keeps no replica of that key in the present view']);
-    if (this.#isFull || !keys.some((key) => isBehind(topology.partitionOf(key)))) return this.#answerLocally(client, request, keys);
+    if (this.#isFull || !keys.some((key) => isBehind(topology.partitionOf(key)))) return this.#answerLocally(client, message);
     const before = keys.map((key) => store.entry(key)?.version ?? 0);
     const caughtUp = (entries: readonly ReadEntry[]): void => {
       this.#options.askedMajority(entries.some(({ value, version }, i) => value !== null && version > (before[i] as Version)));
-      this.#answerLocally(client, request, keys);
+      this.#answerLocally(client, message);
     };
-    reads.get(keys, this.#deadlineAtMs(deadlineMs), caughtUp, () => this.#answerLocally(client, request, keys));
+    reads.get(keys, this.#deadlineAtMs(deadlineMs), caughtUp, () => this.#answerLocally(client, message));
   }
 
   #hasArrived(partition: number): boolean {
@@ -86,10 +104,14 @@ export class ClientReads {
     return topology.isMine(partition) && (syncState.isInSync(partition) || !syncState.isArriving(partition));
   }
 
-  #answerLocally(client: Client, request: number, keys: readonly Key[]): void {
+  #answerLocally(client: Client, [, request, deadlineMs, , keys]: Read): void {
     const { topology, store } = this.#options;
     const values = firstThatFit(entriesOf(keys, this.#options));
     const isInSync = keys.map(topology.partitionOf).every((partition) => topology.isMine(partition) && store.syncState.isInSync(partition));
+    if (isInSync && values.some((field) => typeof field !== 'number' && hasExpiry(field))) {
+      const entries = keys.map((_, i) => ({ version: (values[2 * i] ?? 0) as Version, value: (values[2 * i + 1] ?? null) as Value }));
+      if (this.#deletesFirst(client, request, keys, entries, this.#deadlineAtMs(deadlineMs))) return;
+    }
     client.send(isInSync ? [Tag.values, request, values] : [Tag.failed, request, 'unavailable', this.#outOfSyncInWords]);
   }
 
@@ -106,6 +128,8 @@ export class ClientReads {
     return `${topology.self} is in doubt about its copy of that key (${store.syncState.status?.why}) and does not speak for it before it has learned from the other replicas what it lacks; they must be up for that: see dtp status`;
   }
 }
+
+const runsOut = ({ value }: ReadEntry): boolean => hasExpiry(value);
 
 function* entriesOf(keys: readonly Key[], { store, topology }: Pick<ClientReadsOptions, 'store' | 'topology'>): Generator<ReadEntry> {
   for (const key of keys) yield store.entry(key) ?? { version: store.versions.absentAt(topology.partitionOf(key)), value: null };

@@ -12,6 +12,7 @@
  */
 import { limits } from '../../../client/wire/limits.ts';
 import { Tag, type Confirm, type Confirmed, type Declined, type Message, type Peek, type Peeked } from '../../../client/wire/messages.ts';
+import type { ConfirmAt } from '../../../client/wire/range-messages.ts';
 import type { Key, Value, Version } from '../../../client/wire/transaction.ts';
 import { TransientMap, TransientSet } from '../../../client/wire/transient.ts';
 import type { Outbox } from '../../membership/outbox.ts';
@@ -19,6 +20,7 @@ import type { Topology } from '../../membership/topology.ts';
 import type { Store } from '../../store/store.ts';
 import { countAnswer, isComplete, isContradictory, newKeyState, takeAnswer, type KeyState } from './key-state.ts';
 import type { Ledger } from '../replica/ledger.ts';
+import type { ConfirmRound, GetRound, ReadEntry, ReadFailure, ReadRequest, Round } from './read-rounds.ts';
 
 export interface ReadsOptions {
   readonly topology: Topology;
@@ -30,51 +32,18 @@ export interface ReadsOptions {
   readonly during: (work: () => void) => void;
   /** After this long without an answer the replicas that were not asked at first are asked too. */
   readonly hedgeMs: number;
+  /** See ranges/bars.ts. */
+  readonly bars?: { raise(first: number, end: number, at: Version): void; whenDurable(at: Version, then: () => void): void };
   /** Another replica had something newer of this key than we had, or a value that we take for deleted. */
   readonly foundNewer?: (partition: number, key: Key) => void;
   /** Tells another replica newer versions than those it has; flat: key, version, value. Nothing depends on it. */
   readonly repair?: (member: string, entries: (Key | Version | Value)[]) => void;
 }
 
-export interface ReadEntry {
-  readonly version: Version;
-  readonly value: Value;
-}
-
-/** Why a read came to nothing. `unavailable`: fewer replicas are connected than make a majority. */
-export type ReadFailure = 'timeout' | 'wrongView' | 'unavailable';
+export type { ReadEntry, ReadFailure };
 
 /** So that the values of all keys of a round fit one message, however large they are. */
 const keysPerRound = Math.floor(limits.frameBytesMax / 2 / limits.valueBytesMax);
-
-interface Round {
-  readonly epoch: number;
-  readonly keys: readonly KeyState[];
-  readonly deadlineAtMs: number;
-  /** When the replicas were last asked of which the answers are awaited first. */
-  askedAtMs: number;
-  readonly question: (request: number, member: string, keys: readonly KeyState[]) => Message;
-  readonly failed: (why: ReadFailure) => void;
-}
-
-interface GetRound extends Round {
-  readonly kind: 'get';
-  /** What was heard in the first one could not be true at one moment. */
-  readonly isSecond: boolean;
-  readonly done: (entries: ReadEntry[]) => void;
-}
-
-interface ConfirmRound extends Round {
-  readonly kind: 'confirm';
-  readonly done: (staleKey: Key | null) => void;
-}
-
-/** What one replica is asked in one message. A round may ask it again, about other keys: each answer must find its own question. */
-interface ReadRequest {
-  readonly round: GetRound | ConfirmRound;
-  readonly member: string;
-  readonly keys: readonly KeyState[];
-}
 
 export class Reads {
   readonly #options: ReadsOptions;
@@ -132,13 +101,15 @@ export class Reads {
     keys: readonly Key[], versions: readonly Version[], deadlineAtMs: number,
     done: (staleKey: Key | null) => void,
     failed: (why: ReadFailure) => void,
+    at = 0,
   ): void {
     const { topology, nowMs } = this.#options;
     const states = keys.map((key, i) => ({ ...this.#stateOf(key), version: versions[i] as Version }));
-    const question = (request: number, _member: string, asked: readonly KeyState[]): Message => [
-      Tag.confirm, request, topology.epoch, asked.map((state) => state.key), asked.map((state) => state.version),
-    ];
-    this.#begin({ kind: 'confirm', keys: states, deadlineAtMs, epoch: topology.epoch, askedAtMs: nowMs(), question, failed, done });
+    const question = (request: number, _member: string, asked: readonly KeyState[]): Message => {
+      const fields = [request, topology.epoch, asked.map((state) => state.key), asked.map((state) => state.version)] as const;
+      return at === 0 ? [Tag.confirm, ...fields] : [Tag.confirmAt, ...fields, at];
+    };
+    this.#begin({ kind: 'confirm', at, keys: states, deadlineAtMs, epoch: topology.epoch, askedAtMs: nowMs(), question, failed, done });
   }
 
   /** A replica is asked for versions: it answers when none of the keys is write-locked any more. */
@@ -160,9 +131,16 @@ export class Reads {
     });
   }
 
-  onConfirm(from: string, [, request, epoch, keys, versions]: Confirm): void {
-    const { topology, store } = this.#options;
+  /** A disk that takes no ceiling does not keep a transaction from reading: it is serializable without, if not by its timestamp. */
+  onConfirmAt(from: string, [, request, epoch, keys, versions, at]: ConfirmAt): void {
+    const { topology, bars } = this.#options;
     const answerTo = this.#answerTo(from);
+    for (const partition of keys.map(topology.partitionOf)) bars?.raise(partition, partition + 1, at);
+    bars?.whenDurable(at, () => this.onConfirm(from, [Tag.confirm, request, epoch, keys, versions], answerTo));
+  }
+
+  onConfirm(from: string, [, request, epoch, keys, versions]: Confirm, answerTo = this.#answerTo(from)): void {
+    const { topology, store } = this.#options;
     if (this.#hasMoved(keys, epoch)) return answerTo([Tag.confirmed, request, topology.epoch, null]);
     if (!this.#isInSync(keys)) return answerTo([Tag.declined, request]);
     this.#whenUnlocked(keys, () => {
@@ -250,7 +228,7 @@ export class Reads {
     const keys = round.keys.map(({ key }) => key);
     this.#rounds.delete(round);
     if (round.kind === 'get') this.#getRound(keys, round.deadlineAtMs, round.done, round.failed);
-    else this.confirm(keys, round.keys.map(({ version }) => version), round.deadlineAtMs, round.done, round.failed);
+    else this.confirm(keys, round.keys.map(({ version }) => version), round.deadlineAtMs, round.done, round.failed, round.at);
   }
 
   #askOthers(round: GetRound | ConfirmRound): void {

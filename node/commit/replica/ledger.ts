@@ -16,13 +16,14 @@ import { Vote } from '../../../client/wire/messages.ts';
 import { ABORT, UNDECIDED, type Decision, type Key, type TxnId } from '../../../client/wire/transaction.ts';
 import type { Views } from '../../membership/topology.ts';
 import { invariant } from '../../invariant.ts';
-import type { SyncState } from '../../store/sync-state.ts';
 import { Kind, type JournalRecord } from '../../store/records.ts';
-import type { JournalOwner, Store } from '../../store/store.ts';
+import type { JournalOwner } from '../../store/store.ts';
 import { dropParse, parseBody, type ParsedBody } from '../body.ts';
 import type { HybridClock } from '../clock.ts';
 import { CoordinatorHistories, type CoordinatorHistory } from './coordinator-histories.ts';
+import type { LedgerOptions, LedgerStore, Objection } from './ledger-types.ts';
 import { LockTable } from './locks.ts';
+import { RangeLocks } from './range-locks.ts';
 import { assertMayEnter } from './entry-assertions.ts';
 import {
   accept, isAboutTransaction, journalOf, newRecord, promise, readAccepted, readBallot, readOutcome, readPrepared, transitions, vote,
@@ -32,24 +33,7 @@ import { ReadWatermarks } from './read-watermarks.ts';
 import { RetainedOutcomes } from './retention.ts';
 import { HeuristicOutcomes } from './heuristic-outcomes.ts';
 
-/** What a ledger does with its store. */
-export type LedgerStore = Pick<Store, 'append' | 'alongWithNext' | 'head' | 'install' | 'segment'> & {
-  readonly ownIdentity: { readonly current: { readonly rebornAt: number } };
-  readonly syncState: Pick<SyncState, 'isInSync'>;
-  readonly versions: Pick<Store['versions'], 'newerThan'> & { readonly tombstones: Pick<Store['versions']['tombstones'], 'collected'> };
-};
-
-export type Objection =
-  | { readonly vote: typeof Vote.stale; readonly key: Key; readonly version: number }
-  | { readonly vote: typeof Vote.conflict; readonly key: Key; readonly holder: TxnRecord };
-
-export interface LedgerOptions {
-  readonly topology: Views;
-  readonly store: LedgerStore;
-  readonly clock: HybridClock;
-  readonly nowMs: () => number;
-  readonly outcomeRetentionMs: number;
-}
+export type { LedgerStore };
 
 export class Ledger implements JournalOwner {
   readonly locks = new LockTable<TxnRecord>();
@@ -62,15 +46,17 @@ export class Ledger implements JournalOwner {
   readonly #clock: HybridClock;
   readonly #nowMs: () => number;
   readonly #retained: RetainedOutcomes;
-  readonly #readWatermarks: ReadWatermarks;
+  readonly readWatermarks: ReadWatermarks;
+  readonly rangeLocks: RangeLocks;
 
-  constructor({ topology, store, clock, nowMs, outcomeRetentionMs }: LedgerOptions) {
+  constructor({ topology, store, clock, nowMs, outcomeRetentionMs, isStale = () => true }: LedgerOptions) {
     this.#topology = topology;
     this.#store = store;
     this.#clock = clock;
     this.#nowMs = nowMs;
+    this.rangeLocks = new RangeLocks(this, isStale);
     this.#retained = new RetainedOutcomes(outcomeRetentionMs);
-    this.#readWatermarks = new ReadWatermarks(topology.present.view.partitions);
+    this.readWatermarks = new ReadWatermarks(topology.present.view.partitions);
   }
 
   /** Applies a record to memory and queues it for the journal. Whoever tells others of it does so in `store.whenDurable`. */
@@ -87,6 +73,7 @@ export class Ledger implements JournalOwner {
   }
 
   replay(record: JournalRecord): void {
+    if (record[0] === Kind.ceiling) this.readWatermarks.raiseToCeiling(record[1]);
     this.#apply(record);
   }
 
@@ -137,7 +124,7 @@ export class Ledger implements JournalOwner {
   }
 
   readWatermark(partition: number): number {
-    return this.#readWatermarks.of(partition);
+    return this.readWatermarks.of(partition);
   }
 
   /** Why this replica can't vote OK, or null if it can: the newer version held, or who is in the way. */
@@ -153,10 +140,10 @@ export class Ledger implements JournalOwner {
     for (let i = 0; i < body.writeKeys.length; i++) {
       if (!this.#topology.present.isMine(body.writePartitions[i] as number)) continue;
       const key = body.writeKeys[i] as Key;
-      const holder = this.locks.holderOf(key, true);
+      const holder = this.locks.holderOf(key, true) ?? this.rangeLocks.holderOf(key, body.writePartitions[i] as number);
       if (holder !== null) return { vote: Vote.conflict, key, holder };
     }
-    return null;
+    return this.rangeLocks.objection(body.ranges);
   }
 
   /** May this replica vote OK at all, on what the transaction touches here? */
@@ -180,6 +167,8 @@ export class Ledger implements JournalOwner {
       if (!present.isMine(partition)) continue;
       timestamp = Math.max(timestamp, this.latestVersion(partition, body.writeKeys[i] as Key) + 1, this.readWatermark(partition) + 1);
     }
+    // Those who answered the list have its instant on their clocks, and one of them votes: a client's word need not be taken.
+    for (const { at } of body.ranges) timestamp = Math.max(timestamp, Math.min(at, this.#clock.last) + 1);
     return timestamp;
   }
 
@@ -190,7 +179,7 @@ export class Ledger implements JournalOwner {
 
   /** From now on this replica votes for no write to the partition at or below the timestamp. */
   raiseReadWatermark(partition: number, timestamp: number): void {
-    this.#readWatermarks.raise(partition, timestamp);
+    this.readWatermarks.raise(partition, timestamp);
   }
 
   /** Partitions in which writes that this replica voted for, at or below the timestamp, may still be committed. */
@@ -221,14 +210,14 @@ export class Ledger implements JournalOwner {
     this.#retained.expire(this.#nowMs());
     return [
       ...this.#retained.persist(), ...this.histories.persist(), ...this.heuristicOutcomes.persist(),
-      ['clock', Buffer.from(String(this.#clock.last))], ...this.#readWatermarks.persist(),
+      ['clock', Buffer.from(String(this.#clock.last))], ...this.readWatermarks.persist(),
     ];
   }
 
   /** Takes back what `persist` gave, before the replay. */
   restore(suffix: string, value: Buffer): void {
     if (suffix === 'clock') return this.#clock.observe(Number(value.toString()));
-    const isKnown = [this.#readWatermarks, this.histories, this.heuristicOutcomes].some((part) => part.restore(suffix, value));
+    const isKnown = [this.readWatermarks, this.histories, this.heuristicOutcomes].some((part) => part.restore(suffix, value));
     invariant(isKnown || this.#retained.restore(suffix, value, this.#nowMs()), 'unknown state in the store', suffix);
   }
 
@@ -262,6 +251,8 @@ export class Ledger implements JournalOwner {
         const [, node, incarnation, number, decision, atMs, by] = record;
         return this.heuristicOutcomes.add({ id: { node, incarnation, number }, decision, atMs, node: by });
       }
+      case Kind.ceiling:
+        return void (this.readWatermarks.ceiling = Math.max(this.readWatermarks.ceiling, record[1]));
       default:
         if (isAboutTransaction(record)) this.#applyToTransaction(record);
     }
@@ -339,6 +330,7 @@ export class Ledger implements JournalOwner {
   #lock(txn: TxnRecord, body: ParsedBody): void {
     this.undecided.add(txn);
     if (!this.#topology.knows(txn.epoch)) return; // It is replayed, and its outcome follows: else its view would be needed still.
+    this.rangeLocks.lock(txn, body.ranges);
     const began = this.#topology.at(txn.epoch);
     for (let i = 0; i < body.readKeys.length; i++) {
       if (began.isMine(body.readPartitions[i] as number)) this.locks.lockShared(body.readKeys[i] as Key, txn);
@@ -350,6 +342,7 @@ export class Ledger implements JournalOwner {
 
   #unlock(txn: TxnRecord, body: ParsedBody): void {
     invariant(this.undecided.delete(txn), 'locks released that are not held', txn.id);
+    this.rangeLocks.release(txn);
     const ready: (() => void)[] = [];
     for (const key of body.readKeys) this.locks.release(key, txn, ready);
     for (const key of body.writeKeys) this.locks.release(key, txn, ready);
@@ -367,14 +360,16 @@ export class Ledger implements JournalOwner {
   }
 
   #install(id: TxnId, body: ParsedBody, timestamp: number): void {
+    const origin = body.dueMs === 0 ? 'commit' : 'expiry';
     this.#clock.observe(timestamp);
     for (let i = 0; i < body.writeKeys.length; i++) {
       const partition = body.writePartitions[i] as number;
       if (this.#topology.keeps(partition)) {
-        this.#store.install(partition, body.writeKeys[i] as Key, timestamp, body.writeValues[i] as Uint8Array | null);
+        this.#store.install(partition, body.writeKeys[i] as Key, timestamp, body.writeValues[i] as Uint8Array | null, origin);
       }
     }
     for (const partition of body.readPartitions) if (this.#topology.keeps(partition)) this.raiseReadWatermark(partition, timestamp);
+    for (const { first, end } of body.ranges) this.readWatermarks.raiseBetween(first, end, timestamp);
     const [home] = body.partitions;
     if (home === undefined || !this.#topology.keeps(home)) return;
     this.#retained.add(id, timestamp, this.#nowMs());

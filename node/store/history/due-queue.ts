@@ -33,6 +33,10 @@ function placeOf({ key, version, dueMs }: Due): string {
   return numbers.toString('latin1') + key;
 }
 
+export function keyAt(place: string): Key {
+  return place.slice(numbers.length);
+}
+
 export class DueQueue {
   /** Told the place of each that is added. */
   onAdded: (place: string) => void = () => {};
@@ -70,12 +74,16 @@ export class DueQueue {
   /** What is due at the place, by the value itself, for no checksum covers the place; else null, and the place goes. */
   confirm(place: string): Due | null {
     if (this.#over.has(place)) return null;
-    const key = place.slice(numbers.length);
+    const key = keyAt(place);
     const entry = this.#versions.entry(key);
     const due = entry === undefined ? null : dueOf(key, entry.version, entry.value);
     if (due !== null && placeOf(due) === place) return due;
     this.#over.add(place);
     return null;
+  }
+
+  holds(due: Due): boolean {
+    return this.confirm(placeOf(due)) !== null;
   }
 
   /** Along with the overlay. Gives how much work `write` will be. */

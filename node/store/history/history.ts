@@ -4,6 +4,7 @@
  * From `readableFrom` on it lacks no version that the replica voted for. Whatever loses one (age, room, damage) raises that, so it is to be
  * asked after reading. History is neither compared nor healed: a read from a majority needs of each replica only its own votes.
  */
+import { EXPIRED } from '../../../client/wire/range-messages.ts';
 import type { Key, Value, Version } from '../../../client/wire/transaction.ts';
 import type { Log, Put } from '../../runtime/runtime.ts';
 import { bookkeepingPut, bookkeepingValue, historyKey, metaKey } from '../rows.ts';
@@ -129,6 +130,15 @@ export class History {
   /** In order of version, some of them twice. To be ended in the turn in which it was begun. */
   changesAfter(since: Version): Iterable<Note> {
     return merged(this.#after(since).map((notes) => notes.changesAfter(since)), (a, b) => a.version < b.version);
+  }
+
+  /** Was the key deleted at this version because it had run out? */
+  isExpiry(key: Key, version: Version): boolean {
+    for (const change of this.changesAfter(version - 1)) {
+      if (change.version > version) break;
+      if (change.key === key && change.value === EXPIRED) return true;
+    }
+    return false;
   }
 
   /** Along with the overlay. Gives how much work `write` will be. */

@@ -1,0 +1,12 @@
+/** Clients of protocol 1 know nothing of expiry, and get values without it. */
+import { withoutExpiry } from '../../client/wire/expiry.ts';
+import { Tag, type Message } from '../../client/wire/messages.ts';
+
+export function withPlainValues(message: Message): Message {
+  return message[0] === Tag.values || message[0] === Tag.aborted ? plain(message) as Message : message;
+}
+
+/** In these messages all bytes are values. */
+function plain(field: unknown): unknown {
+  return Array.isArray(field) ? field.map(plain) : field instanceof Uint8Array ? withoutExpiry(field) : field;
+}

@@ -1,0 +1,44 @@
+/** What the commit requests of clients need of the rest of a node. */
+import type { Release } from '../../../client/wire/environment.ts';
+import type { Outbox } from '../../membership/outbox.ts';
+import type { Topology } from '../../membership/topology.ts';
+import type { Store } from '../../store/store.ts';
+import type { HybridClock } from '../clock.ts';
+import type { BlockedView } from '../recovery/blocked.ts';
+import type { Ledger } from '../replica/ledger.ts';
+import type { TraceRecorder } from '../trace-recorder.ts';
+import type { CoordinatorAffinity } from './affinity.ts';
+import type { Coordinator } from './coordinator.ts';
+import type { Expirer } from '../reads/expirer.ts';
+import type { Reads } from '../reads/quorum-reads.ts';
+import type { BatchesOptions } from './batches.ts';
+import type { CommitAdmissionOptions } from './commit-admission.ts';
+import type { CongestionWindowOptions } from './congestion-window.ts';
+import type { ReadOnlyCommitsOptions } from './read-only-commits.ts';
+
+export interface CommitsOptions
+  extends Pick<BatchesOptions, 'partsPerBatch' | 'rounds'>, Pick<CommitAdmissionOptions, 'isStaying'>, CongestionWindowOptions {
+  readonly topology: Topology;
+  readonly store: Store;
+  readonly ledger: Ledger;
+  readonly clock: HybridClock;
+  readonly outbox: Outbox;
+  readonly coordinator: Coordinator;
+  readonly reads: Reads;
+  readonly confirmations: ReadOnlyCommitsOptions['confirmations'];
+  readonly expiry?: Expirer;
+  readonly affinity: CoordinatorAffinity;
+  readonly blocked: Pick<BlockedView, 'inTheWayOf'>;
+  readonly during: (work: () => void) => void;
+  /** Runs an action at the end of this turn of the event loop. */
+  readonly defer: (action: () => void) => void;
+  readonly turnLeaseMs: number;
+  readonly outcomeRetentionMs: number;
+  /** The protocol of transactions that name none, by its number. */
+  readonly defaultProtocol: number;
+  readonly incarnation: number;
+  /** The present one, unless told. */
+  readonly release?: Release;
+  /** Where what happens is noted for whoever asks how a transaction went; nothing depends on it. */
+  readonly trace?: TraceRecorder;
+}

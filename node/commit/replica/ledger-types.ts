@@ -1,0 +1,30 @@
+/** What a ledger takes and gives. */
+import type { Vote } from '../../../client/wire/messages.ts';
+import type { Key } from '../../../client/wire/transaction.ts';
+import type { Views } from '../../membership/topology.ts';
+import type { Store } from '../../store/store.ts';
+import type { SyncState } from '../../store/sync-state.ts';
+import type { ListedRange } from '../body.ts';
+import type { HybridClock } from '../clock.ts';
+import type { TxnRecord } from './record.ts';
+
+/** What a ledger does with its store. */
+export type LedgerStore = Pick<Store, 'append' | 'alongWithNext' | 'head' | 'install' | 'segment'> & {
+  readonly ownIdentity: { readonly current: { readonly rebornAt: number } };
+  readonly syncState: Pick<SyncState, 'isInSync'>;
+  readonly versions: Pick<Store['versions'], 'newerThan'> & { readonly tombstones: Pick<Store['versions']['tombstones'], 'collected'> };
+};
+
+export type Objection =
+  | { readonly vote: typeof Vote.stale; readonly key: Key | null; readonly version: number }
+  | { readonly vote: typeof Vote.conflict; readonly key: Key; readonly holder: TxnRecord };
+
+export interface LedgerOptions {
+  readonly topology: Views;
+  readonly store: LedgerStore;
+  readonly clock: HybridClock;
+  readonly nowMs: () => number;
+  readonly outcomeRetentionMs: number;
+  /** May something in the range have changed here since it was listed? Always, unless told. */
+  readonly isStale?: (range: ListedRange) => boolean;
+}

@@ -1,0 +1,82 @@
+/**
+ * Ranges that transactions have listed, checked and locked as keys are that they have read.
+ *
+ * A list was complete up to its instant. A later write into the range that was committed before shares a replica with the majority that
+ * votes here, and that one has its lock or its change. One that comes afterwards meets the lock on the range, or the read watermark.
+ */
+import { contains, type KeyRange } from '../../../client/wire/key-range.ts';
+import { Vote } from '../../../client/wire/messages.ts';
+import type { Key } from '../../../client/wire/transaction.ts';
+import type { Topology } from '../../membership/topology.ts';
+import { hasChanged, type Source } from '../../store/history/pages.ts';
+import type { ListedRange, ParsedBody } from '../body.ts';
+import type { Objection } from './ledger-types.ts';
+import type { TxnRecord } from './record.ts';
+
+export interface Writer {
+  readonly key: Key;
+  readonly holder: TxnRecord;
+}
+
+interface Votes {
+  readonly undecided: ReadonlySet<TxnRecord>;
+  readonly locks: { holderOf(key: Key, exclusive: boolean): TxnRecord | null };
+  parse(body: Uint8Array): ParsedBody;
+}
+
+export class RangeLocks {
+  readonly #ranges = new Map<TxnRecord, readonly KeyRange[]>();
+  readonly #votes: Votes;
+  readonly #isStale: (range: ListedRange) => boolean;
+
+  constructor(votes: Votes, isStale: (range: ListedRange) => boolean) {
+    this.#votes = votes;
+    this.#isStale = isStale;
+  }
+
+  objection(ranges: readonly ListedRange[]): Objection | null {
+    for (const range of ranges) {
+      const [writer] = writersIn(this.#votes, range, Number.POSITIVE_INFINITY);
+      if (writer !== undefined) return { vote: Vote.conflict, ...writer };
+      if (this.#isStale(range)) return { vote: Vote.stale, key: null, version: 0 };
+    }
+    return null;
+  }
+
+  lock(holder: TxnRecord, ranges: readonly KeyRange[]): void {
+    if (ranges.length > 0) this.#ranges.set(holder, ranges);
+  }
+
+  release(holder: TxnRecord): void {
+    if (this.#ranges.size > 0) this.#ranges.delete(holder);
+  }
+
+  /** Who keeps others from writing this key, if anybody. */
+  holderOf(key: Key, partition: number): TxnRecord | null {
+    if (this.#ranges.size === 0) return null;
+    for (const [holder, ranges] of this.#ranges) if (ranges.some((range) => contains(range, key, partition))) return holder;
+    return null;
+  }
+}
+
+/** Who holds a write lock in the range by a vote up to this timestamp, each with one of its keys there. */
+export function writersIn(votes: Votes, range: KeyRange, timestamp: number): Writer[] {
+  const writers: Writer[] = [];
+  for (const holder of votes.undecided) {
+    if (holder.timestamp > timestamp) continue;
+    const { writeKeys, writePartitions } = votes.parse(holder.body as Uint8Array);
+    const key = writeKeys.find((each, i) => (
+      contains(range, each, writePartitions[i] as number) && votes.locks.holderOf(each, false) === holder
+    ));
+    if (key !== undefined) writers.push({ key, holder });
+  }
+  return writers;
+}
+
+/** May something in this replica's part of the range have changed since it was listed? */
+export function mayHaveChanged(store: Source, topology: Pick<Topology, 'own'>, range: ListedRange): boolean {
+  const own = topology.own.filter((partition) => partition >= range.first && partition < range.end);
+  if (own.length === 0) return false;
+  const { past } = store;
+  return !past.isIndexed || hasChanged(store, range, range.at) || own.some((each) => past.history.readableFrom(each) > range.at);
+}

@@ -1,0 +1,73 @@
+/**
+ * What has run out is deleted by an ordinary transaction, which has read the version and names when that is due. A replica whose wall clock
+ * is before that votes NO, so no single clock decides; and the key is absent for everybody from one instant on.
+ */
+import { AbortReason, Tag } from '../../client/wire/messages.ts';
+import { fieldsOf } from '../../client/wire/fields.ts';
+import type { ErrorCode } from '../../client/wire/errors.ts';
+import type { Body } from '../../client/wire/transaction.ts';
+import type { HybridClock } from '../commit/clock.ts';
+import type { Expirer } from '../commit/reads/expirer.ts';
+import type { OwnCommits } from '../reserved/own-commits.ts';
+import type { Due } from '../store/history/due-queue.ts';
+
+export interface ExpiryOptions {
+  readonly clock: Pick<HybridClock, 'wallMs'>;
+  readonly ownCommits: Pick<OwnCommits, 'commit'>;
+  readonly nowMs: () => number;
+  readonly after: (delayMs: number, action: () => void) => unknown;
+  readonly randomUint32: () => number;
+}
+
+/** `lost`: somebody else was at one of the keys. */
+export type Ending = 'deleted' | 'early' | 'lost' | { readonly code: ErrorCode; readonly why: string };
+
+/** Nodes that delete the same key at the same moment abort one another. */
+const backoffMsMax = 8;
+
+export class Expiry implements Expirer {
+  /** Keys that this node has had deleted. */
+  count = 0;
+  readonly #options: ExpiryOptions;
+  #isStopped = false;
+
+  constructor(options: ExpiryOptions) {
+    this.#options = options;
+  }
+
+  /** The store is about to be closed: nobody looks again. */
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  deletes(...[dues, deadlineAtMs, again, failed]: Parameters<Expirer['deletes']>): boolean {
+    const { clock, nowMs } = this.#options;
+    const over = dues.length === 0 ? dues : dues.filter(({ dueMs }) => dueMs <= clock.wallMs);
+    if (over.length === 0) return false;
+    this.delete(over, deadlineAtMs - nowMs(), (ending) => {
+      if (typeof ending === 'object') failed(ending.code, `a value has run out and can't be deleted: ${ending.why}`);
+      else if (nowMs() >= deadlineAtMs) failed('deadline-exceeded', 'a value has run out, and others were in the way of its deletion');
+      else again(ending !== 'early');
+    });
+    return true;
+  }
+
+  /** `done` comes in a later turn. */
+  delete(dues: readonly Due[], deadlineMs: number, done: (ending: Ending) => void): void {
+    const { ownCommits, after, randomUint32 } = this.#options;
+    const end = (ending: Ending): void => {
+      after(ending === 'deleted' ? 0 : 1 + (randomUint32() % backoffMsMax), () => this.#isStopped || done(ending));
+    };
+    const reads = [...new Map(dues.map(({ key, version }) => [key, version]))];
+    const body: Body = [reads.flat(), reads.flatMap(([key]) => [key, null]), [], [], Math.max(...dues.map(({ dueMs }) => dueMs))];
+    ownCommits.commit(body, Math.max(0, deadlineMs), (answer) => {
+      if (answer[0] === Tag.committed) {
+        this.count += reads.length;
+        return end('deleted');
+      }
+      if (answer[0] === Tag.aborted) return end(fieldsOf(answer).reason === AbortReason.superseded ? 'early' : 'lost');
+      const { code, message: why } = fieldsOf(answer);
+      end(code === 'wrong-view' ? 'lost' : { code: code === 'deadline-exceeded' ? code : 'unavailable', why });
+    });
+  }
+}

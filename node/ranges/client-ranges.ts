@@ -1,0 +1,118 @@
+/** Lists, counts, snapshots and watches of clients: a page for each question, and nothing kept in between. */
+import type { ErrorCode } from '../../client/wire/errors.ts';
+import { dueMsOf } from '../../client/wire/expiry.ts';
+import { ticksPerMs } from '../../client/wire/instants.ts';
+import { limits } from '../../client/wire/limits.ts';
+import { Tag } from '../../client/wire/messages.ts';
+import { NEWEST, RangeFlag, type Cell, type RangeMessage, type Rows, type Watch } from '../../client/wire/range-messages.ts';
+import type { Key, Version } from '../../client/wire/transaction.ts';
+import type { Client } from '../commit/client.ts';
+import type { HybridClock } from '../commit/clock.ts';
+import type { Expirer } from '../commit/reads/expirer.ts';
+import { objectionToEpoch } from '../membership/client-view.ts';
+import type { Topology } from '../membership/topology.ts';
+import type { Due } from '../store/history/due-queue.ts';
+import type { Page } from '../store/history/pages.ts';
+import type { Horizon } from './horizon.ts';
+import { goneInWords, type ScanFailed, type Scans } from './scans.ts';
+import type { Watches } from './watches.ts';
+
+export interface ClientRangesOptions {
+  readonly topology: Topology;
+  readonly clock: Pick<HybridClock, 'wall'>;
+  readonly scans: Pick<Scans, 'read' | 'verify' | 'pendingCount'>;
+  readonly watches: Pick<Watches, 'add' | 'count'>;
+  readonly horizon: Pick<Horizon, 'hold' | 'holdMs' | 'windowMs'>;
+  readonly expiry: Expirer;
+  readonly line: { readonly current: string | null; readonly drawnAt: Version };
+  readonly pacer: { readonly hasForegroundWork: boolean };
+  readonly pageRowsMax: number;
+  readonly nowMs: () => number;
+  readonly after: (delayMs: number, action: () => void) => unknown;
+}
+
+/** Beside commits, a long read goes by pages of about a millisecond, and rests some times as long as each took. */
+const bulk = { rowsMax: 250, restFactor: 3, restMsMax: 15 } as const;
+const otherLine = ['history-gone', 'that instant is of another history: the cluster was restored since, or is another one'] as const;
+
+export class ClientRanges {
+  readonly #options: ClientRangesOptions;
+
+  constructor(options: ClientRangesOptions) {
+    this.#options = options;
+  }
+
+  onRange(client: Client, [, request, deadlineMs, epoch, from, to, first, end, at, rowsWanted, flags, line]: RangeMessage): void {
+    const { scans, horizon, expiry, pacer, pageRowsMax, nowMs, after } = this.#options;
+    const failed: ScanFailed = (code, why) => client.send([Tag.failed, request, code, why]);
+    const objection = this.#objection(epoch, line, at);
+    if (objection !== null) return failed(...objection);
+    const has = (flag: number): boolean => (flags & flag) !== 0;
+    const range = { from, to, first, end };
+    const beganMs = nowMs();
+    const deadlineAtMs = beganMs + Math.min(deadlineMs, limits.deadlineMsMax);
+    const givesWay = has(RangeFlag.bulk) && pacer.hasForegroundWork;
+    const limit = Math.min(rowsWanted, pageRowsMax, givesWay ? bulk.rowsMax : pageRowsMax);
+    const tell = this.#teller(client, request, has(RangeFlag.countOnly));
+    const read = (deletesDue: boolean): void => scans.read({
+      range, at: Math.max(0, at), since: null, resume: null, limit, isReverse: has(RangeFlag.reverse),
+      withValues: !has(RangeFlag.keysOnly | RangeFlag.countOnly), isNewest: at === NEWEST, deadlineAtMs,
+      done: (page) => {
+        if (deletesDue && expiry.deletes(duesIn(page.rows), deadlineAtMs, read, failed)) return;
+        if (has(RangeFlag.hold)) horizon.hold(page.upTo, has(RangeFlag.backup));
+        if (givesWay) after(Math.min(bulk.restMsMax, bulk.restFactor * (nowMs() - beganMs)), () => tell(page));
+        else tell(page);
+      },
+      failed,
+    });
+    scans.verify(at, range, deadlineAtMs, () => read(at === NEWEST), failed);
+  }
+
+  onWatch(client: Client, [, request, deadlineMs, epoch, from, to, first, end, since, resume, flags, line]: Watch): void {
+    const { scans, watches, nowMs } = this.#options;
+    const failed: ScanFailed = (code, why) => client.send([Tag.failed, request, code, why]);
+    const objection = this.#objection(epoch, line, since);
+    if (objection !== null) return failed(...objection);
+    const range = { from, to, first, end };
+    const deadlineAtMs = nowMs() + Math.min(deadlineMs, limits.deadlineMsMax);
+    const withValues = (flags & RangeFlag.keysOnly) === 0;
+    const done = this.#teller(client, request, false);
+    scans.verify(since, range, deadlineAtMs, () => watches.add({ range, since, resume, withValues, deadlineAtMs, done, failed }), failed);
+  }
+
+  #teller(client: Client, request: number, isCount: boolean): (page: Page) => void {
+    const { line, horizon } = this.#options;
+    const asked = line.current as string;
+    return ({ rows, upTo, next }) => {
+      if (line.current !== asked) client.send([Tag.failed, request, 'not-ready', 'the cluster was restored meanwhile']);
+      else client.send([Tag.ranged, request, upTo, asked, isCount ? [] : rows, rows.length / 3, next, horizon.holdMs]);
+    };
+  }
+
+  #objection(epoch: number, named: string | null, instant: number): readonly [ErrorCode, string] | null {
+    const { topology, clock, scans, watches, horizon, line } = this.#options;
+    if (scans.pendingCount + watches.count >= limits.coordinatorReadsMax) return ['overloaded', 'too many reads are under way here'];
+    if (line.current === null) return ['not-ready', 'the cluster is only just beginning to keep the past'];
+    if (named !== null && named !== line.current) return otherLine;
+    // A young cluster could answer for any time, and programs that were tried with it would fail later.
+    const oldest = Math.min(line.drawnAt, clock.wall) - horizon.windowMs * ticksPerMs;
+    if (named === null && instant !== NEWEST && instant < oldest) return ['history-gone', goneInWords(this.#oldest(oldest))];
+    return objectionToEpoch(topology, epoch);
+  }
+
+  #oldest(atLeast: Version): Version {
+    const { clock, horizon } = this.#options;
+    return Math.max(atLeast, clock.wall - horizon.windowMs * ticksPerMs);
+  }
+}
+
+function duesIn(rows: Rows): Due[] {
+  const dues: Due[] = [];
+  for (let at = 0; at < rows.length; at += 3) {
+    const version = rows[at + 1] as Version;
+    const cell = rows[at + 2] as Cell;
+    const dueMs = typeof cell === 'number' ? cell || null : dueMsOf(cell || null, version);
+    if (dueMs !== null) dues.push({ key: rows[at] as Key, version, dueMs });
+  }
+  return dues;
+}

@@ -1,0 +1,66 @@
+/**
+ * A transaction that only reads is a snapshot at the newest instant that it has seen, so that instant is barred wherever it has read.
+ * Otherwise a slow clock could commit a write below it, and a snapshot of the past contradict what the transaction saw.
+ */
+import { keyBehind, keyRange } from '../../client/wire/key-range.ts';
+import type { Key, Version } from '../../client/wire/transaction.ts';
+import type { ListedRange, ParsedBody } from '../commit/body.ts';
+import type { HybridClock } from '../commit/clock.ts';
+import type { ReadFailure, Reads } from '../commit/reads/quorum-reads.ts';
+import type { Topology } from '../membership/topology.ts';
+import { noRows, type Scans } from './scans.ts';
+
+export interface ConfirmationsOptions {
+  readonly topology: Pick<Topology, 'view'>;
+  readonly store: { readonly past: { readonly isKept: boolean } };
+  readonly clock: Pick<HybridClock, 'last' | 'isPlausible'>;
+  readonly reads: Pick<Reads, 'confirm'>;
+  readonly scans: Pick<Scans, 'read' | 'verify'>;
+}
+
+/** Null: all is as it was read. A range that has changed has no key to name. */
+type Done = (stale: { readonly key: Key | null } | null) => void;
+type Failed = (why: ReadFailure) => void;
+
+export class Confirmations {
+  readonly #options: ConfirmationsOptions;
+
+  constructor(options: ConfirmationsOptions) {
+    this.#options = options;
+  }
+
+  confirm(body: ParsedBody, deadlineAtMs: number, done: Done, failed: Failed): void {
+    const { topology, store, clock, scans } = this.#options;
+    const { readKeys, readVersions, ranges } = body;
+    if (ranges.length === 0 && (readKeys.length === 1 || !store.past.isKept)) return this.#confirmAt(0, body, deadlineAtMs, done, failed);
+    const at = Math.max(...readVersions, ...ranges.map((range) => range.at));
+    const key = readKeys[readVersions.indexOf(at)] ?? '';
+    const newest = ranges.find((range) => range.at === at) ?? keyRange(key, keyBehind(key), topology.view.partitions);
+    const goOn = (): void => this.#confirmAt(clock.isPlausible(at) ? at : clock.last, body, deadlineAtMs, done, failed);
+    scans.verify(at, newest, deadlineAtMs, goOn, goOn);
+  }
+
+  #confirmAt(at: Version, { readKeys, readVersions, ranges }: ParsedBody, deadlineAtMs: number, done: Done, failed: Failed): void {
+    let open = ranges.length + Math.min(1, readKeys.length);
+    const end = (tell: () => void): void => {
+      const isFirst = open > 0;
+      open = 0;
+      if (isFirst) tell();
+    };
+    const oneDone: Done = (stale) => (stale === null && open > 1 ? void open-- : end(() => done(stale)));
+    const oneFailed: Failed = (why) => end(() => failed(why));
+    if (readKeys.length > 0) {
+      this.#options.reads.confirm(readKeys, readVersions, deadlineAtMs, (key) => oneDone(key === null ? null : { key }), oneFailed, at);
+    }
+    for (const range of ranges) this.#confirmRange(range, at, deadlineAtMs, oneDone, oneFailed);
+  }
+
+  #confirmRange(range: ListedRange, atLeast: Version, deadlineAtMs: number, done: Done, failed: Failed): void {
+    const read = (since: Version, instant: Version, isNewest: boolean): void => this.#options.scans.read({
+      ...noRows, range, at: instant, since, limit: 1, isNewest, deadlineAtMs,
+      done: ({ rows, upTo }, at) => (rows.length > 0 ? done({ key: null }) : upTo >= at ? done(null) : read(upTo, at, false)),
+      failed: (code) => (code === 'history-gone' ? done({ key: null }) : failed(code === 'unavailable' ? code : 'timeout')),
+    });
+    read(Math.min(range.at, atLeast), atLeast, true);
+  }
+}

@@ -1,0 +1,32 @@
+/** Whom to ask about a range. */
+import type { KeyRange } from '../../client/wire/key-range.ts';
+import type { Outbox } from '../membership/outbox.ts';
+import type { Group, Topology } from '../membership/topology.ts';
+
+/** By view: those of all partitions. */
+const allGroups = new WeakMap<object, readonly Group[]>();
+
+export function groupsIn(topology: Topology, { first, end }: KeyRange): readonly Group[] {
+  const isAll = end - first === topology.view.partitions;
+  const known = isAll ? allGroups.get(topology.view) : undefined;
+  if (known !== undefined) return known;
+  const groups = new Set<Group>();
+  for (let partition = first; partition < end; partition++) groups.add(topology.groupOf(partition));
+  if (isAll) allGroups.set(topology.view, [...groups]);
+  return [...groups];
+}
+
+/** Few nodes that are up, with so many of each group among them, as far as there are; this one first. */
+export function cover(
+  { topology, outbox }: { readonly topology: Topology; readonly outbox: Outbox }, range: KeyRange, wanted: (group: Group) => number,
+): string[] {
+  const groups = groupsIn(topology, range);
+  const chosen = groups.some(({ members }) => members.includes(topology.self)) ? [topology.self] : [];
+  for (const group of groups) {
+    let missing = wanted(group) - group.members.filter((member) => chosen.includes(member)).length;
+    for (const member of groups.length === 1 ? topology.preferenceOf(range.first) : group.members) {
+      if (!chosen.includes(member) && outbox.isUp(member) && missing-- > 0) chosen.push(member);
+    }
+  }
+  return chosen;
+}

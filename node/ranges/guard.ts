@@ -1,0 +1,64 @@
+/** Whether what a client says of ranges, families and expiry makes sense in this cluster. */
+import type { ErrorCode } from '../../client/wire/errors.ts';
+import { hasExpiry } from '../../client/wire/expiry.ts';
+import { familyOf } from '../../client/wire/families.ts';
+import { fieldsOf } from '../../client/wire/fields.ts';
+import { endOfKeys, type KeyRange } from '../../client/wire/key-range.ts';
+import { Tag, type Message } from '../../client/wire/messages.ts';
+import { parseBody } from '../commit/body.ts';
+import type { Levels } from '../membership/levels.ts';
+import type { Topology } from '../membership/topology.ts';
+import { levelOfRanges } from '../store/history/past.ts';
+
+export interface RangeGuardOptions {
+  readonly topology: Pick<Topology, 'view' | 'partitionOf'>;
+  readonly levels: Pick<Levels, 'current' | 'status'>;
+  readonly store: { readonly ownIdentity: { readonly isBootstrapping: boolean } };
+}
+
+const none: readonly KeyRange[] = [];
+
+export class RangeGuard {
+  readonly #options: RangeGuardOptions;
+
+  constructor(options: RangeGuardOptions) {
+    this.#options = options;
+  }
+
+  /** The answer to the message; null if it may pass. */
+  refusalOf(message: Message): Message | null {
+    const objection = this.#objectionTo(message);
+    return objection && [Tag.failed, message[1] as number, ...objection];
+  }
+
+  #objectionTo(message: Message): readonly [ErrorCode, string] | null {
+    const { topology: { view: { partitions } }, levels, store } = this.#options;
+    const ranges = this.#rangesIn(message);
+    for (const { to, first, end } of ranges) {
+      if (to > endOfKeys) return ['invalid-argument', 'a range that reaches the keys which begin with the byte FF: they are the cluster’s own'];
+      if (first >= end || end > partitions) return ['invalid-argument', `partitions from ${first} to ${end}; there are ${partitions}`];
+    }
+    if (levels.current >= levelOfRanges || (ranges.length === 0 && !this.#fieldsIn(message).some(isNew))) return null;
+    if (store.ownIdentity.isBootstrapping || levels.status.risesInMs === 0) return ['not-ready', 'the cluster is only just beginning'];
+    return ['not-supported', `lists, watches, families and expiry need level ${levelOfRanges}, and the cluster is at ${levels.current}`];
+  }
+
+  #rangesIn(message: Message): readonly KeyRange[] {
+    if (message[0] === Tag.range || message[0] === Tag.watch) return [fieldsOf(message)];
+    return message[0] === Tag.commit ? parseBody(fieldsOf(message).body, this.#options.topology.partitionOf).ranges : none;
+  }
+
+  /** Its keys and values are among them. */
+  #fieldsIn(message: Message): readonly unknown[] {
+    if (message[0] === Tag.get || message[0] === Tag.read) return fieldsOf(message).keys;
+    if (message[0] !== Tag.commit) return none;
+    const { body, operations } = fieldsOf(message);
+    const { readKeys, writeKeys, writeValues } = parseBody(body, this.#options.topology.partitionOf);
+    return [...readKeys, ...writeKeys, ...writeValues, ...operations ?? []];
+  }
+}
+
+/** Nodes of the first release would look for such a key elsewhere, and keep such a value for ever. */
+function isNew(field: unknown): boolean {
+  return typeof field === 'string' ? familyOf(field) !== null : field instanceof Uint8Array && hasExpiry(field);
+}

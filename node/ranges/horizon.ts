@@ -1,0 +1,84 @@
+/**
+ * How far back this node keeps the past: to what its clock showed a window ago, or to an instant that somebody holds.
+ *
+ * The window is measured by time that has passed in this process. So a clock that jumps takes nothing away at once, and after a restart
+ * consumers have a whole window to come back.
+ */
+import { Tag } from '../../client/wire/messages.ts';
+import type { Hold } from '../../client/wire/range-messages.ts';
+import type { Version } from '../../client/wire/transaction.ts';
+import type { HybridClock } from '../commit/clock.ts';
+import type { HistorySettings } from '../config.ts';
+import type { Outbox } from '../membership/outbox.ts';
+import type { Topology } from '../membership/topology.ts';
+import type { Store } from '../store/store.ts';
+
+export interface HorizonOptions extends HistorySettings {
+  readonly topology: Pick<Topology, 'active'>;
+  readonly store: Pick<Store, 'past'>;
+  readonly clock: Pick<HybridClock, 'now'>;
+  readonly outbox: Outbox;
+  readonly nowMs: () => number;
+  readonly freeBytes: () => number;
+}
+
+interface Timed {
+  readonly atMs: number;
+  instant: Version;
+}
+
+const samplesPerWindow = 256;
+const holdMsMin = 10_000;
+const holdMsMax = 60_000;
+/** Holds within this share of their duration count as one. */
+const holdGrain = 1 / 10;
+
+export class Horizon {
+  /** For so long an instant is kept after each word of its reader. */
+  readonly holdMs: number;
+  readonly windowMs: number;
+  readonly #options: HorizonOptions;
+  readonly #samples: Timed[] = [];
+  readonly #holds: Timed[] = [];
+  #windowBegin: Version = 0;
+  #backup = { untilMs: 0, bytesMax: 0 };
+  #told = { atMs: Number.NEGATIVE_INFINITY, instant: 0, isBackup: false };
+
+  constructor(options: HorizonOptions) {
+    this.#options = options;
+    this.windowMs = options.windowMs;
+    this.holdMs = Math.min(holdMsMax, Math.max(holdMsMin, options.windowMs));
+    // A backup may have been allowed more before the restart, and will say so again.
+    this.#backup = { untilMs: options.nowMs() + this.holdMs, bytesMax: 2 * options.store.past.history.bytes };
+  }
+
+  /** Has all nodes keep the instant. */
+  hold(instant: Version, isBackup: boolean): void {
+    const { topology, outbox, nowMs } = this.#options;
+    const told = this.#told;
+    if (nowMs() - told.atMs < holdGrain * this.holdMs && told.instant <= instant && (told.isBackup || !isBackup)) return;
+    this.#told = { atMs: nowMs(), instant, isBackup };
+    for (const node of topology.active) outbox.send(node, [Tag.hold, instant, isBackup]);
+  }
+
+  onHold([, instant, isBackup]: Hold): void {
+    const { store, nowMs, freeBytes } = this.#options;
+    const last = this.#holds.at(-1);
+    if (last !== undefined && nowMs() - last.atMs < holdGrain * this.holdMs) last.instant = Math.min(last.instant, instant);
+    else this.#holds.push({ atMs: nowMs(), instant });
+    if (isBackup) this.#backup = { untilMs: nowMs() + this.holdMs, bytesMax: (freeBytes() + store.past.history.bytes) / 2 };
+    this.tick();
+  }
+
+  tick(): void {
+    const { store: { past: { history } }, clock, nowMs, windowMs, bytesMax } = this.#options;
+    const atMs = nowMs();
+    const isOlder = (timed: Timed | undefined, ms: number): boolean => timed !== undefined && atMs - timed.atMs >= ms;
+    const samples = this.#samples;
+    if (samples.length === 0 || isOlder(samples.at(-1), windowMs / samplesPerWindow)) samples.push({ atMs, instant: clock.now });
+    while (isOlder(samples[0], windowMs)) this.#windowBegin = (samples.shift() as Timed).instant;
+    while (isOlder(this.#holds[0], this.holdMs)) this.#holds.shift();
+    history.horizon = Math.min(this.#windowBegin, clock.now, ...this.#holds.map(({ instant }) => instant));
+    history.bytesMax = Math.max(bytesMax, atMs < this.#backup.untilMs ? this.#backup.bytesMax : 0);
+  }
+}

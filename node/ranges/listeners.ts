@@ -1,0 +1,70 @@
+/** Tells nodes that wait for it when this replica has applied a commit in a range. It only makes watches prompt: nothing depends on it. */
+import { contains, type KeyRange } from '../../client/wire/key-range.ts';
+import { Tag } from '../../client/wire/messages.ts';
+import type { Listen } from '../../client/wire/range-messages.ts';
+import type { Version } from '../../client/wire/transaction.ts';
+import type { Outbox } from '../membership/outbox.ts';
+import { newestIn } from '../store/history/pages.ts';
+import type { Note } from '../store/history/recent.ts';
+import { firstWhere } from '../store/history/sorted.ts';
+import type { Store } from '../store/store.ts';
+
+export interface ListenersOptions {
+  readonly store: Pick<Store, 'past' | 'versions'>;
+  readonly outbox: Outbox;
+  readonly nowMs: () => number;
+  readonly during: (work: () => void) => void;
+  readonly defer: (action: () => void) => void;
+}
+
+interface Listener extends KeyRange {
+  readonly node: string;
+  readonly request: number;
+  readonly since: Version;
+  readonly untilMs: number;
+}
+
+export class Listeners {
+  readonly #options: ListenersOptions;
+  #listeners: Listener[] = [];
+  /** Of this turn. */
+  readonly #changes: Note[] = [];
+
+  constructor(options: ListenersOptions) {
+    const { store, defer, during } = options;
+    this.#options = options;
+    store.past.onChange = (change) => {
+      if (this.#listeners.length > 0 && this.#changes.push(change) === 1) defer(() => during(() => this.#wake()));
+    };
+  }
+
+  onListen(node: string, [, request, waitMs, from, to, first, end, since]: Listen): void {
+    const { store, nowMs } = this.#options;
+    const listener = { node, request, from, to, first, end, since, untilMs: nowMs() + waitMs };
+    if (!this.#tells(listener, newestIn(store, listener, since))) this.#listeners.push(listener);
+  }
+
+  tick(): void {
+    const now = this.#options.nowMs();
+    this.#listeners = this.#listeners.filter(({ untilMs }) => now < untilMs);
+  }
+
+  #wake(): void {
+    const changes = this.#changes.splice(0).sort((a, b) => (a.key < b.key ? -1 : 1));
+    const placeOf = (bound: string): number => firstWhere(changes.length, (at) => (changes[at] as Note).key >= bound);
+    this.#listeners = this.#listeners.filter((listener) => {
+      let newest = 0;
+      for (let at = placeOf(listener.from); at < changes.length; at++) {
+        const { key, partition, version } = changes[at] as Note;
+        if (key >= listener.to) break;
+        if (contains(listener, key, partition)) newest = Math.max(newest, version);
+      }
+      return !this.#tells(listener, newest);
+    });
+  }
+
+  #tells({ node, request, since }: Listener, newest: Version): boolean {
+    if (newest > since) this.#options.outbox.send(node, [Tag.heard, request, newest]);
+    return newest > since;
+  }
+}

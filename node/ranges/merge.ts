@@ -1,0 +1,81 @@
+/** One page of those of several replicas. It ends where the first of them ends that has more: behind that, no majority has spoken. */
+import { limits } from '../../client/wire/limits.ts';
+import { EXPIRED, type Cell, type Rows } from '../../client/wire/range-messages.ts';
+import type { Key, Version } from '../../client/wire/transaction.ts';
+import { bytesOfRow, type Page, type PageWanted } from '../store/history/pages.ts';
+
+interface Row {
+  key: Key;
+  version: Version;
+  cell: Cell;
+}
+
+/** Below 0 if the first comes first; 0 if only one of the two is to be told. */
+type Order = (key: Key, version: Version, other: Row) => number;
+
+const byKey: Order = (key, _version, other) => (key === other.key ? 0 : key < other.key ? -1 : 1);
+const backwards: Order = (key, version, other) => -byKey(key, version, other);
+const byVersion: Order = (key, version, other) => version - other.version || byKey(key, version, other);
+
+export function mergePages(pages: readonly Page[], wanted: Pick<PageWanted, 'since' | 'limit' | 'isReverse'>): Page {
+  return wanted.since === null ? mergeRows(pages, wanted.limit, wanted.isReverse) : mergeChanges(pages, wanted.limit);
+}
+
+function mergeRows(pages: readonly Page[], limit: number, isReverse: boolean): Page {
+  const end = pages.flatMap(({ next }) => next ?? []).sort().at(isReverse ? -1 : 0) ?? null;
+  const { upTo } = pages[0] as Page;
+  const take = reader(pages, isReverse ? backwards : byKey);
+  const rows: Rows = [];
+  for (let row = take(), bytes = 0; row !== null; row = take()) {
+    const { key, version, cell } = row;
+    if (end !== null && (isReverse ? key < end : key >= end)) break;
+    if (cell === null) continue;
+    if (rows.length >= 3 * limit || bytes >= limits.pageBytesTarget) return { rows, upTo, next: isReverse ? rows.at(-3) as Key : key };
+    rows.push(key, version, cell);
+    bytes += bytesOfRow(key, cell);
+  }
+  return { rows, upTo, next: end };
+}
+
+function mergeChanges(pages: readonly Page[], limit: number): Page {
+  const { upTo, next } = pages.reduce((a, b) => (b.upTo < a.upTo || (b.upTo === a.upTo && (b.next ?? '') < (a.next ?? '')) ? b : a));
+  const end: Row = { key: next ?? '', version: upTo + 1, cell: null };
+  const take = reader(pages, byVersion);
+  const rows: Rows = [];
+  for (let row = take(), bytes = 0; row !== null && byVersion(row.key, row.version, end) < 0; row = take()) {
+    const { key, version, cell } = row;
+    const isFull = rows.length >= 3 * limit || bytes >= limits.pageBytesTarget;
+    if (isFull) return { rows, upTo: version - 1, next: rows.at(-2) === version ? key : null };
+    rows.push(key, version, cell);
+    bytes += bytesOfRow(key, cell);
+  }
+  return { rows, upTo, next };
+}
+
+/** Gives row after row, each good until the next: of those that count as one the newest, and of these the one that says most. */
+function reader(pages: readonly Page[], order: Order): () => Row | null {
+  const cursors = pages.map(({ rows }) => ({ rows, at: 0, turn: 0 }));
+  const row: Row = { key: '', version: 0, cell: null };
+  let turn = 0;
+  return () => {
+    const began = turn;
+    for (const cursor of cursors) {
+      const { rows, at } = cursor;
+      if (at >= rows.length) continue;
+      const key = rows[at] as Key;
+      const version = rows[at + 1] as Version;
+      const cell = rows[at + 2] as Cell;
+      const place = turn === began ? -1 : order(key, version, row);
+      if (place > 0) continue;
+      cursor.turn = place < 0 ? ++turn : turn;
+      const saysMore = version === row.version && (typeof row.cell === 'number' || cell === EXPIRED);
+      if (place === 0 && version <= row.version && !saysMore) continue;
+      row.key = key;
+      row.version = version;
+      row.cell = cell;
+    }
+    if (turn === began) return null;
+    for (const cursor of cursors) if (cursor.turn === turn) cursor.at += 3;
+    return row;
+  };
+}

@@ -1,0 +1,33 @@
+/** The parts that read ranges and keep the past, and need nothing of a coordinator. */
+import { Bars, type BarsOptions } from './bars.ts';
+import { RangeGuard, type RangeGuardOptions } from './guard.ts';
+import { Horizon, type HorizonOptions } from './horizon.ts';
+import { Listeners, type ListenersOptions } from './listeners.ts';
+import { ScanAnswers, type ScanAnswersOptions } from './scan-answers.ts';
+import { Scans, type ScansOptions } from './scans.ts';
+import { Takeover, type TakeoverOptions } from './takeover.ts';
+import { Watches, type WatchesOptions } from './watches.ts';
+
+export type RangePartsOptions =
+  & BarsOptions & HorizonOptions & ListenersOptions & RangeGuardOptions & ScansOptions & TakeoverOptions
+  & Omit<ScanAnswersOptions, 'bars'> & Omit<WatchesOptions, 'scans'>;
+
+export interface RangeParts {
+  readonly bars: Bars;
+  readonly horizon: Horizon;
+  readonly scans: Scans;
+  readonly scanAnswers: ScanAnswers;
+  readonly listeners: Listeners;
+  readonly watches: Watches;
+  readonly takeover: Takeover;
+  readonly rangeGuard: RangeGuard;
+}
+
+export function rangePartsOf(options: RangePartsOptions): RangeParts {
+  const bars = new Bars(options);
+  const scans = new Scans(options);
+  return {
+    bars, scans, scanAnswers: new ScanAnswers({ ...options, bars }), horizon: new Horizon(options), listeners: new Listeners(options),
+    watches: new Watches({ ...options, scans }), takeover: new Takeover(options), rangeGuard: new RangeGuard(options),
+  };
+}

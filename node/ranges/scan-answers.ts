@@ -1,0 +1,161 @@
+/**
+ * A replica says what a range holds at an instant, or what has changed there. It bars the instant, waits until no write in the range that it
+ * voted for up to there is undecided, and reads.
+ *
+ * Whatever is committed up to the instant, ever, has votes up to there from a majority. So one of any majority that answers gave its vote
+ * before its bar, has waited, and tells that version or a newer one.
+ */
+import { Tag, type Message } from '../../client/wire/messages.ts';
+import type { KeyRange } from '../../client/wire/key-range.ts';
+import { RangeFlag, type Scan } from '../../client/wire/range-messages.ts';
+import { formatTxnId, type TxnId, type Version } from '../../client/wire/transaction.ts';
+import { TransientSet } from '../../client/wire/transient.ts';
+import type { HybridClock } from '../commit/clock.ts';
+import type { Ledger } from '../commit/replica/ledger.ts';
+import { writersIn, type Writer } from '../commit/replica/range-locks.ts';
+import type { Outbox } from '../membership/outbox.ts';
+import type { Topology } from '../membership/topology.ts';
+import type { DataLosses, VoteGate } from '../membership/vote-gate.ts';
+import { newestIn, readPage, type PageWanted, type Source } from '../store/history/pages.ts';
+import type { SyncState } from '../store/sync-state.ts';
+import type { Bars } from './bars.ts';
+
+export interface ScanAnswersOptions {
+  readonly topology: Pick<Topology, 'self' | 'epoch' | 'isMine'>;
+  readonly store: Source & { readonly syncState: Pick<SyncState, 'isInSync'>; readonly ownIdentity: { readonly isRewritten: boolean } };
+  readonly ledger: Pick<Ledger, 'locks' | 'undecided' | 'parse'>;
+  readonly clock: Pick<HybridClock, 'last'>;
+  readonly bars: Pick<Bars, 'raise' | 'whenDurable'>;
+  readonly gate: Pick<VoteGate, 'toldBy' | 'isOpenTo'>;
+  readonly outbox: Outbox;
+  readonly nowMs: () => number;
+  readonly during: (work: () => void) => void;
+}
+
+interface Question extends PageWanted {
+  readonly asker: string;
+  readonly request: number;
+  readonly epoch: number;
+  readonly untilMs: number;
+  /** The losses of data that the asker knew of. If it lacks one, it may count an answer of that node whose bar is forgotten. */
+  readonly told: DataLosses;
+  /** When it was asked: what it has learned since, it has not waited for. */
+  readonly unsure: number[];
+  at: Version;
+  waitsFor: TxnId | null;
+}
+
+export class ScanAnswers {
+  readonly #options: ScanAnswersOptions;
+  readonly #questions = new TransientSet<Question>();
+
+  constructor(options: ScanAnswersOptions) {
+    this.#options = options;
+  }
+
+  onScan(asker: string, [, request, epoch, waitMs, from, to, first, end, at, isNewest, since, resume, limit, flags]: Scan): void {
+    const { store, ledger, gate, nowMs } = this.#options;
+    const range = { from, to, first, end };
+    const question: Question = {
+      asker, request, epoch, untilMs: nowMs() + waitMs, told: gate.toldBy(asker), waitsFor: null, range, at, since, resume, limit,
+      unsure: this.#ownIn(range, (partition) => !store.syncState.isInSync(partition)),
+      isReverse: (flags & RangeFlag.reverse) !== 0, withValues: (flags & RangeFlag.keysOnly) === 0,
+    };
+    this.#questions.add(question);
+    if (this.#declines(question)) return;
+    if (!isNewest) return this.#bar(question);
+    // The holder of a lock may be committed, and acknowledged, already.
+    this.#whenDecided(question, writersIn(ledger, range, Number.POSITIVE_INFINITY), () => {
+      question.at = newestIn(store, range, this.#readableFrom(this.#goneAt(range, at), at));
+      this.#bar(question);
+    });
+  }
+
+  /** A new incarnation of it may give the same numbers to other questions. */
+  peerDown(peer: string): void {
+    for (const question of [...this.#questions]) if (question.asker === peer) this.#questions.delete(question);
+  }
+
+  tick(): void {
+    for (const question of [...this.#questions]) {
+      const { request, waitsFor, untilMs } = question;
+      if (waitsFor === null || this.#options.nowMs() < untilMs) continue;
+      const why = `a key in the range is locked by transaction ${formatTxnId(waitsFor)}, which is undecided (dtp status)`;
+      this.#tell(question, [Tag.unscanned, request, true, why]);
+    }
+  }
+
+  #bar(question: Question): void {
+    const { bars, ledger } = this.#options;
+    const { range, at } = question;
+    bars.raise(range.first, range.end, at);
+    bars.whenDurable(at, (isDurable) => {
+      if (!isDurable) return this.#decline(question, 'its disk takes no writes');
+      this.#whenDecided(question, question.limit === 0 ? [] : writersIn(ledger, range, at), () => this.#answer(question));
+    });
+  }
+
+  #whenDecided(question: Question, writers: Writer[], then: () => void): void {
+    const { ledger: { locks }, during } = this.#options;
+    const isOver = (): boolean => !this.#questions.has(question);
+    if (isOver()) return;
+    for (let writer = writers.pop(); writer !== undefined; writer = writers.pop()) {
+      if (locks.holderOf(writer.key, false) !== writer.holder) continue;
+      question.waitsFor = writer.holder.id;
+      return locks.whenFree(writer.key, false, () => during(() => this.#whenDecided(question, writers, then)), isOver);
+    }
+    question.waitsFor = null;
+    then();
+  }
+
+  #answer(question: Question): void {
+    const { topology, store, clock } = this.#options;
+    if (this.#declines(question)) return;
+    const { request, range, at, since, unsure } = question;
+    const gone = this.#goneAt(range, since ?? at);
+    const leftOut = new Set([...unsure, ...gone]);
+    const { rows, upTo, next } = readPage(store, question, (partition) => topology.isMine(partition) && !leftOut.has(partition));
+    // Last, for it may be what was just read that turned out to be damaged.
+    const lacking = this.#ownIn(range, (each) => !store.syncState.isInSync(each) || store.past.history.readableFrom(each) > (since ?? at));
+    if (lacking.some((partition) => !leftOut.has(partition))) return this.#decline(question, 'it has found damage');
+    this.#tell(question, [Tag.scanned, request, at, clock.last, rows, upTo, next, unsure, gone, this.#readableFrom(gone, 0)]);
+  }
+
+  #goneAt(range: KeyRange, instant: Version): number[] {
+    const { history } = this.#options.store.past;
+    return this.#ownIn(range, (partition) => history.readableFrom(partition) > instant);
+  }
+
+  #readableFrom(partitions: readonly number[], atLeast: Version): Version {
+    return partitions.reduce((latest, partition) => Math.max(latest, this.#options.store.past.history.readableFrom(partition)), atLeast);
+  }
+
+  #ownIn({ first, end }: KeyRange, holds: (partition: number) => boolean): number[] {
+    const { topology } = this.#options;
+    const partitions: number[] = [];
+    for (let partition = first; partition < end; partition++) if (topology.isMine(partition) && holds(partition)) partitions.push(partition);
+    return partitions;
+  }
+
+  #declines(question: Question): boolean {
+    const why = this.#objectionTo(question);
+    if (why !== null) this.#decline(question, why);
+    return why !== null;
+  }
+
+  #objectionTo({ epoch, told }: Question): string | null {
+    const { topology, store, gate } = this.#options;
+    if (epoch !== topology.epoch) return 'it has another view';
+    if (!store.past.isIndexed) return 'it is still indexing its keys';
+    if (store.ownIdentity.isRewritten) return 'it was just restored';
+    return gate.isOpenTo(told) ? null : 'it has just learned that a node lost its data';
+  }
+
+  #decline(question: Question, why: string): void {
+    this.#tell(question, [Tag.unscanned, question.request, false, `node ${this.#options.topology.self} declines, for ${why}`]);
+  }
+
+  #tell(question: Question, answer: Message): void {
+    if (this.#questions.delete(question)) this.#options.outbox.send(question.asker, answer);
+  }
+}

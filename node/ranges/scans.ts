@@ -1,0 +1,221 @@
+/**
+ * Reads a page of a range at one instant from a majority of each of its partitions (scan-answers.ts tells why that is right).
+ *
+ * As few nodes are asked as will do; if one is slow, goes away or declines, the others too. Where all keep the same partitions only the
+ * first is asked for values. If they have answered for different instants, or a value is missing, all are asked again.
+ */
+import type { ErrorCode } from '../../client/wire/errors.ts';
+import { ticksPerMs, wallMsOf } from '../../client/wire/instants.ts';
+import type { KeyRange } from '../../client/wire/key-range.ts';
+import { Tag } from '../../client/wire/messages.ts';
+import { RangeFlag, type Scanned, type Unscanned } from '../../client/wire/range-messages.ts';
+import type { Version } from '../../client/wire/transaction.ts';
+import { TransientMap } from '../../client/wire/transient.ts';
+import type { HybridClock } from '../commit/clock.ts';
+import type { Outbox } from '../membership/outbox.ts';
+import { membersOf, type Group, type Topology } from '../membership/topology.ts';
+import type { Page, PageWanted } from '../store/history/pages.ts';
+import { cover, groupsIn } from './cover.ts';
+import { mergePages } from './merge.ts';
+
+export interface ScansOptions {
+  readonly topology: Topology;
+  readonly store: { readonly past: { readonly history: { readonly latest: Version } } };
+  readonly clock: Pick<HybridClock, 'now' | 'observe' | 'isPlausible'>;
+  readonly outbox: Outbox;
+  readonly nowMs: () => number;
+  /** After this long without an answer the replicas that were not asked at first are asked too. */
+  readonly hedgeMs: number;
+}
+
+export type ScanFailed = (code: ErrorCode, why: string) => void;
+
+export interface ScanWanted extends PageWanted {
+  /** `at` is only the least: everything is to be there that was acknowledged before. */
+  readonly isNewest: boolean;
+  readonly deadlineAtMs: number;
+  readonly done: (page: Page, at: Version) => void;
+  readonly failed: ScanFailed;
+}
+
+interface Answer extends Page {
+  readonly at: Version;
+  readonly unsure: ReadonlySet<number>;
+  readonly gone: ReadonlySet<number>;
+  readonly readableFrom: Version;
+}
+
+interface Round {
+  readonly request: number;
+  readonly wanted: ScanWanted;
+  readonly groups: readonly Group[];
+  readonly at: Version;
+  readonly isNewest: boolean;
+  readonly askedAtMs: number;
+  /** Who was asked in its present session. */
+  readonly answers: Map<string, Answer | 'awaited' | 'declined'>;
+  objection: readonly [ErrorCode, string];
+}
+
+/** A bar at the very present would be in the way of prepares that are on theirs. */
+const lag = 50 * ticksPerMs;
+/** Of the time that is left, what replicas wait for locks: their word on who holds them is to arrive in time. */
+const waitShare = 0.8;
+/** Beyond its share of a page each node is asked for so much more, or most pages would end early. */
+const spare = { share: 1.25, rows: 8 } as const;
+const none: ReadonlySet<number> = new Set();
+const tooFew = [
+  'unavailable', 'too few replicas are connected, or sure of their copies, to make a majority: dtp status shows which',
+] as const;
+
+/** Of a question for nothing but an instant. */
+export const noRows = { since: null, resume: null, limit: 0, isReverse: false, withValues: false } as const;
+
+export function goneInWords(oldest: Version): string {
+  return `the past is not kept that far back; the oldest instant is ${oldest} (${new Date(wallMsOf(oldest)).toISOString()})`;
+}
+
+export class Scans {
+  readonly #options: ScansOptions;
+  readonly #rounds = new TransientMap<number, Round>();
+  #lastRequest = 0;
+
+  constructor(options: ScansOptions) {
+    this.#options = options;
+  }
+
+  get pendingCount(): number {
+    return this.#rounds.size;
+  }
+
+  /** Precondition: `at` is no mere claim of a client's (`verify`). */
+  read(wanted: ScanWanted): void {
+    const { store, clock } = this.#options;
+    const { at, isNewest } = wanted;
+    this.#begin(wanted, isNewest ? Math.max(at, store.past.history.latest, clock.now - lag) : at, isNewest, false);
+  }
+
+  /** Goes on if some node's clock has come to this instant, or is about to: no client's word may take the clocks further. */
+  verify(instant: Version, range: KeyRange, deadlineAtMs: number, then: () => void, failed: ScanFailed): void {
+    const { clock, topology: { view: { partitions } } } = this.#options;
+    if (clock.isPlausible(instant)) return then();
+    const done = (): void => {
+      if (clock.isPlausible(instant)) then();
+      else if (range.end - range.first === partitions) failed('invalid-argument', `the instant ${instant} lies in the future`);
+      else this.verify(instant, { from: '', to: '', first: 0, end: partitions }, deadlineAtMs, then, failed);
+    };
+    this.read({ ...noRows, range, at: 0, isNewest: true, deadlineAtMs, done, failed });
+  }
+
+  onScanned(from: string, [, request, at, timestamp, rows, upTo, next, unsure, gone, readableFrom]: Scanned): void {
+    const round = this.#rounds.get(request);
+    if (round?.answers.get(from) !== 'awaited') return;
+    this.#options.clock.observe(timestamp);
+    round.answers.set(from, { at, rows, upTo, next, unsure: setOf(unsure), gone: setOf(gone), readableFrom });
+    this.#advance(round, unsure.length + gone.length > 0);
+  }
+
+  onUnscanned(from: string, [, request, isLocked, why]: Unscanned): void {
+    const round = this.#rounds.get(request);
+    if (round?.answers.get(from) !== 'awaited') return;
+    round.answers.set(from, 'declined');
+    if (isLocked || round.objection === tooFew) round.objection = [isLocked ? 'deadline-exceeded' : 'unavailable', why];
+    this.#advance(round, true);
+  }
+
+  /** What it has answered counts no more: it may come back without its memory, and vote below its bar before the others have theirs. */
+  peerDown(peer: string): void {
+    for (const round of [...this.#rounds.values()]) if (round.answers.delete(peer)) this.#advance(round, true);
+  }
+
+  /** Answers of two views make no majority. */
+  viewChanged(): void {
+    for (const { request, wanted, at, isNewest } of [...this.#rounds.values()]) {
+      this.#rounds.delete(request);
+      this.#begin(wanted, at, isNewest, false);
+    }
+  }
+
+  tick(): void {
+    const { nowMs, hedgeMs } = this.#options;
+    for (const round of [...this.#rounds.values()]) {
+      const why = round.objection === tooFew ? 'no majority of replicas answered in time' : round.objection[1];
+      if (nowMs() >= round.wanted.deadlineAtMs) this.#fail(round, 'deadline-exceeded', why);
+      else if (nowMs() - round.askedAtMs >= hedgeMs) this.#advance(round, true);
+    }
+  }
+
+  #begin(wanted: ScanWanted, at: Version, isNewest: boolean, allGiveValues: boolean): void {
+    const { topology, nowMs } = this.#options;
+    const groups = groupsIn(topology, wanted.range);
+    const request = ++this.#lastRequest;
+    const round: Round = { request, wanted, groups, at, isNewest, askedAtMs: nowMs(), answers: new Map(), objection: tooFew };
+    this.#rounds.set(request, round);
+    const members = cover(this.#options, wanted.range, ({ majority }) => majority);
+    members.forEach((member, i) => this.#ask(round, member, allGiveValues || groups.length > 1 || i === 0));
+    if (!this.#hasMajorities(round, (answer) => answer !== undefined)) this.#fail(round, ...tooFew);
+  }
+
+  #ask({ request, wanted, groups, at, isNewest, answers }: Round, member: string, withValues: boolean): void {
+    const { topology: { epoch, view: { replicationFactor, members } }, outbox, nowMs } = this.#options;
+    const { range: { from, to, first, end }, since, resume, deadlineAtMs } = wanted;
+    const share = groups.length === 1 ? 1 : replicationFactor / members.length;
+    const limit = Math.min(wanted.limit, Math.ceil(wanted.limit * share * spare.share) + spare.rows);
+    const flags = (wanted.isReverse ? RangeFlag.reverse : 0) | (wanted.withValues && withValues ? 0 : RangeFlag.keysOnly);
+    const waitMs = Math.max(0, Math.floor(waitShare * (deadlineAtMs - nowMs())));
+    const isSent = outbox.send(member, [Tag.scan, request, epoch, waitMs, from, to, first, end, at, isNewest, since, resume, limit, flags]);
+    if (isSent) answers.set(member, 'awaited');
+  }
+
+  #advance(round: Round, asksAll: boolean): void {
+    if (this.#hasMajorities(round, speaksFor)) return this.#finish(round);
+    if (asksAll) for (const member of membersOf(round.groups)) if (!round.answers.has(member)) this.#ask(round, member, true);
+    if (this.#hasMajorities(round, (answer, partition) => answer === 'awaited' || speaksFor(answer, partition))) return;
+    // It is gone only if those who are silent now could not make up for it.
+    const mayReturn = this.#hasMajorities(round, (answer, partition) => typeof answer !== 'object' || !answer.gone.has(partition));
+    const { isNewest, since } = round.wanted;
+    if (mayReturn || (isNewest && since === null)) return this.#fail(round, ...round.objection);
+    this.#fail(round, 'history-gone', goneInWords(Math.max(...answersOf(round).map(({ readableFrom }) => readableFrom))));
+  }
+
+  /** In each group, for which the partition is -1, and in each partition that somebody has left out. */
+  #hasMajorities({ groups, answers }: Round, counts: typeof speaksFor): boolean {
+    const has = ({ members, majority }: Group, partition: number): boolean => (
+      members.reduce((count, member) => count + Number(counts(answers.get(member), partition)), 0) >= majority
+    );
+    for (const answer of answers.values()) {
+      if (typeof answer === 'string' || answer.unsure === answer.gone) continue;
+      if (![...answer.unsure, ...answer.gone].every((partition) => has(this.#options.topology.groupOf(partition), partition))) return false;
+    }
+    return groups.every((group) => has(group, -1));
+  }
+
+  #finish(round: Round): void {
+    const { wanted } = round;
+    const answers = answersOf(round);
+    const at = Math.max(...answers.map((answer) => answer.at));
+    this.#rounds.delete(round.request);
+    if (answers.some((answer) => answer.at !== at)) return this.#begin(wanted, at, false, true);
+    const page = mergePages(answers, wanted);
+    const lacksValue = wanted.withValues && page.rows.some((field, i) => i % 3 === 2 && typeof field === 'number');
+    if (lacksValue) this.#begin(wanted, at, false, true);
+    else wanted.done(page, at);
+  }
+
+  #fail({ request, wanted }: Round, code: ErrorCode, why: string): void {
+    this.#rounds.delete(request);
+    wanted.failed(code, why);
+  }
+}
+
+function setOf(partitions: readonly number[]): ReadonlySet<number> {
+  return partitions.length === 0 ? none : new Set(partitions);
+}
+
+function speaksFor(answer: Answer | string | undefined, partition: number): boolean {
+  return typeof answer === 'object' && !answer.unsure.has(partition) && !answer.gone.has(partition);
+}
+
+function answersOf({ answers }: Round): Answer[] {
+  return [...answers.values()].filter((answer) => typeof answer === 'object');
+}

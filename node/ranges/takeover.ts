@@ -1,0 +1,188 @@
+/**
+ * A replica that has lost data, or is new to a partition, takes over the past of each of its witnesses (rejoin/resync.ts).
+ *
+ * An exchange has brought it whatever is newer at the witness. So if the witness has a version of a key within the past that it keeps, the
+ * newest here lies within that too. For each such key the witness is asked for all earlier versions: its newest may be one of them.
+ */
+import { limits } from '../../client/wire/limits.ts';
+import { Tag } from '../../client/wire/messages.ts';
+import { EXPIRED, type Recall, type Recalled, type Rows } from '../../client/wire/range-messages.ts';
+import type { Key, Value, Version } from '../../client/wire/transaction.ts';
+import type { Pacer } from '../anti-entropy/pacer.ts';
+import type { Outbox } from '../membership/outbox.ts';
+import type { Topology } from '../membership/topology.ts';
+import { bytesOfRow } from '../store/history/pages.ts';
+import type { Store } from '../store/store.ts';
+
+export interface TakeoverOptions {
+  readonly topology: Pick<Topology, 'partitionOf' | 'groupOf'>;
+  readonly store: Pick<Store, 'past' | 'rows' | 'head' | 'versions'>;
+  readonly outbox: Outbox;
+  readonly pacer: Pick<Pacer, 'whenFree' | 'hasForegroundWork'>;
+  readonly pageRowsMax: number;
+}
+
+interface Job {
+  readonly partition: number;
+  readonly isWanted: () => boolean;
+  readonly done: () => void;
+  /** From when on both have the past. */
+  floor: Version;
+  /** How far the rows here have been gone through, and the newest version among them. */
+  after: Key | null;
+  isWalked: boolean;
+  newest: Version;
+}
+
+interface Witness {
+  waiting: Job[];
+  current: Job[];
+  /** As in `recall`. */
+  keys: (Key | Version)[];
+  /** Of the question that is under way, or waits for the pacer; else 0. */
+  request: number;
+}
+
+const partitionsPerQuestion = 64;
+/** Beside commits, about a millisecond for each side. */
+const keysBesideOthers = 200;
+/** Of a witness that keeps no past yet. */
+const never = Number.MAX_SAFE_INTEGER;
+
+export class Takeover {
+  /** Called after some are done. */
+  onDone: () => void = () => {};
+  readonly #options: TakeoverOptions;
+  readonly #witnesses = new Map<string, Witness>();
+  #lastRequest = 0;
+
+  constructor(options: TakeoverOptions) {
+    this.#options = options;
+  }
+
+  /** What was taken over is on the disk with the next checkpoint, as the rows are. */
+  take(peer: string, partition: number, isWanted: () => boolean, done: () => void): void {
+    const { past } = this.#options.store;
+    if (!past.isKept) return done();
+    const witness = this.#witnesses.get(peer) ?? { waiting: [], current: [], keys: [], request: 0 };
+    const floor = past.history.readableFrom(partition);
+    this.#witnesses.set(peer, witness);
+    witness.waiting.push({ partition, isWanted, done, floor, after: null, isWalked: false, newest: 0 });
+    this.#goOn(peer, witness);
+  }
+
+  onRecalled(peer: string, [, request, readableFrom, rows, done]: Recalled): void {
+    const witness = this.#witnesses.get(peer);
+    if (witness?.request !== request) return;
+    witness.request = 0;
+    witness.current.forEach((job, i) => (job.floor = Math.max(job.floor, readableFrom[i] ?? never)));
+    this.#keep(rows, new Map(witness.current.filter((job) => job.isWanted()).map(({ partition, floor }) => [partition, floor])));
+    witness.keys = witness.keys.slice(2 * done);
+    if (rows.length > 0 && rows.at(-3) === witness.keys[0]) witness.keys[1] = rows.at(-2) as Version;
+    if (witness.keys.length === 0) this.#endWalked(witness);
+    this.#goOn(peer, witness);
+  }
+
+  peerDown(peer: string): void {
+    this.#witnesses.delete(peer);
+  }
+
+  tick(): void {
+    for (const [peer, witness] of this.#witnesses) this.#goOn(peer, witness);
+  }
+
+  #goOn(peer: string, witness: Witness): void {
+    const { topology, store, pacer } = this.#options;
+    const job = witness.current[0] ?? witness.waiting[0];
+    if (witness.request !== 0 || job === undefined || store.past.filled >= 1) return;
+    witness.request = ++this.#lastRequest;
+    const ask = (): void => void (this.#witnesses.get(peer) === witness && this.#ask(peer, witness));
+    // Where no majority is without this replica, callers wait meanwhile.
+    if (topology.groupOf(job.partition).members.length <= 2 || !pacer.whenFree(ask)) ask();
+  }
+
+  /** The first question about a partition names no keys: which are wanted, its answer tells. */
+  #ask(peer: string, witness: Witness): void {
+    witness.waiting = witness.waiting.filter((job) => job.isWanted());
+    if (witness.current.length === 0) witness.current = witness.waiting.splice(0, partitionsPerQuestion);
+    else if (witness.keys.length === 0) this.#walk(witness);
+    const { request, current, keys } = witness;
+    const from = Math.min(never, ...current.map(({ floor }) => floor));
+    this.#options.outbox.send(peer, [Tag.recall, request, current.map(({ partition }) => partition), from, keys]);
+  }
+
+  #walk({ current, keys }: Witness): void {
+    const { store, pacer, pageRowsMax } = this.#options;
+    const keysMax = Math.min(pageRowsMax, pacer.hasForegroundWork ? keysBesideOthers : pageRowsMax);
+    let rows = 0;
+    for (const job of current) {
+      const { partition } = job;
+      for (const [key, { version, tombstone }] of store.rows(partition, null, job.after)) {
+        if (keys.length >= 2 * keysMax || ++rows > limits.pageRowsMax) return;
+        job.after = key;
+        job.newest = Math.max(job.newest, version);
+        if (version <= job.floor) continue;
+        store.past.history.note({ key, partition, version, until: 0, value: tombstone ? null : undefined });
+        // Only the witness may know that a deletion was an expiry.
+        keys.push(key, tombstone ? version + 1 : version);
+      }
+      job.isWalked = true;
+    }
+  }
+
+  #keep(rows: Rows, floors: ReadonlyMap<number, Version>): void {
+    const { topology, store } = this.#options;
+    for (let at = 0; at < rows.length; at += 3) {
+      const [key, version, value] = rows.slice(at, at + 3) as [Key, Version, Value | typeof EXPIRED];
+      const partition = topology.partitionOf(key);
+      const floor = floors.get(partition);
+      if (floor === undefined) continue;
+      const until = store.head(key)?.version ?? 0;
+      if (version < until) store.past.history.note({ key, partition, version, until, value: value || null });
+      if (version > floor) store.past.history.note({ key, partition, version, until: 0, value });
+    }
+  }
+
+  #endWalked(witness: Witness): void {
+    const wanted = witness.current.filter((job) => job.isWanted());
+    witness.current = wanted.filter(({ isWalked }) => !isWalked);
+    for (const { partition, floor, newest, done } of wanted.filter(({ isWalked }) => isWalked)) {
+      // From its newest version on, the rows alone say what the partition held.
+      this.#options.store.past.history.raiseFloor(Math.min(floor, newest), partition);
+      done();
+    }
+    if (witness.current.length < wanted.length) this.onDone();
+  }
+
+  /* The witness */
+
+  onRecall(asker: string, [, request, partitions, from, keys]: Recall): void {
+    const { store: { past }, outbox } = this.#options;
+    const { rows, done } = this.#recall(keys, from);
+    const readableFrom = partitions.map((partition) => (past.isIndexed ? past.history.readableFrom(partition) : never));
+    outbox.send(asker, [Tag.recalled, request, readableFrom, rows, done]);
+  }
+
+  #recall(keys: readonly (Key | Version)[], from: Version): { rows: Rows; done: number } {
+    const { topology, store, pacer, pageRowsMax } = this.#options;
+    const { history } = store.past;
+    const rowsMax = Math.min(pageRowsMax, pacer.hasForegroundWork ? keysBesideOthers : pageRowsMax);
+    const rows: Rows = [];
+    let bytes = 0;
+    for (let at = 0; at < keys.length; at += 2) {
+      const key = keys[at] as Key;
+      const partition = topology.partitionOf(key);
+      const head = store.versions.entryFound(partition, key, undefined);
+      for (let below = keys[at + 1] as Version; below > Math.max(from, history.readableFrom(partition));) {
+        if (rows.length >= 3 * rowsMax || bytes >= limits.pageBytesTarget) return { rows, done: at / 2 };
+        // The asker may have an older value, of whose deletion nothing is left but this.
+        const absent = { version: store.versions.absentAt(partition), value: null };
+        const { version, value } = (head && history.entryAt(key, below - 1, head)) ?? absent;
+        if (version > 0) rows.push(key, version, value ?? (version > absent.version && history.isExpiry(key, version) ? EXPIRED : null));
+        bytes += bytesOfRow(key, value);
+        below = version;
+      }
+    }
+    return { rows, done: keys.length / 2 };
+  }
+}

@@ -1,0 +1,100 @@
+/**
+ * Keeps a question for changes open until there are some. One replica of each group is asked to say when; since that one may miss a commit,
+ * the question is put after a second anyway. Equal questions share all that. Nothing is kept for a consumer between two of its questions.
+ */
+import type { KeyRange } from '../../client/wire/key-range.ts';
+import { Tag } from '../../client/wire/messages.ts';
+import type { Heard } from '../../client/wire/range-messages.ts';
+import type { Key, Version } from '../../client/wire/transaction.ts';
+import { TransientMap } from '../../client/wire/transient.ts';
+import type { Outbox } from '../membership/outbox.ts';
+import type { Topology } from '../membership/topology.ts';
+import type { Page } from '../store/history/pages.ts';
+import { cover } from './cover.ts';
+import type { ScanFailed, Scans } from './scans.ts';
+
+export interface WatchesOptions {
+  readonly topology: Topology;
+  readonly outbox: Outbox;
+  readonly scans: Pick<Scans, 'read'>;
+  readonly nowMs: () => number;
+  readonly windowMs: number;
+  readonly pageRowsMax: number;
+}
+
+export interface Watcher {
+  readonly range: KeyRange;
+  readonly since: Version;
+  readonly resume: Key | null;
+  readonly withValues: boolean;
+  readonly deadlineAtMs: number;
+  readonly done: (page: Page) => void;
+  readonly failed: ScanFailed;
+}
+
+interface Question {
+  readonly name: string;
+  readonly untilMs: number;
+  readonly watchers: [Watcher, ...Watcher[]];
+}
+
+const waitMsMax = 1_000;
+
+export class Watches {
+  count = 0;
+  readonly #options: WatchesOptions;
+  readonly #byName = new TransientMap<string, Question>();
+  /** By request. */
+  readonly #listening = new TransientMap<number, Question>();
+  #lastRequest = 0;
+
+  constructor(options: WatchesOptions) {
+    this.#options = options;
+  }
+
+  add(watcher: Watcher): void {
+    const { outbox, nowMs, windowMs } = this.#options;
+    const { range: { from, to, first, end }, since, resume, withValues, deadlineAtMs } = watcher;
+    const name = `${since} ${first} ${end} ${withValues} ${from.length} ${to.length} ${from}${to}${resume ?? ''}`;
+    const same = this.#byName.get(name);
+    this.count++;
+    if (same !== undefined) return void same.watchers.push(watcher);
+    // A quiet watch must not fall out of the window while it waits.
+    const waitMs = Math.max(0, Math.floor(Math.min(waitMsMax, windowMs / 4, (deadlineAtMs - nowMs()) / 2)));
+    const question: Question = { name, untilMs: nowMs() + waitMs, watchers: [watcher] };
+    const request = ++this.#lastRequest;
+    this.#byName.set(name, question);
+    this.#listening.set(request, question);
+    for (const member of cover(this.#options, watcher.range, () => 1)) {
+      outbox.send(member, [Tag.listen, request, waitMs, from, to, first, end, since]);
+    }
+  }
+
+  onHeard([, request, version]: Heard): void {
+    this.#put(request, version);
+  }
+
+  tick(): void {
+    const now = this.#options.nowMs();
+    for (const [request, { untilMs }] of [...this.#listening]) if (now >= untilMs) this.#put(request, null);
+  }
+
+  #put(request: number, heard: Version | null): void {
+    const { scans, pageRowsMax: limit } = this.#options;
+    const question = this.#listening.get(request);
+    if (question === undefined) return;
+    this.#listening.delete(request);
+    const [{ range, since, resume, withValues, deadlineAtMs }] = question.watchers;
+    const ended = (): Watcher[] => {
+      this.#byName.delete(question.name);
+      this.count -= question.watchers.length;
+      return question.watchers;
+    };
+    scans.read({
+      range, at: Math.max(heard ?? 0, resume === null ? since : since + 1), since, resume, limit, isReverse: false, withValues,
+      isNewest: heard === null, deadlineAtMs,
+      done: (page) => ended().forEach(({ done }) => done(page)),
+      failed: (code, why) => ended().forEach(({ failed }) => failed(code, why)),
+    });
+  }
+}
