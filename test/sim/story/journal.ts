@@ -28,6 +28,8 @@ function recordInWords(record: JournalRecord): string {
       return `met ${record[1]} in life ${record[3]}`;
     case Kind.view:
       return `view of version ${version(record[1])}`;
+    case Kind.ceiling:
+      return `ceiling at ${version(record[1])}`;
     case Kind.closed:
       return `closed ${record[1]} below life ${record[2]}`;
     case Kind.settled:

@@ -10,6 +10,8 @@ import type { Client } from '../../../../node/commit/client.ts';
 import { Commits } from '../../../../node/commit/coordinator/commits.ts';
 import { Coordinator } from '../../../../node/commit/coordinator/coordinator.ts';
 import { CoordinatorAffinity } from '../../../../node/commit/coordinator/affinity.ts';
+import { Confirmations } from '../../../../node/ranges/confirmations.ts';
+import { Scans } from '../../../../node/ranges/scans.ts';
 import { Reads } from '../../../../node/commit/reads/quorum-reads.ts';
 import { bodyOf } from '../bodies.ts';
 import { Replica } from '../replica.ts';
@@ -80,6 +82,7 @@ export class Bench {
     this.commits = new Commits({
       ...shared, coordinator: this.coordinator, reads: this.reads, affinity: this.affinity, blocked: { inTheWayOf: () => this.blocker },
       defaultProtocol: 2, outcomeRetentionMs: 150_000, backlogBytes: () => 0, isStaying: (node) => outbox.isUp(node),
+      confirmations: new Confirmations({ ...shared, reads: this.reads, scans: new Scans(shared) }),
       after: () => ({ cancel: () => {} }),
     });
   }

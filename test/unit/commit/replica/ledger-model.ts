@@ -47,6 +47,7 @@ export class LedgerModel {
   }
 
   #applyToTxn(record: Exclude<JournalRecord, { 0: typeof Kind.floor | typeof Kind.closed | typeof Kind.marks | typeof Kind.view }>): void {
+    if (record[0] === Kind.ceiling) return;
     const id = { node: record[1], incarnation: record[2], number: record[3] };
     if (this.isFinished(id)) return;
     const name = formatTxnId(id);
