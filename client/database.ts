@@ -2,9 +2,9 @@
 import { placeHere } from './failure.ts';
 import type { Key } from './keys.ts';
 import {
-  settingsOf, type ConnectOptions, type ConnectOptionsInEnvironment, type OperationOptions, type TransactionOptions, type WriteOptions,
+  settingsOf, type ConnectOptions, type OperationOptions, type TransactionOptions, type WriteOptions,
 } from './options.ts';
-import { withNodes } from './nearby.ts';
+import { environmentOf, withNodes } from './nearby.ts';
 import { Numbers } from './numbers.ts';
 import { deleteAll, type DeleteAllOptions } from './ranges/delete-all.ts';
 import { count, Listing, type CountOptions, type ListOptions } from './ranges/list.ts';
@@ -37,7 +37,6 @@ import { TransactionRun } from './transaction-run.ts';
 import type { Call } from './call.ts';
 import type { VersionedView } from './wire/full-view-codec.ts';
 import type { FullView } from './wire/full-view.ts';
-import { realEnvironment } from './wire/real-environment.ts';
 import { sameInAllCopies } from './wire/same-class.ts';
 
 /**
@@ -56,9 +55,10 @@ import { sameInAllCopies } from './wire/same-class.ts';
  */
 export async function connect(options: ConnectOptions = {}): Promise<Database> {
   const find = async (): Promise<readonly string[]> => settingsOf(await withNodes(options)).nodes;
-  const settings = { ...settingsOf(await withNodes(options)), ...(options.nodes === undefined && { find }) };
+  const complete = await withNodes(options);
+  const settings = { ...settingsOf(complete), ...(options.nodes === undefined && { find }) };
   try {
-    return new Database(await Router.open(settings, (options as Partial<ConnectOptionsInEnvironment>).environment ?? realEnvironment()));
+    return new Database(await Router.open(settings, environmentOf(complete)));
   } catch (error) {
     placeHere(error, connect);
     throw error;

@@ -3,6 +3,7 @@
 export { connect, Database } from './database.ts';
 export type { Key, KeyPart } from './keys.ts';
 export type { ConnectOptions, OperationOptions, TransactionOptions, WriteOptions } from './options.ts';
+export type { TlsOptions } from './options.ts';
 export type { NodeRecoveryPoints, RecoveryPoint } from './admin/recovery-points.ts';
 export type { ChangePlan, NodePlan } from './admin/change-plan.ts';
 export type { ChangeProgress, WaitForChangeOptions } from './admin/change-wait.ts';

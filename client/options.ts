@@ -1,9 +1,13 @@
 /** What callers may ask for, its defaults with their reasons, and its limits. */
+import type { TlsOptions } from './config/tls-options.ts';
 import { inspect } from './inspect.ts';
 import type { Environment } from './wire/environment.ts';
 import { DtpError } from './wire/errors.ts';
 import { limits } from './wire/limits.ts';
 import { protocolNumber, type CommitProtocolName } from './wire/protocols.ts';
+import { withScheme } from './wire/scheme.ts';
+
+export type { TlsOptions };
 
 /** How long, and until when, one operation is tried. */
 export interface OperationOptions {
@@ -35,6 +39,8 @@ export interface ConnectOptions {
   nodes?: readonly string[] | undefined;
   /** The cluster's id, where another one answering at these addresses must not be taken for it. By default whichever answers. */
   cluster?: string | undefined;
+  /** With it all nodes are dialled by TLS, however their addresses are written. By default from DTP_TLS_* and the configuration. */
+  tls?: TlsOptions | undefined;
   /** Milliseconds until `connect` rejects if no node answers; by default 5,000. */
   connectTimeoutMs?: number | undefined;
   /** The default for each operation; by default 10,000: long enough to outlast the loss of a node (about a second) several times. */
@@ -69,7 +75,7 @@ export interface Settings {
   readonly cacheBytes: number;
 }
 
-const connectOptionNames: Record<keyof ConnectOptionsInEnvironment, true> = { nodes: true, cluster: true, connectTimeoutMs: true, timeoutMs: true, maxAttempts: true, protocol: true, cacheBytes: true, environment: true };
+const connectOptionNames: Record<keyof ConnectOptionsInEnvironment, true> = { nodes: true, cluster: true, tls: true, connectTimeoutMs: true, timeoutMs: true, maxAttempts: true, protocol: true, cacheBytes: true, environment: true };
 export const operationOptionNames: Record<keyof TransactionOptions, true> = { timeoutMs: true, signal: true, protocol: true, maxAttempts: true };
 
 /** An option that is mistyped would be one that is silently not heeded. */
@@ -104,7 +110,7 @@ export function settingsOf(options: ConnectOptions): Settings {
     throw invalid('cluster', `a cluster's id of 1 to ${limits.nameLengthMax} characters`, cluster);
   }
   return {
-    nodes: [...new Set(nodes as string[])],
+    nodes: [...new Set((nodes as string[]).map((url) => (options.tls === undefined ? url : withScheme(url, true))))],
     cluster: cluster ?? null,
     connectTimeoutMs: boundedInteger('connectTimeoutMs', options.connectTimeoutMs ?? 5_000, limits.deadlineMsMax),
     timeoutMs: timeoutMsOf(options.timeoutMs, 10_000),

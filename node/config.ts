@@ -9,12 +9,14 @@
 import { closestMatch } from 'leven';
 import { z } from 'zod';
 import { cleanAddress } from '../client/config/address.ts';
+import { isTlsRequired } from '../client/config/cluster-file.ts';
 import type { Document, Path } from '../client/config/document.ts';
 import { ClusterFileError, dotted, faultLine } from '../client/config/fault.ts';
 import { loginModes, type LoginMode } from '../client/wire/access-record.ts';
 import type { VersionedView } from '../client/wire/full-view-codec.ts';
 import { limits } from '../client/wire/limits.ts';
 import { commitProtocols, type CommitProtocolName } from '../client/wire/protocols.ts';
+import { isTlsUrl } from '../client/wire/scheme.ts';
 import type { Member, View } from '../client/wire/view.ts';
 import { parseListenAddress } from './runtime/listen-address.ts';
 
@@ -161,6 +163,11 @@ const node = section({
   zone: name('a zone').nullable().default(null),
 });
 
+const pemFile = z.string(must('the path of a PEM file')).min(1, must('the path of a PEM file'));
+
+/** Relative to the file; `{id}` stands for the node's id. */
+const tls = section({ certificate: pemFile, key: pemFile, authority: pemFile, minVersion: oneOf(['TLSv1.2', 'TLSv1.3']).optional() });
+
 const file = section({
   /** Lets an editor find a schema of this file; without effect. */
   $schema: z.string().optional(),
@@ -176,6 +183,7 @@ const file = section({
   replicationFactor: whole(1, limits.membersMax).optional(),
   protocol: oneOf(commitProtocols).default('dtp'),
   nodes: z.array(node, must('a list of nodes')).min(1, 'must name at least one node').max(limits.membersMax, `must name at most ${limits.membersMax} nodes`),
+  tls: tls.optional(),
   /** Whether clients must say who they are; `optional` is for the time between the other two. */
   login: oneOf(loginModes).default('none'),
   timing: timing.prefault({}),
@@ -222,6 +230,8 @@ export interface ClusterConfig {
   /** The commit protocol of transactions that name none. */
   readonly protocol: CommitProtocolName;
   readonly login: LoginMode;
+  /** Its files are the runtime's business. */
+  readonly tls?: { readonly isRequired: boolean };
   readonly timing: Readonly<Timing>;
   readonly store: Readonly<StoreSettings>;
   readonly history: Readonly<HistorySettings>;
@@ -248,7 +258,7 @@ interface Finding {
 
 /** @throws ClusterFileError with a line for each fault. */
 export function configOf({ file: name, document }: { readonly file: string; readonly document: Document }): ClusterConfig {
-  const result = check(document.content);
+  const result = check(document.content, true);
   if ('config' in result) return result.config;
   const faults = result.findings.map(({ at, message, part }) => ({ at, message, place: document.placeOf(at, part) }));
   faults.sort(({ place: a }, { place: b }) => a.line - b.line || a.column - b.column);
@@ -257,7 +267,7 @@ export function configOf({ file: name, document }: { readonly file: string; read
 
 /** Of a node without a file. */
 export function defaultSettings(): Omit<ClusterConfig, 'view'> {
-  return file.omit({ cluster: true, partitions: true, replicationFactor: true, nodes: true }).parse({});
+  return file.omit({ cluster: true, partitions: true, replicationFactor: true, nodes: true, tls: true }).parse({});
 }
 
 /** The same for what the text stands for. */
@@ -266,16 +276,19 @@ export function checkConfig(content: unknown): ConfigResult {
   return 'config' in result ? result : { faults: result.findings.map(({ at, message }) => ({ path: dotted(at), message })) };
 }
 
-function check(content: unknown): { readonly config: ClusterConfig } | { readonly findings: readonly Finding[] } {
+/** `isOfFile`: simulated networks have no TLS to set. */
+function check(content: unknown, isOfFile = false): { readonly config: ClusterConfig } | { readonly findings: readonly Finding[] } {
   const parsed = file.safeParse(content);
   if (!parsed.success) return { findings: parsed.error.issues.flatMap(findingsOfIssue) };
   const values = { ...parsed.data, replicationFactor: parsed.data.replicationFactor ?? Math.min(3, parsed.data.nodes.length) };
-  const findings = findingsBetween(values);
+  const byTls = (content as z.input<typeof file>).nodes.map(({ url }) => isTlsUrl(url));
+  const findings = [...findingsBetween(values), ...isOfFile ? findingsOnTls(values, byTls) : []];
   if (findings.length > 0) return { findings };
   const members: Member[] = values.nodes.map(({ id, url, weight, zone }) => ({ id, url, weight, zone })).sort((a, b) => (a.id < b.id ? -1 : 1));
   const { cluster, partitions, replicationFactor, dataDirectory, protocol, login, timing, store, history, healing, upgrade, log } = values;
   const listen = new Map(values.nodes.flatMap((each) => (each.listen === undefined ? [] : [[each.id, each.listen]])));
-  return { config: { listen, view: { epoch: 1, cluster, partitions, replicationFactor, members }, dataDirectory, protocol, login, timing, store, history, healing, upgrade, log } };
+  const secured = values.tls && { tls: { isRequired: isTlsRequired(login, byTls.includes(true)) } };
+  return { config: { ...secured, listen, view: { epoch: 1, cluster, partitions, replicationFactor, members }, dataDirectory, protocol, login, timing, store, history, healing, upgrade, log } };
 }
 
 /** What must hold between values that are each well formed: pairs of (is it wrong, where, what is allowed). */
@@ -299,6 +312,17 @@ function findingsBetween({ nodes, replicationFactor, timing, store }: z.output<t
     ...duplicates(nodes, 'id', (node) => node.id.toLowerCase()),
     ...duplicates(nodes, 'url', (node) => listener(node.url)),
   ];
+}
+
+/** `byTls`: of each node, whether its address was written with wss://. */
+function findingsOnTls({ nodes, login, tls: files }: z.output<typeof file>, byTls: readonly boolean[]): Finding[] {
+  const odd = byTls.indexOf(files === undefined || byTls[0] === false);
+  if (odd >= 0) {
+    const message = files === undefined ? 'wss:// needs "tls", for which dtp certs makes the files' : 'must begin as nodes[0].url does';
+    return [{ at: ['nodes', odd, 'url'], message }];
+  }
+  if (files !== undefined || login !== 'required' || nodes.length === 1) return [];
+  return [{ at: ['login'], message: '"required" needs "tls": nodes know one another by their certificates, which dtp certs makes' }];
 }
 
 interface NodeAddress {

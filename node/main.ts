@@ -24,7 +24,8 @@ import { newestOf } from '../client/config/known-members.ts';
 import { hasData, ViewNoteWriter } from '../client/config/view-note.ts';
 import type { VersionedView } from '../client/wire/full-view-codec.ts';
 import { whyRemoved } from '../client/wire/full-view.ts';
-import { realEnvironment } from '../client/wire/real-environment.ts';
+import { isTlsUrl } from '../client/wire/scheme.ts';
+import { Credentials } from '../client/wire/tls/credentials.ts';
 import { validateView } from '../client/wire/view-check.ts';
 import { configOf } from './config.ts';
 import type { ClusterConfig } from './config.ts';
@@ -33,13 +34,14 @@ import { restoreFrom } from './restore-command.ts';
 import { lockDirectory, type DirectoryLock } from './runtime/directory-lock.ts';
 import { endProcess } from './runtime/ending.ts';
 import { nodeExitCodes as exitCodes } from './runtime/exit-codes.ts';
+import type { Guard } from './runtime/guarded-port.ts';
 import { parseListenAddress, type ListenAddress } from './runtime/listen-address.ts';
 import { whileReading } from './runtime/lmdb-table.ts';
 import { makeLog } from './runtime/log.ts';
 import { addressSpaceFault, isInMemory, warnOfMeans } from './runtime/machine.ts';
 import { say } from './runtime/output.ts';
 import { probeAddress } from './runtime/probe-address.ts';
-import { realRuntime } from './runtime/real.ts';
+import { environmentOf, realRuntime } from './runtime/real.ts';
 import { checkRights, keepToOwner } from './runtime/rights.ts';
 import { TableDamaged, TableHalted, type Log } from './runtime/runtime.ts';
 import { clearStage, findPoint, isInterrupted } from './runtime/staging.ts';
@@ -122,6 +124,17 @@ function addressesOf({ peer, url }: Arguments, id: string): Map<string, string> 
   return url === undefined ? addresses : addresses.set(id, addressOf('--url', url));
 }
 
+/** Undefined without TLS and logins. Ends the process if the certificates are no good. */
+function guardOf(file: ClusterFile | null, written: ClusterConfig | null, id: string, { url = '', join }: Arguments): Guard | undefined {
+  if (written?.tls === undefined && [url, ...join].some(isTlsUrl)) end('usage', 'wss:// needs a configuration with "tls" (--config)');
+  if (written === null || (written.tls === undefined && written.login === 'none')) return undefined;
+  return orElse(() => {
+    const files = file?.tlsOf(id);
+    const credentials = files === undefined ? null : new Credentials(files, { cluster: written.view.cluster, kind: 'node', name: id });
+    return { credentials, allowPlain: files?.allowPlain === true };
+  }, (error) => end('configuration', `node ${id} did not start: ${(error as Error).message}`));
+}
+
 /** A parent that is just going hears nothing more. */
 function tellParent(message: object): void {
   process.send?.(message, undefined, undefined, () => {});
@@ -138,10 +151,11 @@ async function main(): Promise<void> {
   if (id === undefined) return;
   const dataDirectory = args.dataDirectory ?? orElse(() => clusterFile?.dataDirectory ?? dataDirectoryDefault, refuse);
   const directory = path.join(dataDirectory, id);
+  const guard = guardOf(clusterFile, written, id, args);
   const placeAt = (url: string): Place => {
     const refuseAddress = (error: unknown): never => end('usage', `--listen: ${(error as Error).message}`);
     const text = args.listen ?? written?.listen?.get(id) ?? url;
-    return { id, url, directory, listenAt: orElse(() => parseListenAddress(text, Number(new URL(url).port)), refuseAddress) };
+    return { id, url, directory, guard, listenAt: orElse(() => parseListenAddress(text, Number(new URL(url).port)), refuseAddress) };
   };
   if (args.vet) return vet(placeAt(addressOf('--url', args.url ?? '')));
 
@@ -149,7 +163,7 @@ async function main(): Promise<void> {
   const joined = hasData(directory) ? [] : mark?.urls ?? [];
   const seeds = [...args.join.map((text) => addressOf('--join', text)), ...joined];
   const given = { id, written, dataDirectory, addresses: addressesOf(args, id), seeds };
-  const standing = await findStanding(realEnvironment(), given, (line) => say(`${line}\n`, ['stderr']));
+  const standing = await findStanding(environmentOf(guard), given, (line) => say(`${line}\n`, ['stderr']));
   if (joined.length > 0 && standing.newest === null) {
     end('directory', `node ${id} has no data, and none of those who have joined it answers: ${joined.join(', ')}. Start them first; or, `
       + `to begin a cluster without them, delete ${mark?.file}.`);
@@ -200,6 +214,7 @@ interface Place {
   readonly url: string;
   readonly directory: string;
   readonly listenAt: ListenAddress;
+  readonly guard: Guard | undefined;
 }
 
 const failureAt = ({ id, directory, listenAt }: Place) => (error: unknown): never => {
@@ -224,7 +239,7 @@ async function vet(place: Place): Promise<void> {
 
 /** Runs the node until it is asked to stop, or is removed. */
 async function serve(place: Place, config: ClusterConfig, json: boolean, mark: GrowthMark | null): Promise<void> {
-  const { id, url, directory, listenAt } = place;
+  const { id, url, directory, listenAt, guard } = place;
   const failToStart = failureAt(place);
   const lock = await claim(place);
   if (isInterrupted(directory)) {
@@ -238,7 +253,7 @@ async function serve(place: Place, config: ClusterConfig, json: boolean, mark: G
   log.info({ pid: process.pid, directory, nodeVersion: process.versions.node }, 'starting');
   warnOfMeans(log, config.store.overlayBytesMax + headBytes * config.store.headCacheEntries);
   if (isInMemory(directory)) log.warn({ directory }, 'the data directory is in memory (tmpfs): it is gone when the machine is restarted');
-  const runtime = orElse(() => realRuntime({ directory, log, listenAt }), failToStart);
+  const runtime = orElse(() => realRuntime({ directory, log, listenAt, guard }), failToStart);
   const note = new ViewNoteWriter(directory, ({ message }) => log.warn({ error: message }, 'the note of the view can’t be written'));
   let toldView = config.toldView ?? null;
   const noteView = (adopted: VersionedView | null): void => {

@@ -308,7 +308,7 @@ function administrationOf(
   // What was turned away meanwhile, only the others can bring.
   store.admission.onRelief = () => during(exchangeWithAll);
   const recoveryPoints = new RecoveryPoints({ ...common, disk: runtime.disk, wallMs: () => runtime.clock.wallMs() });
-  const status = new Status({ ...common, ...parts, recoveryPoints, clients, startedAtMs, writtenView });
+  const status = new Status({ ...common, ...parts, runtime, recoveryPoints, clients, startedAtMs, writtenView });
   const audits = new Audits({
     ...common, pacer, exchangeSoon: exchangeWithAll, status: () => status.report,
     after: (delayMs, action) => runtime.after(delayMs, action),

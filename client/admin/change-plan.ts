@@ -3,6 +3,7 @@ import { invalid, refuseUnknown } from '../options.ts';
 import { hasEqualWeights } from '../wire/circle.ts';
 import { groupsIn, shapeOf, type FullView, type Goal, type Shape } from '../wire/full-view.ts';
 import { successorBy, type Proposal } from '../wire/proposal.ts';
+import { withScheme } from '../wire/scheme.ts';
 import { goalFor, isSameShape, replicasByNode } from './goal.ts';
 import { checkAddress, checkMember, refusal, shapeBefore, shapeFor, type Wish } from './wish.ts';
 
@@ -38,7 +39,7 @@ export function planFor(view: FullView, wish: Wish): ChangePlan {
     refuseUnknown(wish, { replace: true, url: true }, 'a replacement');
     checkMember(view, wish.replace);
     checkAddress(view, wish.replace, wish.url);
-    return planOf(view, { basis, id: wish.replace, url: wish.url }, []);
+    return planOf(view, { basis, id: wish.replace, url: withScheme(wish.url, false) }, []);
   }
   if ('abort' in wish) {
     refuseUnknown(wish, { abort: true }, 'the way back');

@@ -4,6 +4,7 @@ import type { Router } from '../routing.ts';
 import type { ChangeStatus } from '../wire/change-status.ts';
 import { fieldsOf } from '../wire/fields.ts';
 import { Tag } from '../wire/messages.ts';
+import type { PortStatus } from '../wire/port-status.ts';
 import type { Work } from '../wire/work.ts';
 import { InquiryCall, type Inquiry, type Member } from './inquiry.ts';
 
@@ -33,6 +34,8 @@ export interface NodeStatus extends Member {
   readonly dataBytes?: number;
   /** Its part in changes of members. */
   readonly membership?: ChangeStatus;
+  /** TLS, and connections without a login. */
+  readonly port?: PortStatus;
   /** What the node tells: see its own description of its status. */
   readonly [detail: string]: unknown;
 }

@@ -4,6 +4,7 @@ import { DtpError } from '../wire/errors.ts';
 import { shapeOf, type FullMember, type FullView, type Shape } from '../wire/full-view.ts';
 import { limits } from '../wire/limits.ts';
 import { validateView } from '../wire/view-check.ts';
+import { withScheme } from '../wire/scheme.ts';
 import type { Member, PlacementKind } from '../wire/view.ts';
 
 export type Wish = ShapeWish | { readonly replace: string; readonly url: string } | { readonly abort: true };
@@ -52,7 +53,7 @@ export function shapeFor(view: FullView, wish: ShapeWish): Shape {
   const now = shapeOf(view);
   const members = [...now.members.filter(({ id }) => !drain.includes(id) && !dead.includes(id)), ...join]
     .map(({ id, url, weight = 1, zone = null }): Member => (
-      { id, url, weight: weights.get(id) ?? weight, zone: zones.has(id) ? zones.get(id) ?? null : zone }))
+      { id, url: withScheme(url, false), weight: weights.get(id) ?? weight, zone: zones.has(id) ? zones.get(id) ?? null : zone }))
     .sort((a, b) => (a.id < b.id ? -1 : 1));
   const keepsAll = now.replicationFactor === now.members.length;
   const raised = keepsAll ? Math.min(replicasDefault, members.length) : 0;
@@ -87,7 +88,7 @@ export function checkMember({ members, gone }: FullView, id: string): void {
 /** That it is one, and no other member's. */
 export function checkAddress({ members }: FullView, id: string, url: string): void {
   if (!/^wss?:\/\/[^\s/]+/.test(url) || !URL.canParse(url)) throw invalid(`the address of ${id}`, 'ws://host:port', url);
-  const holder = members.find((member) => member.id !== id && new URL(member.url).href === new URL(url).href);
+  const holder = members.find((member) => member.id !== id && new URL(member.url).href === new URL(withScheme(url, false)).href);
   if (holder !== undefined) throw refusal(`${url} is the address of node ${holder.id}.`, `Give ${id} an address of its own.`);
 }
 

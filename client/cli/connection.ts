@@ -4,6 +4,7 @@ import type { Command } from 'commander';
 import { ClusterFile, clusterFileName } from '../config/cluster-file.ts';
 import { addressesBy, addressesIn, findCluster, findClusterFile, noConfiguration } from '../config/find.ts';
 import type { FoundCluster } from '../config/find.ts';
+import { completeTls, type TlsOptions } from '../config/tls-options.ts';
 import { connect, DtpError, limits } from '../index.ts';
 import type { Database } from '../index.ts';
 import { exitCodesHelp, InputError } from './exit-codes.ts';
@@ -14,6 +15,9 @@ const connectTimeoutMsMax = 3_000;
 export interface ConnectionOptions {
   readonly nodes?: readonly string[];
   readonly config?: string;
+  readonly tlsAuthority?: string;
+  readonly tlsCertificate?: string;
+  readonly tlsKey?: string;
   readonly timeout: number;
   readonly json?: boolean;
 }
@@ -31,6 +35,9 @@ export function withConnectionOptions(command: Command): Command {
   return command
     .addOption(new Option('--nodes <urls>', 'addresses of one or more nodes, as ws://host:port,ws://host:port').argParser(addressesIn))
     .addOption(new Option('--config <file>', `the configuration that names the nodes (${configDefault})`).conflicts('nodes'))
+    .option('--tls-authority <file>', 'of the nodes’ certificates (default: DTP_TLS_AUTHORITY, or the configuration’s)')
+    .option('--tls-certificate <file>', 'a user’s, to log in with (default: DTP_TLS_CERTIFICATE)')
+    .option('--tls-key <file>', 'of that certificate (default: beside it, ending in .key)')
     .addOption(new Option('--timeout <ms>', 'how long to try').default(10_000).argParser(milliseconds))
     .option('--json', 'answer in JSON, one object a line; errors too')
     .addHelpText('after', exitCodesHelp(command.name()));
@@ -59,9 +66,10 @@ export async function untilComplete<T>(ask: () => Promise<T>, isComplete: (answe
 }
 
 /** Connects, does the work and disconnects, whatever comes of it. */
-export async function withDatabase<T>({ nodes, config, timeout }: ConnectionOptions, work: (db: Database) => Promise<T>): Promise<T> {
+export async function withDatabase<T>(options: ConnectionOptions, work: (db: Database) => Promise<T>): Promise<T> {
+  const { nodes, config, timeout } = options;
   const found = nodes === undefined ? clusterOf(config) : { nodes, cluster: undefined, isLocal: false };
-  const db = await connectTo(found, timeout);
+  const db = await connectTo(found, tlsOf(options, found), timeout);
   try {
     return await work(db);
   } finally {
@@ -69,9 +77,9 @@ export async function withDatabase<T>({ nodes, config, timeout }: ConnectionOpti
   }
 }
 
-async function connectTo({ nodes, cluster, isLocal }: FoundCluster, timeoutMs: number): Promise<Database> {
+async function connectTo({ nodes, cluster, isLocal }: FoundCluster, tls: TlsOptions | undefined, timeoutMs: number): Promise<Database> {
   try {
-    return await connect({ nodes, cluster, connectTimeoutMs: Math.min(timeoutMs, connectTimeoutMsMax), timeoutMs });
+    return await connect({ nodes, cluster, tls, connectTimeoutMs: Math.min(timeoutMs, connectTimeoutMsMax), timeoutMs });
   } catch (error) {
     if (!isLocal || !(error instanceof DtpError) || !['unreachable', 'wrong-cluster'].includes(error.code)) throw error;
     // Nobody is there, or another project's cluster has the ports.
@@ -79,8 +87,13 @@ async function connectTo({ nodes, cluster, isLocal }: FoundCluster, timeoutMs: n
   }
 }
 
+function tlsOf(options: ConnectionOptions, { tls }: FoundCluster): TlsOptions | undefined {
+  const { tlsAuthority: authority, tlsCertificate: certificate, tlsKey: key } = options;
+  return completeTls((authority ?? certificate ?? key) === undefined ? undefined : { authority, certificate, key }, tls);
+}
+
 function clusterOf(config: string | undefined): FoundCluster {
   if (config === undefined) return findCluster();
   const file = new ClusterFile(config);
-  return { nodes: addressesBy(file), cluster: file.cluster, isLocal: false };
+  return { nodes: addressesBy(file), cluster: file.cluster, tls: file.tls, isLocal: false };
 }

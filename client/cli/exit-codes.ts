@@ -60,6 +60,7 @@ const endings: Record<ErrorCode, Ending> = {
   'wrong-version': 'refused',
   'wrong-cluster': 'refused',
   'wrong-node': 'refused',
+  'tls-failed': 'refused',
   'stale-incarnation': 'refused',
   'key-unsupported': 'input',
   'key-too-large': 'input',
@@ -111,6 +112,7 @@ const ofChanges: Partial<Record<Ending, string>> = {
 /** What else a command tells by its exit code, or more exactly. */
 const ofCommands: Readonly<Record<string, Partial<Record<Ending, string>>>> = {
   init: { refused: 'there is a configuration already' },
+  certs: { absent: 'list: a certificate is not valid, or ends within 30 days', refused: 'a file holds no certificate, or no key' },
   get: { absent: 'a key is absent' },
   resolve: { refused: `${withCluster.refused}; or what is known of the transaction speaks against it` },
   status: { absent: 'a node does not answer' },

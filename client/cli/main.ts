@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs';
 import { Command, CommanderError } from 'commander';
 import { ClusterFileError } from '../config/fault.ts';
 import { DtpError } from '../index.ts';
+import { registerCerts } from './certs.ts';
 import { registerCheckpoint } from './checkpoint.ts';
 import { registerDelete } from './delete.ts';
 import { endingOf, exitCodes, InputError } from './exit-codes.ts';
@@ -83,6 +84,7 @@ registerRestore(program, terminal, finish);
 registerRestart(program, terminal, finish);
 registerUpgrade(program, terminal, finish);
 registerMembers(program, terminal, finish);
+registerCerts(program, terminal, finish);
 registerExplain(program, terminal, finish);
 
 try {

@@ -26,6 +26,11 @@ export interface JoinOptions extends NodeOptions {
   readonly replicas?: number;
 }
 
+/** Its own certificate is all that a node needs to join. */
+export function tlsOf({ id, config }: JoinOptions): ReturnType<ClusterFile['tlsOf']> {
+  return config === undefined ? undefined : new ClusterFile(config).tlsOf(id);
+}
+
 /** Why was said already. */
 export class NotStarted extends Error {
   readonly exitCode: number;
@@ -120,10 +125,22 @@ export async function join(options: JoinOptions, directory: string, terminal: Te
     await vet();
     return null;
   };
-  const db = await connect({ nodes: [...options.join ?? []] });
-  const admitted = await admit(db, terminal, { json, wishIn, vet, say: sayBy(terminal, json) }).finally(() => db.close());
+  const tls = tlsOf(options);
+  // The node has the better words for a certificate that is not its own.
+  if (tls !== undefined) await vet();
+  const db = await connect({ nodes: [...options.join ?? []], tls });
+  const admitted = await (tls === undefined ? refuseUnderTls(db) : Promise.resolve())
+    .then(() => admit(db, terminal, { json, wishIn, vet, say: sayBy(terminal, json) })).finally(() => db.close());
   // Whose data it is, only the node can tell.
   if (isEmpty) await noteAdmission(directory, admitted, url);
+}
+
+export const settingsWanted = 'Under TLS a node needs a copy of the cluster’s configuration, with "tls" and "login" (--config), '
+  + 'and a certificate of its own (dtp certs node).';
+
+/** With an administrator's login in its environment it would be admitted, and then never be let in. */
+async function refuseUnderTls(db: Database): Promise<void> {
+  if ((await db.status({ timeoutMs: connectTimeoutMs })).some(({ port }) => port?.tls)) throw new InputError(settingsWanted, 'usage');
 }
 
 function objectionTo({ id, url }: Newcomer, view: FullView, directory: string): string | null {
@@ -139,9 +156,10 @@ function objectionTo({ id, url }: Newcomer, view: FullView, directory: string): 
 }
 
 /** Shows how the partitions come to a node that serves. It ends with the node, which has its own words for that. */
-export async function followJoin({ id, json }: JoinOptions, view: FullView, terminal: Terminal, signal: AbortSignal): Promise<void> {
+export async function followJoin(options: JoinOptions, view: FullView, terminal: Terminal, signal: AbortSignal): Promise<void> {
+  const { id, json } = options;
   try {
-    const db = await connect({ nodes: view.members.map(({ url }) => url), cluster: view.cluster, connectTimeoutMs });
+    const db = await connect({ nodes: view.members.map(({ url }) => url), cluster: view.cluster, connectTimeoutMs, tls: tlsOf(options) });
     const { members, replicationFactor: replicas } = await followChange(db, terminal, { json, signal }).finally(() => db.close());
     const ids = members.filter(({ state }) => state === 'in').map((member) => member.id);
     const text = `${id} has joined: all partitions are in place on ${ids.join(', ')}.`;

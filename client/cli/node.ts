@@ -8,9 +8,10 @@ import { ClusterFile, dataDirectoryDefault } from '../config/cluster-file.ts';
 import { addressesIn, findClusterFile } from '../config/find.ts';
 import { readViewNote } from '../config/view-note.ts';
 import type { FullView } from '../index.ts';
+import { isTlsUrl, withScheme } from '../wire/scheme.ts';
 import { configDefault } from './connection.ts';
 import { InputError, processExitCodesHelp } from './exit-codes.ts';
-import { followJoin, join, NotStarted, type JoinOptions } from './node-join.ts';
+import { followJoin, join, NotStarted, settingsWanted, tlsOf, type JoinOptions } from './node-join.ts';
 import { formatLogLine, parseLogLine } from './node-log.ts';
 import { adviceAfter, shellCode, spawnNode, type NodeProcess, type OnLine } from './node-process.ts';
 import { onEndOfShell } from './parent.ts';
@@ -19,8 +20,8 @@ import type { Terminal } from './terminal.ts';
 
 const description = `Run one node in the foreground, with its log on standard output, until Ctrl-C. A second Ctrl-C ends it at once.
 
-With --join an empty machine becomes a member, or takes the place that dtp replace has given it. It needs no configuration. `
-  + 'The same command goes on after any interruption, and starts the member ever after.';
+With --join an empty machine becomes a member, or takes the place that dtp replace has given it. `
+  + 'Only under TLS it needs a configuration. The same command goes on after any interruption, and starts the member ever after.';
 
 const joinHelp = `
   3   --join: no member could be reached
@@ -31,7 +32,7 @@ Example:
 
 const addressFor = (flag: string) => (text: string): string => {
   const clean = cleanAddress(text);
-  if ('url' in clean) return clean.url;
+  if ('url' in clean) return withScheme(clean.url, isTlsUrl(text));
   throw new InputError(`${flag}: "${text}": ${clean.message}`, 'usage');
 };
 
@@ -65,7 +66,9 @@ function directoryOf({ id, config, dataDirectory }: JoinOptions): string {
   return path.join(dataDirectory ?? (config === undefined ? dataDirectoryDefault : new ClusterFile(config).dataDirectory), id);
 }
 
-async function begin(options: JoinOptions, terminal: Terminal): Promise<number> {
+async function begin(given: JoinOptions, terminal: Terminal): Promise<number> {
+  if ([given.url ?? '', ...given.join ?? []].some(isTlsUrl) && tlsOf(given) === undefined) throw new InputError(settingsWanted, 'usage');
+  const options = { ...given, ...(given.url !== undefined && { url: withScheme(given.url, false) }) };
   const { id, weight, zone, replicas } = options;
   if (options.join === undefined) {
     if ((weight ?? zone ?? replicas) === undefined) return runNode(options, terminal, null);

@@ -21,6 +21,8 @@ export interface Plan {
   readonly growsTo: number | null;
   /** As an absolute path. */
   readonly dataDirectory: string;
+  readonly tls: ClusterFile['tls'];
+  readonly tlsOf: ClusterFile['tlsOf'];
   /** What this cluster can't survive, and which members are not started. */
   readonly warnings: readonly string[];
 }
@@ -62,7 +64,8 @@ export async function planOf(options: PlanOptions): Promise<Plan> {
   if (isInPackages(dataDirectory)) warnings.push(`npm may empty ${dataDirectory} at any time, with the data: name another dataDirectory.`);
   const growsTo = wanted > count || (view?.change && leftOut.length === 0) ? options.nodes ?? null : null;
   const placed = await place?.(nodes, view) ?? nodes;
-  return { file: file?.file, cluster, nodes: placed, hasChanged: view !== null, growsTo, dataDirectory, warnings };
+  const tlsOf: Plan['tlsOf'] = (id) => file?.tlsOf(id);
+  return { file: file?.file, cluster, nodes: placed, hasChanged: view !== null, growsTo, dataDirectory, warnings, tls: file?.tls, tlsOf };
 }
 
 /** Without a file only where the data directory has a view. */

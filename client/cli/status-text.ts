@@ -4,6 +4,7 @@ import type { NodeRelease, NodeStatus } from '../index.ts';
 import { describeChange, describeDifferences } from './change-text.ts';
 import { formatDate } from './dates.ts';
 import { duration } from './duration.ts';
+import { describePorts } from './port-text.ts';
 import { table, widthOf, wrap, type Look } from './terminal.ts';
 import { describeUpgrade } from './upgrade-text.ts';
 
@@ -73,6 +74,7 @@ const remarks: readonly ((nodes: readonly NodeStatus[]) => string[])[] = [
   describeEpochs,
   (nodes) => nodes.flatMap(describeOutOfSync),
   describeBlocked,
+  describePorts,
   (nodes) => describeUpgrade(upgradeIn(nodes)).map((line) => `${line}; dtp upgrade tells more`),
   describeDifferences,
 ];

@@ -1,12 +1,13 @@
 /** What becomes of a cluster that has been started: when it takes transactions, and when all its nodes have caught up. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { connect, type NodeStatus } from '../index.ts';
+import { connect, type NodeStatus, type TlsOptions } from '../index.ts';
 
 const answerTimeoutMs = 1_000;
 
 export interface Watched {
   readonly urls: readonly string[];
   readonly cluster: string | undefined;
+  readonly tls?: TlsOptions | undefined;
   /** How often the nodes are asked. */
   readonly intervalMs: number;
   /** Until this is false. */
@@ -15,12 +16,12 @@ export interface Watched {
 
 /** Asks the nodes what they say of themselves until that is enough; false if it was given up before. */
 export async function untilTold(watched: Watched, isEnough: (nodes: readonly NodeStatus[]) => boolean): Promise<boolean> {
-  const { urls, cluster, intervalMs, goesOn } = watched;
+  const { urls, cluster, tls, intervalMs, goesOn } = watched;
   // The processes of the nodes keep this one going; when they have ended nobody waits any more.
   const pause = (): Promise<void> => sleep(intervalMs, undefined, { ref: false });
   while (goesOn()) {
     try {
-      const db = await connect({ nodes: [...urls], cluster, connectTimeoutMs: answerTimeoutMs, timeoutMs: answerTimeoutMs });
+      const db = await connect({ nodes: [...urls], cluster, tls, connectTimeoutMs: answerTimeoutMs, timeoutMs: answerTimeoutMs });
       try {
         while (goesOn()) {
           if (isEnough(await db.status({ timeoutMs: answerTimeoutMs }))) return true;

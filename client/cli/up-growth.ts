@@ -2,7 +2,9 @@
 import { existsSync } from 'node:fs';
 import path from 'node:path';
 import { stayingIn } from '../config/known-members.ts';
+import { completeTls } from '../config/tls-options.ts';
 import { connect, type FullView, type ShapeWish } from '../index.ts';
+import { Credentials } from '../wire/tls/credentials.ts';
 import { followChange } from './follow-change.ts';
 import { freePorts, portOf, portsIn } from './local-cluster.ts';
 import { logFileOf, type NodeAddress } from './members-here.ts';
@@ -21,13 +23,18 @@ export interface Growth extends Pick<Admission, 'json' | 'signal' | 'say'> {
 export async function grow({ plan, count, start, ...telling }: Growth, terminal: Terminal): Promise<void> {
   const { cluster, dataDirectory, nodes } = plan;
   const started = new Set(nodes.map(({ id }) => id));
-  const db = await connect({ nodes: nodes.map(({ url }) => url), cluster });
+  const db = await connect({ nodes: nodes.map(({ url }) => url), cluster, tls: completeTls(undefined, plan.tls) });
   const wishIn = async (view: FullView): Promise<ShapeWish | null> => {
     const missing = count - stayingIn(view).length;
     return missing > 0 ? { join: await newcomersTo(view, missing, plan) } : null;
   };
   // By its log a later `dtp up` knows a newcomer for its own, should this one be killed before it has started it.
   const vet = async ({ join = [] }: ShapeWish): Promise<void> => {
+    for (const { id } of join) {
+      // The cluster would wait for a node that can't start.
+      const files = plan.tlsOf(id);
+      if (files !== undefined) new Credentials(files, { cluster, kind: 'node', name: id });
+    }
     for (const { id } of join) new LogFile(logFileOf(dataDirectory, id)).close();
   };
   try {

@@ -12,6 +12,7 @@ import { nodeExitCodes } from '../../node/runtime/exit-codes.ts';
 import { ClusterFileError } from '../config/fault.ts';
 import { localDirectoryName } from '../config/find.ts';
 import { DtpError, type NodeStatus } from '../index.ts';
+import { withScheme } from '../wire/scheme.ts';
 import { configDefault } from './connection.ts';
 import { endingOf, exitCodes, processExitCodesHelp } from './exit-codes.ts';
 import { logFileOf, type NodeAddress } from './members-here.ts';
@@ -167,7 +168,7 @@ class Cluster {
     node.child.on('message', ({ event }: { event: string }) => {
       if (event === 'removed') this.#nodes = this.#nodes.filter((each) => each.id !== id);
     });
-    void node.ready.then(() => this.#onReady(id, url, node.child.pid));
+    void node.ready.then(() => this.#onReady(id, withScheme(url, this.#plan.tls !== undefined), node.child.pid));
     const ended = await node.ended;
     // A process manager signals all processes at once, and ours may come a moment after the node's.
     if (isAsked(ended) && this.#state !== 'stopping') await new Promise((resume) => setTimeout(resume, togetherMs));
@@ -223,8 +224,9 @@ class Cluster {
   }
 
   #whileIt(is: 'starting' | 'up', intervalMs: number): Watched {
-    const { nodes, cluster } = this.#plan;
-    return { urls: nodes.map(({ url }) => url), cluster, intervalMs, goesOn: () => this.#state === is };
+    const { nodes, cluster, tlsOf } = this.#plan;
+    const tls = tlsOf(this.#nodes[0]?.id ?? '');
+    return { urls: nodes.map(({ url }) => url), cluster, tls, intervalMs, goesOn: () => this.#state === is };
   }
 
   /** With --json its events tell as much. */

@@ -2,6 +2,7 @@
 import { chmodSync, chownSync, readFileSync, realpathSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { parse, type ArrayNode, type DocumentNode, type Node, type ObjectNode, type StringNode } from '@humanwhocodes/momoa';
 import type { Shape } from '../wire/full-view.ts';
+import { withScheme } from '../wire/scheme.ts';
 import { ClusterFile } from '../config/cluster-file.ts';
 import { ClusterFileError } from '../config/fault.ts';
 import { decodeText } from '../config/text.ts';
@@ -10,10 +11,12 @@ type Members = Pick<Shape, 'members' | 'replicationFactor'>;
 
 /** @throws ClusterFileError */
 export function writeMembers(file: string, shape: Members): void {
-  const ids = new ClusterFile(file).nodes.map(({ id }) => id);
+  const { nodes, hasTlsUrls } = new ClusterFile(file);
+  const ids = nodes.map(({ id }) => id);
+  const members = shape.members.map((member) => ({ ...member, url: withScheme(member.url, hasTlsUrls) }));
   try {
     const { text } = decodeText(readFileSync(file)) as { text: string };
-    const written = withMembers(text, ids, shape);
+    const written = withMembers(text, ids, { ...shape, members });
     if (written !== text) replaceFile(realpathSync(file), written);
   } catch (error) {
     throw new ClusterFileError(`${file}: can’t be written: ${(error as Error).message}. Name a copy that can, with --config.`);

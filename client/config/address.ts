@@ -1,6 +1,6 @@
 /** Addresses of nodes as people write them. All nodes and clients use and compare the one form that comes out. */
 
-/** Exactly ws://host:port. */
+/** Exactly ws://host:port, also where wss:// was written (wire/scheme.ts). */
 const addressPattern = /^ws:\/\/(\[[0-9a-f:.]+\]|[a-z0-9._-]+):([1-9]\d{0,4})$/;
 
 /** The address, or what is wrong with it and what to write instead. */
@@ -9,10 +9,9 @@ export function cleanAddress(text: string): { readonly url: string } | { readonl
   const [, scheme, rest = ''] = /^(?:([a-z][a-z+.-]*):\/\/)?(.*)$/.exec(trimmed) ?? [];
   const url = `ws://${rest}`;
   const [, host, port] = addressPattern.exec(url) ?? [];
-  if (scheme === 'wss') return { message: `nodes speak no TLS; write "${url}"` };
-  if (scheme !== undefined && scheme !== 'ws') return { message: `nodes are reached by WebSocket; write "${url}"` };
+  if (scheme !== undefined && scheme !== 'ws' && scheme !== 'wss') return { message: `nodes are reached by WebSocket; write "${url}"` };
   if (/^(\[[0-9a-f:.]+\]|[a-z0-9._-]+)$/.test(rest)) {
-    return { message: `the port is missing; write "${url}:7101", or the port that the node has` };
+    return { message: `the port is missing; write "${scheme ?? 'ws'}://${rest}:7101", or the port that the node has` };
   }
   if (host === undefined) return { message: 'expected is "ws://host:port"' };
   if (Number(port) > 65_535) return { message: 'ports end at 65535' };

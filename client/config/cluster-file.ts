@@ -5,6 +5,7 @@
 import { closeSync, existsSync, openSync, readSync } from 'node:fs';
 import { homedir } from 'node:os';
 import path from 'node:path';
+import { isTlsUrl } from '../wire/scheme.ts';
 import { cleanAddress } from './address.ts';
 import { readDocument } from './document.ts';
 import type { Document, Path } from './document.ts';
@@ -17,6 +18,17 @@ export const clusterFileName = 'cluster.config.json';
 export const dataDirectoryDefault = 'data';
 
 const nodeExample = '{ "id": "n1", "url": "ws://127.0.0.1:7101" }';
+
+/** With absolute paths. */
+export interface ConfiguredTls {
+  readonly authority: string;
+  readonly minVersion: 'TLSv1.2' | 'TLSv1.3';
+  /** The cluster is in a changeover. */
+  readonly allowPlain: boolean;
+}
+
+/** Of a configuration that has `tls`. */
+export const isTlsRequired = (login: unknown, hasTlsUrls: boolean): boolean => login === 'required' || (login !== 'optional' && hasTlsUrls);
 
 export class ClusterFile {
   readonly file: string;
@@ -47,10 +59,10 @@ export class ClusterFile {
     return nodes.map((node: unknown, index) => {
       const { id, url } = (node ?? {}) as { id?: unknown; url?: unknown };
       if (typeof id !== 'string' || typeof url !== 'string') throw this.#fault(['nodes', index], `must be a node, as ${nodeExample}`);
+      // Clients may go through a proxy that speaks TLS.
+      if (/^wss:\/\/[^/]/i.test(url) && this.#content['tls'] === undefined) return { id, url };
       const address = cleanAddress(url);
       if ('url' in address) return { id, url: address.url };
-      // Clients may go through a proxy that speaks TLS.
-      if (/^wss:\/\/[^/]/i.test(url)) return { id, url };
       throw this.#fault(['nodes', index, 'url'], address.message);
     });
   }
@@ -65,6 +77,35 @@ export class ClusterFile {
     const expanded = expandPath(String(dataDirectory), { home: homedir(), variables: process.env });
     if ('message' in expanded) throw this.#fault(['dataDirectory'], expanded.message);
     return path.resolve(from, expanded.path);
+  }
+
+  /** Its addresses are written with wss://. */
+  get hasTlsUrls(): boolean {
+    const { nodes } = this.#content;
+    return Array.isArray(nodes) && nodes.some((node: { url?: unknown } | null) => isTlsUrl(String(node?.url)));
+  }
+
+  /** What clients need of it; undefined without TLS. @throws ClusterFileError */
+  get tls(): ConfiguredTls | undefined {
+    const { tls, login } = this.#content;
+    if (tls === undefined) return undefined;
+    const minVersion = (tls as { minVersion?: unknown } | null)?.minVersion === 'TLSv1.2' ? 'TLSv1.2' : 'TLSv1.3';
+    return { authority: this.#tlsPath('authority'), minVersion, allowPlain: !isTlsRequired(login, this.hasTlsUrls) };
+  }
+
+  /** The same with the files of this node. */
+  tlsOf(id: string): (ConfiguredTls & { readonly certificate: string; readonly key: string }) | undefined {
+    const { tls } = this;
+    const own = (name: string): string => this.#tlsPath(name).replaceAll('{id}', id);
+    return tls && { ...tls, certificate: own('certificate'), key: own('key') };
+  }
+
+  #tlsPath(name: string): string {
+    const written = (this.#content['tls'] as Record<string, unknown> | null)?.[name];
+    if (typeof written !== 'string') throw this.#fault(['tls', name], 'must be the path of a PEM file');
+    const expanded = expandPath(written, { home: homedir(), variables: process.env });
+    if ('message' in expanded) throw this.#fault(['tls', name], expanded.message);
+    return path.resolve(path.dirname(this.file), expanded.path);
   }
 
   get #content(): Record<string, unknown> {

@@ -5,7 +5,7 @@
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import path from 'node:path';
-import { ClusterFile, clusterFileName, dataDirectoryDefault } from './cluster-file.ts';
+import { ClusterFile, clusterFileName, dataDirectoryDefault, type ConfiguredTls } from './cluster-file.ts';
 import { ClusterFileError } from './fault.ts';
 import { addressesNotedIn } from './known-members.ts';
 
@@ -90,6 +90,7 @@ export function originalOf(folder: string): string | undefined {
 export interface FoundCluster {
   readonly nodes: readonly string[];
   readonly cluster: string | undefined;
+  readonly tls?: ConfiguredTls | undefined;
   /** Made by `dtp up`. */
   readonly isLocal: boolean;
 }
@@ -109,7 +110,7 @@ export function findCluster(): FoundCluster {
     throw new ClusterFileError(`This project is a copy of ${original}, and its own cluster has not been started yet: npx dtp up`);
   }
   const file = new ClusterFile(found.file);
-  return { nodes: addressesBy(file), cluster: file.cluster, isLocal: found.isLocal };
+  return { nodes: addressesBy(file), cluster: file.cluster, tls: file.tls, isLocal: found.isLocal };
 }
 
 /** Those that it names, who may all have left, and those of the members in its data directory. */

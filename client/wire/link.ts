@@ -51,7 +51,7 @@ export interface LinkHandlers {
 
 /** Refusals that the same attempt will meet again until somebody changes a configuration or a version. */
 const lasting: ReadonlySet<ErrorCode | null> = new Set<ErrorCode>([
-  'wrong-cluster', 'wrong-node', 'wrong-version', 'bad-message', 'login-failed',
+  'wrong-cluster', 'wrong-node', 'wrong-version', 'bad-message', 'login-failed', 'tls-failed',
 ]);
 
 export class Link {

@@ -13,7 +13,8 @@ import { AsyncResource } from 'node:async_hooks';
 import { randomFillSync, scrypt } from 'node:crypto';
 import type { Connection, Environment, Timer } from './environment.ts';
 import { clock, runLater, startTimer } from './real-clock.ts';
-import { WebSocketConnection } from './websocket-connection.ts';
+import type { TlsDialing } from './tls/dial.ts';
+import { WebSocketConnection, type DialOptions } from './websocket-connection.ts';
 
 /** setTimeout takes a signed 32-bit number and fires at once beyond it; one millisecond is added below. */
 export const timerDelayMsMax = 2 ** 31 - 2;
@@ -23,7 +24,7 @@ const randomPoolWords = 1_024;
 
 const outside = new AsyncResource('DTP_ENVIRONMENT');
 
-export function realEnvironment(): Environment {
+export function realEnvironment(tls?: TlsDialing): Environment {
   const pool = new Uint32Array(randomPoolWords);
   let taken = randomPoolWords;
   const common = {
@@ -42,7 +43,7 @@ export function realEnvironment(): Environment {
   const doors = (isIdle: boolean): Environment => ({
     ...common,
     after: (delayMs, action) => after(delayMs, action, isIdle),
-    dial: (url) => dial(url, isIdle),
+    dial: (url) => dial(url, { isIdle, tls }),
   });
   return { ...doors(false), background: doors(true) };
 }
@@ -56,9 +57,9 @@ function after(delayMs: number, action: () => void, isIdle: boolean): Timer {
   return { cancel: outside.runInAsyncScope(startTimer, undefined, action, Math.ceil(Math.max(0, delayMs)) + 1, isIdle) };
 }
 
-function dial(url: string, isIdle: boolean): Connection {
+function dial(url: string, options: DialOptions): Connection {
   try {
-    return outside.runInAsyncScope(() => WebSocketConnection.dial(url, { isIdle }));
+    return outside.runInAsyncScope(() => WebSocketConnection.dial(url, options));
   } catch (error) {
     return stillborn(error instanceof Error ? error.message : String(error));
   }

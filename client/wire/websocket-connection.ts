@@ -10,10 +10,15 @@
  * nobody has to handle messages of a connection that it gave up.
  */
 import type { ClientRequest } from 'node:http';
-import { WebSocket } from 'ws';
+import type { Socket } from 'node:net';
+import { WebSocket, type ClientOptions } from 'ws';
+import type { Channel, PeerCertificate } from './channel.ts';
 import type { Connection } from './environment.ts';
+import type { ErrorCode } from './errors.ts';
 import { limits } from './limits.ts';
 import { runLater, startTimer } from './real-clock.ts';
+import { dialTls, tlsFaultOf, type TlsDialing } from './tls/dial.ts';
+import { channelOf } from './tls/peer.ts';
 
 /** How long a peer may take to answer a dial or a close before the connection is cut. */
 export const handshakeTimeoutMs = 5_000;
@@ -28,15 +33,26 @@ const closeReasonBytesMax = 123;
 
 type State = 'connecting' | 'open' | 'closing' | 'closed';
 
+export interface DialOptions {
+  readonly timeoutMs?: number;
+  /** The connection keeps no process from ending. */
+  readonly isIdle?: boolean;
+  /** With it every address is dialled by TLS. Without, those of `wss://` are, as a proxy that the system's authorities vouch for. */
+  readonly tls?: TlsDialing | undefined;
+}
+
 export class WebSocketConnection implements Connection {
   onOpen: () => void = nothing;
   onFrame: (frame: Uint8Array) => void = nothing;
-  onClose: (reason: string) => void = nothing;
+  onClose: Connection['onClose'] = nothing;
+  channel: Channel | undefined;
+  admit = nothing;
 
   readonly #socket: WebSocket;
   #state: State = 'connecting';
   /** Why it ends; the first cause counts. */
   #reason: string | null = null;
+  #code: ErrorCode | undefined;
   /** Frames sent before the connection was open. */
   #early: Uint8Array[] = [];
   #earlyBytes = 0;
@@ -46,23 +62,38 @@ export class WebSocketConnection implements Connection {
     this.#socket = socket;
     socket.on('message', (data, isBinary) => this.#received(data, isBinary));
     socket.on('error', (error) => {
-      this.#reason ??= describe(error);
+      const fault = this.#state === 'connecting' ? tlsFaultOf(error) : null;
+      if (fault !== null) this.#code = 'tls-failed';
+      this.#reason ??= fault ?? describe(error);
     });
     socket.on('close', (code, text) => this.#closed(code, text));
   }
 
-  /** Throws a SyntaxError if it is no WebSocket address. `isIdle`: the connection keeps no process from ending. */
-  static dial(url: string, { timeoutMs = handshakeTimeoutMs, isIdle = false } = {}): WebSocketConnection {
+  /** Throws a SyntaxError if it is no WebSocket address. */
+  static dial(url: string, { timeoutMs = handshakeTimeoutMs, isIdle = false, tls }: DialOptions = {}): WebSocketConnection {
+    let certificate: PeerCertificate | null = null;
+    let endHandshake = nothing;
+    // Node's HTTP client takes a socket by callback too, which the types of ws don't know.
+    const createConnection = tls && ((to: { host: string; port: number }, done: (error: Error | null, socket?: Socket) => void) => {
+      const opened = (socket: Socket, shown: PeerCertificate | null): void => {
+        certificate = shown;
+        done(null, socket);
+      };
+      endHandshake = dialTls(tls, to, isIdle, { opened, failed: done });
+    }) as unknown as ClientOptions['createConnection'];
     const options = { ...socketOptions, generateMask: zeroMask, ...(isIdle && { finishRequest: sendFromIdleSocket }) };
-    const connection = new WebSocketConnection(new WebSocket(url, options));
-    connection.#socket.on('open', () => connection.#opened());
+    const connection = new WebSocketConnection(new WebSocket(url, { ...options, ...(createConnection && { createConnection }) }));
+    connection.#socket.on('upgrade', ({ socket }) => (connection.channel = channelOf(socket, certificate)));
+    connection.#socket.on('open', () => connection.#opened()).on('close', () => endHandshake());
     connection.#stopDialTimer = startTimer(() => connection.abort(`no answer from ${url} within ${timeoutMs} ms`), timeoutMs, isIdle);
     return connection;
   }
 
   /** Takes over a socket that a server accepted and that is open already. */
-  static accepted(socket: WebSocket): WebSocketConnection {
+  static accepted(socket: WebSocket, channel: Channel, admit = nothing): WebSocketConnection {
     const connection = new WebSocketConnection(socket);
+    connection.channel = channel;
+    connection.admit = admit;
     runLater(() => connection.#opened());
     return connection;
   }
@@ -124,7 +155,8 @@ export class WebSocketConnection implements Connection {
     this.#stopDialTimer();
     this.#state = 'closed';
     this.#dropEarly();
-    this.onClose(this.#reason ?? (text.length > 0 ? `closed by the peer: ${text.toString()}` : `closed by the peer (code ${code})`));
+    const reason = this.#reason ?? (text.length > 0 ? `closed by the peer: ${text.toString()}` : `closed by the peer (code ${code})`);
+    this.onClose(reason, this.#code);
   }
 
   #dropEarly(): void {

@@ -21,9 +21,11 @@ import type { PlacementAgreement } from '../membership/placement-agreement.ts';
 import type { Topology } from '../membership/topology.ts';
 import { changeStatusOf, type ChangeStatusSources } from '../moves/change-status.ts';
 import type { ClusterLine } from '../reserved/cluster-line.ts';
+import type { Runtime } from '../runtime/runtime.ts';
 import type { Store } from '../store/store.ts';
 
 export interface StatusOptions extends ChangeStatusSources {
+  readonly runtime: Pick<Runtime, 'portStatus'>;
   readonly topology: Topology;
   readonly store: Store;
   readonly ledger: Ledger;
@@ -60,6 +62,7 @@ export class Status {
   get report(): Record<string, unknown> {
     const { topology, store, clients, levels, line, peers, exchange, collection, scrub, nowMs, startedAtMs } = this.#options;
     const { dataBytes } = store;
+    const port = this.#options.runtime.portStatus?.();
     return {
       id: topology.self,
       incarnation: store.incarnation,
@@ -80,6 +83,7 @@ export class Status {
       /** Partitions for which this node does not speak before it has heard from the others what it may have forgotten; null for none. */
       doubtful: store.syncState.status,
       clients: clients.size,
+      ...(port !== undefined && { port }),
       peers: peers.status,
       ...peers.counters,
       messages: peers.sent,

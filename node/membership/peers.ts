@@ -54,6 +54,7 @@ export class Peers implements Outbox, LevelListener {
   readonly frames = { received: 0, messagesSpared: 0 };
   #listener: PeerListener | null = null;
 
+  readonly #toldFaults = new Map<string, string>();
   /** Those that are about to stop. */
   readonly #leaving = new Set<string>();
   /** Of these, who waits for this node's farewell. */
@@ -77,7 +78,10 @@ export class Peers implements Outbox, LevelListener {
       received: (node, session, message) => loopback.during(() => options.received(node, session, message)),
       closed: (session, end) => loopback.during(() => this.closed(session, end)),
       failed: (node, end) => {
-        runtime.log.debug({ peer: node, code: end.code, why: end.message }, 'peer unreachable');
+        // What is wrong with certificates does not pass by itself.
+        const isNews = (end.code === 'tls-failed' || end.code === 'wrong-node') && this.#toldFaults.get(node) !== end.message;
+        if (isNews) this.#toldFaults.set(node, end.message);
+        runtime.log[isNews ? 'warn' : 'debug']({ peer: node, code: end.code, why: end.message }, 'peer unreachable');
         this.ended(node, end);
       },
     });
@@ -221,6 +225,7 @@ export class Peers implements Outbox, LevelListener {
       this.#lost(nodeId, { code: null, message: 'replaced by a newer session' });
     }
     this.#sessions.set(nodeId, session);
+    this.#toldFaults.delete(nodeId);
     this.contacts.met(nodeId);
     this.#options.runtime.log.info({ peer: nodeId, incarnation }, 'peer up');
     // Before anything else, which may need it.

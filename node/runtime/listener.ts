@@ -8,11 +8,15 @@
  * Who has not said what he wants is given little: some seconds and some kilobytes. Each plain request has a connection of its own, so none
  * is left open when it is answered.
  */
-import { createServer, ServerResponse, type IncomingMessage } from 'node:http';
+import { createServer, ServerResponse, type IncomingMessage, type Server } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
 import { WebSocketServer } from 'ws';
 import { socketOptions, WebSocketConnection } from '../../client/wire/websocket-connection.ts';
 import type { Connection } from '../../client/wire/environment.ts';
+import { encodeFrame } from '../../client/wire/codec.ts';
+import { Tag } from '../../client/wire/messages.ts';
+import { channelOf } from '../../client/wire/tls/peer.ts';
+import { GuardedPort, type Guard, type Visit } from './guarded-port.ts';
 import { isLoopback, parseListenAddress, type ListenAddress } from './listen-address.ts';
 import type { Listener, Log, PortOptions, WebAnswer } from './runtime.ts';
 
@@ -23,15 +27,19 @@ const websocketsOnly: PortOptions = {
   answer: () => ({ status: 404, text: 'there is nothing here' }),
 };
 
-const warning = 'other machines may reach this port, and there is no authentication: who reaches it can read and change all data';
+const warnings = {
+  open: 'other machines may reach this port, and there is no authentication: who reaches it can read and change all data',
+  noTls: 'other machines may reach this port, and there is no TLS: none of them can log in',
+};
 
-/** `at` is a text only where nobody has looked at it before. */
+/** `at` is a text only where nobody has looked at it before. `guard`: of a node with TLS or logins. */
 export function listen(
   at: ListenAddress | string,
   log: Log,
   onConnection: (connection: Connection) => void,
   done: (error?: Error) => void,
   port: PortOptions = websocketsOnly,
+  guard?: Guard,
 ): Listener {
   let address: ListenAddress;
   try {
@@ -40,14 +48,21 @@ export function listen(
     setImmediate(() => done(error instanceof Error ? error : new Error(String(error))));
     return { close() {} };
   }
-  const server = createServer(requestOptions, (request, response) => respond(request, response, port));
+  const visits = new WeakMap<Socket, Visit>();
+  const web = webServer(port, visits, onConnection);
+  const guarded = guard && new GuardedPort(guard, port.connectionsMax, log, (stream, visit) => {
+    visits.set(stream, visit);
+    web.emit('connection', stream);
+  });
+  const server = guarded?.server ?? web;
   if (port.connectionsMax < Number.POSITIVE_INFINITY) server.maxConnections = port.connectionsMax;
-  const sockets = new WebSocketServer({ ...socketOptions, noServer: true, clientTracking: false, verifyClient: isNoBrowser });
   let state: 'opening' | 'open' | 'failed' = 'opening';
+  let isExposed = false;
   server.on('listening', () => {
     state = 'open';
     const { address: host } = server.address() as AddressInfo;
-    if (!isLoopback(host)) log.warn({ address: host, port: address.port }, warning);
+    isExposed = !isLoopback(host);
+    if (isExposed && !guard?.credentials) log.warn({ address: host, port: address.port }, warnings[guard ? 'noTls' : 'open']);
     done();
   });
   server.on('error', (error) => {
@@ -56,18 +71,35 @@ export function listen(
       done(new Error(`cannot listen on ${address.text}: ${explain(error)}`, { cause: error }));
     } else log.error({ address: address.text, error: error.message }, 'listener failed');
   });
-  server.on('upgrade', (request: IncomingMessage, socket: Socket, head: Buffer) => {
-    if (request.headers.upgrade?.toLowerCase() !== 'websocket') return respondAt(socket, request, port);
-    sockets.handleUpgrade(request, socket, head, (accepted) => onConnection(WebSocketConnection.accepted(accepted)));
-  });
   server.listen({ host: address.host, port: address.port });
   return {
+    status: () => ({ isExposed, tls: null, strangers: null, ...guarded?.status }),
     close() {
-      server.close();
+      if (guarded !== undefined) return guarded.close();
+      web.close();
       // Those that have not become websockets.
-      server.closeAllConnections();
+      web.closeAllConnections();
     },
   };
+}
+
+function webServer(port: PortOptions, visits: WeakMap<Socket, Visit>, onConnection: (connection: Connection) => void): Server {
+  const portFor = (socket: Socket): PortOptions => {
+    const text = visits.get(socket)?.certificate;
+    return typeof text === 'string' ? { ...port, answer: () => ({ status: 403, text }) } : port;
+  };
+  const server = createServer(requestOptions, (request, response) => respond(request, response, portFor(request.socket)));
+  const sockets = new WebSocketServer({ ...socketOptions, noServer: true, clientTracking: false, verifyClient: isNoBrowser });
+  return server.on('upgrade', (request: IncomingMessage, socket: Socket, head: Buffer) => {
+    if (request.headers.upgrade?.toLowerCase() !== 'websocket') return respondAt(socket, request, portFor(socket));
+    const { certificate = null, admit } = visits.get(socket) ?? {};
+    sockets.handleUpgrade(request, socket, head, (opened) => {
+      if (typeof certificate !== 'string') return onConnection(WebSocketConnection.accepted(opened, channelOf(socket, certificate), admit));
+      // An alert of TLS would not say what is wrong with it. The node never hears of this connection.
+      opened.on('error', () => {}).send(encodeFrame([[Tag.refuse, 'tls-failed', certificate, 0]]));
+      opened.close();
+    });
+  });
 }
 
 const commonHeaders = {

@@ -1,8 +1,10 @@
 /** The real runtime of a node: the system's clock and timers, WebSockets, a data directory, and a log. */
+import type { Environment } from '../../client/wire/environment.ts';
 import { realEnvironment } from '../../client/wire/real-environment.ts';
 import { busyShareMeter } from './busy-share.ts';
 import { endProcess } from './ending.ts';
 import { nodeExitCodes } from './exit-codes.ts';
+import type { Guard } from './guarded-port.ts';
 import { listen } from './listener.ts';
 import type { ListenAddress } from './listen-address.ts';
 import type { NodeLog } from './log.ts';
@@ -16,22 +18,30 @@ export interface RealRuntimeOptions {
   log: NodeLog;
   /** Where to listen if not at the address that others dial, as in a container or behind a forwarded port. */
   listenAt?: ListenAddress | undefined;
+  guard?: Guard | undefined;
+}
+
+/** In which a node dials with its certificate, if it has one. */
+export function environmentOf(guard: Guard | undefined): Environment {
+  const { credentials, allowPlain = false } = guard ?? {};
+  return realEnvironment(credentials ? { context: () => credentials.context, allowPlain } : undefined);
 }
 
 /** Throws what the file system throws if the directory can't be had. */
-export function realRuntime({ directory, log, listenAt }: RealRuntimeOptions): Runtime {
+export function realRuntime({ directory, log, listenAt, guard }: RealRuntimeOptions): Runtime {
   const listeners = new Set<Listener>();
   return {
-    ...realEnvironment(),
+    ...environmentOf(guard),
     disk: new RealDisk(directory),
     log,
     connectionsMax: connectionsMax(),
     busyShare: busyShareMeter(),
     listen(url, onConnection, done, port) {
-      const listener = listen(listenAt ?? url, log, onConnection, done, port);
+      const listener = listen(listenAt ?? url, log, onConnection, done, port, guard);
       listeners.add(listener);
       return listener;
     },
+    portStatus: () => [...listeners].at(-1)?.status?.(),
     fatal(reason, details = {}) {
       const isDamage = String(details['code']).startsWith('corrupt-');
       log.fatal({ ...details, ...(isDamage && { directory }) }, reason);

@@ -6,6 +6,7 @@
  * clock, a timer, the process, a socket or a file; `test/tidy.test.ts` sees to it.
  */
 import type { Connection, Environment } from '../../client/wire/environment.ts';
+import type { PortStatus } from '../../client/wire/port-status.ts';
 
 export interface Runtime extends Environment {
   readonly disk: Disk;
@@ -19,6 +20,9 @@ export interface Runtime extends Environment {
 
   /** Accepts connections at this ws:// address. `done` gets an error if the address can't be had. */
   listen(url: string, onConnection: (connection: Connection) => void, done: (error?: Error) => void, port?: PortOptions): Listener;
+
+  /** Of the port at which it listens, if that is a real one. */
+  portStatus?(): PortStatus | undefined;
 
   /** Stops the node at once: an invariant is broken or the disk can't be trusted, and a wrong vote would be worse. */
   fatal(reason: string, details?: Record<string, unknown>): never;
@@ -47,6 +51,7 @@ export interface WebAnswer {
 }
 
 export interface Listener {
+  status?(): PortStatus;
   /** Accepts no more. Connections already accepted live on until their owner closes them. */
   close(): void;
 }

@@ -33,7 +33,7 @@ export function missingIn(files: Files): string[] {
 /** The other packages that its programs load. */
 export function packagesOf(files: Files): string[] {
   const loaded = [...files].filter(([file]) => /^dist\/.*\.c?js$/.test(file)).flatMap(([, text]) => {
-    return [...text.matchAll(/^(?:import .*?from |.*\brequire\()["']([^."'][^"']*)["']/gm)].map(([, name = '']) => name);
+    return [...text.matchAll(/^(?:import (?:.*?from )?|.*\brequire\()["']([^."'][^"']*)["']/gm)].map(([, name = '']) => name);
   });
   return [...new Set(loaded.filter((name) => !name.startsWith('node:')))].sort();
 }

@@ -1,0 +1,88 @@
+/** The TLS settings of a client: those that it gives, else those of the environment, else those of the cluster's configuration. */
+import path from 'node:path';
+import { DtpError } from '../wire/errors.ts';
+import { clock } from '../wire/real-clock.ts';
+import { Credentials } from '../wire/tls/credentials.ts';
+import type { TlsDialing } from '../wire/tls/dial.ts';
+import { isPath } from '../wire/tls/pem.ts';
+
+/** Certificates and keys are paths of PEM files, or their content. Files are read again for new connections. */
+export interface TlsOptions {
+  /** The only authorities that are believed. By default DTP_TLS_AUTHORITY, the configuration's, or `authority.pem` beside `certificate`. */
+  authority?: string | Uint8Array | undefined;
+  /** A user's, which logs that user in. By default DTP_TLS_CERTIFICATE. */
+  certificate?: string | Uint8Array | undefined;
+  /** Of the certificate. By default in its file, or beside it and ending in `.key`. DTP_TLS_KEY goes with DTP_TLS_CERTIFICATE. */
+  key?: string | Uint8Array | undefined;
+  /** By default `TLSv1.3`. */
+  minVersion?: 'TLSv1.2' | 'TLSv1.3' | undefined;
+  /** For the time of a changeover: a node that speaks no TLS is dialled without. Who meddles with the network can bring that about. */
+  allowPlain?: boolean | undefined;
+}
+
+/** Links to nodes that are down dial many times a second. */
+const rereadAfterMs = 1_000;
+
+const isSource = (value: unknown): boolean => (typeof value === 'string' && value !== '') || ArrayBuffer.isView(value);
+const pemRule = ['the path of a PEM file, or its content', isSource] as const;
+const rules: Readonly<Record<keyof TlsOptions, readonly [expected: string, holds: (value: unknown) => boolean]>> = {
+  authority: pemRule, certificate: pemRule, key: pemRule,
+  minVersion: ['"TLSv1.2" or "TLSv1.3"', (value) => value === 'TLSv1.2' || value === 'TLSv1.3'],
+  allowPlain: ['true or false', (value) => typeof value === 'boolean'],
+};
+
+/** Without the value, which may be a key. */
+const invalid = (argument: string, words: string): DtpError => new DtpError('invalid-argument', `${argument}: ${words}.`, { argument });
+
+function check(given: unknown): void {
+  if (typeof given !== 'object' || given === null) throw invalid('tls', 'an object expected, as { authority: "certs/authority.pem" }');
+  for (const [name, value] of Object.entries(given)) {
+    if (!Object.hasOwn(rules, name)) throw invalid('tls', `there is no option ${name}; there are ${Object.keys(rules).join(', ')}`);
+    const [expected, holds] = rules[name as keyof TlsOptions];
+    if (value !== undefined && !holds(value)) throw invalid(`tls.${name}`, `${expected} expected`);
+  }
+}
+
+const variable = (name: string): string | undefined => process.env[`DTP_TLS_${name}`] || undefined;
+
+/** Undefined if nothing asks for TLS. @throws DtpError `invalid-argument`. */
+export function completeTls(given: TlsOptions | undefined, configured?: TlsOptions): TlsOptions | undefined {
+  if (given !== undefined) check(given);
+  const certificate = given?.certificate ?? variable('CERTIFICATE');
+  const key = given?.key ?? (given?.certificate === undefined ? variable('KEY') : undefined);
+  const beside = certificate !== undefined && isPath(certificate) ? path.join(path.dirname(certificate), 'authority.pem') : undefined;
+  const authority = given?.authority ?? variable('AUTHORITY') ?? configured?.authority ?? beside;
+  if ((given ?? authority ?? certificate ?? key) === undefined) return undefined;
+  const { allowPlain = configured?.allowPlain, minVersion = configured?.minVersion } = given ?? {};
+  return { authority, certificate, key, allowPlain, minVersion };
+}
+
+/** @throws DtpError `invalid-argument` or `tls-failed`. */
+export function dialingBy({ authority, certificate, key, minVersion, allowPlain = false }: TlsOptions): TlsDialing {
+  if (key !== undefined && certificate === undefined) throw invalid('tls.certificate', 'it is missing, and a key is given');
+  if (authority === undefined) throw invalid('tls.authority', 'it is missing; name the authority.pem of the cluster');
+  const credentials = new Credentials({ authority, certificate, key, minVersion });
+  let readAtMs = clock.monotonicMs();
+  let warned: string | null = null;
+  const warn = (words: string | null): void => {
+    if (words !== null && words !== warned) process.emitWarning(words, 'DtpWarning');
+    warned = words;
+  };
+  const reread = (): void => {
+    readAtMs = clock.monotonicMs();
+    try {
+      credentials.reload();
+      warn(credentials.warningAt(clock.wallMs()));
+    } catch (error) {
+      warn(`the former certificates stay in use: ${(error as Error).message}`);
+    }
+  };
+  warn(credentials.warningAt(clock.wallMs()));
+  return {
+    allowPlain,
+    context() {
+      if (clock.monotonicMs() - readAtMs >= rereadAfterMs) reread();
+      return credentials.context;
+    },
+  };
+}
