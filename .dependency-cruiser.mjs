@@ -26,7 +26,7 @@ room('client/index', '^client/index[.]ts$', 'client/wire', 'client', 'client/adm
 room('claims', '^node/runtime/(directory-lock|probe-address|listen-address|exit-codes)[.]ts$');
 room('invariant', '^node/invariant[.]ts$', 'client/wire');
 const ground = ['client/wire', 'invariant'];
-room('runtime', '^node/runtime/(?!(directory-lock|probe-address|listen-address|exit-codes)[.]ts$)', ...ground, 'claims');
+room('runtime', '^node/runtime/(?!(directory-lock|probe-address|listen-address|exit-codes)[.]ts$)', ...ground, 'claims', 'client/config');
 room('store/ground', '^node/store/(records|store-error|disk-health)[.]ts$', ...ground, 'runtime');
 room('store/journal', '^node/store/journal/', ...ground, 'runtime', 'store/ground');
 room('store', '^node/store/(?!(records|store-error|disk-health)[.]ts$|journal/)', ...ground, 'runtime', 'store/ground', 'store/journal');
@@ -56,8 +56,11 @@ room('reserved', '^node/reserved/', ...coordinator);
 room('ranges', '^node/ranges/', ...replica, 'recovery', 'reads', 'anti-entropy');
 room('expiry', '^node/expiry/', ...coordinator, 'reserved');
 room('moves', '^node/moves/', ...coordinator, 'reserved', 'rejoin', 'anti-entropy');
-room('status', '^node/admin/status[.]ts$', ...coordinator, 'anti-entropy', 'clients', 'reserved', 'moves');
-const all = [...coordinator, 'ranges', 'expiry', 'reserved', 'moves', 'admin', 'status', 'anti-entropy', 'rejoin', 'http', 'clients'];
+room('access', '^node/access/', ...coordinator, 'clients', 'reserved', 'moves');
+room('status', '^node/admin/status[.]ts$', ...coordinator, 'anti-entropy', 'access', 'clients', 'reserved', 'moves');
+const all = [
+  ...coordinator, 'ranges', 'expiry', 'reserved', 'moves', 'admin', 'status', 'anti-entropy', 'rejoin', 'http', 'access', 'clients',
+];
 room('node', '^node/(?!(config|invariant|main|start-faults|restore-command)[.]ts$)[^/]+$', ...all);
 room('start', '^node/start/', ...ground, 'config', 'client/config');
 room('main', '^node/(main|start-faults|restore-command)[.]ts$', ...logic, 'start', 'node', 'admin', 'http', 'claims', 'client/config');

@@ -15,7 +15,8 @@ const nodeGlobals = [
 /** The doors to the world: all other sources of the product get time, chance, sockets, disks and processes handed in. */
 const doors = [
   'node/runtime/**', 'node/main.ts', 'client/wire/{real-clock,real-environment,websocket-connection}.ts',
-  'client/config/{cluster-file,find,growth-mark,tls-options,view-note}.ts', 'client/wire/tls/**', 'client/cli/**',
+  'client/config/{cluster-file,find,growth-mark,login-variables,rescue-note,tls-options,view-note}.ts',
+  'client/wire/tls/**', 'client/cli/**',
 ];
 const handedIn = 'it must come through the runtime or environment, or a failure does not replay from its seed';
 

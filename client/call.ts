@@ -66,10 +66,11 @@ export abstract class Call<R> implements Abortable {
     return this.#settled;
   }
 
-  /** Throws what is wrong from the start: closed, or cancelled. */
+  /** Throws what is wrong from the start: closed, cancelled, or locked out. */
   begin(): Promise<R> {
     if (this.router.closed) throw this.#errorFor('closed', undefined);
     if (this.#signal?.aborted === true) throw this.#errorFor('cancelled', this.#signal.reason);
+    if (this.router.lockout !== null) throw this.#lockedOut();
     if (this.#signal !== undefined) follow(this.#signal, this);
     this.router.enter(this);
     this.start();
@@ -118,11 +119,16 @@ export abstract class Call<R> implements Abortable {
       return new DtpError(why, `${this.subject}Nothing was written: ${event}.${this.remark}`, details, options);
     }
     if (obstacle === 'unreachable') {
+      if (this.router.lockout !== null) return this.#lockedOut();
       const told = `No replica could be reached until ${event}: ${this.router.describeNodes()}.`;
       return new DtpError(obstacle, this.subject + told, details, options);
     }
     const { code, message } = errorOf(obstacle);
     return new DtpError(code, `${this.subject}${message} (So it was until ${event}.)`, details, options);
+  }
+
+  #lockedOut(): DtpError {
+    return new DtpError('login-failed', `${this.subject}No node lets this client in any more: ${this.router.lockout}.`, this.details());
   }
 
   #settle(): boolean {

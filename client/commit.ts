@@ -19,7 +19,7 @@ import type { Router } from './routing.ts';
 import { encodeBody, estimatedBytes } from './wire/codec.ts';
 import type { Timer } from './wire/environment.ts';
 import { DtpError } from './wire/errors.ts';
-import { fieldsOf } from './wire/fields.ts';
+import { addNames, fieldsOf } from './wire/fields.ts';
 import { AbortReason, Gathered, Tag, type Aborted, type Failed, type Message } from './wire/messages.ts';
 import { formatTxnId, type TxnId, type Version } from './wire/transaction.ts';
 import type { Session } from './wire/session.ts';
@@ -65,6 +65,7 @@ export class Commit implements Exchange {
   /** What was sent, and in which view: by this it is resolved. */
   #txn: TxnId | null = null;
   #epoch = 0;
+  #ticket: Uint8Array | null = null;
   /** How many nodes were asked what became of it. */
   #resolvesSent = 0;
   /** Why it could not be sent, or was turned down, the last time. */
@@ -148,6 +149,7 @@ export class Commit implements Exchange {
     this.#stage = 'sent';
     this.#txn = { node: peer.id, incarnation: (peer.session as Session).peer.incarnation, number };
     this.#epoch = this.#router.epoch;
+    this.#ticket = peer.ticket;
     const lease = this.#reservation?.serves(this.#order) === true ? this.#reservation.lease : 0;
     this.#reservation = null;
     const remainingMs = this.#committer.deadlineAtMs - this.#router.nowMs();
@@ -212,9 +214,10 @@ export class Commit implements Exchange {
     this.#peer = peer;
     const deadlineMs = Math.max(1, Math.ceil(Math.min(resolveAttemptMs, this.#committer.deadlineAtMs - this.#router.nowMs())));
     const { partitions } = this.#order;
-    const compose = (request: number): Message => [
-      Tag.resolve, request, deadlineMs, txn.node, txn.incarnation, txn.number, this.#epoch, partitions,
-    ];
+    const compose = (request: number): Message => {
+      const question: Message = [Tag.resolve, request, deadlineMs, txn.node, txn.incarnation, txn.number, this.#epoch, partitions];
+      return this.#ticket === null ? question : addNames(question, { ticket: this.#ticket });
+    };
     this.#request = peer.ask(this, { kind: 'other', size: 1, compose });
     // A node may take too long, for want of a majority on its side perhaps.
     this.#timer = this.#router.later(deadlineMs + answerMarginMs, () => {

@@ -11,7 +11,7 @@ import type { Settings } from './options.ts';
 import { Peer } from './peer.ts';
 import type { Environment } from './wire/environment.ts';
 import { fieldsOf } from './wire/fields.ts';
-import { Link, linkDefaults } from './wire/link.ts';
+import { Link, linkDefaults, type LinkOptions } from './wire/link.ts';
 import { Tag, type Gather, type Hello, type Lead, type Refuse, type Welcome } from './wire/messages.ts';
 import { Placement } from './wire/placement.ts';
 import { releaseOf } from './wire/release.ts';
@@ -35,6 +35,7 @@ export class Connections {
   readonly #settings: Settings;
   /** For sessions: an idle handle lets the process end. Calls keep it alive, by the timer that looks at their deadlines. */
   readonly #background: Environment;
+  readonly #linkOptions: LinkOptions;
   readonly #timers: CallTimers;
   readonly #handlers: ConnectionHandlers;
   /** While `opening`, who answers at a given address is taken for the member that is said to be there. */
@@ -51,6 +52,7 @@ export class Connections {
   constructor(settings: Settings, environment: Environment, timers: CallTimers, handlers: ConnectionHandlers) {
     this.#settings = settings;
     this.#background = environment.background ?? environment;
+    this.#linkOptions = { ...linkDefaults, login: settings.login };
     this.#timers = timers;
     this.#handlers = handlers;
     this.#cluster = settings.cluster;
@@ -80,6 +82,17 @@ export class Connections {
     return [...this.#lines].map(({ link, failure }) => ({ url: link.url, failure }));
   }
 
+  /** Why the login is refused, if it is by every node. */
+  get lockout(): string | null {
+    let why: string | null = null;
+    for (const { peer, failure } of this.#lines) {
+      if (peer === null) continue;
+      if (failure?.code !== 'login-failed') return null;
+      why = failure.message;
+    }
+    return why;
+  }
+
   /** Where this member was last said to be. */
   addressOf(id: string): string | undefined {
     return this.#addresses.of(id)[0];
@@ -102,7 +115,7 @@ export class Connections {
     const line = [...this.#lines].find((each) => each.peer === peer && each.link.session !== null);
     if (this.#refresh !== null || !peer?.session || line === undefined || this.closed) return;
     const hello = this.#hello(peer.id, peer.session.version);
-    this.#refresh = Session.dial(this.#background, line.link.url, hello, linkDefaults, {
+    this.#refresh = Session.dial(this.#background, line.link.url, hello, this.#linkOptions, {
       judge: (welcome) => this.#judge(welcome, peer.id),
       opened: (session) => {
         this.#learn(peer.id, fieldsOf(session.welcome).view);
@@ -134,7 +147,7 @@ export class Connections {
 
   #dial(url: string, peer: Peer | null): void {
     const hello = (line: Line) => (version: number) => this.#hello(line.peer?.id ?? null, version);
-    this.#lines.add(new Line(peer, (line) => new Link(this.#background, url, hello(line), linkDefaults, {
+    this.#lines.add(new Line(peer, (line) => new Link(this.#background, url, hello(line), this.#linkOptions, {
       judge: (welcome) => this.#judge(welcome, line.peer?.id ?? null),
       up: (_link, session) => this.#up(line, session),
       received: (session, message) => {

@@ -13,6 +13,7 @@ import type { Selector, TypedSelector } from './ranges/selector.ts';
 import { openSnapshot, type Snapshot, type SnapshotOptions } from './ranges/snapshot.ts';
 import { Watch, type WatchOptions } from './ranges/watch.ts';
 import { Router, type ClientStats } from './routing.ts';
+import { Access } from './admin/access.ts';
 import { planFor, type ChangePlan } from './admin/change-plan.ts';
 import { waitForChange, type WaitForChangeOptions } from './admin/change-wait.ts';
 import { newestView, propose } from './admin/members.ts';
@@ -47,7 +48,8 @@ import { sameInAllCopies } from './wire/same-class.ts';
  * database is open.
  *
  * @throws (rejects with) DtpError: `invalid-argument` or `unknown-protocol` for bad options; `unreachable` if no node answers within
- * `connectTimeoutMs`; `wrong-cluster` or `wrong-version` if all that answer are of another cluster or speak another version.
+ * `connectTimeoutMs`; `wrong-cluster` or `wrong-version` if all that answer are of another cluster or speak another version;
+ * `login-failed` if they want a login, or another one.
  *
  * @example
  * const db = await connect({ nodes: ['ws://127.0.0.1:7101'] });
@@ -315,6 +317,11 @@ export class Database {
   /** Resolves to the view when no change of members is under way any more, however long that takes. It may have been taken back. */
   waitForChange(options: WaitForChangeOptions = {}): Promise<FullView> {
     return waitForChange(this.#router, options, Math.max(this.#proposedAt, this.#router.epoch));
+  }
+
+  /** Users and roles. */
+  get access(): Access {
+    return new Access(this.#router);
   }
 
   /** Counts of all writes and transactions through this handle so far. */

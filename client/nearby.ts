@@ -1,5 +1,6 @@
-/** The options of `connect` for programs that name no nodes, or no certificates. */
+/** The options of `connect` for programs that name no nodes, no login, or no certificates. */
 import { ClusterFileError } from './config/fault.ts';
+import { loginByVariables } from './config/login-variables.ts';
 import { completeTls, dialingBy } from './config/tls-options.ts';
 import { checkConnectOptions, type ConnectOptions, type ConnectOptionsInEnvironment } from './options.ts';
 import type { Environment } from './wire/environment.ts';
@@ -7,9 +8,10 @@ import { DtpError } from './wire/errors.ts';
 import { realEnvironment } from './wire/real-environment.ts';
 
 /** With the nodes of the cluster of this folder, if none are named. Files are looked at only then, and never for a simulated world. */
-export async function withNodes(options: ConnectOptions): Promise<ConnectOptions> {
-  checkConnectOptions(options);
-  if ('environment' in options) return options;
+export async function withNodes(given: ConnectOptions): Promise<ConnectOptions> {
+  checkConnectOptions(given);
+  if ('environment' in given) return given;
+  const options = { ...given, ...loginByVariables(given) };
   if (options.nodes !== undefined) return { ...options, tls: completeTls(options.tls) };
   const { findCluster } = await import('./config/find.ts');
   try {

@@ -1,9 +1,11 @@
 /** What callers may ask for, its defaults with their reasons, and its limits. */
 import type { TlsOptions } from './config/tls-options.ts';
+import { loginOf, wrongSecret, type LoginOptions } from './credentials.ts';
 import { inspect } from './inspect.ts';
 import type { Environment } from './wire/environment.ts';
 import { DtpError } from './wire/errors.ts';
 import { limits } from './wire/limits.ts';
+import type { Login } from './wire/login.ts';
 import { protocolNumber, type CommitProtocolName } from './wire/protocols.ts';
 import { withScheme } from './wire/scheme.ts';
 
@@ -30,7 +32,7 @@ export interface TransactionOptions extends WriteOptions {
   maxAttempts?: number | undefined;
 }
 
-export interface ConnectOptions {
+export interface ConnectOptions extends LoginOptions {
   /**
    * Addresses of one or more nodes, as `ws://host:port`. One is enough: the others are learned from the cluster. Name several, so that
    * one may be down. By default those in the environment variable DTP_NODES; or else those of the cluster of this folder, whose
@@ -67,6 +69,7 @@ export interface Settings {
   /** Looks the addresses up anew, where they were found and not given. */
   readonly find?: () => Promise<readonly string[]>;
   readonly cluster: string | null;
+  readonly login?: Login | undefined;
   readonly connectTimeoutMs: number;
   readonly timeoutMs: number;
   readonly maxAttempts: number;
@@ -75,14 +78,14 @@ export interface Settings {
   readonly cacheBytes: number;
 }
 
-const connectOptionNames: Record<keyof ConnectOptionsInEnvironment, true> = { nodes: true, cluster: true, tls: true, connectTimeoutMs: true, timeoutMs: true, maxAttempts: true, protocol: true, cacheBytes: true, environment: true };
+const connectOptionNames: Record<keyof ConnectOptionsInEnvironment, true> = { nodes: true, cluster: true, tls: true, token: true, user: true, password: true, connectTimeoutMs: true, timeoutMs: true, maxAttempts: true, protocol: true, cacheBytes: true, environment: true };
 export const operationOptionNames: Record<keyof TransactionOptions, true> = { timeoutMs: true, signal: true, protocol: true, maxAttempts: true };
 
-/** An option that is mistyped would be one that is silently not heeded. */
+/** An option that is mistyped would be one that is silently not heeded. Its value is not told: it may be a secret. */
 export function refuseUnknown(options: unknown, known: object, what: string): void {
   if (typeof options !== 'object' || options === null || Array.isArray(options)) throw invalid(what, 'an object', options);
   const unknown = Object.keys(options).find((name) => !Object.hasOwn(known, name));
-  if (unknown !== undefined) throw new DtpError('invalid-argument', `${what}: there is no option ${unknown}; there are ${Object.keys(known).filter((name) => name !== 'environment').join(', ')}.`, { argument: unknown, value: (options as Record<string, unknown>)[unknown] });
+  if (unknown !== undefined) throw new DtpError('invalid-argument', `${what}: there is no option ${unknown}; there are ${Object.keys(known).filter((name) => name !== 'environment').join(', ')}.`, { argument: unknown });
 }
 
 /** @throws DtpError `invalid-argument` for an option that no operation has. */
@@ -99,6 +102,9 @@ export function checkConnectOptions(options: ConnectOptions): void {
 export function settingsOf(options: ConnectOptions): Settings {
   checkConnectOptions(options);
   const { nodes, cluster } = options;
+  if ([nodes].flat().some((url) => typeof url === 'string' && url.includes('@'))) {
+    throw wrongSecret('nodes', 'addresses get into errors and logs, so they take no login; give user and password as options');
+  }
   if (!Array.isArray(nodes) || nodes.length === 0) throw invalid('nodes', 'an array of at least one address, as ws://host:port', nodes);
   if (nodes.length > limits.membersMax) throw invalid('nodes', `at most ${limits.membersMax} addresses`, `${nodes.length} of them`);
   for (const url of nodes as unknown[]) {
@@ -112,6 +118,7 @@ export function settingsOf(options: ConnectOptions): Settings {
   return {
     nodes: [...new Set((nodes as string[]).map((url) => (options.tls === undefined ? url : withScheme(url, true))))],
     cluster: cluster ?? null,
+    login: loginOf(options),
     connectTimeoutMs: boundedInteger('connectTimeoutMs', options.connectTimeoutMs ?? 5_000, limits.deadlineMsMax),
     timeoutMs: timeoutMsOf(options.timeoutMs, 10_000),
     maxAttempts: maxAttemptsOf(options.maxAttempts, 100),

@@ -13,7 +13,7 @@ import type { Timer } from './wire/environment.ts';
 import { DtpError } from './wire/errors.ts';
 import { ExpectedBytes, Lane, type Load } from './wire/lane.ts';
 import { limits } from './wire/limits.ts';
-import { fieldsOf, type Fields } from './wire/fields.ts';
+import { fieldsOf, namesOf, type Fields } from './wire/fields.ts';
 import {
   Gathered, Tag, type Aborted, type Audited, type AuditedKeys, type Committed, type Explained, type Failed, type Grant,
 } from './wire/messages.ts';
@@ -129,6 +129,8 @@ export class Peer {
 
   #nextNumber = 0;
   #endOfNumbers = 0;
+  /** Of these numbers, for a client that has logged in: outcomes are told to who shows it. */
+  ticket: Uint8Array | null = null;
   /** Commits whose turn it is, but for a number. */
   #unnumbered = new Set<Request>();
 
@@ -235,7 +237,7 @@ export class Peer {
         this.#answered(message);
         break;
       case Tag.grant:
-        this.#granted(fieldsOf(message));
+        this.#granted(fieldsOf(message), namesOf(message)['ticket']);
         break;
       case Tag.gather:
         this.gathers = fieldsOf(message).gathered;
@@ -302,7 +304,8 @@ export class Peer {
     this.#lanes.reads.max = Math.min(limits.sessionRequestsMax, underWayBytesMax / this.#valueBytes.each);
   }
 
-  #granted({ first, count }: Fields<Grant>): void {
+  #granted({ first, count }: Fields<Grant>, ticket: unknown): void {
+    this.ticket = ticket instanceof Uint8Array ? Uint8Array.from(ticket) : null;
     this.#nextNumber = first;
     this.#endOfNumbers = first + count;
     for (const request of this.#unnumbered) {

@@ -33,6 +33,8 @@ export class Router {
   readonly affinity = new KeyAffinity();
   readonly cache: Cache;
   readonly stats = { attempts: 0, retries: 0, lost: 0, resolved: 0 } satisfies ClientStats;
+  /** Why every node refuses the login; null unless that is so. */
+  lockout: string | null = null;
   readonly #timers: CallTimers;
   readonly #connections: Connections;
 
@@ -53,7 +55,10 @@ export class Router {
     this.cache = new Cache(settings.cacheBytes, () => this.nowMs());
     this.#timers = new CallTimers(environment);
     this.#connections = new Connections(settings, environment, this.#timers, {
-      changed: () => opening.check(),
+      changed: () => {
+        this.lockout = this.#connections.lockout;
+        opening.check();
+      },
       // A cluster that was stopped may come back as it was at an earlier time. Versions that it will give out then may be in the cache
       // already, with values of the future that it has lost.
       disconnected: () => this.cache.clear(),

@@ -7,6 +7,7 @@ import { viewKey } from '../client/wire/full-view.ts';
 import { limits } from '../client/wire/limits.ts';
 import { Tag, type Message, type MessageOf } from '../client/wire/messages.ts';
 import type { SessionMessage } from '../client/wire/session.ts';
+import type { ClientTag } from './access/needs.ts';
 import type { Caller } from './clients/caller.ts';
 import { bodyOf, parseBody } from './commit/body.ts';
 import type { TraceRecorder } from './commit/trace-recorder.ts';
@@ -22,7 +23,8 @@ const marksIntervalMs = 100;
 const claimsIntervalMs = 1_000;
 
 type PeerHandlers = { readonly [K in Tag]?: (from: string, message: MessageOf<K>) => void };
-type ClientHandlers = { readonly [K in Tag]?: (client: Caller, message: MessageOf<K>) => void };
+/** Only for what the table of rights has. */
+type ClientHandlers = { readonly [K in Tag]?: K extends ClientTag ? (client: Caller, message: MessageOf<K>) => void : never };
 type Handler<From> = (from: From, message: Message) => void;
 
 const ofRejoin = ({ closedIncarnations, peerIdentities, resync, resyncAnswers, exchange, steward }: Parts): PeerHandlers => ({
@@ -116,7 +118,7 @@ const ofClients = ({ clientReads, clientRanges, commits, resolver }: Parts): Cli
 });
 
 const ofOperators = (
-  { core: { operatorDecision }, audits, auditRelay, recoveryPoints, status, levels, proposals }: Parts, trace: TraceRecorder,
+  { core: { operatorDecision }, audits, auditRelay, recoveryPoints, status, levels, proposals, recordKeeper }: Parts, trace: TraceRecorder,
   restart: () => void,
 ): ClientHandlers => ({
   [Tag.restart]: (client, [, request]) => {
@@ -126,6 +128,8 @@ const ofOperators = (
   [Tag.raiseLevel]: (client, [, request]) => levels.finish(() => client.send([Tag.statusIs, request, status.report])),
   [Tag.viewWanted]: (client, message) => proposals.onViewWanted(client, message),
   [Tag.propose]: (client, message) => proposals.onPropose(client, message),
+  [Tag.accessWanted]: (client, message) => recordKeeper.onWanted(client, message),
+  [Tag.setAccess]: (client, message) => recordKeeper.onSet(client, message),
   [Tag.settle]: (client, message) => operatorDecision.onSettle(client, message),
   [Tag.status]: (client, [, request]) => client.send([Tag.statusIs, request, status.report]),
   [Tag.explain]: (client, [, request, node, incarnation, number]) => (
@@ -250,6 +254,7 @@ export class Dispatch implements PeerListener {
     const { horizon, bars, scanAnswers, scans, listeners, watches, takeover, sweeper } = this.#parts;
     for (const part of [horizon, bars, scanAnswers, scans, listeners, watches, takeover, sweeper]) part.tick();
     peers.sayFarewells(commits);
+    for (const part of [this.#parts.door, this.#parts.attendance]) part.tick();
     const { store, tickIntervalMs } = this.#options;
     store.flush();
     this.#ticks++;

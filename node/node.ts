@@ -15,7 +15,8 @@ import { releaseOf } from '../client/wire/release.ts';
 import { refusal, Session, sessionDefaults, type SessionEnd, type SessionMessage } from '../client/wire/session.ts';
 import type { Timer } from '../client/wire/environment.ts';
 import type { Replicas, View } from '../client/wire/view.ts';
-import { Caller } from './clients/caller.ts';
+import type { Identity } from './access/users.ts';
+import type { Caller } from './clients/caller.ts';
 import { Clients } from './clients/clients.ts';
 import { chainOf } from './membership/chain.ts';
 import { viewToTell } from './membership/client-view.ts';
@@ -245,7 +246,7 @@ export class Node {
     this.#parts = assemble({
       runtime: this.#runtime, timing, healing, upgrade, ...(sizes !== undefined && { sizes }), defaultProtocol: protocolNumber(protocol),
       topology: this.#topology, clock: this.#clock, store: this.#store, ledger: this.#ledger, loopback: this.#loopback, trace: this.#trace,
-      clients: this.#clients, startedAtMs: this.#startedAtMs, history: this.#config.history,
+      clients: this.#clients, startedAtMs: this.#startedAtMs, history: this.#config.history, login: this.#config.login,
       views: this.#views, url: this.#url, configured: this.#config.view.members, writtenView: this.#writtenView,
       removed: (why) => this.#remove(why),
       received: (from, session, message) => this.#receive(from, session, message),
@@ -275,7 +276,7 @@ export class Node {
       this.#tick();
       this.#runtime.log.info({ url, epoch: this.#topology.epoch, ...this.#topology.partitionCounts }, 'ready');
       ready();
-    }, { connectionsMax: this.#clients.connectionsMax, answer: (request) => answer(request, objection) });
+    }, { connectionsMax: this.#clients.connectionsMax, answer: (request) => answer(request, objection, this.#config.login) });
   }
 
   get #part(): Parts {
@@ -285,18 +286,21 @@ export class Node {
   #accept(connection: Parameters<typeof Session.accept>[1]): void {
     const { heartbeatIntervalMs } = this.#config.timing;
     let toldView: unknown;
+    let identity: Identity | null = null;
     const mayRest = (): boolean => accepted.peer.nodeId !== null && this.#part.peers.contacts.isDistant(accepted.peer.nodeId);
     const options = { ...sessionDefaults, heartbeatIntervalMs, frames: this.#part.peers.frames, mayRest };
     const judge = (hello: Hello) => {
       toldView = namesInHello(hello).view;
-      if (this.#stopping) return refusal('not-ready', 'the node stops');
-      return this.#clients.objectionTo(hello) ?? this.#part.peers.judge(hello);
+      const welcome = () => (
+        this.#stopping ? refusal('not-ready', 'the node stops') : this.#clients.objectionTo(hello) ?? this.#part.peers.judge(hello));
+      return this.#part.logins.judge({ hello, channel: accepted.channel, welcome, identified: (proven) => void (identity = proven) });
     };
-    const accepted = Session.accept(this.#runtime, connection, judge, options, {
+    const accepted: Session = Session.accept(this.#runtime, connection, judge, options, {
       opened: (session) => this.#loopback.during(() => {
+        this.#part.attendance.opened(session, identity !== null);
         if (session.peer.role === 'node') return this.#part.peers.accepted(session, toldView);
         const after = (delayMs: number, action: () => void): Timer => this.#runtime.after(delayMs, () => this.#loopback.during(action));
-        const caller = new Caller({ session, handle: this.#answer, after });
+        const caller = this.#part.door.opened({ session, handle: this.#answer, after }, identity);
         this.#clients.opened(session, caller);
         this.#handover?.tell(session);
         this.#part.commits.clientOpened(caller);
@@ -309,14 +313,20 @@ export class Node {
 
   #closed(session: Session, end: SessionEnd): void {
     const { code, message: why } = end;
+    const { attendance, door, commits } = this.#part;
+    if (!session.wasOpen && this.#config.login !== 'none') return attendance.refused(session, end);
     // Of clients that were turned away for lack of room, the first was told of (clients.ts).
     if (code !== null && code !== 'unreachable' && !(code === 'overloaded' && !session.wasOpen)) {
       this.#runtime.log.warn({ peer: session.wasOpen ? session.peer.nodeId : null, code, why }, 'session refused');
     }
-    if (!session.wasOpen) return this.#parts?.peers.ended(null, end);
+    // Who has not said who he is can't tell this node that it was removed, or has lost its disk.
+    if (!session.wasOpen) return;
+    attendance.closed(session);
     if (session.peer.role === 'node') return this.#part.peers.closed(session, end);
     const caller = this.#clients.closed(session);
-    if (caller !== undefined) this.#part.commits.clientClosed(caller);
+    if (caller === undefined) return;
+    commits.clientClosed(caller);
+    door.closed(caller);
   }
 
   /** The door for what is inside a message's bytes; its shape was checked when it was decoded. `from` is null for a client. */
@@ -328,7 +338,8 @@ export class Node {
       this.#runtime.log.warn({ peer: from, why: fault }, 'message refused');
       session.refuse('bad-message', fault);
     } else if (from === null) {
-      this.#clients.callerOf(session)?.received(message);
+      const caller = this.#clients.callerOf(session);
+      if (caller !== undefined) this.#part.door.received(caller, message);
     } else {
       dispatch.ofPeer(from, message, session.peer.incarnation);
     }

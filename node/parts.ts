@@ -1,8 +1,10 @@
 /** The composition root: makes the parts of a node and connects them. */
 import { limits } from '../client/wire/limits.ts';
+import type { LoginMode } from '../client/wire/access-record.ts';
 import { releaseOf } from '../client/wire/release.ts';
 import type { Session, SessionMessage } from '../client/wire/session.ts';
 import type { Member, View } from '../client/wire/view.ts';
+import { accessOf, type AccessParts } from './access/parts.ts';
 import { Guest } from './moves/guest.ts';
 import { Leftovers } from './moves/leftovers.ts';
 import { Proposals } from './moves/proposals.ts';
@@ -78,6 +80,7 @@ export interface Surroundings {
   readonly trace: TraceRecorder;
   /** A message of a peer, its shape checked. */
   readonly received: (from: string, session: Session, message: SessionMessage) => void;
+  readonly login: LoginMode;
   readonly clients: Clients;
   readonly startedAtMs: number;
   /** A peer knows better who this node is: it has forgotten lives of its own. */
@@ -86,7 +89,7 @@ export interface Surroundings {
   readonly giveWay: PlacementAgreementOptions['giveWay'];
 }
 
-export interface Parts extends RangeParts {
+export interface Parts extends RangeParts, AccessParts {
   readonly levels: Levels;
   readonly placement: PlacementAgreement;
   readonly notices: Notices;
@@ -275,14 +278,16 @@ function rejoiningOf(
 }
 
 /** The cluster's own keys. */
-function reservedOf({ runtime }: Surroundings, common: Common, { levels, commits }: Pick<Parts, 'levels' | 'commits'>) {
+function reservedOf(
+  { runtime, login, clients, views }: Surroundings, common: Common, { levels, commits, reads }: Pick<Parts, 'levels' | 'commits' | 'reads'>,
+) {
   const { store } = common;
   const notices = new Notices({ ...common, rows: store.notices });
+  const ownCommits = new OwnCommits({ ...common, commits });
   const line = new ClusterLine({
-    ...common, levels, notices, ownIdentity: store.ownIdentity, ownCommits: new OwnCommits({ ...common, commits }),
-    randomUint32: () => runtime.randomUint32(),
+    ...common, levels, notices, ownIdentity: store.ownIdentity, ownCommits, randomUint32: () => runtime.randomUint32(),
   });
-  return { notices, line };
+  return { notices, line, ...accessOf({ ...common, runtime, login, clients, views, levels, commits, reads, notices, ownCommits }) };
 }
 
 /** Changes of members. */

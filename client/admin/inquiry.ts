@@ -1,7 +1,8 @@
-/** A question to every node. Those that don't answer in time are told with the reason, so it always succeeds. */
+/** A question to every node. Those that don't answer in time are told with the reason, so it succeeds for all who may ask it. */
 import { Call, type Obstacle } from '../call.ts';
 import type { OperationOptions } from '../options.ts';
 import type { Answer, Exchange, Peer, Request } from '../peer.ts';
+import { errorOf } from '../retry.ts';
 import type { Router } from '../routing.ts';
 import { DtpError } from '../wire/errors.ts';
 import { fieldsOf } from '../wire/fields.ts';
@@ -58,6 +59,8 @@ export class InquiryCall<R> extends Call<R[]> {
   }
 
   #check(): void {
+    const denial = this.#questions.find((question) => question.denial !== null)?.denial;
+    if (denial) return this.fail(denial);
     const results: R[] = [];
     for (const { result } of this.#questions) if (result !== null) results.push(result.of);
     if (results.length === this.#questions.length) this.succeed(results);
@@ -67,6 +70,7 @@ export class InquiryCall<R> extends Call<R[]> {
 class Question<R> implements Exchange {
   readonly node: Member;
   result: { readonly of: R } | null = null;
+  denial: DtpError | null = null;
   readonly #inquiry: Inquiry<R>;
   readonly #peer: Peer;
   readonly #done: () => void;
@@ -99,6 +103,7 @@ class Question<R> implements Exchange {
   answered(answer: Answer): void {
     if (answer[0] === Tag.failed) {
       const { code, message } = fieldsOf(answer);
+      if (code === 'not-allowed') this.denial = errorOf(answer);
       this.result = { of: this.#inquiry.silent(this.node, `${code}: ${message}`) };
     } else {
       this.result = { of: this.#inquiry.answered(this.node, answer) };

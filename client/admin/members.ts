@@ -17,7 +17,7 @@ const retryPauseMs = 100;
 /** For a cluster that has just been started, and a handle that has just met its first node. */
 const foundingMsMax = 1_000;
 const finalCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
-  'change-refused', 'wrong-version', 'invalid-argument', 'bad-message', 'cancelled', 'closed',
+  'change-refused', 'wrong-version', 'invalid-argument', 'bad-message', 'cancelled', 'closed', 'not-allowed', 'login-failed',
 ]);
 
 /** A node may lag, so all are asked. */

@@ -1,6 +1,7 @@
 /** What every node says of itself. */
 import type { OperationOptions } from '../options.ts';
 import type { Router } from '../routing.ts';
+import type { AccessStatus } from '../wire/access-messages.ts';
 import type { ChangeStatus } from '../wire/change-status.ts';
 import { fieldsOf } from '../wire/fields.ts';
 import { Tag } from '../wire/messages.ts';
@@ -30,6 +31,8 @@ export interface NodeStatus extends Member {
   readonly level?: NodeLevel;
   /** Work of its own that takes long. */
   readonly progress?: readonly Work[];
+  /** Where there are logins. */
+  readonly access?: AccessStatus;
   /** What its rows take, roughly. */
   readonly dataBytes?: number;
   /** Its part in changes of members. */

@@ -256,7 +256,7 @@ export class Verifier {
       try {
         return await new NodeCall<A>(this.#router, options, id, message, tag, null).begin();
       } catch (error) {
-        if (!(error instanceof DtpError) || error.code === 'cancelled' || error.code === 'closed') throw error;
+        if (!(error instanceof DtpError) || ['cancelled', 'closed', 'not-allowed', 'login-failed'].includes(error.code)) throw error;
         if (error.code !== 'overloaded') {
           this.#giveUp(id, error.message);
           return null;

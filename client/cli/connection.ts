@@ -6,8 +6,9 @@ import { addressesBy, addressesIn, findCluster, findClusterFile, noConfiguration
 import type { FoundCluster } from '../config/find.ts';
 import { completeTls, type TlsOptions } from '../config/tls-options.ts';
 import { connect, DtpError, limits } from '../index.ts';
-import type { Database } from '../index.ts';
+import type { ConnectOptions, Database } from '../index.ts';
 import { exitCodesHelp, InputError } from './exit-codes.ts';
+import { loginFor } from './passwords.ts';
 
 /** Somebody who mistyped an address wants to know soon; a node that is being started answers within this time. */
 const connectTimeoutMsMax = 3_000;
@@ -18,6 +19,7 @@ export interface ConnectionOptions {
   readonly tlsAuthority?: string;
   readonly tlsCertificate?: string;
   readonly tlsKey?: string;
+  readonly user?: string;
   readonly timeout: number;
   readonly json?: boolean;
 }
@@ -39,6 +41,7 @@ export function withConnectionOptions(command: Command): Command {
     .option('--tls-certificate <file>', 'a user’s, to log in with (default: DTP_TLS_CERTIFICATE)')
     .option('--tls-key <file>', 'of that certificate (default: beside it, ending in .key)')
     .addOption(new Option('--timeout <ms>', 'how long to try').default(10_000).argParser(milliseconds))
+    .option('--user <name>', 'log in, with DTP_PASSWORD or a password that is asked for (default: by DTP_TOKEN, or as DTP_USER)')
     .option('--json', 'answer in JSON, one object a line; errors too')
     .addHelpText('after', exitCodesHelp(command.name()));
 }
@@ -69,7 +72,7 @@ export async function untilComplete<T>(ask: () => Promise<T>, isComplete: (answe
 export async function withDatabase<T>(options: ConnectionOptions, work: (db: Database) => Promise<T>): Promise<T> {
   const { nodes, config, timeout } = options;
   const found = nodes === undefined ? clusterOf(config) : { nodes, cluster: undefined, isLocal: false };
-  const db = await connectTo(found, tlsOf(options, found), timeout);
+  const db = await connectTo(found, { tls: tlsOf(options, found), ...await loginFor(options) }, timeout);
   try {
     return await work(db);
   } finally {
@@ -77,9 +80,9 @@ export async function withDatabase<T>(options: ConnectionOptions, work: (db: Dat
   }
 }
 
-async function connectTo({ nodes, cluster, isLocal }: FoundCluster, tls: TlsOptions | undefined, timeoutMs: number): Promise<Database> {
+async function connectTo({ nodes, cluster, isLocal }: FoundCluster, credentials: ConnectOptions, timeoutMs: number): Promise<Database> {
   try {
-    return await connect({ nodes, cluster, tls, connectTimeoutMs: Math.min(timeoutMs, connectTimeoutMsMax), timeoutMs });
+    return await connect({ nodes, cluster, ...credentials, connectTimeoutMs: Math.min(timeoutMs, connectTimeoutMsMax), timeoutMs });
   } catch (error) {
     if (!isLocal || !(error instanceof DtpError) || !['unreachable', 'wrong-cluster'].includes(error.code)) throw error;
     // Nobody is there, or another project's cluster has the ports.

@@ -18,12 +18,14 @@ import { guardOutput } from './output.ts';
 import { registerResolve } from './resolve.ts';
 import { registerRestart } from './restart.ts';
 import { registerRestore } from './restore.ts';
+import { registerRole } from './role.ts';
 import { registerSet } from './set.ts';
 import { registerStatus } from './status.ts';
 import { processTerminal } from './terminal.ts';
 import { TypedJsonError } from './typed-json.ts';
 import { registerUp } from './up.ts';
 import { registerUpgrade } from './upgrade.ts';
+import { registerUser } from './user.ts';
 import { registerVerify } from './verify.ts';
 
 const terminal = processTerminal();
@@ -86,6 +88,8 @@ registerUpgrade(program, terminal, finish);
 registerMembers(program, terminal, finish);
 registerCerts(program, terminal, finish);
 registerExplain(program, terminal, finish);
+registerUser(program, terminal);
+registerRole(program, terminal);
 
 try {
   await program.parseAsync();

@@ -1,6 +1,7 @@
 /** What `dtp status` shows of what the nodes tell: tables for all of them, and a line for whatever an operator should know of. */
 import { upgradeIn } from '../index.ts';
 import type { NodeRelease, NodeStatus } from '../index.ts';
+import { describeLogins } from './access-text.ts';
 import { describeChange, describeDifferences } from './change-text.ts';
 import { formatDate } from './dates.ts';
 import { duration } from './duration.ts';
@@ -75,6 +76,7 @@ const remarks: readonly ((nodes: readonly NodeStatus[]) => string[])[] = [
   (nodes) => nodes.flatMap(describeOutOfSync),
   describeBlocked,
   describePorts,
+  describeLogins,
   (nodes) => describeUpgrade(upgradeIn(nodes)).map((line) => `${line}; dtp upgrade tells more`),
   describeDifferences,
 ];

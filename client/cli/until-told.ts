@@ -1,6 +1,6 @@
 /** What becomes of a cluster that has been started: when it takes transactions, and when all its nodes have caught up. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { connect, type NodeStatus, type TlsOptions } from '../index.ts';
+import { connect, DtpError, type NodeStatus, type TlsOptions } from '../index.ts';
 
 const answerTimeoutMs = 1_000;
 
@@ -30,7 +30,9 @@ export async function untilTold(watched: Watched, isEnough: (nodes: readonly Nod
       } finally {
         await db.close();
       }
-    } catch {
+    } catch (error) {
+      // A node that knows whom to refuse has started, and more can't be learned of it.
+      if (error instanceof DtpError && (error.code === 'login-failed' || error.code === 'not-allowed')) return true;
       // Nobody answers yet, or not any more: whoever waits is told by the nodes themselves why.
       await pause();
     }

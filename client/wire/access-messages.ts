@@ -9,7 +9,7 @@ export type Challenge = [T['challenge'], clusterId: string, nodeId: string, nonc
 export type Prove = [T['prove'], proof: Uint8Array];
 /** The answer is `values`: the version and the bytes of the record that this node goes by; 0 and nil for none. */
 export type AccessWanted = [T['accessWanted'], request: number];
-/** Replaces the record, if its version is still `seen`. It is answered as a commit is. */
+/** Replaces the record, if its version is still `seen`. The answer is `committed`; or `failed`, with `conflict` if it is not. */
 export type SetAccess = [T['setAccess'], request: number, seen: Version, record: Uint8Array];
 
 export type AccessMessage = Challenge | Prove | AccessWanted | SetAccess;

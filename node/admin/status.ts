@@ -3,6 +3,7 @@ import { ticksPerMs } from '../../client/wire/instants.ts';
 import { presentRelease } from '../../client/wire/release.ts';
 import { ABORT, formatTxnId } from '../../client/wire/transaction.ts';
 import type { Work } from '../../client/wire/work.ts';
+import type { Attendance } from '../access/attendance.ts';
 import type { Exchange } from '../anti-entropy/exchange.ts';
 import type { Scrub } from '../anti-entropy/scrub.ts';
 import type { TombstoneCollection } from '../anti-entropy/tombstone-collection.ts';
@@ -30,6 +31,7 @@ export interface StatusOptions extends ChangeStatusSources {
   readonly store: Store;
   readonly ledger: Ledger;
   readonly clients: Clients;
+  readonly attendance: Attendance;
   readonly levels: Levels;
   readonly placement: PlacementAgreement;
   readonly line: ClusterLine;
@@ -63,6 +65,7 @@ export class Status {
     const { topology, store, clients, levels, line, peers, exchange, collection, scrub, nowMs, startedAtMs } = this.#options;
     const { dataBytes } = store;
     const port = this.#options.runtime.portStatus?.();
+    const { status: access } = this.#options.attendance;
     return {
       id: topology.self,
       incarnation: store.incarnation,
@@ -84,6 +87,7 @@ export class Status {
       doubtful: store.syncState.status,
       clients: clients.size,
       ...(port !== undefined && { port }),
+      ...(access !== undefined && { access }),
       peers: peers.status,
       ...peers.counters,
       messages: peers.sent,

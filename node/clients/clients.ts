@@ -22,9 +22,9 @@ export interface ClientsOptions {
 export class Clients {
   /** For the port: other nodes are dialled as well. */
   readonly connectionsMax: number;
+  readonly max: number;
   readonly #callers = new Map<Session, Caller>();
   readonly #log: Log;
-  readonly #max: number;
   /** Since there was no room the last time. */
   #refused = 0;
 
@@ -32,7 +32,7 @@ export class Clients {
   constructor({ connectionsMax, peers, log }: ClientsOptions) {
     this.connectionsMax = Math.max(0, connectionsMax - peers);
     // Not by what a twentieth takes away: of infinitely many that leaves no number.
-    this.#max = Math.max(0, Math.min(connectionsMax - strangersMin, Math.floor(0.95 * connectionsMax)) - 2 * peers);
+    this.max = Math.max(0, Math.min(connectionsMax - strangersMin, Math.floor(0.95 * connectionsMax)) - 2 * peers);
     this.#log = log;
   }
 
@@ -51,7 +51,7 @@ export class Clients {
 
   /** Null if there is room for who says this hello. */
   objectionTo(hello: Hello): Refuse | null {
-    if (fieldsOf(hello).nodeId !== null || this.size < this.#max) return null;
+    if (fieldsOf(hello).nodeId !== null || this.size < this.max) return null;
     if (this.#refused === 0) {
       this.#log.warn({ clients: this.size }, 'further clients are refused: this process may not open more files (ulimit -n)');
     }
@@ -72,7 +72,7 @@ export class Clients {
   closed(session: Session): Caller | undefined {
     const caller = this.#callers.get(session);
     this.#callers.delete(session);
-    if (caller !== undefined && this.#refused > 0 && this.size <= 0.9 * this.#max) {
+    if (caller !== undefined && this.#refused > 0 && this.size <= 0.9 * this.max) {
       this.#log.info({ clients: this.size, refused: this.#refused }, 'there is room for clients again');
       this.#refused = 0;
     }

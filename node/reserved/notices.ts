@@ -22,6 +22,7 @@ export interface NoticesOptions {
 export class Notices {
   readonly #options: NoticesOptions;
   readonly #latest = new Map<Key, Notice>();
+  readonly #followers = new Map<Key, (notice: Notice) => void>();
 
   constructor(options: NoticesOptions) {
     this.#options = options;
@@ -38,6 +39,13 @@ export class Notices {
     return this.#latest.get(key);
   }
 
+  /** Tells of the version that there is, and of each newer one as soon as it is known. A key has one follower. */
+  follow(key: Key, follower: (notice: Notice) => void): void {
+    this.#followers.set(key, follower);
+    const notice = this.get(key);
+    if (notice !== undefined) follower(notice);
+  }
+
   /** A committed version, from wherever. */
   learn(key: Key, version: Version, value: Value): void {
     if (version <= this.#versionOf(key)) return;
@@ -47,6 +55,7 @@ export class Notices {
     this.#options.rows.keep(notice);
     const { topology: { view, self } } = this.#options;
     for (const { id } of view.members) if (id !== self) this.#tell(id, notice);
+    this.#followers.get(key)?.(notice);
   }
 
   peerUp(node: string): void {

@@ -1,5 +1,6 @@
 /** The real runtime of a node: the system's clock and timers, WebSockets, a data directory, and a log. */
 import type { Environment } from '../../client/wire/environment.ts';
+import { RescueNote } from '../../client/config/rescue-note.ts';
 import { realEnvironment } from '../../client/wire/real-environment.ts';
 import { busyShareMeter } from './busy-share.ts';
 import { endProcess } from './ending.ts';
@@ -35,6 +36,7 @@ export function realRuntime({ directory, log, listenAt, guard }: RealRuntimeOpti
     disk: new RealDisk(directory),
     log,
     connectionsMax: connectionsMax(),
+    rescue: new RescueNote(directory),
     busyShare: busyShareMeter(),
     listen(url, onConnection, done, port) {
       const listener = listen(listenAt ?? url, log, onConnection, done, port, guard);

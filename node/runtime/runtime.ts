@@ -7,6 +7,7 @@
  */
 import type { Connection, Environment } from '../../client/wire/environment.ts';
 import type { PortStatus } from '../../client/wire/port-status.ts';
+import type { Verifier } from '../../client/wire/scram.ts';
 
 export interface Runtime extends Environment {
   readonly disk: Disk;
@@ -14,6 +15,9 @@ export interface Runtime extends Environment {
 
   /** How many connections there can be at once, in and out, with what the disk needs left over. Without it there is no bound. */
   readonly connectionsMax?: number;
+
+  /** What `dtp user rescue` has left in the node's directory. `remove` says whether it is gone. */
+  readonly rescue?: { read(): (Verifier & { readonly untilMs: number }) | null; remove(): boolean };
 
   /** The share of the time since the last call for which the event loop has kept a processor busy. Without it work takes no time. */
   busyShare?(): number;

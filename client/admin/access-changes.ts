@@ -1,0 +1,115 @@
+/** Reads the record of users from the nodes, and replaces it so that two administrators can't undo each other's work. */
+import { timeoutMsOf, type OperationOptions } from '../options.ts';
+import { pause } from '../retry.ts';
+import type { Router } from '../routing.ts';
+import { decodeAccess, encodeAccess, firstRecord, type AccessRecord } from '../wire/access-record.ts';
+import { DtpError } from '../wire/errors.ts';
+import { fieldsOf } from '../wire/fields.ts';
+import { Tag, type Committed, type Message, type Values } from '../wire/messages.ts';
+import { isSame, keyBytes, randomBytes } from '../wire/scram.ts';
+import type { Value, Version } from '../wire/transaction.ts';
+import { NodeCall } from './node-call.ts';
+
+/** A change of users or roles that is committed. */
+export interface AccessChange {
+  readonly version: number;
+  /** Nodes that have not said within a second that they go by it. One that is cut off from the others goes by what it had. */
+  readonly unconfirmed: readonly string[];
+}
+
+interface Held {
+  readonly node: string;
+  readonly version: Version;
+  readonly bytes: Value;
+}
+
+const retryPauseMs = 50;
+const spreadMsMax = 1_000;
+
+/** Repeats what may succeed later, until the time is up. */
+async function persist<R>(
+  router: Router, options: OperationOptions | undefined, attempt: (inTime: OperationOptions, nth: number) => Promise<R>,
+): Promise<R> {
+  const deadlineAtMs = router.nowMs() + timeoutMsOf(options?.timeoutMs, router.settings.timeoutMs);
+  for (let nth = 0; ; nth++) {
+    try {
+      return await attempt({ ...options, timeoutMs: Math.max(1, Math.floor(deadlineAtMs - router.nowMs())) }, nth);
+    } catch (error) {
+      const mayPass = error instanceof DtpError && error.code !== 'cancelled' && (error.retryable || !error.definite);
+      if (!mayPass || router.nowMs() + 2 * retryPauseMs >= deadlineAtMs) throw error;
+    }
+    await pause(router.environment, retryPauseMs);
+  }
+}
+
+async function heldBy(router: Router, node: string, options: OperationOptions): Promise<Held> {
+  if (router.members.find(({ id }) => id === node)?.peer.session?.version === 1) {
+    throw new DtpError('wrong-version', `Node ${node} runs a release that knows no users.`);
+  }
+  const answer = await new NodeCall<Values>(router, options, node, (request) => [Tag.accessWanted, request], Tag.values, null).begin();
+  const [version, bytes] = fieldsOf(answer).versionsAndValues as [Version, Value];
+  return { node, version, bytes };
+}
+
+/** Those that have the newest version, one at least. */
+async function newest(router: Router, options: OperationOptions): Promise<[Held, ...Held[]]> {
+  const answers = await Promise.allSettled(router.members.map(({ id }) => heldBy(router, id, options)));
+  const held = answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : []));
+  const latest = Math.max(...held.map(({ version }) => version));
+  if (held.length > 0) return held.filter(({ version }) => version === latest) as [Held];
+  const errors = answers.map((answer) => (answer as PromiseRejectedResult).reason as DtpError);
+  throw errors.find(({ retryable }) => !retryable) ?? errors[0];
+}
+
+/** Null if the cluster has none. */
+export function readAccess(router: Router, options: OperationOptions | undefined): Promise<Value> {
+  return persist(router, options, async (inTime) => (await newest(router, inTime))[0].bytes);
+}
+
+export function recordOf({ environment }: Router, bytes: Value): AccessRecord {
+  const record = bytes === null ? firstRecord(randomBytes(environment, keyBytes)) : decodeAccess(bytes);
+  if (typeof record === 'string') throw new DtpError('change-refused', `Refused, for ${record}.`);
+  return record;
+}
+
+export type Edit = (record: AccessRecord) => AccessRecord | Promise<AccessRecord>;
+
+/** `edit` is called again if somebody else was faster. */
+export async function changeAccess(router: Router, edit: Edit, options: OperationOptions | undefined): Promise<AccessChange> {
+  // What was sent, of which nobody knows the outcome. It names the version that it replaces, so it may be sent again.
+  let open: { readonly seen: Version; readonly bytes: Uint8Array } | null = null;
+  const attempt = async (inTime: OperationOptions, nth: number): Promise<Omit<Held, 'bytes'>> => {
+    const holders = await newest(router, inTime);
+    const held = holders[nth % holders.length] as Held;
+    if (open !== null && held.version > open.seen) {
+      if (isSame(held.bytes, open.bytes)) return held;
+      throw new DtpError('change-refused', 'Somebody else has changed users or roles meanwhile.');
+    }
+    const { seen, bytes } = open ?? { seen: held.version, bytes: encodeAccess(await edit(recordOf(router, held.bytes))) };
+    // Nodes check it too, but no frame may hold it.
+    recordOf(router, bytes);
+    const message = (request: number): Message => [Tag.setAccess, request, seen, bytes];
+    try {
+      const answer = await new NodeCall<Committed>(router, inTime, held.node, message, Tag.committed, 'change users or roles').begin();
+      return { node: held.node, version: fieldsOf(answer).version };
+    } catch (error) {
+      if (error instanceof DtpError && !error.definite) open = { seen, bytes };
+      throw error;
+    }
+  };
+  const { node, version } = await persist(router, options, attempt).catch((cause: unknown) => {
+    if (open === null) throw cause;
+    const advice = 'dtp user list and dtp role list show how it is.';
+    throw new DtpError('outcome-unknown', 'The change was sent, and no node could say whether it was committed.', { advice }, { cause });
+  });
+  const others = router.members.map(({ id }) => id).filter((id) => id !== node);
+  const confirmed = await Promise.all(others.map((id) => confirms(router, id, version)));
+  return { version, unconfirmed: others.filter((_id, i) => !confirmed[i]) };
+}
+
+async function confirms(router: Router, node: string, version: Version): Promise<boolean> {
+  return persist(router, { timeoutMs: spreadMsMax }, async (inTime) => {
+    if ((await heldBy(router, node, inTime)).version < version) throw new DtpError('not-ready', `Node ${node} lags.`);
+    return true;
+  }).catch(() => false);
+}

@@ -1,0 +1,92 @@
+/** What operators are told of who comes: those who were refused, and while logins are optional those who will be. */
+import type { LoginMode } from '../../client/wire/access-record.ts';
+import type { AccessStatus } from '../../client/wire/access-messages.ts';
+import type { Session, SessionEnd } from '../../client/wire/session.ts';
+import type { Log } from '../runtime/runtime.ts';
+import type { Door } from './door.ts';
+
+export interface AttendanceOptions {
+  readonly login: LoginMode;
+  readonly door: Pick<Door, 'users' | 'counters' | 'mayLackRecord'>;
+  readonly self: string;
+  readonly nowMs: () => number;
+  readonly log: Log;
+}
+
+const hourMs = 3_600_000;
+const minuteMs = 60_000;
+/** Strangers must fill neither the log nor the memory. */
+const linesPerMinute = 10;
+const addressesMax = 100;
+
+type Lack = AccessStatus['unsecured'][number]['lacks'];
+type Seen = { readonly address: string; readonly lacks: Lack; sessions: number; atMs: number };
+
+export class Attendance {
+  readonly #options: AttendanceOptions;
+  /** Also for an hour after their last session: a job that connects now and then must be moved too. */
+  readonly #unsecured = new Map<string, Seen>();
+  readonly #open = new Map<Session, Seen>();
+  #refused = 0;
+  #lines = { sinceMs: -Infinity, count: 0 };
+  #remindedAtMs = -Infinity;
+
+  constructor(options: AttendanceOptions) {
+    this.#options = options;
+  }
+
+  /** Undefined where nobody has asked for logins. */
+  get status(): AccessStatus | undefined {
+    const { login, door: { users: { version }, counters }, nowMs } = this.#options;
+    if (login === 'none' && version === 0) return undefined;
+    const unsecured = [...this.#unsecured.values()].map(({ atMs, ...seen }) => (
+      { ...seen, agoMs: seen.sessions > 0 ? 0 : Math.round(nowMs() - atMs) }));
+    return { login, version, ...counters, refused: this.#refused, unsecured };
+  }
+
+  opened(session: Session, hasLogin: boolean): void {
+    const { login, log } = this.#options;
+    const { channel: { address, isTls, certificate }, peer } = session;
+    if (login !== 'optional' || hasLogin || certificate?.kind === 'node') return;
+    const lacks: Lack = peer.role === 'node' ? 'a node’s certificate' : isTls ? 'a login' : 'TLS and a login';
+    const name = `${address} ${lacks}`;
+    const seen = this.#unsecured.get(name) ?? { address, lacks, sessions: 0, atMs: 0 };
+    if (!this.#unsecured.has(name)) {
+      if (this.#unsecured.size >= addressesMax) return;
+      log.warn({ address, lacks }, 'somebody is let in who will not be when logins are required');
+      this.#unsecured.set(name, seen);
+    }
+    seen.sessions++;
+    this.#open.set(session, seen);
+  }
+
+  closed(session: Session): void {
+    const seen = this.#open.get(session);
+    if (seen === undefined) return;
+    this.#open.delete(session);
+    seen.sessions--;
+    seen.atMs = this.#options.nowMs();
+  }
+
+  /** In the greeting. The name that was claimed is not logged: it may be a password that was typed in the wrong place. */
+  refused({ channel: { address } }: Session, { code, message: why }: SessionEnd): void {
+    const { nowMs, log } = this.#options;
+    if (code === null || code === 'unreachable') return;
+    this.#refused++;
+    if (nowMs() - this.#lines.sinceMs >= minuteMs) this.#lines = { sinceMs: nowMs(), count: 0 };
+    if (++this.#lines.count <= linesPerMinute) log.warn({ address, code, why, soFar: this.#refused }, 'session refused');
+  }
+
+  tick(): void {
+    const { login, door, self, nowMs, log } = this.#options;
+    if (login === 'none' || door.mayLackRecord) return;
+    for (const [name, { sessions, atMs }] of this.#unsecured) if (sessions === 0 && nowMs() - atMs >= hourMs) this.#unsecured.delete(name);
+    if (nowMs() - this.#remindedAtMs < hourMs) return;
+    this.#remindedAtMs = nowMs();
+    if (login === 'optional') {
+      log.warn({ unsecured: [...this.#unsecured.keys()] }, 'logins are optional: whoever reaches this port may read and write everything');
+    } else if (door.users.version === 0) {
+      log.warn({}, `there are no users yet: add one with the administrator’s certificate, or begin by dtp user rescue --node ${self}`);
+    }
+  }
+}

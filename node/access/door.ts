@@ -1,0 +1,143 @@
+/**
+ * Stands between clients and all handlers: holds each message against the table of rights, by the newest record of users that this node has
+ * heard of. It asks no other node. Clients without a login, where they get in, may do all but come to that record.
+ */
+import { accessKey } from '../../client/wire/access-record.ts';
+import { fieldsOf } from '../../client/wire/fields.ts';
+import { refusal } from '../../client/wire/handshake.ts';
+import { Tag, type Failed, type Message, type Refuse } from '../../client/wire/messages.ts';
+import { Caller, type CallerOptions } from '../clients/caller.ts';
+import type { Clients } from '../clients/clients.ts';
+import type { Commits } from '../commit/coordinator/commits.ts';
+import type { Topology } from '../membership/topology.ts';
+import type { ViewAdoption } from '../moves/views.ts';
+import type { Notices } from '../reserved/notices.ts';
+import type { Runtime } from '../runtime/runtime.ts';
+import type { Store } from '../store/store.ts';
+import { Backlog } from './backlog.ts';
+import { needs, withFairTurn, type ClientTag, type ClusterFacts, type Need } from './needs.ts';
+import { Share } from './share.ts';
+import { Users, type Identity } from './users.ts';
+import { Visitor, type VisitorSession } from './visitor.ts';
+
+export interface DoorOptions {
+  readonly runtime: Pick<Runtime, 'clock' | 'log'>;
+  readonly topology: Pick<Topology, 'partitionOf' | 'view' | 'isBystander'>;
+  readonly store: Pick<Store, 'ownIdentity' | 'syncState'>;
+  readonly views: Pick<ViewAdoption, 'current'>;
+  readonly notices: Pick<Notices, 'follow'>;
+  readonly commits: Pick<Commits, 'clientOpened' | 'onGiveUp'>;
+  readonly clients: Pick<Clients, 'max'>;
+}
+
+/** Of the clients that a node can take. Often one application is nearly all there is; the rest is for those who look after it. */
+const sessionShareMax = 0.9;
+/** Half of the numbers that a session has left at least (commit/coordinator/numbers.ts). */
+const refusalsPerGrant = 256;
+
+export class Door {
+  readonly #options: DoorOptions;
+  readonly #facts: ClusterFacts;
+  readonly #visitors = new Map<Caller, Visitor>();
+  readonly #shares = new Map<string, Share>();
+  readonly #backlog = new Backlog<Visitor>();
+  #users = new Users(0, null);
+  readonly counters = { logins: 0, notAllowed: 0 };
+
+  constructor(options: DoorOptions) {
+    const { topology: { partitionOf, view: { partitions } }, views, notices, runtime: { log } } = options;
+    this.#options = options;
+    this.#facts = { partitionOf, partitions, mask: () => this.#users.record.mask, members: () => views.current.view.members };
+    notices.follow(accessKey, ({ version, value }) => {
+      this.#users = new Users(version, value);
+      log.info({ version, users: this.#users.record.users.length }, 'users and roles are in force');
+      for (const visitor of this.#visitors.values()) visitor.follow(this.#users);
+    });
+  }
+
+  get users(): Users {
+    return this.#users;
+  }
+
+  /** That a node with a new disk has none does not mean that the cluster has none. */
+  get mayLackRecord(): boolean {
+    const { store: { ownIdentity, syncState }, topology } = this.#options;
+    return this.#users.version === 0 && (ownIdentity.isBootstrapping || syncState.count > 0 || topology.isBystander);
+  }
+
+  /** Null if there is room for one more session of this user. */
+  objectionTo({ name }: Identity): Refuse | null {
+    const sessions = this.#shares.get(name)?.sessions ?? 0;
+    if (sessions < Math.max(1, Math.floor(sessionShareMax * this.#options.clients.max))) return null;
+    return refusal('overloaded', `user ${name} has ${sessions} sessions here, as many as one may; raise the node’s ulimit -n`);
+  }
+
+  opened(options: CallerOptions & { readonly session: VisitorSession }, identity: Identity | null): Caller {
+    if (identity === null) return new Caller(options);
+    const share = this.#shares.get(identity.name) ?? new Share();
+    this.#shares.set(identity.name, share);
+    const visitor = new Visitor(options.session, identity, this.#users, share);
+    const caller = new Caller({ ...options, session: visitor });
+    this.#visitors.set(caller, visitor);
+    this.counters.logins++;
+    return caller;
+  }
+
+  closed(caller: Caller): void {
+    const visitor = this.#visitors.get(caller);
+    if (visitor === undefined) return;
+    this.#visitors.delete(caller);
+    visitor.closed();
+    if (visitor.share.sessions === 0) this.#shares.delete(visitor.identity.name);
+  }
+
+  nameOf(caller: Caller): string | undefined {
+    return this.#visitors.get(caller)?.identity.name;
+  }
+
+  /** A message has come. It is judged before it waits anywhere: should the right be taken away meanwhile, the session ends. */
+  received(caller: Caller, message: Parameters<Caller['received']>[0]): void {
+    const visitor = this.#visitors.get(caller);
+    const refused = this.#denialOf(message, visitor) ?? visitor?.enter(message) ?? null;
+    if (refused === null) {
+      return caller.received(visitor !== undefined && message[0] === Tag.commit ? withFairTurn(message, visitor, this.#facts) : message);
+    }
+    if (visitor === undefined) return caller.send(refused);
+    visitor.turnDown(refused);
+    if (message[0] !== Tag.commit) return;
+    // The coordinator does not hear of this commit, which has used a number, and perhaps a turn that others wait behind.
+    const { commits } = this.#options;
+    commits.onGiveUp(caller, fieldsOf(message).lease);
+    if (++visitor.refusedCommits % refusalsPerGrant === 0) commits.clientOpened(caller);
+  }
+
+  tick(): void {
+    if (this.#visitors.size === 0) return;
+    const { clock, log } = this.#options.runtime;
+    for (const visitor of this.#backlog.look(this.#visitors.values(), clock.monotonicMs())) {
+      log.warn({ user: visitor.identity.name, bytes: visitor.queuedBytes }, 'a client that does not take its answers is cut off');
+      visitor.cutOff('too many bytes wait for this client');
+    }
+    for (const visitor of this.#visitors.values()) {
+      const { identity } = visitor;
+      if (identity.by === 'rescue' && clock.wallMs() >= identity.untilMs) visitor.dismiss('login-failed', 'the hour of the rescue is over');
+    }
+  }
+
+  #denialOf(message: Message, visitor: Visitor | undefined): Failed | null {
+    const [tag, request] = message as [ClientTag, number];
+    if (visitor === undefined) {
+      if (tag !== Tag.accessWanted && tag !== Tag.setAccess) return null;
+      return [Tag.failed, request, 'not-allowed', 'Users and roles are for administrators, and this client has not logged in.'];
+    }
+    const { by, name } = visitor.identity;
+    // The first administrator may have been removed long ago. But who founds a cluster must be able to see which node is missing.
+    if (by === 'certificate' && this.mayLackRecord && tag !== Tag.status && tag !== Tag.viewWanted && tag !== Tag.giveUp) {
+      return [Tag.failed, request, 'not-ready', 'this node has yet to learn the users from the others'];
+    }
+    const lack = (needs[tag] as Need<Message>)(message, visitor, this.#facts);
+    if (lack === null) return null;
+    this.counters.notAllowed++;
+    return [Tag.failed, request, 'not-allowed', `${by === 'node' ? 'The certificate of node' : 'User'} ${name} may not ${lack}.`];
+  }
+}

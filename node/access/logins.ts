@@ -1,0 +1,140 @@
+/** Which clients get in, and as whom. Precondition: they have come the right way, with no certificate of another cluster. */
+import type { LoginMode } from '../../client/wire/access-record.ts';
+import type { Channel } from '../../client/wire/channel.ts';
+import { addNames, fieldsOf } from '../../client/wire/fields.ts';
+import { namesInHello } from '../../client/wire/greeting.ts';
+import { objectionToLoginBy, refusal, type Verdict } from '../../client/wire/handshake.ts';
+import { limits } from '../../client/wire/limits.ts';
+import { tokenIdOf, type Claim } from '../../client/wire/login.ts';
+import { Tag, type Hello, type Refuse, type Welcome } from '../../client/wire/messages.ts';
+import { isBytes, isProven, keyBytes, nonceBytes, randomBytes, signatureOf } from '../../client/wire/scram.ts';
+import type { Runtime } from '../runtime/runtime.ts';
+import { Guesses } from './guesses.ts';
+import type { Identity, SecretIdentity, Users } from './users.ts';
+
+export interface LoginsOptions {
+  readonly runtime: Pick<Runtime, 'clock' | 'randomUint32' | 'rescue' | 'log'>;
+  readonly cluster: string;
+  readonly self: string;
+  readonly login: LoginMode;
+  readonly door: {
+    readonly users: Users;
+    readonly mayLackRecord: boolean;
+    objectionTo(identity: Identity): Refuse | null;
+  };
+}
+
+export interface Arrival {
+  readonly hello: Hello;
+  readonly channel: Channel;
+  /** What the rest of the node says to it, as of now. */
+  readonly welcome: () => Welcome | Refuse;
+  /** Before a client is welcomed that has proven who it is. */
+  readonly identified: (identity: Identity) => void;
+}
+
+/** For the proofs of those that there are not, which take the same steps. Nobody knows what hashes to it. */
+const decoy = { storedKey: new Uint8Array(keyBytes), serverKey: new Uint8Array(keyBytes) };
+
+export class Logins {
+  readonly #options: LoginsOptions;
+  readonly #guesses = new Guesses();
+
+  constructor(options: LoginsOptions) {
+    this.#options = options;
+  }
+
+  judge(arrival: Arrival): Verdict {
+    const { hello, channel, channel: { certificate }, welcome } = arrival;
+    const { nodeId, protocolVersion } = fieldsOf(hello);
+    if (nodeId !== null) return welcome();
+    const claimed = namesInHello(hello).login;
+    if (claimed !== undefined) return objectionToLoginBy(channel) ?? this.#examine(arrival, claimed);
+    if (certificate?.kind === 'user' && protocolVersion > 1) {
+      return this.#letIn(arrival, { name: certificate.name.normalize(), by: 'certificate', validFromMs: certificate.validFromMs });
+    }
+    if (this.#options.login !== 'required') return welcome();
+    if (certificate?.kind === 'node') return this.#letIn(arrival, { name: certificate.name, by: 'node' });
+    if (protocolVersion > 1) return refusal('login-failed', 'this node wants a login');
+    // The first release would take another code for a passing trouble.
+    return refusal('wrong-version', 'this node wants wss:// and a login, which this client’s release does not know: upgrade it');
+  }
+
+  #examine(arrival: Arrival, claimed: unknown): Verdict {
+    const { runtime, cluster, self, door: { users } } = this.#options;
+    const claim = claimIn(claimed);
+    if (claim === null) return refusal('bad-message', 'a login without a nonce, or without a user or a token');
+    // Who is at the wrong address shall hear that, and not that the password is wrong.
+    const early = arrival.welcome();
+    if (early[0] === Tag.refuse) return early;
+    const [salt, costs] = 'user' in claim ? [users.saltOf(claim.user), users.record.costs] : [new Uint8Array(0), []];
+    return {
+      challenge: [Tag.challenge, cluster, self, randomBytes(runtime, nonceBytes), salt, costs],
+      judge: (proof, transcript) => {
+        const isRight = (identity: SecretIdentity | null): identity is SecretIdentity => (
+          isProven(identity?.verifier ?? decoy, transcript, proof) && identity !== null);
+        const found = 'user' in claim ? this.#byPassword(claim.user, arrival.channel, isRight) : this.#byToken(claim.tokenId, isRight);
+        if (Array.isArray(found)) return found;
+        const answer = this.#letIn(arrival, found);
+        return answer[0] === Tag.refuse ? answer : addNames(answer, { signature: signatureOf(found.verifier, transcript) });
+      },
+    };
+  }
+
+  #byPassword(user: string, { address }: Channel, isRight: IsRight): SecretIdentity | Refuse {
+    const { runtime: { clock }, door: { users } } = this.#options;
+    const pauseMs = this.#guesses.pauseMs(user, address, clock.monotonicMs());
+    if (pauseMs > 0) {
+      return refusal('overloaded', `too many wrong logins of this user from ${address}: the next counts in ${Math.ceil(pauseMs / 1_000)} s`);
+    }
+    const identity = users.withPassword(user);
+    if (isRight(identity)) {
+      this.#guesses.succeeded(user, address);
+      return identity;
+    }
+    if (users.version > 0) this.#guesses.failed(user, address, clock.monotonicMs());
+    return this.#unknown('wrong user or secret');
+  }
+
+  #byToken(id: string, isRight: IsRight): SecretIdentity | Refuse {
+    const identity = this.#options.door.users.withToken(id) ?? this.#rescuerWith(id);
+    return isRight(identity) ? identity : this.#unknown('wrong user or secret');
+  }
+
+  #rescuerWith(id: string): SecretIdentity | null {
+    const { rescue, clock } = this.#options.runtime;
+    const note = rescue?.read() ?? null;
+    if (note === null || tokenIdOf(note) !== id || clock.wallMs() >= note.untilMs) return null;
+    return { name: '(rescue)', by: 'rescue', verifier: note, untilMs: note.untilMs };
+  }
+
+  #letIn({ channel: { address }, welcome, identified }: Arrival, identity: Identity): Welcome | Refuse {
+    const { door, runtime: { rescue, log } } = this.#options;
+    if (door.users.rightsOf(identity) === null) {
+      return this.#unknown(`there is no user ${identity.name} who logs in by certificate, or this one is revoked (dtp user list)`);
+    }
+    const answer = door.objectionTo(identity) ?? welcome();
+    if (answer[0] === Tag.refuse) return answer;
+    if (identity.by === 'rescue') {
+      if (rescue?.remove() !== true) return refusal('login-failed', 'this token is good once, and the node can’t remove its file');
+      log.warn({ address }, 'somebody has logged in as an administrator by dtp user rescue');
+    }
+    identified(identity);
+    return answer;
+  }
+
+  #unknown(words: string): Refuse {
+    const { users, mayLackRecord } = this.#options.door;
+    if (mayLackRecord) return refusal('not-ready', 'this node has yet to learn the users from the others');
+    return refusal('login-failed', users.version === 0 ? 'this cluster has no users yet (dtp user --help)' : words);
+  }
+}
+
+type IsRight = (identity: SecretIdentity | null) => identity is SecretIdentity;
+
+function claimIn(claimed: unknown): Claim | null {
+  const { user, tokenId, nonce } = (claimed ?? {}) as Record<string, unknown>;
+  const isShort = (text: unknown): text is string => typeof text === 'string' && text.length <= limits.nameLengthMax;
+  if (!isBytes(nonce, nonceBytes)) return null;
+  return isShort(user) ? { user } : isShort(tokenId) ? { tokenId } : null;
+}

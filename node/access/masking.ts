@@ -1,0 +1,44 @@
+/**
+ * Digests and checksums are hashes that anybody can compute, so an operator could find a short value, as a balance, by trying. Keyed with
+ * the mask they can only be compared.
+ */
+import { each } from '../../client/wire/flat.ts';
+import { Tag, type Message } from '../../client/wire/messages.ts';
+import { hmac } from '../../client/wire/scram.ts';
+import type { Key } from '../../client/wire/transaction.ts';
+
+const digestBytes = 16;
+
+type KeyRow = [key: Key, version: number, checksum: number, tombstone: number, bytes: number];
+
+export function masked(message: Message, mask: Uint8Array): Message {
+  switch (message[0]) {
+    case Tag.statusIs: {
+      const [tag, request, status] = message as [typeof Tag.statusIs, number, { digest: string }];
+      return [tag, request, { ...status, digest: maskedDigests(Buffer.from(status.digest, 'hex'), mask).toString('hex') }];
+    }
+    case Tag.audited: {
+      const [tag, request, fields] = message;
+      return [tag, request, fields.map((field) => (typeof field === 'number' ? field : maskedDigests(field, mask)))];
+    }
+    case Tag.auditedKeys: {
+      const [tag, request, rows, more] = message;
+      // With key and version, or equal values would show.
+      const maskedRow = ([key, version, checksum, ...rest]: KeyRow): KeyRow => (
+        [key, version, hmac(mask, `checksum ${version} ${checksum} ${key}`).readUInt32BE(), ...rest]);
+      return [tag, request, [...each<KeyRow>(rows, 5)].flatMap(maskedRow), more];
+    }
+    default:
+      return message;
+  }
+}
+
+/** That of an empty range, as most are in a small cluster, is zero and tells of no value. */
+function maskedDigests(digests: Uint8Array, mask: Uint8Array): Buffer {
+  const all = Buffer.from(digests);
+  for (let at = 0; at < all.length; at += digestBytes) {
+    const digest = all.subarray(at, at + digestBytes);
+    if (digest.some((byte) => byte !== 0)) hmac(mask, `digest ${digest.toString('hex')}`).copy(digest);
+  }
+  return all;
+}

@@ -1,0 +1,138 @@
+/**
+ * The table of rights: all that a client may say, and what it needs for that. Handlers are typed by its tags (dispatch.ts), so one for a
+ * message that is not here does not compile.
+ *
+ * A need sees the message and who says it, never data: neither a refusal nor its time tells whether a key exists.
+ */
+import { inspect } from 'node:util';
+import { unpack } from 'fdb-tuple';
+import { fieldsOf, namesOf } from '../../client/wire/fields.ts';
+import type { FullView } from '../../client/wire/full-view.ts';
+import { endOfKeys, type KeyRange } from '../../client/wire/key-range.ts';
+import { Tag, type Commit, type Get, type MessageOf, type Propose, type Read, type Resolve } from '../../client/wire/messages.ts';
+import { RangeFlag, type RangeMessage, type Watch } from '../../client/wire/range-messages.ts';
+import type { Key } from '../../client/wire/transaction.ts';
+import { parseBody } from '../commit/body.ts';
+import { operationKeys } from '../commit/coordinator/operations.ts';
+import type { Rights } from './rights.ts';
+import { isTicketFor } from './tickets.ts';
+import type { Identity } from './users.ts';
+
+export interface Asker {
+  readonly identity: Identity;
+  readonly rights: Rights;
+}
+
+export interface ClusterFacts {
+  readonly partitionOf: (key: Key) => number;
+  readonly partitions: number;
+  readonly mask: () => Uint8Array;
+  readonly members: () => FullView['members'];
+}
+
+/** Null if it is met; else what the asker may not do, in words that follow "may not". */
+export type Need<M> = (message: M, asker: Asker, cluster: ClusterFacts) => string | null;
+
+const anyLogin: Need<unknown> = () => null;
+const operate = (what: string): Need<unknown> => (_message, { rights }) => (rights.operate ? null : `${what}: that needs operate`);
+const admin = (what: string): Need<unknown> => (_message, { rights }) => (rights.admin ? null : `${what}: that needs admin`);
+const unless = <M>(isExempt: (...given: Parameters<Need<M>>) => boolean, need: Need<M>): Need<M> => (...given) => (
+  isExempt(...given) ? null : need(...given));
+
+export const needs = {
+  [Tag.get]: readEach,
+  [Tag.read]: readEach,
+  [Tag.commit]: commit,
+  [Tag.range]: range,
+  [Tag.watch]: range,
+  // Leases are of one session (commit/coordinator/reservations.ts).
+  [Tag.giveUp]: anyLogin,
+  [Tag.resolve]: unless(hasTicket, admin('ask for the outcome of a transaction without its ticket')),
+  [Tag.viewWanted]: anyLogin,
+
+  [Tag.status]: unless((_message, { identity }) => identity.by === 'node', operate('see how nodes are')),
+  [Tag.explain]: operate('see how transactions went'),
+  [Tag.recent]: operate('see how transactions went'),
+  [Tag.audit]: operate('compare replicas'),
+  [Tag.auditKeys]: operate('compare replicas'),
+  [Tag.heal]: operate('heal replicas'),
+  [Tag.keepPoint]: operate('keep a recovery point'),
+  [Tag.removePoint]: operate('remove a recovery point'),
+  [Tag.listPoints]: operate('list recovery points'),
+  [Tag.restart]: operate('restart a node'),
+
+  [Tag.settle]: admin('decide a transaction'),
+  [Tag.raiseLevel]: admin('finish an upgrade'),
+  [Tag.propose]: unless(addsItself, admin('change the members')),
+  [Tag.accessWanted]: admin('see users and roles'),
+  [Tag.setAccess]: admin('change users and roles'),
+} satisfies { readonly [K in Tag]?: Need<MessageOf<K>> };
+
+export type ClientTag = keyof typeof needs;
+
+function readEach(message: Get | Read, { rights }: Asker): string | null {
+  return lackOf('read', rights.mayRead, fieldsOf(message).keys);
+}
+
+/** No tuple is encoded as less. */
+const beginningOfKeys = '\x01';
+
+/** Anybody may ask for an instant without rows, of all keys or of none. That of some keys would tell when one of them has changed. */
+function range(message: RangeMessage | Watch, { rights }: Asker, { partitions }: ClusterFacts): string | null {
+  const { from, to, first, end, flags } = fieldsOf(message);
+  if ((flags & RangeFlag.backup) !== 0 && !(rights.operate && rights.mayRead(''))) return 'back up: that needs operate, and read of []';
+  const isWhole = from === '' && to === endOfKeys && first === 0 && end >= partitions;
+  const isInstant = message[0] === Tag.range && fieldsOf(message).limit === 0 && (isWhole || to <= beginningOfKeys);
+  return isInstant ? null : lackIn([{ from, to }], rights);
+}
+
+/** The answer tells whether what was read has changed; and an operation's bounds can be used to ask for the value. */
+function commit(message: Commit, { rights }: Asker, { partitionOf }: ClusterFacts): string | null {
+  const { body, operations } = fieldsOf(message);
+  const { readKeys, writeKeys, ranges } = parseBody(body, partitionOf);
+  const operands = operations === null ? [] : operationKeys(operations);
+  return lackOf('read', rights.mayRead, readKeys) ?? lackIn(ranges, rights) ?? lackOf('write', rights.mayWrite, writeKeys)
+    ?? lackOf('write', rights.mayWrite, operands) ?? lackOf('read', rights.mayRead, operands);
+}
+
+/** A turn comes with the values of all keys, also of those that are only written. Who may not read them does without. */
+export function withFairTurn(message: Commit, { rights }: Asker, { partitionOf }: ClusterFacts): Commit {
+  const [tag, request, deadlineMs, number, epoch, protocol, lease, wantTurn, ...rest] = message;
+  if (!wantTurn || parseBody(fieldsOf(message).body, partitionOf).writeKeys.every(rights.mayRead)) return message;
+  return [tag, request, deadlineMs, number, epoch, protocol, lease, false, ...rest];
+}
+
+function hasTicket(message: Resolve, { identity }: Asker, { mask }: ClusterFacts): boolean {
+  return identity.by !== 'node' && isTicketFor(namesOf(message)['ticket'], mask(), identity.name, fieldsOf(message));
+}
+
+/** The members that there are, and this node. All else of a proposal is checked where it is carried out. */
+function addsItself(message: Propose, { identity }: Asker, { members }: ClusterFacts): boolean {
+  const { goal, isReturn } = fieldsOf(message).proposal as { goal?: { members?: unknown } | null; isReturn?: unknown };
+  if (identity.by !== 'node' || isReturn === true || !Array.isArray(goal?.members)) return false;
+  const wanted = (goal.members as ({ id?: unknown } | null)[]).map((member) => member?.id);
+  const present = members().filter(({ state }) => state !== 'dead' && state !== 'leaving').map(({ id }) => id);
+  if (present.includes(identity.name)) return false;
+  return wanted.length === present.length + 1 && [...present, identity.name].every((id) => wanted.includes(id));
+}
+
+function lackOf(right: 'read' | 'write', may: (key: Key) => boolean, keys: readonly Key[]): string | null {
+  const foreign = keys.find((key) => !may(key));
+  return foreign === undefined ? null : `${right} ${keyInWords(foreign)}`;
+}
+
+function lackIn(ranges: readonly Pick<KeyRange, 'from' | 'to'>[], rights: Rights): string | null {
+  const foreign = ranges.find((each) => !rights.mayReadRange(each));
+  return foreign === undefined ? null : `read all of the range that begins at ${keyInWords(foreign.from)}: it must lie under one prefix`;
+}
+
+const shownCharactersMax = 200;
+
+function keyInWords(key: Key): string {
+  const bytes = Buffer.from(key, 'latin1');
+  try {
+    return inspect(unpack(bytes), { breakLength: Infinity, compact: true }).slice(0, shownCharactersMax);
+  } catch {
+    return `the key of the bytes ${bytes.toString('hex').slice(0, shownCharactersMax)}`;
+  }
+}

@@ -1,0 +1,74 @@
+/** What administrators ask of the record of users, at any node: to see it, and to replace it by a transaction that has read it. */
+import type { AccessWanted, SetAccess } from '../../client/wire/access-messages.ts';
+import { accessKey, decodeAccess } from '../../client/wire/access-record.ts';
+import type { ErrorCode } from '../../client/wire/errors.ts';
+import { Tag, type Message } from '../../client/wire/messages.ts';
+import type { Caller } from '../clients/caller.ts';
+import type { ReadEntry, Reads } from '../commit/reads/quorum-reads.ts';
+import type { Levels } from '../membership/levels.ts';
+import type { Notices } from '../reserved/notices.ts';
+import type { OwnCommits } from '../reserved/own-commits.ts';
+import type { Log } from '../runtime/runtime.ts';
+import type { Door } from './door.ts';
+
+export interface RecordKeeperOptions {
+  readonly door: Pick<Door, 'users' | 'nameOf' | 'mayLackRecord'>;
+  readonly levels: Pick<Levels, 'status'>;
+  readonly notices: Pick<Notices, 'learn'>;
+  readonly reads: Pick<Reads, 'get'>;
+  readonly ownCommits: Pick<OwnCommits, 'write'>;
+  readonly nowMs: () => number;
+  readonly log: Log;
+}
+
+const levelOfUsers = 2;
+const readMsMax = 2_000;
+
+export class RecordKeeper {
+  readonly #options: RecordKeeperOptions;
+
+  constructor(options: RecordKeeperOptions) {
+    this.#options = options;
+  }
+
+  onWanted(client: Caller, [, request]: AccessWanted): void {
+    const { version, bytes } = this.#options.door.users;
+    client.send([Tag.values, request, [version, bytes]]);
+  }
+
+  /** Only the very version by which the client is an administrator is replaced: or one who was removed could return by a node that lags. */
+  onSet(client: Caller, [, request, seen, bytes]: SetAccess): void {
+    const { door, notices, reads, ownCommits, nowMs, log } = this.#options;
+    const stale: Message = [Tag.failed, request, 'conflict', 'Users or roles were changed meanwhile.'];
+    const objection = this.#objectionTo(bytes);
+    if (objection !== null) return client.send([Tag.failed, request, ...objection]);
+    if (seen !== door.users.version) return client.send(stale);
+    const by = door.nameOf(client);
+    // The replicas may have an older one than all nodes go by, where a loss of data was accepted.
+    const replace = ({ version, value }: ReadEntry): void => {
+      if (value !== null && version > seen) {
+        notices.learn(accessKey, version, value);
+        return client.send(stale);
+      }
+      ownCommits.write(accessKey, bytes, version, (answer) => {
+        if (answer[0] === Tag.committed) {
+          log.info({ by, version: answer[2] }, 'users or roles were changed');
+          notices.learn(accessKey, answer[2], bytes);
+        }
+        client.send(answer[0] === Tag.aborted ? stale : answer.with(1, request) as Message);
+      });
+    };
+    const fail = (): void => client.send([Tag.failed, request, 'unavailable', 'no majority of the replicas that keep the users answers']);
+    reads.get([accessKey], nowMs() + readMsMax, ([entry]) => replace(entry as ReadEntry), fail);
+  }
+
+  #objectionTo(bytes: Uint8Array): [ErrorCode, string] | null {
+    const { door, levels: { status: { cluster, risesInMs, heldBackBy } } } = this.#options;
+    const record = decodeAccess(bytes);
+    if (typeof record === 'string') return ['change-refused', `Refused, for ${record}.`];
+    if (cluster >= levelOfUsers) return null;
+    if (door.mayLackRecord || risesInMs === 0) return ['unavailable', 'This node is new, or behind the others.'];
+    const first = heldBackBy.length === 0 ? '' : `start this version on ${heldBackBy.join(', ')}, then `;
+    return ['change-refused', `There can be no users before the upgrade of the cluster is finished: ${first}run dtp upgrade --finish.`];
+  }
+}

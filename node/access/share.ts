@@ -1,0 +1,45 @@
+/** How much of a node one user has, in all sessions together. Our clients bound what they ask themselves; others need not. */
+import { estimatedBytes } from '../../client/wire/codec.ts';
+import { limits } from '../../client/wire/limits.ts';
+import { Tag, type Message } from '../../client/wire/messages.ts';
+
+export const shareBounds = {
+  /** Less than half of the places for reads. */
+  requestsMax: limits.sessionRequestsMax,
+  transactionsMax: limits.coordinatorTransactionsMax / 2,
+  bytesMax: 256 * 1_024 * 1_024,
+} as const;
+
+/** A request, until it is answered. */
+export interface Charge {
+  readonly tag: Tag;
+  readonly bytes: number;
+}
+
+const isTransaction = (tag: Tag): boolean => tag === Tag.commit || tag === Tag.resolve;
+
+export class Share {
+  sessions = 0;
+  #requests = 0;
+  #transactions = 0;
+  #bytes = 0;
+
+  /** Null if there is no room for it. */
+  take(message: Message): Charge | null {
+    const charge = { tag: message[0], bytes: estimatedBytes(message) };
+    if (this.#requests >= shareBounds.requestsMax || this.#bytes + charge.bytes > shareBounds.bytesMax) return null;
+    if (isTransaction(charge.tag) && this.#transactions >= shareBounds.transactionsMax) return null;
+    this.#count(charge, 1);
+    return charge;
+  }
+
+  release(charge: Charge): void {
+    this.#count(charge, -1);
+  }
+
+  #count({ tag, bytes }: Charge, sign: 1 | -1): void {
+    this.#requests += sign;
+    this.#bytes += sign * bytes;
+    if (isTransaction(tag)) this.#transactions += sign;
+  }
+}

@@ -1,0 +1,69 @@
+/** One version of the record of users, made ready for looking up. */
+import { decodeAccess, firstRecord, type AccessRecord, type UserRecord } from '../../client/wire/access-record.ts';
+import { tokenIdOf } from '../../client/wire/login.ts';
+import { hmac, isSame, keyBytes, saltBytes, type Verifier } from '../../client/wire/scram.ts';
+import type { Value, Version } from '../../client/wire/transaction.ts';
+import { invariant } from '../invariant.ts';
+import { allRights, noRights, Rights } from './rights.ts';
+
+/** Who a client is, and by what that was proven: it holds for as long as the record has that. */
+export type Identity = { readonly name: string } & (
+  | { readonly by: 'secret'; readonly verifier: Verifier }
+  | { readonly by: 'certificate'; readonly validFromMs: number }
+  | { readonly by: 'rescue'; readonly verifier: Verifier; readonly untilMs: number }
+  // A machine with a node's certificate that comes as a client, to start or to join.
+  | { readonly by: 'node' }
+);
+
+export type SecretIdentity = Extract<Identity, { verifier: Verifier }>;
+
+export class Users {
+  /** 0: there is no record. Then only administrators get in, from whom the mask has nothing to hide. */
+  readonly version: Version;
+  readonly bytes: Value;
+  readonly record: AccessRecord;
+  readonly #users: ReadonlyMap<string, { readonly user: UserRecord; readonly rights: Rights }>;
+  readonly #tokens = new Map<string, SecretIdentity>();
+
+  constructor(version: Version, bytes: Value) {
+    const record = bytes === null ? firstRecord(new Uint8Array(keyBytes)) : decodeAccess(bytes);
+    invariant(typeof record !== 'string', 'a record of users was committed that no node would have taken');
+    this.version = version;
+    this.bytes = bytes;
+    this.record = record;
+    const roles = new Map(record.roles.map((role) => [role.name, role]));
+    const rightsOf = (user: UserRecord): Rights => new Rights(user.roles.flatMap((name) => roles.get(name) ?? []));
+    this.#users = new Map(record.users.map((user) => [user.name, { user, rights: rightsOf(user) }]));
+    for (const { name, tokens } of record.users) {
+      for (const verifier of tokens) this.#tokens.set(tokenIdOf(verifier), { name, by: 'secret', verifier });
+    }
+  }
+
+  /** Who has no password gets a salt too, the same at each time and each node, and by the same work. */
+  saltOf(name: string): Uint8Array {
+    const decoy = hmac(this.record.mask, `salt ${name}`).subarray(0, saltBytes);
+    return this.#users.get(name)?.user.password?.salt ?? decoy;
+  }
+
+  withPassword(name: string): SecretIdentity | null {
+    const verifier = this.#users.get(name)?.user.password ?? null;
+    return verifier && { name, by: 'secret', verifier };
+  }
+
+  withToken(id: string): SecretIdentity | null {
+    return this.#tokens.get(id) ?? null;
+  }
+
+  /** Null if the user is gone, or what was logged in with is. */
+  rightsOf(identity: Identity): Rights | null {
+    if (identity.by === 'rescue') return allRights;
+    if (identity.by === 'node') return noRights;
+    const found = this.#users.get(identity.name);
+    if (found === undefined) return null;
+    const { password, tokens, certificatesSinceMs } = found.user;
+    const holds = identity.by === 'secret'
+      ? [password, ...tokens].some((each) => isSame(each?.storedKey, identity.verifier.storedKey))
+      : certificatesSinceMs !== null && identity.validFromMs >= certificatesSinceMs;
+    return holds ? found.rights : null;
+  }
+}

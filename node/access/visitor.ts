@@ -1,0 +1,115 @@
+/** The session of a client that has logged in. All answers to it pass here. */
+import { addNames, fieldsOf } from '../../client/wire/fields.ts';
+import { Tag, type Failed, type Grant, type Message } from '../../client/wire/messages.ts';
+import type { Session } from '../../client/wire/session.ts';
+import { TransientMap } from '../../client/wire/transient.ts';
+import { masked } from './masking.ts';
+import type { Asker } from './needs.ts';
+import { noRights, type Rights } from './rights.ts';
+import type { Charge, Share } from './share.ts';
+import { ticketFor } from './tickets.ts';
+import type { Identity, Users } from './users.ts';
+
+export type VisitorSession = Pick<Session, 'send' | 'open' | 'queuedBytes' | 'version' | 'welcome' | 'refuse' | 'abort'>;
+
+export class Visitor implements Asker {
+  readonly identity: Identity;
+  readonly share: Share;
+  readonly #session: VisitorSession;
+  readonly #underWay = new TransientMap<number, Charge>();
+  #users: Users;
+  #rights: Rights;
+  /** Why it is about to end. */
+  #end: Parameters<Session['refuse']> | null = null;
+  refusedCommits = 0;
+
+  constructor(session: VisitorSession, identity: Identity, users: Users, share: Share) {
+    this.#session = session;
+    this.identity = identity;
+    this.share = share;
+    this.#users = users;
+    this.#rights = users.rightsOf(identity) ?? noRights;
+    share.sessions++;
+  }
+
+  get rights(): Rights {
+    return this.#rights;
+  }
+
+  get open(): boolean {
+    return this.#session.open;
+  }
+
+  get queuedBytes(): number {
+    return this.#session.queuedBytes;
+  }
+
+  get version(): number {
+    return this.#session.version;
+  }
+
+  /** Counts a request as under way; or gives the refusal, which `turnDown` is to send. */
+  enter(message: Message): Failed | null {
+    if (message[0] === Tag.giveUp) return null;
+    const request = message[1] as number;
+    if (this.#end !== null) return [Tag.failed, request, 'not-ready', this.#end[1]];
+    if (this.#underWay.has(request)) return [Tag.failed, request, 'invalid-argument', `request ${request} is under way already`];
+    const charge = this.share.take(message);
+    if (charge === null) return [Tag.failed, request, 'overloaded', `too much of user ${this.identity.name} is under way here`];
+    this.#underWay.set(request, charge);
+    return null;
+  }
+
+  turnDown(refusal: Failed): void {
+    this.#session.send(refusal);
+  }
+
+  send(message: Message): void {
+    if (message[0] === Tag.grant) return this.#session.send(this.#withTicket(message));
+    const charge = this.#underWay.get(message[1] as number);
+    if (charge !== undefined) {
+      this.#underWay.delete(message[1] as number);
+      this.share.release(charge);
+    }
+    if (this.#end === null) return this.#session.send(this.#rights.admin ? message : masked(message, this.#users.record.mask));
+    if (charge?.tag !== Tag.setAccess) return;
+    this.#session.send(message);
+    this.#session.refuse(...this.#end);
+  }
+
+  /**
+   * Who loses a right loses the session, and with it whatever was begun by that right: a read that waits, a watch. The client dials again,
+   * and asks again for what was under way.
+   */
+  follow(users: Users): void {
+    const [former, rights] = [this.#rights, users.rightsOf(this.identity)];
+    this.#users = users;
+    this.#rights = rights ?? noRights;
+    if (rights === null) this.dismiss('login-failed', `user ${this.identity.name} was removed, or what it has logged in with`);
+    else if (!rights.includes(former)) this.dismiss('not-ready', `the rights of user ${this.identity.name} have changed`);
+  }
+
+  /** An administrator may have brought it about in this very session, and is told that one outcome first. */
+  dismiss(...end: Parameters<Session['refuse']>): void {
+    this.#end = end;
+    if (![...this.#underWay.values()].some(({ tag }) => tag === Tag.setAccess)) this.#session.refuse(...end);
+  }
+
+  cutOff(why: string): void {
+    this.#session.abort(why);
+  }
+
+  closed(): void {
+    this.share.sessions--;
+    for (const [request, charge] of this.#underWay) {
+      this.#underWay.delete(request);
+      this.share.release(charge);
+    }
+  }
+
+  #withTicket(grant: Grant): Grant {
+    const { nodeId: node, incarnation } = fieldsOf(this.#session.welcome);
+    const { first: number, count } = fieldsOf(grant);
+    return addNames(grant, { ticket: ticketFor(this.#users.record.mask, this.identity.name, { node, incarnation, number }, count) });
+  }
+}
