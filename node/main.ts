@@ -21,7 +21,7 @@ import { ClusterFileError } from '../client/config/fault.ts';
 import { isLocalFile } from '../client/config/find.ts';
 import { GrowthMark } from '../client/config/growth-mark.ts';
 import { newestOf } from '../client/config/known-members.ts';
-import { hasData, ViewNoteWriter } from '../client/config/view-note.ts';
+import { hasData, readViewNote, ViewNoteWriter } from '../client/config/view-note.ts';
 import type { VersionedView } from '../client/wire/full-view-codec.ts';
 import { whyRemoved } from '../client/wire/full-view.ts';
 import { isTlsUrl } from '../client/wire/scheme.ts';
@@ -151,6 +151,9 @@ async function main(): Promise<void> {
   if (id === undefined) return;
   const dataDirectory = args.dataDirectory ?? orElse(() => clusterFile?.dataDirectory ?? dataDirectoryDefault, refuse);
   const directory = path.join(dataDirectory, id);
+  if (written === null && readViewNote(directory)?.isGuarded === true) {
+    end('configuration', `node ${id} did not start: it ran with TLS or logins, and would let everybody in now. Name its file: --config`);
+  }
   const guard = guardOf(clusterFile, written, id, args);
   const placeAt = (url: string): Place => {
     const refuseAddress = (error: unknown): never => end('usage', `--listen: ${(error as Error).message}`);
@@ -259,7 +262,7 @@ async function serve(place: Place, config: ClusterConfig, json: boolean, mark: G
   const noteView = (adopted: VersionedView | null): void => {
     toldView = newestOf([toldView, adopted]);
     if (toldView === null) return;
-    note.keep({ ...toldView, url });
+    note.keep({ ...toldView, url, isGuarded: guard !== undefined });
     mark?.keep(toldView.view.members.filter((each) => each.id !== id).map((each) => each.url), ({ message }) => {
       log.warn({ error: message }, 'name all members in the configuration: without its data this node would found another cluster');
     });

@@ -12,12 +12,14 @@ import { Tag, type Hello } from '../client/wire/messages.ts';
 import { partitionOf } from '../client/wire/placement.ts';
 import { protocolNumber } from '../client/wire/protocols.ts';
 import { releaseOf } from '../client/wire/release.ts';
+import { viewOver } from '../client/wire/scheme.ts';
 import { refusal, Session, sessionDefaults, type SessionEnd, type SessionMessage } from '../client/wire/session.ts';
 import type { Timer } from '../client/wire/environment.ts';
 import type { Replicas, View } from '../client/wire/view.ts';
 import type { Identity } from './access/users.ts';
 import type { Caller } from './clients/caller.ts';
 import { Clients } from './clients/clients.ts';
+import { answerOver, objectionToWay } from './clients/entrance.ts';
 import { chainOf } from './membership/chain.ts';
 import { viewToTell } from './membership/client-view.ts';
 import { Loopback } from './membership/outbox.ts';
@@ -190,7 +192,7 @@ export class Node {
     const details = { epoch, members: Object.fromEntries(members.map(({ id, state }) => [id, state])), isChanging: change !== null };
     this.#runtime.log[epoch === proposedAt || change === null ? 'info' : 'debug'](details, 'view adopted');
     const told = viewToTell(this.#topology, 2);
-    for (const session of this.#clients.sessions) if (session.version > 1) session.send([Tag.view, told]);
+    for (const session of this.#clients.sessions) if (session.version > 1) session.send([Tag.view, viewOver(told, session.channel)]);
     this.#dispatch?.viewChanged();
     this.onView(adopted);
   }
@@ -291,7 +293,10 @@ export class Node {
     const options = { ...sessionDefaults, heartbeatIntervalMs, frames: this.#part.peers.frames, mayRest };
     const judge = (hello: Hello) => {
       toldView = namesInHello(hello).view;
-      const welcome = () => (
+      // Simulated connections have no way to be judged by.
+      const objection = connection.channel && objectionToWay(this.#config, connection.channel, hello);
+      if (objection) return objection;
+      const welcome = () => answerOver(accepted.channel, hello,
         this.#stopping ? refusal('not-ready', 'the node stops') : this.#clients.objectionTo(hello) ?? this.#part.peers.judge(hello));
       return this.#part.logins.judge({ hello, channel: accepted.channel, welcome, identified: (proven) => void (identity = proven) });
     };

@@ -1,6 +1,7 @@
 /** The folder that `dtp certs` keeps: `authority.pem`, `<node>.pem`, `user.<name>.pem`, each with its `.key`. */
 import type { X509Certificate } from 'node:crypto';
 import { chmodSync, chownSync, existsSync, mkdirSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { isIPv6 } from 'node:net';
 import path from 'node:path';
 import type { Subject } from '../wire/channel.ts';
 import { alternativeNames, certificateInWords, dayMs, isIssuedBy, subjectOf, uriOf, validityFault } from '../wire/tls/certificate.ts';
@@ -84,9 +85,10 @@ export class CertificateFolder {
       throw new InputError(`${file} holds ${certificateInWords(former)}. Move it away, or choose another --directory.`);
     }
     const known = former === null ? [] : ['DNS', 'IP Address'].flatMap((type) => alternativeNames(former, type));
+    const all = new Set([...known, ...hosts].map((host) => (isIPv6(host) ? new URL(`ws://[${host}]`).hostname.slice(1, -1) : host)));
     const notBefore = new Date(Date.now() - (subject.kind === 'node' ? backdatingMs : 0));
     const notAfter = new Date(Math.min(Date.now() + days * dayMs, Date.parse(signer.validTo)));
-    const { certificate, key } = await issue(subjectRequest(subject, [...new Set([...known, ...hosts])], { notBefore, notAfter }), pem);
+    const { certificate, key } = await issue(subjectRequest(subject, [...all], { notBefore, notAfter }), pem);
     replaceFiles([[file.replace(/pem$/, 'key'), key, 0o600], [file, certificate, 0o644]]);
     return { file, certificate: certificatesOf(file)[0], subject };
   }

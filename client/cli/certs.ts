@@ -2,14 +2,14 @@
 import { existsSync } from 'node:fs';
 import path from 'node:path';
 import { Option, type Command } from 'commander';
-import { ClusterFile } from '../config/cluster-file.ts';
+import { ClusterFile, clusterFileName } from '../config/cluster-file.ts';
+import { findClusterFile } from '../config/find.ts';
 import { changedViewIn, stayingIn } from '../config/known-members.ts';
 import { limits } from '../index.ts';
 import { isAccessName, nameRule } from '../wire/access-record.ts';
 import type { Subject } from '../wire/channel.ts';
 import { dayMs, isIssuedBy, warningDays } from '../wire/tls/certificate.ts';
 import type { CertificateFolder, Entry } from './certificate-folder.ts';
-import { configDefault, configFile } from './connection.ts';
 import { exitCodes, exitCodesHelp, InputError } from './exit-codes.ts';
 import { table, type Terminal } from './terminal.ts';
 
@@ -61,7 +61,7 @@ export function registerCerts(program: Command, terminal: Terminal, finish: (cod
     finish(isSound || work !== list ? exitCodes.done : exitCodes.absent);
   };
   const certs = program.command('certs').summary('make and renew certificates for TLS').description(description)
-    .option('--config <file>', `the cluster’s configuration (${configDefault})`)
+    .option('--config <file>', `the cluster’s configuration (default: ${clusterFileName} here or in a folder above)`)
     .option('--directory <folder>', 'where they are kept (default: that of tls.authority, or certs beside the configuration)')
     .option('--authority-key <file>', 'where the authority’s key is kept (default: authority.key in that folder)')
     .option('--days <number>', 'for which those of nodes and users are valid', daysIn, 365)
@@ -80,7 +80,9 @@ export function registerCerts(program: Command, terminal: Terminal, finish: (cod
 }
 
 async function jobOf(options: Options, names: readonly string[]): Promise<Job> {
-  const file = new ClusterFile(configFile(options.config));
+  const found = options.config === undefined ? findClusterFile() : { file: options.config, isLocal: false };
+  if (found?.isLocal !== false) throw new InputError(`TLS needs a ${clusterFileName}. To write one: dtp init; to name one: --config`);
+  const file = new ClusterFile(found.file);
   const { cluster, tls } = file;
   if (cluster === undefined || !isId(cluster)) throw new InputError(`${file.file}: "cluster" must be letters, digits and hyphens.`);
   const configured = tls === undefined ? path.resolve(path.dirname(file.file), 'certs') : path.dirname(tls.authority);

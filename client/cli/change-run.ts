@@ -4,6 +4,7 @@ import { isSameShape } from '../admin/goal.ts';
 import { isGranted } from '../admin/wish.ts';
 import { DtpError, type Database, type FullView, type NodeStatus, type Wish } from '../index.ts';
 import { shapeOf } from '../wire/full-view.ts';
+import { isTlsUrl, withScheme } from '../wire/scheme.ts';
 import { absencesIn, checkChange } from './change-checks.ts';
 import { describePlan, describeShape, planAsJson } from './change-text.ts';
 import { exitCodes } from './exit-codes.ts';
@@ -70,8 +71,9 @@ export class ChangeRun {
   #nextStep({ members }: FullView, nodes: readonly NodeStatus[]): string {
     if (!('replace' in this.#wish)) return '';
     const { replace: id, url } = this.#wish;
-    const other = members.find((member) => member.id !== id && nodes.some((node) => node.id === member.id && node.reachable));
-    const how = other === undefined ? ', with that address in its file.' : `: dtp node --join ${other.url} --id ${id} --url ${url}`;
+    const other = nodes.find((node) => node.id !== id && node.reachable && members.some((member) => member.id === node.id));
+    const own = withScheme(url, isTlsUrl(other?.url ?? ''));
+    const how = other === undefined ? ', with that address in its file.' : `: dtp node --join ${other.url} --id ${id} --url ${own}`;
     return ` Now start ${id} there${how}`;
   }
 

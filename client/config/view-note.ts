@@ -14,6 +14,8 @@ const noteName = 'view.json';
 export interface ViewNote extends VersionedView {
   /** At which the node of this directory was admitted, or ran last. The view may have given its name to another machine since. */
   readonly url: string;
+  /** It ran last with TLS or logins, which only a configuration gives it. */
+  readonly isGuarded?: boolean;
 }
 
 type Fields = Readonly<{ url: string; version: number; view: string }>;
@@ -24,10 +26,10 @@ export const hasData = (directory: string): boolean => existsSync(path.join(dire
 
 export function readViewNote(directory: string): ViewNote | null {
   try {
-    const fields = JSON.parse(readFileSync(path.join(directory, noteName), 'utf8')) as Fields & { checksum: number };
+    const fields = JSON.parse(readFileSync(path.join(directory, noteName), 'utf8')) as Fields & { checksum: number; isGuarded?: true };
     if (fields.checksum !== checksumOf(fields)) return null;
     const view = decodeView(Buffer.from(fields.view, 'base64'));
-    return typeof view === 'string' ? null : { url: fields.url, version: fields.version, view };
+    return typeof view === 'string' ? null : { url: fields.url, version: fields.version, view, ...(fields.isGuarded && { isGuarded: true }) };
   } catch {
     return null;
   }
@@ -53,9 +55,9 @@ function namesIn(directory: string): string[] {
 }
 
 /** Whole or not at all. Only for who holds the directory's lock, and one at a time. */
-export async function writeViewNote(directory: string, { url, version, view }: ViewNote): Promise<void> {
+export async function writeViewNote(directory: string, { url, version, view, isGuarded }: ViewNote): Promise<void> {
   const file = path.join(directory, noteName);
-  const fields = { url, version, view: Buffer.from(encodeView(view)).toString('base64') };
+  const fields = { url, version, view: Buffer.from(encodeView(view)).toString('base64'), ...(isGuarded === true && { isGuarded }) };
   const forPeople = { cluster: view.cluster, epoch: view.epoch };
   await writeFile(`${file}.new`, `${JSON.stringify({ ...forPeople, ...fields, checksum: checksumOf(fields) })}\n`, { flush: true });
   await rename(`${file}.new`, file);

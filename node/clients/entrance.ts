@@ -1,0 +1,47 @@
+/**
+ * Whether somebody has come the right way: by TLS where that is wanted, and as the node that his certificate names. Who a client is, the
+ * login finds out afterwards.
+ */
+import type { LoginMode } from '../../client/wire/access-record.ts';
+import { impostureOf, subjectInWords, type Channel } from '../../client/wire/channel.ts';
+import { fieldsOf } from '../../client/wire/fields.ts';
+import { namesInHello } from '../../client/wire/greeting.ts';
+import { refusal } from '../../client/wire/handshake.ts';
+import { Tag, type Hello, type Refuse, type Welcome } from '../../client/wire/messages.ts';
+import { viewOver } from '../../client/wire/scheme.ts';
+import type { View } from '../../client/wire/view.ts';
+
+export interface Entrance {
+  readonly view: Pick<View, 'cluster'>;
+  readonly login: LoginMode;
+  readonly tls?: { readonly isRequired: boolean };
+}
+
+/** Null if he has. */
+export function objectionToWay({ view: { cluster }, login, tls }: Entrance, channel: Channel, hello: Hello): Refuse | null {
+  const { nodeId, protocolVersion } = fieldsOf(hello);
+  const { certificate, isTls, isLoopback } = channel;
+  if (certificate !== null) {
+    if (certificate.cluster !== cluster) {
+      return refusal('wrong-cluster', `this is cluster ${cluster}, and the certificate is that of ${subjectInWords(certificate)}`);
+    }
+    const imposture = nodeId === null ? null : impostureOf(channel, cluster, nodeId);
+    return imposture === null ? null : refusal('wrong-node', imposture);
+  }
+  if (login !== 'required' && tls?.isRequired !== true) return null;
+  // The first release would take our codes for passing troubles.
+  const code = protocolVersion === 1 ? 'wrong-version' : nodeId === null && login === 'required' ? 'login-failed' : 'tls-failed';
+  const wants = (what: string): Refuse => refusal(code, `this node wants ${what}`);
+  if (nodeId !== null) return wants('wss:// and a certificate from other nodes; give all of them the same "tls" (dtp certs)');
+  if (isTls) return null;
+  if (login !== 'required') return wants('wss://');
+  if (tls === undefined) return isLoopback ? null : wants('a login, which from other machines needs TLS; give it "tls" (dtp certs)');
+  return isLoopback && namesInHello(hello).login !== undefined ? null : wants('wss:// and a login');
+}
+
+/** With the addresses that a client is to dial who has come this way. */
+export function answerOver(channel: Channel, hello: Hello, answer: Welcome | Refuse): Welcome | Refuse {
+  if (!channel.isTls || answer[0] === Tag.refuse || fieldsOf(hello).nodeId !== null) return answer;
+  const { view } = fieldsOf(answer);
+  return answer.map((field) => (field === view ? viewOver(view as View, channel) : field)) as Welcome;
+}

@@ -1,0 +1,32 @@
+/** Each way to come without a certificate, under each setting. */
+import { expect, it } from 'vitest';
+import { localChannel } from '../../../client/wire/channel.ts';
+import { withNames } from '../../../client/wire/greeting.ts';
+import { Tag, type Hello } from '../../../client/wire/messages.ts';
+import { objectionToWay, type Entrance } from '../../../node/clients/entrance.ts';
+import { user } from './authority.ts';
+
+const helloOf = (node: string | null): Hello => [Tag.hello, 2, 'test', node, node, 0, 0, 0, 0, null, 2];
+const hellos = { node: helloOf('n2'), client: helloOf(null), login: withNames(helloOf(null), { login: {} }) };
+const remote = { ...localChannel, isLoopback: false };
+const channels = { here: localChannel, afar: remote, tls: { ...remote, isTls: true } };
+const view = { cluster: 'test' };
+const all = 'node here, node afar, node tls, client here, client afar, client tls, login here, login afar, login tls';
+
+it.each<[Omit<Entrance, 'view'>, string]>([
+  [{ login: 'none' }, all],
+  [{ login: 'none', tls: { isRequired: false } }, all],
+  [{ login: 'optional', tls: { isRequired: false } }, all],
+  [{ login: 'none', tls: { isRequired: true } }, 'client tls, login tls'],
+  [{ login: 'required', tls: { isRequired: true } }, 'client tls, login here, login tls'],
+  [{ login: 'required' }, 'client here, client tls, login here, login tls'],
+])('%j lets on to the login: %s', (settings, expected) => {
+  const passed = Object.entries(hellos).flatMap(([who, hello]) => Object.entries(channels).flatMap(([way, channel]) => (
+    objectionToWay({ ...settings, view }, channel, hello) === null ? [`${who} ${way}`] : [])));
+  expect(passed.join(', ')).toBe(expected);
+});
+
+it('the administrator of another cluster of the same authority is none here', () => {
+  const channel = { ...channels.tls, certificate: { ...user('administrator', 'shop'), validFromMs: 0 } };
+  expect(objectionToWay({ login: 'optional', view }, channel, hellos.client)?.[1]).toBe('wrong-cluster');
+});
