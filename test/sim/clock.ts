@@ -15,6 +15,8 @@ export class SimClock implements Clock {
   #sinceVirtualMs: number;
   #localMs: number;
   #skewMs: number;
+  /** All that it has had. */
+  readonly #skewsMs: number[];
 
   /** `originMs`: what `monotonicMs` shows at first; nobody may rely on its being zero. */
   constructor(virtualMs: () => number, originMs: number, skewMs = 0, driftPpm = 0) {
@@ -22,6 +24,7 @@ export class SimClock implements Clock {
     this.#sinceVirtualMs = virtualMs();
     this.#localMs = originMs;
     this.#skewMs = epochMs + this.#sinceVirtualMs - originMs + skewMs;
+    this.#skewsMs = [this.#skewMs];
     this.#driftPpm = new Setting(driftPpm);
   }
 
@@ -51,6 +54,12 @@ export class SimClock implements Clock {
   /** The wall time is set forth (or back, below 0). */
   jump(byMs: number): void {
     this.#skewMs += byMs;
+    this.#skewsMs.push(this.#skewMs);
+  }
+
+  /** What it would show now if it had stayed where it was set furthest back, and furthest forth. */
+  get wallBoundsMs(): { least: number; most: number } {
+    return { least: this.monotonicMs() + Math.min(...this.#skewsMs), most: this.monotonicMs() + Math.max(...this.#skewsMs) };
   }
 
   /** Local milliseconds per virtual one. */

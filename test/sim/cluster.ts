@@ -23,6 +23,7 @@ import type { DiskImage } from './disk.ts';
 import type { Exit } from './process.ts';
 import type { SimRuntime } from './runtime.ts';
 import { monitorMessages } from './monitor/monitor.ts';
+import type { Rule } from './monitor/rule.ts';
 import type { World } from './world.ts';
 
 /** Makes a node; a test may plant a mistake in it. */
@@ -71,6 +72,8 @@ export class SimCluster {
   onlyStops = false;
   readonly #goodStops: GoodStops;
   readonly programs: Programs;
+  /** Who is shown every message. */
+  readonly rules: Rule[];
   readonly #releases: ReleasesPlan;
   readonly #makeNode: MakeNode;
   readonly #members = new Map<string, Member>();
@@ -91,7 +94,7 @@ export class SimCluster {
     this.#makeNode = makeNode;
     world.onExit = (host, exit) => this.#onExit(host.name, exit);
     this.#goodStops = new GoodStops(this.nodes, this.ids.length, () => world.nowMs);
-    monitorMessages(world, this.config.view, this.failures, (node) => this.onlyStops && this.#goodStops.isUnderWay(node));
+    this.rules = monitorMessages(world, this.config.view, this.failures, (node) => this.onlyStops && this.#goodStops.isUnderWay(node));
     for (const { from, to, extraMs } of detours) {
       const link = world.network.link(from, to);
       link.latency.change({ ...link.latency.now, baseMs: link.latency.now.baseMs + extraMs });
@@ -320,8 +323,8 @@ function member(start: () => void): Member {
   return { downMs: 0, effectsOfNextStart: null, diskFaults: 0, excused: false, spoilt: 'no', wasSpoilt: false, start };
 }
 
-function configOf({ nodes, replicationFactor, partitions, timing: { outcomeRetentionMs = limits.outcomeRetentionMs, ...timing }, store, healing: { bytesPerSecondMax, ...healing } = {}, sizes, releases }: ClusterShape): ClusterConfig {
-  const content = { cluster: 'simulated', partitions, replicationFactor, timing, healing, ...(releases?.settleMs !== undefined && { upgrade: { settleMs: releases.settleMs } }), nodes: nodeIds(nodes).map((id) => ({ id, url: urlOf(id) })) };
+function configOf({ nodes, replicationFactor, partitions, timing: { outcomeRetentionMs = limits.outcomeRetentionMs, ...timing }, store, healing: { bytesPerSecondMax, ...healing } = {}, sizes, history, releases }: ClusterShape): ClusterConfig {
+  const content = { cluster: 'simulated', partitions, replicationFactor, timing, history, healing, ...(releases?.settleMs !== undefined && { upgrade: { settleMs: releases.settleMs } }), nodes: nodeIds(nodes).map((id) => ({ id, url: urlOf(id) })) };
   const checked = checkConfig(content);
   if ('faults' in checked) throw new Error(checked.faults.map(({ path, message }) => `${path} ${message}`).join('; '));
   // Less than a configuration may ask for: see shape.ts.

@@ -59,6 +59,8 @@ export class SimDisk {
   readonly copies = new Map<string, { readonly table: TableImage; readonly note: string }>();
   /** What a log write made durable last. */
   lastFlush: { readonly name: string; readonly position: number; readonly bytes: number } | null = null;
+  /** Called with what a process hands to a log, whatever becomes of it. */
+  onLogWrite: ((bytes: Buffer) => void) | null = null;
   #mountedBy: SimProcess | null = null;
   readonly #commitWatches = new Set<() => void>();
 

@@ -62,7 +62,8 @@ export function unhealed(cluster: SimCluster): string | null {
     // What is due goes at a checkpoint, and an idle node takes none.
     const dueMs = outcomeRetentionMs + (store.sinceCheckpointMs ?? Infinity) + store.lastCheckpointMs + 2;
     if (transactions['outcomesKeptMs'] as number > dueMs) return `${id} has kept outcomes for ${transactions['outcomesKeptMs']} ms`;
-    if (tombstoneCollectionIntervalMs <= impatientMs && tombstones.kept > 0) return `${id} has tombstones ${tombstones.kept}`;
+    const keptMs = Math.max(tombstoneCollectionIntervalMs, level.cluster > 1 ? cluster.config.history.windowMs : 0);
+    if (keptMs <= impatientMs && tombstones.kept > 0) return `${id} has tombstones ${tombstones.kept}`;
     for (const [partition, digest] of node.digests()) {
       const other = digests.get(partition);
       if (other !== undefined && other !== digest) return `the replicas of partition ${partition} have different digests`;

@@ -48,6 +48,7 @@ export class SimLogFile implements LogFile {
     if (this.#state === 'writing' || this.#waiting !== null) throw new Error(`${this.#name}: a write is under way already`);
     if (!this.#process.effect()) return;
     const write = { position, bytes: Buffer.concat(chunks), originals: chunks, done };
+    this.#disk.onLogWrite?.(write.bytes);
     if (this.#state === 'filling') this.#waiting = write;
     else this.#begin(write);
   }

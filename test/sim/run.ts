@@ -1,6 +1,7 @@
 /** One run: builds the cluster of a plan, lets its clients and its faults meet, heals everything, and judges. */
 import { DtpError } from '../../client/wire/errors.ts';
 import type { Outcome } from './checker/history.ts';
+import { Chronicle } from './chronicle.ts';
 import { undisturbedMs, type Client, type ClientOptions } from './client.ts';
 import { SimCluster, type MakeNode } from './cluster.ts';
 import { differencesOnDisk, unhealed } from './healing.ts';
@@ -17,6 +18,7 @@ import { World } from './world.ts';
 import { useAfterwards } from './workloads/afterwards.ts';
 import { crowd } from './workloads/crowds.ts';
 import { passerBy } from './workloads/passers-by.ts';
+import { readAfterwards, readers } from './workloads/readers.ts';
 import type { Workload } from './workloads/workload.ts';
 import { workloads } from './workloads/registry.ts';
 
@@ -87,6 +89,7 @@ class Run {
   readonly #world: World;
   readonly #cluster: SimCluster;
   readonly #nemesis: Nemesis;
+  readonly #chronicle: Chronicle;
   readonly #workload: Workload;
   readonly #operations: Record<number, number> = {};
   readonly #failures: string[] = [];
@@ -103,9 +106,11 @@ class Run {
     this.#cluster = new SimCluster(this.#world, shape, conditions, makeNode);
     this.#cluster.onlyStops = hasOnlyStops(plan);
     this.#nemesis = new Nemesis(this.#cluster, injections);
+    this.#chronicle = new Chronicle(this.#world, plan);
+    if (plan.readers !== undefined) this.#chronicle.open(this.#cluster.rules);
     const make = workloads[workload];
     if (make === undefined) throw new RangeError(`unknown workload ${workload}; there are ${Object.keys(workloads).join(', ')}`);
-    this.#workload = make(this.#random.fork('choices'), () => this.#world.nowMs);
+    this.#workload = make(this.#random.fork('choices'), () => this.#world.nowMs, this.#chronicle);
   }
 
   async make(): Promise<void> {
@@ -114,10 +119,11 @@ class Run {
       await this.#disturb();
       await this.#heal();
       await this.#compareDisks();
+      this.#judge(this.#chronicle);
     } catch (error) {
       if (!(error instanceof AlreadyFailed)) this.#failures.push(inWords(error));
     }
-    this.#judge();
+    this.#judge(this.#workload);
   }
 
   report(): Report {
@@ -172,6 +178,10 @@ class Run {
       const name = crowdName(number);
       this.#cluster.addClient(name, { random: this.#random.fork(name), hasty: true, protocols: [protocol], routing }, (client) => this.#accompany(client, pauseMs, crowd(client, size, pauseMs)));
     }
+    for (const { role, pauseMs } of this.#plan.readers ?? []) {
+      const options = { random: this.#random.fork(role), hasty: true, protocols, release: 'present' } as const;
+      this.#cluster.addClient(role, options, (client) => this.#accompany(client, pauseMs, readers[role](client, this.#chronicle)));
+    }
     await this.#until(() => this.#cluster.clientsDone || this.#world.nowMs >= this.#endMs, durationMs, () => '');
     this.#nemesis.stop();
     this.#cluster.over = true;
@@ -213,6 +223,7 @@ class Run {
     this.#cluster.over = false;
     this.#cluster.addClient('reader', { random: this.#random.fork('reader'), hasty: false }, async (client) => {
       await this.#workload.finish(client);
+      if (this.#plan.readers !== undefined) await readAfterwards(client, this.#chronicle);
       // Some networks lose connections without any fault: whoever changes something has to be able to ask what became of it.
       if (this.#cluster.config.timing.outcomeRetentionMs >= retentionMsMin) await useAfterwards(client);
       await this.#verify(client);
@@ -242,11 +253,11 @@ class Run {
     this.#failures.push(...differencesOnDisk(this.#cluster).slice(0, differencesMax));
   }
 
-  #judge(): void {
+  #judge(checker: Pick<Workload, 'check'>): void {
     try {
-      const { failures, observations } = this.#workload.check();
+      const { failures, observations } = checker.check();
       this.#failures.push(...failures);
-      this.#observations = observations;
+      this.#observations += observations;
     } catch (error) {
       this.#failures.push(inWords(error));
     }

@@ -86,6 +86,7 @@ async function plainer(plan: () => Plan, attempt: Attempt): Promise<void> {
   }
   if (plan().passerByPauseMs !== null) await attempt({ ...plan(), passerByPauseMs: null });
   await dropParts(() => plan().crowds, (crowds) => attempt({ ...plan(), crowds }));
+  await dropParts(() => plan().readers ?? [], (readers) => attempt({ ...plan(), readers }));
   if (plan().clients.some(({ turnedAwayBy }) => turnedAwayBy.length > 0)) await attempt({ ...plan(), clients: plan().clients.map((client) => ({ ...client, turnedAwayBy: [] })) });
   if (plan().clients.some(({ routing }) => routing !== 'led')) await attempt({ ...plan(), clients: plan().clients.map((client) => ({ ...client, routing: 'led' })) });
   if (plan().clients.some(({ cacheBytes }) => cacheBytes > 0)) await attempt({ ...plan(), clients: plan().clients.map((client) => ({ ...client, cacheBytes: 0 })) });

@@ -10,9 +10,10 @@ import { membership } from './membership.ts';
 import { momentous } from './moments.ts';
 import { exchanges } from './releases.ts';
 import { rot } from './rot.ts';
+import { crashAtScan } from './scans.ts';
 import { stalking } from './stalking.ts';
 
 export const faults: ReadonlyMap<string, Fault> = new Map([
   ...crashes, ...momentous, ...answering, ...stalking, ...connections, ...machines, ...rot, ...losses, ...exchanges, ...histories,
-  membership,
+  membership, crashAtScan,
 ].map((fault) => [fault.name, fault]));

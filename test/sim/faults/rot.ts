@@ -108,6 +108,17 @@ function spoilLiving(partitions: readonly number[]): (disk: SimDisk, place: numb
   };
 }
 
+/** Flips a bit of the key or the value of a row of the history, of the index, or of the queue of what runs out. */
+function spoilPast(disk: SimDisk, place: number): Damage {
+  const rows = [...disk.table.rows.entries()].filter(([, { key }]) => (place < 0.5 ? 'h' : 'ke').includes(key.toString('latin1', 0, 1)));
+  const [index, row] = rows[Math.floor(((2 * place) % 1) * rows.length)] ?? [];
+  if (index === undefined || row === undefined) return 'no';
+  const bit = Math.floor(place * 1_000_003);
+  if (row.value.length > 0 && bit % 3 > 0) disk.flipTableBit(index, (bit >> 3) % row.value.length, bit & 7);
+  else disk.flipTableKeyBit(index, 1 + ((bit >> 3) % (row.key.length - 1)), bit & 7);
+  return 'perhaps';
+}
+
 function spoil({ cluster }: Site, { on, amount }: Injection, how: (disk: SimDisk, place: number) => Damage): boolean {
   let count = 0;
   for (const host of on) {
@@ -157,6 +168,14 @@ export const rot: readonly Fault[] = [
     draw,
     begin: (site, injection) => spoil(site, injection, spoilTableKey),
     words: ({ on }) => `one bit flips in the key of a row of the table of ${list(on)}`,
+  },
+  {
+    name: 'rot-past',
+    everyMs: [300, 4_000],
+    weight: () => 1.5,
+    draw: (random, scene) => (scene.hasLine === true ? draw(random, scene) : null),
+    begin: (site, injection) => spoil(site, injection, spoilPast),
+    words: ({ on }) => `one bit flips in the history, the index or the queue of expiries of ${list(on)}`,
   },
   {
     // From then on an absent key counts as deleted there, this one too unless the node is aware that it has lost something.

@@ -2,17 +2,18 @@
  * What one learns of a cluster's transactions and of its nodes' incarnations by reading all messages: what rules check messages
  * against. It judges nothing.
  */
-import { decodeBody } from '../../../client/wire/codec.ts';
 import { fieldsOf, type Fields } from '../../../client/wire/fields.ts';
-import { each } from '../../../client/wire/flat.ts';
-import { Tag, Vote, type Hello, type Welcome } from '../../../client/wire/messages.ts';
+import type { KeyRange } from '../../../client/wire/key-range.ts';
+import { Tag, Vote, type Hello, type Message, type MessageOf, type Welcome } from '../../../client/wire/messages.ts';
 import { Placement } from '../../../client/wire/placement.ts';
 import {
-  ABORT, formatTxnId, UNDECIDED, type Decision, type Key, type TxnId, type Value, type Version,
+  ABORT, formatTxnId, UNDECIDED, type Decision, type Key, type TxnId, type Version,
 } from '../../../client/wire/transaction.ts';
 import type { View } from '../../../client/wire/view.ts';
+import { contentOf } from '../checker/commits.ts';
 import { getOrAdd } from './get-or-add.ts';
 import type { Observed } from './rule.ts';
+import { Scans } from './scans.ts';
 import { Views } from './views.ts';
 
 export interface Transaction {
@@ -23,6 +24,7 @@ export interface Transaction {
   epoch: number;
   reads: readonly (readonly [Key, Version])[];
   writes: readonly Key[];
+  ranges: readonly KeyRange[];
   /** Of a batch, the names of its members besides the one whose name it has. */
   others: readonly string[];
   decision: Decision;
@@ -34,6 +36,11 @@ export interface Transaction {
 
 export const keysOf = ({ reads, writes }: Transaction): Key[] => [...reads.map(([key]) => key), ...writes];
 
+/** Does a node ask a replica about keys? */
+export function asksReplica(message: Message): message is MessageOf<typeof Tag.peek | typeof Tag.confirm | typeof Tag.confirmAt> {
+  return message[0] === Tag.peek || message[0] === Tag.confirm || message[0] === Tag.confirmAt;
+}
+
 /** A question about keys to a replica. */
 export interface Question {
   readonly keys: readonly Key[];
@@ -42,6 +49,8 @@ export interface Question {
   readonly isRead: boolean;
   /** For a confirmation: those to be confirmed. */
   readonly versions: readonly Version[];
+  /** And the instant that it bars. */
+  readonly at?: Version | undefined;
   /** Of each key, all that is committed when it is asked must be known. */
   readonly isLinearizable: boolean;
 }
@@ -57,6 +66,7 @@ export class History {
   /** Of the first view: the ring, until a node speaks that has a list on its disk. */
   placement: Placement;
   readonly views: Views;
+  readonly scans: Scans;
   /** By process, the list that it has greeted with. It may ask for votes by that before any disk has one. */
   readonly proposed = new Map<string, Placement>();
   /** When the message that is looked at was sent or received. */
@@ -86,6 +96,7 @@ export class History {
   constructor(view: View) {
     this.placement = new Placement(view);
     this.views = new Views(() => this.placement);
+    this.scans = new Scans(this.views);
   }
 
   /** In the newest view, unless told. */
@@ -97,7 +108,8 @@ export class History {
     const name = formatTxnId(id);
     return getOrAdd(this.#transactions, name, () => {
       const transaction: Transaction = {
-        name, sinceMs: this.nowMs, epoch: 1, reads: [], writes: [], others: [], decision: UNDECIDED, proposers: new Set(), votes: new Map(),
+        name, sinceMs: this.nowMs, epoch: 1, reads: [], writes: [], ranges: [], others: [], decision: UNDECIDED, proposers: new Set(),
+        votes: new Map(),
       };
       this.undecided.add(transaction);
       return transaction;
@@ -138,6 +150,7 @@ export class History {
   sent(observed: Observed): void {
     const { from, to, message } = observed;
     this.views.sent(observed);
+    this.scans.sent(observed);
     this.answered = null;
     switch (message[0]) {
       case Tag.hello:
@@ -145,16 +158,18 @@ export class History {
         return this.#greeted(from, to, fieldsOf(message));
       case Tag.peek:
       case Tag.confirm:
+      case Tag.confirmAt:
       case Tag.read:
       case Tag.get: {
         const { request, keys, epoch } = fieldsOf(message);
-        const versions = message[0] === Tag.confirm ? fieldsOf(message).versions : [];
+        const versions = message[0] === Tag.confirm || message[0] === Tag.confirmAt ? fieldsOf(message).versions : [];
+        const at = message[0] === Tag.confirmAt ? fieldsOf(message).at : undefined;
         const name = `${from}>${to}:${request}`;
         // A number is for one question of a session. Somebody hostile may use it for several.
         const isNew = !this.#questions.has(name);
         // Who does not keep all keys of a read has to ask those who do.
         const isLinearizable = message[0] === Tag.get || (message[0] === Tag.read && !keys.every((key) => this.isReplica(to, key)));
-        this.#questions.set(name, isNew ? { keys, epoch, versions, isLinearizable, isRead: message[0] === Tag.read } : null);
+        this.#questions.set(name, isNew ? { keys, epoch, versions, at, isLinearizable, isRead: message[0] === Tag.read } : null);
         return;
       }
       case Tag.peeked:
@@ -180,8 +195,10 @@ export class History {
     }
   }
 
-  received({ from, to, message, connection }: Observed): void {
-    if (message[0] !== Tag.peek && message[0] !== Tag.confirm && message[0] !== Tag.read && message[0] !== Tag.get) return;
+  received(observed: Observed): void {
+    const { from, to, message, connection } = observed;
+    this.scans.received(observed);
+    if (!asksReplica(message) && message[0] !== Tag.read && message[0] !== Tag.get) return;
     const question = this.questionOf(from, to, fieldsOf(message).request);
     if (question !== null) this.#connections.set(question, connection);
   }
@@ -242,12 +259,13 @@ export class History {
   #learnBody(id: TxnId, bytes: Uint8Array): void {
     const transaction = this.transaction(id);
     if (transaction.writes.length + transaction.reads.length > 0) return;
-    const [reads, writes, others = []] = decodeBody(bytes);
+    const { reads, writes, ranges, others } = contentOf(bytes);
     transaction.others = others.map((number) => formatTxnId({ node: id.node, incarnation: id.incarnation, number }));
     for (const other of transaction.others) this.#batches.set(other, transaction);
-    transaction.reads = [...each<[Key, Version]>(reads, 2)];
-    transaction.writes = [...each<[Key, Value]>(writes, 2)].map(([key]) => key);
-    for (const [key, value] of each<[Key, Value]>(writes, 2)) {
+    transaction.reads = reads;
+    transaction.ranges = ranges;
+    transaction.writes = writes.map(([key]) => key);
+    for (const [key, value] of writes) {
       if (value === null) getOrAdd(this.#deletions, key, () => []).push(transaction);
     }
   }

@@ -12,6 +12,7 @@ import type { World } from '../world.ts';
 import { History } from './history.ts';
 import type { Findings, Observed, Rule } from './rule.ts';
 import { AnswersHaveQuestions } from './rules/answers.ts';
+import { BarsHold } from './rules/bars.ts';
 import { BatchesStayWhole } from './rules/batches.ts';
 import { NoContradictions } from './rules/contradictions.ts';
 import { EpochsAreKept } from './rules/epochs.ts';
@@ -22,6 +23,8 @@ import { LevelsAreKept } from './rules/levels.ts';
 import { LocksHold } from './rules/locks.ts';
 import { NewcomersHaveEvidence } from './rules/newcomers.ts';
 import { OutcomesAreKept } from './rules/outcomes.ts';
+import { PagesHaveMajorities } from './rules/pages.ts';
+import { PastIsKept } from './rules/past.ts';
 import { PlacementIsOne } from './rules/placement.ts';
 import { RequestsAreKept } from './rules/requests.ts';
 import { ResyncIsComplete } from './rules/resync.ts';
@@ -35,11 +38,12 @@ export const everyRule = (findings: Findings, history: History): Rule[] => [
   new LocksHold(findings, history), new RequestsAreKept(findings), new AnswersHaveQuestions(findings), new NoContradictions(findings),
   new DecisionsFollow(findings, history), new LevelsAreKept(findings, history), new PlacementIsOne(findings, history),
   new ViewsSucceed(findings, history), new EpochsAreKept(findings, history), new NewcomersHaveEvidence(findings, history),
+  new BarsHold(findings, history), new PastIsKept(findings, history), new PagesHaveMajorities(findings, history),
 ];
 
 export class ProtocolMonitor {
   readonly #history: History;
-  readonly #rules: readonly Rule[];
+  readonly rules: Rule[];
   #checks: (() => void)[] = [];
   #lessons: (() => void)[] = [];
   /** The sender of the present message can be blamed for it. */
@@ -57,21 +61,21 @@ export class ProtocolMonitor {
       violation: (what) => void failures.push(`broken-word: ${what}`),
     };
     this.#history = history;
-    this.#rules = makeRules(findings, history);
+    this.rules = makeRules(findings, history);
   }
 
   sent(observed: Observed, isAccountable = true): void {
     this.#begin(observed.atMs);
     this.#isAccountable = isAccountable;
     this.#history.sent(observed);
-    for (const rule of this.#rules) rule.sent?.(observed);
+    for (const rule of this.rules) rule.sent?.(observed);
   }
 
   /** It counts from now on against what its receiver sends. */
   received(observed: Observed): void {
     this.#history.received(observed);
     this.#begin(observed.atMs);
-    for (const rule of this.#rules) rule.received?.(observed);
+    for (const rule of this.rules) rule.received?.(observed);
   }
 
   isNode(host: string): boolean {
@@ -92,7 +96,7 @@ export class ProtocolMonitor {
 }
 
 /** From now on each message that breaks a rule is a failure. `isStoppingWell`: see rules/handovers.ts. */
-export function monitorMessages(world: World, view: View, failures: string[], isStoppingWell: (node: string) => boolean): void {
+export function monitorMessages(world: World, view: View, failures: string[], isStoppingWell: (node: string) => boolean): Rule[] {
   const monitor = new ProtocolMonitor(failures, view, (findings, history) => (
     [...everyRule(findings, history), new StopsAreNotFelt(findings, isStoppingWell)]));
   // One literal for each message: to spread another object into it takes a tenth of a run's time.
@@ -112,4 +116,5 @@ export function monitorMessages(world: World, view: View, failures: string[], is
     if (!monitor.isNode(to)) return;
     for (const message of messagesIn(frame)) monitor.received(observedAt(to, from, to, message, connection));
   };
+  return monitor.rules;
 }

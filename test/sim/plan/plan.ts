@@ -12,12 +12,13 @@ import { moments } from '../faults/moments.ts';
 import { losses } from '../faults/losses.ts';
 import { rot } from '../faults/rot.ts';
 import { Random } from '../random.ts';
-import { workloads } from '../workloads/registry.ts';
+import { keyWorkloads, rangeWorkloads, workloads } from '../workloads/registry.ts';
 import { changesChance, drawBriskConditions, withChanges } from './changes.ts';
 import { clientName, drawClients, type ClientPlan } from './clients.ts';
 import { drawConditions, longLatencyMs, slownessOf, type Conditions } from './conditions.ts';
 import { drawCrowds, type CrowdPlan } from './crowds.ts';
-import { drawMixture, drawReleases, type Mixture } from './releases.ts';
+import { drawHistory, drawReaders, type ReaderPlan } from './past.ts';
+import { drawMixture, drawReleases, hasFirstRelease, type Mixture } from './releases.ts';
 import { drawShape, largeCluster, machineIds, type ClusterShape } from './shape.ts';
 
 export interface Plan {
@@ -31,6 +32,8 @@ export interface Plan {
   /** Mean pause of a further client, whose transactions touch no key of the workload; null: there is none. */
   readonly passerByPauseMs: number | null;
   readonly crowds: readonly CrowdPlan[];
+  /** Without these, nothing is checked of instants. */
+  readonly readers?: readonly ReaderPlan[];
   /** How long clients work and faults happen; less if all clients are done before. */
   readonly durationMs: number;
   readonly injections: readonly Injection[];
@@ -54,6 +57,8 @@ const injectionsMax = 200;
 /** Whatever its length, a run has as many faults as one of the usual length. */
 const durationMs = { least: 500, usual: 6_000, most: 8_000 } as const;
 const durationWithChangesMs = { least: 2_000, most: 4_000 } as const;
+/** Of the runs in which nobody is of the first release. */
+const rangeWorkloadChance = 0.5;
 
 /** A protocol that waits for its coordinator waits for ever if that has forgotten what it decided; these don't. */
 export const enduring: readonly CommitProtocolName[] = ['dtp', '3pc'];
@@ -67,9 +72,22 @@ export function clashOf(protocols: readonly CommitProtocolName[], classes: Itera
 }
 
 /** Throws RangeError with the valid ones for a workload or fault that there is not. Precondition: the protocols named bear the faults named. */
-export function drawPlan({ seed, workload, faults: classes, protocols: named, releases, nodes }: PlanOptions): Plan {
+export function drawPlan(options: PlanOptions): Plan {
+  const needsRanges = Object.hasOwn(rangeWorkloads, options.workload ?? '');
+  const plan = drawForKeys(needsRanges ? { ...options, releases: 'present' } : options);
+  const { seed, shape, durationMs: lengthMs } = plan;
+  if (shape.releases?.clients === 'first' && shape.releases.exchanged.length === 0) return plan;
+  const random = new Random(seed).fork('past');
+  const isOfRanges = options.workload === undefined && !hasFirstRelease(shape.releases) && random.chance(rangeWorkloadChance);
+  const workload = isOfRanges ? random.pick(Object.keys(rangeWorkloads)) : plan.workload;
+  const history = drawHistory(random.fork('history'), plan.conditions, workload);
+  return { ...plan, workload, shape: { ...shape, history }, readers: drawReaders(random.fork('readers'), lengthMs) };
+}
+
+/** All but what is about ranges and the past. */
+function drawForKeys({ seed, workload, faults: classes, protocols: named, releases, nodes }: PlanOptions): Plan {
   const random = new Random(String(seed));
-  const name = workload ?? random.fork('workload').pick(Object.keys(workloads));
+  const name = workload ?? random.fork('workload').pick(Object.keys(keyWorkloads));
   if (!Object.hasOwn(workloads, name)) throw new RangeError(`unknown workload ${name}; there are ${Object.keys(workloads).join(', ')}`);
   const ofReleases = random.fork('releases');
   const usual = releases ?? drawMixture(ofReleases);

@@ -40,6 +40,11 @@ export function allOf(release: ReleaseName, nodes: number): ReleasesPlan {
   return { nodes: Array.from({ length: nodes }, () => release), clients: release, exchanged: [], raiseEveryMs: null };
 }
 
+/** Does any process stand for it, at any time? */
+export function hasFirstRelease(plan: ReleasesPlan | undefined): boolean {
+  return plan !== undefined && [...plan.nodes, plan.clients, ...plan.exchanged].includes('first');
+}
+
 export function drawMixture(random: Random): Mixture {
   return random.pick(drawn);
 }

@@ -1,5 +1,5 @@
 /** What a simulated cluster is made of: its size and its settings, drawn so that every bound is met in minutes instead of months. */
-import type { Healing, Sizes, StoreSettings, Timing } from '../../../node/config.ts';
+import type { Healing, HistorySettings, Sizes, StoreSettings, Timing } from '../../../node/config.ts';
 import type { Random } from '../random.ts';
 import type { ReleasesPlan } from './releases.ts';
 
@@ -19,6 +19,7 @@ export interface ClusterShape {
   readonly store: Partial<StoreSettings>;
   /** As configured by default, unless told. */
   readonly healing?: Partial<Healing>;
+  readonly history?: HistorySettings;
   /** As of any store, unless told. */
   readonly sizes?: Sizes;
   /** All processes are of the present one, unless told. */

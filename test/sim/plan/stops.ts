@@ -1,10 +1,10 @@
 /** Runs in which nodes are asked to stop, or come and go, and nothing else happens to them. */
 import type { Plan } from './plan.ts';
+import { hasFirstRelease } from './releases.ts';
 
 /** Is nothing else to go wrong in a run, and does everybody know what a node says that stops? */
 export function hasOnlyStops({ injections, shape: { releases } }: Plan): boolean {
-  const older = releases !== undefined && [...releases.nodes, releases.clients, ...releases.exchanged].includes('first');
-  return !older && injections.every(({ fault }) => fault === 'stop');
+  return !hasFirstRelease(releases) && injections.every(({ fault }) => fault === 'stop');
 }
 
 /** Is nothing else to go wrong, with replicas enough to do without any one? Then no call may fail. */

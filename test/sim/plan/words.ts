@@ -29,7 +29,7 @@ export function classesInWords({ injections }: Plan): string {
 
 /** All of it, a line each. */
 export function planInWords(plan: Plan): string[] {
-  return [shapeInWords(plan), `settings: ${JSON.stringify({ ...plan.shape.timing, ...plan.shape.store, ...plan.shape.healing, ...plan.shape.sizes })}`, `conditions: ${JSON.stringify(plan.conditions)}`, ...releasesInWords(plan), ...reachInWords(plan), ...routingInWords(plan), ...cachesInWords(plan), ...plan.injections.map(injectionInWords)];
+  return [shapeInWords(plan), `settings: ${JSON.stringify({ ...plan.shape.timing, ...plan.shape.store, ...plan.shape.history, ...plan.shape.healing, ...plan.shape.sizes })}`, `conditions: ${JSON.stringify(plan.conditions)}`, ...releasesInWords(plan), ...reachInWords(plan), ...routingInWords(plan), ...cachesInWords(plan), ...readersInWords(plan), ...plan.injections.map(injectionInWords)];
 }
 
 function releasesInWords({ shape: { nodes, releases } }: Plan): string[] {
@@ -50,6 +50,10 @@ const routings: Record<Routing, string> = { led: 'goes where all go', own: 'goes
 function routingInWords({ clients, crowds }: Plan): string[] {
   const all = [...clients.map(({ number, routing }) => [clientName(number), routing] as const), ...crowds.map(({ number, routing }) => [crowdName(number), routing] as const)];
   return all.filter(([, routing]) => routing !== 'led').map(([name, routing]) => `client ${name} ${routings[routing]}`);
+}
+
+function readersInWords({ readers = [] }: Plan): string[] {
+  return readers.map(({ role, pauseMs }) => `a ${role} with pauses of ${pauseMs} ms`);
 }
 
 function cachesInWords({ clients }: Plan): string[] {

@@ -33,6 +33,8 @@ export interface PlantedBug {
   readonly releases?: Mixture;
   /** The classes of faults that its runs have, all of them; each draws its own, unless told. */
   readonly faults?: readonly string[];
+  /** Likewise. */
+  readonly workload?: string;
   /** Where it harms no history, it is looked for by this trial (independence.ts) instead of in drawn runs. */
   readonly trial?: 'independence';
   /** What it does wrong, in a sentence. */

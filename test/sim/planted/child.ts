@@ -1,6 +1,6 @@
 /**
- * `child.js <releases> <first seed> <count> [classes of faults]`: runs seeds in a tree of its own until one fails, and tells of each in a
- * line of JSON.
+ * `child.js <releases> <first seed> <count> <workload or ''> [classes of faults]`: runs seeds in a tree of its own until one fails, and
+ * tells of each in a line of JSON.
  */
 import type { Mixture } from '../plan/releases.ts';
 import { runSeed } from '../run.ts';
@@ -18,12 +18,12 @@ const failureLengthMax = 600;
 
 const releases = process.argv[2] as Mixture | 'independence';
 const [first, count] = process.argv.slice(3, 5).map(Number) as [number, number];
-const faults = process.argv[5]?.split(',').filter((name) => name !== '');
+const faults = process.argv[6]?.split(',').filter((name) => name !== '');
 for (let i = 0; i < count; i++) {
   const seed = first + i;
   const { workload, failures } = releases === 'independence'
     ? { workload: releases, failures: await tryIndependence(seed) }
-    : await runSeed({ seed: String(seed), faults, releases });
+    : await runSeed({ seed: String(seed), faults, releases, workload: process.argv[5] || undefined });
   const shortened = failures.slice(0, failuresMax).map((failure) => failure.slice(0, failureLengthMax));
   const report: SeedReport = { seed, workload, failures: shortened };
   process.stdout.write(`${JSON.stringify(report)}\n`);

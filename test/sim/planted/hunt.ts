@@ -10,6 +10,7 @@ export interface Seeds {
   readonly count: number;
   /** The classes of faults to have; without, each seed draws its own. */
   readonly faults?: readonly string[] | undefined;
+  readonly workload?: string | undefined;
   /** Of drawn runs; or a trial in their place. */
   readonly releases: Mixture | 'independence';
 }
@@ -31,9 +32,9 @@ const silenceMsMax = 600_000;
 
 /** Runs seeds one after another until one fails; null if none does. `progress` is called after each. */
 export async function hunt(tree: string, seeds: Seeds, progress: (seeds: number) => void = () => {}): Promise<Catch | null> {
-  const { first, count, faults, releases } = seeds;
+  const { first, count, faults, releases, workload: wanted = '' } = seeds;
   const program = path.join(tree, 'test/sim/planted/child.js');
-  const words = [releases, String(first), String(count), ...(faults === undefined ? [] : [faults.join()])];
+  const words = [releases, String(first), String(count), wanted, ...(faults === undefined ? [] : [faults.join()])];
   const child = spawn(process.execPath, [roomForYoungObjects, program, ...words], { stdio: ['ignore', 'pipe', 'pipe'] });
   const exited = new Promise<number | null>((resolve) => child.once('close', resolve));
   const end = (): void => void child.kill('SIGKILL');

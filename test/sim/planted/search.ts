@@ -22,7 +22,8 @@ export async function examine(trees: Trees, bug: PlantedBug, search: Search, say
   const tree = trees.plant(bug);
   const releases = bug.trial ?? bug.releases ?? 'first';
   const tell = (line: string): void => say(`  ${bug.name}: ${line}`);
-  const among = (range: Omit<Seeds, 'releases'>): Promise<Catch | null> => firstCatch(tree, trees.bare, { ...range, releases }, tell);
+  const among = (range: Omit<Seeds, 'releases'>): Promise<Catch | null> => (
+    firstCatch(tree, trees.bare, { ...range, releases, workload: bug.workload }, tell));
   try {
     const known = isKnownFirst ? await among({ first: bug.seed, count: 1, faults: bug.faults }) : null;
     if (known !== null) return known;
@@ -42,17 +43,17 @@ function verdict(bare: string, seed: Seeds): Promise<Catch | null> {
 }
 
 /** A seed that fails without the bug, too, has found a bug of ours and says nothing about this one. */
-async function firstCatch(tree: string, bare: string, { first, count, faults, releases }: Seeds, say: Say): Promise<Catch | null> {
+async function firstCatch(tree: string, bare: string, { first, count, ...runs }: Seeds, say: Say): Promise<Catch | null> {
   for (let next = first; next < first + count;) {
     const before = next - first;
-    const caught = await hunt(tree, { first: next, count: count - before, faults, releases }, (done) => {
+    const caught = await hunt(tree, { first: next, count: count - before, ...runs }, (done) => {
       if ((before + done) % 100 === 0) say(`not yet after ${before + done} seeds`);
     });
     if (caught === null) return null;
     const { seed } = caught;
-    const genuine = await verdict(bare, { first: seed, count: 1, faults, releases });
+    const genuine = await verdict(bare, { first: seed, count: 1, ...runs });
     if (genuine === null) return { ...caught, seeds: before + caught.seeds };
-    const replay = `npm run sim -- --seed ${seed} --release ${releases} --trace`;
+    const replay = `npm run sim -- --seed ${seed} --release ${runs.releases} --trace`;
     say(`seed ${seed} fails without it, too: ${oneLine(genuine.symptom, 80)}; see ${replay}`);
     next = seed + 1;
   }

@@ -7,9 +7,12 @@ import { body, decision, version } from './parts.ts';
 const unpackr = new Unpackr({ useRecords: false });
 
 /** The records of a block as it was written. */
+export function recordsIn(block: Buffer): JournalRecord[] {
+  return commonRecords.unpack(unpackr.unpack(payloadAt(block, 0)) as JournalRecord[]);
+}
+
 export function blockInWords(block: Buffer): string {
-  const records = unpackr.unpack(payloadAt(block, 0)) as JournalRecord[];
-  return commonRecords.unpack(records).map(recordInWords).join('  +  ');
+  return recordsIn(block).map(recordInWords).join('  +  ');
 }
 
 function recordInWords(record: JournalRecord): string {

@@ -3,9 +3,10 @@ import { fieldsOf, type Fields } from '../../../client/wire/fields.ts';
 import { each } from '../../../client/wire/flat.ts';
 import { viewKey } from '../../../client/wire/full-view.ts';
 import { AbortReason, Tag, tagNames, Vote, type Message, type MessageOf, type Rejected } from '../../../client/wire/messages.ts';
+import { EXPIRED, NEWEST, RangeFlag, type Cell, type Rows } from '../../../client/wire/range-messages.ts';
 import { formatTxnId, type Key, type Value, type Version } from '../../../client/wire/transaction.ts';
 import { messagesIn } from '../frames.ts';
-import { body, decision, groups, key, operations, value, version } from './parts.ts';
+import { body, decision, groups, key, operations, range, value, version } from './parts.ts';
 import { viewInWords } from './views.ts';
 
 type Claim = [node: string, disk: string, incarnation: number, rebornAt: number, nonce: number, isClear: number];
@@ -126,7 +127,43 @@ const members: Says = {
   },
 };
 
-const says: Says = { ...commit, ...healing, ...clients, ...members };
+const cell = (content: Cell): string => (typeof content === 'number' ? '' : `=${content === EXPIRED ? 'expired' : value(content)}`);
+const rows = (flat: Rows): string =>
+  `{${[...each<[Key, Version, Cell]>(flat, 3)].map(([name, at, content]) => `${key(name)}@${version(at)}${cell(content)}`).join(', ')}}`;
+const flags = (bits: number): string => Object.entries(RangeFlag).map(([name, bit]) => ((bits & bit) === 0 ? '' : `, ${name}`)).join('');
+const onFrom = (next: Key | null): string => (next === null ? '' : `, on from ${key(next)}`);
+
+const ranges: Says = {
+  [Tag.range]: (fields) => {
+    const { request, at, limit } = fields;
+    return `#${request} ${range(fields)} ${at === NEWEST ? 'now' : `at ${version(at)}`}, ${limit} rows${flags(fields.flags)}`;
+  },
+  [Tag.watch]: (fields) => `#${fields.request} ${range(fields)} since ${version(fields.since)}${onFrom(fields.resume)}`,
+  [Tag.ranged]: (fields) => `#${fields.request} at ${version(fields.at)}: ${fields.count} ${rows(fields.rows)}${onFrom(fields.next)}`,
+  [Tag.scan]: (fields) => {
+    const { request, at, isNewest, since, resume, limit } = fields;
+    const when = `at ${version(at)}${isNewest ? ' or later' : ''}${since === null ? '' : ` since ${version(since)}`}`;
+    return `#${request} ${range(fields)} ${when}${onFrom(resume)}, ${limit} rows${flags(fields.flags)}`;
+  },
+  [Tag.scanned]: ({ request, at, upTo, rows: flat, next, unsure, gone, readableFrom }) => [
+    `#${request} at ${version(at)}${upTo === at ? '' : ` up to ${version(upTo)}`} ${rows(flat)}${onFrom(next)}`,
+    ...unsure.length === 0 ? [] : [`unsure of ${unsure.join(' ')}`],
+    ...gone.length === 0 ? [] : [`has ${gone.join(' ')} only from ${version(readableFrom)}`],
+  ].join(', '),
+  [Tag.listen]: (fields) => `#${fields.request} ${range(fields)} since ${version(fields.since)}`,
+  [Tag.heard]: (fields) => `#${fields.request} ${version(fields.version)}`,
+  [Tag.hold]: ({ at, isBackup }) => `${version(at)}${isBackup ? ' for a backup' : ''}`,
+  [Tag.confirmAt]: ({ request, keys: all, versions, at }) => (
+    `#${request} ${all.map((name, i) => `${key(name)}@${version(versions[i] ?? 0)}`).join(', ')} up to ${version(at)}`),
+  [Tag.recall]: ({ request, partitions, from, keysAndVersions }) => {
+    const wanted = [...each<[Key, Version]>(keysAndVersions, 2)].map(([name, at]) => `, ${key(name)} below ${version(at)}`);
+    return `#${request} partitions ${partitions.join(' ')} from ${version(from)}${wanted.join('')}`;
+  },
+  [Tag.recalled]: ({ request, readableFrom, rows: flat, done }) => (
+    `#${request} from ${readableFrom.map(version).join(' ')} ${rows(flat)}, ${done} keys done`),
+};
+
+const says: Says = { ...commit, ...ranges, ...healing, ...clients, ...members };
 
 /** They come all the time and tell nothing. */
 const chatter: ReadonlySet<Tag> = new Set([Tag.ping, Tag.pong]);

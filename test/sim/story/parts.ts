@@ -1,6 +1,9 @@
 /** Keys, values, versions and transactions, short enough to be read by the hundred. */
 import { decodeKey } from '../../../client/keys.ts';
 import { decodeBody } from '../../../client/wire/codec.ts';
+import { hasExpiry, withoutExpiry } from '../../../client/wire/expiry.ts';
+import { each } from '../../../client/wire/flat.ts';
+import type { KeyRange } from '../../../client/wire/key-range.ts';
 import {
   ABORT, UNDECIDED, type Decision, type Key, type Operations, operationKinds, operationStride, type Value,
 } from '../../../client/wire/transaction.ts';
@@ -18,9 +21,13 @@ export function key(encoded: Key): string {
   }
 }
 
+export function range({ from, to, first, end }: KeyRange): string {
+  return `[${key(from)}, ${key(to)}) in partitions [${first}, ${end})`;
+}
+
 export function value(bytes: Value): string {
   if (bytes === null) return 'deleted';
-  const text = plain(bytes);
+  const text = `${plain(withoutExpiry(bytes))}${hasExpiry(bytes) ? ' (expires)' : ''}`;
   // What is new in a list is at its end.
   return text.length <= valueLengthMax ? text : `${text.slice(0, 10)}...${text.slice(-valueLengthMax + 13)}`;
 }
@@ -45,10 +52,13 @@ export function decision(decided: Decision): string {
 
 export function body(bytes: Uint8Array | null): string {
   if (bytes === null) return '';
-  const [reads, writes] = decodeBody(bytes);
+  const [reads, writes, , ranges = [], dueMs] = decodeBody(bytes);
   const seen = pairs(reads).map(([name, at]) => `${key(name as Key)}@${version(at as number)}`);
   const written = pairs(writes).map(([name, to]) => `${key(name as Key)}=${value(to as Value)}`);
-  return `{${[...(seen.length > 0 ? [`read ${seen.join(', ')}`] : []), ...(written.length > 0 ? [`write ${written.join(', ')}`] : [])].join('; ')}}`;
+  const listed = [...each<[Key, Key, number, number, number]>(ranges, 5)].map(([from, to, first, end, at]) => (
+    `${range({ from, to, first, end })}@${version(at)}`));
+  const parts = Object.entries({ read: seen, list: listed, [dueMs === undefined ? 'write' : 'expire']: written });
+  return `{${parts.filter(([, { length }]) => length > 0).map(([verb, what]) => `${verb} ${what.join(', ')}`).join('; ')}}`;
 }
 
 export function operations(flat: Operations | null): string {

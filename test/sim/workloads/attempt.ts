@@ -64,6 +64,17 @@ export async function attempt<M extends MicroOperation>(client: Client, recorder
   return outcome;
 }
 
+/** The same for an operation that is judged by the chronicle. Undefined unless it is ok. */
+export async function perform<R>(client: Client, what: string, run: (options: TransactionOptions) => Promise<R>): Promise<R | undefined> {
+  const { options, done } = client.terms();
+  client.tell('begins', what);
+  const { outcome, result, error } = await ended(run(options));
+  done();
+  if (error !== undefined && !client.hasty) throw error;
+  client.ended(outcome, error === undefined ? what : `${what} ${error.code}: ${error.message}`, error);
+  return result;
+}
+
 function inWords(operations: readonly MicroOperation[]): string {
   return operations.map(({ type, key, ...rest }) => `${type} ${key} ${JSON.stringify(Object.values(rest)[0] ?? '')}`).join(', ');
 }

@@ -1,11 +1,18 @@
 import { append } from './append.ts';
 import { bank } from './bank.ts';
 import { counter } from './counter.ts';
+import { expiry } from './expiry.ts';
 import { multi } from './multi.ts';
+import { phantoms } from './phantoms.ts';
 import { register } from './register.ts';
 import { ring } from './ring.ts';
 import { skew } from './skew.ts';
 import { tokens } from './tokens.ts';
+import { watches } from './watches.ts';
 import type { MakeWorkload } from './workload.ts';
 
-export const workloads: Readonly<Record<string, MakeWorkload>> = { append, bank, counter, multi, register, ring, skew, tokens };
+export const keyWorkloads = { append, bank, counter, multi, register, ring, skew, tokens };
+/** These need nodes and clients that are beyond the first release. */
+export const rangeWorkloads = { expiry, phantoms, watches };
+
+export const workloads: Readonly<Record<string, MakeWorkload>> = { ...keyWorkloads, ...rangeWorkloads };

@@ -1,5 +1,6 @@
 /** A workload: what the clients of a run do, and what must be true of what they saw. */
 import type { Verdict } from '../checker/verdict.ts';
+import type { Chronicle } from '../chronicle.ts';
 import type { Client } from '../client.ts';
 import type { Random } from '../random.ts';
 
@@ -21,7 +22,7 @@ export interface Workload {
 }
 
 /** `random` is for what is decided once; the choices of the clients are drawn from streams of their own. */
-export type MakeWorkload = (random: Random, nowMs: () => number) => Workload;
+export type MakeWorkload = (random: Random, nowMs: () => number, chronicle: Chronicle) => Workload;
 
 /** A search that was given up has shown nothing, and so the run is no good one. */
 export function findingsOf({ outcome, anomalies, observations }: Verdict): Findings {

@@ -5,6 +5,7 @@
 import { fieldsOf } from '../../../../client/wire/fields.ts';
 import { Tag } from '../../../../client/wire/messages.ts';
 import { getOrAdd } from '../get-or-add.ts';
+import { asksReplica } from '../history.ts';
 import type { Findings, Observed, Rule } from '../rule.ts';
 
 export class AnswersHaveQuestions implements Rule {
@@ -17,7 +18,7 @@ export class AnswersHaveQuestions implements Rule {
   }
 
   received({ from, to, connection, message }: Observed): void {
-    if (message[0] !== Tag.peek && message[0] !== Tag.confirm) return;
+    if (!asksReplica(message) && message[0] !== Tag.scan) return;
     getOrAdd(this.#questions, `${to} ${from} ${connection}`, () => new Set()).add(fieldsOf(message).request);
   }
 
@@ -27,6 +28,7 @@ export class AnswersHaveQuestions implements Rule {
       case Tag.welcome:
         this.#questions.delete(`${from} ${to} ${connection}`);
         return;
+      case Tag.scanned:
       case Tag.peeked:
       case Tag.confirmed:
       case Tag.declined: {

@@ -12,8 +12,9 @@ import { fieldsOf } from '../../../../client/wire/fields.ts';
 import { Tag, Vote } from '../../../../client/wire/messages.ts';
 import { formatTxnId, type Key, type TxnId } from '../../../../client/wire/transaction.ts';
 import type { View } from '../../../../client/wire/view.ts';
-import { keysOf, type History } from '../history.ts';
+import { asksReplica, keysOf, type History } from '../history.ts';
 import type { Findings, Observed, Rule } from '../rule.ts';
+import { partitionsIn } from '../scans.ts';
 import type { Switch } from '../views.ts';
 
 export class EpochsAreKept implements Rule {
@@ -41,7 +42,7 @@ export class EpochsAreKept implements Rule {
     if (views.newest === null) return;
     if (message[0] === Tag.prepare) this.#whenAsked.set(`${process} ${formatTxnId(fieldsOf(message))}`, views.toldBy(process));
     if (message[0] === Tag.vouch) this.#whenAsked.set(`${process} ${from} vouch ${fieldsOf(message).request}`, views.toldBy(process));
-    if (message[0] !== Tag.peek && message[0] !== Tag.confirm) return;
+    if (!asksReplica(message)) return;
     this.#whenAsked.set(`${process} ${from} ${fieldsOf(message).request}`, views.toldBy(process));
   }
 
@@ -52,6 +53,7 @@ export class EpochsAreKept implements Rule {
     switch (message[0]) {
       case Tag.prepare:
       case Tag.peek:
+      case Tag.confirmAt:
       case Tag.confirm: {
         const { epoch } = fieldsOf(message);
         if (epoch > views.toldBy(process, to)) this.#broken(`${from} asks ${to} by epoch ${epoch}, and has not told it of that view`);
@@ -105,6 +107,7 @@ export class EpochsAreKept implements Rule {
     // A single replica answers itself.
     if (to === id.node || this.#answered.has(`${process} ${name}`) || this.#history.views.hasHadSingles) return;
     const isReplica = (at?: number): boolean => keysOf(transaction).some((key) => this.#history.isReplica(to, key, at));
+    if (transaction.ranges.flatMap(partitionsIn).some((partition) => this.#history.views.groupOf(partition, epoch).includes(to))) return;
     if (isReplica() && !isReplica(epoch)) this.#broken(`${from} asks ${to} about ${name}, which was no replica in its epoch ${epoch}`);
   }
 

@@ -6,12 +6,11 @@
  * by then: this very process of it, as answers to one process mean nothing to the next, except outcomes, which last. What follows from
  * what is in commit-rules.ts.
  */
-import { decodeBody } from '../../../../client/wire/codec.ts';
 import { fieldsOf, type Fields } from '../../../../client/wire/fields.ts';
-import { each } from '../../../../client/wire/flat.ts';
 import { Tag, Vote, type Prepare, type Promised as PromiseMessage } from '../../../../client/wire/messages.ts';
 import { commitProtocols } from '../../../../client/wire/protocols.ts';
-import { ABORT, formatTxnId, type Decision, type Key, type Value, type Version } from '../../../../client/wire/transaction.ts';
+import { ABORT, formatTxnId, type Decision } from '../../../../client/wire/transaction.ts';
+import { contentOf } from '../../checker/commits.ts';
 import {
   higherBallot, isAccepted, isBelow, isHeard, isMajority, mayDecideAlone, mayProposeCommit, mayRecover, type Acceptance, type Ballot,
   type OwnRecord, type Prepared, type Promised,
@@ -20,6 +19,7 @@ import { getOrAdd } from '../get-or-add.ts';
 import { ballotName, decisionInWords, promisesInWords, votesInWords } from '../in-words.ts';
 import type { History } from '../history.ts';
 import type { Findings, Observed, Rule } from '../rule.ts';
+import { partitionsIn } from '../scans.ts';
 
 /** What one process was told about a transaction. */
 interface Answers {
@@ -244,10 +244,10 @@ export class DecisionsFollow implements Rule {
   }
 
   #preparedBy({ node, epoch, protocol, body }: Fields<Prepare>, process: string): Prepared {
-    const [reads, writes] = decodeBody(body);
-    const keys = [...each<[Key, Value]>(writes, 2), ...each<[Key, Version]>(reads, 2)].map(([key]) => key);
+    const { reads, writes, ranges } = contentOf(body);
     const placement = this.#history.proposed.get(process) ?? this.#history.placement;
-    const groups = keys.map((key) => (epoch === 1 ? placement : this.#history.views).groupOf(placement.partitionOf(key), epoch));
+    const partitions = [...[...writes, ...reads].map(([key]) => placement.partitionOf(key)), ...ranges.flatMap(partitionsIn)];
+    const groups = partitions.map((partition) => (epoch === 1 ? placement : this.#history.views).groupOf(partition, epoch));
     const different = new Map(groups.map((group) => [[...group].sort().join(' '), group])).values();
     return { protocol: commitProtocols[protocol] ?? 'dtp', coordinator: node, groups: [...different] };
   }

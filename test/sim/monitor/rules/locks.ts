@@ -8,6 +8,7 @@
  * may have decided it.
  */
 import { fieldsOf } from '../../../../client/wire/fields.ts';
+import { contains } from '../../../../client/wire/key-range.ts';
 import { Tag, Vote } from '../../../../client/wire/messages.ts';
 import type { Key, TxnId } from '../../../../client/wire/transaction.ts';
 import { getOrAdd } from '../get-or-add.ts';
@@ -93,7 +94,8 @@ export class LocksHold implements Rule {
   #checkPair(replica: string, transaction: Transaction, before: Transaction): void {
     if (before === transaction) return;
     const isHere = (key: Key): boolean => [transaction, before].every(({ epoch }) => this.#history.isReplica(replica, key, epoch));
-    const isRead = ({ reads }: Transaction, key: Key): boolean => reads.some(([read]) => read === key);
+    const isRead = ({ reads, ranges }: Transaction, key: Key): boolean => (
+      reads.some(([read]) => read === key) || ranges.some((range) => contains(range, key, this.#history.placement.partitionOf(key))));
     const key = transaction.writes.find((written) => (before.writes.includes(written) || isRead(before, written)) && isHere(written))
       ?? before.writes.find((written) => isRead(transaction, written) && isHere(written));
     if (key === undefined) return;

@@ -73,6 +73,10 @@ export class NewcomersHaveEvidence implements Rule {
       case Tag.confirmed:
         if (answered !== null && fieldsOf(message).refusedEpoch === 0) this.#speaksOf(from, answered.keys, answered.epoch, 'answers for');
         return;
+      case Tag.scanned: {
+        const { answer } = this.#history.scans;
+        return answer?.partitions.forEach((partition) => this.#speaksFor(from, partition, answer.scan.epoch, 'lists'));
+      }
       default:
     }
   }

@@ -6,6 +6,7 @@
  *   (n replicas, of which m are a majority).
  * - Who says that all it has voted for in a partition is decided has voted for nothing there that is committed later.
  * - Who knows of a node that lost its data votes only for coordinators that have said, before the prepare, that they know it too.
+ *   The same goes for those who ask about a range.
  */
 import { fieldsOf } from '../../../../client/wire/fields.ts';
 import { each } from '../../../../client/wire/flat.ts';
@@ -43,10 +44,11 @@ export class ResyncIsComplete implements Rule {
   }
 
   received({ from, to, message }: Observed): void {
-    if (message[0] !== Tag.prepare) return;
+    if (message[0] !== Tag.prepare && message[0] !== Tag.scan) return;
     const told = this.#told.get(`${from} ${to}`);
     const untold = [...(this.#known.get(to) ?? [])].find(([node, rebornAt]) => (told?.get(node) ?? 0) < rebornAt);
-    this.#untold.set(`${to} ${formatTxnId(fieldsOf(message))}`, untold?.[0] ?? null);
+    const question = message[0] === Tag.scan ? `${from} ${fieldsOf(message).request}` : formatTxnId(fieldsOf(message));
+    this.#untold.set(`${to} ${question}`, untold?.[0] ?? null);
   }
 
   sent({ atMs, from, to, message }: Observed): void {
@@ -88,6 +90,8 @@ export class ResyncIsComplete implements Rule {
       case Tag.values:
         this.#checkAnswer(from);
         return;
+      case Tag.scanned:
+        return this.#checkScan(from, to, fieldsOf(message).request);
       default:
     }
   }
@@ -110,6 +114,13 @@ export class ResyncIsComplete implements Rule {
     if (untold === null) return;
     const what = `${from} votes for ${name}, whose coordinator has not told it that ${untold} has lost its data, of which it knows`;
     this.#findings.check(() => this.#findings.violation(what));
+  }
+
+  #checkScan(from: string, to: string, request: number): void {
+    for (const partition of this.#history.scans.answer?.partitions ?? []) this.#speaksFor(from, partition, 'lists what it');
+    const untold = this.#untold.get(`${from} ${to} ${request}`) ?? null;
+    if (untold === null) return;
+    this.#findings.check(() => this.#findings.violation(`${from} lists for ${to}, which has not told it that ${untold} has lost its data`));
   }
 
   /** Linearizable reads a node may answer by what others know. */

@@ -80,6 +80,7 @@ export class VersionsOnlyRise implements Rule {
         return;
       }
       case Tag.peek:
+      case Tag.confirmAt:
       case Tag.confirm:
       case Tag.read:
       case Tag.get: {

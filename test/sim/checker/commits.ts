@@ -1,0 +1,87 @@
+/** All that was ever committed in a run, by key and version: what lists, snapshots and watches are compared with. */
+import { decodeBody } from '../../../client/wire/codec.ts';
+import { each } from '../../../client/wire/flat.ts';
+import type { KeyRange } from '../../../client/wire/key-range.ts';
+import { partitionOf } from '../../../client/wire/placement.ts';
+import type { Key, Value, Version } from '../../../client/wire/transaction.ts';
+import { getOrAdd } from '../monitor/get-or-add.ts';
+
+/** What a transaction says that it has seen. */
+export interface Seen {
+  readonly name: string;
+  readonly reads: readonly (readonly [Key, Version])[];
+  readonly ranges: readonly (KeyRange & { readonly at: Version })[];
+}
+
+export interface Commit extends Seen {
+  readonly version: Version;
+  readonly writes: readonly (readonly [Key, Value])[];
+  /** It deletes what has run out. */
+  readonly isExpiry: boolean;
+  /** When a client was told of it or a node wrote it down, whichever came first. */
+  readonly decidedMs: number;
+  /** The latest time that the wall clock of one of its voters can have shown at the vote. */
+  readonly voterClockMs: number;
+}
+
+export interface Write {
+  readonly key: Key;
+  readonly version: Version;
+  readonly value: Value;
+  readonly commit: Commit;
+}
+
+export function contentOf(body: Uint8Array): Pick<Commit, 'reads' | 'ranges' | 'writes' | 'isExpiry'> & { others: readonly number[] } {
+  const [reads, writes, others = [], ranges = [], dueMs] = decodeBody(body);
+  return {
+    reads: [...each<[Key, Version]>(reads, 2)], writes: [...each<[Key, Value]>(writes, 2)], others, isExpiry: dueMs !== undefined,
+    ranges: [...each<[Key, Key, number, number, Version]>(ranges, 5)].map(([from, to, first, end, at]) => ({ from, to, first, end, at })),
+  };
+}
+
+export class Commits {
+  readonly partitions: number;
+  /** In the order in which they became known. */
+  readonly all: Commit[] = [];
+  readonly #byKey = new Map<Key, { readonly partition: number; readonly writes: Write[] }>();
+
+  constructor(partitions: number) {
+    this.partitions = partitions;
+  }
+
+  add(commit: Commit): void {
+    const { version } = commit;
+    this.all.push(commit);
+    for (const [key, value] of commit.writes) {
+      const { writes } = getOrAdd(this.#byKey, key, () => ({ partition: partitionOf(key, this.partitions), writes: [] }));
+      writes.splice(writes.findLastIndex((write) => write.version <= version) + 1, 0, { key, version, value, commit });
+    }
+  }
+
+  /** The oldest first. */
+  writesOf(key: Key): readonly Write[] {
+    return this.#byKey.get(key)?.writes ?? [];
+  }
+
+  /** The last up to that instant, which may be a deletion. */
+  writeAt(key: Key, at: Version): Write | undefined {
+    return this.writesOf(key).findLast(({ version }) => version <= at);
+  }
+
+  /** Those that were ever written, in their order. */
+  keysIn({ from, to, first, end }: KeyRange): Key[] {
+    const keys: Key[] = [];
+    for (const [key, { partition }] of this.#byKey) if (key >= from && key < to && partition >= first && partition < end) keys.push(key);
+    return keys.sort();
+  }
+
+  rowsAt(range: KeyRange, at: Version): Write[] {
+    return this.keysIn(range).flatMap((key) => this.writeAt(key, at) ?? []).filter(({ value }) => value !== null);
+  }
+
+  /** By version and key. */
+  changesIn(range: KeyRange, since: Version, upTo = Infinity): Write[] {
+    const changes = this.keysIn(range).flatMap((key) => this.writesOf(key).filter(({ version }) => version > since && version <= upTo));
+    return changes.sort((a, b) => a.version - b.version);
+  }
+}

@@ -1,0 +1,53 @@
+/**
+ * The order of timestamps is an order in which the transactions could have run, or a snapshot of the past would contradict them. And what
+ * the cluster deletes by itself had run out.
+ */
+import { dueMsOf } from '../../../client/wire/expiry.ts';
+import type { Version } from '../../../client/wire/transaction.ts';
+import * as words from '../story/parts.ts';
+import type { Commit, Commits, Seen, Write } from './commits.ts';
+import { writeInWords } from './instants.ts';
+
+/** `confirmed`: transactions that only read, and were told that they hold. */
+export function checkTimestamps(commits: Commits, confirmed: readonly Seen[]): string[] {
+  return [
+    ...commits.all.flatMap((commit) => [...checkCommit(commits, commit), ...commit.isExpiry ? checkExpiry(commits, commit) : []]),
+    ...confirmed.flatMap((seen) => checkConfirmed(commits, seen)),
+  ];
+}
+
+function checkCommit(commits: Commits, commit: Commit): string[] {
+  const missed = contradiction(commits, commit, commit.version);
+  if (missed === undefined) return [];
+  return [`out-of-order: ${commit.name} is committed at ${words.version(commit.version)}, which does not fit ${writeInWords(missed)}`];
+}
+
+/** It has no timestamp, so any instant will do. That is the latest that it names, or one at which a key that it found absent went. */
+function checkConfirmed(commits: Commits, seen: Seen): string[] {
+  const named = [...seen.reads.map(([, version]) => version), ...seen.ranges.map(({ at }) => at)];
+  const missed = contradiction(commits, seen, Math.max(...named));
+  if (missed === undefined) return [];
+  const deletions = seen.reads.flatMap(([key]) => commits.writesOf(key)).filter(({ value }) => value === null);
+  if ([...named, ...deletions.map(({ version }) => version)].some((at) => contradiction(commits, seen, at) === undefined)) return [];
+  return [`no-instant: what ${seen.name} has read was never there together, because of ${writeInWords(missed)}`];
+}
+
+/** A write by which the state at that instant is another than the transaction has seen. One absence is as good as another. */
+function contradiction(commits: Commits, seen: Seen, at: Version): Write | undefined {
+  const listed = seen.ranges.flatMap((range) => commits.keysIn(range).map((key) => [key, range.at] as const));
+  for (const [key, readAt] of [...seen.reads, ...listed]) {
+    const [read, there] = [readAt, at].map((upTo) => (
+      commits.writesOf(key).findLast(({ version, commit }) => version <= upTo && commit !== seen)));
+    if ((read?.value ?? null) !== (there?.value ?? null)) return readAt > at ? read : there;
+  }
+  return undefined;
+}
+
+function checkExpiry(commits: Commits, { name, version, writes, voterClockMs }: Commit): string[] {
+  return writes.flatMap(([key]) => {
+    const before = commits.writeAt(key, version - 1);
+    if (before !== undefined && (dueMsOf(before.value, before.version) ?? Infinity) <= voterClockMs) return [];
+    const what = before === undefined ? words.key(key) : writeInWords(before);
+    return [`expired-early: ${name} deletes ${what}, which is not due by the clock of one of its voters`];
+  });
+}

@@ -1,0 +1,107 @@
+/**
+ * Writes down what is committed in a run and what is read at instants, for the checkers.
+ *
+ * Commits are taken from what nodes hand to their journals: clients don't learn every outcome, nor what an operation or an expiry wrote,
+ * and of a partition with one replica there are no messages.
+ */
+import { fieldsOf } from '../../client/wire/fields.ts';
+import { wallMsOf } from '../../client/wire/instants.ts';
+import { Tag, type Commit } from '../../client/wire/messages.ts';
+import { ABORT } from '../../client/wire/transaction.ts';
+import { Kind, type JournalRecord } from '../../node/store/records.ts';
+import { Commits, contentOf, type Seen } from './checker/commits.ts';
+import { checkReadings, type Reading } from './checker/instants.ts';
+import { checkTimestamps } from './checker/timestamps.ts';
+import type { Observed, Rule } from './monitor/rule.ts';
+import type { Plan } from './plan/plan.ts';
+import { machineIds } from './plan/shape.ts';
+import { recordsIn } from './story/journal.ts';
+import type { Findings } from './workloads/workload.ts';
+import type { World } from './world.ts';
+
+/** One lost version shows in every later list. */
+const examplesMax = 5;
+
+export class Chronicle implements Rule {
+  readonly plan: Plan;
+  readonly commits: Commits;
+  readonly readings: Reading[] = [];
+  /** How far a hybrid clock may have got ahead of all wall clocks: a restart sets it to the ceiling. */
+  leadMs = 0;
+  readonly #world: World;
+  readonly #confirmed: Seen[] = [];
+  /** By voter and transaction. */
+  readonly #bodies = new Map<string, Uint8Array>();
+  /** By transaction, of its slowest voter. */
+  readonly #clocksMs = new Map<string, number>();
+  readonly #committed = new Set<string>();
+  /** By process, connection and request. */
+  readonly #requests = new Map<string, Commit>();
+  /** By coordinator, number and version. */
+  readonly #acknowledgedMs = new Map<string, number>();
+
+  constructor(world: World, plan: Plan) {
+    this.plan = plan;
+    this.commits = new Commits(plan.shape.partitions);
+    this.#world = world;
+  }
+
+  /** `rules`: those that are shown every message. */
+  open(rules: Rule[]): void {
+    rules.push(this);
+    for (const id of machineIds(this.plan.shape)) {
+      this.#world.host(id).disk.onLogWrite = (block) => recordsIn(block).forEach((record) => this.#journalled(id, record));
+    }
+  }
+
+  get nowMs(): number {
+    return this.#world.nowMs;
+  }
+
+  /** Between these the wall clocks of all nodes are now, and would be after any of the jumps so far. */
+  get clocksMs(): { least: number; most: number } {
+    const bounds = machineIds(this.plan.shape).map((id) => this.#world.host(id).clock.wallBoundsMs);
+    return { least: Math.min(...bounds.map(({ least }) => least)), most: Math.max(...bounds.map(({ most }) => most)) };
+  }
+
+  received({ process, connection, message, directory }: Observed): void {
+    if (message[0] !== Tag.commit || directory.level === 1) return;
+    this.#requests.set(`${process} ${connection} ${fieldsOf(message).request}`, message);
+  }
+
+  sent({ atMs, from, to, process, connection, message }: Observed): void {
+    if (message[0] !== Tag.committed) return;
+    const { request, version } = fieldsOf(message);
+    const asked = this.#requests.get(`${process} ${connection} ${request}`);
+    if (asked === undefined) return;
+    const { number, body } = fieldsOf(asked);
+    if (version === 0) this.#confirmed.push({ name: `request ${request} of ${to} to ${process}`, ...contentOf(body) });
+    else this.#acknowledgedMs.set(`${from} ${number} ${version}`, atMs);
+  }
+
+  /** Precondition: everything is decided. */
+  check(): Findings {
+    const failures = [...checkTimestamps(this.commits, this.#confirmed), ...checkReadings(this.commits, this.readings)];
+    return { failures: failures.slice(0, examplesMax), observations: this.readings.length };
+  }
+
+  #journalled(replica: string, record: JournalRecord): void {
+    if (record[0] === Kind.ceiling) this.leadMs = Math.max(this.leadMs, wallMsOf(record[1]) - this.clocksMs.most);
+    if (record[0] !== Kind.prepared && record[0] !== Kind.outcome) return;
+    const [, node, incarnation, number] = record;
+    const name = `${node}:${incarnation}:${number}`;
+    if (this.#committed.has(name)) return;
+    const voterClockMs = this.#clocksMs.get(name) ?? Infinity;
+    if (record[0] === Kind.prepared) {
+      this.#bodies.set(`${replica} ${name}`, record[7]);
+      this.#clocksMs.set(name, Math.min(voterClockMs, this.#world.host(replica).clock.wallBoundsMs.most));
+      return;
+    }
+    const [version, body] = [record[4], record[5] ?? this.#bodies.get(`${replica} ${name}`)];
+    if (version === ABORT || body === undefined) return;
+    const content = contentOf(body);
+    const toldMs = [number, ...content.others].map((part) => this.#acknowledgedMs.get(`${node} ${part} ${version}`) ?? this.nowMs);
+    this.#committed.add(name);
+    this.commits.add({ name, version, voterClockMs, decidedMs: Math.min(...toldMs), ...content });
+  }
+}

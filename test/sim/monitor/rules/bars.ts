@@ -1,0 +1,63 @@
+/**
+ * A replica that has answered for an instant votes for no write up to there any more, and tells no earlier clock, also after a restart.
+ * One that has confirmed reads up to an instant keeps to that as long as it runs.
+ */
+import { fieldsOf } from '../../../../client/wire/fields.ts';
+import { Tag, Vote } from '../../../../client/wire/messages.ts';
+import { formatTxnId, type Version } from '../../../../client/wire/transaction.ts';
+import { getOrAdd } from '../get-or-add.ts';
+import type { History } from '../history.ts';
+import type { Findings, Observed, Rule } from '../rule.ts';
+
+export class BarsHold implements Rule {
+  readonly #findings: Findings;
+  readonly #history: History;
+  /** By node or process, and by partition. */
+  readonly #bars = new Map<string, Map<number, Version>>();
+  /** By voter and transaction, the latest bar in its way when it was asked. */
+  readonly #whenAsked = new Map<string, Version>();
+
+  constructor(findings: Findings, history: History) {
+    this.#findings = findings;
+    this.#history = history;
+    history.onReborn.push((node) => this.#bars.delete(node));
+  }
+
+  received({ to, process, message }: Observed): void {
+    if (message[0] !== Tag.prepare || this.#bars.size === 0) return;
+    const { name, epoch, writes, votes } = this.#history.transaction(fieldsOf(message));
+    const partitions = writes.filter((key) => this.#history.isReplica(to, key, epoch)).map(this.#partitionOf);
+    const bars = [to, process].flatMap((who) => partitions.map((partition) => this.#bars.get(who)?.get(partition) ?? 0));
+    if (!votes.has(to)) this.#whenAsked.set(`${to} ${name}`, Math.max(0, ...bars));
+  }
+
+  sent({ from, process, message }: Observed): void {
+    const { answered, scans: { answer } } = this.#history;
+    if (answer !== null) {
+      this.#checkClock(from, answer.clock, answer.at);
+      this.#raise(from, answer.partitions, answer.at);
+    } else if (message[0] === Tag.confirmed && answered?.at !== undefined) {
+      this.#raise(process, answered.keys.map(this.#partitionOf), answered.at);
+    } else if (message[0] === Tag.vote) {
+      const fields = fieldsOf(message);
+      const bar = this.#whenAsked.get(`${from} ${formatTxnId(fields)}`) ?? 0;
+      if (fields.vote === Vote.ok && fields.detail <= bar) this.#broken(`${from} votes for a write at ${fields.detail}`, bar);
+    }
+  }
+
+  readonly #partitionOf = (key: string): number => this.#history.placement.partitionOf(key);
+
+  #checkClock(node: string, clock: number, at: Version): void {
+    const bar = Math.max(at, ...this.#bars.get(node)?.values() ?? []);
+    if (clock < bar) this.#broken(`${node} knows no timestamp above ${clock}`, bar);
+  }
+
+  #raise(who: string, partitions: readonly number[], at: Version): void {
+    const bars = getOrAdd(this.#bars, who, () => new Map<number, Version>());
+    this.#findings.learn(() => partitions.forEach((partition) => bars.set(partition, Math.max(at, bars.get(partition) ?? 0))));
+  }
+
+  #broken(what: string, bar: Version): void {
+    this.#findings.check(() => this.#findings.violation(`${what}, and has answered for the instant ${bar}`));
+  }
+}

@@ -1,0 +1,72 @@
+/**
+ * A replica that answers for an instant lacks nothing that a majority counts on it for: what it has voted for up to there, and all that
+ * was committed before it lost its data or came to the partition. A client would notice only if the other replicas lacked it too.
+ */
+import { each } from '../../../../client/wire/flat.ts';
+import { RangeFlag, type Cell } from '../../../../client/wire/range-messages.ts';
+import type { Key, Version } from '../../../../client/wire/transaction.ts';
+import { getOrAdd } from '../get-or-add.ts';
+import type { History, Transaction } from '../history.ts';
+import { keyInWords } from '../in-words.ts';
+import { Pledges } from '../pledges.ts';
+import type { Findings, Observed, Rule } from '../rule.ts';
+import type { ScanAnswer } from '../scans.ts';
+
+export class PastIsKept implements Rule {
+  readonly #findings: Findings;
+  readonly #history: History;
+  readonly #pledges: Pledges;
+  /** By key, what has written it, and when that was first said. */
+  readonly #commits = new Map<Key, { readonly transaction: Transaction; readonly atMs: number }[]>();
+
+  constructor(findings: Findings, history: History) {
+    this.#findings = findings;
+    this.#history = history;
+    this.#pledges = new Pledges(findings, history);
+    history.onCommitted.push((transaction) => {
+      for (const key of transaction.writes) getOrAdd(this.#commits, key, () => []).push({ transaction, atMs: history.nowMs });
+    });
+  }
+
+  sent({ from }: Observed): void {
+    const { answer } = this.#history.scans;
+    if (answer === null || answer.scan.limit === 0) return;
+    const { scan, at, partitions, askedMs } = answer;
+    if (!this.#history.views.hasHadSingles) {
+      this.#pledges.add({
+        node: from, partitions, beforeMs: askedMs, upTo: scan.isNewest ? Infinity : at,
+        keysOf: ({ writes }) => writes.filter((key) => key >= scan.from && key < scan.to),
+        what: `answers for a range at ${scan.isNewest ? 'the present' : at}`,
+      });
+    }
+    this.#findings.check(() => this.#check(from, answer));
+  }
+
+  #check(node: string, answer: ScanAnswer): void {
+    const { scan: { from, to, since, resume, flags }, rows, upTo, next } = answer;
+    const told = new Map<Key, Version[]>();
+    for (const [key, version] of each<[Key, Version, Cell]>(rows, 3)) getOrAdd(told, key, () => []).push(version);
+    const isReverse = (flags & RangeFlag.reverse) !== 0;
+    for (const key of this.#commits.keys()) {
+      if (key < from || key >= to || (since === null && next !== null && isReverse === key < next)) continue;
+      const versions = told.get(key) ?? [];
+      const above = since === null ? versions[0] ?? 0 : since + Number(key < (resume ?? ''));
+      const lacking = Math.max(0, ...this.#owed(node, key, above, answer).filter((version) => !versions.includes(version)));
+      if (lacking === 0 || (since === null && versions.length === 0 && this.#history.mayBeCollected(key, lacking))) continue;
+      return this.#findings.violation(`${node} answers up to ${upTo} without version ${lacking} of key ${keyInWords(key)}`);
+    }
+  }
+
+  #owed(node: string, key: Key, above: Version, { at, upTo, partitions, scan }: ScanAnswer): Version[] {
+    const { placement, views } = this.#history;
+    const commits = this.#commits.get(key)?.filter(({ transaction: { decision } }) => decision > above && decision <= upTo) ?? [];
+    if (commits.length === 0 || !partitions.includes(placement.partitionOf(key))) return [];
+    const came = views.switchesOf(placement.partitionOf(key)).findLast(({ added, epoch }) => added === node && epoch <= scan.epoch);
+    const sinceMs = Math.max(came?.atMs ?? -1, this.#history.incarnationOf(node)?.rebornAtMs ?? -1);
+    return commits.filter(({ transaction: { votes, epoch }, atMs }) => {
+      const vote = votes.get(node);
+      const hasVoted = vote !== undefined && vote.atMs > sinceMs && vote.timestamp <= at;
+      return atMs < sinceMs || (hasVoted && this.#history.isReplica(node, key, epoch));
+    }).map(({ transaction }) => transaction.decision);
+  }
+}

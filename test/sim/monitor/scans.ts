@@ -1,0 +1,47 @@
+/** Joins each answer about a range to its question. It judges nothing. */
+import { fieldsOf, type Fields } from '../../../client/wire/fields.ts';
+import type { KeyRange } from '../../../client/wire/key-range.ts';
+import { Tag } from '../../../client/wire/messages.ts';
+import type { Scan, Scanned } from '../../../client/wire/range-messages.ts';
+import type { Observed } from './rule.ts';
+import type { Views } from './views.ts';
+
+export type ScanAnswer = Fields<Scanned> & {
+  readonly scan: Fields<Scan>;
+  readonly askedMs: number;
+  /** Those that it speaks for. */
+  readonly partitions: readonly number[];
+};
+
+export const partitionsIn = ({ first, end }: KeyRange): number[] => Array.from({ length: end - first }, (_, i) => first + i);
+
+export const speaksFor = ({ unsure, gone }: Fields<Scanned>, partition: number): boolean => (
+  !unsure.includes(partition) && !gone.includes(partition));
+
+export class Scans {
+  /** The present message, if it is one. */
+  answer: ScanAnswer | null = null;
+  readonly #views: Views;
+  /** By process, connection and request. */
+  readonly #questions = new Map<string, Pick<ScanAnswer, 'scan' | 'askedMs'>>();
+
+  constructor(views: Views) {
+    this.#views = views;
+  }
+
+  received({ atMs, process, connection, message }: Observed): void {
+    if (message[0] !== Tag.scan) return;
+    const scan = fieldsOf(message);
+    this.#questions.set(`${process} ${connection} ${scan.request}`, { scan, askedMs: atMs });
+  }
+
+  sent({ from, process, connection, message }: Observed): void {
+    this.answer = null;
+    if (message[0] !== Tag.scanned) return;
+    const fields = fieldsOf(message);
+    const question = this.#questions.get(`${process} ${connection} ${fields.request}`);
+    if (question === undefined) return;
+    const own = partitionsIn(question.scan).filter((partition) => this.#views.groupOf(partition, question.scan.epoch).includes(from));
+    this.answer = Object.assign(fields, question, { partitions: own.filter((partition) => speaksFor(fields, partition)) });
+  }
+}

@@ -1,0 +1,39 @@
+/** How much of the past the nodes of a run keep, and who reads it. Runs of the first release have neither. */
+import type { HistorySettings } from '../../../node/config.ts';
+import type { Random } from '../random.ts';
+import { longLatencyMs, type Conditions } from './conditions.ts';
+import type { Plan } from './plan.ts';
+import { hasFirstRelease } from './releases.ts';
+
+export interface ReaderPlan {
+  /** It lists and takes snapshots; it watches; or it writes in families and beside them, so that there is more to be read. */
+  readonly role: 'lister' | 'watcher' | 'scribe';
+  readonly pauseMs: number;
+}
+
+const KiB = 1_024;
+const ampleBytes = 65_536 * KiB;
+
+/**
+ * Most windows end within the run. With the longest, all of a run must stay readable, and no tombstone goes. A page has to be read within
+ * a window, and so has all of a transaction that lists.
+ */
+export function drawHistory(random: Random, conditions: Conditions, workload: string): HistorySettings {
+  const leastMs = Math.ceil(2 * longLatencyMs(conditions) + 100) * (workload === 'phantoms' ? 8 : 1);
+  const windowMs = Math.max(leastMs, random.pick([100, 100, 300, 1_000, 300_000, 300_000]));
+  return { windowMs, bytesMax: random.chance(0.2) ? 2 * KiB : ampleBytes };
+}
+
+export function drawReaders(random: Random, lengthMs: number): ReaderPlan[] {
+  const roles: ReaderPlan['role'][] = ['lister', ...(['watcher', 'scribe'] as const).filter(() => random.chance(0.5))];
+  return roles.map((role) => ({ role, pauseMs: Math.ceil(lengthMs / random.pick([10, 20, 60])) }));
+}
+
+/**
+ * May the past end before the window has passed? It may for lack of room, where it begins with an upgrade, where the cluster draws
+ * another line, and where rows rot. A lost disk or a change of members is no cause.
+ */
+export function mayLosePast({ shape: { history, releases }, injections }: Plan): boolean {
+  const isTight = (history?.bytesMax ?? Infinity) < ampleBytes;
+  return isTight || hasFirstRelease(releases) || injections.some(({ fault }) => /^(other-history|rot-table|rot-past|rot-at)/.test(fault));
+}

@@ -1,0 +1,148 @@
+/** Lists, counts, snapshots and watches of one client, written into the chronicle as they come. */
+import type { DtpError, ErrorCode, KeyPart, Selector, Snapshot, TransactionOptions } from '../../../client/index.ts';
+import { decodeKey, encodeKey } from '../../../client/keys.ts';
+import { wallMsOf } from '../../../client/wire/instants.ts';
+import { endOfKeys, keyBehind, type KeyRange } from '../../../client/wire/key-range.ts';
+import type { Key, Version } from '../../../client/wire/transaction.ts';
+import type { Row } from '../checker/instants.ts';
+import type { Chronicle } from '../chronicle.ts';
+import type { Client } from '../client.ts';
+import { mayLosePast } from '../plan/past.ts';
+import { hasFirstRelease } from '../plan/releases.ts';
+import * as words from '../story/parts.ts';
+import { ended } from './attempt.ts';
+
+/** What a client is told, and what that must mean. */
+export interface Selection {
+  readonly selector: Selector;
+  readonly range: KeyRange;
+}
+
+/** Where a watch stands. It outlives its consumers. */
+export interface Feed extends Selection {
+  at: Version;
+  cursor?: string;
+}
+
+type Terms = Pick<TransactionOptions, 'timeoutMs' | 'signal'>;
+
+export function withPrefix({ commits }: Chronicle, prefix: readonly KeyPart[]): Selection {
+  const from = prefix.length === 0 ? '' : encodeKey(prefix);
+  return { selector: prefix, range: { from, to: from + endOfKeys, first: 0, end: commits.partitions } };
+}
+
+export class RangeReader {
+  readonly #client: Client;
+  readonly #chronicle: Chronicle;
+
+  constructor(client: Client, chronicle: Chronicle) {
+    this.#client = client;
+    this.#chronicle = chronicle;
+  }
+
+  /** In a few pages, either way, and perhaps in two goes joined by a cursor. Gives its instant, if it got so far. */
+  async list({ selector, range }: Selection, when?: Version | Snapshot): Promise<Version | undefined> {
+    const { random, db, name } = this.#client;
+    const { readings, commits, nowMs: begunMs } = this.#chronicle;
+    const size = commits.keysIn(range).length + 1;
+    const [reverse, keysOnly, pageSize] = [random.chance(0.5), random.chance(0.2), Math.ceil(size / random.pick([1, 1, 2, 5]))];
+    const rows: Row[] = [];
+    let at = typeof when === 'object' ? when.at : when;
+    const isWhole = await this.#call(() => at, async (terms) => {
+      let cursor: string | undefined;
+      for (const limit of [random.chance(0.3) ? 1 + random.below(size) : undefined, undefined]) {
+        const options = { ...terms, reverse, keysOnly, pageSize, limit, cursor };
+        const listing = typeof when === 'object' ? when.list(selector, options) : db.list(selector, { ...options, ...!cursor && { at } });
+        try {
+          for await (const { key, version, value, expiresAt } of listing) {
+            rows.push({ key: encodeKey(key), version, dueMs: expiresAt?.getTime() ?? null, ...!keysOnly && { value } });
+          }
+        } finally {
+          at ??= listing.at;
+        }
+        ({ cursor } = listing);
+        if (cursor === undefined) break;
+      }
+      return true;
+    }) ?? false;
+    if (at === undefined) return undefined;
+    readings.push({ kind: 'list', who: name, range, at, reverse, rows, isWhole });
+    if (when === undefined) readings.push({ kind: 'present', who: name, range, at, begunMs });
+    return at;
+  }
+
+  async count({ selector, range }: Selection, at: Version): Promise<void> {
+    const count = await this.#call(() => at, (terms) => this.#client.db.count(selector, { ...terms, at }));
+    if (count !== undefined) this.#chronicle.readings.push({ kind: 'count', who: this.#client.name, range, at, count });
+  }
+
+  async snapshot(at?: Version): Promise<Snapshot | undefined> {
+    const { readings, nowMs: begunMs } = this.#chronicle;
+    const snapshot = await this.#call(() => at, (terms) => this.#client.db.snapshot({ ...terms, at }));
+    if (snapshot === undefined || at !== undefined) return snapshot;
+    readings.push({ kind: 'present', who: this.#client.name, range: withPrefix(this.#chronicle, []).range, at: snapshot.at, begunMs });
+    return snapshot;
+  }
+
+  async get(snapshot: Snapshot, key: Key): Promise<void> {
+    const { at } = snapshot;
+    await this.#call(() => at, async (terms) => {
+      const value = await snapshot.get(decodeKey(key), terms);
+      const range = { from: key, to: keyBehind(key), first: 0, end: this.#chronicle.commits.partitions };
+      const rows = value === undefined ? [] : [{ key, value }];
+      this.#chronicle.readings.push({ kind: 'list', who: this.#client.name, range, at, reverse: false, rows, isWhole: true });
+    });
+  }
+
+  /** Moves the feed on for so long, or until it has reached that version. False: it can't go on, for its past is gone. */
+  async watch(feed: Feed, forMs: number, upTo = Infinity): Promise<boolean> {
+    const { db, name, sleep, random } = this.#client;
+    const { selector, range, at, cursor: from = at } = feed;
+    const batches: Row[][] = [];
+    this.#chronicle.readings.push({ kind: 'watch', who: name, range, at, batches });
+    const [controller, keysOnly] = [new AbortController(), random.chance(0.2)];
+    void sleep(forMs).then(() => controller.abort());
+    const isShare = range.end - range.first < this.#chronicle.commits.partitions;
+    const share = { partitions: [range.first, range.end] as const };
+    const options = { from, keysOnly, signal: controller.signal, heartbeatMs: Infinity, ...isShare && share };
+    const consume = async (): Promise<void> => {
+      for await (const { version, changes, cursor } of db.watch(selector, options)) {
+        batches.push(changes.map(({ key, value, deleted, expired }) => (
+          { key: encodeKey(key), version, deleted, expired, ...!keysOnly && { value } })));
+        if (version > feed.at) Object.assign(feed, { at: version, cursor });
+        if (version >= upTo) return;
+      }
+    };
+    const { error } = await ended(consume(), this.#expected);
+    if (error?.code !== 'history-gone') return true;
+    this.#demandCause(error, wallMsOf(batches.at(-1)?.[0]?.version ?? at));
+    return false;
+  }
+
+  get #expected(): ErrorCode[] {
+    return hasFirstRelease(this.#chronicle.plan.shape.releases) ? ['history-gone', 'not-supported'] : ['history-gone'];
+  }
+
+  /** Undefined if it fails as it may. `instant`: what it has read at, as far as that is known in the end. */
+  async #call<R>(instant: () => Version | undefined, call: (terms: Terms) => Promise<R>): Promise<R | undefined> {
+    const { options: { timeoutMs, signal }, done } = this.#client.terms();
+    const begunMs = this.#chronicle.clocksMs.least;
+    const { outcome, result, error } = await ended(call({ timeoutMs, signal }), this.#expected);
+    done();
+    const at = instant();
+    this.#client.tell(outcome, `reads ${at === undefined ? 'the present' : `at ${words.version(at)}`} ${error?.message ?? ''}`);
+    if (error?.code === 'history-gone') this.#demandCause(error, at === undefined ? begunMs - presentLagMs : wallMsOf(at));
+    else if (error !== undefined && error.code !== 'not-supported' && !this.#client.hasty) throw error;
+    return result;
+  }
+
+  #demandCause({ message }: DtpError, instantMs: number): void {
+    const { plan, clocksMs, leadMs } = this.#chronicle;
+    const ageMs = Math.ceil(clocksMs.most + leadMs - instantMs);
+    if (mayLosePast(plan) || ageMs >= (plan.shape.history?.windowMs ?? Infinity)) return;
+    throw new Error(`the past is gone without cause, ${ageMs} ms back by the fastest clock: ${message}`);
+  }
+}
+
+/** The instant that stands for the present may be so much older. */
+const presentLagMs = 50;

@@ -1,0 +1,86 @@
+/** Clients beside every workload that read its keys, and all others, in ranges and at instants. */
+import { decodeKey, type KeyPart } from '../../../client/keys.ts';
+import type { Key, Version } from '../../../client/wire/transaction.ts';
+import type { Chronicle } from '../chronicle.ts';
+import type { Client } from '../client.ts';
+import type { ReaderPlan } from '../plan/past.ts';
+import { hasFirstRelease } from '../plan/releases.ts';
+import type { Random } from '../random.ts';
+import { ended } from './attempt.ts';
+import { RangeReader, withPrefix, type Feed, type Selection } from './ranges.ts';
+
+/** Gives what the client does each time. */
+type Reader = (client: Client, chronicle: Chronicle) => () => Promise<void>;
+
+function drawKey(random: Random, chronicle: Chronicle): Key | undefined {
+  const keys = chronicle.commits.keysIn(withPrefix(chronicle, []).range);
+  return keys[random.below(keys.length)];
+}
+
+/** Everything, what begins like some key, or what lies between two. */
+function drawSelection(random: Random, chronicle: Chronicle): Selection {
+  const everything = withPrefix(chronicle, []);
+  const [from, to] = [drawKey(random, chronicle), drawKey(random, chronicle)].sort();
+  if (from === undefined || to === undefined || random.chance(0.3)) return everything;
+  const [start, end] = [decodeKey(from), decodeKey(to)];
+  if (from < to && random.chance(0.5)) return { selector: { start, end }, range: { ...everything.range, from, to } };
+  return withPrefix(chronicle, typeof end === 'string' ? [end] : [end[0] as KeyPart]);
+}
+
+/** At a commit or just before it, and mostly a recent one. */
+function drawInstant(random: Random, { commits: { all } }: Chronicle): Version | undefined {
+  const commit = all[all.length - 1 - Math.floor(all.length * random.float() ** 3)];
+  return commit && commit.version - random.below(2);
+}
+
+const lister: Reader = (client, chronicle) => async () => {
+  const { random } = client;
+  const reader = new RangeReader(client, chronicle);
+  const selection = drawSelection(random, chronicle);
+  const at = random.chance(0.5) ? drawInstant(random, chronicle) : undefined;
+  if (at !== undefined && random.chance(0.2)) return reader.count(selection, at);
+  if (random.chance(0.8)) return void await reader.list(selection, at);
+  const snapshot = await reader.snapshot(at);
+  if (snapshot === undefined) return;
+  await client.sleep(random.exponential(chronicle.plan.durationMs / 30));
+  const key = drawKey(random, chronicle);
+  if (key !== undefined) await reader.get(snapshot, key);
+  await reader.list(selection, snapshot);
+  await snapshot.close();
+};
+
+/** Watches from the instant of a list, and comes back to its cursor after each pause. */
+const watcher: Reader = (client, chronicle) => {
+  const { random } = client;
+  const reader = new RangeReader(client, chronicle);
+  let feed: Feed | null = null;
+  return async () => {
+    if (feed !== null && await reader.watch(feed, random.exponential(chronicle.plan.durationMs / 50)) && random.chance(0.9)) return;
+    const selection = drawSelection(random, chronicle);
+    const at = await reader.list(selection);
+    feed = at === undefined ? null : { ...selection, at };
+  };
+};
+
+/** Its keys come and go, and so do whole families. */
+const scribe: Reader = ({ db, random, terms }, { plan }) => async () => {
+  const { options, done } = terms();
+  await ended(db.transaction((tx) => {
+    for (let left = 1 + random.below(4); left > 0; left--) {
+      const shelf = random.below(4);
+      const key = [shelf === 0 ? 'shelf' : ['shelf', shelf], random.below(shelf === 1 ? 2 : 8)];
+      if (random.chance(0.35)) tx.delete(key);
+      else tx.set(key, random.below(1_000));
+    }
+  }, options), hasFirstRelease(plan.shape.releases) ? ['not-supported'] : []);
+  done();
+};
+
+export const readers: Readonly<Record<ReaderPlan['role'], Reader>> = { lister, watcher, scribe };
+
+/** When all is healed and every move is over, the present can be listed, and so can the past as far as it has to be kept. */
+export async function readAfterwards(client: Client, chronicle: Chronicle): Promise<void> {
+  const reader = new RangeReader(client, chronicle);
+  const past = client.random.shuffled(chronicle.commits.all).slice(0, 3).map(({ version }) => version);
+  await Promise.all([undefined, ...past].map((at) => reader.list(withPrefix(chronicle, []), at)));
+}
