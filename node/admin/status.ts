@@ -131,7 +131,7 @@ export class Status {
     return {
       inFlight: commits.pendingCount,
       inDoubt: coordinator.inDoubtCount + recovery.activeCount,
-      locks: ledger.locks.size,
+      locks: ledger.locks.size + ledger.rangeLocks.size,
       records: ledger.recordCount,
       outcomesKeptMs: Math.round(ledger.outcomesKeptMs),
       undecided: ledger.undecided.size,

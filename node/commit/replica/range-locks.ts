@@ -34,6 +34,10 @@ export class RangeLocks {
     this.#isStale = isStale;
   }
 
+  get size(): number {
+    return this.#ranges.size;
+  }
+
   objection(ranges: readonly ListedRange[]): Objection | null {
     for (const range of ranges) {
       const [writer] = writersIn(this.#votes, range, Number.POSITIVE_INFINITY);
