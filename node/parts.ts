@@ -190,7 +190,7 @@ function healersOf({ timing, healing, sizes }: Surroundings, common: Common, pac
   const scrub = new Scrub({ ...common, intervalMs: healing.scrubIntervalMs, nonce: store.ownIdentity.current.nonce });
   const collection = new TombstoneCollection({
     ...common, intervalMs: timing.tombstoneCollectionIntervalMs,
-    isPastOver: (instant) => !store.past.isKept || store.past.history.horizon >= instant,
+    isPastOver: (instant) => !store.past.isKept || store.past.history.horizon >= instant, newestVersion: () => store.past.newest,
   });
   const passedPartitions = new PassedPartitions(collection);
   const exchange = new Exchange({

@@ -53,6 +53,11 @@ export interface TombstoneCollectionOptions {
   readonly during: (work: () => void) => void;
   /** May the past before this instant go? Always, unless told. */
   readonly isPastOver?: (instant: number) => boolean;
+  /**
+   * The newest version here, where the past is kept. A cut must not lie below it: the digest would lack what the key held at the cut, and
+   * afterwards a key of which a replica has no version that old counts as deleted by then (ranges/takeover.ts).
+   */
+  readonly newestVersion?: () => number;
   /** Between rounds. */
   readonly intervalMs: number;
 }
@@ -196,7 +201,7 @@ export class TombstoneCollection {
     this.#from = (partitions.at(-1) as number) + 1;
     this.counters.rounds++;
     const members = [...new Set(partitions.flatMap((partition) => topology.groupOf(partition).members))];
-    const at = clock.ahead(Math.min(snapshotAheadMsMax, intervalMs / 4));
+    const at = Math.max(this.#options.newestVersion?.() ?? 0, clock.ahead(Math.min(snapshotAheadMsMax, intervalMs / 4)));
     this.#round = { at, partitions, members, sinceMs: nowMs(), isClosed: false, isAgreed: false, answers: new Map() };
     this.#tell(this.#round, partitions, Tag.cut);
   }
@@ -243,7 +248,7 @@ export class TombstoneCollection {
 
   onCut(_from: string, [, at, partitions]: Cut): void {
     for (const partition of partitions) {
-      if (!this.#isSteady(partition)) continue;
+      if (!this.#isSteady(partition) || (this.#options.newestVersion?.() ?? 0) > at) continue;
       this.#options.store.versions.snapshots.begin(partition, at);
       this.#answered.delete(partition);
     }

@@ -19,12 +19,12 @@ import type { Watches } from './watches.ts';
 
 export interface ClientRangesOptions {
   readonly topology: Topology;
-  readonly clock: Pick<HybridClock, 'wall'>;
+  readonly clock: Pick<HybridClock, 'wall' | 'wallMs'>;
   readonly scans: Pick<Scans, 'read' | 'verify' | 'pendingCount'>;
   readonly watches: Pick<Watches, 'add' | 'count'>;
   readonly horizon: Pick<Horizon, 'hold' | 'holdMs' | 'windowMs'>;
   readonly expiry: Expirer;
-  readonly line: { readonly current: string | null; readonly drawnAt: Version };
+  readonly line: { readonly current: string | null; readonly drawnAt: Version; readonly isRedrawn: boolean };
   readonly pacer: { readonly hasForegroundWork: boolean };
   readonly pageRowsMax: number;
   readonly nowMs: () => number;
@@ -43,7 +43,7 @@ export class ClientRanges {
   }
 
   onRange(client: Client, [, request, deadlineMs, epoch, from, to, first, end, at, rowsWanted, flags, line]: RangeMessage): void {
-    const { scans, horizon, expiry, pacer, pageRowsMax, nowMs, after } = this.#options;
+    const { scans, horizon, expiry, pacer, pageRowsMax, nowMs, after, clock: { wallMs } } = this.#options;
     const failed: ScanFailed = (code, why) => client.send([Tag.failed, request, code, why]);
     const objection = this.#objection(epoch, line, at);
     if (objection !== null) return failed(...objection);
@@ -55,10 +55,10 @@ export class ClientRanges {
     const limit = Math.min(rowsWanted, pageRowsMax, givesWay ? bulk.rowsMax : pageRowsMax);
     const tell = this.#teller(client, request, has(RangeFlag.countOnly));
     const read = (deletesDue: boolean): void => scans.read({
-      range, at: Math.max(0, at), since: null, resume: null, limit, isReverse: has(RangeFlag.reverse),
+      range, at: at === NEWEST ? this.#options.line.drawnAt : at, since: null, resume: null, limit, isReverse: has(RangeFlag.reverse),
       withValues: !has(RangeFlag.keysOnly | RangeFlag.countOnly), isNewest: at === NEWEST, deadlineAtMs,
       done: (page) => {
-        if (deletesDue && expiry.deletes(duesIn(page.rows), deadlineAtMs, read, failed)) return;
+        if (deletesDue && expiry.deletes(duesIn(page.rows, wallMs), deadlineAtMs, read, failed)) return;
         if (has(RangeFlag.hold)) horizon.hold(page.upTo, has(RangeFlag.backup));
         if (givesWay) after(Math.min(bulk.restMsMax, bulk.restFactor * (nowMs() - beganMs)), () => tell(page));
         else tell(page);
@@ -95,7 +95,7 @@ export class ClientRanges {
     if (line.current === null) return ['not-ready', 'the cluster is only just beginning to keep the past'];
     if (named !== null && named !== line.current) return otherLine;
     // A young cluster could answer for any time, and programs that were tried with it would fail later.
-    const oldest = Math.min(line.drawnAt, clock.wall) - horizon.windowMs * ticksPerMs;
+    const oldest = line.isRedrawn ? line.drawnAt : Math.min(line.drawnAt, clock.wall) - horizon.windowMs * ticksPerMs;
     if (named === null && instant !== NEWEST && instant < oldest) return ['history-gone', goneInWords(this.#oldest(oldest))];
     return objectionToEpoch(topology, epoch);
   }
@@ -106,13 +106,14 @@ export class ClientRanges {
   }
 }
 
-function duesIn(rows: Rows): Due[] {
+/** Only what was due when the question came, or a list of a range in which keys keep running out would never end. */
+function duesIn(rows: Rows, byMs: number): Due[] {
   const dues: Due[] = [];
   for (let at = 0; at < rows.length; at += 3) {
     const version = rows[at + 1] as Version;
     const cell = rows[at + 2] as Cell;
     const dueMs = typeof cell === 'number' ? cell || null : dueMsOf(cell || null, version);
-    if (dueMs !== null) dues.push({ key: rows[at] as Key, version, dueMs });
+    if (dueMs !== null && dueMs <= byMs) dues.push({ key: rows[at] as Key, version, dueMs });
   }
   return dues;
 }

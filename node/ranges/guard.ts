@@ -35,7 +35,7 @@ export class RangeGuard {
     const { topology: { view: { partitions } }, levels, store } = this.#options;
     const ranges = this.#rangesIn(message);
     for (const { to, first, end } of ranges) {
-      if (to > endOfKeys) return ['invalid-argument', 'a range that reaches the keys which begin with the byte FF: they are the cluster’s own'];
+      if (to > endOfKeys) return ['invalid-argument', 'a range reaches keys that begin with the byte FF: they are the cluster’s own'];
       if (first >= end || end > partitions) return ['invalid-argument', `partitions from ${first} to ${end}; there are ${partitions}`];
     }
     if (levels.current >= levelOfRanges || (ranges.length === 0 && !this.#fieldsIn(message).some(isNew))) return null;

@@ -1,5 +1,5 @@
 /**
- * A replica says what a range holds at an instant, or what has changed there. It bars the instant, waits until no write in the range that it
+ * A replica says what a range holds at an instant, or what has changed. It bars the instant, waits until no write in the range that it
  * voted for up to there is undecided, and reads.
  *
  * Whatever is committed up to the instant, ever, has votes up to there from a majority. So one of any majority that answers gave its vote
@@ -133,7 +133,7 @@ export class ScanAnswers {
   #ownIn({ first, end }: KeyRange, holds: (partition: number) => boolean): number[] {
     const { topology } = this.#options;
     const partitions: number[] = [];
-    for (let partition = first; partition < end; partition++) if (topology.isMine(partition) && holds(partition)) partitions.push(partition);
+    for (let each = first; each < end; each++) if (topology.isMine(each) && holds(each)) partitions.push(each);
     return partitions;
   }
 

@@ -7,6 +7,7 @@
 import { limits } from '../../client/wire/limits.ts';
 import { Tag } from '../../client/wire/messages.ts';
 import { EXPIRED, type Recall, type Recalled, type Rows } from '../../client/wire/range-messages.ts';
+import { isReserved } from '../../client/wire/reserved-keys.ts';
 import type { Key, Value, Version } from '../../client/wire/transaction.ts';
 import type { Pacer } from '../anti-entropy/pacer.ts';
 import type { Outbox } from '../membership/outbox.ts';
@@ -121,7 +122,7 @@ export class Takeover {
         if (keys.length >= 2 * keysMax || ++rows > limits.pageRowsMax) return;
         job.after = key;
         job.newest = Math.max(job.newest, version);
-        if (version <= job.floor) continue;
+        if (version <= job.floor || isReserved(key)) continue;
         store.past.history.note({ key, partition, version, until: 0, value: tombstone ? null : undefined });
         // Only the witness may know that a deletion was an expiry.
         keys.push(key, tombstone ? version + 1 : version);

@@ -2,6 +2,7 @@
  * Keeps a question for changes open until there are some. One replica of each group is asked to say when; since that one may miss a commit,
  * the question is put after a second anyway. Equal questions share all that. Nothing is kept for a consumer between two of its questions.
  */
+import { ticksPerMs } from '../../client/wire/instants.ts';
 import type { KeyRange } from '../../client/wire/key-range.ts';
 import { Tag } from '../../client/wire/messages.ts';
 import type { Heard } from '../../client/wire/range-messages.ts';
@@ -15,6 +16,7 @@ import type { ScanFailed, Scans } from './scans.ts';
 
 export interface WatchesOptions {
   readonly topology: Topology;
+  readonly clock: { readonly now: number };
   readonly outbox: Outbox;
   readonly scans: Pick<Scans, 'read'>;
   readonly nowMs: () => number;
@@ -53,7 +55,7 @@ export class Watches {
   }
 
   add(watcher: Watcher): void {
-    const { outbox, nowMs, windowMs } = this.#options;
+    const { outbox, clock, nowMs, windowMs } = this.#options;
     const { range: { from, to, first, end }, since, resume, withValues, deadlineAtMs } = watcher;
     const name = `${since} ${first} ${end} ${withValues} ${from.length} ${to.length} ${from}${to}${resume ?? ''}`;
     const same = this.#byName.get(name);
@@ -65,6 +67,8 @@ export class Watches {
     const request = ++this.#lastRequest;
     this.#byName.set(name, question);
     this.#listening.set(request, question);
+    // It is catching up, perhaps on a time in which this replica was away.
+    if (resume !== null || since < clock.now - 2 * waitMsMax * ticksPerMs) return this.#put(request, null);
     for (const member of cover(this.#options, watcher.range, () => 1)) {
       outbox.send(member, [Tag.listen, request, waitMs, from, to, first, end, since]);
     }

@@ -16,6 +16,7 @@ export const lineKey = reservedKey('line');
 const level = 2;
 /** The first replica draws it; another one if that has not for so long. */
 const patienceMs = 10_000;
+const lineBytes = 16;
 const retryMs = 1_000;
 
 export interface ClusterLineOptions {
@@ -42,8 +43,13 @@ export class ClusterLine {
   /** 32 hex digits; null before there is one. */
   get current(): string | null {
     const value = this.#options.notices.get(lineKey)?.value ?? null;
-    if (value !== this.#known.value) this.#known = { value, text: value && Buffer.from(value).toString('hex') };
+    if (value !== this.#known.value) this.#known = { value, text: value && Buffer.from(value).toString('hex', 0, lineBytes) };
     return this.#known.text;
+  }
+
+  /** It was drawn after a restore, which one more byte says: what replicas have of the time before does not fit together. */
+  get isRedrawn(): boolean {
+    return (this.#options.notices.get(lineKey)?.value?.length ?? 0) > lineBytes;
   }
 
   /** Its version. */
@@ -69,8 +75,8 @@ export class ClusterLine {
 
   #draw(): void {
     const { ownCommits, ownIdentity, randomUint32 } = this.#options;
-    const line = Buffer.alloc(16);
-    for (let at = 0; at < line.length; at += 4) line.writeUInt32LE(randomUint32(), at);
+    const line = Buffer.alloc(lineBytes + Number(ownIdentity.isRewritten));
+    for (let at = 0; at < lineBytes; at += 4) line.writeUInt32LE(randomUint32(), at);
     this.#isDrawing = true;
     // Of several nodes that draw the first, one is heard.
     ownCommits.write(lineKey, line, ownIdentity.isRewritten ? null : 0, ([tag]) => {

@@ -234,6 +234,8 @@ export class Commits {
     if (held !== null) this.#leave(held);
     // Reads alone are in nobody's way, so they don't stand in line either.
     if (isReadOnly(commit)) this.#readOnly.confirm(commit, false);
+    // Whoever has the turn may be the one who waits for an expiry.
+    else if (commit.body.dueMs > 0) this.#run(commit);
     else this.#enterQueue(commit);
   }
 

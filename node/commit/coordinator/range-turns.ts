@@ -1,13 +1,15 @@
 /**
  * The turn of a transaction that has listed covers its ranges: while it is voted on, or runs again, what would write there waits at this
- * coordinator, and so does what has listed where it writes. Who has a turn waits here for nobody. A courtesy, like the queue of keys.
+ * coordinator, and so does what has listed where it writes. Who has a turn waits for no other. A courtesy, like the queue of keys.
  */
 import { contains } from '../../../client/wire/key-range.ts';
 import type { Topology } from '../../membership/topology.ts';
+import type { Ledger } from '../replica/ledger.ts';
 import type { PendingCommit } from './pending-commit.ts';
 
 export interface RangeTurnsOptions {
   readonly topology: Pick<Topology, 'partitionOf'>;
+  readonly ledger: Pick<Ledger, 'rangeLocks'>;
   readonly during: (work: () => void) => void;
   readonly defer: (action: () => void) => void;
 }
@@ -21,9 +23,10 @@ export class RangeTurns {
     this.#options = options;
   }
 
-  /** If somebody's turn is in the way, runs the action when that is over, and returns true. */
+  /** If somebody's turn or lock is in the way, runs the action when that is over, and returns true. */
   wait(commit: PendingCommit, action: (commit: PendingCommit) => void): boolean {
-    if (this.#turns.size === 0 || this.#turns.has(commit)) return false;
+    if (this.#waitForLock(commit, action)) return true;
+    if (this.#turns.size === 0 || this.#turns.has(commit) || commit.body.dueMs > 0) return false;
     for (const [other, waiting] of this.#turns) {
       if (this.#writesInto(commit, other) || this.#writesInto(other, commit)) return waiting.push(() => action(commit)) > 0;
     }
@@ -45,6 +48,16 @@ export class RangeTurns {
     const { defer, during } = this.#options;
     const waiting = this.#turns.size === 0 ? undefined : this.#turns.get(commit);
     if (waiting !== undefined && this.#turns.delete(commit)) defer(() => during(() => waiting.forEach((action) => action())));
+  }
+
+  #waitForLock(commit: PendingCommit, action: (commit: PendingCommit) => void): boolean {
+    const { ledger: { rangeLocks }, topology, during } = this.#options;
+    const { keys, exclusive } = commit.place;
+    for (let i = 0; i < keys.length && !rangeLocks.isEmpty; i++) {
+      const holder = exclusive[i] === true ? rangeLocks.holderOf(keys[i] as string, topology.partitionOf(keys[i] as string)) : null;
+      if (holder !== null) return rangeLocks.whenReleased(holder, () => during(() => action(commit)));
+    }
+    return false;
   }
 
   #writesInto({ place: { keys, exclusive } }: PendingCommit, { body: { ranges } }: PendingCommit): boolean {

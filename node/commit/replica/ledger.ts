@@ -342,8 +342,8 @@ export class Ledger implements JournalOwner {
 
   #unlock(txn: TxnRecord, body: ParsedBody): void {
     invariant(this.undecided.delete(txn), 'locks released that are not held', txn.id);
-    this.rangeLocks.release(txn);
     const ready: (() => void)[] = [];
+    this.rangeLocks.release(txn, ready);
     for (const key of body.readKeys) this.locks.release(key, txn, ready);
     for (const key of body.writeKeys) this.locks.release(key, txn, ready);
     for (const action of ready) action();

@@ -24,8 +24,11 @@ interface Votes {
   parse(body: Uint8Array): ParsedBody;
 }
 
+/** A lock may be held for hours, while a majority of another group is away. */
+const waitingMax = 10_000;
+
 export class RangeLocks {
-  readonly #ranges = new Map<TxnRecord, readonly KeyRange[]>();
+  readonly #ranges = new Map<TxnRecord, { readonly ranges: readonly KeyRange[]; readonly waiting: (() => void)[] }>();
   readonly #votes: Votes;
   readonly #isStale: (range: ListedRange) => boolean;
 
@@ -48,17 +51,30 @@ export class RangeLocks {
   }
 
   lock(holder: TxnRecord, ranges: readonly KeyRange[]): void {
-    if (ranges.length > 0) this.#ranges.set(holder, ranges);
+    if (ranges.length > 0) this.#ranges.set(holder, { ranges, waiting: [] });
   }
 
-  release(holder: TxnRecord): void {
-    if (this.#ranges.size > 0) this.#ranges.delete(holder);
+  get isEmpty(): boolean {
+    return this.#ranges.size === 0;
+  }
+
+  /** False if too many wait already. */
+  whenReleased(holder: TxnRecord, action: () => void): boolean {
+    const waiting = this.#ranges.get(holder)?.waiting;
+    return waiting !== undefined && waiting.length < waitingMax && waiting.push(action) > 0;
+  }
+
+  /** Who waited for that is added to `ready`. */
+  release(holder: TxnRecord, ready: (() => void)[]): void {
+    if (this.isEmpty) return;
+    ready.push(...this.#ranges.get(holder)?.waiting ?? []);
+    this.#ranges.delete(holder);
   }
 
   /** Who keeps others from writing this key, if anybody. */
   holderOf(key: Key, partition: number): TxnRecord | null {
     if (this.#ranges.size === 0) return null;
-    for (const [holder, ranges] of this.#ranges) if (ranges.some((range) => contains(range, key, partition))) return holder;
+    for (const [holder, { ranges }] of this.#ranges) if (ranges.some((range) => contains(range, key, partition))) return holder;
     return null;
   }
 }

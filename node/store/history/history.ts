@@ -31,6 +31,8 @@ interface Stored {
 }
 
 const rowKey = metaKey('history');
+/** In front of a key, which no client's can be then: a note under that name says that its deletion was an expiry. */
+const expiryMark = '\xff';
 const stepBytesMax = 1_024 * 1_024;
 /** Of what a data row costs a checkpoint, about. */
 const work = { change: 1 / 16, replaced: 1 / 2 } as const;
@@ -103,6 +105,7 @@ export class History {
       this.#active.addReplaced(note);
     } else {
       this.#active.addChange(note);
+      if (note.value === EXPIRED) this.#active.addReplaced({ ...note, key: expiryMark + note.key, until: note.version });
       this.latest = Math.max(this.latest, note.version);
       this.#latestIn[note.partition] = Math.max(this.latestIn(note.partition), note.version);
     }
@@ -134,11 +137,8 @@ export class History {
 
   /** Was the key deleted at this version because it had run out? */
   isExpiry(key: Key, version: Version): boolean {
-    for (const change of this.changesAfter(version - 1)) {
-      if (change.version > version) break;
-      if (change.key === key && change.value === EXPIRED) return true;
-    }
-    return false;
+    const hash = hashOf(expiryMark + key);
+    return this.#after(version - 1).some((notes) => notes.replacedAt(expiryMark + key, hash, version)?.version === version);
   }
 
   /** Along with the overlay. Gives how much work `write` will be. */

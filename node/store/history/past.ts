@@ -5,6 +5,7 @@
  * Keys from before are indexed in the background. The past begins at the newest version that is met on the way.
  */
 import { EXPIRED } from '../../../client/wire/range-messages.ts';
+import { isReserved } from '../../../client/wire/reserved-keys.ts';
 import type { Key, Value, Version } from '../../../client/wire/transaction.ts';
 import type { Log, Put } from '../../runtime/runtime.ts';
 import type { DirectoryFormat } from '../directory-format.ts';
@@ -32,6 +33,12 @@ interface Progress {
   readonly after: Key | null;
 }
 
+interface Stored {
+  readonly progress: Progress;
+  readonly newest: Version;
+  readonly largeFamilies: readonly (readonly [Key, number])[];
+}
+
 const rowKey = metaKey('index');
 /** Some milliseconds. */
 const rowsPerTick = 2_000;
@@ -43,6 +50,8 @@ export class Past implements VersionListener {
   readonly history: History;
   readonly index: KeyIndex;
   readonly due: DueQueue;
+  /** No version here is above it, however it came. */
+  newest: Version = 0;
   /** Told of each change. */
   onChange: (change: Note) => void = () => {};
   readonly #options: PastOptions;
@@ -61,7 +70,8 @@ export class Past implements VersionListener {
     const row = versions.table.get(rowKey);
     if (row === undefined) return;
     this.#written = bookkeepingValue(rowKey, row).toString();
-    const { progress, largeFamilies } = JSON.parse(this.#written) as { progress: Progress; largeFamilies: [Key, number][] };
+    const { progress, newest, largeFamilies } = JSON.parse(this.#written) as Stored;
+    this.newest = newest;
     this.#progress = progress;
     for (const [family, keys] of largeFamilies) this.index.largeFamilies.set(family, keys);
   }
@@ -91,7 +101,8 @@ export class Past implements VersionListener {
   }
 
   replacing(partition: number, key: Key, before: Head & Partial<Entry>, version: Version, value: Value): void {
-    if (!this.isKept) return;
+    if (!this.isKept || isReserved(key)) return;
+    this.newest = Math.max(this.newest, version);
     if (version === 0) return this.index.remove(key);
     if (before.version === 0) this.index.add(key);
     else this.history.note({ key, partition, version: before.version, until: version, value: before.tombstone ? null : before.value });
@@ -100,16 +111,24 @@ export class Past implements VersionListener {
   }
 
   committed(partition: number, key: Key, version: Version, value: Value | typeof EXPIRED, newest: Version): void {
-    if (!this.isKept) return;
-    // This replica may have voted for it, and learned of a newer one by healing before the outcome came.
-    if (version < newest) this.history.note({ key, partition, version, until: newest, value: value === EXPIRED ? null : value });
+    if (!this.isKept || isReserved(key)) return;
+    if (version < newest) this.#keepLate({ key, partition, version, until: newest, value: value === EXPIRED ? null : value });
     const change = { key, partition, version, until: 0, value };
     this.history.note(change);
     this.onChange(change);
   }
 
+  /** This replica may have voted for it, and learned of a newer one by healing before the outcome came. */
+  #keepLate(note: Note): void {
+    const { snapshots } = this.#options.versions;
+    const cut = snapshots.at(note.partition) ?? 0;
+    // The digest lacks it, so other replicas could agree that never had it (tombstone-collection.ts).
+    if (note.version <= cut && cut < note.until) snapshots.end(note.partition);
+    this.history.note(note);
+  }
+
   checked(key: Key): void {
-    if (this.isIndexed) this.index.check(key);
+    if (this.isIndexed && !isReserved(key)) this.index.check(key);
   }
 
   /** Goes on with the index. To be called now and then. */
@@ -118,7 +137,9 @@ export class Past implements VersionListener {
       const { partition, after } = this.#progress as Progress;
       this.#progress = { partition: partition + 1, after: null };
       for (const [key, { version }] of this.#options.versions.rows(partition, null, after)) {
+        if (isReserved(key)) continue;
         this.index.add(key);
+        this.newest = Math.max(this.newest, version);
         this.history.raiseFloor(version);
         if (++rows < rowsPerTick) continue;
         this.#progress = { partition, after: key };
@@ -151,7 +172,7 @@ export class Past implements VersionListener {
   }
 
   #putsOf(progress: Progress): Put[] {
-    const text = JSON.stringify({ progress, largeFamilies: [...this.index.largeFamilies] });
+    const text = JSON.stringify({ progress, newest: this.newest, largeFamilies: [...this.index.largeFamilies] } satisfies Stored);
     if (text === this.#written) return [];
     this.#written = text;
     return [bookkeepingPut(rowKey, Buffer.from(text))];

@@ -1,4 +1,5 @@
 /** A store on a runtime in memory, and the smallest owner of a journal. */
+import { familyOf } from '../../../client/wire/families.ts';
 import type { Key, Value } from '../../../client/wire/transaction.ts';
 import { Kind, type JournalRecord } from '../../../node/store/records.ts';
 import type { Row } from '../../../node/store/rows.ts';
@@ -7,7 +8,7 @@ import { MemoryDisk, MemoryRuntime } from './memory-runtime.ts';
 
 export const partitions = 4;
 export const identity = { cluster: 'c', node: 'n1', partitions, placement: '1 replica on n1' };
-export const partitionOf = (key: Key): number => key.charCodeAt(key.length - 1) % partitions;
+export const partitionOf = (key: Key): number => (familyOf(key) ?? key).slice(-1).charCodeAt(0) % partitions;
 
 export const smallOptions: StoreOptions = {
   journalSegmentBytes: 4_096,
@@ -61,7 +62,7 @@ export class Owner implements JournalOwner {
 
   install(record: JournalRecord): void {
     const [key, value] = JSON.parse(Buffer.from(record[5] as Uint8Array).toString()) as [Key, string | null];
-    this.store.install(partitionOf(key), key, record[3] as number, toValue(value));
+    this.store.install(partitionOf(key), key, record[3] as number, toValue(value), 'commit');
   }
 }
 

@@ -255,9 +255,10 @@ export class MemoryRuntime implements Runtime {
         const value = hidden.has(key.toString('latin1')) ? undefined : table.get(key.toString('latin1'));
         return value === undefined ? undefined : Buffer.from(value);
       },
-      range: (from, to) => {
+      range: (from, to, isReverse) => {
         const [low, high] = [from.toString('latin1'), to.toString('latin1')];
-        return [...table.keys()].filter((key) => key >= low && key < high).sort()
+        const keys = [...table.keys()].filter((key) => key >= low && key < high).sort();
+        return (isReverse === true ? keys.reverse() : keys)
           .map((key) => ({ key: Buffer.from(key, 'latin1'), value: Buffer.from(table.get(key) as Buffer) }));
       },
       write: (puts, done) => {

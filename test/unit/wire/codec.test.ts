@@ -188,7 +188,7 @@ describe('a transaction body', () => {
   });
 
   it('of another shape is refused', () => {
-    for (const bad of [1, [], [[]], [[], [], [], []], [[1, 1], []], [['k'], []], [[], ['k', 'v']], [[], ['k', undefined]], [['k', -1], []]]) {
+    for (const bad of [1, [], [[]], [[], [], [], [1]], [[1, 1], []], [['k'], []], [[], ['k', 'v']], [[], ['k', undefined]], [['k', -1], []]]) {
       expect(reasonOf(() => decodeBody(pack(bad)))).toMatch(/a transaction body/);
     }
     const tooManyOthers = Array.from({ length: limits.transactionKeysMax + 1 }, (_, i) => i);
