@@ -49,6 +49,8 @@ export class Scrub {
   #beganAtMs: number;
   /** Places to be read before all others. */
   readonly #suspects = new Set<number>();
+  /** A branch with a large family, of which the rest is to be read before anything else. */
+  #unfinished: number | null = null;
   readonly counters = { passes: 0, rows: 0, damagedBranches: 0 };
 
   constructor(options: ScrubOptions) {
@@ -70,6 +72,7 @@ export class Scrub {
     this.#branches = partitions.length * this.#branchesPerPartition;
     this.#next = Math.floor(share * this.#branches);
     this.#suspects.clear();
+    this.#unfinished = null;
   }
 
   /** Others have something in this leaf that this node would have if it had missed nothing and lost nothing. */
@@ -80,9 +83,11 @@ export class Scrub {
 
   tick(): void {
     const { nowMs, intervalMs } = this.#options;
+    if (this.#unfinished !== null) return this.#check(this.#unfinished);
     for (const place of [...this.#suspects].slice(0, suspectsPerTick)) {
       this.#suspects.delete(place);
       this.#check(place);
+      if (this.#unfinished !== null) return;
     }
     const due = Math.min(this.#branches, Math.floor(((nowMs() - this.#beganAtMs) / intervalMs) * this.#branches));
     const rowsMax = this.counters.rows + rowsPerTickMax;
@@ -99,9 +104,11 @@ export class Scrub {
     const { store, log } = this.#options;
     const partition = this.#partitions[Math.floor(place / this.#branchesPerPartition)] as number;
     const branch = place % this.#branchesPerPartition;
+    this.#unfinished = null;
     // All of it is being read anyway, and mended.
     if (store.syncState.damaged.has(partition)) return;
-    const { rows, damaged, isTrue } = store.check(partition, branch);
+    const { rows, damaged, isTrue, isPartial } = store.check(partition, branch, rowsPerTickMax);
+    if (isPartial) this.#unfinished = place;
     this.counters.rows += rows;
     if (isTrue && damaged.length === 0) return;
     this.counters.damagedBranches++;

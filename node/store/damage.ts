@@ -78,8 +78,8 @@ export class Damage {
   }
 
   /** Reads a branch and says what it found. */
-  check(partition: number, branch: number): Finding {
-    const finding = this.#parts.versions().check(partition, branch);
+  check(partition: number, branch: number, rowsMax?: number): Finding {
+    const finding = this.#parts.versions().check(partition, branch, rowsMax);
     this.#judge(finding);
     return finding;
   }

@@ -42,6 +42,11 @@ export function dataKey(partition: number, slot: number, key: Key): Buffer {
   return bytes;
 }
 
+/** The same, one character a byte. */
+export function dataKeyText(partition: number, slot: number, key: Key): string {
+  return String.fromCharCode(prefix.data, partition >>> 8, partition & 0xff, slot >>> 8, slot & 0xff) + key;
+}
+
 /** The first table key that data of this partition can have in this slot or behind it; the slot may be that behind the last. */
 export function dataFrom(partition: number, slot = 0): Buffer {
   if (slot < slots) return placedKey(prefix.data, partition, slot, 0);

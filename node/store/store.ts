@@ -383,8 +383,8 @@ export class Store {
   }
 
   /** Reads the rows of the 16 leaves of a branch as they are now, and says whether they are as they were written. */
-  check(partition: number, branch: number): Finding {
-    return this.#opened.damage.check(partition, branch);
+  check(partition: number, branch: number, rowsMax?: number): Finding {
+    return this.#opened.damage.check(partition, branch, rowsMax);
   }
 
   #diskHealthChanged(): void {

@@ -7,6 +7,7 @@ import { EXPIRED } from '../../client/wire/range-messages.ts';
 import type { Key, Value, Version } from '../../client/wire/transaction.ts';
 import { invariant } from '../invariant.ts';
 import type { Put, Table } from '../runtime/runtime.ts';
+import { BranchReading, type Finding } from './branch-reading.ts';
 import { DigestSnapshots } from './digest-snapshots.ts';
 import { branchBytes, depthFor, Digests, fanout } from './digests.ts';
 import { checksumOf, itemOf, slotOf, slots } from './hash.ts';
@@ -14,7 +15,7 @@ import { absent, HeadCache, isTombstone } from './heads.ts';
 import { Overlay, type OverlayEntry } from './overlay.ts';
 import {
   bookkeepingPut, dataBehind, dataFrom, dataKey, dataTo, decodeRow, digestBounds, digestKey, keyOfDataKey, looksLikeTombstone,
-  placeOfDigestKey, soundValue, type Row,
+  dataKeyText, placeOfDigestKey, soundValue, type Row,
 } from './rows.ts';
 import type { CorruptValue } from './store-error.ts';
 import { Tombstones } from './tombstones.ts';
@@ -22,18 +23,7 @@ import type { Entry, Head, Origin, VersionListener } from './types.ts';
 
 const none = { a: 0n, b: 0n };
 
-/** What a branch is found to hold. */
-export interface Finding {
-  readonly rows: number;
-  readonly tombstones: number;
-  /** Its leaves' digests, as its rows make them; and whether they are what is kept. */
-  readonly lanes: BigUint64Array;
-  readonly isTrue: boolean;
-  /** Where rows lie that are not as they were written, or are where nobody looks for them. */
-  readonly damaged: readonly Buffer[];
-  /** Rows that come up when the table is gone through, but are not found by their key; and those that come twice, or out of order. */
-  readonly astray: readonly Buffer[];
-}
+export type { Finding };
 
 /** Tombstones so far, of branches before the next one. */
 interface Recount {
@@ -55,6 +45,7 @@ export class Versions {
   listener: VersionListener | null = null;
   /** The partition whose tombstones are being counted anew. */
   #recount: Recount | null = null;
+  #reading: BranchReading | null = null;
   readonly #partitionOf: (key: Key) => number;
   readonly #damaged: (partition: number, error: CorruptValue) => void;
 
@@ -217,6 +208,7 @@ export class Versions {
     this.overlay.set(key, { version, tombstone, checksum, value, partition, slot, branch: this.#branchOf(partition, leaf), itemA, itemB, baseA, baseB, baseIsTombstone });
     this.digests.change(partition, leaf, itemA, itemB, wasA, wasB);
     this.snapshots.changed(partition, version, itemA - wasA, itemB - wasB);
+    if (this.#reading?.hasPassed(this.#branchOf(partition, leaf), slot, key)) this.#reading.add(leaf, itemA - wasA, itemB - wasB);
     const more = Number(tombstone && version > 0) - Number(isTombstone(before));
     this.tombstones.count(partition, more);
     if (this.#recount?.partition === partition && Math.floor(leaf / fanout) < this.#recount.next) this.#recount.kept += more;
@@ -239,30 +231,34 @@ export class Versions {
     this.heads.clear();
   }
 
-  /** Reads the rows of the 16 leaves of a branch as they are now. */
-  check(partition: number, branch: number): Finding {
+  /** Reads the rows of the 16 leaves of a branch as they are now. If they are more than `rowsMax`, the next such call goes on. */
+  check(partition: number, branch: number, rowsMax?: number): Finding {
     const damaged: Buffer[] = [];
     const astray: Buffer[] = [];
-    const lanes = new BigUint64Array(2 * fanout);
     let [rows, tombstones] = [0, 0];
     const first = branch * fanout;
-    const from = dataFrom(partition, this.digests.slotsOf(first)[0]);
+    const place = this.#branchOf(partition, first);
+    const reading = rowsMax !== undefined && this.#reading?.branch === place ? this.#reading : new BranchReading(place);
+    const { lanes, last } = reading;
+    this.#reading = null;
+    const from = last === null ? dataFrom(partition, this.digests.slotsOf(first)[0]) : dataBehind(partition, last.slot, last.key);
     const to = dataFrom(partition, this.digests.slotsOf(first + fanout - 1)[1]);
     let before: Buffer | null = null;
     const met = (at: Buffer): void => {
       if (this.table.get(at) === undefined || (before !== null && Buffer.compare(before, at) >= 0)) astray.push(at);
       before = at;
     };
-    for (const [key, row] of this.#walk(partition, from, to, this.overlay.keysOf(this.#branchOf(partition, first)), (at) => damaged.push(at), met)) {
+    for (const [key, row] of this.#walk(partition, from, to, this.overlay.keysOf(place), (at) => damaged.push(at), met)) {
       const { a, b } = itemOf(key, row.version, row.checksum, row.tombstone);
-      const lane = 2 * (this.digests.leafOf(slotOf(key)) - first);
-      lanes[lane] = (lanes[lane] as bigint) + a;
-      lanes[lane + 1] = (lanes[lane + 1] as bigint) + b;
+      reading.add(this.digests.leafOf(slotOf(key)), a, b);
       this.listener?.checked(key);
       rows++;
       tombstones += Number(row.tombstone);
+      if (rows !== rowsMax) continue;
+      this.#reading = Object.assign(reading, { last: { slot: slotOf(key), key } });
+      return { isPartial: true, rows, tombstones, lanes, damaged, astray, isTrue: true };
     }
-    return { rows, tombstones, lanes, damaged, astray, isTrue: this.digests.branchIs(partition, branch, lanes) };
+    return { isPartial: false, rows, tombstones, lanes, damaged, astray, isTrue: this.digests.branchIs(partition, branch, lanes) };
   }
 
   /**
@@ -316,18 +312,20 @@ export class Versions {
 
   /** The rows between two table keys, where those keys of the overlay that belong there are among `candidates`, each perhaps more than once. Damaged rows are passed over. */
   * #walk(partition: number, from: Buffer, to: Buffer, candidates: readonly Key[], damaged?: (at: Buffer) => void, met?: (at: Buffer) => void): Generator<[Key, Row]> {
-    const fresh: { key: Key; at: Buffer; row: Row }[] = [];
+    const fresh: { key: Key; at: string; row: Row }[] = [];
+    // Strings, for a family may have a hundred thousand keys in the overlay.
+    const [least, end] = [from.toString('latin1'), to.toString('latin1')];
     for (const key of new Set(candidates)) {
       const row = this.overlay.get(key) as OverlayEntry;
-      const at = dataKey(partition, row.slot, key);
-      if (Buffer.compare(at, from) >= 0 && Buffer.compare(at, to) < 0) fresh.push({ key, at, row });
+      const at = dataKeyText(partition, row.slot, key);
+      if (at >= least && at < end) fresh.push({ key, at, row });
     }
-    fresh.sort((a, b) => Buffer.compare(a.at, b.at));
+    fresh.sort((a, b) => (a.at < b.at ? -1 : 1));
     let next = 0;
     for (const { key: at, value } of this.table.range(from, to)) {
       const key = keyOfDataKey(at);
       met?.(at);
-      for (let each = fresh[next]; each !== undefined && Buffer.compare(each.at, at) < 0; each = fresh[++next]) if (each.row.version > 0) yield [each.key, each.row];
+      for (let each = fresh[next]; each !== undefined && each.at < at.toString('latin1'); each = fresh[++next]) if (each.row.version > 0) yield [each.key, each.row];
       const covering = fresh[next];
       if (covering?.key === key) continue;
       if (damaged !== undefined && !this.#isInPlace(partition, at, key)) damaged(at);

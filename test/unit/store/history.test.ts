@@ -1,6 +1,7 @@
 /** A replica must keep every version that it applied: through overlay, checkpoint, crash, replay and late arrival. */
 import { describe, expect, it } from 'vitest';
 import type { KeyRange } from '../../../client/wire/key-range.ts';
+import { slotOf } from '../../../node/store/hash.ts';
 import { hasChanged, newestIn, readPage } from '../../../node/store/history/pages.ts';
 import { SortedStrings } from '../../../node/store/history/sorted.ts';
 import { Random } from '../../sim/random.ts';
@@ -120,6 +121,18 @@ describe('the past of a replica', () => {
     opened.runtime.advance(2_000);
     expect(rowsOf(opened, 'k')).toEqual(['kka']);
   });
+});
+
+it.each([false, true])('a family is checked in parts while it is written; a row is missing: %s', (isMissing) => {
+  const { store, owner, runtime } = atLevel2();
+  const family = keys.slice(5, 10);
+  family.forEach((key, i) => owner.commit(key, i + 1, 'first'));
+  runtime.advance(2_000);
+  if (isMissing) runtime.store.table.delete([...runtime.store.table.keys()].find((key) => key.endsWith(family[2]!))!);
+  const check = () => store.check(partitionOf(family[0]!), store.tree.leafOf(slotOf(family[0]!)) >> 4, 3);
+  expect(check()).toMatchObject({ isPartial: true, rows: 3 });
+  for (const key of [family[0]!, `${family[1]}x`, family[4]!]) owner.commit(key, 9, 'second');
+  expect(check()).toMatchObject({ isPartial: false, isTrue: !isMissing });
 });
 
 it('a sorted set of many blocks gives each range in both directions', () => {

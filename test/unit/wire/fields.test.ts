@@ -16,7 +16,8 @@ for (const statement of source.statements) {
   if (!ts.isTypeAliasDeclaration(statement) || !ts.isTupleTypeNode(statement.type)) continue;
   const [first, ...fields] = statement.type.elements;
   const tag = /^T\['(\w+)'\]$/.exec(first?.getText() ?? '')?.[1];
-  if (tag !== undefined) labels.set(tag, fields.flatMap((field) => (ts.isNamedTupleMember(field) ? [field.name.text] : transaction)));
+  const spread = (field: ts.Node) => (field.getText() === '...Bounds' ? ['from', 'to', 'first', 'end'] : transaction);
+  if (tag !== undefined) labels.set(tag, fields.flatMap((field) => (ts.isNamedTupleMember(field) ? [field.name.text] : spread(field))));
 }
 
 it('reads a message by name', () => {
