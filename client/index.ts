@@ -17,6 +17,7 @@ export type { VersionedView } from './wire/full-view-codec.ts';
 export type { ClientStats } from './routing.ts';
 export type { Settled } from './admin/operator-decision.ts';
 export type { RestartAndWaitOptions, Restarted, RestartOrder } from './admin/restart-and-wait.ts';
+export type { NodeHistory } from './admin/history-status.ts';
 export type { NodeLevel, NodeStatus } from './admin/status.ts';
 export type { Expiry } from './expiring.ts';
 export type { DeleteAllOptions } from './ranges/delete-all.ts';

@@ -79,7 +79,9 @@ export interface Settings {
 }
 
 const connectOptionNames: Record<keyof ConnectOptionsInEnvironment, true> = { nodes: true, cluster: true, tls: true, token: true, user: true, password: true, connectTimeoutMs: true, timeoutMs: true, maxAttempts: true, protocol: true, cacheBytes: true, environment: true };
-export const operationOptionNames: Record<keyof TransactionOptions, true> = { timeoutMs: true, signal: true, protocol: true, maxAttempts: true };
+export const operationOptionNames: Record<keyof TransactionOptions, true> = {
+  timeoutMs: true, signal: true, protocol: true, maxAttempts: true,
+};
 
 /** An option that is mistyped would be one that is silently not heeded. Its value is not told: it may be a secret. */
 export function refuseUnknown(options: unknown, known: object, what: string): void {

@@ -135,7 +135,7 @@ export class Transaction {
   /**
    * Adds to the number or bigint that the key holds at the commit; an absent key counts as zero. If the result would lie
    * outside the bounds, nothing of the transaction is written and it rejects with BoundCrossed; if the value there is
-   * not of the same kind as `delta`, with `operand-unsupported`. An expiry is for a key that was absent: one that is there keeps what it has.
+   * not of the same kind as `delta`, with `operand-unsupported`. An expiry counts only if the key was absent.
    */
   add<N extends number | bigint>(key: NumericKey<N>, delta: N, bounds?: Bounds<N> & Expiry): void {
     this.#operate('add', key, delta, bounds);

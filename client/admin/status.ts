@@ -7,6 +7,7 @@ import { fieldsOf } from '../wire/fields.ts';
 import { Tag } from '../wire/messages.ts';
 import type { PortStatus } from '../wire/port-status.ts';
 import type { Work } from '../wire/work.ts';
+import type { NodeHistory } from './history-status.ts';
 import { InquiryCall, type Inquiry, type Member } from './inquiry.ts';
 
 /** What its program can do, and what it knows of the others. */
@@ -39,6 +40,7 @@ export interface NodeStatus extends Member {
   readonly membership?: ChangeStatus;
   /** TLS, and connections without a login. */
   readonly port?: PortStatus;
+  readonly history?: NodeHistory | null;
   /** What the node tells: see its own description of its status. */
   readonly [detail: string]: unknown;
 }

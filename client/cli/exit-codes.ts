@@ -109,11 +109,15 @@ const ofChanges: Partial<Record<Ending, string>> = {
   refused: 'refused, with the reason; or somebody has taken the change back',
 };
 
+const ofThePast: Partial<Record<Ending, string>> = { refused: `${withCluster.refused}; or the instant is not kept any more` };
+
 /** What else a command tells by its exit code, or more exactly. */
 const ofCommands: Readonly<Record<string, Partial<Record<Ending, string>>>> = {
   init: { refused: 'there is a configuration already' },
   certs: { absent: 'list: a certificate is not valid, or ends within 30 days', refused: 'a file holds no certificate, or no key' },
-  get: { absent: 'a key is absent' },
+  get: { absent: 'a key is absent', ...ofThePast },
+  list: ofThePast, count: ofThePast, watch: ofThePast,
+  delete: { unknown: `${withCluster.unknown}; of a range, a part is deleted` },
   resolve: { refused: `${withCluster.refused}; or what is known of the transaction speaks against it` },
   status: { absent: 'a node does not answer' },
   verify: { absent: 'a node does not answer', diverged: 'replicas differ' },

@@ -1,18 +1,22 @@
 /** `dtp get`: the values of keys, as people or programs want them. */
 import { writeFileSync } from 'node:fs';
 import type { Command } from 'commander';
+import type { Instant, Key, VersionedValue } from '../index.ts';
 import { withConnectionOptions, withDatabase } from './connection.ts';
 import type { ConnectionOptions } from './connection.ts';
+import { formatDate } from './dates.ts';
 import { exitCodes, InputError } from './exit-codes.ts';
 import { formatKey, parseKey } from './keys.ts';
 import { machineReadable, readable, size } from './terminal.ts';
 import type { Terminal } from './terminal.ts';
+import { instantHelp, parseInstant } from './times.ts';
 import { toTypedJson } from './typed-json.ts';
 
 const standardOutput = '-';
 
 interface GetOptions extends ConnectionOptions {
   readonly string?: boolean;
+  readonly at?: Instant;
   readonly file?: string;
 }
 
@@ -20,6 +24,8 @@ const help = `
 Examples:
   dtp get greeting
   dtp get '["account","alice"]'       the key is a tuple
+  dtp get '[["order","bob"],17]'      its first part is a family
+  dtp get greeting --at 2m            as it was two minutes ago
   dtp get --string motd               the text itself, without quotes
   dtp get photo --file cat.png        text and bytes as they are, any other value as JSON; what dtp set KEY --file FILE reads
   dtp get photo --file - | md5sum
@@ -33,6 +39,7 @@ export function registerGet(program: Command, terminal: Terminal, finish: (code:
     .argument('<key...>', 'what to read')
     .option('--string', 'print the text itself; the value must be a string')
     .option('--file <file>', `write the value itself into a file, or to standard output (${standardOutput})`)
+    .option('--at <when>', `in the past, the same for all keys: ${instantHelp}`, (text) => parseInstant('--at', text))
     .addHelpText('after', help);
   withConnectionOptions(command).action(async (words: string[], options: GetOptions) => finish(await get(words, options, terminal)));
 }
@@ -40,16 +47,17 @@ export function registerGet(program: Command, terminal: Terminal, finish: (code:
 async function get(words: readonly string[], options: GetOptions, terminal: Terminal): Promise<number> {
   if (options.file !== undefined) return getInto(options.file, words, options, terminal);
   const keys = words.map(parseKey);
-  const entries = await withDatabase(options, (db) => Promise.all(keys.map((key) => db.entry(key))));
+  const entries = await entriesOf(keys, options);
   let code: number = exitCodes.done;
   keys.forEach((key, index) => {
     const entry = entries[index];
     if (entry === undefined) code = exitCodes.absent;
-    if (options.json === true) return terminal.out(machineReadable(entry === undefined ? { key, found: false } : { key, found: true, value: entry.value, version: entry.version }));
+    if (options.json === true) return terminal.out(machineReadable({ key, found: entry !== undefined, ...entry, ...expiryOf(entry) }));
     if (entry === undefined) return terminal.note(`${formatKey(key)} is absent`);
     const label = keys.length === 1 ? '' : `${terminal.paint('bold', formatKey(key))}  `;
     if (options.string === true) terminal.raw(`${label}${textOf(entry.value, formatKey(key))}\n`);
     else terminal.out(`${label}${readable(entry.value, terminal)}`);
+    if (entry.expiresAt !== undefined) terminal.note(`${formatKey(key)} expires ${formatDate(entry.expiresAt)}`);
   });
   return code;
 }
@@ -59,7 +67,7 @@ async function getInto(file: string, words: readonly string[], options: GetOptio
   if (word === undefined || words.length > 1) throw new InputError('--file takes the value of one key', 'usage');
   if (file === standardOutput && options.json === true) throw new InputError('say either --json or --file -', 'usage');
   const key = parseKey(word);
-  const entry = await withDatabase(options, (db) => db.entry(key));
+  const [entry] = await entriesOf([key], options);
   if (entry === undefined) {
     if (options.json === true) terminal.out(machineReadable({ key, found: false }));
     else terminal.note(`${formatKey(key)} is absent`);
@@ -75,9 +83,20 @@ async function getInto(file: string, words: readonly string[], options: GetOptio
   } catch (error) {
     throw new InputError(`the value of ${formatKey(key)} is not, or not whole, in ${file}: ${(error as Error).message}`, 'output');
   }
-  if (options.json === true) terminal.out(machineReadable({ key, found: true, version: entry.version, file }));
+  if (options.json === true) terminal.out(machineReadable({ key, found: true, version: entry.version, ...expiryOf(entry), file }));
   else terminal.out(`${formatKey(key)} is in ${file}, ${size(Buffer.byteLength(content))}`);
   return exitCodes.done;
+}
+
+function entriesOf(keys: readonly Key[], options: GetOptions): Promise<(VersionedValue<unknown> | undefined)[]> {
+  return withDatabase(options, async (db) => {
+    const past = options.at === undefined ? undefined : await db.snapshot({ at: options.at });
+    return Promise.all(keys.map((key) => (past === undefined ? db.entry(key) : past.entry(key))));
+  });
+}
+
+function expiryOf(entry: VersionedValue<unknown> | undefined): { expiresAt?: string } {
+  return entry?.expiresAt === undefined ? {} : { expiresAt: entry.expiresAt.toISOString() };
 }
 
 function contentOf(value: unknown): string | Uint8Array {

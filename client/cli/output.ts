@@ -41,6 +41,13 @@ function writeWhole({ fd }: StandardStream, lose: (error: Error) => void): Stand
   };
 }
 
+let isOutputBroken = false;
+
+/** Resolves when standard output has taken all that was written; to false if its reader is gone, or its disk full. */
+export function isOutputTaken(): Promise<boolean> {
+  return new Promise((resolve) => void process.stdout.write('', (error) => resolve(!error && !isOutputBroken)));
+}
+
 /** To be called first. A reader that has read enough, as `head` has, is no fault. */
 export function guardOutput({ worksOn = false, tell = (message) => void process.stderr.write(`${message}\n`) }: GuardOptions = {}): void {
   let isLost = false;
@@ -50,11 +57,13 @@ export function guardOutput({ worksOn = false, tell = (message) => void process.
     const lose = (error: Error): void => {
       const isNew = !isLost;
       isLost = true;
+      isOutputBroken ||= stream === process.stdout;
       if (!isNew || stream !== process.stdout) return;
       tell(`standard output can't be written: ${error.message}. What is there is not whole: make room, or write elsewhere.`);
     };
     if (isFile(stream)) stream._write = writeWhole(stream, lose);
     stream.on('error', (error: NodeJS.ErrnoException) => {
+      isOutputBroken ||= stream === process.stdout;
       if (error.code !== 'EPIPE' && !stream.isTTY) lose(error);
       else if (worksOn) process.exit(readerGoneExitCode);
     });

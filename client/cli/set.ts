@@ -1,17 +1,19 @@
 /** `dtp set`: writes values, all of them or none. */
 import type { Command } from 'commander';
-import type { Key } from '../index.ts';
+import type { Expiry, Key } from '../index.ts';
 import { withConnectionOptions, withDatabase } from './connection.ts';
 import type { ConnectionOptions } from './connection.ts';
 import { exitCodes, InputError } from './exit-codes.ts';
 import { formatKey, parseKey } from './keys.ts';
 import { machineReadable } from './terminal.ts';
 import type { Terminal } from './terminal.ts';
+import { parseExpiry } from './times.ts';
 import { NotJson, parseTypedJson, TypedJsonError } from './typed-json.ts';
 import { readValue, standardInput } from './value-file.ts';
 
 interface SetOptions extends ConnectionOptions {
   readonly string?: boolean;
+  readonly expire?: Expiry;
   readonly bytes?: boolean;
   readonly file?: readonly string[];
 }
@@ -28,6 +30,7 @@ Examples:
   dtp set --string greeting hello
   dtp set '["account","alice"]' '{"balance":{"$bigint":"100"},"opened":{"$date":"2025-01-31"}}'
   dtp set a 1 b 2                     both or none
+  dtp set token 1 --expire 30m        deleted after half an hour
   dtp set order --file order.json     the JSON in a file
   dtp set photo --file cat.png        its bytes
   curl ... | dtp set page --string --file -
@@ -50,6 +53,7 @@ export function registerSet(program: Command, terminal: Terminal, finish: (code:
     .option('--file <file>', `take the value from a file, or from standard input (${standardInput}); once for each key`, collect)
     .option('--string', 'take the values as text, not as JSON')
     .option('--bytes', 'take the files as bytes')
+    .option('--expire <when>', 'have the keys deleted after a span, such as 30m, or at a time', parseExpiry)
     .addHelpText('after', help);
   withConnectionOptions(command).action(async (key: string, value: string | undefined, more: string[], options: SetOptions) => {
     finish(await set([key, ...(value === undefined ? [] : [value]), ...more], options, terminal));
@@ -63,9 +67,9 @@ async function set(words: readonly string[], options: SetOptions, terminal: Term
   const writes = options.file === undefined ? writesOf(words, options) : await writesFrom(options.file, words, options);
   const transaction = await withDatabase(options, async (db) => {
     const [first] = writes;
-    if (writes.length === 1 && first !== undefined) return (await db.set(first.key, first.value)).transaction;
+    if (writes.length === 1 && first !== undefined) return (await db.set(first.key, first.value, options.expire)).transaction;
     const tx = await db.transaction((current) => {
-      for (const { key, value } of writes) current.set(key, value);
+      for (const { key, value } of writes) current.set(key, value, options.expire);
       return current;
     });
     return tx.name;

@@ -6,6 +6,7 @@ import { describeChange, describeDifferences } from './change-text.ts';
 import { formatDate } from './dates.ts';
 import { duration } from './duration.ts';
 import { describePorts } from './port-text.ts';
+import { describeHistory, remarkOnHistory } from './history-text.ts';
 import { table, widthOf, wrap, type Look } from './terminal.ts';
 import { describeUpgrade } from './upgrade-text.ts';
 
@@ -79,6 +80,7 @@ const remarks: readonly ((nodes: readonly NodeStatus[]) => string[])[] = [
   describeLogins,
   (nodes) => describeUpgrade(upgradeIn(nodes)).map((line) => `${line}; dtp upgrade tells more`),
   describeDifferences,
+  remarkOnHistory,
 ];
 
 export function describeStatus(nodes: readonly NodeStatus[], look: Look): string[] {
@@ -90,7 +92,7 @@ export function describeStatus(nodes: readonly NodeStatus[], look: Look): string
   const lines = fits ? whole : rows([...nodeColumns, ...releaseColumns], nodes);
   if (answering.length > 0 && !fits) lines.push('', ...rows([idColumn, ...partitionColumns], answering));
   if (answering.length > 0) lines.push('', ...rows(transactionColumns, answering));
-  lines.push(...describePlacement(answering).flatMap((line) => ['', wrap(line, look.columns)]));
+  lines.push(...[...describePlacement(answering), ...describeHistory(answering)].flatMap((line) => ['', wrap(line, look.columns)]));
   const said = remarks.flatMap((remark) => remark(nodes));
   return said.length === 0 ? lines : [...lines, '', ...said.map((line) => look.paint('yellow', wrap(line, look.columns)))];
 }

@@ -32,6 +32,7 @@ export class Listing<R = Row> extends Rows<R> {
   readonly #cursors: () => Cursors;
   readonly #range: KeyRange;
   readonly #isReverse: boolean;
+  readonly #firstCursor: string | undefined;
 
   /** Made by `list`. `fixed`: the moment of a snapshot. */
   constructor(router: Router, selector: Selector, options: ListOptions = {}, fixed?: Moment) {
@@ -50,6 +51,7 @@ export class Listing<R = Row> extends Rows<R> {
     this.#cursors = cursors;
     this.#range = range;
     this.#isReverse = isReverse;
+    this.#firstCursor = options.cursor;
   }
 
   /** The instant that the list shows, as a version; known when the first row, or the end, has been awaited. */
@@ -60,7 +62,8 @@ export class Listing<R = Row> extends Rows<R> {
 
   /** Behind the last row that was given; `undefined` if the range is known to have no more. */
   get cursor(): string | undefined {
-    if (this.isExhausted || this.at === undefined) return undefined;
+    if (this.isExhausted) return undefined;
+    if (this.at === undefined) return this.#firstCursor;
     const last = this.lastGiven;
     const forwards = last === null ? this.#range.from : keyBehind(last);
     return this.#cursors().write({ ...this.#pager.moment, bound: this.#isReverse ? (last ?? this.#range.to) : forwards });

@@ -21,7 +21,9 @@ export class OwnChanges {
 
   constructor(entries: Iterable<Entry>, range: KeyRange, { reverse }: RowOptions) {
     this.#isReverse = reverse === true;
-    for (const { key, partition, change } of entries) if (change !== null && contains(range, key, partition)) this.#changes.set(key, change);
+    for (const { key, partition, change } of entries) {
+      if (change !== null && contains(range, key, partition)) this.#changes.set(key, change);
+    }
   }
 
   /** `next`: where the page ends, unless it is the last. */
