@@ -6,7 +6,7 @@ import type { Clock } from '../../client/wire/environment.ts';
 import { Setting } from './setting.ts';
 
 /** When every simulation begins: 2025-01-01T00:00:00Z. */
-const epochMs = 1_735_689_600_000;
+export const epochMs = 1_735_689_600_000;
 
 export class SimClock implements Clock {
   readonly #virtualMs: () => number;

@@ -11,11 +11,13 @@
  * `Math.random()` make two runs of one seed differ.
  */
 import type { Database } from '../../client/index.ts';
+import { checkConfig, type HistorySettings } from '../../node/config.ts';
 import { hashing } from '../../node/store/hash.ts';
+import { epochMs } from './clock.ts';
 import { SimCluster } from './cluster.ts';
 import { unhealed } from './healing.ts';
 import { drawConditions, goodDay } from './plan/conditions.ts';
-import { nodeIds } from './plan/shape.ts';
+import { nodeIds, urlOf } from './plan/shape.ts';
 import { Random } from './random.ts';
 import { StepBoundExceeded } from './scheduler.ts';
 import { chaosLevels, type ChaosLevel } from './testing/chaos.ts';
@@ -40,6 +42,8 @@ export interface SimulateOptions {
   chaos?: boolean | ChaosLevel | undefined;
   /** Under load one node may coordinate for all, as in a real cluster. By default not: then `cluster.replicasOf` tells who coordinates. */
   gathering?: boolean | undefined;
+  /** How much of the past the nodes keep, as in their configuration; by default five minutes. */
+  history?: { windowMs?: number; bytesMax?: number } | undefined;
   /** Simulated milliseconds that the function may take; by default an hour. */
   simulatedMsMax?: number | undefined;
   /** Events of the simulation that it may take: what goes in circles in no time is stopped by this. By default 2,000,000, which is ten or twenty seconds. */
@@ -55,6 +59,8 @@ export interface Simulation {
   readonly sleep: (ms: number) => Promise<void>;
   /** Simulated milliseconds since the start. */
   readonly now: () => number;
+  /** The simulated time of day, for `at` and `expireAt`. Under chaos the clocks of nodes differ from it. */
+  readonly date: () => Date;
   /** Chance, by the seed. */
   readonly random: Random;
   /** Puts a line into the trace that a failure is reported with. */
@@ -97,7 +103,7 @@ const notYours = 'This is a fault of dtp-cluster, not of the function; please re
  * });
  */
 export async function simulate<R>(options: SimulateOptions, fn: (simulation: Simulation) => R | PromiseLike<R>): Promise<SimulationReport<R>> {
-  const { seed, nodes, replicationFactor, chaos, simulatedMsMax, stepsMax } = settingsOf(options);
+  const { seed, nodes, replicationFactor, chaos, history, simulatedMsMax, stepsMax } = settingsOf(options);
   if (typeof fn !== 'function') throw new RangeError(`simulate: a function expected, not ${String(fn)}`);
   await hashing;
   const random = new Random(`testing/${seed}`);
@@ -105,7 +111,7 @@ export async function simulate<R>(options: SimulateOptions, fn: (simulation: Sim
   const world = new World({ seed: `testing/${seed}`, stepsMax, traceLength: 1_000, network: conditions.network, disk: conditions.disk });
   const story = new Story(world.trace);
   const timing = options.gathering === true ? {} : { gatherWindowMs: 0 };
-  const sim = new SimCluster(world, { nodes, replicationFactor, partitions: 64, timing, store: smallStore }, conditions);
+  const sim = new SimCluster(world, { nodes, replicationFactor, partitions: 64, timing, history, store: smallStore }, conditions);
   const onNodeExit = world.onExit;
   world.onExit = (host, exit) => {
     if (sim.ids.includes(host.name)) onNodeExit(host, exit);
@@ -133,6 +139,7 @@ export async function simulate<R>(options: SimulateOptions, fn: (simulation: Sim
       cluster,
       sleep: (ms) => driver.sleep(ms),
       now: () => world.nowMs,
+      date: () => new Date(epochMs + world.nowMs),
       random: random.fork('function'),
       log: (text) => world.trace.record('test', text),
     };
@@ -203,11 +210,12 @@ interface Settings {
   readonly nodes: number;
   readonly replicationFactor: number;
   readonly chaos: ChaosLevel | null;
+  readonly history: HistorySettings;
   readonly simulatedMsMax: number;
   readonly stepsMax: number;
 }
 
-const optionNames: Record<keyof SimulateOptions, true> = { seed: true, nodes: true, replicationFactor: true, chaos: true, gathering: true, simulatedMsMax: true, stepsMax: true };
+const optionNames: Record<keyof SimulateOptions, true> = { seed: true, nodes: true, replicationFactor: true, chaos: true, gathering: true, history: true, simulatedMsMax: true, stepsMax: true };
 
 function settingsOf(options: SimulateOptions): Settings {
   const unknown = Object.keys(options).find((name) => !Object.hasOwn(optionNames, name));
@@ -216,12 +224,18 @@ function settingsOf(options: SimulateOptions): Settings {
   const nodes = whole('nodes', wanted ?? 3, 1, 64);
   if (typeof chaos !== 'boolean' && !chaosLevels.includes(chaos)) throw new RangeError(`chaos: true, false or one of ${chaosLevels.join(', ')} expected, not ${String(chaos)}`);
   return {
-    seed, nodes,
+    seed, nodes, history: historyOf(options),
     replicationFactor: whole('replicationFactor', replicationFactor ?? Math.min(3, nodes), 1, nodes),
     chaos: chaos === true ? 'normal' : chaos === false ? null : chaos,
     simulatedMsMax: whole('simulatedMsMax', simulatedMsMax ?? 3_600_000, 1, 1e12),
     stepsMax: whole('stepsMax', stepsMax ?? 2_000_000, 1, 1e12),
   };
+}
+
+function historyOf({ history }: SimulateOptions): HistorySettings {
+  const checked = checkConfig({ cluster: 'simulated', nodes: [{ id: 'n1', url: urlOf('n1') }], history });
+  if ('config' in checked) return checked.config.history;
+  throw new RangeError(checked.faults.map(({ path, message }) => `${path}: ${message}`).join('; '));
 }
 
 function whole(name: string, value: unknown, min: number, max: number): number {
