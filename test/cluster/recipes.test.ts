@@ -40,7 +40,7 @@ beforeAll(async () => {
 });
 
 describe('the recipe', () => {
-  it('of each chapter is found', () => expect(recipes.length).toBeGreaterThanOrEqual(8));
+  it('of each chapter is found', () => expect(recipes.length).toBeGreaterThanOrEqual(14));
 
   it.each(recipes)('$name prints what the manual says, also when it runs again', async ({ name, program, prints }) => {
     const file = path.join(cluster.directory, name.replace(/\.ts$/, '.mjs'));

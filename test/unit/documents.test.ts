@@ -68,13 +68,15 @@ function numberOf(words: string): number {
 }
 
 describe('docs/operations.md', () => {
-  const settings = rowsOf('docs/operations.md', /^`(timing|store|healing)\.\w+`$/);
+  const settings = rowsOf('docs/operations.md', /^`(timing|store|history|healing)\.\w+`$/);
   const file = { cluster: 'shop', nodes: [{ id: 'n1', url: 'ws://127.0.0.1:7101' }] };
   const standard = checkConfig(file);
 
   it('has every setting', () => {
-    const { timing, store, healing } = 'config' in standard ? standard.config : { timing: {}, store: {}, healing: {} };
-    const names = Object.entries({ timing, store, healing })
+    const { timing, store, history, healing } = 'config' in standard
+      ? standard.config
+      : { timing: {}, store: {}, history: {}, healing: {} };
+    const names = Object.entries({ timing, store, history, healing })
       .flatMap(([section, values]) => Object.keys(values).map((name) => `${section}.${name}`));
     expect(settings.map(([name]) => name).sort()).toEqual(names.sort());
   });
