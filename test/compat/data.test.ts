@@ -3,9 +3,13 @@ import assert from 'node:assert/strict';
 import path from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { connect, type Database } from '../../client/index.ts';
+import { encodeKey } from '../../client/keys.ts';
+import { partitionOf } from '../../client/wire/placement.ts';
+import { slotOf } from '../../node/store/hash.ts';
 import { Dtp, eventually, untilWhole, useClusters, type TestCluster } from '../cluster/harness.ts';
 import { filesIn, putFiles, readArchive, type Archive } from './archive.ts';
 import { releases } from './installed.ts';
+import { digestOfPlaces, releasedPlaces } from './key-places.ts';
 import { writeLabel } from './later-directory.ts';
 
 const makeCluster = useClusters();
@@ -49,6 +53,19 @@ async function expectLaterVersions(db: Database, archive: Archive): Promise<Arch
   return { ...archive, entries: written };
 }
 
+async function expectRanges(db: Database, { entries, unfinished }: Archive): Promise<void> {
+  const list = db.list([]);
+  const rows = new Map((await list.toArray()).map(({ key, ...entry }) => [encodeKey(key), entry]));
+  expect([...rows.keys()]).toEqual([...new Set([...entries, ...unfinished].map(({ key }) => encodeKey(key)))].sort());
+  assert.deepStrictEqual(entries.map(({ key }) => rows.get(encodeKey(key))), entries.map(({ value, version }) => ({ value, version })));
+  const before = await db.entry('greeting');
+  await db.set('greeting', 'bye', { expireInMs: 100 });
+  await using watch = db.watch([], { from: list.at });
+  expect((await watch.next()).value?.changes).toMatchObject([{ key: ['greeting'], value: 'bye' }]);
+  expect((await watch.next()).value?.changes).toMatchObject([{ key: ['greeting'], expired: true }]);
+  expect(await db.list(['greeting'], { at: list.at }).toArray()).toEqual([{ key: ['greeting'], ...before }]);
+}
+
 async function up({ directory }: TestCluster): Promise<Dtp> {
   const dtp = new Dtp(['up', '--json'], directory);
   await eventually('the cluster is up', () => dtp.stdout.includes('"event":"up"'));
@@ -59,6 +76,10 @@ async function stop(dtp: Dtp): Promise<void> {
   dtp.child.kill('SIGTERM');
   expect(await dtp.ended).toMatchObject({ code: 0 });
 }
+
+it('keys have the bytes, partitions and slots that they had', () => {
+  expect(digestOfPlaces(encodeKey, (key) => partitionOf(key, 1_024), slotOf)).toBe(releasedPlaces);
+});
 
 describe.each(releases)('a cluster of %s', (release) => {
   it('that was stopped goes on from where it was, also from a recovery point', async () => {
@@ -103,8 +124,12 @@ describe.each(releases)('a cluster of %s', (release) => {
     const db = await open(cluster.urls);
     await untilWhole(db);
     expect(JSON.parse((await cluster.dtp('upgrade', '--json')).stdout)).toMatchObject({ level: 1, heldBackBy: [] });
+    for (const call of [() => db.count([]), () => db.set([['family']], 1), () => db.set('brief', 1, { expireInMs: 1 })]) {
+      await expect(call()).rejects.toMatchObject({ code: 'not-supported' });
+    }
     expect(JSON.parse((await cluster.dtp('upgrade', '--finish', '--json')).stdout)).toMatchObject({ level: 2 });
     await expectContent(db, archive);
+    await expectRanges(db, archive);
 
     const node = cluster.node('n1');
     const directory = path.join(cluster.dataDirectory, node.id);

@@ -4,6 +4,7 @@ import { describe, expect, it } from 'vitest';
 import * as present from '../../client/index.ts';
 import { runDtp, untilWhole, useClusters, type TestCluster, type TestNode } from '../cluster/harness.ts';
 import { presentPackage, programsOf, run } from './installed.ts';
+import { digestOfPlaces, releasedPlaces } from './key-places.ts';
 import { Load } from './load.ts';
 import { firstRelease, load, released, whyMissing, type Release } from './released.ts';
 
@@ -55,6 +56,45 @@ describe(`beside ${firstRelease}`, () => {
     expect(await faultsOf(presentPackage, cluster)).toBe('');
     expect(await faultsOf(old.directory, cluster)).toBe('');
     for (const words of looks) expect(await cluster.dtp(...words)).toMatchObject({ code: 0 });
+  });
+
+  it('the places of keys that are on record are its own', async ({ skip }) => {
+    const old = release ?? skip(String(missing));
+    const { encodeKey } = await load<typeof import('../../client/keys.ts')>(old, 'client/keys.js');
+    const { slotOf } = await load<typeof import('../../node/store/hash.ts')>(old, 'node/store/hash.js');
+    const { Placement } = await load<typeof import('../../client/wire/placement.ts')>(old, 'client/wire/placement.js');
+    const members = [{ id: 'n1', url: 'ws://127.0.0.1:1', weight: 1, zone: '' }];
+    const placement = new Placement({ epoch: 1, cluster: 'test', partitions: 1_024, replicationFactor: 1, members });
+    expect(digestOfPlaces(encodeKey, (key) => placement.partitionOf(key), slotOf)).toBe(releasedPlaces);
+  });
+
+  it('its client reads and changes a value with an expiry', async ({ skip }) => {
+    const { connect } = await load<typeof present>(release ?? skip(String(missing)), 'client/index.js');
+    const cluster = await makeCluster();
+    await start(cluster);
+    await using db = await present.connect({ nodes: cluster.urls });
+    await using old = await connect({ nodes: cluster.urls });
+    const expiresAt = new Date(Date.now() + 3_600_000);
+    await db.set('a', 1, { expireAt: expiresAt });
+    expect([await old.getMany(['a']), await old.get('a')]).toEqual([[1], 1]);
+    await expect(old.transaction((tx) => tx.add('a', 1, { max: 1 }))).rejects.toMatchObject({ details: { value: 1 } });
+    await old.transaction((tx) => tx.add('a', 1));
+    expect([await old.get('a'), await db.entry('a')]).toMatchObject([2, { expiresAt }]);
+    await db.set('a', 5, { expireAt: expiresAt });
+    await old.transaction(async (tx) => tx.set('a', await tx.get<number>('a') + 1));
+    expect(await db.entry('a')).toEqual({ value: 6, version: expect.any(Number) });
+  });
+
+  it('its nodes are sent no family, expiry or range', async ({ skip }) => {
+    const cluster = await makeCluster({ nodes: 1 });
+    await useRelease(release ?? skip(String(missing)), cluster.nodes);
+    await start(cluster);
+    await using db = await present.connect({ nodes: cluster.urls });
+    const calls = [
+      db.set([['a']], 1), db.get([['a']]), db.set('a', 1, { expireInMs: 1 }), db.transaction((tx) => tx.add('a', 1, { expireInMs: 1 })),
+      db.count([]), db.snapshot(), db.watch([]).next(), db.transaction((tx) => tx.count([])),
+    ];
+    expect(await Promise.allSettled(calls)).toMatchObject(calls.map(() => ({ reason: { code: 'not-supported' } })));
   });
 
   it('nodes are exchanged under load, for the present ones and back', async ({ skip }) => {
