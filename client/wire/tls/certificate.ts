@@ -9,8 +9,10 @@ export const warningDays = 30;
 export const uriOf = ({ cluster, kind, name }: Subject): string => `dtp://${cluster}/${kind}/${encodeURIComponent(name)}`;
 
 /** Of one type, as `URI` or `DNS`. Node quotes a name that has odd characters as JSON, with its commas escaped: none can pose as two. */
-export function alternativeNames({ subjectAltName = '' }: X509Certificate, type: string): string[] {
-  const names = subjectAltName.split(', ').filter((entry) => entry.startsWith(`${type}:`)).map((entry) => entry.slice(type.length + 1));
+export function alternativeNames({ subjectAltName }: X509Certificate, type: string): string[] {
+  // Null, against its type, if the extension is damaged.
+  const entries = subjectAltName?.split(', ') ?? [];
+  const names = entries.filter((entry) => entry.startsWith(`${type}:`)).map((entry) => entry.slice(type.length + 1));
   return names.map((name) => (name.startsWith('"') ? JSON.parse(name) as string : name));
 }
 

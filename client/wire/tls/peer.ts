@@ -17,6 +17,15 @@ export function channelOf(socket: Socket, certificate: PeerCertificate | null): 
 
 /** Null if it has shown none; a sentence if what it has shown is no good. `judge` is what that calls this side. */
 export function certificateOf(socket: TLSSocket, judge: string): PeerCertificate | string | null {
+  try {
+    return judged(socket, judge);
+  } catch {
+    // Anybody can show anything, and Node throws for fields that it can't print.
+    return 'the certificate that was shown can’t be read';
+  }
+}
+
+function judged(socket: TLSSocket, judge: string): PeerCertificate | string | null {
   const shown = socket.getPeerX509Certificate();
   if (shown === undefined) return null;
   const subject = subjectOf(shown);

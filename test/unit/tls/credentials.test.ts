@@ -43,6 +43,13 @@ const each = (change: (text: string) => string | Buffer): Content => (
 
 const locked = createPrivateKey(good.key).export({ type: 'pkcs8', format: 'pem', cipher: 'aes-128-cbc', passphrase: 'word' });
 
+/** The length of its URI reaches beyond the extension. */
+function withDamagedName({ certificate }: Files): Content {
+  const { raw } = new X509Certificate(certificate);
+  raw[raw.indexOf('dtp://') - 1] = 0x7f;
+  return { certificate: String(new X509Certificate(raw)) };
+}
+
 it.each<[string, Content, keyof Files, RegExp]>([
   ['expired', await ours.of(node('n1'), days(-3, -1)), 'certificate', /expired at .* UTC, and the clock .* says .*dtp certs renew/],
   ['issued by a clock that is a day ahead', await ours.of(node('n1'), days(1, 9)), 'certificate', /not valid before .* the clock/],
@@ -50,6 +57,7 @@ it.each<[string, Content, keyof Files, RegExp]>([
   ['of a user of that name', await ours.of(user('n1')), 'certificate', /is that of user n1/],
   ['of another cluster', await ours.of(node('n1', 'shop')), 'certificate', /is that of node n1 of cluster shop/],
   ['without a name', await ours.naming([]), 'certificate', /has 0 alternative names/],
+  ['with a damaged name', withDamagedName(good), 'certificate', /has 0 alternative names/],
   ['with two names', await ours.naming(['dtp://test/node/n1', 'dtp://test/node/n2']), 'certificate', /has 2 alternative names/],
   ['with a name inside another', await ours.naming(['x://y, URI:dtp://test/node/n1']), 'certificate', /has 0 alternative names/],
   ['with a bare space', await ours.naming(['dtp://test/user/a b']), 'certificate', /percent-encoded/],
