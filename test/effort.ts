@@ -22,6 +22,7 @@ const efforts = {
   // Small cases of which every order is tried.
   'scopes': [17, 21],
   'large models': [0, 1],
+  'schedules of instants': [500, 50_000],
   // Parts of a node.
   'stores under faults': [100, 5_000],
   'ledgers': [3, 500],

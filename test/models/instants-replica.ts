@@ -1,0 +1,163 @@
+/** What one replica of the model of instants (instants.ts) keeps: heads, history, bars. */
+
+export type InstantsMistake =
+  | 'an answer raises no watermark' | 'an answer does not wait for what is undecided' | 'a single replica is asked'
+  | 'bars are forgotten in a restart' | 'a bar does not raise the clock' | 'answers of a former life count'
+  | 'answers of an earlier view count' | 'a confirmation raises no watermark'
+  | 'a late version is dropped' | 'old versions go while they are readable' | 'a commit that healing brought first is no change'
+  | 'the newest does not wait for locks' | 'the newest is what the asker proposes' | 'the newest may be unreadable'
+  | 'answers for different instants are merged'
+  | 'a range is not locked' | 'the check of a range passes over write locks' | 'a range is checked against changes that are gone'
+  | 'a vote on a range may be below its instant' | 'a committed range raises no watermark'
+  | 'instants before a collection stay readable' | 'a late version is kept though it was collected' | 'a replaced version has no end'
+  | 'history is trusted after a loss' | 'a newcomer takes over no history' | 'who stays takes over no history'
+  | 'a witness tells its history without its head' | 'a witness leaves out the version at the oldest instant'
+  | 'a witness tells no tombstone for what it collected' | 'a head that is taken over is no change'
+  | 'the oldest instant of a witness is ignored';
+
+export const keys = [0, 1] as const;
+
+export interface Row {
+  readonly key: number;
+  readonly version: number;
+  readonly isTombstone: boolean;
+}
+
+interface Replaced extends Row {
+  readonly until: number;
+}
+
+export const newestOf = (rows: readonly Row[]): Row | undefined => rows.toSorted((a, b) => a.version - b.version).at(-1);
+
+export class Replica {
+  heads: (Row | undefined)[] = [];
+  replaced: Replaced[] = [];
+  /** Of the commits that it applied itself or took over, not of what healing brought. */
+  changes: Row[] = [];
+  readableFrom = 0;
+  collected = 0;
+  clock = 0;
+  watermark = 0;
+  isInSync = true;
+  /** What it holds up to the cut of a collection, by key. */
+  digest: { readonly cut: number; readonly versions: number[] } | null = null;
+  /** What a restart finds of the watermark. */
+  #durableWatermark = 0;
+  readonly #mistake: InstantsMistake | undefined;
+
+  constructor(mistake: InstantsMistake | undefined) {
+    this.#mistake = mistake;
+  }
+
+  observe(timestamp: number): void {
+    this.clock = Math.max(this.clock, timestamp);
+  }
+
+  /** For a reader, under a ceiling. */
+  bar(at: number): void {
+    this.watermark = Math.max(this.watermark, at);
+    if (this.#mistake !== 'a bar does not raise the clock') this.observe(at);
+    if (this.#mistake !== 'bars are forgotten in a restart') this.#durableWatermark = Math.max(this.#durableWatermark, at);
+  }
+
+  /** For an outcome, a collection or a resync. */
+  raiseWatermark(at: number): void {
+    this.watermark = Math.max(this.watermark, at);
+    this.#durableWatermark = Math.max(this.#durableWatermark, at);
+    this.observe(at);
+  }
+
+  restart(): void {
+    this.watermark = this.#durableWatermark;
+    this.clock = Math.max(this.watermark, this.readableFrom, ...keys.map((key) => this.versionOf(key)));
+    this.digest = null;
+  }
+
+  versionOf(key: number): number {
+    return this.heads[key]?.version ?? this.collected;
+  }
+
+  apply(row: Row): void {
+    const until = this.versionOf(row.key);
+    if (row.version === until && this.#mistake === 'a commit that healing brought first is no change') return;
+    if (row.version <= this.collected && this.#mistake !== 'a late version is kept though it was collected') return;
+    if (row.version < until && this.#mistake === 'a late version is dropped') return;
+    if (row.version < until) this.replaced.push({ ...row, until });
+    this.#install(row);
+    this.changes.push(row);
+  }
+
+  #install(row: Row): void {
+    if (row.version <= this.versionOf(row.key)) return;
+    const head = this.heads[row.key];
+    if (head !== undefined) this.replaced.push({ ...head, until: row.version });
+    this.heads[row.key] = row;
+    this.observe(row.version);
+    if (this.digest !== null && row.version <= this.digest.cut) this.digest.versions[row.key] = row.version;
+  }
+
+  exchange(peer: Replica): void {
+    for (const key of keys) {
+      const head = peer.heads[key];
+      if (head !== undefined) this.#install(head);
+      else if (this.versionOf(key) <= peer.collected) this.heads[key] = undefined;
+    }
+    this.collect(peer.collected);
+  }
+
+  collect(cut: number): void {
+    if (cut <= this.collected) return;
+    this.collected = cut;
+    this.observe(cut);
+    this.heads = this.heads.map((head) => (head?.isTombstone === true && head.version <= cut ? undefined : head));
+    if (this.#mistake !== 'instants before a collection stay readable') this.readableFrom = Math.max(this.readableFrom, cut);
+  }
+
+  /** The window has passed, or history has taken all its room. */
+  forget(upTo: number): void {
+    this.replaced = this.replaced.filter(({ until }) => until > upTo);
+    if (this.#mistake === 'old versions go while they are readable') return;
+    this.changes = this.changes.filter(({ version }) => version > upTo);
+    this.readableFrom = Math.max(this.readableFrom, upTo);
+  }
+
+  /** The versions of a key that may have been its newest at this instant or later. */
+  #versionsFrom(key: number, at: number): Row[] {
+    const isEndless = this.#mistake === 'a replaced version has no end';
+    const head = this.heads[key];
+    return [...this.replaced.filter((row) => row.key === key && (isEndless || row.until > at)), ...(head === undefined ? [] : [head])];
+  }
+
+  rowAt(key: number, at: number): Row | undefined {
+    return newestOf(this.#versionsFrom(key, at).filter(({ version }) => version <= at));
+  }
+
+  /** As a witness: the versions below the asker's head, from new to old, down to the one of the instant `from`. */
+  #recall({ key, version: below }: Row, from: number): Row[] {
+    const isHeadless = this.#mistake === 'a witness tells its history without its head';
+    const later = this.#versionsFrom(key, from)
+      .filter((row) => row.version > from && row.version < below && !(isHeadless && row === this.heads[key]))
+      .sort((a, b) => b.version - a.version);
+    const oldest = this.rowAt(key, from);
+    if (oldest !== undefined && this.#mistake === 'a witness leaves out the version at the oldest instant') return later;
+    if (oldest !== undefined) return [...later, oldest];
+    // The asker may have a version from before a tombstone that nobody has any more.
+    const tombstone = { key, version: this.collected, isTombstone: true };
+    return this.#mistake === 'a witness tells no tombstone for what it collected' ? later : [...later, tombstone];
+  }
+
+  /** After an exchange with the witness. */
+  takeOver(witness: Replica, key: number): void {
+    const from = Math.max(this.readableFrom, witness.readableFrom);
+    if (this.#mistake !== 'the oldest instant of a witness is ignored') this.readableFrom = from;
+    const head = this.heads[key];
+    if (head === undefined || head.version <= from) return;
+    if (this.#mistake !== 'a head that is taken over is no change') this.changes.push(head);
+    let until = head.version;
+    for (const row of witness.#recall(head, from)) {
+      this.replaced.push({ ...row, until });
+      if (row.version > from) this.changes.push(row);
+      until = row.version;
+    }
+  }
+}
