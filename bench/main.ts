@@ -9,6 +9,7 @@ import { registerMembers } from './members/command.ts';
 import { registerMicro } from './micro/command.ts';
 import { runProgram } from './options.ts';
 import { registerProtocols } from './protocols.ts';
+import { registerLists, registerWatches } from './ranges/command.ts';
 import { registerRestarts } from './restarts/command.ts';
 import { registerTimeline } from './timeline/command.ts';
 
@@ -23,6 +24,8 @@ Without a command: figures. Each has options of its own:
   npm run bench -- timeline --target dtp,etcd
   npm run bench -- restarts --program present,released
   npm run bench -- members --short
+  npm run bench -- lists --figure pages
+  npm run bench -- watches --figure expiry --expiring 100000
   npm run bench -- micro
   npm run bench -- floor
   npm run bench -- protocols --out bench-results`);
@@ -33,6 +36,8 @@ registerHealing(program);
 registerTimeline(program);
 registerRestarts(program);
 registerMembers(program);
+registerLists(program);
+registerWatches(program);
 registerMicro(program);
 registerFloor(program);
 registerProtocols(program);

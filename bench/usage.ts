@@ -34,6 +34,12 @@ function threads(pid: number): string[] {
   }
 }
 
+/** Resident memory of a process: its own, and pages of mapped files, which the system takes back when it needs them. */
+export function residentMiB(pid: number): { readonly own: number; readonly mapped: number } {
+  const status = read(`/proc/${pid}/status`) ?? '';
+  return { own: Number(/RssAnon:\s+(\d+)/.exec(status)?.[1]) / 1_024, mapped: Number(/RssFile:\s+(\d+)/.exec(status)?.[1]) / 1_024 };
+}
+
 export interface DiskUse {
   readonly writtenBytes: number;
   readonly flushes: number;

@@ -9,10 +9,11 @@ const fillsAtOnce = 16;
 const leaderCheckIntervalMs = 200;
 
 /** Methods and numbers of fields, as etcd's API v3 has them. */
-const range = { path: '/etcdserverpb.KV/Range', key: 1, serializable: 7, entries: 2 } as const;
+const range = { path: '/etcdserverpb.KV/Range', key: 1, end: 2, serializable: 7, entries: 2 } as const;
 const put = { path: '/etcdserverpb.KV/Put', key: 1, value: 2 } as const;
 const txn = { path: '/etcdserverpb.KV/Txn', compare: 1, success: 2, failure: 3, succeeded: 2, responses: 3 } as const;
 const status = { path: '/etcdserverpb.Maintenance/Status', header: 1, member: 2, leader: 4 } as const;
+const watch = { path: '/etcdserverpb.Watch/Watch', create: 1, created: 3, events: 11, entry: 2 } as const;
 const operation = { range: 1, put: 2 } as const;
 const entry = { revision: 3, value: 5 } as const;
 const compare = { target: 2, key: 3, revision: 6 } as const;
@@ -21,6 +22,7 @@ const serializable = integerField(range.serializable, [1]);
 
 const readField = (message: Buffer | undefined, field: number): Buffer | undefined => readFields(message, field)[0];
 const putFields = (key: string, value: Buffer): Buffer[] => [bytesField(put.key, Buffer.from(key)), bytesField(put.value, value)];
+const bounds = (from: string, to: string): Buffer[] => [bytesField(range.key, Buffer.from(from)), bytesField(range.end, Buffer.from(to))];
 const putOnSuccess = (key: string, value: Buffer): Buffer => bytesField(txn.success, bytesField(operation.put, ...putFields(key, value)));
 
 function unchanged(key: string, found: Buffer | undefined): Buffer {
@@ -64,6 +66,24 @@ export class EtcdSession implements Session {
       ]);
       if (readField(answer, txn.succeeded) !== undefined) return attempts;
     }
+  }
+
+  /** The values from one key up to another, linearizable. */
+  async range(from: string, to: string): Promise<Buffer[]> {
+    const answer = await this.#call(range.path, bounds(from, to));
+    return readFields(answer, range.entries).map((found) => readField(found, entry.value) as Buffer);
+  }
+
+  /** Resolves when the watch stands: at the leader, which learns of commits first. It ends with the session. */
+  async watch(from: string, to: string, onValue: (value: Buffer) => void): Promise<void> {
+    await Promise.all(this.#urls.map((url) => this.#checkLeader(url)));
+    return new Promise((resolve, reject) => {
+      this.#connection(this.#leader).call(watch.path, [bytesField(watch.create, ...bounds(from, to))], (answer) => {
+        const events = readFields(answer, watch.events);
+        if (events.length === 0 && readField(answer, watch.created) !== undefined) resolve();
+        for (const event of events) onValue(readField(readField(event, watch.entry), entry.value) as Buffer);
+      }).catch(reject);
+    });
   }
 
   fill(entries: Entries): Promise<void> {

@@ -1,5 +1,5 @@
 /**
- * Unary gRPC calls, in HTTP/2 frames (RFC 9113) on a plain socket. A benchmark's client shares the processors with the servers, so
+ * gRPC calls and streams, in HTTP/2 frames (RFC 9113) on a plain socket. A benchmark's client shares the processors with the servers, so
  * what a library spends on a stream and its headers for each call would count against them.
  *
  * All calls of a turn of the event loop leave in one write. Headers of answers are not decoded: a call has succeeded if a message came.
@@ -25,6 +25,8 @@ interface Call {
   /** What the server has added to the stream's initial window, less what was sent. */
   creditBytes: number;
   readonly received: Buffer[];
+  /** Of a stream, which stays open. */
+  readonly onMessage: ((message: Buffer) => void) | undefined;
   readonly resolve: (message: Buffer) => void;
   readonly reject: (error: Error) => void;
 }
@@ -61,12 +63,13 @@ export class GrpcConnection {
     return this.#socket.destroyed;
   }
 
-  call(path: string, fields: readonly Buffer[]): Promise<Buffer> {
+  /** With `onMessage` it is a stream, which ends with the connection, and rejects then. */
+  call(path: string, fields: readonly Buffer[], onMessage?: (message: Buffer) => void): Promise<Buffer> {
     if (this.isClosed) return Promise.reject(new Error(`no connection to ${this.#host}: closed`));
     const unsent = Buffer.concat([Buffer.alloc(messageHeadBytes), ...fields]);
     unsent.writeUInt32BE(unsent.length - messageHeadBytes, 1);
     return new Promise((resolve, reject) => {
-      const call = { stream: this.#nextStream, path, unsent, creditBytes: 0, received: [], resolve, reject };
+      const call = { stream: this.#nextStream, path, unsent, creditBytes: 0, received: [], onMessage, resolve, reject };
       this.#nextStream += 2;
       this.#calls.set(call.stream, call);
       this.#send(types.headers, endHeaders, call.stream, this.#headers(path));
@@ -99,7 +102,8 @@ export class GrpcConnection {
     while (call.unsent.length > 0) {
       const bytes = Math.min(call.unsent.length, frameBytesMax, this.#windowBytes, this.#initialWindowBytes + call.creditBytes);
       if (bytes <= 0) return void this.#blocked.add(call);
-      this.#send(types.data, bytes === call.unsent.length ? endStream : 0, call.stream, call.unsent.subarray(0, bytes));
+      const isLast = bytes === call.unsent.length && call.onMessage === undefined;
+      this.#send(types.data, isLast ? endStream : 0, call.stream, call.unsent.subarray(0, bytes));
       call.unsent = call.unsent.subarray(bytes);
       call.creditBytes -= bytes;
       this.#windowBytes -= bytes;
@@ -158,12 +162,27 @@ export class GrpcConnection {
     if (call === undefined) return;
     if (type === types.windowUpdate) call.creditBytes += payload.readUInt32BE(0);
     if (type === types.data) call.received.push(payload);
+    if (call.onMessage !== undefined) takeMessages(call.received, call.onMessage);
     if (type !== types.reset && (flags & endStream) === 0) return;
     this.#calls.delete(stream);
     this.#blocked.delete(call);
     const answer = call.received.length === 1 ? call.received[0] as Buffer : Buffer.concat(call.received);
     if (type === types.reset || answer.length < messageHeadBytes) call.reject(new Error(`${call.path} failed at ${this.#host}`));
     else call.resolve(answer.subarray(messageHeadBytes));
+  }
+}
+
+/** Those that are complete. The pieces of a long one are joined only once. */
+function takeMessages(received: Buffer[], onMessage: (message: Buffer) => void): void {
+  for (let bytes = received.reduce((sum, { length }) => sum + length, 0); bytes >= messageHeadBytes;) {
+    const first = received[0] as Buffer;
+    const end = messageHeadBytes + (first.length < messageHeadBytes ? Buffer.concat(received, messageHeadBytes) : first).readUInt32BE(1);
+    if (end > bytes) return;
+    const joined = received.length === 1 ? first : Buffer.concat(received);
+    received.length = 0;
+    bytes -= end;
+    if (bytes > 0) received.push(joined.subarray(end));
+    onMessage(joined.subarray(messageHeadBytes, end));
   }
 }
 

@@ -1,0 +1,97 @@
+/** Lists of one page: against etcd, and in tables of several sizes. */
+import { Observer } from '../healing/observer.ts';
+import { milliseconds, number } from '../report/table.ts';
+import { residentMiB } from '../usage.ts';
+import { bulkLoad, dtpContender, indexOf, keysPerGroup, layouts, setRow, type Client } from './contenders.ts';
+import { nodesProcessorMs, say, settle, type Figure, type Site, type Stage } from './stage.ts';
+import { below, manyCallers, takeTurns, turnsCells, turnsHead, warmUp, type TurnOptions } from './turns.ts';
+
+const pageSizes = [20, keysPerGroup] as const;
+const changesPerCheckpoint = 20_000;
+/** Of the keys of a size. The others are the dearer ones, with a row in the index each. */
+const sharesByLayout = { 'in a family': 0.1, 'scattered': 0.9 };
+
+const lister = (client: Client, groups: number, count: number) => async (): Promise<void> => {
+  const from = below(keysPerGroup - count + 1);
+  const values = await client.list(below(groups), from, count);
+  if (values.length === count && values.every((value, i) => indexOf(value) === from + i)) return;
+  throw new Error(`a list of ${count} keys from ${from} on has told these: ${values.map(indexOf).join()}`);
+};
+
+export async function measurePages(stage: Stage, options: TurnOptions & { readonly keys: number }): Promise<Figure> {
+  const groups = Math.ceil(options.keys / keysPerGroup);
+  const site = await stage.site();
+  const contenders = await stage.contenders(site);
+  const clients = await Promise.all(contenders.map((contender) => stage.client(contender)));
+  for (const client of clients) await client.fill(groups);
+  await settle(site);
+  await warmUp(clients.map((client) => lister(client, groups, pageSizes[0])), options);
+  const table = [['keys a list', 'callers', '', ...turnsHead]];
+  const results = [];
+  for (const count of pageSizes) {
+    for (const callers of [1, manyCallers]) {
+      const turns = await takeTurns(clients.map((client) => lister(client, groups, count)), callers, options);
+      for (const [i, { name }] of contenders.entries()) {
+        results.push({ count, callers, name, turns: turns[i] });
+        table.push([number(count), number(callers), name, ...turnsCells(turns[i]!, turns[layouts.length])]);
+      }
+    }
+  }
+  return { table, results };
+}
+
+/** Of nodes, the greatest counts. */
+async function measureUpkeep(site: Site, keys: number) {
+  const scattered = keys * sharesByLayout.scattered;
+  const changes = Math.min(changesPerCheckpoint, scattered);
+  const usedMs = nodesProcessorMs(site);
+  await bulkLoad(site.db, changes, (tx, index) => setRow(tx, 'scattered', Math.floor(index * scattered / changes)));
+  await settle(site);
+  const processorUsPerChange = (nodesProcessorMs(site) - usedMs) * 1_000 / changes;
+  const told = await Promise.all(site.cluster.nodes.map(({ id }) => new Observer(site.db).node(id)));
+  const memory = site.cluster.nodes.map(({ pid }) => residentMiB(pid));
+  return {
+    keys, processorUsPerChange, checkpointMs: Math.max(...told.map(({ store }) => Number(store?.lastCheckpointMs))),
+    ownMiB: Math.max(...memory.map(({ own }) => own)), mappedMiB: Math.max(...memory.map(({ mapped }) => mapped)),
+    diskMiB: Math.max(...told.map((node) => Number((node as { dataBytes?: number }).dataBytes))) / 2 ** 20,
+  };
+}
+
+export async function measureSizes(stage: Stage, options: TurnOptions & { readonly sizes: readonly number[] }): Promise<Figure> {
+  const sites = [];
+  const filled = [];
+  for (const keys of options.sizes) {
+    say(`Writing ${number(keys)} keys ...`);
+    const site = await stage.site();
+    sites.push({ site, keys });
+    for (const layout of layouts) {
+      const client = await stage.client(dtpContender(site.cluster.urls, layout));
+      const groups = Math.ceil(keys * sharesByLayout[layout] / keysPerGroup);
+      await client.fill(groups);
+      filled.push({ layout, client, groups });
+    }
+  }
+  await Promise.all(sites.map(({ site }) => settle(site)));
+  const table = [['keys', ...options.sizes.map(number)]];
+  const pages = [];
+  for (const layout of layouts) {
+    for (const count of pageSizes) {
+      const calls = filled.filter((each) => each.layout === layout).map(({ client, groups }) => lister(client, groups, count));
+      if (count === pageSizes[0]) await warmUp(calls, options);
+      const turns = await takeTurns(calls, 1, options);
+      pages.push({ layout, count, turns });
+      const cells = turns.map((each) => turnsCells(each, turns[0]));
+      table.push(...turnsHead.map((title, i) => [`${number(count)} keys ${layout}: ${title}`, ...cells.map((each) => each[i]!)]));
+    }
+  }
+  const upkeep = [];
+  for (const { site, keys } of sites) upkeep.push(await measureUpkeep(site, keys));
+  table.push(
+    ['nodes\' µs a change, with its checkpoint', ...upkeep.map((each) => number(each.processorUsPerChange))],
+    ['that checkpoint, with its pauses', ...upkeep.map((each) => milliseconds(each.checkpointMs))],
+    ['MiB of a node: own memory', ...upkeep.map((each) => number(each.ownMiB))],
+    ['MiB of a node: mapped files', ...upkeep.map((each) => number(each.mappedMiB))],
+    ['MiB of a node: disk', ...upkeep.map((each) => number(each.diskMiB))],
+  );
+  return { table, results: { pages, upkeep } };
+}

@@ -1,0 +1,34 @@
+/** `npm run bench -- lists` and `-- watches`, as short as they can be. They check all that they are told, and fail if it is wrong. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
+import { afterAll, expect, it } from 'vitest';
+import { nextRate, type Step } from '../../bench/ranges/feeds.ts';
+import { runProgram } from './program.ts';
+
+const directory = mkdtempSync(path.join(os.tmpdir(), 'dtp-cluster-bench-'));
+afterAll(() => rmSync(directory, { recursive: true, force: true }));
+
+const briefly = ['--seconds', '1', '--rounds', '1', '--warm-seconds', '0', '--keys', '2000', '--rate', '50', '--out', directory];
+
+it.each([
+  ['lists', 'puts', ['--against', path.join(import.meta.dirname, '..', '..')], /^new +present .* \d+\.\d\d \(/m],
+  ['lists', 'pages', [], /^ *1,000 +64 +scattered +\d/m],
+  ['lists', 'scan', ['--pairs', '2'], /^rows listed a second +[1-9]/m],
+  ['lists', 'sizes', ['--sizes', '10000'], /^MiB of a node: disk +\d/m],
+  ['watches', 'feeds', ['--watches', '3', '--rate-max', '100'], /^ *3 +3 +in a family .* ms$/m],
+  ['watches', 'expiry', ['--expiring', '2000', '--within-seconds', '3'], /^keys there 5 s after it, of 2,000 +0$/m],
+])('%s measures %s', async (command, figure, more, line) => {
+  const { code, output, errors } = await runProgram('bench/main.js', [command, '--figure', figure, ...briefly, ...more]);
+  expect({ code, errors }).toEqual({ code: 0, errors: '' });
+  expect(output).toMatch(line);
+});
+
+it('raises the rate past a single stall, and ends between the last rate kept and the first one missed', () => {
+  const steps: Step[] = [];
+  const options = { rate: 100, rateMax: 10_000 };
+  for (let rate = nextRate(steps, options); rate !== null; rate = nextRate(steps, options)) {
+    steps.push({ rate, behind: rate > 600 || steps.length === 1 ? 'watches' : null });
+  }
+  expect(steps.map(({ rate }) => rate)).toEqual([100, 200, 200, 400, 800, 800, 565]);
+});
