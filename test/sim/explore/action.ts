@@ -16,7 +16,7 @@ export const faultNames = ['crashes', 'breaks', 'recoveries', 'asks', 'marks'] a
 
 export const Act = {
   deliver: 0, flush: 1, start: 2, connect: 3, wait: 4, expire: 5, handOver: 6, recover: 7, retry: 8,
-  crash: 9, break: 10, marks: 11, ask: 12, adopt: 13,
+  crash: 9, break: 10, marks: 11, ask: 12, adopt: 13, list: 14,
 } as const;
 export type Act = (typeof Act)[keyof typeof Act];
 

@@ -9,10 +9,13 @@ import type { LedgerStore } from '../../../node/commit/replica/ledger.ts';
 import type { ParticipantStore } from '../../../node/commit/replica/participant.ts';
 import type { Table } from '../../../node/runtime/runtime.ts';
 import { SyncState } from '../../../node/store/sync-state.ts';
+import { levelOfRanges, Past } from '../../../node/store/history/past.ts';
+import { Versions } from '../../../node/store/versions.ts';
 import type { Mistake } from './mistake.ts';
 import { partitions } from './scope.ts';
 
-const emptyTable: Pick<Table, 'get'> = { get: () => undefined };
+const emptyTable: Pick<Table, 'get' | 'range'> = { get: () => undefined, range: () => [] };
+export const log = { debug() {}, info() {}, warn() {}, error() {} };
 
 interface Waiting {
   /** So many records must be durable first. */
@@ -37,6 +40,8 @@ export class MemoryStore implements LedgerStore, ParticipantStore {
   readonly durable: JournalRecord[];
   /** What a crash loses, turn by turn. */
   readonly volatile: JournalRecord[][] = [];
+  /** Where somebody lists. */
+  source: { readonly versions: Versions; readonly past: Past } | null = null;
   readonly #versions = new Map<Key, Version>();
   /** What an exchange has brought. It is in no journal, so a crash loses it. */
   readonly #copies = new Map<Key, Version>();
@@ -53,6 +58,14 @@ export class MemoryStore implements LedgerStore, ParticipantStore {
     this.durable = [...durable];
     this.#appended = durable.length;
     this.#honest = honest;
+  }
+
+  /** Has the real overlay, history and index hear of every commit. No checkpoint comes. */
+  keepPast(partitionOf: (key: Key) => number): void {
+    const versions = new Versions(emptyTable as Table, 16, partitions, partitionOf, () => {}, 1);
+    const format = { level: levelOfRanges, begin: () => [] };
+    const past = new Past({ versions, format, partitions, partitionOf, log, overlayBytesMax: 2 ** 30, checkpointSliceKeys: 1 });
+    this.source = { versions, past };
   }
 
   append(record: JournalRecord): void {
@@ -93,7 +106,8 @@ export class MemoryStore implements LedgerStore, ParticipantStore {
     return version === 0 ? undefined : { version, tombstone: false, checksum: 0 };
   }
 
-  install(_partition: number, key: Key, version: Version, _value: Value): boolean {
+  install(partition: number, key: Key, version: Version, value: Value): boolean {
+    this.source?.versions.install(partition, key, version, value, 'commit');
     if (version <= (this.#versions.get(key) ?? 0)) return false;
     this.#versions.set(key, version);
     return true;

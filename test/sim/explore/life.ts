@@ -16,14 +16,16 @@ import { Rounds } from '../../../node/commit/coordinator/rounds.ts';
 import { HybridClock } from '../../../node/commit/clock.ts';
 import { CommitCore } from '../../../node/commit/core.ts';
 import { Ledger } from '../../../node/commit/replica/ledger.ts';
+import { mayHaveChanged } from '../../../node/commit/replica/range-locks.ts';
 import type { CommitProtocol } from '../../../node/commit/protocols/protocol.ts';
 import { protocols } from '../../../node/commit/protocols/registry.ts';
 import type { CoordinationRequest } from '../../../node/commit/coordinator/coordination.ts';
 import { diskOf, epochs } from './change.ts';
-import { MemoryStore } from './journal.ts';
+import { log, MemoryStore } from './journal.ts';
+import { Lister } from './lister.ts';
 import type { Mistake } from './mistake.ts';
 import { Mover, restoreViews, type Enclosure } from './mover.ts';
-import type { Bodies, Plan, Scope } from './scope.ts';
+import { partitions, type Bodies, type Plan, type Scope } from './scope.ts';
 
 /** A message as it arrives. */
 export interface Letter {
@@ -36,6 +38,7 @@ export type LifeEvent =
   | { readonly kind: 'deliver'; readonly from: number } & Letter
   | { readonly kind: 'flush' }
   | { readonly kind: 'adopt' }
+  | { readonly kind: 'list' }
   | { readonly kind: 'wait' | 'expire' | 'handOver' | 'retry' }
   | { readonly kind: 'start'; readonly batch: number; readonly body: number }
   | { readonly kind: 'recover' | 'ask'; readonly plan: number; readonly incarnation: number }
@@ -70,13 +73,17 @@ export const firstJournal = ({ nodes }: Scope): JournalRecord[] => nodes.map((no
 
 /** A ledger with its store, clock and view, as a restart makes them of a journal. */
 export function restore(
-  { nodes, topologies, change }: Scope, self: string, journal: readonly JournalRecord[], nowMs: () => number, mistake: Mistake | null,
-  hearing: () => Message | null = () => null,
+  { nodes, topologies, change, list }: Scope, self: string, journal: readonly JournalRecord[], nowMs: () => number,
+  mistake: Mistake | null, hearing: () => Message | null = () => null,
 ) {
   const topology = change === null ? topologies[nodes.indexOf(self)] as Topology : new Topology(change.before, self);
   const store = new MemoryStore(journal, mistake?.hasty !== true, mistake?.writes);
   const clock = new HybridClock({ monotonicMs: nowMs, wallMs: () => wallMs });
-  const ledger = new Ledger({ topology, store, clock, nowMs, outcomeRetentionMs: Number.MAX_SAFE_INTEGER });
+  if (list !== null) store.keepPast(topology.partitionOf);
+  const ledger = new Ledger({
+    topology, store, clock, nowMs, outcomeRetentionMs: Number.MAX_SAFE_INTEGER,
+    isStale: (range) => mayHaveChanged(store.source!, topology, range),
+  });
   const views = change && restoreViews(change, topology, store);
   mistake?.spoils?.(ledger, hearing, topology);
   for (const record of journal) if (record[0] !== Kind.view) ledger.replay(record);
@@ -91,6 +98,7 @@ export class Life {
   readonly clock: HybridClock;
   readonly core: CommitCore;
   readonly mover: Mover | null;
+  readonly lister: Lister | null;
   readonly up = new Set<string>();
   /** The plans that were begun in this life. */
   readonly begun = new Set<number>();
@@ -124,7 +132,6 @@ export class Life {
     this.clock = clock;
     this.#loopback = new Loopback((message) => this.#handle(topology.self, incarnation, message));
     const outbox: Outbox = { send: (to, message) => this.#send(to, message), isUp: (node) => node === topology.self || this.up.has(node) };
-    const log = { debug() {}, info() {}, warn() {}, error() {} };
     const shared = {
       ...timing, topology, store, ledger, clock, outbox, nowMs, incarnation, log, randomUint32: () => 0, wallMs: () => wallMs,
       during: (work: () => void) => this.#loopback.during(work),
@@ -134,6 +141,7 @@ export class Life {
       },
     };
     this.core = new CommitCore(shared);
+    this.lister = store.source && new Lister({ ...shared, scope, mistake, source: store.source });
     this.mover = change && views && new Mover({ ...shared, change, keys, views, core: this.core });
     if (this.mover !== null) {
       const { resync, answers } = this.mover;
@@ -155,6 +163,7 @@ export class Life {
 
   handle(event: LifeEvent): void {
     if (event.kind === 'flush') this.store.flush();
+    else if (event.kind === 'list') this.#loopback.during(() => this.lister?.list());
     else this.#loopback.during(() => this.#enter(event));
     while (this.#deferred.length > 0) this.#deferred.shift()!();
     this.mover?.tick();
@@ -175,7 +184,7 @@ export class Life {
     return { node: nodes[(plans[plan] as Plan).coordinator] as string, incarnation, number: plan + 1 };
   }
 
-  #enter(event: Exclude<LifeEvent, { kind: 'flush' }>): void {
+  #enter(event: Exclude<LifeEvent, { kind: 'flush' | 'list' }>): void {
     const { nodes, epoch } = this.#happening.scope;
     // Nobody works on a transaction whose view he lacks.
     if (epoch === epochs.after && ['start', 'recover', 'ask'].includes(event.kind)) this.mover?.adopt();
@@ -201,8 +210,7 @@ export class Life {
       case 'down': {
         const peer = nodes[event.peer] as string;
         this.up.delete(peer);
-        this.core.peerDown(peer);
-        return this.mover?.peerDown(peer);
+        return [this.core, this.lister, this.mover].forEach((part) => part?.peerDown(peer));
       }
       case 'marks': {
         const marks = this.core.coordinator.marks(event.lowestPending);
@@ -232,11 +240,11 @@ export class Life {
 
   /** What is added in one turn departs together at its end. */
   #start(batch: number, body: number): void {
-    const { bodies, scope: { epoch } } = this.#happening;
+    const { bodies, scope: { epoch, plans } } = this.#happening;
     const protocolNumber = this.#protocolOf(batch);
     for (const { plan, versions, bytes } of bodies.parts(body)) {
       this.begun.add(plan);
-      for (const version of versions) this.clock.observe(version);
+      if (!plans[plan]!.lists) for (const version of versions) this.clock.observe(version);
       this.#batches.add({
         number: plan + 1, epoch, protocolNumber, protocol: protocols[protocolNumber] as CommitProtocol,
         bytes, body: this.ledger.parse(bytes), deadlineAtMs: Number.POSITIVE_INFINITY, isAlone: this.#happening.scope.isRound,
@@ -268,7 +276,8 @@ export class Life {
     const mates = batches[batch] as readonly number[];
     const touchedBy = (some: readonly number[]): number[] => {
       const all = some.map((each) => plans[each] as Plan);
-      return [...new Set([...all.flatMap(({ writes }) => writes), ...all.flatMap(({ reads }) => reads)].map(this.topology.partitionOf))];
+      const keys = [...all.flatMap(({ writes }) => writes), ...all.flatMap(({ reads }) => reads)];
+      return [...new Set([...keys.map(this.topology.partitionOf), ...Array(all.some(({ lists }) => lists) ? partitions : 0).keys()])];
     };
     const isPart = mates.at(-1) !== plan;
     const what = isAsked ? { protocolNumber: null, partitions: touchedBy([plan]).slice(-1) } : isPart ? { protocolNumber: null, partitions: touchedBy([plan]) } : { protocolNumber: this.#protocolOf(batch), partitions: touchedBy(mates) };
@@ -318,7 +327,7 @@ export class Life {
   #handle(from: string, incarnation: number, message: Message): void {
     for (const part of messageBundles.unpack([message])) {
       this.#hearing = part;
-      this.core.step(from, part, incarnation);
+      if (this.lister?.hear(from, part) !== true) this.core.step(from, part, incarnation);
     }
     this.#hearing = null;
   }

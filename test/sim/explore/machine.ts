@@ -18,7 +18,7 @@ export type Event = number;
 
 export const Kind = {
   deliver: 0, flush: 1, start: 2, wait: 3, expire: 4, handOver: 5, recover: 6, retry: 7, up: 8, down: 9, crash: 10, marks: 11, ask: 12,
-  adopt: 13,
+  adopt: 13, list: 14,
 } as const;
 export type Kind = (typeof Kind)[keyof typeof Kind];
 
@@ -252,6 +252,8 @@ export class Machine {
         return { kind: 'flush' };
       case Kind.adopt:
         return { kind: 'adopt' };
+      case Kind.list:
+        return { kind: 'list' };
       case Kind.start:
         return { kind: 'start', batch: who, body: what };
       case Kind.wait:

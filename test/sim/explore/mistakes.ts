@@ -8,6 +8,7 @@ import { Kind } from '../../../node/store/records.ts';
 import { dtp as dtpRule } from '../../../node/commit/protocols/dtp.ts';
 import { coordinatorAlone, highestAccepted, type Progress, type Step } from '../../../node/commit/protocols/protocol.ts';
 import { batchMistakes } from './batch-mistakes.ts';
+import { listMistakes } from './list-mistakes.ts';
 import type { Mistake } from './mistake.ts';
 import { moveMistakes } from './move-mistakes.ts';
 import { roundMistakes } from './round-mistakes.ts';
@@ -110,6 +111,7 @@ export const mistakes = {
   ...batchMistakes,
   ...roundMistakes,
   ...moveMistakes,
+  ...listMistakes,
 } as const satisfies Readonly<Record<string, Mistake>>;
 
 export type MistakeName = keyof typeof mistakes;

@@ -92,6 +92,17 @@ const ofMoves: readonly Run[] = [
   ]),
 ];
 
+const ofLists: readonly Run[] = [
+  ...commitProtocols.map((protocol) => run('two/list', { protocols: [protocol] })),
+  run('two/past'),
+  run('two/phantom', { crashes: 1 }),
+  run('three/glance', { crashes: 1 }),
+  run('three/phantom'),
+  ...['three/list', 'three/past', 'three/phantoms', 'chain/past'].map((scope) => run(scope, { delays: 3 })),
+  run('three/list', { crashes: 1, delays: 1, promptDisk: true }),
+  run('three/past', { breaks: 1, recoveries: 1, delays: 0, promptDisk: true }),
+];
+
 const pairs = commitProtocols.flatMap((first, i) => commitProtocols.slice(i + 1).map((second) => [first, second] as const));
 
 const ofPairs: readonly Run[] = [
@@ -100,7 +111,7 @@ const ofPairs: readonly Run[] = [
 ];
 
 /** Bounds as wide as a minute or so allows for each. */
-export const program: readonly Run[] = [...ofDtp, ...ofBatches, ...ofRounds, ...ofSiblings, ...ofPairs, ...ofMoves];
+export const program: readonly Run[] = [...ofDtp, ...ofBatches, ...ofRounds, ...ofSiblings, ...ofPairs, ...ofMoves, ...ofLists];
 
 /** For each mistake a search that soon comes to it. */
 export const shows: Readonly<Record<MistakeName, Run>> = {
@@ -140,6 +151,14 @@ export const shows: Readonly<Record<MistakeName, Run>> = {
   'recovery-in-present-group': run('pass/early', { crashes: 1 }),
   'locks-by-present-groups': run('pass/early', { crashes: 1 }),
   'leaver-is-silent': run('pass/early'),
+  'list-without-bar': run('two/glance'),
+  'list-does-not-wait': run('two/glance'),
+  'ceiling-forgotten': run('one/glance', { crashes: 1 }),
+  'ceiling-not-awaited': run('one/glance', { crashes: 1 }),
+  'newest-is-the-askers': run('two/list', { delays: 1 }),
+  'replaced-is-gone': run('one/past'),
+  'range-not-locked': run('three/phantom', { delays: 3 }),
+  'range-not-checked': run('two/phantom'),
   'log-is-skipped': run('two/alone', { protocols: ['2pc'], crashes: 1 }),
   'replicas-decide': run('three/alone', { protocols: ['2pc'], crashes: 1, recoveries: 1, delays: 1 }),
   'vote-is-never-forced': run('two/alone', { protocols: ['o2pc'], crashes: 1 }),

@@ -2,6 +2,7 @@
 import { ABORT, type Decision, type Version } from '../../../client/wire/transaction.ts';
 import type { State } from './action.ts';
 import { epochs, movingPartition } from './change.ts';
+import type { Listing } from './lister.ts';
 import type { Scope } from './scope.ts';
 import type { View } from './snapshot.ts';
 
@@ -12,8 +13,8 @@ export interface Judged {
   batchOf(plan: number): number;
   decisionOf(state: State, plan: number): Decision;
   versionsRead(state: State, plan: number): readonly Version[];
-  /** Did the plan begin after the client of another one, not of its batch, had its answer? */
-  beganAfterAnswer(state: State, plan: number): boolean;
+  /** Did the plan begin after the client of the other one, not of its batch, had its answer? */
+  beganAfterAnswer(state: State, plan: number, other: number): boolean;
 }
 
 /** What a replica holds, against what is decided. */
@@ -39,6 +40,22 @@ export function faultOfOutcomes(world: Judged, state: State): string | null {
   return null;
 }
 
+/**
+ * A list shows all that is ever committed up to its instant, so this is asked in every later state too. `answered`: bit by batch, of those
+ * whose clients had their answers when it began.
+ */
+export function faultOfList(world: Judged, state: State, { at, versions }: Listing, answered: number): string | null {
+  const { plans, keys, letters, list } = world.scope;
+  const missed = plans.findIndex(({ batch }, plan) => (answered & (1 << batch)) !== 0 && world.decisionOf(state, plan) > at);
+  if (missed >= 0 && list?.at === null) return `a list of the present is at ${at}, before T${missed + 1}, which was acknowledged`;
+  for (const [i, key] of keys.entries()) {
+    const written = plans.map(({ writes }, plan) => (writes.includes(key) ? world.decisionOf(state, plan) : 0));
+    const truth = Math.max(0, ...written.filter((version) => version <= at));
+    if (versions[i] !== truth) return `a list at ${at} shows ${letters[i]} of version ${versions[i]} in place of ${truth}`;
+  }
+  return null;
+}
+
 /** By the order of their timestamps each committed transaction read what the ones before it wrote; that order agrees with real time. */
 function faultOfReads(world: Judged, state: State, plan: number): string | null {
   const { plans, keys } = world.scope;
@@ -56,7 +73,7 @@ function faultOfReads(world: Judged, state: State, plan: number): string | null 
     }
     const conflicting = keys.some((key) => (writes.includes(key) && (theirReads.includes(key) || theirWrites.includes(key))) || (reads.includes(key) && theirWrites.includes(key)));
     if (conflicting && theirs === timestamp) return `T${plan + 1} and T${other + 1} conflict and are both committed at ${timestamp}`;
-    if (conflicting && theirs > timestamp && world.beganAfterAnswer(state, plan)) return `T${plan + 1} began after T${other + 1} was known to be committed at ${theirs}, and is committed at ${timestamp}`;
+    if (conflicting && theirs > timestamp && world.beganAfterAnswer(state, plan, other)) return `T${plan + 1} began after T${other + 1} was known to be committed at ${theirs}, and is committed at ${timestamp}`;
   }
   for (let i = 0; i < reads.length; i++) {
     if (versions[i]! >= timestamp) return `T${plan + 1} is committed at ${timestamp} and read ${reads[i]} of version ${versions[i]}`;

@@ -1,6 +1,7 @@
 /** What is explored: which nodes keep which keys, and which transactions meet on them. */
 import { encodeBody } from '../../../client/wire/codec.ts';
-import type { Key, Version } from '../../../client/wire/transaction.ts';
+import { endOfKeys, type KeyRange } from '../../../client/wire/key-range.ts';
+import type { Body, Key, Version } from '../../../client/wire/transaction.ts';
 import type { View } from '../../../client/wire/view.ts';
 import { Topology } from '../../../node/membership/topology.ts';
 import { changeOf, epochs, movingPartition, type Change } from './change.ts';
@@ -11,6 +12,8 @@ export interface Plan {
   /** Which of the batches it is in. */
   readonly batch: number;
   readonly reads: readonly Key[];
+  /** It has read by the list, and names the range in place of the keys. */
+  readonly lists: boolean;
   /** The partition of the first one is its home. */
   readonly writes: readonly Key[];
 }
@@ -34,6 +37,8 @@ export interface Scope {
   readonly batches: readonly (readonly number[])[];
   /** All batches leave at once, as the parts of a round, and what is said of them in one turn travels in bundles. */
   readonly isRound: boolean;
+  /** At some time this node lists all keys: at an instant, or at the newest. */
+  readonly list: { readonly asker: number; readonly at: Version | null } | null;
 }
 
 interface Layout {
@@ -59,6 +64,8 @@ interface Conflict {
   readonly isRound?: boolean;
   /** Where a partition moves, clients have the new view. */
   readonly isLate?: boolean;
+  /** The last node lists at this instant; null for the newest. A transaction that reads does so by that list, at that node. */
+  readonly listAt?: Version | null;
 }
 
 function moving(says: string, from: readonly number[], to: readonly number[]): Layout {
@@ -84,6 +91,9 @@ export const layouts: Readonly<Record<string, Layout>> = {
   leave: moving('of three replicas of x the coordinator is replaced', [1, 2, 3], [2, 3, 4]),
 };
 
+const writers = (...all: string[]): Conflict['transactions'] => all.map((writes) => ({ reads: '', writes }));
+const listAndWrite = { reads: 'xy', writes: 'y' };
+
 /** By name: what the transactions do to the keys; z lies in the partition of x. */
 export const conflicts: Readonly<Record<string, Conflict>> = {
   alone: { says: 'one transaction that reads and writes both keys', transactions: [{ reads: 'xy', writes: 'xy' }] },
@@ -100,6 +110,11 @@ export const conflicts: Readonly<Record<string, Conflict>> = {
   convoy: { says: 'two that travel together, and one that reads what one of them writes, and writes what the other one does and a key besides', transactions: [{ reads: 'x', writes: 'x', batch: 0 }, { reads: '', writes: 'z', batch: 0 }, { reads: 'x', writes: 'yz', batch: 1 }] },
   early: { says: 'one transaction that reads and writes x, sent before x moves', transactions: [{ reads: 'x', writes: 'x' }] },
   late: { says: 'the same, sent in the new view', isLate: true, transactions: [{ reads: 'x', writes: 'x' }] },
+  list: { says: 'a list of the present against two writers of a key each', listAt: null, transactions: writers('x', 'y') },
+  past: { says: 'a list at the first instant against two writers that share a key', listAt: 1, transactions: writers('x', 'yx') },
+  glance: { says: 'a list at the first instant against one writer', listAt: 1, transactions: writers('xy') },
+  phantom: { says: 'one writes into a range that the other lists', listAt: null, transactions: [...writers('x'), listAndWrite] },
+  phantoms: { says: 'the same with two writers', listAt: null, transactions: [...writers('x', 'x'), listAndWrite] },
   round: { says: 'two parts of a round, apart', isRound: true, transactions: [{ reads: 'x', writes: 'x' }, { reads: '', writes: 'y' }] },
   wide: {
     says: 'two parts of a round, one of them on both keys', isRound: true,
@@ -112,6 +127,7 @@ export const conflicts: Readonly<Record<string, Conflict>> = {
 };
 
 export const partitions = 16;
+export const listedRange: KeyRange = { from: '', to: endOfKeys, first: 0, end: partitions };
 
 /** `layout/conflict`, as in 'three/update'. Throws RangeError for an unknown one. */
 export function scopeOf(name: string): Scope {
@@ -121,6 +137,8 @@ export function scopeOf(name: string): Scope {
   if (layout === undefined || conflict === undefined) {
     throw new RangeError(`unknown scope ${name}; a scope is one of ${Object.keys(layouts).join(', ')}, a slash, and one of ${Object.keys(conflicts).join(', ')}`);
   }
+  const list = conflict.listAt === undefined ? null : { asker: layout.nodes - 1, at: conflict.listAt };
+  if (list !== null && layout.to !== undefined) throw new RangeError(`${name}: lists are explored where no partition moves`);
   const members = Array.from({ length: layout.nodes }, (_, i) => ({ id: `n${i + 1}`, url: `ws://127.0.0.1:${7_101 + i}`, weight: 1, zone: null }));
   const view: View = { epoch: 1, cluster: 'explored', partitions, replicationFactor: layout.replicationFactor, members };
   const nodes = members.map(({ id }) => id);
@@ -137,13 +155,16 @@ export function scopeOf(name: string): Scope {
   const batchOf = conflict.transactions.map(({ batch }, i) => batch ?? i);
   const keys = letters.map(keyOf);
   return {
-    name, nodes, topologies, keys, letters, isRound: conflict.isRound === true, change, epoch: isLate ? epochs.after : topology.epoch,
+    name, nodes, topologies, keys, letters, isRound: conflict.isRound === true, change, list,
+    epoch: isLate ? epochs.after : topology.epoch,
     moving: keys.flatMap((key, at) => (change !== null && topology.partitionOf(key) === movingPartition ? [at] : [])),
     groups: keys.map(topology.partitionOf).map((partition) => (
       isLate && partition === movingPartition ? change.group : topology.groupOf(partition).members.map((id) => nodes.indexOf(id)))),
     plans: conflict.transactions.map(({ reads, writes }, i) => {
       const batch = batchOf[i] as number;
-      return { coordinator: layout.coordinators[(conflict.isOfOne ?? conflict.isRound) === true ? 0 : batch] as number, batch, reads: [...reads].map(keyOf), writes: [...writes].map(keyOf) };
+      const lists = list !== null && reads !== '';
+      const coordinator = lists ? list.asker : layout.coordinators[(conflict.isOfOne ?? conflict.isRound) === true ? 0 : batch] as number;
+      return { coordinator, batch, lists, reads: [...reads].map(keyOf), writes: [...writes].map(keyOf) };
     }),
     batches: [...new Set(batchOf)].map((batch) => batchOf.flatMap((each, plan) => (each === batch ? [plan] : []))),
   };
@@ -176,14 +197,14 @@ export class Bodies {
     this.#scope = scope;
   }
 
-  /** The number of the body in which the batch's plans have read these versions, one plan after the other. */
-  of(batch: number, versions: readonly Version[]): number {
+  /** The number of the body in which the batch's plans have read these versions, one plan after the other; `at`: by a list. */
+  of(batch: number, versions: readonly Version[], at: Version | null = null): number {
     const rest = [...versions];
     const parts = (this.#scope.batches[batch] as readonly number[]).map((plan) => ({ plan, versions: rest.splice(0, (this.#scope.plans[plan] as Plan).reads.length) }));
-    const name = parts.map((part) => `T${part.plan + 1}(${part.versions.join()})`).join('+');
+    const name = parts.map((part) => nameOf(part.plan, part.versions, at)).join('+');
     const known = this.#bodies.findIndex((body) => body.name === name);
     if (known >= 0) return known;
-    return this.#bodies.push({ name, parts: parts.map((part) => ({ ...part, bytes: this.#encode(part.plan, part.versions) })) }) - 1;
+    return this.#bodies.push({ name, parts: parts.map((part) => ({ ...part, bytes: this.#encode(part.plan, part.versions, at) })) }) - 1;
   }
 
   /** The bodies of all batches, where nothing was written before they read. */
@@ -211,13 +232,21 @@ export class Bodies {
     return bytes;
   }
 
-  #encode(plan: number, versions: readonly Version[]): Uint8Array {
+  #encode(plan: number, versions: readonly Version[], at: Version | null): Uint8Array {
     const { reads, writes } = this.#scope.plans[plan] as Plan;
+    const { from, to, first, end } = listedRange;
+    const read = reads.flatMap((key, i) => [key, versions[i] as Version]);
+    const written = writes.flatMap((key) => [key, Uint8Array.of(plan + 1)]);
+    const body: Body = at === null ? [read, written] : [[], written, [], [from, to, first, end, at]];
     // A copy of its own: the encoder's buffer is used again.
-    const bytes = Uint8Array.from(encodeBody([reads.flatMap((key, i) => [key, versions[i] as Version]), writes.flatMap((key) => [key, Uint8Array.of(plan + 1)])]));
-    nameAs(bytes, `T${plan + 1}(${versions.join()})`);
+    const bytes = Uint8Array.from(encodeBody(body));
+    nameAs(bytes, nameOf(plan, versions, at));
     return bytes;
   }
+}
+
+function nameOf(plan: number, versions: readonly Version[], at: Version | null): string {
+  return `T${plan + 1}(${versions.join()}${at === null ? '' : ` at ${at}`})`;
 }
 
 /** So they are written down. */

@@ -166,11 +166,13 @@ function channelOf({ scope: { nodes, batches }, links }: World, code: Action): n
 }
 
 function note(world: World, state: State, { outcomes }: Report): void {
-  const text = world.scope.batches.map(([plan]) => {
+  const listing = world.listingOf(state);
+  const listed = listing === null ? [] : [`${listing.versions.filter((version) => version > 0).length} listed`];
+  const text = world.scope.batches.map(([plan]): string => {
     if (plan === undefined) return '';
     const decision = world.decisionOf(state, plan);
     const outcome = decision === UNDECIDED ? 'undecided' : decision === ABORT ? 'aborted' : 'committed';
     return world.isBegun(state, plan) ? outcome : 'not begun';
-  }).join(', ');
+  }).concat(listed).join(', ');
   outcomes.set(text, (outcomes.get(text) ?? 0) + 1);
 }

@@ -12,6 +12,7 @@ import type { Ledger } from '../../../node/commit/replica/ledger.ts';
 import { epochs, movingPartition } from './change.ts';
 import type { MemoryStore } from './journal.ts';
 import { restore, type Life } from './life.ts';
+import type { Listing } from './lister.ts';
 import type { Standing } from './mover.ts';
 import type { Plan, Scope } from './scope.ts';
 
@@ -25,6 +26,7 @@ export interface View {
   /** By key: the read watermark of its partition. */
   readonly watermarks: readonly number[];
   readonly standing: Standing;
+  readonly listing: Listing | null;
   /** By key: the version that a restart would find. */
   readonly durableVersions: readonly Version[];
   /** By plan: would a restart find it prepared and undecided, with its locks? */
@@ -65,6 +67,7 @@ function ledgerText({ nodes, keys, plans }: Scope, ledger: Ledger, store: Memory
     keys.map((key) => [store.versionOf(key), ledger.locks.holderOf(key, false)?.id.number ?? 0, ledger.locks.holderOf(key, true)?.id.number ?? 0]),
     ledger.locks.size,
     ledger.undecided.size,
+    [...store.source?.past.history.changesAfter(0) ?? []].map(({ key, version }) => `${key} ${version}`).sort(),
   ]);
 }
 
@@ -90,6 +93,7 @@ export function examine(life: Life, scope: Scope, keeps: (record: JournalRecord)
     versions: scope.keys.map((key) => store.newestOf(key)),
     watermarks: watermarksOf(scope, ledger, life),
     standing: life.mover?.standing ?? 'unconcerned',
+    listing: life.lister?.listing ?? null,
     durableVersions: scope.keys.map((key) => kept.store.versionOf(key)),
     durablyLocked: scope.plans.map(({ batch, coordinator: by }) => [...kept.ledger.undecided].some(({ id }) => scope.plans[id.number - 1]!.batch === batch && id.node === scope.nodes[by])),
     up: scope.nodes.reduce((mask, node, i) => (life.up.has(node) ? mask | (1 << i) : mask), 0),
@@ -100,20 +104,21 @@ export function examine(life: Life, scope: Scope, keeps: (record: JournalRecord)
     deciding: coordinator.undecidedCount + attempts.length,
     locked: [...ledger.undecided].reduce((mask, { id }) => mask | (1 << (id.number - 1)), 0),
     recovering: attempts.reduce((mask, { id }) => mask | (1 << (id.number - 1)), life.askedFor),
-    idle: life.askedFor === 0 && ledger.undecided.size === 0 && ledger.locks.size === 0 && attempts.length === 0 && running.every(({ phase }) => phase === 'decided'),
+    idle: life.askedFor === 0 && ledger.undecided.size === 0 && ledger.locks.size === 0 && attempts.length === 0
+      && life.lister?.isIdle !== false && running.every(({ phase }) => phase === 'decided'),
   };
   // A newcomer may gain by a restart: it applies outcomes that it heard before it had the view.
   const isNewcomer = topology.unsettledMoveOf(movingPartition)?.added === topology.self && scope.epoch === epochs.before;
   const differs = store.volatile.length === 0 && now !== later && !isNewcomer;
   const restartFault = differs ? `${topology.self} would not be the same after a restart: ${now} would be ${later}` : null;
-  // Timestamps are proposed at the beginning of a transaction, and told by witnesses.
-  const clockMatters = scope.change !== null
+  // Timestamps are proposed at the beginning of a transaction, and told by witnesses and to those who list.
+  const clockMatters = (scope.change ?? scope.list) !== null
     || scope.plans.some(({ coordinator: by }, plan) => scope.nodes[by] === topology.self && !life.begun.has(plan));
   const text = [
     life.incarnation, view.up, life.askedFor, clockMatters ? life.clock.last : '', watermarksOf(scope, ledger, life).join(), now, JSON.stringify(running.sort((a, b) => a.number - b.number).map(essence)),
     JSON.stringify(attempts.map((attempt) => ({ ...attempt, witnesses: attempt.witnesses.sort((a, b) => (a.node < b.node ? -1 : 1)) })).sort((a, b) => a.id.number - b.id.number)),
     clockMatters ? kept.clockLast : '', watermarksOf(scope, kept.ledger, life).join(), later, JSON.stringify(store.volatile),
-    life.mover?.describe(),
+    (life.mover ?? life.lister)?.describe(),
   ].join('\n');
   const lockFault = lockFaultOf(scope, ledger, topology);
   return { text: store.volatile.length === 0 ? text : `${text}\n${whatWaits(life)}`, view, lockFault, restartFault };
@@ -136,7 +141,7 @@ function whatWaits(life: Life): string {
     while (life.store.volatile.length > 0) {
       life.said = [];
       life.handle({ kind: 'flush' });
-      turns.push(JSON.stringify([life.said, life.mover?.describe()]));
+      turns.push(JSON.stringify([life.said, (life.mover ?? life.lister)?.describe()]));
     }
   } catch (error) {
     // Its time to fail will come, if it comes to this.
@@ -159,7 +164,7 @@ function lockFaultOf({ keys, plans, batches, epoch }: Scope, ledger: Ledger, top
   for (const { id } of prepared) if (ledger.find(id)?.outcome !== UNDECIDED) return `${id.node}:${id.incarnation}:${id.number} is decided and counts as undecided`;
   for (const key of keys) {
     const writer = prepared.find(({ plan }) => plan.writes.includes(key));
-    const reader = prepared.find(({ plan }) => plan.reads.includes(key));
+    const reader = prepared.find(({ plan }) => !plan.lists && plan.reads.includes(key));
     const holder = ledger.locks.holderOf(key, true);
     if (holder !== null && writer === undefined && reader === undefined) return `${key} is locked by ${holder.id.node}:${holder.id.number}, which is not prepared and undecided here`;
     if (holder === null && (writer ?? reader) !== undefined && topology.at(epoch).isMine(topology.partitionOf(key))) {

@@ -8,7 +8,7 @@ import type { World } from './world.ts';
 const names: Readonly<Partial<Record<Act, string>>> = {
   [Act.flush]: 'flushes its journal', [Act.wait]: 'has waited for the last votes', [Act.expire]: 'has waited for votes long enough', [Act.handOver]: 'has waited for its proposal long enough',
   [Act.retry]: 'begins its recoveries again', [Act.crash]: 'crashes and starts again', [Act.marks]: 'tells what may be forgotten',
-  [Act.adopt]: 'adopts the new view',
+  [Act.adopt]: 'adopts the new view', [Act.list]: 'begins to list all keys',
 };
 
 /** The actions in words, numbered. They must be possible one after another. From `chosen` on nothing more goes wrong. */
@@ -34,9 +34,10 @@ function line(world: World, state: State, code: Action): string {
     case Act.start: {
       const bodies = world.scope.isRound ? world.bodies.ofRound() : [secondOf(code)];
       const parts = bodies.flatMap((body) => world.bodies.parts(body)).map(({ plan, versions }) => {
-        const { reads, writes } = plans[plan]!;
+        const { reads, writes, lists } = plans[plan]!;
         const read = reads.map((key, i) => `${letter(key)} of version ${versions[i]}`).join(' and ');
-        return `T${plan + 1}, which ${read === '' ? '' : `has read ${read} and `}writes ${writes.map((key) => letter(key)).join(' and ')}`;
+        const seen = read === '' ? '' : `has ${lists ? 'listed' : 'read'} ${read} and `;
+        return `T${plan + 1}, which ${seen}writes ${writes.map((key) => letter(key)).join(' and ')}`;
       });
       return `${nodes[plans[batches[a]![0]!]!.coordinator]} begins ${parts.join(', together with ')}`;
     }

@@ -10,8 +10,9 @@ import { ABORT, UNDECIDED, type Decision, type Version } from '../../../client/w
 import type { Happening } from './life.ts';
 import { Act, action, actOf, faultNames, firstOf, searchWords, secondOf, type Action, type Faults, type State } from './action.ts';
 import { event, Kind, Machine, Messages, type Event } from './machine.ts';
+import type { Listing } from './lister.ts';
 import type { Mistake } from './mistake.ts';
-import { faultOfOutcomes, faultOfReplicas, type Judged } from './properties.ts';
+import { faultOfList, faultOfOutcomes, faultOfReplicas, type Judged } from './properties.ts';
 import { closed, messageItems, Queues, welcome } from './queues.ts';
 import { Bodies, type Plan, type Scope } from './scope.ts';
 
@@ -19,6 +20,11 @@ const faultBits = 6;
 const faultMask = (1 << faultBits) - 1;
 const faultShift = { crashes: 0, breaks: faultBits, recoveries: 2 * faultBits, asks: 3 * faultBits, marks: 4 * faultBits } as const satisfies Record<keyof Faults, number>;
 const incarnationBits = 5;
+/** For a set of batches. */
+const batchBits = 4;
+const batchMask = (1 << batchBits) - 1;
+/** How far the list is; from `told` on, which of the listings it has told. */
+const listStage = { none: 0, begun: 1, told: 2 } as const;
 
 export class World implements Judged {
   readonly scope: Scope;
@@ -34,8 +40,12 @@ export class World implements Judged {
   /** Where in a state what lies: nodes first, then queues, then per batch its beginning and its decision, then flags and faults left. */
   readonly #begun: number;
   readonly #decided: number;
+  /** Sets of batches: those whose clients have their answers, and for each batch those that had when it began. */
   readonly #flags: number;
+  /** The same set for the list, and its stage. */
+  readonly #list: number;
   readonly #faults: number;
+  readonly #listings: Listing[] = [];
 
   constructor(scope: Scope, protocolNumbers: readonly number[], mistake: Mistake | null = null, strict = true) {
     this.scope = scope;
@@ -51,7 +61,8 @@ export class World implements Judged {
     this.#begun = count + this.links.length;
     this.#decided = this.#begun + scope.batches.length;
     this.#flags = this.#decided + scope.batches.length;
-    this.#faults = this.#flags + 1;
+    this.#list = this.#flags + 1;
+    this.#faults = this.#list + 1;
     this.length = this.#faults + 1 + searchWords;
   }
 
@@ -104,9 +115,13 @@ export class World implements Judged {
     return begun === 0 ? this.view(state, this.scope.plans[plan]!.coordinator).incarnation : begun & ((1 << incarnationBits) - 1);
   }
 
-  /** Did the plan begin after the client of another one, not of its batch, had its answer? */
-  beganAfterAnswer(state: State, plan: number): boolean {
-    return (state[this.#flags]! & (1 << this.batchOf(plan))) !== 0;
+  beganAfterAnswer(state: State, plan: number, other: number): boolean {
+    return (state[this.#flags]! & (1 << (batchBits * (this.batchOf(plan) + 1) + this.batchOf(other)))) !== 0;
+  }
+
+  listingOf(state: State): Listing | null {
+    const stage = state[this.#list]! >> batchBits;
+    return stage < listStage.told ? null : this.#listings[stage - listStage.told]!;
   }
 
   left(state: State, fault: keyof Faults): number {
@@ -139,6 +154,7 @@ export class World implements Judged {
   /** What is bounded. */
   faultActions(state: State, into: Action[]): void {
     this.adoptions(state, into);
+    if (this.scope.list !== null && state[this.#list] === listStage.none) into.push(action(Act.list, this.scope.list.asker));
     if (this.left(state, 'recoveries') > 0) this.recoveryActions(state, into);
     if (this.left(state, 'asks') > 0) this.#recoverings(state, Act.ask, into);
     if (this.left(state, 'crashes') > 0) for (let node = 0; node < this.#nodeCount; node++) into.push(action(Act.crash, node));
@@ -181,6 +197,9 @@ export class World implements Judged {
         return this.#step(next, a, event(Kind.flush));
       case Act.adopt:
         return this.#step(next, a, event(Kind.adopt));
+      case Act.list:
+        next[this.#list] = (listStage.begun << batchBits) | (next[this.#flags]! & batchMask);
+        return this.#step(next, a, event(Kind.list));
       case Act.start:
         return this.#start(next, a, secondOf(code));
       case Act.connect:
@@ -235,8 +254,7 @@ export class World implements Judged {
     for (const [each, its] of this.scope.isRound ? this.bodies.ofRound().entries() : [[batch, body] as const]) {
       next[this.#begun + each] = ((its + 1) << incarnationBits) | this.view(next, coordinator).incarnation;
     }
-    const answered = next[this.#flags]! >> this.scope.batches.length;
-    if ((answered & ~(1 << batch)) !== 0) next[this.#flags]! |= 1 << batch;
+    next[this.#flags]! |= (next[this.#flags]! & batchMask & ~(1 << batch)) << (batchBits * (batch + 1));
     return this.#step(next, coordinator, event(Kind.start, batch, body));
   }
 
@@ -266,14 +284,27 @@ export class World implements Judged {
     for (const { plan, decision } of facts) {
       const fault = this.#note(next, node, plan, decision);
       if (fault !== null) return fault;
-      next[this.#flags]! |= 1 << (this.scope.batches.length + this.batchOf(plan));
+      next[this.#flags]! |= 1 << this.batchOf(plan);
     }
     const { outcomes } = this.view(next, node);
     for (let plan = 0; plan < outcomes.length; plan++) {
       const fault = outcomes[plan] === UNDECIDED ? null : this.#note(next, node, plan, outcomes[plan]!);
       if (fault !== null) return fault;
     }
-    return faultOfReplicas(this, next, node) ?? faultOfOutcomes(this, next);
+    return faultOfReplicas(this, next, node) ?? faultOfOutcomes(this, next) ?? this.#noteListing(next, node);
+  }
+
+  /** What a client was told outlives the node that told it. */
+  #noteListing(next: State, node: number): string | null {
+    const answered = next[this.#list]! & batchMask;
+    const known = this.listingOf(next);
+    const listing = known ?? this.view(next, node).listing;
+    if (listing === null) return null;
+    if (known === null) {
+      const same = this.#listings.findIndex(({ at, versions }) => at === listing.at && versions.join() === listing.versions.join());
+      next[this.#list] = ((listStage.told + (same < 0 ? this.#listings.push(listing) - 1 : same)) << batchBits) | answered;
+    }
+    return faultOfList(this, next, listing, answered);
   }
 
   /** Whoever knows an outcome, be it a client or a replica: it is decided from then on. */
@@ -312,6 +343,11 @@ export class World implements Judged {
   /** A client may have read any version that some replica has, or nothing yet. */
   #beginnings(state: State, batch: number, into: Action[]): void {
     if (this.scope.isRound && batch > 0) return;
+    if (this.#firstOf(batch).lists) {
+      const listing = this.listingOf(state);
+      if (listing !== null) into.push(action(Act.start, batch, this.bodies.of(batch, listing.versions, listing.at)));
+      return;
+    }
     let choices: Version[][] = [[]];
     for (const key of this.scope.batches[batch]!.flatMap((plan) => this.scope.plans[plan]!.reads)) {
       const at = this.scope.keys.indexOf(key);

@@ -1,0 +1,48 @@
+/** Mistakes about lists, and transactions that have listed. */
+import { Tag } from '../../../client/wire/messages.ts';
+import type { Scan } from '../../../client/wire/range-messages.ts';
+import { Kind } from '../../../node/store/records.ts';
+import type { Mistake } from './mistake.ts';
+
+const placeOfIsNewest = 9;
+
+export const listMistakes = {
+  'list-without-bar': {
+    protocol: 'dtp', says: 'answers for an instant, and goes on voting below it',
+    mislists: ({ bars }) => void (bars.raise = () => {}),
+  },
+  'list-does-not-wait': {
+    protocol: 'dtp', says: 'answers for an instant while a write below it is undecided',
+    mislists: ({ ledger }) => void (ledger.locks.whenFree = (_key, _exclusive, action) => action()),
+  },
+  'ceiling-forgotten': {
+    protocol: 'dtp', says: 'forgets in a restart for which instants it has answered',
+    keeps: ([kind]) => kind !== Kind.ceiling,
+  },
+  'ceiling-not-awaited': {
+    protocol: 'dtp', says: 'answers for an instant before its ceiling is on the disk',
+    mislists: ({ bars }) => {
+      const whenDurable = bars.whenDurable.bind(bars);
+      bars.whenDurable = (at, then) => {
+        whenDurable(at, () => {});
+        then(true);
+      };
+    },
+  },
+  'newest-is-the-askers': {
+    protocol: 'dtp', says: 'takes the latest commit that the asker knows for the present',
+    utters: (message) => (message[0] === Tag.scan ? message.with(placeOfIsNewest, false) as Scan : message),
+  },
+  'replaced-is-gone': {
+    protocol: 'dtp', says: 'knows only the newest version of a key',
+    mislists: ({ history }) => void (history.entryAt = (_key, instant, head) => (head && head.version <= instant ? head : undefined)),
+  },
+  'range-not-locked': {
+    protocol: 'dtp', says: 'votes for a write into a range that an undecided transaction has listed',
+    spoils: ({ rangeLocks }) => void (rangeLocks.lock = () => {}),
+  },
+  'range-not-checked': {
+    protocol: 'dtp', says: 'votes for a transaction whose range has changed since it was listed',
+    spoils: ({ rangeLocks }) => void (rangeLocks.objection = () => null),
+  },
+} as const satisfies Readonly<Record<string, Mistake>>;

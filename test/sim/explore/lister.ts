@@ -1,0 +1,132 @@
+/**
+ * What a life has besides its commit core where somebody lists: both sides of a scan, and the bars.
+ *
+ * What these wait for is in closures. So they are written down by what has happened to them since they last waited for nothing.
+ */
+import { Tag, type Message } from '../../../client/wire/messages.ts';
+import type { Version } from '../../../client/wire/transaction.ts';
+import type { HybridClock } from '../../../node/commit/clock.ts';
+import type { Ledger } from '../../../node/commit/replica/ledger.ts';
+import type { TxnRecord } from '../../../node/commit/replica/record.ts';
+import type { Outbox } from '../../../node/membership/outbox.ts';
+import type { Topology } from '../../../node/membership/topology.ts';
+import { VoteGate } from '../../../node/membership/vote-gate.ts';
+import { Bars } from '../../../node/ranges/bars.ts';
+import { ScanAnswers } from '../../../node/ranges/scan-answers.ts';
+import { Scans } from '../../../node/ranges/scans.ts';
+import type { Source } from '../../../node/store/history/pages.ts';
+import type { MemoryStore } from './journal.ts';
+import type { Mistake } from './mistake.ts';
+import { listedRange, type Scope } from './scope.ts';
+
+export interface Listing {
+  readonly at: Version;
+  /** By key; 0 for one that is not shown. */
+  readonly versions: readonly Version[];
+}
+
+export interface ListerOptions {
+  readonly scope: Scope;
+  readonly mistake: Mistake | null;
+  readonly topology: Topology;
+  readonly store: MemoryStore;
+  readonly source: Source;
+  readonly ledger: Ledger;
+  readonly clock: HybridClock;
+  readonly outbox: Outbox;
+  readonly during: (work: () => void) => void;
+}
+
+export class Lister {
+  /** What the client was told. */
+  listing: Listing | null = null;
+  readonly #options: ListerOptions;
+  readonly #scans: Scans;
+  readonly #answers: ScanAnswers;
+  /** As the asker: its latest request, and by node the question or the answer. */
+  #request = 0;
+  readonly #round = new Map<string, unknown>();
+  /** As a replica: the requests that are open, and their steps, each with who held locks then. */
+  readonly #open = new Set<number>();
+  #steps: (readonly [step: unknown, undecided: readonly TxnRecord[]])[] = [];
+
+  constructor(options: ListerOptions) {
+    const { topology, store: { syncState }, source, ledger, mistake } = options;
+    const outbox: Outbox = { isUp: (peer) => options.outbox.isUp(peer), send: (to, message) => this.#send(to, message) };
+    const store = { ...source, syncState, ownIdentity: { isRewritten: false } };
+    const shared = { ...options, outbox, store, nowMs: () => 0 };
+    const bars = new Bars(options);
+    this.#options = options;
+    this.#scans = new Scans({ ...shared, hedgeMs: Number.POSITIVE_INFINITY });
+    this.#answers = new ScanAnswers({
+      ...shared, gate: new VoteGate(topology.self, ledger.histories.identities),
+      bars: {
+        raise: (first, end, at) => {
+          this.#steps.push([at, []]);
+          bars.raise(first, end, at);
+        },
+        whenDurable: (at, then) => bars.whenDurable(at, (isDurable) => {
+          this.#steps.push(['durable', [...ledger.undecided]]);
+          then(isDurable);
+        }),
+      },
+    });
+    mistake?.mislists?.({ bars, ledger, history: source.past.history });
+  }
+
+  get isIdle(): boolean {
+    return this.#scans.pendingCount + this.#open.size === 0;
+  }
+
+  list(): void {
+    const { keys, list } = this.#options.scope;
+    this.#scans.read({
+      range: listedRange, at: list?.at ?? 0, isNewest: list?.at === null, since: null, resume: null, limit: keys.length, isReverse: false,
+      withValues: true, deadlineAtMs: 0, failed: () => {},
+      done: ({ rows }, at) => {
+        this.listing = { at, versions: keys.map((key) => (rows.includes(key) ? rows[rows.indexOf(key) + 1] as Version : 0)) };
+      },
+    });
+  }
+
+  /** False if the message is for the commit core. */
+  hear(from: string, message: Message): boolean {
+    if (message[0] === Tag.scan) {
+      if (this.#open.size === 0) this.#steps = [];
+      this.#open.add(message[1]);
+      this.#steps.push([message, [...this.#options.ledger.undecided]]);
+      this.#answers.onScan(from, message);
+    } else if (message[0] === Tag.scanned) {
+      // The clock that it tells is in this node's from now on.
+      if (message[1] === this.#request) this.#round.set(from, [this.#round.get(from), message.with(3, 0)]);
+      this.#scans.onScanned(from, message);
+    } else return false;
+    return true;
+  }
+
+  #send(to: string, message: Message): boolean {
+    if (message[0] === Tag.unscanned) throw new Error(`a list is declined without a cause: ${message[3]}`);
+    if (message[0] === Tag.scanned) this.#open.delete(message[1]);
+    const isSent = this.#options.outbox.send(to, message);
+    if (message[0] !== Tag.scan || !isSent) return isSent;
+    if (message[1] !== this.#request) this.#round.clear();
+    this.#request = message[1];
+    this.#round.set(to, message);
+    return true;
+  }
+
+  peerDown(peer: string): void {
+    const { nodes, list } = this.#options.scope;
+    if (nodes.indexOf(peer) === list?.asker) this.#open.clear();
+    this.#round.delete(peer);
+    this.#scans.peerDown(peer);
+    this.#answers.peerDown(peer);
+  }
+
+  describe(): string {
+    const { undecided, readWatermarks } = this.#options.ledger;
+    const asking = this.#scans.pendingCount === 0 ? this.listing : this.#options.scope.nodes.map((node) => this.#round.get(node));
+    const steps = this.#steps.map(([step, then]) => [step, then.filter((record) => undecided.has(record)).map(({ id }) => id.number)]);
+    return JSON.stringify([asking, [...this.#open], this.#open.size === 0 ? [] : steps, readWatermarks.ceiling]);
+  }
+}
