@@ -11,12 +11,14 @@ export interface LoginOptions {
   password?: string | undefined;
 }
 
-export const wrongSecret = (argument: string, why: string): DtpError => new DtpError('invalid-argument', `${argument}: ${why}.`, { argument });
+export function wrongSecret(argument: string, why: string): DtpError {
+  return new DtpError('invalid-argument', `${argument}: ${why}.`, { argument });
+}
 
 /** Undefined for none. @throws DtpError `invalid-argument`. */
 export function loginOf({ token, user, password }: LoginOptions): Login | undefined {
   if (token !== undefined) {
-    if (user !== undefined || password !== undefined) throw wrongSecret('token', 'it says who the user is; give no user or password with it');
+    if (user !== undefined || password !== undefined) throw wrongSecret('token', 'it names the user; give no user or password with it');
     // Files end with a line break.
     const text: unknown = typeof token === 'string' ? token.trim() : token;
     if (isToken(text)) return new TokenLogin(text);

@@ -6,12 +6,12 @@ import { DtpError } from './wire/errors.ts';
  * The first parts of keys: `['shop']` covers `'shop'` and `['shop', 17]`, but not `'shop:17'`; `[]` covers all. A family that stands alone
  * is left open: `[['order']]` covers all families that begin with `'order'`.
  */
-export type Prefix = Key;
+export type Prefix = Exclude<Key, string>;
 
 /** What a nested tuple ends with. */
 const familyEnd = '\0';
 
-export function encodePrefix(prefix: Prefix): EncodedKey {
+export function encodePrefix(prefix: Key): EncodedKey {
   if (Array.isArray(prefix) && prefix.length === 0) return '';
   const encoded = encodeKey(prefix);
   return prefix.length === 1 && Array.isArray(prefix[0]) ? encoded.slice(0, -familyEnd.length) : encoded;

@@ -95,14 +95,15 @@ export class Access {
   }
 
   async users(options?: OperationOptions): Promise<User[]> {
-    return recordOf(this.#router, await this.export(options)).users.map(({ name, roles, password, tokens, certificatesSinceMs: since }) => ({
+    const { users } = recordOf(this.#router, await this.export(options));
+    return users.map(({ name, roles, password, tokens, certificatesSinceMs: since }) => ({
       name, roles, hasPassword: password !== null,
       tokens: tokens.map((token) => ({ id: tokenIdOf(token), madeAt: new Date(token.madeAtMs) })),
       certificate: since !== null && (since === 0 || new Date(since)),
     }));
   }
 
-  addUser(name: string, user?: Pick<NewUser, 'roles'> & { password?: never; certificate?: false }, options?: OperationOptions): Promise<NewToken>;
+  addUser(name: string, user?: NewUser & { password?: never; certificate?: false }, options?: OperationOptions): Promise<NewToken>;
   addUser(name: string, user: NewUser, options?: OperationOptions): Promise<AccessChange & Partial<NewToken>>;
   async addUser(name: string, user: NewUser = {}, options?: OperationOptions): Promise<AccessChange> {
     const apply = this.#applying(user);
@@ -157,6 +158,7 @@ export class Access {
   }
 
   #applying(change: UserChange): UserEdit {
+    if (typeof change === 'string') throw wrongSecret('the settings of a user', 'an object expected, as { password }');
     refuseUnknown(change, { roles: true, password: true, certificate: true }, 'the settings of a user');
     const { roles, password, certificate } = change;
     if (roles !== undefined && !Array.isArray(roles)) throw invalid('roles', 'an array of names', roles);

@@ -31,7 +31,8 @@ const certificateHelp = 'logs in by a certificate in this name (dtp certs)';
 export function registerUser(program: Command, terminal: Terminal): void {
   const user = program.command('user').summary('say who may log in').description('Who may log in, and with which roles. Needs admin.');
   user.addHelpText('after', help);
-  for (const register of [registerAdd, registerChange, registerToken, registerRemove, registerList, registerRescue]) register(user, terminal);
+  const subcommands = [registerAdd, registerChange, registerToken, registerRemove, registerList, registerRescue];
+  for (const register of subcommands) register(user, terminal);
 }
 
 function registerAdd(user: Command, terminal: Terminal): void {

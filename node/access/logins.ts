@@ -85,7 +85,7 @@ export class Logins {
     const { runtime: { clock }, door: { users } } = this.#options;
     const pauseMs = this.#guesses.pauseMs(user, address, clock.monotonicMs());
     if (pauseMs > 0) {
-      return refusal('overloaded', `too many wrong logins of this user from ${address}: the next counts in ${Math.ceil(pauseMs / 1_000)} s`);
+      return refusal('overloaded', `too many wrong logins of this user from ${address}: try again in ${Math.ceil(pauseMs / 1_000)} s`);
     }
     const identity = users.withPassword(user);
     if (isRight(identity)) {

@@ -8,6 +8,7 @@ import { checkConfig, type ClusterConfig } from '../../node/config.ts';
 import { Node } from '../../node/node.ts';
 import type { Runtime } from '../../node/runtime/runtime.ts';
 import { StoreError } from '../../node/store/store.ts';
+import { Certificates } from './certificates.ts';
 import type { Outcome } from './checker/history.ts';
 import { runClient, type Client, type ClientOptions } from './client.ts';
 import { factsOn } from './directory-facts.ts';
@@ -58,6 +59,10 @@ export class SimCluster {
   /** Of the present members. */
   readonly ids: readonly string[];
   readonly roster: Roster;
+  /** Null where nobody logs in. */
+  readonly certificates: Certificates | null;
+  /** For an administrator to carry out (faults/access.ts). */
+  readonly accessOrders: { readonly moment: string; readonly amount: number; readonly done: () => void }[] = [];
   /** The running nodes; those that are still starting or have ended are missing. */
   readonly nodes = new Map<string, Node>();
   /** What ended a client's code or a node's that should not have ended. */
@@ -87,7 +92,9 @@ export class SimCluster {
 
   constructor(world: World, shape: ClusterShape, { clocks, detours }: Conditions, makeNode: MakeNode = (...parts) => new Node(...parts)) {
     this.world = world;
-    this.config = configOf(shape);
+    this.config = { ...configOf(shape), login: shape.login ?? 'none' };
+    this.certificates = shape.login === undefined ? null : new Certificates(this.config.view.cluster, machineIds(shape));
+    world.network.channelTo = this.certificates?.channelTo ?? null;
     this.roster = new Roster(this, nodeIds(shape.nodes), machineIds(shape).slice(shape.nodes));
     this.ids = this.roster.ids;
     this.#releases = shape.releases ?? allOf('present', shape.nodes);

@@ -1,4 +1,5 @@
 /** One end of a simulated connection, as its process sees it. The contract is that of `Connection`. */
+import type { Channel } from '../../client/wire/channel.ts';
 import type { Connection } from '../../client/wire/environment.ts';
 import type { Link } from './link.ts';
 import { Pipe } from './pipe.ts';
@@ -36,6 +37,7 @@ export class SimConnection implements Connection {
   onOpen: () => void = nothing;
   onFrame: (frame: Uint8Array) => void = nothing;
   onClose: (reason: string) => void = nothing;
+  channel: Channel | undefined;
 
   readonly process: SimProcess;
   readonly remoteHost: string;

@@ -69,6 +69,8 @@ export class Network {
   onSent: ((host: string, remoteHost: string, frame: Uint8Array, connection: number) => void) | null = null;
   /** Sees each frame that a process is handling from now on. */
   onReceived: ((host: string, remoteHost: string, frame: Uint8Array, connection: number) => void) | null = null;
+  /** What a connection knows of the host at its other end; nothing, unless told. */
+  channelTo: ((host: string) => Connection['channel']) | null = null;
 
   constructor(scheduler: Scheduler, random: Random, trace: Trace, options: NetworkOptions) {
     this.#scheduler = scheduler;
@@ -226,6 +228,7 @@ export class Network {
       onReceived: (frame) => this.onReceived?.(process.host, remoteHost, frame, number),
       newsIsLost: () => this.#halfOpenChance > 0 && this.#random.chance(this.#halfOpenChance),
     });
+    connection.channel = this.channelTo?.(remoteHost);
     this.#connections.add(connection);
     return connection;
   }

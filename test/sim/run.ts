@@ -1,5 +1,6 @@
 /** One run: builds the cluster of a plan, lets its clients and its faults meet, heals everything, and judges. */
 import { DtpError } from '../../client/wire/errors.ts';
+import { Tenants } from './access/tenants.ts';
 import type { Outcome } from './checker/history.ts';
 import { Chronicle } from './chronicle.ts';
 import { undisturbedMs, type Client, type ClientOptions } from './client.ts';
@@ -91,6 +92,7 @@ class Run {
   readonly #nemesis: Nemesis;
   readonly #chronicle: Chronicle;
   readonly #workload: Workload;
+  readonly #tenants: Tenants | null;
   readonly #operations: Record<number, number> = {};
   readonly #failures: string[] = [];
   /** When the faults end, if the clients have not ended before. */
@@ -108,6 +110,8 @@ class Run {
     this.#nemesis = new Nemesis(this.#cluster, injections);
     this.#chronicle = new Chronicle(this.#world, plan);
     if (plan.readers !== undefined) this.#chronicle.open(this.#cluster.rules);
+    const clients = plan.clients.map(({ number }) => clientName(number));
+    this.#tenants = shape.login === undefined ? null : new Tenants(this.#cluster, this.#random.fork('tenants'), clients);
     const make = workloads[workload];
     if (make === undefined) throw new RangeError(`unknown workload ${workload}; there are ${Object.keys(workloads).join(', ')}`);
     this.#workload = make(this.#random.fork('choices'), () => this.#world.nowMs, this.#chronicle);
@@ -145,6 +149,7 @@ class Run {
   async #begin(client: Client): Promise<void> {
     for (;;) {
       try {
+        if (this.#tenants !== null) await this.#tenants.setUp(client);
         return await this.#workload.setUp(client);
       } catch (error) {
         if (!(error instanceof DtpError)) throw error;
@@ -167,6 +172,12 @@ class Run {
     if (raiseEveryMs !== null) {
       const options = { random: this.#random.fork('operator'), hasty: false, release: 'present' } as const;
       this.#cluster.addClient('operator', options, (client) => this.#accompany(client, raiseEveryMs, () => client.raiseLevel()));
+    }
+    const tenants = this.#tenants;
+    if (tenants !== null) {
+      tenants.start(durationMs);
+      const options = { random: this.#random.fork('administrator'), hasty: false };
+      this.#cluster.addClient('administrator', options, (client) => this.#accompany(client, lookMs, () => tenants.administer(client)));
     }
     const { changes } = shape;
     for (let number = 1; changes !== undefined && number <= changes.operators; number++) {

@@ -10,7 +10,7 @@
  * promises made of these), and takes time and chance from it too. A real timer, file or socket, `Date.now()` in a decision or
  * `Math.random()` make two runs of one seed differ.
  */
-import type { Database } from '../../client/index.ts';
+import type { Database, RoleRights } from '../../client/index.ts';
 import { checkConfig, type HistorySettings } from '../../node/config.ts';
 import { hashing } from '../../node/store/hash.ts';
 import { epochMs } from './clock.ts';
@@ -44,6 +44,10 @@ export interface SimulateOptions {
   gathering?: boolean | undefined;
   /** How much of the past the nodes keep, as in their configuration; by default five minutes. */
   history?: { windowMs?: number; bytesMax?: number } | undefined;
+  /** Roles by their names, as `db.access.setRole` takes them. With these or `users`, logins are required, and `db` is an administrator. */
+  roles?: Readonly<Record<string, RoleRights>> | undefined;
+  /** The roles of each user. `cluster.connect({ user })` logs in as one, without a secret. */
+  users?: Readonly<Record<string, readonly string[]>> | undefined;
   /** Simulated milliseconds that the function may take; by default an hour. */
   simulatedMsMax?: number | undefined;
   /** Events of the simulation that it may take: what goes in circles in no time is stopped by this. By default 2,000,000, which is ten or twenty seconds. */
@@ -111,7 +115,8 @@ export async function simulate<R>(options: SimulateOptions, fn: (simulation: Sim
   const world = new World({ seed: `testing/${seed}`, stepsMax, traceLength: 1_000, network: conditions.network, disk: conditions.disk });
   const story = new Story(world.trace);
   const timing = options.gathering === true ? {} : { gatherWindowMs: 0 };
-  const sim = new SimCluster(world, { nodes, replicationFactor, partitions: 64, timing, history, store: smallStore }, conditions);
+  const shape = { nodes, replicationFactor, partitions: 64, timing, history, store: smallStore, ...loginBy(options) };
+  const sim = new SimCluster(world, shape, conditions);
   const onNodeExit = world.onExit;
   world.onExit = (host, exit) => {
     if (sim.ids.includes(host.name)) onNodeExit(host, exit);
@@ -145,6 +150,7 @@ export async function simulate<R>(options: SimulateOptions, fn: (simulation: Sim
     };
     const work = async (): Promise<R> => {
       const db = await cluster.connect({ connectTimeoutMs: 60_000 });
+      if (sim.certificates !== null) await addUsers(db, options);
       story.clear(); // Of the start, if it went well, nobody wants to read.
       if (chaos !== null) cluster.chaos(chaos);
       return fn({ db, ...simulation });
@@ -205,6 +211,16 @@ export async function seeds<R>(count: number, fn: (seed: number) => R | PromiseL
   return results;
 }
 
+function loginBy({ roles, users }: SimulateOptions): { login?: 'required' } {
+  return roles === undefined && users === undefined ? {} : { login: 'required' };
+}
+
+async function addUsers({ access }: Database, { roles = {}, users = {} }: SimulateOptions): Promise<void> {
+  const patiently = { timeoutMs: 60_000 };
+  for (const [name, rights] of Object.entries(roles)) await access.setRole(name, rights, patiently);
+  for (const [name, own] of Object.entries(users)) await access.addUser(name, { roles: own, certificate: true }, patiently);
+}
+
 interface Settings {
   readonly seed: string | number;
   readonly nodes: number;
@@ -215,7 +231,7 @@ interface Settings {
   readonly stepsMax: number;
 }
 
-const optionNames: Record<keyof SimulateOptions, true> = { seed: true, nodes: true, replicationFactor: true, chaos: true, gathering: true, history: true, simulatedMsMax: true, stepsMax: true };
+const optionNames: Record<keyof SimulateOptions, true> = { seed: true, nodes: true, replicationFactor: true, chaos: true, gathering: true, history: true, roles: true, users: true, simulatedMsMax: true, stepsMax: true };
 
 function settingsOf(options: SimulateOptions): Settings {
   const unknown = Object.keys(options).find((name) => !Object.hasOwn(optionNames, name));

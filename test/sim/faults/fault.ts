@@ -36,6 +36,8 @@ export interface Scene {
   readonly exchanged?: readonly ReleaseName[];
   /** Whether the cluster draws a line: not if all nodes are of the first release. */
   readonly hasLine?: boolean;
+  /** Whether all nodes and clients are of a release that does. */
+  readonly knowsLogins?: boolean;
   /** Whether there are operators who change the members; then `nodes` has the machines that may join, too. */
   readonly hasChanges?: boolean;
   /** What faults that wait for a message wait for; all there are, unless told. */

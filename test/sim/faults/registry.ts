@@ -1,4 +1,5 @@
 /** All classes of faults. */
+import { access } from './access.ts';
 import { answering } from './answers.ts';
 import { connections } from './connections.ts';
 import { crashes } from './crashes.ts';
@@ -15,5 +16,5 @@ import { stalking } from './stalking.ts';
 
 export const faults: ReadonlyMap<string, Fault> = new Map([
   ...crashes, ...momentous, ...answering, ...stalking, ...connections, ...machines, ...rot, ...losses, ...exchanges, ...histories,
-  membership, crashAtScan,
+  membership, crashAtScan, access,
 ].map((fault) => [fault.name, fault]));

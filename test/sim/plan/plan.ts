@@ -5,6 +5,7 @@
  * the rest as little as can be.
  */
 import { commitProtocols, type CommitProtocolName } from '../../../client/wire/protocols.ts';
+import { access } from '../faults/access.ts';
 import { faults } from '../faults/registry.ts';
 import type { Injection, Scene } from '../faults/fault.ts';
 import { losesNode, membership } from '../faults/membership.ts';
@@ -90,7 +91,7 @@ function drawForKeys({ seed, workload, faults: classes, protocols: named, releas
   const name = workload ?? random.fork('workload').pick(Object.keys(keyWorkloads));
   if (!Object.hasOwn(workloads, name)) throw new RangeError(`unknown workload ${name}; there are ${Object.keys(workloads).join(', ')}`);
   const ofReleases = random.fork('releases');
-  const usual = releases ?? drawMixture(ofReleases);
+  const usual = releases ?? (classes?.includes(access.name) === true ? 'present' : drawMixture(ofReleases));
   const ofChanges = random.fork('changes');
   const wantsChanges = classes?.includes(membership.name);
   const mixture = releases ?? (wantsChanges === true && usual === 'first' ? 'present' : usual);
@@ -105,11 +106,13 @@ function drawForKeys({ seed, workload, faults: classes, protocols: named, releas
   const lengthMs = Math.round(slownessOf(conditions) * least * (most / least) ** random.fork('duration').float());
   const clients = drawClients(random.fork('clients'), shape, lengthMs);
   const scene = {
-    nodes: machineIds(shape), hasChanges, dispensable: drawDispensable(random.fork('dispensable'), shape),
+    nodes: machineIds(shape), hasChanges, knowsLogins: mixture === 'present',
+    dispensable: drawDispensable(random.fork('dispensable'), shape),
     clients: clients.map(({ number }) => clientName(number)), moments: drawMoments(random.fork('moments')),
     exchanged: shape.releases.exchanged, hasLine: shape.releases.nodes.some((release) => release !== 'first'),
   };
   const injections = drawInjections(random.fork('faults'), scene, lengthMs, classes, named?.every((protocol) => enduring.includes(protocol)) ?? true);
+  if (injections.some(({ fault }) => fault === access.name)) Object.assign(shape, { login: 'required' });
   // Damage that nobody reads is to be found all the same before the end, or seen to be none; elsewhere a scrub must find nothing.
   const isScrubbed = random.fork('scrub').chance(0.2) || injections.some(({ fault }) => fault.startsWith('rot'));
   const protocols = named ?? drawProtocols(random.fork('protocols'), injections.some((each) => forgetful.has(each.fault) || losesNode(each)) ? enduring : commitProtocols);

@@ -24,6 +24,8 @@ export interface ClusterShape {
   readonly sizes?: Sizes;
   /** All processes are of the present one, unless told. */
   readonly releases?: ReleasesPlan;
+  /** Nobody logs in, unless told. */
+  readonly login?: 'optional' | 'required';
   /** The members stay as they are, unless told. */
   readonly changes?: ChangesPlan;
 }

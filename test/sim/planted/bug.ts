@@ -12,6 +12,8 @@ import ts from 'typescript';
 import type { Mixture } from '../plan/releases.ts';
 import { findPlaces, holesIn, parse, type Names, type Place } from './pattern.ts';
 
+export type Trial = 'independence' | 'matrix' | 'greetings';
+
 export interface Patch {
   /** From the root of the project. */
   readonly module: string;
@@ -35,8 +37,8 @@ export interface PlantedBug {
   readonly faults?: readonly string[];
   /** Likewise. */
   readonly workload?: string;
-  /** Where it harms no history, it is looked for by this trial (independence.ts) instead of in drawn runs. */
-  readonly trial?: 'independence';
+  /** Where it harms no history, it is looked for by this trial (child.ts) instead of in drawn runs. */
+  readonly trial?: Trial;
   /** What it does wrong, in a sentence. */
   readonly wrong: string;
   readonly patches: readonly Patch[];

@@ -1,5 +1,6 @@
 /** All planted bugs. */
 import type { PlantedBug } from './bug.ts';
+import { admittingBugs } from './bugs/admitting.ts';
 import { batchBugs } from './bugs/batches.ts';
 import { cachingBugs } from './bugs/caching.ts';
 import { collectingBugs } from './bugs/collecting.ts';
@@ -18,6 +19,7 @@ import { upgradingBugs } from './bugs/upgrading.ts';
 import { votingBugs } from './bugs/voting.ts';
 
 export const catalogue: readonly PlantedBug[] = [
+  ...admittingBugs,
   ...decidingBugs, ...votingBugs, ...rememberingBugs, ...storingBugs, ...healingBugs, ...forgettingBugs, ...collectingBugs, ...batchBugs,
   ...roundBugs, ...cachingBugs, ...stoppingBugs, ...tellingBugs, ...upgradingBugs,
   ...placingBugs, ...movingBugs, ...steeringBugs,

@@ -3,6 +3,7 @@ import { spawn } from 'node:child_process';
 import path from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Mixture } from '../plan/releases.ts';
+import type { Trial } from './bug.ts';
 import type { SeedReport } from './child.ts';
 
 export interface Seeds {
@@ -12,7 +13,7 @@ export interface Seeds {
   readonly faults?: readonly string[] | undefined;
   readonly workload?: string | undefined;
   /** Of drawn runs; or a trial in their place. */
-  readonly releases: Mixture | 'independence';
+  readonly releases: Mixture | Trial;
 }
 
 export interface Catch {

@@ -64,11 +64,18 @@ export class TestCluster {
     return [...this.#calls.keys()];
   }
 
-  /** One more client, on a machine of its own. Rejects as `connect` of the package does. */
+  /**
+   * One more client, on a machine of its own. Rejects as `connect` of the package does. Where there are users, it is the administrator
+   * unless told otherwise; a `user` without a password comes with a certificate.
+   */
   connect({ name = `c${this.#calls.size + 1}`, ...options }: ClientOptions = {}): Promise<Database> {
     if (this.#sim.world.hasHost(name)) return Promise.reject(new RangeError(`there is a host ${name} already`));
-    const settings = settingsOf({ ...options, nodes: this.nodes.map(urlOf) });
-    const { world } = this.#sim;
+    const { world, certificates } = this.#sim;
+    const { user, ...others } = options;
+    const isCertified = user !== undefined && options.password === undefined;
+    if (isCertified && certificates === null) return Promise.reject(new RangeError(`there is no user ${user}: give simulate some users`));
+    if (isCertified) certificates?.give(name, { name: user });
+    const settings = settingsOf({ ...(isCertified ? others : options), nodes: this.nodes.map(urlOf) });
     const calls = new Calls(name, (what, detail) => world.trace.record(name, what, detail));
     this.#calls.set(name, calls);
     return new Promise((resolve, reject) => {

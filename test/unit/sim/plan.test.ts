@@ -21,7 +21,7 @@ describe('a plan', () => {
       const hosts = new Set([...machineIds(shape), ...clients.map(({ number }) => `c${number}`)]);
       expect(injections.map(({ atMs }) => atMs)).toEqual(injections.map(({ atMs }) => atMs).sort((a, b) => a - b));
       const good = injections.filter(({ atMs, fault, on, against }) =>
-        atMs <= durationMs && faults.has(fault) && (on.length > 0 || fault === 'membership') && [...on, ...against].every((host) => hosts.has(host)) && !on.some((host) => against.includes(host)));
+        atMs <= durationMs && faults.has(fault) && (on.length > 0 || fault === 'membership' || fault === 'access') && [...on, ...against].every((host) => hosts.has(host)) && !on.some((host) => against.includes(host)));
       expect(good).toEqual(injections);
     }
   });

@@ -1,0 +1,43 @@
+/** Those who must not get in, and what they learn by trying. */
+import type { Login } from '../../../client/wire/login.ts';
+import { Tag, type Hello } from '../../../client/wire/messages.ts';
+import { Stage, type Comer } from './stage.ts';
+
+/** Of a node that has lost its disk, which is the most that a stranger can say of himself. */
+const helloOfN2: Hello = [Tag.hello, 2, 'simulated', 'n2', 'another disk', 9, 9, 1, 0, 'n3', 2];
+
+const impostors: [what: string, comer: Comer, codes: string[]][] = [
+  ['a user as a node', { certificate: { name: 'n2' }, hello: helloOfN2 }, ['wrong-node']],
+  ['n1 as n2', { certificate: { kind: 'node', name: 'n1' }, hello: helloOfN2 }, ['wrong-node']],
+  ['a node without a certificate', { hello: helloOfN2 }, ['tls-failed', 'login-failed']],
+  ['the administrator of another cluster', { certificate: { cluster: 'other' } }, ['wrong-cluster']],
+  ['a certificate of no user', { certificate: { name: 'eve' } }, ['login-failed']],
+  ['a certificate of a user who has a password only', { certificate: { name: 'ann' } }, ['login-failed']],
+  ['a client without a login', {}, ['login-failed']],
+];
+
+/** What goes wrong. */
+export async function tryGreetings(): Promise<string[]> {
+  const stage = await Stage.open();
+  await stage.settle(stage.db.access.addUser('ann', { password: 'correct horse' }));
+  const faults: string[] = [];
+  for (const [what, comer, codes] of impostors) {
+    const { end } = await stage.probe({ ...comer, node: 'n3' });
+    if (!codes.includes(end?.code ?? '')) faults.push(`${what} is told: ${end?.message ?? 'welcome'}`);
+  }
+  const [salts, rest] = [new Set<string>(), new Set<string>()];
+  const users = ['ann', 'administrator', 'eve', 'mallory'];
+  for (const [user, node] of users.flatMap((name) => ['n1', 'n1', 'n2'].map((id) => [name, id] as const))) {
+    let told = '';
+    const salted: Login['salted'] = (_environment, salt, costs, done) => {
+      salts.add(Buffer.from(salt).toString('hex'));
+      told = `${salt.length} ${String(costs)}`;
+      done(new Uint8Array(32));
+    };
+    const { end } = await stage.probe({ login: { claim: { user }, salted }, node });
+    rest.add(`${told} ${end?.code} ${end?.message}`);
+  }
+  if (salts.size !== users.length) faults.push(`${users.length} names get ${salts.size} salts`);
+  if (rest.size > 1) faults.push(`it shows who exists: ${[...rest].join('; ')}`);
+  return faults.map((fault) => `wrong-greeting: ${fault}`);
+}

@@ -1,0 +1,63 @@
+/** What one user can take of a node. */
+import { expect, it } from 'vitest';
+import { Tag, type Message } from '../../../client/wire/messages.ts';
+import { Backlog } from '../../../node/access/backlog.ts';
+import { Share } from '../../../node/access/share.ts';
+import { Node } from '../../../node/node.ts';
+import { listing, reading, span, watching } from '../../sim/access/requests.ts';
+import { Stage } from '../../sim/access/stage.ts';
+import { samples } from '../wire/samples.ts';
+
+const MiB = 1_024 * 1_024;
+const ann = { certificate: { name: 'ann' } };
+
+async function withAnn(connectionsMax?: number): Promise<Stage> {
+  const shape = { nodes: 1, replicationFactor: 1 };
+  const stage = await Stage.open(shape, (runtime, ...rest) => new Node(Object.assign(runtime, { connectionsMax }), ...rest));
+  await stage.settle(stage.db.access.setRole('shop', { read: [['shop']] }));
+  await stage.settle(stage.db.access.addUser('ann', { roles: ['shop'], certificate: true }));
+  Object.assign(stage.world.network, { onSent: null, onReceived: null });
+  return stage;
+}
+
+it('has 16,384 requests under way in all sessions together, while others are served', async () => {
+  const stage = await withAnn();
+  const [one, other] = [await stage.probe(ann), await stage.probe(ann)];
+  const watch = watching(span('shop'), (await stage.ask(one, listing(span('shop'))))?.[2] as number)(one);
+  for (let i = 0; i < 16_384; i++) one.say(watch);
+  await stage.world.runFor(50);
+  expect((await stage.ask(other, reading(Tag.get, 'shop')))?.[2]).toBe('overloaded');
+  expect(await stage.settle(stage.db.get('shop'))).toBeUndefined();
+  await stage.world.runFor(3_000);
+  expect(new Set([...one.answers.values()].map(([tag]) => tag))).toEqual(new Set([Tag.ranged]));
+  expect((await stage.ask(other, reading(Tag.get, 'shop')))?.[0]).toBe(Tag.values);
+});
+
+it('has half of the places for transactions, and 256 MiB', () => {
+  const roomFor = (message: Message): number => {
+    const share = new Share();
+    let count = 0;
+    while (share.take(message) !== null) count++;
+    return count;
+  };
+  const large: Message = [Tag.setAccess, 1, 0, new Uint8Array(MiB - 100)];
+  expect([samples[Tag.commit], samples[Tag.resolve], large].map(roomFor)).toEqual([10_000, 10_000, 256]);
+});
+
+it('leaves sessions for others', async () => {
+  const stage = await withAnn(28);
+  const ends = [];
+  for (let i = 0; i < 19; i++) ends.push((await stage.probe(ann)).end?.message);
+  expect(ends.filter(Boolean)).toEqual([expect.stringContaining('user ann has 18 sessions')]);
+  expect((await stage.probe({ certificate: {} })).end).toBeNull();
+});
+
+it('is cut off if more than 16 MiB wait for 5 s, or if it has most of more than 256 MiB', () => {
+  const backlog = new Backlog();
+  const waiting = (mebibytes: number) => ({ open: true, queuedBytes: mebibytes * MiB });
+  const [stuck, busy, modest] = [waiting(17), waiting(60), waiting(16)];
+  expect(backlog.look([stuck, busy, modest], 0)).toEqual([]);
+  expect(backlog.look([stuck, Object.assign(busy, waiting(1)), modest], 4_000)).toEqual([]);
+  expect(backlog.look([stuck, Object.assign(busy, waiting(60)), modest], 5_000)).toEqual([stuck]);
+  expect(new Backlog().look([50, 63, 50, 62, 50, 50].map(waiting), 0)).toEqual([63, 62].map(waiting));
+});

@@ -1,0 +1,28 @@
+import { expect, it } from 'vitest';
+import { Tag, tagNames } from '../../../client/wire/messages.ts';
+import { needs } from '../../../node/access/needs.ts';
+import { tryGreetings } from '../../sim/access/greetings.ts';
+import { matrix, tryMatrix } from '../../sim/access/matrix.ts';
+import { Stage } from '../../sim/access/stage.ts';
+import { allSamples } from '../wire/samples.ts';
+
+it('each role may say what is written in the matrix, and nothing else', async () => expect(await tryMatrix()).toEqual([]));
+
+it('the matrix has every message of the table of rights', () => {
+  expect(Object.keys(matrix).sort()).toEqual(Object.keys(needs).map((tag) => tagNames.get(Number(tag))).sort());
+});
+
+it('every other message ends the session, also that of an administrator', async () => {
+  const stage = await Stage.open();
+  Object.assign(stage.world.network, { onSent: null, onReceived: null });
+  const heard = [];
+  for (const sample of allSamples.filter(([tag]) => !Object.hasOwn(matrix, tagNames.get(tag) as string))) {
+    const probe = await stage.probe({ certificate: {} });
+    probe.session.send(sample);
+    await stage.world.runFor(20);
+    if (probe.end === null) heard.push(sample[0]);
+  }
+  expect(heard).toEqual([Tag.ping, Tag.pong]);
+});
+
+it('impostors stay outside, and learn nothing of who exists', async () => expect(await tryGreetings()).toEqual([]));
