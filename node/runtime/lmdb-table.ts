@@ -31,8 +31,33 @@ import { checkTableFile, lackOfRoom } from './table-file.ts';
  */
 const mapSizeBytes = 64 * 1_024 ** 3;
 
+/** Up to here a loop is faster than making a view to copy from. */
+const loopBytesMax = 48;
+
+/**
+ * Out of the buffer that lmdb-js uses again for the next row, into Node's pool: its own `binary` encodings allocate memory for each key and
+ * value, which doubles what reading a row costs. That buffer's `length` is overwritten with the row's, which `Buffer.copy` stumbles over.
+ */
+function copyOf(bytes: Uint8Array, start: number, end: number): Buffer {
+  const copy = Buffer.allocUnsafe(end - start);
+  if (end - start > loopBytesMax) copy.set(new Uint8Array(bytes.buffer, bytes.byteOffset + start, end - start));
+  else for (let at = start; at < end; at++) copy[at - start] = bytes[at] as number;
+  return copy;
+}
+
+const encoder = { encode: (value: Buffer): Buffer => value, decode: (bytes: Uint8Array): Buffer => copyOf(bytes, 0, bytes.length) };
+const keyEncoder = {
+  readKey: copyOf,
+  writeKey(key: Buffer, target: Uint8Array, start: number): number {
+    target.set(key, start);
+    return start + key.length;
+  },
+};
+
 /** `eventTurnBatching` opens a batch of its own for each turn, whose promise nobody else gets: when a commit fails it ends the process as an unhandled rejection. */
-const options = { overlappingSync: false, encoding: 'binary', keyEncoding: 'binary', noMemInit: true, eventTurnBatching: false, mapSize: mapSizeBytes } as const;
+const options = {
+  overlappingSync: false, encoding: 'binary', encoder, keyEncoder, noMemInit: true, eventTurnBatching: false, mapSize: mapSizeBytes,
+} as const;
 
 /**
  * What LMDB says of a file that it can't have written: a page of the wrong type, one that there is not, another format, a tree that is too

@@ -36,14 +36,19 @@ export function slotOf(key: Key): number {
 /** Bytes behind the key in the scratch: version (float64), checksum (uint32), tombstone (uint8). */
 const tailBytes = 13;
 const scratch = Buffer.alloc(limits.keyBytesMax + tailBytes);
+/** Its beginnings, by their lengths: making one costs as much as hashing it. */
+const beginnings: (Uint8Array | undefined)[] = [];
+/** Up to here a loop is faster than a call into Node. */
+const loopBytesMax = 64;
 const laneSeeds = [0x6474_7031n, 0x6474_7032n] as const;
 
 function stage(key: Key, version: number, checksum: number, tombstone: boolean): Uint8Array {
-  const length = scratch.write(key, 0, 'latin1');
+  const length = key.length > loopBytesMax ? scratch.write(key, 0, 'latin1') : key.length;
+  if (length <= loopBytesMax) for (let at = 0; at < length; at++) scratch[at] = key.charCodeAt(at);
   scratch.writeDoubleLE(version, length);
   scratch.writeUInt32LE(checksum, length + 8);
   scratch[length + 12] = tombstone ? 1 : 0;
-  return scratch.subarray(0, length + tailBytes);
+  return (beginnings[length] ??= scratch.subarray(0, length + tailBytes));
 }
 
 export function checksumOf(key: Key, version: number, value: Uint8Array | null): number {
