@@ -13,13 +13,13 @@ import type { Pacer } from '../anti-entropy/pacer.ts';
 import type { Outbox } from '../membership/outbox.ts';
 import type { Topology } from '../membership/topology.ts';
 import { bytesOfRow } from '../store/history/pages.ts';
-import type { Store } from '../store/store.ts';
+import type { Entry, Store } from '../store/store.ts';
 
 export interface TakeoverOptions {
-  readonly topology: Pick<Topology, 'partitionOf' | 'groupOf'>;
+  readonly topology: Pick<Topology, 'partitionOf' | 'groupOf' | 'full'>;
   readonly store: Pick<Store, 'past' | 'rows' | 'head' | 'versions'>;
   readonly outbox: Outbox;
-  readonly pacer: Pick<Pacer, 'whenFree' | 'hasForegroundWork'>;
+  readonly pacer: Pick<Pacer, 'whenFree' | 'work' | 'hasForegroundWork'>;
   readonly pageRowsMax: number;
 }
 
@@ -77,7 +77,10 @@ export class Takeover {
     if (witness?.request !== request) return;
     witness.request = 0;
     witness.current.forEach((job, i) => (job.floor = Math.max(job.floor, readableFrom[i] ?? never)));
-    this.#keep(rows, new Map(witness.current.filter((job) => job.isWanted()).map(({ partition, floor }) => [partition, floor])));
+    const floors = new Map(witness.current.filter((job) => job.isWanted()).map(({ partition, floor }) => [partition, floor]));
+    // A move can wait for callers. After a loss, the cluster is a replica short until this is done.
+    if (this.#options.topology.full?.change) this.#options.pacer.work(() => this.#keep(rows, floors));
+    else this.#keep(rows, floors);
     witness.keys = witness.keys.slice(2 * done);
     if (rows.length > 0 && rows.at(-3) === witness.keys[0]) witness.keys[1] = rows.at(-2) as Version;
     if (witness.keys.length === 0) this.#endWalked(witness);
@@ -165,25 +168,32 @@ export class Takeover {
   }
 
   #recall(keys: readonly (Key | Version)[], from: Version): { rows: Rows; done: number } {
-    const { topology, store, pacer, pageRowsMax } = this.#options;
+    const { store, pacer, pageRowsMax } = this.#options;
     const { history } = store.past;
     const rowsMax = Math.min(pageRowsMax, pacer.hasForegroundWork ? keysBesideOthers : pageRowsMax);
     const rows: Rows = [];
     let bytes = 0;
     for (let at = 0; at < keys.length; at += 2) {
       const key = keys[at] as Key;
-      const partition = topology.partitionOf(key);
-      const head = store.versions.entryFound(partition, key, undefined);
-      for (let below = keys[at + 1] as Version; below > Math.max(from, history.readableFrom(partition));) {
+      for (const { version, value } of this.#versionsOf(key, keys[at + 1] as Version, from)) {
         if (rows.length >= 3 * rowsMax || bytes >= limits.pageBytesTarget) return { rows, done: at / 2 };
-        // The asker may have an older value, of whose deletion nothing is left but this.
-        const absent = { version: store.versions.absentAt(partition), value: null };
-        const { version, value } = (head && history.entryAt(key, below - 1, head)) ?? absent;
-        if (version > 0) rows.push(key, version, value ?? (version > absent.version && history.isExpiry(key, version) ? EXPIRED : null));
+        rows.push(key, version, value ?? (version > from && history.isExpiry(key, version) ? EXPIRED : null));
         bytes += bytesOfRow(key, value);
-        below = version;
       }
     }
     return { rows, done: keys.length / 2 };
+  }
+
+  * #versionsOf(key: Key, below: Version, from: Version): Generator<Entry> {
+    const { topology, store: { versions, past: { history } } } = this.#options;
+    const partition = topology.partitionOf(key);
+    const floor = Math.max(from, history.readableFrom(partition));
+    if (below <= floor) return;
+    const head = versions.entryFound(partition, key, undefined);
+    if (head !== undefined) yield* history.entriesBetween(key, floor, below, head);
+    // The asker may have an older value, of whose deletion nothing is left but this.
+    const absent = { version: versions.absentAt(partition), value: null };
+    const first = (head && history.entryAt(key, floor, head)) ?? absent;
+    if (first.version > 0) yield first;
   }
 }

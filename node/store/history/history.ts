@@ -121,13 +121,26 @@ export class History {
     const hash = hashOf(key);
     let best: Note | undefined;
     for (const notes of this.#after(instant)) {
-      const note = notes.replacedAt(key, hash, instant);
+      const [note] = notes.replacedUpTo(key, hash, instant);
       // What took its place by then may be a tombstone that was collected.
       if (note !== undefined && note.until > instant && note.version > (best?.version ?? 0)) best = note;
       if (best?.version === instant) break;
     }
     const value = best && this.#valueOf(best);
     return best === undefined || value === undefined ? undefined : { version: best.version, value };
+  }
+
+  /** The versions of the key below one and above the instant, from new to old. */
+  * entriesBetween(key: Key, instant: Version, below: Version, head: Entry): Generator<Entry> {
+    const hash = hashOf(key);
+    let last = Math.min(below, head.version);
+    if (head.version < below && head.version > instant) yield head;
+    const sources = this.#after(instant).map((notes) => notes.replacedUpTo(key, hash, last - 1));
+    for (const note of merged(sources, (a, b) => a.version > b.version)) {
+      if (note.version <= instant) return;
+      const value = note.version < last ? this.#valueOf(note) : undefined;
+      if (value !== undefined) yield { version: (last = note.version), value };
+    }
   }
 
   /** In order of version, some of them twice. To be ended in the turn in which it was begun. */
@@ -138,7 +151,10 @@ export class History {
   /** Was the key deleted at this version because it had run out? */
   isExpiry(key: Key, version: Version): boolean {
     const hash = hashOf(expiryMark + key);
-    return this.#after(version - 1).some((notes) => notes.replacedAt(expiryMark + key, hash, version)?.version === version);
+    return this.#after(version - 1).some((notes) => {
+      const [note] = notes.replacedUpTo(expiryMark + key, hash, version);
+      return note?.version === version;
+    });
   }
 
   /** Along with the overlay. Gives how much work `write` will be. */

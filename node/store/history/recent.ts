@@ -20,8 +20,8 @@ export interface Notes {
   /** No `version` or `until` is above it. */
   readonly latest: Version;
   changesAfter(since: Version): Iterable<Note>;
-  /** The newest replaced version of the key up to the instant. */
-  replacedAt(key: Key, hash: number, instant: Version): Note | undefined;
+  /** The replaced versions of the key up to the instant, from new to old. */
+  replacedUpTo(key: Key, hash: number, instant: Version): Iterable<Note>;
 }
 
 const hashBits = 30;
@@ -65,7 +65,7 @@ export class Recent implements Notes {
     const notes = bucket.get(hash);
     if (notes === undefined) bucket.set(hash, [note]);
     else if ((notes.at(-1) as Note).version < note.version) notes.push(note);
-    else if (this.replacedAt(note.key, hash, note.version)?.version === note.version) return;
+    else if (isSame(notes[firstAfter(notes, note.version) - 1], note)) return;
     else notes.splice(firstAfter(notes, note.version), 0, note);
     this.replacedCount++;
     this.latest = Math.max(this.latest, note.until);
@@ -83,10 +83,9 @@ export class Recent implements Notes {
     for (let at = firstAfter(changes, since); at < changes.length; at++) yield changes[at] as Note;
   }
 
-  replacedAt(key: Key, hash: number, instant: Version): Note | undefined {
+  * replacedUpTo(key: Key, hash: number, instant: Version): Generator<Note> {
     const notes = this.#buckets[hash >>> (hashBits - bucketBits)]?.get(hash) ?? [];
-    for (let at = firstAfter(notes, instant) - 1; at >= 0; at--) if (notes[at]?.key === key) return notes[at];
-    return undefined;
+    for (let at = firstAfter(notes, instant) - 1; at >= 0; at--) if (notes[at]?.key === key) yield notes[at] as Note;
   }
 
   /** By hash; of each from old to new. */
@@ -95,6 +94,10 @@ export class Recent implements Notes {
       if (bucket !== undefined) for (const hash of Int32Array.from(bucket.keys()).sort()) yield [hash, bucket.get(hash) as Note[]];
     }
   }
+}
+
+function isSame(known: Note | undefined, { key, version }: Note): boolean {
+  return known?.version === version && known.key === key;
 }
 
 function firstAfter(notes: readonly Note[], version: Version, length = notes.length): number {

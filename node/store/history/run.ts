@@ -104,15 +104,14 @@ export class Run implements Notes {
     return this.#notes(0, (version) => version > since);
   }
 
-  replacedAt(key: Key, hash: number, instant: Version): Note | undefined {
+  * replacedUpTo(key: Key, hash: number, instant: Version): Generator<Note> {
     const filter = this.#readSummary()?.filter;
-    if (filter === undefined) return undefined;
+    if (filter === undefined) return;
     for (let probe = 0; probe < probes; probe++) {
       const bit = bitOf(hash, probe, filter);
-      if (((filter[bit >>> 3] as number) & (1 << (bit & 7))) === 0) return undefined;
+      if (((filter[bit >>> 3] as number) & (1 << (bit & 7))) === 0) return;
     }
-    for (const note of this.#notes(hash, (version) => version <= instant)) if (note.key === key) return note;
-    return undefined;
+    for (const note of this.#notes(hash, (version) => version <= instant)) if (note.key === key) yield note;
   }
 
   /** Those of this hash, from the first one on whose version is wanted. */

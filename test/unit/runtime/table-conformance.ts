@@ -46,6 +46,19 @@ export function tableConformance(bench: Current): void {
     await closed(table);
   });
 
+  it('gives the same range backwards, with values of any size whole', async () => {
+    const table = open();
+    const puts = [0, 49, 70_000, 48, 5_000].map((bytes, i): Put => [key('bdfhj'[i]!), Buffer.alloc(bytes, i + 1)]);
+    await written(table, puts);
+    for (const from of 'abcfjk') {
+      for (const to of 'abcfjk') {
+        const wanted = puts.filter(([name]) => String(name) >= from && String(name) < to).reverse().join();
+        expect([...table.range(key(from), key(to), true)].map((row) => [row.key, row.value]).join() === wanted, from + to).toBe(true);
+      }
+    }
+    await closed(table);
+  });
+
   it('iterates over the rows that were there when the iteration began', async () => {
     const table = open();
     await written(table, ['a', 'b', 'c'].map((name): Put => [key(name), key('old')]));

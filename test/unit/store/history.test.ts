@@ -40,6 +40,11 @@ function compare(opened: Opened, committed: readonly Told[], random: Random, lat
   expect(read(opened, range, at)).toEqual(held);
   expect(read(opened, range, at, null, true)).toEqual(held.reverse());
   expect(read(opened, range, latest, at)).toEqual(changes);
+  const head = opened.store.entry(from);
+  const recalled = head === undefined ? [] : [...opened.store.past.history.entriesBetween(from, at, latest, head)];
+  expect(recalled.map(({ version, value }) => [from, version, value?.toString() ?? null])).toEqual(
+    committed.filter(([key, version]) => key === from && version > at && version < latest).sort((a, b) => b[1] - a[1]),
+  );
   expect([newestIn(opened.store, range, at), hasChanged(opened.store, range, at)]).toEqual([changes.at(-1)?.[1] ?? at, changes.length > 0]);
 }
 
