@@ -115,12 +115,12 @@ it('a snapshot outlives the window until it is closed', () => simulate({ history
     await using open = past;
     await db.delete(['a', 1]);
     await db.set(['a', 2], 2);
-    await sleep(90_000);
+    await sleep(30_000);
     expect(await open.getMany([['a', 0], ['a', 1], ['a', 2]])).toEqual([0, 1, undefined]);
     expect([await valuesOf(open.list(['a'])), await open.count([]), open.time]).toEqual([[0, 1], 2, at]);
   }
   await expect(past.get('a')).rejects.toMatchObject({ code: 'closed' });
-  await sleep(90_000);
+  await sleep(30_000);
   await expect(db.snapshot({ at })).rejects.toMatchObject({ code: 'history-gone', details: { oldest: expect.any(Number) } });
 }));
 
