@@ -1,7 +1,7 @@
 /** The parts of keys, and their decoder. A list decodes a key for each row, so only what is rare is left to the library. */
 import { unpack } from 'fdb-tuple';
 import { DtpError } from './wire/errors.ts';
-import { endOfPart, partCode } from './wire/families.ts';
+import { endOfPart, familyOf, partCode } from './wire/families.ts';
 import type { Key as EncodedKey } from './wire/transaction.ts';
 
 export type PlainPart = string | number | bigint | boolean | Uint8Array;
@@ -13,28 +13,48 @@ const double = new DataView(new ArrayBuffer(8));
 
 /** @throws DtpError `bad-message` if the bytes are no key: some other client's work. */
 export function decodeParts(encoded: EncodedKey): KeyPart[] {
-  let parts: KeyPart[] = [];
-  let isInFamily = encoded.charCodeAt(0) === partCode.nested;
-  for (let at = Number(isInFamily); at < encoded.length;) {
-    const code = encoded.charCodeAt(at);
-    let end = code === partCode.string ? endOfAscii(encoded, at) : 0;
-    if (end > 0) {
-      parts.push(encoded.slice(at + 1, end - 1));
-    } else if (code === partCode.double && at + 9 <= encoded.length) {
-      end = at + 9;
-      parts.push(doubleAt(encoded, at + 1));
-    } else if (code === partCode.end && isInFamily) {
-      end = at + 1;
-      parts = [parts as PlainPart[]];
-      isInFamily = false;
-    } else {
-      end = endOfPart(encoded, at);
-      parts.push(rarePart(encoded, at, end));
+  return new KeyDecoder().decode(encoded);
+}
+
+/** For keys in their order: neighbours of one family share its tuple. */
+export class KeyDecoder {
+  #encodedFamily: EncodedKey | null = null;
+  #family: readonly PlainPart[] = [];
+  /** Used again and again, and copied at its length: an array that has grown by itself has room for 17 parts. */
+  readonly #parts: KeyPart[] = [];
+
+  decode(encoded: EncodedKey): KeyPart[] {
+    if (encoded.charCodeAt(0) !== partCode.nested) return this.#read(encoded, 0, 0);
+    if (this.#encodedFamily === null || !encoded.startsWith(this.#encodedFamily)) {
+      const family = familyOf(encoded);
+      if (family === null) throw noKey(encoded);
+      this.#family = Object.freeze(this.#read(family.slice(0, -1), 1, 0) as PlainPart[]);
+      this.#encodedFamily = family;
     }
-    at = end;
+    this.#parts[0] = this.#family;
+    return this.#read(encoded, this.#encodedFamily.length, 1);
   }
-  if (isInFamily) throw noKey(encoded);
-  return parts;
+
+  /** `known`: how many parts lie before `from`. */
+  #read(encoded: EncodedKey, from: number, known: number): KeyPart[] {
+    const parts = this.#parts;
+    let count = known;
+    for (let at = from; at < encoded.length; count++) {
+      const code = encoded.charCodeAt(at);
+      let end = code === partCode.string ? endOfAscii(encoded, at) : 0;
+      if (end > 0) {
+        parts[count] = encoded.slice(at + 1, end - 1);
+      } else if (code === partCode.double && at + 9 <= encoded.length) {
+        end = at + 9;
+        parts[count] = doubleAt(encoded, at + 1);
+      } else {
+        end = endOfPart(encoded, at);
+        parts[count] = rarePart(encoded, at, end);
+      }
+      at = end;
+    }
+    return parts.slice(0, count);
+  }
 }
 
 /** Behind the string that begins there, if it is its own encoding; else 0. */

@@ -13,7 +13,7 @@ import { present } from './instant.ts';
 import { OwnChanges } from './own-changes.ts';
 import { PageCall, type Ask } from './page-call.ts';
 import { Pager } from './pages.ts';
-import { flagsOf, rowOf, rowOptionNames, Rows, type Row, type RowOptions } from './rows.ts';
+import { flagsOf, rowDecoder, rowOptionNames, Rows, type Row, type RowOptions } from './rows.ts';
 import { select, type Selector } from './selector.ts';
 
 export interface Lister {
@@ -52,6 +52,7 @@ export class AttemptLists {
     const pager = new Pager(router, this.#ask, { range, moment: present, flags: flagsOf(options), isUrgent: true });
     const own = new OwnChanges(this.#footprint.entries, range, options);
     const listed = this.#footprint.list(range);
+    const rowOf = rowDecoder(model);
     const seen = (from: EncodedKey, to: EncodedKey): void => {
       if (this.#over !== null) throw this.#over();
       listed.from = from;
@@ -68,7 +69,7 @@ export class AttemptLists {
         this.#footprint.countRow();
         if (options.reverse === true) seen(key, range.to);
         else seen(range.from, keyBehind(key));
-        const row = rowOf(model, key, version, cell, version || this.presumedVersion);
+        const row = rowOf(key, version, cell, version || this.presumedVersion);
         return options.keysOnly === true && version === 0 ? { ...row, value: undefined } : row;
       },
       ended: () => seen(range.from, range.to),

@@ -8,7 +8,7 @@ import { Cursors } from './cursor.ts';
 import { momentOf, type Instant, type Moment } from './instant.ts';
 import { asking } from './page-call.ts';
 import { Pager, restOf } from './pages.ts';
-import { flagsOf, rowOf, rowOptionNames, Rows, type Row, type RowOptions } from './rows.ts';
+import { flagsOf, rowDecoder, rowOptionNames, Rows, type Row, type RowOptions, type RowSource } from './rows.ts';
 import { select, type Selector, type Share } from './selector.ts';
 
 /** `timeoutMs` is for each page. */
@@ -44,9 +44,7 @@ export class Listing<R = Row> extends Rows<R> {
     const range = place === null ? whole : restOf(whole, place.bound, isReverse);
     const moment = fixed ?? (place !== null && options.at === undefined ? place : momentOf('at', options.at));
     const pager = new Pager(router, asking(router, options), { range, moment, flags: flagsOf(options) });
-    super({
-      isDone: () => pager.isDone, page: (limit) => pager.next(limit), row: (key, version, cell) => rowOf(model, key, version, cell) as R,
-    }, options);
+    super({ isDone: () => pager.isDone, page: (limit) => pager.next(limit), row: rowDecoder(model) as RowSource<R>['row'] }, options);
     this.#pager = pager;
     this.#cursors = cursors;
     this.#range = range;

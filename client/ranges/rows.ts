@@ -1,5 +1,5 @@
 /** The rows of a list as a caller gets them. No generator: that would cost several promises a row. */
-import { decodeParts } from '../key-parts.ts';
+import { KeyDecoder } from '../key-parts.ts';
 import type { EncodedKey, Key, KeyPart } from '../keys.ts';
 import { boundedInteger, flagOf, invalid } from '../options.ts';
 import { inSpaceOf } from '../space.ts';
@@ -36,12 +36,18 @@ export function flagsOf({ reverse, keysOnly }: RowOptions): number {
 }
 
 /** `writtenAt`: from when an expiry counts. */
-export function rowOf(model: Key, encoded: EncodedKey, version: Version, cell: Cell, writtenAt = version): Row {
-  const key = inSpaceOf(model, decodeParts(encoded));
-  const bytes = typeof cell === 'number' || cell === EXPIRED ? null : cell;
-  const value = decodeOf(key, bytes);
-  const dueMs = typeof cell === 'number' && cell > 0 ? cell : dueMsOf(bytes, writtenAt);
-  return dueMs === null ? { key, value, version } : { key, value, version, expiresAt: new Date(dueMs) };
+export type RowDecoder = (encoded: EncodedKey, version: Version, cell: Cell, writtenAt?: Version) => Row;
+
+/** For one list or watch, whose rows are of the space of `model`. */
+export function rowDecoder(model: Key): RowDecoder {
+  const keys = new KeyDecoder();
+  return (encoded, version, cell, writtenAt = version) => {
+    const key = inSpaceOf(model, keys.decode(encoded));
+    const bytes = typeof cell === 'number' || cell === EXPIRED ? null : cell;
+    const value = decodeOf(key, bytes);
+    const dueMs = typeof cell === 'number' && cell > 0 ? cell : dueMsOf(bytes, writtenAt);
+    return dueMs === null ? { key, value, version } : { key, value, version, expiresAt: new Date(dueMs) };
+  };
 }
 
 export interface RowSource<R> {
@@ -93,7 +99,7 @@ export class Rows<R> implements AsyncIterableIterator<R> {
     }
   }
 
-  /** All rows that are left. Faster than a loop. */
+  /** All rows that are left. */
   async toArray(): Promise<R[]> {
     const rows: R[] = [];
     try {
@@ -121,6 +127,8 @@ export class Rows<R> implements AsyncIterableIterator<R> {
 
   #ends(): boolean {
     if (this.#failure !== null) throw this.#failure.error;
+    // What waited for the page has grown old meanwhile, and would keep its rows alive until the next full collection.
+    if (this.#index === this.#page?.length) this.#index = this.#page.length = 0;
     if (this.#wanted === 0) return this.#page !== null;
     if (this.isExhausted) this.#source.ended?.();
     return this.isExhausted;

@@ -2,7 +2,7 @@
  * Every commit in a range, in order and once. One question is repeated: what has changed since this instant? It is put only when the
  * consumer wants more, so nothing piles up for a slow one; and any node can answer it, so nothing is lost with a connection.
  */
-import type { EncodedKey, Key, KeyPart } from '../keys.ts';
+import type { EncodedKey, KeyPart } from '../keys.ts';
 import { boundedInteger, invalid, refuseUnknown, timeoutMsOf } from '../options.ts';
 import type { Router } from '../routing.ts';
 import { DtpError } from '../wire/errors.ts';
@@ -16,7 +16,7 @@ import { Cursors } from './cursor.ts';
 import { momentOf, present, type Instant, type Moment } from './instant.ts';
 import { PageCall, type Ask, type Route } from './page-call.ts';
 import { Pager } from './pages.ts';
-import { flagsOf, rowOf, type Row } from './rows.ts';
+import { flagsOf, rowDecoder, type Row, type RowDecoder } from './rows.ts';
 import { isEmpty, select, type Selector, type Share } from './selector.ts';
 
 export interface WatchOptions {
@@ -61,7 +61,7 @@ export class Watch<Value = unknown, K = readonly KeyPart[]> implements AsyncIter
   readonly #router: Router;
   readonly #options: WatchOptions;
   readonly #range: KeyRange;
-  readonly #model: Key;
+  readonly #rowOf: RowDecoder;
   readonly #flags: number;
   readonly #heartbeatMs: number;
   readonly #timeoutMs: number;
@@ -88,7 +88,7 @@ export class Watch<Value = unknown, K = readonly KeyPart[]> implements AsyncIter
     this.#router = router;
     this.#options = { ...options };
     this.#range = range;
-    this.#model = model;
+    this.#rowOf = rowDecoder(model);
     this.#flags = flagsOf(options);
     this.#heartbeatMs = heartbeatMs === Infinity ? Infinity : boundedInteger('heartbeatMs', heartbeatMs, Number.MAX_SAFE_INTEGER);
     this.#timeoutMs = Math.min(limits.deadlineMsMax, quietAnswerMs + timeoutMsOf(options.timeoutMs, limits.deadlineMsMax));
@@ -151,7 +151,7 @@ export class Watch<Value = unknown, K = readonly KeyPart[]> implements AsyncIter
     if (version <= this.#given) return null;
     const changes: Change[] = [];
     for (let i = this.#index; rows[i + 1] === version; i += 3) {
-      changes.push(changeOf(this.#model, rows[i] as EncodedKey, version, rows[i + 2] as Cell));
+      changes.push(changeOf(this.#rowOf, rows[i] as EncodedKey, version, rows[i + 2] as Cell));
     }
     this.#index += 3 * changes.length;
     this.#given = version;
@@ -197,8 +197,8 @@ export class Watch<Value = unknown, K = readonly KeyPart[]> implements AsyncIter
   };
 }
 
-function changeOf(model: Key, encoded: EncodedKey, version: Version, cell: Cell): Change {
-  const { key, value, expiresAt } = rowOf(model, encoded, version, cell);
+function changeOf(rowOf: RowDecoder, encoded: EncodedKey, version: Version, cell: Cell): Change {
+  const { key, value, expiresAt } = rowOf(encoded, version, cell);
   if (cell === null || cell === EXPIRED) return { key, value: undefined, version, deleted: true, expired: cell === EXPIRED };
   const change = { key, value, version, deleted: false, expired: false } as const;
   return expiresAt === undefined ? change : { ...change, expiresAt };

@@ -1,7 +1,7 @@
 /** Families, selectors and cursors, against what they mean in terms of tuples. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { decodeParts } from '../../../client/key-parts.ts';
+import { decodeParts, KeyDecoder } from '../../../client/key-parts.ts';
 import { encodeKey, type Key, type KeyPart } from '../../../client/keys.ts';
 import { Cursors } from '../../../client/ranges/cursor.ts';
 import { restOf } from '../../../client/ranges/pages.ts';
@@ -37,6 +37,11 @@ describe('a key of a family', () => {
       expect(decodeParts(encoded)).toEqual([family, ...rest]);
       expect(partitionOf(encoded, partitions)).toBe(partitionOf(encodeKey([family]), partitions));
     }), { numRuns: 200 });
+  });
+
+  it('is not taken for one of the family before it', () => {
+    const decoder = new KeyDecoder();
+    expect(placed.map(({ encoded }) => decoder.decode(encoded))).toEqual(keys);
   });
 
   it('has one tuple, at its beginning, that is not empty', () => {

@@ -5,7 +5,7 @@ import { simulate } from '../../sim/testing.ts';
 
 const nextOf = async (watch: Watch): Promise<ChangeBatch> => (await watch.next()).value as ChangeBatch;
 
-it.each(commitProtocols)('%s: writes are told, and expire', async (protocol) => void await simulate({}, async ({ cluster, sleep, date }) => {
+it.each(commitProtocols)('%s: watch and expiry', async (protocol) => void await simulate({}, async ({ cluster, sleep, date }) => {
   const db = await cluster.connect({ protocol });
   await db.set(['a', 0], 'before');
   const watch = db.watch(['a']);
