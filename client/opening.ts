@@ -58,6 +58,8 @@ export class Opening {
       nodes[url] = failure?.message ?? 'no answer';
       if (failure?.code && isLasting(failure.code)) code = failure.code;
     }
+    const [reason, ...others] = new Set(Object.values(nodes));
+    if (code === 'login-failed' && others.length === 0) return new DtpError(code, `The login failed: ${reason}.`, { nodes });
     const what = code === 'unreachable' ? `No node answered within ${this.#timeoutMs} ms` : 'No node would have us';
     return new DtpError(code, `${what}: ${Object.entries(nodes).map(([url, reason]) => `${url}: ${reason}`).join('; ')}.`, { nodes });
   }

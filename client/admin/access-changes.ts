@@ -13,7 +13,7 @@ import { NodeCall } from './node-call.ts';
 /** A change of users or roles that is committed. */
 export interface AccessChange {
   readonly version: number;
-  /** Nodes that have not said within a second that they go by it. One that is cut off from the others goes by what it had. */
+  /** Nodes that have not said within a second that they go by it: they are away or cut off, or this handle's login is not good there. */
   readonly unconfirmed: readonly string[];
 }
 

@@ -14,7 +14,8 @@ export function tellChange(terminal: Terminal, { json }: ConnectionOptions, word
   if (token !== undefined) terminal.note(`${words} This token (id ${id}) is shown only now; programs and dtp take it from DTP_TOKEN:`);
   terminal.out(token ?? words);
   if (unconfirmed.length === 0) return;
-  terminal.note(`Not confirmed by ${unconfirmed.join(', ')}: a node that is cut off from the others goes by the users that it had.`);
+  terminal.note(`Not confirmed by ${unconfirmed.join(', ')}: away, cut off from the others, or this login is not good there. `
+    + 'dtp status names the nodes that still go by former users.');
 }
 
 /** Remarks of `dtp status`. */

@@ -17,6 +17,7 @@ const hourMs = 3_600_000;
 const minuteMs = 60_000;
 /** Strangers must fill neither the log nor the memory. */
 const linesPerMinute = 10;
+const whyLengthMax = 300;
 const addressesMax = 100;
 
 type Lack = AccessStatus['unsecured'][number]['lacks'];
@@ -69,9 +70,11 @@ export class Attendance {
   }
 
   /** In the greeting. The name that was claimed is not logged: it may be a password that was typed in the wrong place. */
-  refused({ channel: { address } }: Session, { code, message: why }: SessionEnd): void {
+  refused({ channel: { address } }: Session, { code, message }: SessionEnd): void {
     const { nowMs, log } = this.#options;
     if (code === null || code === 'unreachable') return;
+    // It may be the stranger's own.
+    const why = message.slice(0, whyLengthMax).replaceAll(/\p{Cc}/gu, ' ');
     this.#refused++;
     if (nowMs() - this.#lines.sinceMs >= minuteMs) this.#lines = { sinceMs: nowMs(), count: 0 };
     if (++this.#lines.count <= linesPerMinute) log.warn({ address, code, why, soFar: this.#refused }, 'session refused');

@@ -5,6 +5,7 @@
 import { accessKey } from '../../client/wire/access-record.ts';
 import { fieldsOf } from '../../client/wire/fields.ts';
 import { refusal } from '../../client/wire/handshake.ts';
+import { limits } from '../../client/wire/limits.ts';
 import { Tag, type Failed, type Message, type Refuse } from '../../client/wire/messages.ts';
 import { Caller, type CallerOptions } from '../clients/caller.ts';
 import type { Clients } from '../clients/clients.ts';
@@ -39,6 +40,8 @@ export class Door {
   readonly #options: DoorOptions;
   readonly #facts: ClusterFacts;
   readonly #visitors = new Map<Caller, Visitor>();
+  /** Those that have left requests behind, and when the last deadline of these is over. */
+  readonly #departed = new Map<Visitor, number>();
   readonly #shares = new Map<string, Share>();
   readonly #backlog = new Backlog<Visitor>();
   #users = new Users(0, null);
@@ -88,7 +91,7 @@ export class Door {
     if (visitor === undefined) return;
     this.#visitors.delete(caller);
     visitor.closed();
-    if (visitor.share.sessions === 0) this.#shares.delete(visitor.identity.name);
+    this.#departed.set(visitor, this.#options.runtime.clock.monotonicMs() + limits.deadlineMsMax);
   }
 
   nameOf(caller: Caller): string | undefined {
@@ -112,8 +115,12 @@ export class Door {
   }
 
   tick(): void {
-    if (this.#visitors.size === 0) return;
     const { clock, log } = this.#options.runtime;
+    for (const [visitor, untilMs] of this.#departed) {
+      if (clock.monotonicMs() >= untilMs) visitor.release(() => true);
+      if (visitor.isIdle) this.#departed.delete(visitor);
+    }
+    if (this.#visitors.size === 0) return;
     for (const visitor of this.#backlog.look(this.#visitors.values(), clock.monotonicMs())) {
       log.warn({ user: visitor.identity.name, bytes: visitor.queuedBytes }, 'a client that does not take its answers is cut off');
       visitor.cutOff('too many bytes wait for this client');

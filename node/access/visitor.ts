@@ -99,11 +99,20 @@ export class Visitor implements Asker {
     this.#session.abort(why);
   }
 
+  /** Commits that wait end with their session. Reads don't, so they count on: or one could take all places by hanging up often. */
   closed(): void {
     this.share.sessions--;
+    this.release(({ tag }) => tag === Tag.commit);
+  }
+
+  get isIdle(): boolean {
+    return this.#underWay.size === 0;
+  }
+
+  /** Of requests that will get no answer. */
+  release(isMeant: (charge: Charge) => boolean): void {
     for (const [request, charge] of this.#underWay) {
-      this.#underWay.delete(request);
-      this.share.release(charge);
+      if (isMeant(charge) && this.#underWay.delete(request)) this.share.release(charge);
     }
   }
 

@@ -39,5 +39,20 @@ export async function tryGreetings(): Promise<string[]> {
   }
   if (salts.size !== users.length) faults.push(`${users.length} names get ${salts.size} salts`);
   if (rest.size > 1) faults.push(`it shows who exists: ${[...rest].join('; ')}`);
+  if (await isBackByEcho(stage)) faults.push('a user who was removed is let in again');
   return faults.map((fault) => `wrong-greeting: ${fault}`);
+}
+
+/** Nodes tell on what they hear, so by a slow link n1 hears of a user after it has removed him. */
+async function isBackByEcho(stage: Stage): Promise<boolean> {
+  const { db, settle, world } = stage;
+  const { latency } = world.network.link('n3', 'n1');
+  latency.change({ ...latency.now, baseMs: 400 });
+  await settle(db.access.addUser('bob', { certificate: true }));
+  await world.runFor(100);
+  await settle(db.access.removeUser('bob'));
+  for (const untilMs = world.nowMs + 500; world.nowMs < untilMs; await world.runFor(25)) {
+    if ((await stage.probe({ certificate: { name: 'bob' } })).session.wasOpen) return true;
+  }
+  return false;
 }

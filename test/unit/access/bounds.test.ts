@@ -20,16 +20,18 @@ async function withAnn(connectionsMax?: number): Promise<Stage> {
   return stage;
 }
 
-it('has 16,384 requests under way in all sessions together, while others are served', async () => {
+it('has 16,384 requests under way in all sessions together, closed ones too, while others are served', async () => {
   const stage = await withAnn();
   const [one, other] = [await stage.probe(ann), await stage.probe(ann)];
   const watch = watching(span('shop'), (await stage.ask(one, listing(span('shop'))))?.[2] as number)(one);
   for (let i = 0; i < 16_384; i++) one.say(watch);
   await stage.world.runFor(50);
+  expect(one.answers.size).toBe(1);
+  one.session.close('to make room');
+  await stage.world.runFor(100);
   expect((await stage.ask(other, reading(Tag.get, 'shop')))?.[2]).toBe('overloaded');
   expect(await stage.settle(stage.db.get('shop'))).toBeUndefined();
   await stage.world.runFor(3_000);
-  expect(new Set([...one.answers.values()].map(([tag]) => tag))).toEqual(new Set([Tag.ranged]));
   expect((await stage.ask(other, reading(Tag.get, 'shop')))?.[0]).toBe(Tag.values);
 });
 
@@ -50,6 +52,19 @@ it('leaves sessions for others', async () => {
   for (let i = 0; i < 19; i++) ends.push((await stage.probe(ann)).end?.message);
   expect(ends.filter(Boolean)).toEqual([expect.stringContaining('user ann has 18 sessions')]);
   expect((await stage.probe({ certificate: {} })).end).toBeNull();
+});
+
+it('loses a session whose answers stay in its socket', async () => {
+  const stage = await Stage.open({ nodes: 1, replicationFactor: 1 }, (runtime, ...rest) => {
+    const listen = runtime.listen.bind(runtime);
+    runtime.listen = (url, accept, done) => listen(url, (connection) => {
+      accept(connection.channel?.address === 'slow' ? Object.defineProperty(connection, 'bufferedBytes', { value: 17 * MiB }) : connection);
+    }, done);
+    return new Node(runtime, ...rest);
+  });
+  const probes = [await stage.probe({ certificate: {}, way: { address: 'slow' } }), await stage.probe({ certificate: {} })];
+  await stage.world.runFor(5_200);
+  expect(probes.map(({ session }) => session.open)).toEqual([false, true]);
 });
 
 it('is cut off if more than 16 MiB wait for 5 s, or if it has most of more than 256 MiB', () => {

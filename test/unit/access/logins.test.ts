@@ -57,7 +57,7 @@ describe('where logins are required', () => {
 
   it('the token of a rescue is good once, for an hour', async () => {
     let note: ReturnType<NonNullable<Runtime['rescue']>['read']> = null;
-    const rescue = { read: () => note, remove: () => (note = null) === null };
+    const rescue = { read: () => note, remove: () => ((note = null), true) };
     const stage = await Stage.open({}, (runtime, ...rest) => new Node(Object.assign(runtime, { rescue }), ...rest));
     const machine = stage.machine();
     const { text, verifier } = drawToken(machine, 'rescue');

@@ -37,17 +37,17 @@ export const admittingBugs: readonly PlantedBug[] = [
     patches: [{ module: 'node/access/tickets.ts', find: '$number < $first + $count', replace: 'true' }],
   },
   {
-    name: 'outcome-without-ticket', seed: 1, ...inRuns,
+    name: 'outcome-without-ticket', seed: 3, ...inRuns,
     wrong: 'Who brings no ticket is told the outcome, as clients without a login are.',
     patches: [{ module: 'node/access/tickets.ts', in: 'isTicketFor', find: 'return false;', replace: 'return true;' }],
   },
   {
-    name: 'turn-shows-values', seed: 1, ...inRuns,
+    name: 'turn-shows-values', seed: 4, ...inRuns,
     wrong: 'A turn comes with the values of keys that may only be written.',
     patches: [{ module: needs, in: 'withFairTurn', find: '$rights.mayRead', replace: '$rights.mayWrite' }],
   },
   {
-    name: 'look-up-before-check', seed: 1, ...inRuns,
+    name: 'look-up-before-check', seed: 3, ...inRuns,
     wrong: 'Keys that are absent are read without a right, as there is nothing to hide; so a refusal tells that one exists.',
     patches: [{
       module: 'node/access/door.ts', find: 'if ($lack === null) return null;',
@@ -58,19 +58,19 @@ export const admittingBugs: readonly PlantedBug[] = [
     }],
   },
   {
-    name: 'rights-of-login-kept', seed: 1, ...inRuns,
+    name: 'rights-of-login-kept', seed: 3, ...inRuns,
     wrong: 'A session keeps the rights that its user had at the login.',
     patches: [{
       module: visitor, in: 'follow', find: '$users.rightsOf(this.identity)', replace: '$users.rightsOf(this.identity) && this.rights',
     }],
   },
   {
-    name: 'revoked-token-stays-in', seed: 1, ...inRuns,
+    name: 'revoked-token-stays-in', seed: 6, ...inRuns,
     wrong: 'A session lasts while its user has any token.',
     patches: [{ module: users, find: 'isSame($kept, $shown)', replace: '$kept !== undefined' }],
   },
   {
-    name: 'older-users-replace-newer', seed: 1, releases: 'present', faults: ['access', 'partition'],
+    name: 'older-users-replace-newer', seed: 1, trial: 'greetings',
     wrong: 'The record of users that a node has heard last is in force, also if it is an older one.',
     patches: [{
       module: 'node/reserved/notices.ts', in: 'learn', find: 'if ($version <= this.$versionOf($key)) return;',
