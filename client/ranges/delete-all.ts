@@ -1,5 +1,5 @@
 /** Clears a range in steps. Each lists the present, so that it needs no history however long it takes. */
-import { decodeKey, type EncodedKey } from '../keys.ts';
+import { decodeKey, encodeKey, type EncodedKey } from '../keys.ts';
 import { flagOf, invalid, refuseUnknown, type WriteOptions } from '../options.ts';
 import type { Router } from '../routing.ts';
 import type { Transaction } from '../transaction.ts';
@@ -36,8 +36,9 @@ export async function deleteAll(router: Router, run: Run, selector: Selector, op
   if (onProgress !== undefined && typeof onProgress !== 'function') throw invalid('onProgress', 'a function', onProgress);
   if (flagOf('dryRun', dryRun)) return count(router, selector, { timeoutMs: each.timeoutMs, signal: each.signal });
   const { range } = select(selector, router.view.partitions);
-  if (range.from === '' && range.to === endOfKeys && !flagOf('everything', everything)) {
-    const told = 'selector: this would delete every key of the database. If that is meant, add { everything: true }.';
+  // Also all keys that begin with a string, as a variable that happens to be empty would make it.
+  if (range.from <= encodeKey('') && range.to >= `\x02${endOfKeys}` && !flagOf('everything', everything)) {
+    const told = 'selector: this would delete every key, or all that begin with a string. If that is meant, add { everything: true }.';
     throw new DtpError('invalid-argument', told, { argument: 'selector', value: selector });
   }
   const pager = new Pager(router, asking(router, each), { range, moment: present, flags: RangeFlag.keysOnly });

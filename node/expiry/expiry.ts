@@ -45,6 +45,8 @@ export class Expiry implements Expirer {
     const over = dues.length === 0 ? dues : dues.filter(({ dueMs }) => dueMs <= clock.wallMs);
     if (over.length === 0) return false;
     this.delete(over, deadlineAtMs - nowMs(), (ending) => {
+      // This node's clock is ahead, and some of them may be due all the same.
+      if (ending === 'early' && this.deletes(earlierHalf(over), deadlineAtMs, again, failed)) return;
       if (typeof ending === 'object') failed(ending.code, `a value has run out and can't be deleted: ${ending.why}`);
       else if (nowMs() >= deadlineAtMs) failed('deadline-exceeded', 'a value has run out, and others were in the way of its deletion');
       else again(ending !== 'early');
@@ -70,4 +72,8 @@ export class Expiry implements Expirer {
       end(code === 'wrong-view' ? 'lost' : { code: code === 'deadline-exceeded' ? code : 'unavailable', why });
     });
   }
+}
+
+function earlierHalf(dues: readonly Due[]): Due[] {
+  return dues.toSorted((a, b) => a.dueMs - b.dueMs).slice(0, dues.length >> 1);
 }

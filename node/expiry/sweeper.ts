@@ -51,8 +51,10 @@ export class Sweeper {
 
   constructor(options: SweeperOptions) {
     this.#options = options;
-    options.store.past.due.onAdded = (place) => {
-      for (const pass of [this.#prompt, this.#late]) if (place < pass.from) pass.from = place;
+    options.store.past.due.onAdded = (place, { dueMs }) => {
+      // What is overdue when it comes is left to the late pass: or the prompt one would go through the same places again and again.
+      if (place < this.#prompt.from && dueMs > options.clock.wallMs) this.#prompt.from = place;
+      if (place < (this.#late.left ?? this.#late.from)) this.#late.left = place;
     };
   }
 

@@ -42,8 +42,12 @@ interface Question extends PageWanted {
   /** When it was asked: what it has learned since, it has not waited for. */
   readonly unsure: number[];
   at: Version;
+  /** Changes are told up to here, if that is before `at`. */
+  blockedBehind: Version;
   waitsFor: TxnId | null;
 }
+
+const blockedAfterMs = 1_000;
 
 export class ScanAnswers {
   readonly #options: ScanAnswersOptions;
@@ -58,7 +62,7 @@ export class ScanAnswers {
     const range = { from, to, first, end };
     const question: Question = {
       asker, request, epoch, untilMs: nowMs() + waitMs, told: gate.toldBy(asker), waitsFor: null, range, at, since, resume, limit,
-      unsure: this.#ownIn(range, (partition) => !store.syncState.isInSync(partition)),
+      blockedBehind: Number.POSITIVE_INFINITY, unsure: this.#ownIn(range, (partition) => !store.syncState.isInSync(partition)),
       isReverse: (flags & RangeFlag.reverse) !== 0, withValues: (flags & RangeFlag.keysOnly) === 0,
     };
     this.#questions.add(question);
@@ -91,8 +95,20 @@ export class ScanAnswers {
     bars.raise(range.first, range.end, at);
     bars.whenDurable(at, (isDurable) => {
       if (!isDurable) return this.#decline(question, 'its disk takes no writes');
-      this.#whenDecided(question, question.limit === 0 ? [] : writersIn(ledger, range, at), () => this.#answer(question));
+      const writers = question.limit === 0 ? [] : writersIn(ledger, range, at);
+      this.#whenDecided(question, this.#beforeBlocked(question, writers), () => this.#answer(question));
     });
+  }
+
+  /** A watch gets what came before a transaction that stays undecided, or that would fall out of the window meanwhile. */
+  #beforeBlocked(question: Question, writers: Writer[]): Writer[] {
+    const { since } = question;
+    if (since === null) return writers;
+    for (const { holder: { timestamp, sinceMs } } of writers) {
+      const isBlocked = this.#options.nowMs() - sinceMs >= blockedAfterMs;
+      if (isBlocked && timestamp > since + 1) question.blockedBehind = Math.min(question.blockedBehind, timestamp - 1);
+    }
+    return writers.filter(({ holder }) => holder.timestamp <= question.blockedBehind);
   }
 
   #whenDecided(question: Question, writers: Writer[], then: () => void): void {
@@ -114,10 +130,12 @@ export class ScanAnswers {
     const { request, range, at, since, unsure } = question;
     const gone = this.#goneAt(range, since ?? at);
     const leftOut = new Set([...unsure, ...gone]);
-    const { rows, upTo, next } = readPage(store, question, (partition) => topology.isMine(partition) && !leftOut.has(partition));
+    const wanted = question.blockedBehind < at ? { ...question, at: question.blockedBehind } : question;
+    const { rows, upTo, next } = readPage(store, wanted, (partition) => topology.isMine(partition) && !leftOut.has(partition));
     // Last, for it may be what was just read that turned out to be damaged.
     const lacking = this.#ownIn(range, (each) => !store.syncState.isInSync(each) || store.past.history.readableFrom(each) > (since ?? at));
     if (lacking.some((partition) => !leftOut.has(partition))) return this.#decline(question, 'it has found damage');
+    if (!store.past.isIndexed) return this.#decline(question, 'its index is damaged');
     this.#tell(question, [Tag.scanned, request, at, clock.last, rows, upTo, next, unsure, gone, this.#readableFrom(gone, 0)]);
   }
 

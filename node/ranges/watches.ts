@@ -68,7 +68,8 @@ export class Watches {
     this.#byName.set(name, question);
     this.#listening.set(request, question);
     // It is catching up, perhaps on a time in which this replica was away.
-    if (resume !== null || since < clock.now - 2 * waitMsMax * ticksPerMs) return this.#put(request, null);
+    const lately = clock.now - waitMs * ticksPerMs;
+    if (resume !== null || since < lately - waitMsMax * ticksPerMs) return this.#put(request, lately);
     for (const member of cover(this.#options, watcher.range, () => 1)) {
       outbox.send(member, [Tag.listen, request, waitMs, from, to, first, end, since]);
     }

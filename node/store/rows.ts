@@ -15,7 +15,7 @@
  * bit 0 is set for a tombstone, whose value is empty. A row with a flag that this
  * program does not know is refused rather than misread.
  *
- * Every other row, but those of index and queue: a checksum (u32) over key and value, then the value.
+ * Every other row, but those of the queue: a checksum (u32) over key and value, then the value.
  */
 import type { Key } from '../../client/wire/transaction.ts';
 import type { Put } from '../runtime/runtime.ts';

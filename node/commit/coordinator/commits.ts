@@ -15,7 +15,7 @@ import { AbortReason, Tag, type Commit } from '../../../client/wire/messages.ts'
 import { ABORT, formatTxnId, type Key, type Version } from '../../../client/wire/transaction.ts';
 import { TransientSet } from '../../../client/wire/transient.ts';
 import { groupDown } from '../../membership/reachable.ts';
-import { hasChanged } from '../../store/history/pages.ts';
+import { changedKey } from '../../store/history/pages.ts';
 import type { Client } from '../client.ts';
 import { localEntries } from '../reads/local-entries.ts';
 import { freshValues } from '../reads/answer-values.ts';
@@ -249,11 +249,11 @@ export class Commits {
   #run(commit: PendingCommit): void {
     if (!this.#pending.has(commit) || commit.answered || !commit.client.open) return this.#leave(commit);
     if (this.#waitForLock(commit) || this.#waitForBatch(commit, commit.mayFollow ? commit.protocolNumber : null)) return;
-    if (this.#rangeTurns.wait(commit, this.#runAgain)) return;
+    if (this.#rangeTurns.wait(commit, this.#runAgain)) return this.#congestion.leave(commit);
     this.#rangeTurns.take(commit);
-    const staleKey = this.#staleKeyOf(commit);
+    const staleKey = this.#staleKeyOf(commit) ?? this.#changedKeyIn(commit);
     // This replica knows better, and nobody has a lock here: what it has itself is as good a guess as what a majority has.
-    if (staleKey !== null || this.#hasStaleRange(commit)) {
+    if (staleKey !== null) {
       return this.#lost(commit, { reason: AbortReason.stale, key: staleKey }, this.#knownEntries(commit.place.keys));
     }
     if (isReadOnly(commit)) return this.#readOnly.confirm(commit, true);
@@ -274,9 +274,12 @@ export class Commits {
     this.#queue.leave(commit.place);
   }
 
-  #hasStaleRange({ body: { ranges } }: PendingCommit): boolean {
-    const { store } = this.#options;
-    return ranges.length > 0 && ranges.some((range) => hasChanged(store, range, range.at));
+  #changedKeyIn({ body: { ranges } }: PendingCommit): Key | null {
+    for (const range of ranges) {
+      const key = changedKey(this.#options.store, range, range.at);
+      if (key) return key;
+    }
+    return null;
   }
 
   /** Looks again when the first of its keys that is locked here is free; returns false if none is. */

@@ -155,7 +155,8 @@ export class Coordinator {
     if (vote === Vote.ok) this.#patience.voted?.(coordination, from, this.#options.nowMs());
     const reason = refusalReasons[vote] ?? AbortReason.superseded;
     // What a client can do something about comes before what a replica is unable to.
-    if (vote !== Vote.ok && (typeof reason !== 'string' || coordination.refusal.reason === AbortReason.timeout)) {
+    const isInability = typeof reason === 'string' || (vote === Vote.superseded && coordination.request.body.dueMs > 0);
+    if (vote !== Vote.ok && (!isInability || coordination.refusal.reason === AbortReason.timeout)) {
       coordination.refusal = { reason, key, holder };
     }
     this.#advance(coordination);

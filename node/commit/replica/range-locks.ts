@@ -98,5 +98,5 @@ export function mayHaveChanged(store: Source, topology: Pick<Topology, 'own'>, r
   const own = topology.own.filter((partition) => partition >= range.first && partition < range.end);
   if (own.length === 0) return false;
   const { past } = store;
-  return !past.isIndexed || hasChanged(store, range, range.at) || own.some((each) => past.history.readableFrom(each) > range.at);
+  return hasChanged(store, range, range.at) || !past.isIndexed || own.some((each) => past.history.readableFrom(each) > range.at);
 }

@@ -39,7 +39,7 @@ export function keyAt(place: string): Key {
 
 export class DueQueue {
   /** Told the place of each that is added. */
-  onAdded: (place: string) => void = () => {};
+  onAdded: (place: string, due: Due) => void = () => {};
   readonly #versions: Pick<Versions, 'table' | 'entry'>;
   #active = new SortedStrings();
   #frozen = new SortedStrings();
@@ -57,7 +57,7 @@ export class DueQueue {
     const place = placeOf(due);
     this.#active.add(place);
     this.#over.delete(place);
-    this.onAdded(place);
+    this.onAdded(place, due);
   }
 
   remove(due: Due): void {

@@ -1,6 +1,6 @@
 /**
  * The keys of all partitions of this node in their order: a row `k key` for each, and one for a whole family, whose data rows lie in order
- * anyway. That one holds about how many they are (u32).
+ * anyway. That one holds, behind the checksum that all have, about how many they are (u32).
  *
  * A row comes before its data and goes after it, so a crash leaves at most one that leads nowhere.
  */
@@ -9,7 +9,7 @@ import { familyAround, isSingleKey, type KeyRange } from '../../../client/wire/k
 import type { Key } from '../../../client/wire/transaction.ts';
 import type { Put } from '../../runtime/runtime.ts';
 import { slotOf } from '../hash.ts';
-import { dataKey, indexKey, keyOfDataKey } from '../rows.ts';
+import { bookkeepingPut, dataKey, indexKey, keyOfDataKey, soundValue } from '../rows.ts';
 import type { Step } from '../types.ts';
 import type { Versions } from '../versions.ts';
 import { merged, SortedStrings } from './sorted.ts';
@@ -36,6 +36,9 @@ const newPending = (): Pending => ({ added: new SortedStrings(), removed: new Se
 export class KeyIndex {
   /** With about how many keys each has. */
   readonly largeFamilies = new Map<Key, number>();
+  /** A row is not as it was written, so some key may have none. Told once of each. */
+  onDamage: () => void = () => {};
+  readonly #damaged = new Set<Key>();
   readonly #versions: Pick<Versions, 'table' | 'overlay'>;
   readonly #partitionOf: (key: Key) => number;
   #active = newPending();
@@ -87,7 +90,8 @@ export class KeyIndex {
 
   /** Before the checkpoint's data rows. */
   write(workPerStep: number): Generator<Step> {
-    return steps(this.#frozen.added, workPerStep, (key) => [indexKey(key), nothing], (family, keys) => this.#counted(family, keys));
+    const ofKey = (key: Key): Put => bookkeepingPut(indexKey(key), nothing);
+    return steps(this.#frozen.added, workPerStep, ofKey, (family, keys) => this.#counted(family, keys));
   }
 
   /** When they are durable. */
@@ -103,12 +107,12 @@ export class KeyIndex {
 
   #counted(family: Key, more: number): Put {
     const before = this.#versions.table.get(indexKey(family));
-    const keys = Math.min(2 ** 32 - 1, Math.max(0, (before?.length === 4 ? before.readUInt32LE() : 0) + more));
+    const keys = Math.min(2 ** 32 - 1, Math.max(0, (before?.length === 8 ? before.readUInt32LE(4) : 0) + more));
     if (keys >= largeFamilyKeys) this.largeFamilies.set(family, keys);
     else this.largeFamilies.delete(family);
     const value = Buffer.allocUnsafe(4);
     value.writeUInt32LE(keys);
-    return [indexKey(family), value];
+    return bookkeepingPut(indexKey(family), value);
   }
 
   * #placed(keys: Iterable<Key>): Generator<Found> {
@@ -116,8 +120,12 @@ export class KeyIndex {
   }
 
   * #indexed(from: Key, to: Key, isReverse: boolean): Generator<Found> {
-    for (const { key: at } of this.#versions.table.range(indexKey(familyOf(from) ?? from), indexKey(to), isReverse)) {
+    for (const { key: at, value } of this.#versions.table.range(indexKey(familyOf(from) ?? from), indexKey(to), isReverse)) {
       const key = at.toString('latin1', 1);
+      if (soundValue(at, value) === null && !this.#damaged.has(key)) {
+        this.#damaged.add(key);
+        this.onDamage();
+      }
       if (familyOf(key) === key) yield* this.#members(key, key > from ? key : from, to.startsWith(key) ? to : behind(key), isReverse);
       else if (key >= from) yield { key, partition: this.#partitionOf(key), row: undefined };
     }

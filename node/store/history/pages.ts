@@ -118,13 +118,19 @@ export function newestIn(source: Source, range: KeyRange, since: Version): Versi
 
 /** By the changes since then, or if these are many, by the keys. True, too, if both are. */
 export function hasChanged(source: Source, range: KeyRange, since: Version): boolean {
-  if (latestBound(source, range) <= since) return false;
+  const key = changedKey(source, range, since);
+  return key === undefined ? hasNewerKey(source, range, since) : key !== null;
+}
+
+/** The first that has changed since then; null for none, undefined if that would take long to find out. */
+export function changedKey(source: Source, range: KeyRange, since: Version): Key | null | undefined {
+  if (latestBound(source, range) <= since) return null;
   let passed = 0;
   for (const { key, partition } of source.past.history.changesAfter(since)) {
-    if (contains(range, key, partition)) return true;
-    if (++passed > changesPassedMax) return hasNewerKey(source, range, since);
+    if (contains(range, key, partition)) return key;
+    if (++passed > changesPassedMax) return undefined;
   }
-  return false;
+  return null;
 }
 
 function hasNewerKey({ past: { index }, versions }: Source, range: KeyRange, since: Version): boolean {

@@ -65,6 +65,10 @@ export class Past implements VersionListener {
     this.#options = options;
     this.history = new History({ ...options, pendingBytesMax: Math.max(pendingBytesMin, 2 * overlayBytesMax) });
     this.index = new KeyIndex(versions, partitionOf);
+    this.index.onDamage = () => {
+      options.log.error({}, 'a row of the index is damaged: all keys are indexed again, and others answer lists meanwhile');
+      this.#progress = { partition: 0, after: null };
+    };
     this.due = new DueQueue(versions);
     versions.listener = this;
     const row = versions.table.get(rowKey);

@@ -118,6 +118,16 @@ describe('the past of a replica', () => {
     expect(opened.store.past.history.readableFrom(0)).toBe(keys.length);
   });
 
+  it('says nothing of ranges from a damaged row of the index until that is made anew', () => {
+    const opened = withRuns();
+    const { table } = opened.runtime.store;
+    table.set('kkq', table.get('kka')!);
+    table.delete('kka');
+    expect([read(opened, all, 30), opened.store.past.isIndexed]).toEqual([[], false]);
+    opened.runtime.advance(2_000);
+    expect([read(opened, all, 30), opened.store.past.isIndexed]).toEqual([[['ka', 30, 'v30']], true]);
+  });
+
   it('gets a lost row of the index back when the data is checked', () => {
     const opened = withRuns();
     opened.runtime.store.table.delete('kka');

@@ -34,7 +34,8 @@ export class PastIsKept implements Rule {
     const { scan, at, partitions, askedMs } = answer;
     if (!this.#history.views.hasHadSingles) {
       this.#pledges.add({
-        node: from, partitions, beforeMs: askedMs, upTo: scan.isNewest ? Infinity : at,
+        node: from, partitions, beforeMs: askedMs,
+        upTo: scan.isNewest ? Infinity : Math.min(at, answer.upTo + Number(answer.next !== null)),
         keysOf: ({ writes }) => writes.filter((key) => key >= scan.from && key < scan.to),
         what: `answers for a range at ${scan.isNewest ? 'the present' : at}`,
       });

@@ -1,0 +1,58 @@
+/** Lists, watches and expiry where something is in their way. A whole cluster under virtual time. */
+import { expect, it } from 'vitest';
+import { simulate } from '../../sim/testing.ts';
+
+it('a blocked transaction is named by a list of its range; other ranges and the time before can be listed and watched', () => (
+  simulate({}, async ({ db, cluster, sleep }) => {
+    const first = await db.set(['a', 1], 'first');
+    await db.set(['a', 1], 'second');
+    await db.set(['b', 1], 'other');
+    await sleep(100);
+    const [coordinator] = cluster.replicasOf(['a', 1]);
+    const dead = cluster.crashAt(coordinator!, 'send decide');
+    const write = db.set(['a', 1], 'blocked', { protocol: '2pc', timeoutMs: 3_000 }).catch(() => {});
+    await Promise.all([dead, write]);
+    await expect(db.list(['a'], { timeoutMs: 2_000 }).toArray()).rejects.toThrow(`locked by transaction ${coordinator}:`);
+    expect(await db.list(['b']).toArray()).toMatchObject([{ value: 'other' }]);
+    expect(await db.list(['a'], { at: first.version }).toArray()).toMatchObject([{ value: 'first' }]);
+    const told: unknown[] = [];
+    for await (const { changes } of db.watch(['a'], { from: first.version, timeoutMs: 30_000 })) {
+      if (told.push(...changes.map(({ value }) => value)) === 2) break;
+      await cluster.restart(coordinator!);
+    }
+    expect(told).toEqual(['second', 'blocked']);
+  })
+));
+
+it('large writes into a range and large transactions that have listed it do not wait for one another', () => (
+  simulate({}, async ({ db, now }) => {
+    const large = Buffer.alloc(400_000);
+    const writes: Promise<unknown>[] = [];
+    await db.count(['r']);
+    const beganMs = now();
+    await db.transaction(async (tx) => {
+      await tx.count(['r']);
+      for (const prefix of writes.length === 0 ? ['x', 'r'] : []) {
+        writes.push(db.transaction((other) => [1, 2].forEach((i) => other.set([prefix, i], large))));
+      }
+      for (const i of [1, 2]) tx.set(['y', i], large);
+    });
+    await Promise.all(writes);
+    expect(now() - beganMs).toBeLessThan(2_000);
+  })
+));
+
+it('an empty beginning does not clear the database', () => simulate({}, async ({ db }) => {
+  await db.set('kept', 1);
+  for (const selector of [{ startsWith: '' }, { start: '' }]) await expect(db.deleteAll(selector)).rejects.toThrow('everything: true');
+  expect(await db.get('kept')).toBe(1);
+}));
+
+it('what is overdue when it is written goes, though nobody reads it', () => simulate({}, async ({ db, sleep, date }) => {
+  await db.set('first', 1, { expireInMs: 5_000 });
+  await sleep(10_000);
+  await db.set('overdue', 1, { expireAt: new Date(date().getTime() - 8_000) });
+  await sleep(4_000);
+  await using now = await db.snapshot();
+  expect(await now.count([])).toBe(0);
+}));
