@@ -1,4 +1,5 @@
 /** Who is at the other end of a socket. Both sides let each handshake end and judge then, so that they can say what is wrong. */
+import { X509Certificate } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import type { Channel, PeerCertificate } from '../channel.ts';
@@ -26,8 +27,10 @@ export function certificateOf(socket: TLSSocket, judge: string): PeerCertificate
 }
 
 function judged(socket: TLSSocket, judge: string): PeerCertificate | string | null {
-  const shown = socket.getPeerX509Certificate();
-  if (shown === undefined) return null;
+  // Not by getPeerX509Certificate, which on Node.js 20 loses some kilobytes with each call.
+  const { raw } = socket.getPeerCertificate() as { raw?: Buffer };
+  if (raw === undefined) return null;
+  const shown = new X509Certificate(raw);
   const subject = subjectOf(shown);
   if (socket.authorized && typeof subject !== 'string') return { ...subject, validFromMs: Date.parse(shown.validFrom) };
   const [what, code, nowMs] = [certificateInWords(shown), String(socket.authorizationError), clock.wallMs()];
