@@ -15,7 +15,8 @@ export const strangerBounds = {
   greetingsMax: 512,
   /** Enough for probes, and for a client with a wrong password. */
   ownPerSecond: 1,
-  sharedPerSecond: 100,
+  /** A handshake of TLS holds the event loop for 3 to 5 ms: so this is a tenth of it at most. */
+  sharedPerSecond: 20,
   addressesRemembered: 10_000,
 } as const;
 

@@ -10,10 +10,10 @@ function flood(strangers: Strangers, addresses: number, how: 'gone' | 'admitted'
   return 10_000 - strangers.status.turnedAway;
 }
 
-it.each([1, 20])('%i addresses that never log in share 100 connections a second, and another one gets in', (addresses) => {
+it.each([1, 20])('%i addresses that never log in share 20 connections a second, and another one gets in', (addresses) => {
   const strangers = new Strangers(Number.POSITIVE_INFINITY);
   const sharingMs = 10_000 - 32 * addresses;
-  expect(flood(strangers, addresses, 'gone')).toBeCloseTo(32 + sharingMs / 10 + addresses * (32 + 9), -1);
+  expect(flood(strangers, addresses, 'gone')).toBeCloseTo(32 + sharingMs / 50 + addresses * (32 + 9), -1);
   expect(Array.from({ length: 33 }, () => strangers.enter('10.0.1.1', 9_999, nothing)).indexOf(null)).toBe(32);
 });
 
