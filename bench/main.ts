@@ -11,6 +11,7 @@ import { runProgram } from './options.ts';
 import { registerProtocols } from './protocols.ts';
 import { registerLists, registerWatches } from './ranges/command.ts';
 import { registerRestarts } from './restarts/command.ts';
+import { registerSecurity } from './security/command.ts';
 import { registerTimeline } from './timeline/command.ts';
 
 const program = new Command('npm run bench --').description('Measures a cluster on this machine.').addHelpText('after', `
@@ -26,6 +27,7 @@ Without a command: figures. Each has options of its own:
   npm run bench -- members --short
   npm run bench -- lists --figure pages
   npm run bench -- watches --figure expiry --expiring 100000
+  npm run bench -- security
   npm run bench -- micro
   npm run bench -- floor
   npm run bench -- protocols --out bench-results`);
@@ -38,6 +40,7 @@ registerRestarts(program);
 registerMembers(program);
 registerLists(program);
 registerWatches(program);
+registerSecurity(program);
 registerMicro(program);
 registerFloor(program);
 registerProtocols(program);

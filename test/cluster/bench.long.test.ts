@@ -92,6 +92,12 @@ describe('the benchmarks', () => {
     for (const { perSecond, median } of results) expect(perSecond ?? median).toSatisfy(Number.isFinite);
   });
 
+  it('security: compares, and leaves the data right', async () => {
+    const { code, output } = await bench('security', '--rounds', '1', '--turn-ms', '500', '--out', directory);
+    expect(code, output).toBe(0);
+    expect(output).toMatch(/^put, secured +[\d,.]+ +\d+\.\d\d /m);
+  });
+
   it.each([
     [['protocols', '--workload', 'nonsense'], 'One of put, transfer, hot expected.'],
     [['--callers', '0'], 'A whole number from 1 to 10000 expected.'],

@@ -1,0 +1,153 @@
+/** Two clusters run side by side, one with TLS and logins, and the callers go from one to the other: what disturbs one disturbs both. */
+import { execFileSync, fork, type ChildProcess } from 'node:child_process';
+import { once } from 'node:events';
+import path from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import { connect, type ConnectOptions } from '../../client/index.ts';
+import { LocalCluster } from '../cluster.ts';
+import { runLoop } from '../load/loops.ts';
+import { DtpSession } from '../targets/dtp.ts';
+import { processorMs } from '../usage.ts';
+import { makeWorkload } from '../workloads/registry.ts';
+import { loginsAt } from './logins.ts';
+import type { Nuisance } from './nuisance.ts';
+
+export interface Options {
+  readonly callers: number;
+  readonly rounds: number;
+  readonly turnMs: number;
+}
+
+export interface Turn {
+  readonly perSecond: number;
+  readonly p99Ms: number;
+  readonly failed: number;
+  /** Processor time of all nodes. */
+  readonly nodeUsPerCall: number;
+  /** Wrong logins that were judged, or connections of strangers. */
+  readonly nuisancesPerSecond: number;
+}
+
+export interface Series {
+  readonly name: string;
+  /** The name of the one that it is compared with. */
+  readonly against?: string;
+  readonly turns: Turn[];
+}
+
+export interface Figures {
+  readonly series: readonly Series[];
+  readonly startsMs: Readonly<Record<string, number[]>>;
+  readonly faults: readonly string[];
+}
+
+interface Trial extends Omit<Series, 'turns'> {
+  readonly cluster: LocalCluster;
+  readonly call: () => Promise<number>;
+  readonly callers?: number;
+  readonly nuisance?: Nuisance;
+  readonly verify?: () => Promise<string[]>;
+}
+
+const programOf = (file: string): string => fileURLToPath(new URL(file, import.meta.url));
+const startsMax = 5;
+/** Nuisances first use up what a node allows at once. */
+const warmUpMs = { 'calm': 150, 'wrong logins': 700, 'strangers': 1_000 } as const;
+
+export async function measureSecurity(options: Options, say: (line: string) => void): Promise<Figures> {
+  // Clusters end with this process, should anything throw.
+  const plain = await LocalCluster.start();
+  const file = makeCertificates(plain.directory);
+  const authority = file('authority.pem');
+  const tls = { authority, certificate: file('{id}.pem'), key: file('{id}.key') };
+  const secured = await LocalCluster.start({ settings: { login: 'required', tls } });
+  const administrator = { nodes: secured.urls, tls: { certificate: file('user.administrator.pem') }, timeoutMs: 60_000 };
+  const { password, token } = await addUser(administrator);
+  const asUser = { nodes: secured.urls, tls: { authority } };
+  const startsMs = await timeStarts(plain, secured, { ...asUser, token }, Math.min(startsMax, options.rounds));
+  const clients = [await connect({ nodes: plain.urls }), await connect({ ...asUser, user: 'app', password })];
+  const sessions = clients.map((db) => new DtpSession(db));
+  const [puts, transfers] = [await pairOf('put', [plain, secured], sessions), await pairOf('transfer', [plain, secured], sessions)];
+  const [url = ''] = secured.urls;
+  const logIn = loginsAt(url, authority, token);
+  const call = (): Promise<number> => logIn().then((end) => (end === 'welcome' ? 1 : Promise.reject(new Error(end))));
+  const { name: against, call: put } = puts[1] as Trial;
+  const trials: Trial[] = [
+    ...transfers, ...puts,
+    { name: 'put, secured, 100 wrong logins a second', against, cluster: secured, call: put, nuisance: 'wrong logins' },
+    { name: 'put, secured, 1,000 strangers', against, cluster: secured, call: put, nuisance: 'strangers' },
+    { name: 'login at one node, 8 callers', cluster: secured, call, callers: 8 },
+  ];
+  const pest = fork(programOf('nuisance.js'), [url, authority]);
+  const turns = new Map(trials.map((trial) => [trial, [] as Turn[]]));
+  for (let round = 0; round <= options.rounds; round++) {
+    say(round === 0 ? 'warming up ...' : `round ${round} of ${options.rounds} ...`);
+    for (const trial of round % 2 === 0 ? trials : [...trials].reverse()) turns.get(trial)?.push(await take(trial, options, pest));
+  }
+  pest.disconnect();
+  const faults = (await Promise.all(trials.map(async ({ verify }) => await verify?.() ?? []))).flat();
+  await Promise.all(sessions.map((session) => session.close()));
+  await secured.stop();
+  await plain.stop();
+  const series = [...turns].map(([{ name, against: other }, all]) => ({ name, ...(other && { against: other }), turns: all.slice(1) }));
+  return { series, startsMs, faults };
+}
+
+function makeCertificates(directory: string): (name: string) => string {
+  execFileSync(process.execPath, [programOf('../../client/cli/main.js'), 'certs'], { cwd: directory });
+  return (name) => path.join(directory, 'certs', name);
+}
+
+/** No administrator: each of its keys is held against prefixes. */
+async function addUser(administrator: ConnectOptions): Promise<{ password: string; token: string }> {
+  await using db = await connect(administrator);
+  const prefixes = [['a'], ['b'], ['c'], []];
+  const password = crypto.randomUUID();
+  await db.set('founded', true);
+  await db.access.setRole('app', { read: prefixes, write: prefixes });
+  await db.access.addUser('app', { roles: ['app'], password });
+  return { password, token: (await db.access.addToken('app')).token };
+}
+
+async function timeStarts(plain: LocalCluster, secured: LocalCluster, asUser: ConnectOptions, times: number): Promise<Figures['startsMs']> {
+  const startsMs: Record<string, number[]> = {};
+  const time = async (name: string, work: () => Promise<unknown>): Promise<void> => {
+    const beganAtMs = performance.now();
+    await work();
+    (startsMs[name] ??= []).push(performance.now() - beganAtMs);
+  };
+  for (let count = 0; count < times; count++) {
+    for (const [name, cluster, client] of [['plain', plain, { nodes: plain.urls }], ['secured', secured, asUser]] as const) {
+      await cluster.end('n1');
+      await time(`start of a node, ${name}`, () => cluster.start('n1'));
+      await sleep(300);
+      await time(`connect and close, ${name}`, async () => (await connect(client)).close());
+    }
+  }
+  return startsMs;
+}
+
+function pairOf(name: 'put' | 'transfer', clusters: readonly LocalCluster[], sessions: readonly DtpSession[]): Promise<Trial[]> {
+  return Promise.all(clusters.map(async (cluster, index) => {
+    const session = sessions[index] as DtpSession;
+    const workload = makeWorkload(name, { keys: 10_000, valueBytes: 100, distribution: 'uniform', writer: 0 });
+    await workload.prepare(session);
+    const naming = index === 0 ? { name: `${name}, plain` } : { name: `${name}, secured`, against: `${name}, plain` };
+    return { ...naming, cluster, call: () => workload.call(session), verify: () => workload.verify(session, [workload.evidence()]) };
+  }));
+}
+
+async function take({ cluster, call, callers, nuisance }: Trial, options: Options, pest: ChildProcess): Promise<Turn> {
+  const usedMs = (): number => cluster.nodes.reduce((sum, { pid }) => sum + processorMs(pid), 0);
+  let usedBeforeMs = 0;
+  if (nuisance !== undefined) pest.send(nuisance);
+  const { calls, perSecond, p99Ms, errors } = await runLoop({
+    callers: callers ?? options.callers, call, warmUpMs: warmUpMs[nuisance ?? 'calm'],
+    measuring: () => (usedBeforeMs = usedMs()), enough: () => sleep(options.turnMs),
+  });
+  const nodeUsPerCall = (1_000 * (usedMs() - usedBeforeMs)) / calls;
+  if (nuisance !== undefined) pest.send('stop');
+  const [nuisancesPerSecond] = nuisance === undefined ? [Number.NaN] : await once(pest, 'message') as [number];
+  return { perSecond, p99Ms, failed: Object.values(errors).reduce((sum, count) => sum + count, 0), nodeUsPerCall, nuisancesPerSecond };
+}
