@@ -19,6 +19,7 @@ const efforts = {
   'transactions at once': [100, 400],
   // Clusters of real processes.
   'deaths of a coordinator': [1, 6],
+  'strangers': [150, 5_000],
   // Small cases of which every order is tried.
   'scopes': [17, 21],
   'large models': [0, 1],

@@ -1,0 +1,37 @@
+/** Mistakes about certificates, planted in a real node: the simulation has no TLS, so the impostors must find them. */
+import path from 'node:path';
+import { afterAll, expect, it } from 'vitest';
+import { spawnNode } from '../../../client/cli/node-process.ts';
+import type { Patch } from '../../sim/planted/bug.ts';
+import { Trees } from '../../sim/planted/tree.ts';
+import { useClusters } from '../harness.ts';
+import { misjudged } from './impostors.ts';
+import { certify, secure } from './secured.ts';
+
+const makeCluster = useClusters();
+const trees = new Trees();
+afterAll(() => trees.remove());
+
+const channel = 'client/wire/channel.ts';
+const unverified = ['another authority', 'expired'];
+
+it.each<[name: string, foundBy: string[], patches: Patch[]]>([
+  ['no mistake', [], []],
+  ['a user’s certificate is a node’s', ['a user'], [{ module: channel, find: '$shown.kind === \'node\'', replace: 'true' }]],
+  ['one node speaks for another', ['another node'], [{ module: channel, find: '$shown.name === $node', replace: 'true' }]],
+  ['nobody asks what OpenSSL has found', unverified, [{ module: 'client/wire/tls/peer.ts', find: '$socket.authorized', replace: 'true' }]],
+  ['a bad certificate counts as none', unverified, [{
+    module: 'node/runtime/guarded-port.ts', find: 'certificateOf($stream, $who)',
+    replace: '$stream.authorized ? certificateOf($stream, $who) : null',
+  }]],
+])('%s: found by %j', async (name, foundBy, patches) => {
+  const program = path.join(trees.plant({ name, seed: 0, wrong: name, patches }), 'node/main.js');
+  const cluster = await makeCluster();
+  const authority = await certify(cluster);
+  secure(cluster, 'required');
+  const node = cluster.node('n1');
+  node.spawn = (options, onLine) => spawnNode({ ...options, program }, onLine);
+  await node.start();
+  expect(Object.keys(await misjudged(node.url, authority))).toEqual(foundBy);
+  await cluster.stop();
+});

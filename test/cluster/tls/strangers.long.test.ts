@@ -1,0 +1,34 @@
+/** What strangers cost in time, `npm run bench -- security` measures. Here they must cost no call, no session and no login. */
+import { fork } from 'node:child_process';
+import { expect, it, onTestFinished } from 'vitest';
+import { Load } from '../../compat/load.ts';
+import { eventually, untilWhole, useClusters } from '../harness.ts';
+import { administer, certify, certsFile, secure } from './secured.ts';
+
+const makeCluster = useClusters();
+
+it('amid a thousand strangers calls go on, users log in, and the log stays short', async () => {
+  const cluster = await makeCluster({ nodes: 1 });
+  const node = cluster.node('n1');
+  await certify(cluster);
+  secure(cluster, 'required', { partitions: 4 });
+  await cluster.start();
+  await using db = await administer(cluster);
+  await untilWhole(db);
+  const work = await Load.begin({ db }, ['dtp']);
+  const program = new URL('../../../dist/bench/security/nuisance.js', import.meta.url);
+  const pest = fork(program, [node.url, certsFile(cluster, 'authority.pem')], { execArgv: [] });
+  onTestFinished(() => void pest.kill());
+  pest.send('strangers');
+  let logins = 1;
+  await eventually('thousands were turned away', async () => {
+    await using newcomer = await administer(cluster);
+    logins++;
+    const { greeting = Number.NaN, turnedAway = 0 } = (await newcomer.status())[0]?.port?.strangers ?? {};
+    expect(greeting).toBeLessThanOrEqual(512);
+    return turnedAway > 5_000;
+  });
+  expect([await work.end(db), work.failedCalls]).toEqual([[], 0]);
+  expect(await db.status()).toMatchObject([{ access: { logins } }]);
+  expect(node.lines.length).toBeLessThan(30);
+});

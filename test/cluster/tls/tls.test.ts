@@ -1,0 +1,35 @@
+/** A cluster under TLS from its first day, as its operator meets it. */
+import { readFileSync, statSync } from 'node:fs';
+import { expect, it } from 'vitest';
+import { connect } from '../../../client/index.ts';
+import { withScheme } from '../../../client/wire/scheme.ts';
+import { Authority } from '../../unit/tls/authority.ts';
+import { eventually, untilWhole, useClusters } from '../harness.ts';
+import { misjudged } from './impostors.ts';
+import { administer, asAdministrator, certsFile, probe, secure, succeed } from './secured.ts';
+
+const makeCluster = useClusters();
+
+it('dtp certs makes all that a cluster needs, and whoever comes another way is told what is wanted', async () => {
+  const cluster = await makeCluster({ nodes: 2 });
+  const { url } = cluster.node('n1');
+  secure(cluster, 'required', { partitions: 4 });
+  await succeed(cluster, 'certs', '--days', '20');
+  expect(['authority.key', 'n1.key'].map((name) => statSync(certsFile(cluster, name)).mode & 0o777)).toEqual([0o600, 0o600]);
+  await cluster.start();
+  await using db = await administer(cluster);
+  await untilWhole(db);
+  await db.set('greeting', 'hello');
+  expect((await db.status()).map((node) => node.url)).toEqual(cluster.urls.map((each) => withScheme(each, true)));
+  expect(await succeed(cluster, 'status', ...asAdministrator)).toMatch(/n2: the certificate of node n2 .* ends within 20 days/);
+  expect(cluster.node('n1').tail()).toContain('a certificate ends soon');
+  await eventually('probes find it ready', async () => (await probe(cluster, `${url}/readyz`)).join() === '200,200');
+  await expect(connect({ nodes: [url] })).rejects.toThrow(/this node wants .*a login/);
+  await expect(connect({ nodes: [withScheme(url, true)] })).rejects.toMatchObject({ code: 'tls-failed' });
+
+  await cluster.node('n2').kill();
+  const read = (name: string): string => readFileSync(certsFile(cluster, name), 'utf8');
+  const wrong = await misjudged(url, new Authority({ certificate: read('authority.pem'), key: read('authority.key') }));
+  // Its certificate gets it as far as the question which disk it has.
+  expect(wrong).toEqual({ n2: expect.stringContaining('with disk') as string });
+});
