@@ -23,7 +23,8 @@ function loiter(index: number): void {
   if (sockets.has(stranger)) return;
   const localAddress = addresses === 0 ? '127.0.0.1' : `127.0.0.${2 + (stranger % addresses)}`;
   const socket = connect({ host: '127.0.0.1', port: Number(new URL(url).port), localAddress }, () => done++);
-  socket.on('error', () => {}).on('close', () => sockets.delete(stranger)).resume().write(['', '\x16\x03', 'GET /'][stranger % 3] as string);
+  socket.on('error', () => {}).on('close', () => sockets.delete(stranger)).resume();
+  socket.write(['', '\x16\x03', 'GET /'][stranger % 3] as string);
   sockets.set(stranger, socket);
 }
 

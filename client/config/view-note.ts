@@ -29,7 +29,8 @@ export function readViewNote(directory: string): ViewNote | null {
     const fields = JSON.parse(readFileSync(path.join(directory, noteName), 'utf8')) as Fields & { checksum: number; isGuarded?: true };
     if (fields.checksum !== checksumOf(fields)) return null;
     const view = decodeView(Buffer.from(fields.view, 'base64'));
-    return typeof view === 'string' ? null : { url: fields.url, version: fields.version, view, ...(fields.isGuarded && { isGuarded: true }) };
+    const { url, version, isGuarded } = fields;
+    return typeof view === 'string' ? null : { url, version, view, ...(isGuarded && { isGuarded }) };
   } catch {
     return null;
   }

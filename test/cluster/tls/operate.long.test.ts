@@ -18,7 +18,7 @@ async function up(cluster: TestCluster, ...flags: string[]): Promise<Dtp> {
     await dtp.ended;
   });
   await eventually('it is up', () => dtp.stdout.includes('The cluster is up') || dtp.child.exitCode !== null);
-  expect(dtp.child.exitCode, dtp.stderr).toBeNull();
+  if (dtp.child.exitCode !== null) throw new Error(dtp.stderr);
   return dtp;
 }
 
