@@ -41,6 +41,8 @@ interface Question {
 }
 
 const waitMsMax = 1_000;
+/** So many full pages fit what may wait for a peer. One that takes longer than `waitMsMax` waits for a lock, and counts no more. */
+const scansMax = 48;
 
 export class Watches {
   count = 0;
@@ -48,6 +50,10 @@ export class Watches {
   readonly #byName = new TransientMap<string, Question>();
   /** By request. */
   readonly #listening = new TransientMap<number, Question>();
+  /** With what was heard, those that wait for their scan; and since when each scan is under way. */
+  readonly #due: (readonly [Question, Version | null])[] = [];
+  readonly #scanning = new TransientMap<Question, number>();
+  #isStarting = false;
   #lastRequest = 0;
 
   constructor(options: WatchesOptions) {
@@ -82,17 +88,35 @@ export class Watches {
   tick(): void {
     const now = this.#options.nowMs();
     for (const [request, { untilMs }] of [...this.#listening]) if (now >= untilMs) this.#put(request, null);
+    for (const [question, sinceMs] of [...this.#scanning]) if (now - sinceMs >= waitMsMax) this.#scanning.delete(question);
+    this.#startDue();
   }
 
   #put(request: number, heard: Version | null): void {
-    const { scans, pageRowsMax: limit } = this.#options;
     const question = this.#listening.get(request);
     if (question === undefined) return;
     this.#listening.delete(request);
+    this.#due.push([question, heard]);
+    this.#startDue();
+  }
+
+  /** A scan may fail at once: started one within the other, many would exhaust the stack. */
+  #startDue(): void {
+    if (this.#isStarting) return;
+    this.#isStarting = true;
+    while (this.#scanning.size < scansMax && this.#due.length > 0) this.#scan(...this.#due.shift() as [Question, Version | null]);
+    this.#isStarting = false;
+  }
+
+  #scan(question: Question, heard: Version | null): void {
+    const { scans, nowMs, pageRowsMax: limit } = this.#options;
+    this.#scanning.set(question, nowMs());
     const [{ range, since, resume, withValues, deadlineAtMs }] = question.watchers;
     const ended = (): Watcher[] => {
       this.#byName.delete(question.name);
       this.count -= question.watchers.length;
+      this.#scanning.delete(question);
+      this.#startDue();
       return question.watchers;
     };
     scans.read({

@@ -56,3 +56,17 @@ it('what is overdue when it is written goes, though nobody reads it', () => simu
   await using now = await db.snapshot();
   expect(await now.count([])).toBe(0);
 }));
+
+it('more watches than a node scans for at once are all told promptly', () => simulate({ nodes: 1 }, async ({ db, now }) => {
+  const { version: from } = await db.set('begin', 0);
+  const numbers = Array.from({ length: 200 }, (_, i) => i);
+  const told = Promise.all(numbers.map(async (i) => {
+    for await (const { changes } of db.watch(['w', i], { from })) return changes[0]?.value;
+    return null;
+  }));
+  await db.count(['w']);
+  await db.transaction((tx) => numbers.forEach((i) => tx.set(['w', i], i)));
+  const committedMs = now();
+  expect(await told).toEqual(numbers);
+  expect(now() - committedMs).toBeLessThan(500);
+}));
