@@ -11,6 +11,7 @@ import type { Random } from '../random.ts';
 import type { TableImage } from '../table-image.ts';
 import { list, ms, type Fault, type Particulars, type Scene, type Site } from './fault.ts';
 import { momentsOfMoves, wait } from './moments.ts';
+import { holdUp } from './scans.ts';
 
 const draw = (random: Random, { dispensable = [] }: Scene): Particulars | null => (dispensable.length === 0 ? null : { on: random.shuffled(dispensable).slice(0, 1 + random.below(dispensable.length)).sort(), amount: random.float() });
 
@@ -72,6 +73,27 @@ export const losses: readonly Fault[] = [
       site.cluster.wipe(host);
     })),
     words: ({ on, moment, lastsMs }) => `${list(on)} killed after its next '${moment}', back after ${ms(lastsMs / 20)} with an empty disk`,
+  },
+  {
+    // Its question arrives when the others have vouched for a node of whose loss it knew nothing.
+    name: 'lost-at-scan',
+    everyMs: [800, 3_000],
+    weight: () => 1.5,
+    draw(random, { nodes, hasLine = false, dispensable = [] }) {
+      if (!hasLine || dispensable.length === 0) return null;
+      const lost = random.pick(dispensable);
+      return { on: [lost], against: [random.pick(nodes.filter((id) => id !== lost))], moment: 'send scan', amount: 400 };
+    },
+    begin: (site, injection) => wait(site, { ...injection, on: injection.against }, (asker) => {
+      const { cluster } = site;
+      const lost = injection.on[0] as string;
+      for (const other of cluster.ids) if (other !== asker && other !== lost) holdUp(site, asker, other, injection.amount);
+      site.undoAfter(1, () => {
+        cluster.crash(lost, 1);
+        cluster.wipe(lost);
+      });
+    }),
+    words: ({ on, against, amount }) => `the next scan of ${list(against)} takes ${ms(amount)}; ${list(on)} loses its disk meanwhile`,
   },
   {
     name: 'old-image',

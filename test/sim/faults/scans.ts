@@ -1,5 +1,11 @@
 /** A replica answers for an instant and is back in another life before the asker has heard the others. */
-import { list, ms, type Fault } from './fault.ts';
+import { list, ms, type Fault, type Site } from './fault.ts';
+
+/** For so long, what is sent takes as much longer. */
+export function holdUp(site: Site, from: string, to: string, byMs: number): void {
+  const { latency } = site.cluster.world.network.link(from, to);
+  site.undoAfter(byMs, latency.change({ ...latency.now, baseMs: latency.now.baseMs + byMs }));
+}
 
 export const crashAtScan: Fault = {
   name: 'crash-at-scan',
@@ -9,10 +15,7 @@ export const crashAtScan: Fault = {
     const { cluster, frames } = site;
     const host = injection.on[0] as string;
     site.undoAtEnd(frames.once(host, 'receive scan', (asker) => {
-      for (const other of cluster.ids.filter((id) => id !== host && id !== asker)) {
-        const { latency } = cluster.world.network.link(other, asker);
-        site.undoAfter(injection.amount, latency.change({ ...latency.now, baseMs: latency.now.baseMs + injection.amount }));
-      }
+      for (const other of cluster.ids) if (other !== host && other !== asker) holdUp(site, other, asker, injection.amount);
       site.undoAtEnd(frames.once(asker, 'receive scanned', () => {
         site.happens(injection);
         site.undoAfter(0, () => cluster.crash(host, 1));

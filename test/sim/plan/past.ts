@@ -6,8 +6,8 @@ import type { Plan } from './plan.ts';
 import { hasFirstRelease } from './releases.ts';
 
 export interface ReaderPlan {
-  /** It lists and takes snapshots; it watches; or it writes in families and beside them, so that there is more to be read. */
-  readonly role: 'lister' | 'watcher' | 'scribe';
+  /** It lists; it takes snapshots; it watches; or it writes in families and beside them, so that there is more to be read. */
+  readonly role: 'lister' | 'holder' | 'watcher' | 'scribe';
   readonly pauseMs: number;
 }
 
@@ -26,6 +26,8 @@ export function drawHistory(random: Random, conditions: Conditions, workload: st
 
 export function drawReaders(random: Random, lengthMs: number): ReaderPlan[] {
   const roles: ReaderPlan['role'][] = ['lister', ...(['watcher', 'scribe'] as const).filter(() => random.chance(0.5))];
+  // A hold lasts longer than most runs, and no window ends meanwhile.
+  if (random.chance(0.25)) roles.push('holder');
   return roles.map((role) => ({ role, pauseMs: Math.ceil(lengthMs / random.pick([10, 20, 60])) }));
 }
 

@@ -7,6 +7,8 @@ import { collectingBugs } from './bugs/collecting.ts';
 import { decidingBugs } from './bugs/deciding.ts';
 import { forgettingBugs } from './bugs/forgetting.ts';
 import { healingBugs } from './bugs/healing.ts';
+import { keepingBugs } from './bugs/keeping.ts';
+import { listingBugs } from './bugs/listing.ts';
 import { movingBugs } from './bugs/moving.ts';
 import { placingBugs } from './bugs/placing.ts';
 import { rememberingBugs } from './bugs/remembering.ts';
@@ -22,5 +24,5 @@ export const catalogue: readonly PlantedBug[] = [
   ...admittingBugs,
   ...decidingBugs, ...votingBugs, ...rememberingBugs, ...storingBugs, ...healingBugs, ...forgettingBugs, ...collectingBugs, ...batchBugs,
   ...roundBugs, ...cachingBugs, ...stoppingBugs, ...tellingBugs, ...upgradingBugs,
-  ...placingBugs, ...movingBugs, ...steeringBugs,
+  ...placingBugs, ...movingBugs, ...steeringBugs, ...listingBugs, ...keepingBugs,
 ];

@@ -30,6 +30,11 @@ export const phantoms: MakeWorkload = (random, _nowMs, chronicle) => {
     await tx.count(chance.pick(rooms));
   }
 
+  /** It leaves nothing in the room that later guests would have to follow. */
+  async function report(tx: Transaction, room: KeyPart[], chance: Random): Promise<void> {
+    tx.set(['report', chance.below(16)], await tx.count(room));
+  }
+
   function phantomsIn(room: KeyPart[]): string[] {
     const present = new Set<string>();
     for (const write of chronicle.commits.changesIn(withPrefix(chronicle, room).range, 0)) {
@@ -47,7 +52,7 @@ export const phantoms: MakeWorkload = (random, _nowMs, chronicle) => {
     setUp: () => Promise.resolve(),
     async act(client) {
       const { db, random: chance } = client;
-      const [visit, room] = [chance.pick([enter, enter, enter, leave, leave, compare]), chance.pick(rooms)];
+      const [visit, room] = [chance.pick([enter, enter, enter, leave, leave, compare, report]), chance.pick(rooms)];
       await perform(client, visit.name, (options) => db.transaction((tx) => visit(tx, room, chance), { ...options, protocol: undefined }));
     },
     async finish(client) {

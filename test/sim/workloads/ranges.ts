@@ -76,6 +76,13 @@ export class RangeReader {
     if (count !== undefined) this.#chronicle.readings.push({ kind: 'count', who: this.#client.name, range, at, count });
   }
 
+  /** Whoever answered that would have no timestamp left to vote for. */
+  async askForFuture({ selector }: Selection): Promise<void> {
+    const counted = this.#client.db.count(selector, { at: Number.MAX_SAFE_INTEGER, timeoutMs: 1_000 });
+    const { outcome } = await ended(counted, [...this.#expected, 'invalid-argument']);
+    if (outcome === 'ok') throw new Error('a node answers for the end of time');
+  }
+
   async snapshot(at?: Version): Promise<Snapshot | undefined> {
     const { readings, nowMs: begunMs } = this.#chronicle;
     const snapshot = await this.#call(() => at, (terms) => this.#client.db.snapshot({ ...terms, at }));

@@ -38,14 +38,20 @@ const lister: Reader = (client, chronicle) => async () => {
   const reader = new RangeReader(client, chronicle);
   const selection = drawSelection(random, chronicle);
   const at = random.chance(0.5) ? drawInstant(random, chronicle) : undefined;
+  if (random.chance(0.03)) return reader.askForFuture(selection);
   if (at !== undefined && random.chance(0.2)) return reader.count(selection, at);
-  if (random.chance(0.8)) return void await reader.list(selection, at);
-  const snapshot = await reader.snapshot(at);
+  await reader.list(selection, at);
+};
+
+const holder: Reader = (client, chronicle) => async () => {
+  const { random } = client;
+  const reader = new RangeReader(client, chronicle);
+  const snapshot = await reader.snapshot(random.chance(0.5) ? drawInstant(random, chronicle) : undefined);
   if (snapshot === undefined) return;
-  await client.sleep(random.exponential(chronicle.plan.durationMs / 30));
+  await client.sleep(random.exponential(chronicle.plan.durationMs / 10));
   const key = drawKey(random, chronicle);
   if (key !== undefined) await reader.get(snapshot, key);
-  await reader.list(selection, snapshot);
+  await reader.list(drawSelection(random, chronicle), snapshot);
   await snapshot.close();
 };
 
@@ -76,11 +82,12 @@ const scribe: Reader = ({ db, random, terms }, { plan }) => async () => {
   done();
 };
 
-export const readers: Readonly<Record<ReaderPlan['role'], Reader>> = { lister, watcher, scribe };
+export const readers: Readonly<Record<ReaderPlan['role'], Reader>> = { lister, holder, watcher, scribe };
 
 /** When all is healed and every move is over, the present can be listed, and so can the past as far as it has to be kept. */
 export async function readAfterwards(client: Client, chronicle: Chronicle): Promise<void> {
   const reader = new RangeReader(client, chronicle);
   const past = client.random.shuffled(chronicle.commits.all).slice(0, 3).map(({ version }) => version);
   await Promise.all([undefined, ...past].map((at) => reader.list(withPrefix(chronicle, []), at)));
+  await reader.askForFuture(withPrefix(chronicle, []));
 }

@@ -3,7 +3,10 @@
  * cursor that the last one has left, and in the end each feed must still move.
  */
 import type { KeyPart } from '../../../client/index.ts';
+import type { Chronicle } from '../chronicle.ts';
 import { undisturbedMs, type Client } from '../client.ts';
+import { longLatencyMs } from '../plan/conditions.ts';
+import { mayLosePast } from '../plan/past.ts';
 import { perform } from './attempt.ts';
 import { RangeReader, withPrefix, type Feed } from './ranges.ts';
 import type { MakeWorkload } from './workload.ts';
@@ -51,7 +54,26 @@ export const watches: MakeWorkload = (random, _nowMs, chronicle) => {
         }
       }, options));
     },
-    finish: async (client) => void await Promise.all(feeds.filter((feed) => feed !== undefined).map((feed) => drain(client, feed))),
+    async finish(client) {
+      await Promise.all(feeds.filter((feed) => feed !== undefined).map((feed) => drain(client, feed)));
+      await outlastWindow(client, chronicle);
+    },
     check: () => ({ failures, observations: 0 }),
   };
 };
+
+/** A quiet watch and an open snapshot outlast the window. It is tried where that is short, and still long beside delays and skew. */
+async function outlastWindow(client: Client, chronicle: Chronicle): Promise<void> {
+  const { plan, clocksMs: { least, most } } = chronicle;
+  const { windowMs = Infinity } = plan.shape.history ?? {};
+  const delayMs = longLatencyMs(plan.conditions) + (plan.conditions.disk.flush?.tailMs ?? 0) + most - least;
+  if (mayLosePast(plan) || windowMs > 1_000 || windowMs < 200 + 5 * delayMs) return;
+  const reader = new RangeReader(client, chronicle);
+  const quiet = withPrefix(chronicle, ['quiet']);
+  const at = await reader.list(quiet);
+  if (at !== undefined && !await reader.watch({ ...quiet, at }, 2 * windowMs)) throw new Error('a quiet watch falls out of the window');
+  const snapshot = await client.db.snapshot();
+  await client.sleep(2 * windowMs);
+  await snapshot.count(quiet.selector);
+  await snapshot.close();
+}

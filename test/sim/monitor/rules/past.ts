@@ -50,12 +50,22 @@ export class PastIsKept implements Rule {
     const isReverse = (flags & RangeFlag.reverse) !== 0;
     for (const key of this.#commits.keys()) {
       if (key < from || key >= to || (since === null && next !== null && isReverse === key < next)) continue;
+      if (answer.scan.isNewest) this.#checkPresent(node, key, answer);
       const versions = told.get(key) ?? [];
       const above = since === null ? versions[0] ?? 0 : since + Number(key < (resume ?? ''));
       const lacking = Math.max(0, ...this.#owed(node, key, above, answer).filter((version) => !versions.includes(version)));
       if (lacking === 0 || (since === null && versions.length === 0 && this.#history.mayBeCollected(key, lacking))) continue;
       return this.#findings.violation(`${node} answers up to ${upTo} without version ${lacking} of key ${keyInWords(key)}`);
     }
+  }
+
+  #checkPresent(node: string, key: Key, { at, askedMs, partitions }: ScanAnswer): void {
+    const missed = this.#commits.get(key)?.find(({ transaction: { decision, votes, epoch } }) => (
+      decision > at && (votes.get(node)?.atMs ?? Infinity) < askedMs && this.#history.isReplica(node, key, epoch)));
+    if (missed === undefined || !partitions.includes(this.#history.placement.partitionOf(key))) return;
+    const { name, decision, sinceMs } = missed.transaction;
+    if (sinceMs < (this.#history.incarnationOf(node)?.rebornAtMs ?? -1)) return;
+    this.#findings.violation(`${node} takes ${at} for the present, and has voted for ${name}, which is committed at ${decision}`);
   }
 
   #owed(node: string, key: Key, above: Version, { at, upTo, partitions, scan }: ScanAnswer): Version[] {

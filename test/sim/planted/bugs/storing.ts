@@ -41,7 +41,7 @@ export const storingBugs: readonly PlantedBug[] = [
     patches: [{
       module: checkpoint,
       find: 'const $state = $owner.persist();',
-      where: ['const $frozen = $overlay.freeze();'],
+      where: ['$overlay.drop();'],
       replace: '$overlay.drop(); const $state = $owner.persist();',
     }],
   },

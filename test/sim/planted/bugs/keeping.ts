@@ -1,0 +1,95 @@
+/** Mistakes in keeping the past, and in taking it over from witnesses. */
+import type { PlantedBug } from '../bug.ts';
+
+const answers = 'node/ranges/scan-answers.ts';
+const history = 'node/store/history/history.ts';
+const horizon = 'node/ranges/horizon.ts';
+const past = 'node/store/history/past.ts';
+const takeover = 'node/ranges/takeover.ts';
+
+export const keepingBugs: readonly PlantedBug[] = [
+  {
+    name: 'late-version-dropped', seed: 35, releases: 'present', workload: 'watches', faults: ['cut-at-message', 'crash'],
+    wrong: 'A version whose outcome comes after healing has brought a newer one is not kept.',
+    patches: [{ module: past, in: 'committed', find: '$version < $newest', replace: 'false' }],
+  },
+  {
+    name: 'healed-version-no-change', seed: 35, releases: 'present', workload: 'watches', faults: ['cut-at-message', 'crash'],
+    wrong: 'A commit is no change to a replica that has its version by healing already.',
+    patches: [{
+      module: 'node/store/versions.ts', in: 'install', find: "$origin === 'copy'",
+      where: ['const $isNewer = this.$take($partition, $key, $version, $value);'], replace: "$origin === 'copy' || !$isNewer",
+    }],
+  },
+  {
+    name: 'history-goes-unnoticed', seed: 152, releases: 'present', workload: 'watches', faults: [],
+    wrong: 'Old versions go for lack of room, and their instants are still answered for.',
+    patches: [{ module: history, find: 'this.raiseFloor(this.$runs.shift().latest);', replace: 'this.$runs.shift();' }],
+  },
+  {
+    name: 'window-cut-short', seed: 16, releases: 'present', workload: 'watches', faults: [],
+    wrong: 'Old versions go before the window has passed.',
+    patches: [{
+      module: horizon, find: 'Math.min(this.$begin, $clock.now, ...$holds)', replace: 'Math.min($clock.now - 4_000_000, ...$holds)',
+    }],
+  },
+  {
+    name: 'hold-ignored', seed: 108, releases: 'present', workload: 'watches', faults: [],
+    wrong: 'A snapshot that is in use goes with the window.',
+    patches: [{ module: horizon, find: '$outbox.send($node, [Tag.hold, $instant, $isBackup]);', replace: '' }],
+  },
+  {
+    name: 'collected-within-window', seed: 35, releases: 'present', workload: 'watches', faults: [],
+    wrong: 'Tombstones go as soon as all replicas have them, and the past with them.',
+    patches: [{ module: 'node/anti-entropy/tombstone-collection.ts', find: 'this.$options.isPastOver?.($at) === false', replace: 'false' }],
+  },
+  {
+    name: 'index-after-data', seed: 11, releases: 'present', workload: 'watches', faults: ['crash-in-checkpoint'],
+    wrong: 'Index rows are written after the data, so a crash in between hides keys from lists.',
+    patches: [{
+      module: past, find: 'this.index.write($keys)', replace: '[]',
+    }, {
+      module: past, find: 'after: this.$after()',
+      replace: 'after: (function* (a: Iterable<Step>, b: Iterable<Step>) { yield* a; yield* b; })(this.index.write(1), this.$after())',
+    }],
+  },
+  {
+    name: 'lists-out-of-sync', seed: 457, releases: 'present', workload: 'watches', faults: ['lost-disk'],
+    wrong: 'A replica that has lost its data answers for ranges at once.',
+    patches: [{
+      module: answers, in: 'onScan', find: '!$store.syncState.isInSync($partition)', replace: 'false',
+    }, {
+      module: answers, find: '!$store.syncState.isInSync($each) || $isGone', replace: '$isGone',
+    }],
+  },
+  {
+    name: 'past-trusted-after-loss', seed: 16, releases: 'present', workload: 'watches', faults: ['lost-disk'],
+    wrong: 'A replica that has lost its data takes over no past, and answers for it all the same.',
+    patches: [{ module: takeover, in: 'take', find: '!$past.isKept', replace: '$past.isKept' }],
+  },
+  {
+    name: 'past-void-after-move', seed: 13, releases: 'present', workload: 'watches', faults: ['membership'],
+    wrong: 'The past of a new replica begins when it comes, so changes of members end snapshots and watches.',
+    patches: [{
+      module: takeover, find: '$history.raiseFloor(Math.min($floor, $newest), $partition)',
+      replace: '$history.raiseFloor($newest, $partition)',
+    }],
+  },
+  {
+    name: 'takeover-without-floor', seed: 152, releases: 'present', workload: 'watches', faults: ['membership'],
+    wrong: 'A new replica answers for instants that its witnesses had given up.',
+    patches: [{ module: takeover, find: '$history.raiseFloor(Math.min($floor, $newest), $partition);', replace: '' }],
+  },
+  {
+    name: 'takeover-without-changes', seed: 35, releases: 'present', workload: 'watches', faults: ['membership'],
+    wrong: 'What is taken over can be listed, and watches are not told of it.',
+    patches: [{ module: takeover, find: 'if ($version > $floor) $history.note($change);', replace: '' }],
+  },
+  {
+    name: 'takeover-of-one-version', seed: 35, releases: 'present', workload: 'watches', faults: ['membership'],
+    wrong: 'A witness tells only one earlier version of each key.',
+    patches: [{
+      module: takeover, find: '$below = $version;', where: ['$history.entryAt($key, $below - 1, $head)'], replace: '$below = 0;',
+    }],
+  },
+];
