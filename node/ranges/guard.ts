@@ -13,7 +13,7 @@ import { levelOfRanges } from '../store/history/past.ts';
 export interface RangeGuardOptions {
   readonly topology: Pick<Topology, 'view' | 'partitionOf'>;
   readonly levels: Pick<Levels, 'current' | 'status'>;
-  readonly store: { readonly ownIdentity: { readonly isBootstrapping: boolean } };
+  readonly store: { readonly ownIdentity: { readonly isBootstrapping: boolean }; readonly syncState: { readonly count: number } };
 }
 
 const none: readonly KeyRange[] = [];
@@ -40,6 +40,7 @@ export class RangeGuard {
     }
     if (levels.current >= levelOfRanges || (ranges.length === 0 && !this.#fieldsIn(message).some(isNew))) return null;
     if (store.ownIdentity.isBootstrapping || levels.status.risesInMs === 0) return ['not-ready', 'the cluster is only just beginning'];
+    if (store.syncState.count > 0) return ['not-ready', 'this node has lost data, and may not know the cluster’s level yet'];
     return ['not-supported', `lists, watches, families and expiry need level ${levelOfRanges}, and the cluster is at ${levels.current}`];
   }
 
