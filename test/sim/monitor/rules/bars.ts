@@ -1,13 +1,14 @@
 /**
  * A replica that has answered for an instant votes for no write up to there any more, and tells no earlier clock, also after a restart.
- * One that has confirmed reads up to an instant keeps to that as long as it runs.
+ * One that has confirmed reads up to an instant, or applied a commit that read there, keeps to that as long as it runs.
  */
 import { fieldsOf } from '../../../../client/wire/fields.ts';
 import { Tag, Vote } from '../../../../client/wire/messages.ts';
 import { formatTxnId, type Version } from '../../../../client/wire/transaction.ts';
 import { getOrAdd } from '../get-or-add.ts';
-import type { History } from '../history.ts';
+import type { History, Transaction } from '../history.ts';
 import type { Findings, Observed, Rule } from '../rule.ts';
+import { partitionsIn } from '../scans.ts';
 
 export class BarsHold implements Rule {
   readonly #findings: Findings;
@@ -31,13 +32,16 @@ export class BarsHold implements Rule {
     if (!votes.has(to)) this.#whenAsked.set(`${to} ${name}`, Math.max(0, ...bars));
   }
 
-  sent({ from, process, message }: Observed): void {
+  sent({ from, process, message, directory }: Observed): void {
     const { answered, scans: { answer } } = this.#history;
     if (answer !== null) {
       this.#checkClock(from, answer.clock, answer.at);
       this.#raise(from, answer.partitions, answer.at);
     } else if (message[0] === Tag.confirmed && answered?.at !== undefined) {
       this.#raise(process, answered.keys.map(this.#partitionOf), answered.at);
+    } else if (message[0] === Tag.decided && directory.level > 1) {
+      const { node, incarnation, numbers } = fieldsOf(message);
+      for (const number of numbers) this.#applied(from, process, this.#history.transaction({ node, incarnation, number }));
     } else if (message[0] === Tag.vote) {
       const fields = fieldsOf(message);
       const bar = this.#whenAsked.get(`${from} ${formatTxnId(fields)}`) ?? 0;
@@ -46,6 +50,12 @@ export class BarsHold implements Rule {
   }
 
   readonly #partitionOf = (key: string): number => this.#history.placement.partitionOf(key);
+
+  #applied(node: string, process: string, { reads, ranges, votes, epoch, decision }: Transaction): void {
+    if ((votes.get(node)?.atMs ?? -1) <= (this.#history.incarnationOf(node)?.rebornAtMs ?? -1)) return;
+    const partitions = [...reads.map(([key]) => this.#partitionOf(key)), ...ranges.flatMap(partitionsIn)];
+    this.#raise(process, partitions.filter((partition) => this.#history.views.groupOf(partition, epoch).includes(node)), decision);
+  }
 
   #checkClock(node: string, clock: number, at: Version): void {
     const bar = Math.max(at, ...this.#bars.get(node)?.values() ?? []);

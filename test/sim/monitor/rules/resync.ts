@@ -44,6 +44,10 @@ export class ResyncIsComplete implements Rule {
   }
 
   received({ from, to, message }: Observed): void {
+    if (message[0] === Tag.claims) {
+      const losses = getOrAdd(this.#told, `${from} ${to}`, () => new Map<string, number>());
+      for (const [node, , , rebornAt] of each<Claim>(fieldsOf(message).claims, 6)) losses.set(node, rebornAt);
+    }
     if (message[0] !== Tag.prepare && message[0] !== Tag.scan) return;
     const told = this.#told.get(`${from} ${to}`);
     const untold = [...(this.#known.get(to) ?? [])].find(([node, rebornAt]) => (told?.get(node) ?? 0) < rebornAt);
@@ -68,11 +72,6 @@ export class ResyncIsComplete implements Rule {
           getOrAdd(this.#attesters, `${to} ${partition}`, () => new Set()).add(from);
         }
         return;
-      case Tag.claims: {
-        const told = getOrAdd(this.#told, `${from} ${to}`, () => new Map<string, number>());
-        for (const [node, , , rebornAt] of each<Claim>(fieldsOf(message).claims, 6)) told.set(node, rebornAt);
-        return;
-      }
       case Tag.vote: {
         const fields = fieldsOf(message);
         if (fields.vote === Vote.ok) this.#checkVote(from, this.#history.transaction(fields));

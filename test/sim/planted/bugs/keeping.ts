@@ -89,7 +89,8 @@ export const keepingBugs: readonly PlantedBug[] = [
     name: 'takeover-of-one-version', seed: 35, releases: 'present', workload: 'watches', faults: ['membership'],
     wrong: 'A witness tells only one earlier version of each key.',
     patches: [{
-      module: takeover, find: '$below = $version;', where: ['$history.entryAt($key, $below - 1, $head)'], replace: '$below = 0;',
+      module: takeover, find: '$history.entriesBetween($key, $floor, $below, $head)',
+      replace: '[...$history.entriesBetween($key, $floor, $below, $head)].slice(0, 1)',
     }],
   },
 ];

@@ -43,7 +43,7 @@ export const listingBugs: readonly PlantedBug[] = [
     }],
   },
   {
-    name: 'no-gate-for-readers', seed: 1, releases: 'present', workload: 'watches', faults: ['lost-at-scan'],
+    name: 'no-gate-for-readers', seed: 86, releases: 'present', workload: 'watches', faults: ['lost-at-scan'],
     wrong: 'A replica answers a node that does not know yet of a loss of data.',
     patches: [{ module: answers, find: '$gate.isOpenTo($told)', replace: 'true' }],
   },
@@ -53,7 +53,7 @@ export const listingBugs: readonly PlantedBug[] = [
     patches: [{ module: answers, find: 'writersIn($ledger, $range, Number.POSITIVE_INFINITY)', replace: '[]' }],
   },
   {
-    name: 'newest-by-askers-clock', seed: 1, releases: 'present', workload: 'watches', faults: [],
+    name: 'newest-by-askers-clock', seed: 35, releases: 'present', workload: 'watches', faults: [],
     wrong: 'The present is the instant that the asker proposes.',
     patches: [{ module: answers, find: 'newestIn($store, $range, $least)', replace: '$least' }],
   },
@@ -63,7 +63,7 @@ export const listingBugs: readonly PlantedBug[] = [
     patches: [{ module: scans, find: '$answer.at !== $at', replace: 'false' }],
   },
   {
-    name: 'instant-of-client-believed', seed: 1, releases: 'present', workload: 'watches', faults: [],
+    name: 'instant-of-client-believed', seed: 35, releases: 'present', workload: 'watches', faults: [],
     wrong: 'Any instant that a client names is barred, even the last that there is.',
     patches: [{ module: scans, find: 'if ($clock.isPlausible($instant)) return $then();', replace: 'if ($instant >= -1) return $then();' }],
   },
@@ -78,7 +78,7 @@ export const listingBugs: readonly PlantedBug[] = [
     patches: [{ module: 'node/commit/reads/quorum-reads.ts', find: '$bars?.raise($partition, $partition + 1, $at);', replace: '' }],
   },
   {
-    name: 'read-leaves-no-watermark', seed: 1, releases: 'present', workload: 'skew', faults: [],
+    name: 'read-leaves-no-watermark', seed: 591, releases: 'present', workload: 'skew', faults: [],
     wrong: 'A write may get a timestamp below that of a transaction which has read its key before.',
     patches: [{ module: ledger, find: 'this.raiseReadWatermark($partition, $timestamp);', replace: '' }],
   },
@@ -101,7 +101,7 @@ export const listingBugs: readonly PlantedBug[] = [
     patches: [{ module: rangeLocks, find: 'hasChanged($store, $range, $range.at)', replace: 'false' }],
   },
   {
-    name: 'range-leaves-no-watermark', seed: 1, releases: 'present', workload: 'phantoms', faults: [],
+    name: 'range-leaves-no-watermark', seed: 591, releases: 'present', workload: 'phantoms', faults: [],
     wrong: 'A write may get a timestamp below that of a transaction which has listed its range before.',
     patches: [{ module: ledger, find: 'this.readWatermarks.raiseBetween($first, $end, $timestamp);', replace: '' }],
   },

@@ -41,8 +41,8 @@ export const storingBugs: readonly PlantedBug[] = [
     patches: [{
       module: checkpoint,
       find: 'const $state = $owner.persist();',
-      where: ['$overlay.drop();'],
-      replace: '$overlay.drop(); const $state = $owner.persist();',
+      where: ['const $side = $parts.past.freeze();'],
+      replace: '$parts.versions.overlay.drop(); const $state = $owner.persist();',
     }],
   },
   {
