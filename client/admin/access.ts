@@ -171,7 +171,7 @@ export class Access {
       ...user,
       ...(roles !== undefined && { roles: [...new Set(roles.map((role: string) => find('role', record.roles, role).name))] }),
       ...(password !== undefined && { password: password === null ? null : await this.#verifierOf(password, salt, record) }),
-      ...(certificate === 'new' && { certificatesSinceMs: await this.#nextSecondMs() }),
+      ...(certificate === 'new' && user.certificatesSinceMs !== null && { certificatesSinceMs: await this.#nextSecondMs() }),
       ...(typeof certificate === 'boolean' && { certificatesSinceMs: certificate ? user.certificatesSinceMs ?? 0 : null }),
     });
   }

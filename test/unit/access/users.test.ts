@@ -99,6 +99,12 @@ describe('administrators', () => {
     expect((await db.access.users()).map(({ name }) => name)).toEqual(['a', 'administrator', 'ann', 'b', 'c', 'd', 'otto']);
   }));
 
+  it('let no certificate in by revoking those of a user who had none', () => simulate({ users: {} }, async ({ db: { access } }) => {
+    await access.addUser('bob');
+    await access.changeUser('bob', { certificate: 'new' });
+    expect((await access.users()).at(-1)).toMatchObject({ name: 'bob', certificate: false });
+  }));
+
   it('get the token of a user whose node died before it answered', () => simulate(withAnn, async ({ db, cluster }) => {
     const died = cluster.crashAt('n1', 'send committed');
     const { token, unconfirmed } = await db.access.addUser('bob');
