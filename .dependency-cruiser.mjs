@@ -19,6 +19,7 @@ room('client/config', '^client/config/', 'client/wire');
 // What all calls share, then what operators call, then the class that has a method for each.
 room('client', '^client/(?!(database|index)[.]ts$)(ranges/)?[^/]+$', 'client/wire', 'client/config');
 room('client/admin', '^client/admin/', 'client/wire', 'client');
+room('client/backup', '^client/backup/', 'client/wire', 'client', 'client/admin');
 room('client/database', '^client/database[.]ts$', 'client/wire', 'client', 'client/admin');
 room('client/index', '^client/index[.]ts$', 'client/wire', 'client', 'client/admin', 'client/database');
 
@@ -61,16 +62,22 @@ room('status', '^node/admin/status[.]ts$', ...coordinator, 'anti-entropy', 'acce
 const all = [
   ...coordinator, 'ranges', 'expiry', 'reserved', 'moves', 'admin', 'status', 'anti-entropy', 'rejoin', 'http', 'access', 'clients',
 ];
-room('node', '^node/(?!(config|invariant|main|start-faults|restore-command)[.]ts$)[^/]+$', ...all);
+room('node', '^node/(?!(config|invariant|main|start-faults|restore-(?:command|survey))[.]ts$)[^/]+$', ...all);
 room('start', '^node/start/', ...ground, 'config', 'client/config');
-room('main', '^node/(main|start-faults|restore-command)[.]ts$', ...logic, 'start', 'node', 'admin', 'http', 'claims', 'client/config');
+room('main', '^node/(main|start-faults|restore-(?:command|survey))[.]ts$', ...logic, 'start', 'node', 'admin', 'http',
+  'claims', 'client/config');
 
 // Whatever is run from a command line must not lose what it says.
 room('output', '^client/cli/output[.]ts$');
 // What any program can do with the package is enough for the command line too. But `dtp up` checks the configuration, and takes
 // directories and ports, as nodes do; and to explain a change of members takes the functions of views that planned it.
-room('client/cli', '^client/cli/(?!output[.]ts$)', 'client/index', 'client/config', 'config', 'claims', 'output',
-  'client/admin', 'client/wire');
+room('router-of', '^client/router-of[.]ts$', 'client');
+room('client/cli', '^client/cli/(?!output[.]ts$|main[.]ts$|backup/|interchange/)', 'client/index', 'client/config', 'config', 'claims',
+  'output', 'router-of', 'client/admin', 'client/wire');
+// Commands that move rows in bulk leave them encoded.
+const commands = ['client/cli', ...rooms['client/cli'].imports, 'client/backup'];
+room('client/cli/bulk', '^client/cli/(backup|interchange)/', ...commands, 'client');
+room('client/cli/main', '^client/cli/main[.]ts$', ...commands, 'client/cli/bulk');
 
 const product = Object.keys(rooms).filter((name) => name !== 'scripts');
 room('sim', '^test/sim/(?!testing[.]ts$|planted/|.*[.]test[.]ts$)', ...product);

@@ -12,6 +12,7 @@ import type { Row } from './ranges/rows.ts';
 import type { Selector, TypedSelector } from './ranges/selector.ts';
 import { openSnapshot, type Snapshot, type SnapshotOptions } from './ranges/snapshot.ts';
 import { Watch, type WatchOptions } from './ranges/watch.ts';
+import { registerRouter } from './router-of.ts';
 import { Router, type ClientStats } from './routing.ts';
 import { Access } from './admin/access.ts';
 import { planFor, type ChangePlan } from './admin/change-plan.ts';
@@ -90,6 +91,7 @@ export class Database {
   /** Made by `connect`. */
   constructor(router: Router) {
     this.#router = router;
+    registerRouter(this, router);
     this.#numbers = new Numbers((fn) => this.transaction(fn), () => router.nowMs());
   }
 

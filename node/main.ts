@@ -179,7 +179,8 @@ async function main(): Promise<void> {
   }
   const stamp = new Date().toISOString().replaceAll(/[:.]/g, '-');
   const onProgress = (work: object): void => tellParent({ event: 'progress', work });
-  const how = { directory, config, id, url, acceptLoss, json, stamp, onProgress };
+  const others = { dataDirectory: path.resolve(dataDirectory), environment: environmentOf(guard) };
+  const how = { directory, config, id, url, acceptLoss, json, stamp, onProgress, ...others };
   process.exitCode = exitCodes[await restoreFrom(findPoint(directory, from), how)];
 }
 

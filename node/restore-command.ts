@@ -1,9 +1,13 @@
 /** `dtp restore`, in the process of the node: checks a recovery point and puts it in the place of the node's data. */
+import { hash } from 'node:crypto';
 import { writeViewNote } from '../client/config/view-note.ts';
+import type { Environment } from '../client/wire/environment.ts';
 import type { Work } from '../client/wire/work.ts';
+import { checkMajorities, DeadEnd } from './admin/restore-majority.ts';
 import { isAlone, LossNotAccepted, pointFor, restore, type Restored } from './admin/restore.ts';
 import type { ClusterConfig } from './config.ts';
-import { lockDirectory } from './runtime/directory-lock.ts';
+import { surveyMembers } from './restore-survey.ts';
+import { lockDirectory, lockName } from './runtime/directory-lock.ts';
 import type { NodeEnding as Ending } from './runtime/exit-codes.ts';
 import { say } from './runtime/output.ts';
 import { keepToOwner } from './runtime/rights.ts';
@@ -13,6 +17,9 @@ import { StoreError } from './store/store-error.ts';
 
 export interface RestoreArguments {
   readonly directory: string;
+  /** Where the directories of other nodes may be. */
+  readonly dataDirectory: string;
+  readonly environment: Environment;
   readonly config: ClusterConfig;
   readonly id: string;
   readonly url: string;
@@ -26,6 +33,7 @@ export interface RestoreArguments {
 /** Why a point is not restored, in words: about the point, or about the node's directory. */
 function restoreFault(error: unknown, point: string, directory: string): readonly [Ending, string] {
   if (error instanceof LossNotAccepted) return ['usage', error.message];
+  if (error instanceof DeadEnd) return ['directory', error.message];
   const { code } = error as NodeJS.ErrnoException;
   if (code === 'ENOENT' || code === 'ENOTDIR') {
     const kept = keptPoints(directory);
@@ -33,6 +41,23 @@ function restoreFault(error: unknown, point: string, directory: string): readonl
     return ['usage', `${point}: there is no recovery point, which is a directory with point.json and data.mdb in it; ${there}`];
   }
   return startFault(error, '', error instanceof StoreError ? point : directory);
+}
+
+const turnIntervalMs = 100;
+
+/** Resolves to the members that could not be checked. Throws DeadEnd. */
+async function checkOthers({ config: { view, toldView }, id, dataDirectory, environment }: RestoreArguments): Promise<string[]> {
+  // Two restores at once would each find the other node sound. The lock ends with the process.
+  const turn = `restore-${hash('sha256', dataDirectory).slice(0, 24)}`;
+  while (await lockName(turn) === null) await new Promise<void>((resume) => environment.after(turnIntervalMs, resume));
+  return checkMajorities(toldView?.view ?? view, id, await surveyMembers(environment, view, dataDirectory, id));
+}
+
+function cautionAbout(unchecked: readonly string[]): string[] {
+  return unchecked.length === 0 ? [] : [
+    `before you start it, make sure that ${unchecked.join(', ')} kept their data, and were not restored or wiped too: they do not answer, `
+      + 'and have no directory here. A restored majority never serves again; a whole cluster comes back by dtp restore-cluster',
+  ];
 }
 
 export async function restoreFrom(from: string, how: RestoreArguments): Promise<Ending> {
@@ -45,6 +70,7 @@ export async function restoreFrom(from: string, how: RestoreArguments): Promise<
   if (isAlone(config, id) && !acceptLoss) refuse(new LossNotAccepted());
   orElse(() => keepToOwner(directory), refuse);
   const lock = await lockDirectory(directory).catch(refuse);
+  const unchecked = await checkOthers(how).catch(refuse);
   // The point must never be started without it.
   if (config.toldView !== undefined) await writeViewNote(directory, { ...config.toldView, url: how.url }).catch(refuse);
   const staging = orElse(() => new Staging(directory, from), refuse);
@@ -65,9 +91,11 @@ export async function restoreFrom(from: string, how: RestoreArguments): Promise<
     `node ${id} has the data of the recovery point of ${takenAt}: ${keys} keys (deleted ones included), ${bytes} bytes, `
       + 'every row and digest checked',
     ...(movedTo === null ? [] : [`its data of before is in ${movedTo}; remove that when you don't need it any more`]),
+    ...cautionAbout(unchecked),
     next,
   ];
-  const isHeard = say(`${json ? JSON.stringify({ node: id, takenAt, keys, bytes, movedTo }) : lines.join('\n')}\n`, ['stdout', 'stderr']);
+  const result = { node: id, takenAt, keys, bytes, movedTo, unchecked };
+  const isHeard = say(`${json ? JSON.stringify(result) : lines.join('\n')}\n`, ['stdout', 'stderr']);
   // Done, but a script that reads the result finds none.
   return isHeard ? 'stopped' : 'disk';
 }

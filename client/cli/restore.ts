@@ -21,6 +21,7 @@ const help = `
 The node must not run. Every row of the recovery point is checked before anything is changed; the node's present data is
 moved aside, not deleted. When it is started it takes no part in votes and answers no reads until it has got from the
 other nodes all that was written since the point was taken, deletions too: an old point brings nothing back.
+So it is refused where too few of the others are sure of their data. For a whole cluster there is dtp restore-cluster.
 
 Examples:
   dtp restore --node n1 --from before-upgrade           one of those that the node keeps (dtp checkpoint --list)
@@ -30,7 +31,7 @@ Exit codes:
   0   restored
   64  wrong command line, or no such recovery point
   65  wrong configuration
-  73  the node runs or was removed, or the recovery point is of another node or cluster
+  73  the node runs or was removed, a group would lose its majority, or the recovery point is of another node or cluster
   74  the disk fails, or the recovery point is damaged; or restored, but standard output did not take the result`;
 
 export function registerRestore(program: Command, terminal: Terminal, finish: (code: number) => void): void {

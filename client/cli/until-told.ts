@@ -1,6 +1,8 @@
 /** What becomes of a cluster that has been started: when it takes transactions, and when all its nodes have caught up. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect, DtpError, type NodeStatus, type TlsOptions } from '../index.ts';
+import { routerOf } from '../router-of.ts';
+import type { View } from '../wire/view.ts';
 
 const answerTimeoutMs = 1_000;
 
@@ -15,7 +17,7 @@ export interface Watched {
 }
 
 /** Asks the nodes what they say of themselves until that is enough; false if it was given up before. */
-export async function untilTold(watched: Watched, isEnough: (nodes: readonly NodeStatus[]) => boolean): Promise<boolean> {
+export async function untilTold(watched: Watched, isEnough: (nodes: readonly NodeStatus[], view: View) => boolean): Promise<boolean> {
   const { urls, cluster, tls, intervalMs, goesOn } = watched;
   // The processes of the nodes keep this one going; when they have ended nobody waits any more.
   const pause = (): Promise<void> => sleep(intervalMs, undefined, { ref: false });
@@ -24,7 +26,7 @@ export async function untilTold(watched: Watched, isEnough: (nodes: readonly Nod
       const db = await connect({ nodes: [...urls], cluster, tls, connectTimeoutMs: answerTimeoutMs, timeoutMs: answerTimeoutMs });
       try {
         while (goesOn()) {
-          if (isEnough(await db.status({ timeoutMs: answerTimeoutMs }))) return true;
+          if (isEnough(await db.status({ timeoutMs: answerTimeoutMs }), routerOf(db).view)) return true;
           await pause();
         }
       } finally {

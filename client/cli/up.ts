@@ -25,6 +25,7 @@ import { directoryFault, numberOfNodes, planOf } from './plan.ts';
 import type { Plan, PlanOptions } from './plan.ts';
 import { withProgress } from './progress.ts';
 import { Restarts, restartInWords } from './restarts.ts';
+import { describeLack, lackingIn } from './serving.ts';
 import { describeOutOfSync } from './status-text.ts';
 import type { Terminal } from './terminal.ts';
 import { isBootstrapped, untilTold, type Watched } from './until-told.ts';
@@ -187,16 +188,27 @@ class Cluster {
   async #awaitBootstrap(): Promise<void> {
     if (this.#isAwaited || !this.#nodes.every(({ id }) => this.#ready.has(id))) return;
     this.#isAwaited = true;
-    const isEnough = (answers: readonly NodeStatus[]): boolean => (
-      isBootstrapped(this.#answers = this.#ownOf(answers), this.#nodes.map(({ id }) => id)));
-    const untilConnected = (): Promise<boolean> => untilTold(this.#whileIt('starting', 100), isEnough);
+    let sayAtMs = performance.now() + patienceMs;
+    const untilServing = (): Promise<boolean> => untilTold(this.#whileIt('starting', 100), (answers, view) => {
+      const lacking = lackingIn(view, answers);
+      this.#answers = this.#ownOf(answers);
+      if (lacking.length > 0 && this.#isFounded && performance.now() >= sayAtMs) {
+        sayAtMs = Infinity;
+        this.#say('unavailable', { nodes: lacking }, this.#terminal.paint('yellow', describeLack(lacking, answers)));
+      }
+      return lacking.length === 0 && isBootstrapped(this.#answers, this.#nodes.map(({ id }) => id));
+    });
     const { growsTo } = this.#plan;
-    if (growsTo !== null && await untilConnected()) await this.#grow(growsTo);
-    if (!(await untilConnected()) || this.#state !== 'starting') return;
+    if (growsTo !== null && await untilServing()) await this.#grow(growsTo);
+    if (!(await untilServing()) || this.#state !== 'starting') return;
     const nodes = this.#nodes;
     this.#state = 'up';
     this.#say('up', { nodes }, [...this.#answers.flatMap(describeOutOfSync).map((line) => this.#terminal.paint('yellow', `  ${line}`)), this.#nextSteps()].join('\n'));
     if (this.#answers.some(({ doubtful }) => doubtful !== null)) await this.#showCatchingUp();
+  }
+
+  get #isFounded(): boolean {
+    return this.#answers.some(({ founded }) => founded === true);
   }
 
   #ownOf(answers: readonly NodeStatus[]): NodeStatus[] {
@@ -330,7 +342,7 @@ class Cluster {
   }
 
   #sayWaiting(): void {
-    if (this.#state !== 'starting' || this.#isGrowing) return;
+    if (this.#state !== 'starting' || this.#isGrowing || this.#isFounded) return;
     const waiting = this.#nodes.map(({ id }) => id).filter((id) => !this.#ready.has(id));
     const text = waiting.length > 0 ? `for ${waiting.join(', ')}; after an unclean stop a node reads its journal first` : 'until all nodes are connected with one another: a new cluster takes no transactions before';
     this.#say('waiting', { nodes: waiting }, `  still waiting ${text}`);

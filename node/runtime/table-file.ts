@@ -71,7 +71,7 @@ function tryRoom(file: string): void {
 }
 
 /** LMDB's first page says that it is one: by its flags at byte 18, and by a magic number behind the 24 bytes of each page's head. */
-function checkHeader(file: string): void {
+export function checkHeader(file: string): void {
   const header = Buffer.alloc(32);
   const descriptor = fs.openSync(file, 'r');
   try {

@@ -33,7 +33,7 @@ interface Greeted {
 }
 
 /** It names no cluster: a node of another one would refuse it, and log that. */
-const helloIn = (version: number): Hello => [Tag.hello, version, null, null, null, 0, 0, 0, 0, null, presentRelease.level];
+export const helloIn = (version: number): Hello => [Tag.hello, version, null, null, null, 0, 0, 0, 0, null, presentRelease.level];
 
 /** Null if nobody who answers has a newer one. */
 export async function askMembers(environment: Environment, question: Question): Promise<VersionedView | null> {

@@ -51,7 +51,7 @@ export interface Facts {
 
 /** Null for a new store. Throws StoreError if it is not the one that was expected, or this program can't go on with it. */
 export function readFacts(
-  table: Table, expected: StoreLabel, program: Pick<Environment, 'release'> = {}, isViewTold = false,
+  table: Pick<Table, 'get'>, expected: StoreLabel, program: Pick<Environment, 'release'> = {}, isViewTold = false,
 ): Facts | null {
   const found = read(table, 'identity');
   if (found === null) return null;
@@ -84,7 +84,7 @@ export function isPlacedAs(table: Table, { placement }: StoreLabel): boolean {
   return read(table, 'identity')?.['placement'] === placement;
 }
 
-function placementIn(table: Table, { uses }: Format, incarnation: number): Facts['placement'] {
+function placementIn(table: Pick<Table, 'get'>, { uses }: Format, incarnation: number): Facts['placement'] {
   const view = read(table, 'view');
   if (!uses.includes('views')) return view?.['openIn'] === incarnation ? 'open' : 'ring';
   if (view?.['replicas'] === undefined) throw unreadable('view');
@@ -163,7 +163,7 @@ function put(name: string, facts: object): Put {
   return bookkeepingPut(metaKey(name), Buffer.from(JSON.stringify(facts)));
 }
 
-function read(table: Table, name: string): Record<string, unknown> | null {
+function read(table: Pick<Table, 'get'>, name: string): Record<string, unknown> | null {
   const key = metaKey(name);
   const row = table.get(key);
   if (row === undefined) return null;

@@ -52,7 +52,7 @@ export class SyncState {
   onOutOfSync: (partition: number) => void = () => {};
 
   /** Takes back what the table has. Throws StoreError 'corrupt-table'. */
-  constructor(table: Table, partitions: number, wallMs: () => number) {
+  constructor(table: Pick<Table, 'get'>, partitions: number, wallMs: () => number) {
     this.#partitions = partitions;
     this.#wallMs = wallMs;
     this.#outOfSync = new Uint8Array(partitions);

@@ -1,0 +1,50 @@
+/** Would a restored node find enough others to learn from? If not, its groups never have a majority again (rejoin/resync.ts). */
+import { Placement } from '../../client/wire/placement.ts';
+import type { Replicas, View } from '../../client/wire/view.ts';
+import type { Table } from '../runtime/runtime.ts';
+import { readFacts } from '../store/meta.ts';
+import { SyncState } from '../store/sync-state.ts';
+
+/** What a member or its directory tells. */
+export interface Condition {
+  /** Null if it is sure of all that it keeps. */
+  readonly doubt: { readonly why: string; readonly isAbout: (partition: number) => boolean } | null;
+  /** As the cluster has placed them, which no configuration tells. */
+  readonly replicas?: Replicas | undefined;
+}
+
+export class DeadEnd extends Error {}
+
+/** Null for a new store. Throws StoreError if it is damaged, or not that node's. */
+export function conditionIn(table: Pick<Table, 'get'>, { cluster, partitions }: View, node: string): Condition | null {
+  const facts = readFacts(table, { cluster, node, partitions, placement: '' }, {}, true);
+  if (facts === null) return null;
+  const replicas = typeof facts.placement === 'string' ? undefined : facts.placement;
+  if (facts.lost !== null) return { doubt: { why: facts.lost.why, isAbout: () => true }, replicas };
+  const state = new SyncState(table, partitions, () => 0);
+  return { doubt: state.status && { why: state.status.why, isAbout: (partition) => !state.isInSync(partition) }, replicas };
+}
+
+/** Throws DeadEnd. Returns the members of which nothing is known, though it depends on them. */
+export function checkMajorities(view: View, id: string, conditions: ReadonlyMap<string, Condition>): string[] {
+  const replicas = view.replicas ?? [...conditions.values()].find((condition) => condition.replicas !== undefined)?.replicas;
+  const placement = new Placement(replicas === undefined ? view : { ...view, replicas });
+  const unknown = new Set<string>();
+  for (let partition = 0; partition < view.partitions; partition++) {
+    const group = placement.groupOf(partition);
+    if (group.length === 1 || !group.includes(id)) continue;
+    const others = group.filter((member) => member !== id);
+    const doubting = others.filter((member) => conditions.get(member)?.doubt?.isAbout(partition));
+    const silent = others.filter((member) => !conditions.has(member));
+    // So many that each majority has one of them.
+    const spare = others.length - doubting.length - Math.ceil(group.length / 2);
+    if (spare < 0) {
+      const reasons = doubting.map((member) => `${member} is not sure of its data (${conditions.get(member)?.doubt?.why})`).join(', and ');
+      throw new DeadEnd(`${reasons}, so the group ${group.toSorted().join(', ')} would never have a majority again. Nothing was changed. `
+        + 'Start the nodes, and wait until dtp status shows none in doubt. To take a whole cluster back, fill a new one from a backup: '
+        + 'dtp restore-cluster (docs/backups.md).');
+    }
+    if (silent.length > spare) for (const member of silent) unknown.add(member);
+  }
+  return [...unknown].sort();
+}

@@ -1,0 +1,35 @@
+/** What `dtp restore` can find out about the members: from those that answer, and from their directories on this machine. */
+import type { Environment } from '../client/wire/environment.ts';
+import type { Member, View } from '../client/wire/view.ts';
+import { conditionIn, type Condition } from './admin/restore-majority.ts';
+import { TableDamaged } from './runtime/runtime.ts';
+import { isInterrupted } from './runtime/staging.ts';
+import { peekAtTable } from './runtime/table-peek.ts';
+import { askStatus } from './start/ask-status.ts';
+
+const aboutAll = (): boolean => true;
+
+export async function surveyMembers(
+  environment: Environment, view: View, dataDirectory: string, self: string,
+): Promise<Map<string, Condition>> {
+  const conditions = new Map<string, Condition>();
+  const survey = async ({ id, url }: Member): Promise<void> => {
+    const [stored, told] = await Promise.all([storedIn(`${dataDirectory}/${id}`, view, id), askStatus(environment, url)]);
+    if (told?.id === id && told.view.cluster === view.cluster) {
+      // Its word is newer than its table, but does not name the partitions.
+      const doubt = told.doubtful && { why: told.doubtful.why, isAbout: aboutAll };
+      conditions.set(id, { doubt, replicas: told.view.epoch === view.epoch ? told.view.replicas : undefined });
+    } else if (stored !== null) {
+      conditions.set(id, stored);
+    }
+  };
+  await Promise.all(view.members.filter(({ id }) => id !== self).map(survey));
+  return conditions;
+}
+
+/** Null if nothing can be told: it may live on another machine, or belong to another user. */
+async function storedIn(directory: string, view: View, id: string): Promise<Condition | null> {
+  if (isInterrupted(directory)) return { doubt: { why: 'its restore was interrupted', isAbout: aboutAll } };
+  return peekAtTable(directory, (table) => conditionIn(table, view, id)).catch((error: unknown) => (
+    error instanceof TableDamaged ? { doubt: { why: 'its table is damaged', isAbout: aboutAll } } : null));
+}
