@@ -1,5 +1,6 @@
 /** `npm run bench`: each measurement is a file beside this one. */
 import { Command } from 'commander';
+import { registerBackup } from './backup/command.ts';
 import { registerFigures } from './figures/command.ts';
 import { registerCompare } from './figures/compare.ts';
 import { registerFloor } from './floor/command.ts';
@@ -22,6 +23,7 @@ Without a command: figures. Each has options of its own:
   npm run bench -- compare old.json new.json
   npm run bench -- growth --nodes 3,7
   npm run bench -- healing --keys 100000
+  npm run bench -- backup --keys 100000
   npm run bench -- timeline --target dtp,etcd
   npm run bench -- restarts --program present,released
   npm run bench -- members --short
@@ -35,6 +37,7 @@ registerFigures(program);
 registerCompare(program);
 registerGrowth(program);
 registerHealing(program);
+registerBackup(program);
 registerTimeline(program);
 registerRestarts(program);
 registerMembers(program);

@@ -118,14 +118,15 @@ const ofClients = ({ clientReads, clientRanges, commits, resolver }: Parts): Cli
 });
 
 const ofOperators = (
-  { core: { operatorDecision }, audits, auditRelay, recoveryPoints, status, levels, proposals, recordKeeper }: Parts, trace: TraceRecorder,
-  restart: () => void,
+  { core: { operatorDecision }, audits, auditRelay, recoveryPoints, status, levels, line, proposals, recordKeeper }: Parts,
+  trace: TraceRecorder, restart: () => void,
 ): ClientHandlers => ({
   [Tag.restart]: (client, [, request]) => {
     client.send([Tag.statusIs, request, status.report]);
     restart();
   },
   [Tag.raiseLevel]: (client, [, request]) => levels.finish(() => client.send([Tag.statusIs, request, status.report])),
+  [Tag.drawLine]: (client, [, request, seen]) => line.redraw(seen, () => client.send([Tag.statusIs, request, status.report])),
   [Tag.viewWanted]: (client, message) => proposals.onViewWanted(client, message),
   [Tag.propose]: (client, message) => proposals.onPropose(client, message),
   [Tag.accessWanted]: (client, message) => recordKeeper.onWanted(client, message),

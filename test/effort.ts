@@ -14,6 +14,7 @@ const efforts = {
   'protocols beside that of a lost coordinator': [1, 4],
   'deaths in a founding': [4, 60],
   'protocols in rounds': [2, 4],
+  'backups under faults': [2, 100],
   'hostile clients': [1, 50],
   'clients that meet under faults': [3, 60],
   'transactions at once': [100, 400],
@@ -35,6 +36,7 @@ const efforts = {
   // What is written and read.
   'keys': [500, 50_000],
   'values': [500, 50_000],
+  'exports': [100, 10_000],
   'messages': [50, 2_000],
   // Histories of clients, which the checkers judge.
   'valid histories': [50, 2_000],

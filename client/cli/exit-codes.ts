@@ -111,6 +111,14 @@ const ofChanges: Partial<Record<Ending, string>> = {
 
 const ofThePast: Partial<Record<Ending, string>> = { refused: `${withCluster.refused}; or the instant is not kept any more` };
 
+const brokenOff = 'it broke off: the same command goes on';
+const ofBackups: Partial<Record<Ending, string>> = {
+  unknown: brokenOff,
+  refused: 'refused, with the reason: not empty, of another cluster or a later release, or the instant is gone',
+  usage: 'wrong command line, or no such backup',
+  output: 'the backup is damaged or unfinished, or a disk is full',
+};
+
 /** What else a command tells by its exit code, or more exactly. */
 const ofCommands: Readonly<Record<string, Partial<Record<Ending, string>>>> = {
   init: { refused: 'there is a configuration already' },
@@ -128,6 +136,12 @@ const ofCommands: Readonly<Record<string, Partial<Record<Ending, string>>>> = {
     unknown: 'a node was asked, and has not come back',
   },
   upgrade: { absent: 'a node does not answer', refused: `${withCluster.refused}; or with --finish: a node is in the way` },
+  backup: ofBackups, 'restore-cluster': ofBackups, 'restore-keys': { ...ofBackups, absent: 'there was no such key' },
+  export: { refused: `${withCluster.refused}; or the file exists, or the instant is gone`, output: 'the output can’t be written' },
+  import: {
+    unknown: brokenOff, refused: `${withCluster.refused}; or keys have other values`,
+    input: 'nothing was written: the file is wrong or ambiguous',
+  },
   drain: ofChanges, replace: ofChanges, change: ofChanges, 'abort-change': ofChanges,
   explain: { absent: 'nothing is known of the transaction' },
 };

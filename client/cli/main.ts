@@ -2,8 +2,12 @@
 /** The `dtp` command. Each subcommand is a file beside this one; all of them use what any program can import. */
 import { readFileSync } from 'node:fs';
 import { Command, CommanderError } from 'commander';
+import { BackupFault } from '../backup/fault.ts';
 import { ClusterFileError } from '../config/fault.ts';
 import { DtpError } from '../index.ts';
+import { registerBackup } from './backup/backup.ts';
+import { registerRestoreCluster } from './backup/restore-cluster.ts';
+import { registerRestoreKeys } from './backup/restore-keys.ts';
 import { registerCerts } from './certs.ts';
 import { registerCheckpoint } from './checkpoint.ts';
 import { registerDelete } from './delete.ts';
@@ -12,6 +16,8 @@ import type { Ending } from './exit-codes.ts';
 import { registerExplain } from './explain.ts';
 import { registerGet } from './get.ts';
 import { registerInit } from './init.ts';
+import { registerExport } from './interchange/export.ts';
+import { registerImport } from './interchange/import.ts';
 import { registerList } from './list.ts';
 import { registerMembers } from './members.ts';
 import { registerNode } from './node.ts';
@@ -50,9 +56,12 @@ interface Failure {
   readonly advice?: string;
 }
 
+const backupEndings: Record<BackupFault['kind'], Ending> = { absent: 'usage', damaged: 'output', refused: 'refused' };
+
 function failureOf(error: unknown): Failure {
   if (error instanceof DtpError) return { ending: endingOf(error.code), code: error.code, message: error.message, advice: error.advice };
   if (error instanceof InputError) return { ending: error.ending, code: error.ending, message: error.message };
+  if (error instanceof BackupFault) return { ending: backupEndings[error.kind], code: `backup-${error.kind}`, message: error.message };
   if (error instanceof ClusterFileError) return { ending: 'input', code: 'input', message: error.message };
   if (error instanceof TypedJsonError) return { ending: 'input', code: 'input', message: error.message };
   return { ending: 'internal', code: 'internal', message: error instanceof Error ? error.stack ?? error.message : String(error) };
@@ -85,6 +94,11 @@ registerWatch(program, terminal);
 registerResolve(program, terminal, finish);
 registerStatus(program, terminal, finish);
 registerVerify(program, terminal, finish);
+registerExport(program, terminal);
+registerImport(program, terminal);
+registerBackup(program, terminal);
+registerRestoreCluster(program, terminal);
+registerRestoreKeys(program, terminal, finish);
 registerCheckpoint(program, terminal, finish);
 registerRestore(program, terminal, finish);
 registerRestart(program, terminal, finish);

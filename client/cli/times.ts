@@ -9,7 +9,7 @@ const spanPart = /(\d+(?:\.\d+)?) ?(ms|min|[smhd])/g;
 export const instantHelp = 'a version, a time such as 2026-01-31T12:00:00Z, or how long ago, such as 90s';
 
 /** `30m`, `1h30m`, `1.5s`. Undefined if it is none. */
-function spanMsOf(text: string): number | undefined {
+export function spanMsOf(text: string): number | undefined {
   if (text === '' || text.replace(spanPart, '') !== '') return undefined;
   return Math.round([...text.matchAll(spanPart)].reduce((ms, [, count, unit = '']) => ms + Number(count) * (unitsMs[unit] ?? 0), 0));
 }

@@ -118,6 +118,7 @@ export const fieldNames = {
   [Tag.farewell]: [],
   [Tag.restart]: ['request'],
   [Tag.raiseLevel]: ['request'],
+  [Tag.drawLine]: ['request', 'line'],
 } as const satisfies { readonly [K in Tag]: readonly string[] };
 
 type NameOf<K extends Tag, At> = At extends keyof (typeof fieldNames)[K] ? (typeof fieldNames)[K][At] & string : never;

@@ -180,6 +180,7 @@ const grammar: { readonly [K in Tag]: Checks<MessageOf<K>> } = {
   [Tag.farewell]: [],
   [Tag.restart]: [uint],
   [Tag.raiseLevel]: [uint],
+  [Tag.drawLine]: [uint, name],
 };
 
 const isReads = flat(key, uint);

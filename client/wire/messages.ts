@@ -32,7 +32,7 @@ export const Tag = {
   ...accessTags,
   ready: 100, raised: 101, holding: 102, notice: 103, stopping: 104, restart: 105, raiseLevel: 106,
   prepares: 107, votes: 108, accepts: 109, acceptances: 110, decisions: 111, gather: 112, farewell: 113,
-  view: 114, viewWanted: 115, viewIs: 116, propose: 117, report: 118,
+  view: 114, viewWanted: 115, viewIs: 116, propose: 117, report: 118, drawLine: 150,
 } as const;
 export type Tag = (typeof Tag)[keyof typeof Tag];
 
@@ -328,6 +328,8 @@ export type Farewell = [T['farewell']];
 export type Restart = [T['restart'], request: number];
 /** Raise the cluster's level at once, as far as the programs of all members allow. The answer is `statusIs`. */
 export type RaiseLevel = [T['raiseLevel'], request: number];
+/** A restore begins: if the cluster's line is still this one, draw another. The answer is `statusIs`, whatever came of it. */
+export type DrawLine = [T['drawLine'], request: number, line: string];
 /** Of a recovery point. The latest that failed is listed until another one is begun. */
 export const PointState = { kept: 0, underWay: 1, failed: 2 } as const;
 export type PointState = (typeof PointState)[keyof typeof PointState];
@@ -344,7 +346,7 @@ export type Message =
   | Get | Read | Values | Commit | Committed | Aborted | Resolve | GiveUp | Grant
   | Status | StatusIs | Failed | Explain | Explained | Recent | Settle
   | KeepPoint | RemovePoint | ListPoints | Points | Audit | Audited | AuditKeys | AuditedKeys | Heal | Lead | Gather
-  | Stopping | Farewell | Restart | RaiseLevel;
+  | Stopping | Farewell | Restart | RaiseLevel | DrawLine;
 
 export type MessageOf<K extends Tag> = Extract<Message, [K, ...unknown[]]>;
 

@@ -62,6 +62,7 @@ export const needs = {
   [Tag.restart]: operate('restart a node'),
 
   [Tag.settle]: admin('decide a transaction'),
+  [Tag.drawLine]: admin('restore the cluster'),
   [Tag.raiseLevel]: admin('finish an upgrade'),
   [Tag.propose]: unless(addsItself, admin('change the members')),
   [Tag.accessWanted]: admin('see users and roles'),

@@ -68,15 +68,26 @@ export class ClusterLine {
     this.#draw();
   }
 
+  /** Only in place of the line that was seen, so that a late or repeated wish draws no second one. */
+  redraw(seen: string, done: () => void): void {
+    if (this.current === seen) this.#options.ownCommits.write(lineKey, this.#randomLine(true), this.drawnAt, done);
+    else done();
+  }
+
   get #isFirst(): boolean {
     const { topology } = this.#options;
     return topology.coordinatorsOf(topology.partitionOf(lineKey))[0] === topology.self;
   }
 
+  #randomLine(isRewritten: boolean): Buffer {
+    const line = Buffer.alloc(lineBytes + Number(isRewritten));
+    for (let at = 0; at < lineBytes; at += 4) line.writeUInt32LE(this.#options.randomUint32(), at);
+    return line;
+  }
+
   #draw(): void {
-    const { ownCommits, ownIdentity, randomUint32 } = this.#options;
-    const line = Buffer.alloc(lineBytes + Number(ownIdentity.isRewritten));
-    for (let at = 0; at < lineBytes; at += 4) line.writeUInt32LE(randomUint32(), at);
+    const { ownCommits, ownIdentity } = this.#options;
+    const line = this.#randomLine(ownIdentity.isRewritten);
     this.#isDrawing = true;
     // Of several nodes that draw the first, one is heard.
     ownCommits.write(lineKey, line, ownIdentity.isRewritten ? null : 0, ([tag]) => {

@@ -113,6 +113,7 @@ export const matrix: { readonly [Name in keyof typeof Tag]?: readonly Case[] } =
   restart: just([Tag.restart, 0], operators),
   settle: just([Tag.settle, 0, 1_000, 'n1', 1, 1, false], admins),
   raiseLevel: just([Tag.raiseLevel, 0], admins),
+  drawLine: just([Tag.drawLine, 0, 'another'], admins),
   propose: [
     ['adds n4', proposing('n1', 'n2', 'n3', 'n4'), ['node', 'admin']],
     ['adds n5', proposing('n1', 'n2', 'n3', 'n5'), admins],

@@ -1,0 +1,89 @@
+/** A finished backup, with those that it builds on. */
+import { isDeepStrictEqual } from 'node:util';
+import type { Work } from '../wire/work.ts';
+import { BackupFault, damaged } from './fault.ts';
+import { contentOf, type Folder } from './folder.ts';
+import { accessName, draftName, manifestName, readManifest, type Manifest } from './manifest.ts';
+import { addTo, allKeys, merge, noSums, sumsInWords, type Bounds, type Row } from './rows.ts';
+import { readSealed, readSegments, segmentPattern } from './segments.ts';
+
+export type OnProgress = (work: Work) => void;
+
+export class Backup {
+  readonly folder: Folder;
+  readonly manifest: Manifest;
+  /** From the full backup to this one. */
+  readonly chain: readonly Backup[];
+
+  static async open(folder: Folder): Promise<Backup> {
+    const manifest = await readManifest(folder);
+    if (manifest === null) throw await whyNone(folder);
+    return new Backup(folder, manifest, manifest.since && await Backup.open(await findBase(folder, manifest.since)));
+  }
+
+  constructor(folder: Folder, manifest: Manifest, base: Backup | null) {
+    this.folder = folder;
+    this.manifest = manifest;
+    this.chain = [...base?.chain ?? [], this];
+  }
+
+  get id(): string {
+    return this.manifest.id;
+  }
+
+  /** What the cluster held at the instant. */
+  async* rows(bounds: Bounds = allKeys): AsyncGenerator<readonly Row[]> {
+    const [full = [], ...increments] = this.chain.map((backup) => readSegments(backup, backup.manifest.written.files, bounds));
+    if (increments.length === 0) return yield* full;
+    const later = (_earlier: Row, row: Row): Row => row;
+    // The increments among themselves first: most rows are in the full backup, and go through one join only.
+    for await (const batch of merge([full, merge(increments, later)], later)) yield batch.filter(({ value }) => value !== null);
+  }
+
+  async access(): Promise<Uint8Array | null> {
+    return this.manifest.access === 'included' ? readSealed(this, accessName) : null;
+  }
+
+  /** Reads all that a restore would. */
+  async verify(onProgress?: OnProgress): Promise<void> {
+    const [found, expected] = [noSums(), this.manifest.sums];
+    await this.access();
+    for await (const batch of this.rows()) {
+      for (const row of batch) addTo(found, row);
+      onProgress?.({ what: 'checking the backup', done: found.keys, total: expected.keys, unit: 'keys' });
+    }
+    if (isDeepStrictEqual(found, expected)) return;
+    throw damaged(`${this.folder.path} holds ${sumsInWords(found)}, and its manifest says ${sumsInWords(expected)}`);
+  }
+}
+
+/** Refuses a backup that was not taken of this cluster as it is. */
+export function checkOrigin(folder: Folder, manifest: Manifest, here: Pick<Manifest, 'cluster' | 'line'>, advice: string): void {
+  if (manifest.line === here.line) return;
+  const which = manifest.cluster === here.cluster
+    ? `also named "${here.cluster}", or of this one before it was restored`
+    : `"${manifest.cluster}", and this is "${here.cluster}"`;
+  throw new BackupFault('refused', `${folder.path} is a backup of another cluster, ${which}. ${advice}`);
+}
+
+async function whyNone(folder: Folder): Promise<BackupFault> {
+  const names = await contentOf(folder);
+  if (names.includes(draftName)) {
+    return new BackupFault('damaged', `${folder.path} is an unfinished backup. The dtp backup command that began it goes on with it.`);
+  }
+  if (names.some((name) => segmentPattern.test(name))) return damaged(`${folder.path}/${manifestName} is missing`);
+  const advice = names.includes('point.json') ? 'It is a recovery point of one node, for dtp restore' : 'Name what dtp backup has written';
+  return new BackupFault('absent', `${folder.path}: there is no backup. ${advice}.`);
+}
+
+/** Where it was, or under any name beside the increment: backups are renamed, and gathered from other disks. */
+async function findBase(folder: Folder, { id, path }: NonNullable<Manifest['since']>): Promise<Folder> {
+  const named = folder.folder(path);
+  if ((await readManifest(named))?.id === id) return named;
+  const parent = folder.folder('..');
+  for (const name of await contentOf(parent)) {
+    // What else lies there is none of our business.
+    if ((await readManifest(parent.folder(name)).catch(() => null))?.id === id) return parent.folder(name);
+  }
+  throw damaged(`${folder.path} has only what changed since the backup ${named.path}, which is missing there`);
+}

@@ -1,0 +1,81 @@
+/** One transaction that writes encoded values, each only if its key is still as it was seen. */
+import { Call, type Obstacle } from '../call.ts';
+import { Commit, pauseMs, type Committer } from '../commit.ts';
+import type { Order } from '../footprint.ts';
+import type { OperationOptions } from '../options.ts';
+import type { Router } from '../routing.ts';
+import type { Timer } from '../wire/environment.ts';
+import type { DtpError } from '../wire/errors.ts';
+import { fieldsOf } from '../wire/fields.ts';
+import { AbortReason, type Aborted } from '../wire/messages.ts';
+import type { Key, Value, Version } from '../wire/transaction.ts';
+
+export interface Put {
+  readonly key: Key;
+  readonly value: Value;
+  /** 0: absent. */
+  readonly seen: Version;
+}
+
+/** DTP: the others may wait for a coordinator that is gone. */
+const protocol = 0;
+
+/** Resolves to false, with nothing written, if some key has changed. */
+export class BatchCall extends Call<boolean> implements Committer {
+  readonly #order: Order;
+  #attempts = 0;
+  #commit: Commit | null = null;
+  #pause: Timer | null = null;
+
+  /** `puts` are in the order of their keys. */
+  constructor(router: Router, puts: readonly Put[], options: OperationOptions) {
+    super(router, options);
+    const placed = puts.map((put) => ({ put, partition: router.partitionOf(put.key) })).sort((a, b) => a.partition - b.partition);
+    const reads: (Key | Version)[] = [];
+    const writes: (Key | Value)[] = [];
+    for (const { put: { key, seen, value } } of placed) {
+      reads.push(key, seen);
+      writes.push(key, value);
+    }
+    const partitions = [...new Set(placed.map(({ partition }) => partition))];
+    this.#order = { reads, writes, ranges: [], operations: null, partitions };
+  }
+
+  protected start(): void {
+    this.#attempts++;
+    this.#commit = new Commit(this.router, this, this.#order, protocol, false, null);
+    this.#commit.start();
+  }
+
+  protected get inFlight(): boolean {
+    return this.#commit?.inFlight === true;
+  }
+
+  protected get obstacle(): Obstacle | null {
+    return this.#commit?.obstacle ?? null;
+  }
+
+  protected details(): Record<string, unknown> {
+    return { attempts: this.#attempts };
+  }
+
+  protected release(): void {
+    this.#pause?.cancel();
+    this.#commit?.abandon();
+  }
+
+  committed(): void {
+    this.succeed(true);
+  }
+
+  aborted(answer: Aborted): void {
+    const { reason } = fieldsOf(answer);
+    this.#commit = null;
+    if (reason === AbortReason.stale) this.succeed(false);
+    else this.#pause = this.router.later(pauseMs(this, reason, this.#attempts), () => this.start());
+  }
+
+  commitFails(error: DtpError): void {
+    this.fail(error);
+  }
+}

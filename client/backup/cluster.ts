@@ -1,0 +1,154 @@
+/** A cluster as rows that stay encoded: a backup keeps the very bytes, and has no need to understand them. */
+import { Access } from '../admin/access.ts';
+import { statusOfMembers } from '../admin/status.ts';
+import type { OperationOptions } from '../options.ts';
+import { present, type Moment } from '../ranges/instant.ts';
+import { asking, type Page } from '../ranges/page-call.ts';
+import { Pager } from '../ranges/pages.ts';
+import type { Router } from '../routing.ts';
+import { DtpError } from '../wire/errors.ts';
+import { dueMsOf, ExpiryKind, withExpiry, withoutExpiry } from '../wire/expiry.ts';
+import { keyBehind, keyRange } from '../wire/key-range.ts';
+import { limits } from '../wire/limits.ts';
+import { RangeFlag } from '../wire/range-messages.ts';
+import type { Key, Version } from '../wire/transaction.ts';
+import { BatchCall, type Put } from './batch-call.ts';
+import { drawLine } from './draw-line.ts';
+import { allKeys, type Bounds, type Pair, type Row, type Rows } from './rows.ts';
+
+/** Stays readable until it is released. */
+export interface Instant {
+  readonly at: Version;
+  readonly line: string;
+  /** With `keysOnly` all values are null. */
+  rows(bounds: Bounds, options?: { keysOnly?: boolean }): AsyncGenerator<Row[]>;
+  release(): void;
+}
+
+export interface HoldOptions {
+  /** The present, unless told. */
+  readonly at?: Version | undefined;
+  readonly line?: string;
+  readonly isBackup?: boolean;
+  /** Nobody else uses the cluster, so there is nobody to give way to. */
+  readonly isUrgent?: boolean;
+}
+
+export class RawCluster {
+  readonly #router: Router;
+  readonly #options: OperationOptions;
+
+  /** `timeoutMs` is for each page and each transaction. */
+  constructor(router: Router, options: OperationOptions = {}) {
+    this.#router = router;
+    this.#options = options;
+  }
+
+  get name(): string {
+    return this.#router.view.cluster;
+  }
+
+  newId(): string {
+    return Array.from({ length: 4 }, () => this.#router.environment.randomUint32().toString(16).padStart(8, '0')).join('');
+  }
+
+  /** Which cluster this is, and its present instant. */
+  async origin(): Promise<{ cluster: string; line: string; at: Version }> {
+    const { line, at } = await this.#pager(allKeys, present, 0).next(0);
+    return { cluster: this.name, line, at };
+  }
+
+  async hold({ at: wanted = present.at, line: known, isBackup = false, isUrgent = false }: HoldOptions): Promise<Instant> {
+    const flags = RangeFlag.hold | (isBackup ? RangeFlag.backup : 0);
+    const holder = this.#pager(allKeys, { at: wanted, line: known ?? null }, flags);
+    const { at, line, holdMs } = await holder.next(0);
+    const renew = (): void => {
+      // If the instant is gone, the next page says so.
+      holder.next(0).catch(() => {});
+      timer = this.#router.later(holdMs / 3, renew);
+    };
+    let timer = this.#router.later(holdMs / 3, renew);
+    const ofPages = flags | (isUrgent ? 0 : RangeFlag.bulk);
+    const rows: Instant['rows'] = (bounds, { keysOnly = false } = {}) => (
+      readAhead(this.#pager(bounds, { at, line }, ofPages | (keysOnly ? RangeFlag.keysOnly : 0))));
+    return { at, line, rows, release: () => timer.cancel() };
+  }
+
+  async during<T>(options: HoldOptions, work: (instant: Instant) => Promise<T>): Promise<T> {
+    const instant = await this.hold(options);
+    try {
+      return await work(instant);
+    } finally {
+      instant.release();
+    }
+  }
+
+  /** Each row beside what the cluster has of its key now. Pages begin at a wanted key, so what lies between scattered ones is skipped. */
+  async* lookUp(wanted: Rows): AsyncGenerator<Pair[]> {
+    for await (const batch of wanted) {
+      for (let rest = batch; rest.length > 0;) {
+        const bounds = { from: (rest[0] as Row).key, to: keyBehind((rest.at(-1) as Row).key) };
+        const page = await this.#pager(bounds, present, RangeFlag.bulk).next(Math.min(limits.pageRowsMax, rest.length));
+        const found = new Map(rowsIn(page).map((row) => [row.key, row]));
+        const answered = rest.filter(({ key }) => page.next === null || key < page.next);
+        yield answered.map((row) => [row, found.get(row.key)]);
+        rest = rest.slice(answered.length);
+      }
+    }
+  }
+
+  /** False, with nothing written, if some key is not as it was seen. */
+  async commit(puts: readonly Put[]): Promise<boolean> {
+    return new BatchCall(this.#router, puts, this.#options).begin();
+  }
+
+  async drawLine(): Promise<void> {
+    return drawLine(this.#router, (await this.origin()).line, this.#options);
+  }
+
+  /** A cluster that has never had logins lets nobody ask for its users. */
+  async mayHaveUsers(): Promise<boolean> {
+    const nodes = (await statusOfMembers(this.#router, this.#options)).filter(({ reachable }) => reachable);
+    return nodes.length === 0 || nodes.some(({ access }) => access !== undefined);
+  }
+
+  async readAccess(): Promise<Uint8Array | 'none' | 'not-allowed'> {
+    try {
+      return await new Access(this.#router).export(this.#options) ?? 'none';
+    } catch (error) {
+      if (error instanceof DtpError && error.code === 'not-allowed') return error.code;
+      throw error;
+    }
+  }
+
+  async writeAccess(record: Uint8Array): Promise<void> {
+    await new Access(this.#router).import(record, this.#options);
+  }
+
+  #pager({ from, to }: Bounds, moment: Moment, flags: number): Pager {
+    const range = keyRange(from, to, this.#router.view.partitions);
+    return new Pager(this.#router, asking(this.#router, this.#options), { range, moment, flags, isUrgent: (flags & RangeFlag.bulk) === 0 });
+  }
+}
+
+/** The nodes make the next page while this one is worked on. */
+async function* readAhead(pager: Pager): AsyncGenerator<Row[]> {
+  for (let next: Promise<Page> | null = pager.next(limits.pageRowsMax); next !== null;) {
+    const page: Page = await next;
+    next = pager.isDone ? null : pager.next(limits.pageRowsMax);
+    // The reader may leave before it asks for it.
+    next?.catch(() => {});
+    yield rowsIn(page);
+  }
+}
+
+function rowsIn({ rows: flat }: Page): Row[] {
+  const rows: Row[] = [];
+  for (let at = 0; at < flat.length; at += 3) {
+    const [key, version, cell] = [flat[at] as Key, flat[at + 1] as Version, flat[at + 2]];
+    const value = typeof cell === 'object' ? cell : null;
+    const dueMs = dueMsOf(value, version);
+    rows.push({ key, version, value: value === null || dueMs === null ? value : withExpiry(withoutExpiry(value), ExpiryKind.at, dueMs) });
+  }
+  return rows;
+}

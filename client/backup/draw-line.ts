@@ -1,0 +1,28 @@
+/** Gives the cluster a new line: whoever goes on from a cursor or an instant of before hears `history-gone`. */
+import { NodeCall } from '../admin/node-call.ts';
+import { statusOfMembers } from '../admin/status.ts';
+import type { OperationOptions } from '../options.ts';
+import type { Router } from '../routing.ts';
+import { DtpError } from '../wire/errors.ts';
+import { Tag, type Message } from '../wire/messages.ts';
+
+const lookIntervalMs = 100;
+
+/** Resolves when all nodes that answer have it: pages from two that disagree would not fit together. */
+export async function drawLine(router: Router, before: string, options: OperationOptions): Promise<void> {
+  const untilMs = router.nowMs() + (options.timeoutMs ?? router.settings.timeoutMs);
+  for (let turn = 0; router.nowMs() < untilMs; turn++) {
+    const nodes = (await statusOfMembers(router, options)).filter(({ reachable }) => reachable);
+    const lines = new Set(nodes.map((node) => node['line'] ?? before));
+    const node = nodes[turn % nodes.length];
+    if (node !== undefined && lines.size === 1) {
+      if (!lines.has(before)) return;
+      const compose = (request: number): Message => [Tag.drawLine, request, before];
+      await new NodeCall(router, options, node.id, compose, Tag.statusIs, null).begin().catch((error: unknown) => {
+        if (!(error instanceof DtpError && error.retryable)) throw error;
+      });
+    }
+    await new Promise<void>((resume) => router.environment.after(lookIntervalMs, resume));
+  }
+  throw new DtpError('unavailable', 'The nodes did not agree in time that a restore begins. Nothing was written.');
+}

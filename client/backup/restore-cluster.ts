@@ -1,0 +1,118 @@
+/**
+ * Fills an empty cluster from a backup, by ordinary transactions that write absent keys only.
+ *
+ * While it does, one key of the cluster names the backup. Nothing else is remembered: each pass compares an instant of the cluster with
+ * the backup and writes what is missing, and the pass that finds nothing to write is the proof. So it goes on from any machine.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import { inspect } from '../inspect.ts';
+import { decodeKey, encodeKey } from '../keys.ts';
+import { keyBehind } from '../wire/key-range.ts';
+import type { Version } from '../wire/transaction.ts';
+import { decodeValue, encodeValue } from '../wire/values.ts';
+import type { Backup, OnProgress } from './backup.ts';
+import type { Instant, RawCluster } from './cluster.ts';
+import { BackupFault } from './fault.ts';
+import { reconcile, type Standing, type Tally } from './reconcile.ts';
+import { addTo, allKeys, join, keyOf, noSums, sumsInWords, type Pair, type Row } from './rows.ts';
+
+const markKey = encodeKey('dtp:restore-cluster');
+/** Two are enough, but for keys that expire just then. */
+const passesMax = 5;
+
+interface Mark {
+  readonly id: string;
+  readonly time: string;
+  readonly version: Version;
+}
+
+export async function unfinishedRestore(instant: Instant): Promise<Mark | null> {
+  for await (const [row] of instant.rows({ from: markKey, to: keyBehind(markKey) })) {
+    if (row?.value != null) return { ...decodeValue(row.value) as Mark, version: row.version };
+  }
+  return null;
+}
+
+export interface RestoreOptions {
+  /** Users and roles too. */
+  readonly access?: boolean | undefined;
+  readonly onProgress?: OnProgress;
+}
+
+export interface Restored {
+  /** That the cluster has now. */
+  readonly keys: number;
+  /** Of these, by this call. */
+  readonly written: number;
+  /** That were due, and are left out. */
+  readonly expired: number;
+}
+
+export async function restoreCluster(cluster: RawCluster, backup: Backup, options: RestoreOptions = {}): Promise<Restored> {
+  const access = options.access === true ? await accessFor(cluster, backup) : null;
+  await backup.verify(options.onProgress);
+  const mark = await claim(cluster, backup);
+  let written = 0;
+  for (let pass = 0; pass < passesMax; pass++) {
+    const what = pass === 0 && mark !== null ? 'restoring' : 'comparing';
+    const onProgress = (done: number): void => options.onProgress?.({ what, done, total: backup.manifest.sums.keys, unit: 'keys' });
+    const { same, missing, overtaken, expired } = await cluster.during({ isUrgent: mark !== null }, (now) => (
+      fill(cluster, backup, now, mark !== null, onProgress)));
+    written += missing - overtaken;
+    if (missing > 0) continue;
+    if (mark !== null) await cluster.commit([{ key: markKey, value: null, seen: mark.version }]);
+    // Last, since it may end this session.
+    if (access !== null) await cluster.writeAccess(access);
+    return { keys: same, written, expired };
+  }
+  throw new BackupFault('refused', `somebody keeps deleting keys of cluster "${cluster.name}". Stop that, and give this command again.`);
+}
+
+async function accessFor(cluster: RawCluster, backup: Backup): Promise<Uint8Array> {
+  const access = await backup.access();
+  if (access === null) throw new BackupFault('refused', `${backup.folder.path} has no users and roles. Restore it without --access.`);
+  if (await cluster.readAccess() !== 'not-allowed') return access;
+  throw new BackupFault('refused', '--access needs a cluster with logins, and the right admin. Log in as an administrator.');
+}
+
+/** Null if the cluster has data of its own: then it is only compared, for it may be one whose restore has just ended. */
+async function claim(cluster: RawCluster, backup: Backup): Promise<Mark | null> {
+  const { id, time } = backup.manifest;
+  if (await cluster.during({}, isEmpty)) {
+    await cluster.drawLine();
+    await cluster.commit([{ key: markKey, value: encodeValue({ id, time }), seen: 0 }]);
+  }
+  const mark = await cluster.during({}, unfinishedRestore);
+  if (mark === null || mark.id === id) return mark;
+  throw new BackupFault('refused', `cluster "${cluster.name}" is partly filled from another backup, that of ${mark.time}. `
+    + `Go on with that one (--at ${mark.time}), or start a new cluster.`);
+}
+
+async function isEmpty(instant: Instant): Promise<boolean> {
+  for await (const batch of instant.rows(allKeys, { keysOnly: true })) if (batch.length > 0) return false;
+  return true;
+}
+
+async function* dataOf(instant: Instant): AsyncGenerator<Row[]> {
+  for await (const batch of instant.rows(allKeys)) yield batch.filter(({ key }) => key !== markKey);
+  // Or the nodes would keep a history of all that is written from here on.
+  instant.release();
+}
+
+async function fill(
+  cluster: RawCluster, backup: Backup, now: Instant, isOurs: boolean, onProgress: (keys: number) => void,
+): Promise<Tally> {
+  const sums = noSums();
+  const onKey = (standing: Standing, pair: Pair): void => {
+    if (standing === 'same' || standing === 'expired') return addTo(sums, pair[1] ?? pair[0] as Row);
+    if (standing === 'missing' && isOurs) return;
+    throw new BackupFault('refused', isOurs
+      ? `somebody else has written the key ${inspect(decodeKey(keyOf(pair)))} during the restore. Stop that program, delete what it wrote, `
+        + 'and give this command again.'
+      : `cluster "${cluster.name}" is not empty, and nothing was written. Start a new cluster, or put keys back with dtp restore-keys.`);
+  };
+  const tally = await reconcile(cluster, join(backup.rows(), dataOf(now)), { now: now.at, mends: ['missing'], onKey, onProgress });
+  if (tally.missing > 0 || isDeepStrictEqual(sums, backup.manifest.sums)) return tally;
+  throw new BackupFault('damaged', `the cluster holds ${sumsInWords(sums)}, and the backup ${sumsInWords(backup.manifest.sums)}. `
+    + 'Do not use this cluster: restore into a new one.');
+}

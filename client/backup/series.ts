@@ -1,0 +1,108 @@
+/**
+ * A row of backups in one directory, named by number and time: a full one, increments, a full one again.
+ *
+ * A backup gets its name when it is whole, and loses it before it is removed. Nothing with another name is touched.
+ */
+import { instantAt } from '../wire/instants.ts';
+import type { Version } from '../wire/transaction.ts';
+import { Backup, checkOrigin } from './backup.ts';
+import type { RawCluster } from './cluster.ts';
+import { BackupFault, damaged } from './fault.ts';
+import type { Folder } from './folder.ts';
+import { draftName, manifestName, readManifest, type Manifest } from './manifest.ts';
+import { takeBackup, type TakeOptions } from './take.ts';
+
+const pattern = /^\d{6,}-(\d{4}-\d\d-\d\dT\d\d)-(\d\d)-(\d\d)Z$/;
+const underWay = 'unfinished';
+const onTheWayOut = '.removed';
+const chainLengthDefault = 24;
+
+/** The oldest first; none if this is no row. */
+export async function namesInSeries(folder: Folder): Promise<string[]> {
+  return (await folder.names()).filter((name) => pattern.test(name)).sort((a, b) => parseInt(a) - parseInt(b));
+}
+
+/** Known even if its manifest is damaged. */
+export function timeMsOf(name: string): number {
+  return Date.parse(name.replace(pattern, '$1:$2:$3Z'));
+}
+
+/** The newest that is not after `at`: of a row, or of a backup and those that it builds on. A damaged one is never passed over. */
+export async function pickBackup(folder: Folder, at: Version = Infinity): Promise<Backup> {
+  const names = await namesInSeries(folder);
+  const chain = names.length === 0 ? (await Backup.open(folder)).chain : [];
+  for (const name of names.filter((each) => instantAt(timeMsOf(each)) <= at).reverse()) {
+    const manifest = await readManifest(folder.folder(name));
+    if (manifest === null) throw damaged(`${folder.folder(name).path}/${manifestName} is missing`);
+    if (manifest.instant <= at) return Backup.open(folder.folder(name));
+  }
+  const found = chain.findLast(({ manifest }) => manifest.instant <= at);
+  if (found !== undefined) return found;
+  throw new BackupFault('absent', `${folder.path} has no backup that is so old. To see what it has: dtp backup --list ${folder.path}`);
+}
+
+export interface SeriesOptions extends Omit<TakeOptions, 'since' | 'at'> {
+  /** The newest so many stay, and what they build on. All, unless told. */
+  readonly keep?: number | undefined;
+  readonly fullEvery?: number | undefined;
+}
+
+export async function extendSeries(
+  cluster: RawCluster, folder: Folder, options: SeriesOptions,
+): Promise<{ backup: Backup; removed: string[] }> {
+  const { keep = Infinity, fullEvery = Math.min(keep, chainLengthDefault), onNote } = options;
+  await checkSeries(cluster, folder);
+  await folder.remove(onTheWayOut);
+  const working = folder.folder(underWay);
+  const whole = await readManifest(working);
+  if (whole !== null) await admit(folder, whole);
+  let taken: Backup;
+  try {
+    const last = (await namesInSeries(folder)).length === 0 ? undefined : await pickBackup(folder);
+    taken = await takeBackup(cluster, working, { ...options, since: last && last.chain.length < fullEvery ? last : undefined });
+  } catch (error) {
+    if (!isDamage(error)) throw error;
+    onNote?.(`This will be a full backup, since ${error.message}`);
+    taken = await takeBackup(cluster, working, options);
+  }
+  return { backup: await Backup.open(await admit(folder, taken.manifest)), removed: await prune(folder, keep) };
+}
+
+/** Or the backups of an empty cluster that has taken the place of a lost one would push out those that are needed. */
+export async function checkSeries(cluster: RawCluster, folder: Folder): Promise<void> {
+  if ((await folder.names()).some((name) => name === manifestName || name === draftName)) {
+    throw new BackupFault('refused', `${folder.path} holds a single backup. Name another directory for a row of them.`);
+  }
+  for (const name of (await namesInSeries(folder)).reverse()) {
+    const manifest = await soundManifest(folder.folder(name));
+    if (manifest !== null) return checkOrigin(folder.folder(name), manifest, await cluster.origin(), 'Begin a row in a new directory.');
+  }
+}
+
+async function admit(folder: Folder, { time }: Manifest): Promise<Folder> {
+  const number = parseInt((await namesInSeries(folder)).at(-1) ?? '0') + 1;
+  const name = `${String(number).padStart(6, '0')}-${time.slice(0, 19).replaceAll(':', '-')}Z`;
+  await folder.rename(underWay, name);
+  return folder.folder(name);
+}
+
+async function prune(folder: Folder, keep: number): Promise<string[]> {
+  const names = await namesInSeries(folder);
+  let first = Math.max(0, names.length - keep);
+  while (first > 0 && (await soundManifest(folder.folder(names[first] as string)))?.since !== null) first--;
+  // The newest first, so that none outlives its base.
+  const surplus = names.slice(0, first).reverse();
+  for (const name of surplus) {
+    await folder.rename(name, onTheWayOut);
+    await folder.remove(onTheWayOut);
+  }
+  return surplus;
+}
+
+function soundManifest(folder: Folder): Promise<Manifest | null> {
+  return readManifest(folder).catch((error: Error) => (isDamage(error) ? null : Promise.reject(error)));
+}
+
+function isDamage(error: unknown): error is BackupFault {
+  return error instanceof BackupFault && error.kind === 'damaged';
+}

@@ -1,0 +1,77 @@
+/** An external merge sort: rows in any order and number become one sorted stream, in bounded memory. */
+import type { Folder } from './folder.ts';
+import { merge, type Row, type Rows } from './rows.ts';
+import { readSegments, SegmentWriter, type Place } from './segments.ts';
+
+interface Run extends Place {
+  readonly files: number;
+  /** How often its rows have been merged. */
+  readonly level: number;
+}
+
+const fanIn = 32;
+const segmentBytes = 256 * 1_024;
+/** What the objects of a row take beside its bytes, roughly. */
+const rowOverheadBytes = 200;
+
+export class Sorter {
+  readonly #folder: Folder;
+  readonly #onTwice: (earlier: Row, later: Row) => never;
+  readonly #memoryBytes: number;
+  readonly #runs: Run[] = [];
+  #runsMade = 0;
+  #rows: Row[] = [];
+  #bytes = 0;
+
+  /** `onTwice` hears of two rows with one key, at the latest when `sorted` is read. */
+  constructor(scratch: Folder, onTwice: (earlier: Row, later: Row) => never, memoryBytes = 16 * 1_024 * 1_024) {
+    this.#folder = scratch;
+    this.#onTwice = onTwice;
+    this.#memoryBytes = memoryBytes;
+  }
+
+  async add(rows: readonly Row[]): Promise<void> {
+    for (const row of rows) {
+      this.#rows.push(row);
+      this.#bytes += rowOverheadBytes + row.key.length + (row.value?.length ?? 0);
+    }
+    if (this.#bytes >= this.#memoryBytes) await this.#spill();
+  }
+
+  /** May be read several times. */
+  async* sorted(): AsyncGenerator<readonly Row[]> {
+    if (this.#rows.length > 0) await this.#spill();
+    yield* this.#merged(this.#runs);
+  }
+
+  async #spill(): Promise<void> {
+    const rows = this.#rows.sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0));
+    [this.#rows, this.#bytes] = [[], 0];
+    const twice = rows.findIndex(({ key }, index) => key === rows[index + 1]?.key);
+    if (twice >= 0) this.#onTwice(rows[twice] as Row, rows[twice + 1] as Row);
+    await this.#write([rows], 0);
+    for (let level = 0; this.#runs.at(-fanIn)?.level === level; level++) {
+      const runs = this.#runs.splice(-fanIn);
+      await this.#write(this.#merged(runs), level + 1);
+      for (const { id } of runs) await this.#folder.remove(id);
+    }
+  }
+
+  #merged(runs: readonly Run[]): Rows {
+    return merge(runs.map((run) => readSegments(run, run.files)), this.#onTwice);
+  }
+
+  async #write(rows: Rows, level: number): Promise<void> {
+    const id = `run-${this.#runsMade++}`;
+    const place = { folder: this.#folder.folder(id), id };
+    const writer = new SegmentWriter(place, segmentBytes);
+    for await (const batch of rows) {
+      for (const row of batch) {
+        writer.add(row);
+        if (writer.isFull) await writer.flush();
+      }
+    }
+    await writer.flush();
+    this.#runs.push({ ...place, files: writer.files, level });
+  }
+}

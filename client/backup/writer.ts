@@ -1,0 +1,49 @@
+/** Writes any number of keys by transactions of bounded size, a few at a time. */
+import { limits } from '../wire/limits.ts';
+import type { Put } from './batch-call.ts';
+import type { RawCluster } from './cluster.ts';
+
+const bytesTarget = 1_024 * 1_024;
+const underWayMax = 4;
+
+/** Resolves to how many were left out, because somebody had changed their keys. Nothing is under way when it ends, however it does. */
+export async function writeAll(cluster: RawCluster, source: AsyncIterable<readonly Put[]>): Promise<number> {
+  const underWay: Promise<number>[] = [];
+  let overtaken = 0;
+  try {
+    for await (const batch of batchesOf(source)) {
+      if (underWay.length === underWayMax) overtaken += await (underWay.shift() as Promise<number>);
+      const writing = write(cluster, batch);
+      // Its failure is heard when its turn comes.
+      writing.catch(() => {});
+      underWay.push(writing);
+    }
+    for (const writing of underWay) overtaken += await writing;
+    return overtaken;
+  } finally {
+    await Promise.allSettled(underWay);
+  }
+}
+
+async function write(cluster: RawCluster, puts: readonly Put[]): Promise<number> {
+  if (await cluster.commit(puts)) return 0;
+  if (puts.length === 1) return 1;
+  const half = puts.length >> 1;
+  const [first, second] = await Promise.all([write(cluster, puts.slice(0, half)), write(cluster, puts.slice(half))]);
+  return first + second;
+}
+
+async function* batchesOf(source: AsyncIterable<readonly Put[]>): AsyncGenerator<Put[]> {
+  let [batch, bytes]: [Put[], number] = [[], 0];
+  for await (const puts of source) {
+    for (const { key, value, seen } of puts) {
+      // A copy, or each of a few scattered values would keep a whole file in memory.
+      batch.push({ key, value: value && Buffer.from(value), seen });
+      bytes += key.length + (value?.length ?? 0);
+      if (batch.length < limits.transactionKeysMax && bytes < bytesTarget) continue;
+      yield batch;
+      [batch, bytes] = [[], 0];
+    }
+  }
+  if (batch.length > 0) yield batch;
+}

@@ -1,0 +1,33 @@
+/** Ranges, instants and numbers of a command line, as backups need them. */
+import { Option } from 'commander';
+import type { Bounds } from '../../backup/rows.ts';
+import { momentOf } from '../../ranges/instant.ts';
+import { select } from '../../ranges/selector.ts';
+import { InputError } from '../exit-codes.ts';
+import { selectorOf, type RangeOptions } from '../ranges.ts';
+import { instantHelp, parseInstant, spanMsOf } from '../times.ts';
+
+export function boundsOf(options: RangeOptions): Bounds | null {
+  const selector = selectorOf(options);
+  return selector === undefined ? null : select(selector, 1).range;
+}
+
+export function intervalMs(text: string): number {
+  const ms = spanMsOf(text) ?? 0;
+  // No timer waits longer.
+  if (ms >= 1_000 && ms < 2 ** 31) return ms;
+  throw new InputError(`--every takes from 1s to 24d, such as 15m or 1h, not ${text}`, 'usage');
+}
+
+/** Its value is a version. */
+export function atOption(meaning: string): Option {
+  return new Option('--at <instant>', `${meaning}: ${instantHelp}`)
+    .argParser((text) => momentOf('--at', text === 'now' ? new Date() : parseInstant('--at', text)).at);
+}
+
+export function wholeNumber(flag: string): (text: string) => number {
+  return (text) => {
+    if (!/^[1-9]\d{0,14}$/.test(text)) throw new InputError(`${flag} takes a whole number from 1 on, not ${text}`, 'usage');
+    return Number(text);
+  };
+}

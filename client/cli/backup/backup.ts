@@ -1,0 +1,123 @@
+/** `dtp backup`: one instant of the whole cluster, once or again and again. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Option, type Command } from 'commander';
+import { DirectoryLocked, lockDirectory } from '../../../node/runtime/directory-lock.ts';
+import type { Folder } from '../../backup/folder.ts';
+import { checkSeries, extendSeries, namesInSeries, pickBackup, timeMsOf } from '../../backup/series.ts';
+import { takeBackup } from '../../backup/take.ts';
+import { DtpError } from '../../index.ts';
+import type { ConnectionOptions } from '../connection.ts';
+import { duration } from '../duration.ts';
+import { InputError } from '../exit-codes.ts';
+import { onEndOfShell } from '../parent.ts';
+import type { Terminal } from '../terminal.ts';
+import { atOption, intervalMs, wholeNumber } from './arguments.ts';
+import { withBulkOptions, withCluster } from './bulk.ts';
+import { DiskFolder } from './disk-folder.ts';
+import { backupAsJson, backupInWords, inspectBackups } from './inspect.ts';
+
+interface BackupOptions extends ConnectionOptions {
+  readonly since?: string;
+  readonly at?: number;
+  readonly every?: number;
+  readonly keep?: number;
+  readonly fullEvery?: number;
+  readonly verify?: boolean;
+  readonly list?: boolean;
+  readonly signal?: AbortSignal;
+}
+
+const retryMsMax = 30_000;
+
+const help = `
+After a break the same command goes on. docs/backups.md tells the way back.
+
+Examples:
+  dtp backup backups/monday
+  dtp backup backups/tuesday --since backups/monday     only what has changed
+  dtp backup backups/hourly --every 1h --keep 24        until it is stopped: for a service manager
+  dtp backup backups/nightly --keep 7                   the next one of a row: for cron
+  dtp backup --verify backups/hourly`;
+
+export function registerBackup(program: Command, terminal: Terminal): void {
+  const ofRows = ['every', 'keep', 'fullEvery'];
+  const ofTaking = [...ofRows, 'since', 'at'];
+  withBulkOptions(program
+    .command('backup')
+    .summary('copy one instant of the whole cluster into a directory')
+    .description('Copy all keys, as they are at one instant, into a directory of this machine, while the cluster serves.')
+    .argument('<directory>', 'a new one; or that of a row of backups')
+    .addOption(new Option('--since <backup>', 'write only what has changed since that one').conflicts(ofRows))
+    .addOption(atOption('an instant of the last minutes').conflicts(ofRows))
+    .option('--every <interval>', 'keep running, and add one to the row so often: 15m, 1h, 1d', intervalMs)
+    .option('--keep <number>', 'keep so many of the row, and those that they build on', wholeNumber('--keep'))
+    .option('--full-every <number>', 'one of so many in the row is full (default: --keep, at most 24)', wholeNumber('--full-every'))
+    .addOption(new Option('--verify', 'read and check all of a backup or a row; needs no cluster').conflicts(ofTaking))
+    .addOption(new Option('--list', 'show the instants that it has; needs no cluster').conflicts(ofTaking))
+    .addHelpText('after', help))
+    .action(async (directory: string, options: BackupOptions) => {
+      const folder = new DiskFolder(directory);
+      if (options.verify === true || options.list === true) return inspectBackups(folder, options, terminal);
+      await folder.make();
+      // It ends with the process.
+      await lockDirectory(folder.path).catch((error: unknown) => {
+        throw error instanceof DirectoryLocked ? new InputError(`another dtp is writing to ${folder.path}. Let it end.`, 'refused') : error;
+      });
+      return options.every === undefined ? takeOne(folder, options, terminal) : keepTaking(folder, options.every, options, terminal);
+    });
+}
+
+function note(text: string, { json }: BackupOptions, terminal: Terminal): void {
+  terminal.note(json === true ? JSON.stringify({ note: text }) : text);
+}
+
+async function takeOne(folder: Folder, options: BackupOptions, terminal: Terminal): Promise<void> {
+  const { at, every, keep, fullEvery, json } = options;
+  const since = options.since === undefined ? undefined : await pickBackup(new DiskFolder(options.since));
+  const onNote = (text: string): void => note(text, options, terminal);
+  const isSingle = (every ?? keep ?? fullEvery) === undefined;
+  const { backup, removed } = await withCluster(options, terminal, async (cluster, onProgress) => (isSingle
+    ? { backup: await takeBackup(cluster, folder, { since, at, onProgress, onNote }), removed: [] }
+    : extendSeries(cluster, folder, { keep, fullEvery, onProgress, onNote })));
+  if (json === true) return terminal.out(JSON.stringify({ ...backupAsJson(backup), removed }));
+  terminal.out(backupInWords(backup));
+  if (backup.manifest.access === 'not-allowed') terminal.out('Users and roles are not in it: that needs the right admin.');
+  if (removed.length > 0) terminal.out(`removed: ${removed.join(', ')}`);
+}
+
+/** Outlasts what passes, as a cluster that is down or a full disk. What needs a person ends it, so that the service shows as failed. */
+async function keepTaking(folder: Folder, everyMs: number, options: BackupOptions, terminal: Terminal): Promise<void> {
+  const stop = new AbortController();
+  const { signal } = stop;
+  for (const name of ['SIGINT', 'SIGTERM'] as const) process.on(name, () => stop.abort());
+  onEndOfShell(() => stop.abort());
+  // A service that is restarted often must not push the old ones out.
+  const last = (await namesInSeries(folder)).at(-1);
+  let waitMs = last === undefined ? 0 : Math.min(everyMs, timeMsOf(last) + everyMs - Date.now());
+  if (waitMs > 0) {
+    // Whoever has started it is still looking.
+    await withCluster({ ...options, signal }, terminal, (cluster) => checkSeries(cluster, folder)).catch((error: unknown) => {
+      if (!mayPass(error)) throw error;
+      note(error.message, options, terminal);
+    });
+    note(`The next backup is due in ${duration(waitMs)}.`, options, terminal);
+  }
+  while (!signal.aborted) {
+    try {
+      await sleep(Math.max(0, waitMs), undefined, { signal });
+      const nextAtMs = performance.now() + everyMs;
+      await takeOne(folder, { ...options, signal }, terminal);
+      waitMs = nextAtMs - performance.now();
+    } catch (error) {
+      if (signal.aborted) return;
+      if (!mayPass(error)) throw error;
+      waitMs = Math.min(everyMs, retryMsMax);
+      note(`No backup was taken; the next try is in ${duration(waitMs)}. ${error.message}`, options, terminal);
+    }
+  }
+}
+
+function mayPass(error: unknown): error is Error {
+  if (error instanceof DtpError) return error.retryable || error.code === 'history-gone';
+  return error instanceof InputError && error.ending === 'output';
+}

@@ -1,0 +1,33 @@
+/** What the commands share that move many keys. */
+import type { Command } from 'commander';
+import { RawCluster } from '../../backup/cluster.ts';
+import { DtpError, limits } from '../../index.ts';
+import { routerOf } from '../../router-of.ts';
+import { withConnectionOptions, withDatabase, type ConnectionOptions } from '../connection.ts';
+import { InputError } from '../exit-codes.ts';
+import { withProgress, type Show } from '../progress.ts';
+import type { Terminal } from '../terminal.ts';
+
+/** Work of an hour should not end because nodes were restarted. */
+export function withBulkOptions(command: Command): Command {
+  withConnectionOptions(command).options.find(({ long }) => long === '--timeout')?.default(limits.deadlineMsMax);
+  return command.setOptionValueWithSource('timeout', limits.deadlineMsMax, 'default');
+}
+
+export function withCluster<T>(
+  options: ConnectionOptions & { signal?: AbortSignal }, terminal: Terminal, work: (cluster: RawCluster, show: Show) => Promise<T>,
+): Promise<T> {
+  const { signal } = options;
+  return withDatabase(options, (db) => withProgress(terminal, options, (show) => work(new RawCluster(routerOf(db), { signal }), show)));
+}
+
+/** One transaction's "nothing was written" is not true of the command. */
+export function partlyDone(error: unknown): never {
+  if (!(error instanceof DtpError) || (error.definite && !error.retryable && error.code !== 'history-gone')) throw error;
+  const why = error.message.replace('Nothing was written: ', '');
+  throw new InputError(`it broke off, and some keys may be written; the same command goes on. The cause: ${why}`, 'unknown');
+}
+
+export function counted(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? '' : 's'}`;
+}

@@ -1,0 +1,105 @@
+/** A directory of this machine, for its owner's eyes only. */
+import * as fs from 'node:fs/promises';
+import path from 'node:path';
+import type { Folder } from '../../backup/folder.ts';
+import { InputError } from '../exit-codes.ts';
+
+const remedies: Record<string, string> = {
+  ENOSPC: 'the disk is full. Make room',
+  EDQUOT: 'the quota is used up. Make room',
+  EFBIG: 'files may not be so large here (ulimit -f). Allow that',
+  EACCES: 'this user may not. Allow it',
+  EROFS: 'the file system is read-only. Change that',
+  ENOENT: 'there is no such file or directory. Correct the name',
+  EEXIST: 'it is a file. Name a directory',
+  ENOTDIR: 'a part of this is no directory. Correct the name',
+  EISDIR: 'it is a directory. Name a file',
+};
+
+/** What the file system has thrown, as one line; anything else as it is. */
+export function fileFault(error: unknown, file: string, verb: 'read' | 'written'): unknown {
+  const { code = '', syscall, message } = error as NodeJS.ErrnoException;
+  if (syscall === undefined) return error;
+  const remedy = remedies[code] ?? `${message}. Look at the disk`;
+  return new InputError(`${file} can't be ${verb}: ${remedy}, and give this command again.`, verb === 'read' ? 'input' : 'output');
+}
+
+/** The file is whole, or as it was. */
+export async function writeWhole(file: string, content: Uint8Array | AsyncIterable<string>, isDurable = true): Promise<void> {
+  const temporary = path.join(path.dirname(file), `.${path.basename(file)}.part`);
+  try {
+    await fs.rm(temporary, { force: true });
+    await fs.writeFile(temporary, content, { mode: 0o600, flag: 'wx', flush: isDurable });
+    await fs.rename(temporary, file);
+    if (isDurable) await syncDirectory(path.dirname(file));
+  } catch (error) {
+    await fs.rm(temporary, { force: true }).catch(() => {});
+    throw fileFault(error, file, 'written');
+  }
+}
+
+async function syncDirectory(directory: string): Promise<void> {
+  if (process.platform === 'win32') return;
+  const handle = await fs.open(directory, 'r');
+  await handle.sync().finally(() => handle.close());
+}
+
+export class DiskFolder implements Folder {
+  readonly path: string;
+  readonly #isDurable: boolean;
+
+  constructor(directory: string, isDurable = true) {
+    this.path = path.join(directory, '.');
+    this.#isDurable = isDurable;
+  }
+
+  folder(relative: string): Folder {
+    return new DiskFolder(path.isAbsolute(relative) ? relative : this.#pathOf(relative), this.#isDurable);
+  }
+
+  pathTo(other: Folder): string {
+    return path.relative(this.path, other.path).split(path.sep).join('/');
+  }
+
+  async names(): Promise<string[]> {
+    return await reading(this.path, fs.readdir(this.path)) ?? [];
+  }
+
+  read(name: string): Promise<Buffer | null> {
+    return reading(this.#pathOf(name), fs.readFile(this.#pathOf(name)));
+  }
+
+  make(): Promise<void> {
+    return this.#changing(async () => {
+      const first = await fs.mkdir(path.resolve(this.path), { recursive: true, mode: 0o700 });
+      if (first === undefined || !this.#isDurable) return;
+      for (let made = path.resolve(this.path); made.length >= first.length;) await syncDirectory(made = path.dirname(made));
+    });
+  }
+
+  async write(name: string, bytes: Uint8Array): Promise<void> {
+    await this.make();
+    await writeWhole(this.#pathOf(name), bytes, this.#isDurable);
+  }
+
+  rename(name: string, to: string): Promise<void> {
+    return this.#changing(() => fs.rename(this.#pathOf(name), this.#pathOf(to)).then(() => syncDirectory(this.path)));
+  }
+
+  remove(name: string): Promise<void> {
+    return this.#changing(() => fs.rm(this.#pathOf(name), { recursive: true, force: true }));
+  }
+
+  #pathOf(name: string): string {
+    return path.join(this.path, name);
+  }
+
+  #changing(change: () => Promise<void>): Promise<void> {
+    return change().catch((error: unknown) => Promise.reject(fileFault(error, this.path, 'written')));
+  }
+}
+
+function reading<T>(file: string, read: Promise<T>): Promise<T | null> {
+  return read.catch((error: NodeJS.ErrnoException) => (
+    error.code === 'ENOENT' || error.code === 'ENOTDIR' ? null : Promise.reject(fileFault(error, file, 'read'))));
+}

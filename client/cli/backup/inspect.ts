@@ -1,0 +1,40 @@
+/** `dtp backup --list` and `--verify`, which need no cluster. */
+import { Backup } from '../../backup/backup.ts';
+import { BackupFault } from '../../backup/fault.ts';
+import type { Folder } from '../../backup/folder.ts';
+import { namesInSeries } from '../../backup/series.ts';
+import { withProgress } from '../progress.ts';
+import { size, type Terminal } from '../terminal.ts';
+import { counted } from './bulk.ts';
+
+export function backupAsJson({ folder, chain, manifest: { cluster, instant, time, sums, written, access } }: Backup): object {
+  return { backup: folder.path, cluster, instant, time, since: chain.at(-2)?.folder.path ?? null, ...sums, written, access };
+}
+
+export function backupInWords({ folder, manifest: { cluster, time, since, sums, written, access } }: Backup): string {
+  const kind = since === null ? 'full' : `increment of ${written.values} changed and ${written.deletions} deleted`;
+  const content = `${counted(sums.keys, 'key')}${access === 'included' ? ' and the users' : ''}`;
+  return `${folder.path}: ${content} of "${cluster}" as of ${time}; ${kind}, ${size(written.bytes)}`;
+}
+
+/** Goes through all of a row, whatever is wrong with some. */
+export async function inspectBackups(folder: Folder, options: { verify?: boolean; json?: boolean }, terminal: Terminal): Promise<void> {
+  const { verify = false, json = false } = options;
+  const names = await namesInSeries(folder);
+  const faults: BackupFault[] = [];
+  for (const each of names.length === 0 ? [folder] : names.map((name) => folder.folder(name))) {
+    try {
+      const backup = await Backup.open(each);
+      if (verify) await withProgress(terminal, options, (show) => backup.verify(show));
+      if (json) terminal.out(JSON.stringify({ ...backupAsJson(backup), verified: verify }));
+      else terminal.out(`${backupInWords(backup)}${verify ? '; verified' : ''}`);
+    } catch (error) {
+      if (!(error instanceof BackupFault) || names.length === 0) throw error;
+      // The row's service may have removed it meanwhile.
+      if (!(await namesInSeries(folder)).includes(folder.pathTo(each))) continue;
+      faults.push(error);
+      terminal.out(json ? JSON.stringify({ backup: each.path, fault: error.message }) : `${each.path}: unusable: ${error.message}`);
+    }
+  }
+  if (faults.length > 0) throw new BackupFault('damaged', `${faults.length} of ${names.length} can't be restored: ${faults[0]?.message}`);
+}

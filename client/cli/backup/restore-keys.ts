@@ -1,0 +1,139 @@
+/** `dtp restore-keys`: some keys of a backup, or of the last minutes, go back into the running cluster. */
+import type { Command } from 'commander';
+import { checkOrigin, type Backup } from '../../backup/backup.ts';
+import type { RawCluster } from '../../backup/cluster.ts';
+import { reconcile, type Standing, type Tally } from '../../backup/reconcile.ts';
+import { join, keyOf, type Bounds, type Pair, type Rows } from '../../backup/rows.ts';
+import { pickBackup } from '../../backup/series.ts';
+import { DtpError } from '../../index.ts';
+import { decodeKey } from '../../keys.ts';
+import { wallMsOf } from '../../wire/instants.ts';
+import type { ConnectionOptions } from '../connection.ts';
+import { exitCodes, InputError } from '../exit-codes.ts';
+import { entryOf } from '../interchange/entry.ts';
+import { formatKey } from '../keys.ts';
+import { isOutputTaken } from '../output.ts';
+import type { Show } from '../progress.ts';
+import { withRangeOptions, type RangeOptions } from '../ranges.ts';
+import type { Terminal } from '../terminal.ts';
+import { formatTypedJson } from '../typed-json.ts';
+import { atOption, boundsOf } from './arguments.ts';
+import { counted, partlyDone, withBulkOptions, withCluster } from './bulk.ts';
+import { DiskFolder } from './disk-folder.ts';
+
+interface Options extends ConnectionOptions, RangeOptions {
+  readonly at?: number;
+  readonly dryRun?: boolean;
+  readonly overwrite?: boolean;
+  readonly deleteNew?: boolean;
+  readonly otherCluster?: boolean;
+}
+
+interface Job {
+  readonly cluster: RawCluster;
+  readonly bounds: Bounds;
+  readonly options: Options;
+  readonly terminal: Terminal;
+  readonly show: Show;
+}
+
+const help = `
+By itself it only brings back keys that are gone. What somebody writes meanwhile is never overwritten.
+
+Examples:
+  dtp restore-keys --prefix order --at 2m --dry-run                           as two minutes ago, without a backup
+  dtp restore-keys backups/hourly --prefix '["order",17]'
+  dtp restore-keys backups/monday --prefix price --overwrite --delete-new     exactly as it was`;
+
+const actions: Partial<Record<Standing, string>> = { missing: 'put back', different: 'overwrite', extra: 'delete' };
+const valueLengthMax = 60;
+
+export function registerRestoreKeys(program: Command, terminal: Terminal, finish: (code: number) => void): void {
+  withBulkOptions(withRangeOptions(program.command('restore-keys'))
+    .summary('put some keys back, from a backup or from the last minutes')
+    .description('Put some keys back into the running cluster: from a backup, or with --at alone from the cluster’s own history.')
+    .argument('[directory]', 'a backup; or a row, of which the newest is taken')
+    .addOption(atOption('as they were then, or in the newest backup up to then'))
+    .option('--dry-run', 'show each key that would change, and change nothing')
+    .option('--overwrite', 'also keys that have another value now')
+    .option('--delete-new', 'delete keys that were not there then')
+    .option('--other-cluster', 'the backup may be of another cluster, or from before a restore')
+    .addHelpText('after', help))
+    .action(async (directory: string | undefined, options: Options) => {
+      const bounds = boundsOf(options);
+      if (bounds === null) throw new InputError('say which keys: --prefix KEY, --starts-with TEXT, or --prefix "[]" for all', 'usage');
+      if ((directory ?? options.at) === undefined) throw new InputError('name a backup, or a recent instant: --at 2m', 'usage');
+      const backup = directory === undefined ? null : await pickBackup(new DiskFolder(directory), options.at);
+      const tally = await withCluster(options, terminal, (cluster, show) => {
+        const job = { cluster, bounds, options, terminal, show };
+        return backup === null ? fromHistory(job) : fromBackup(backup, job);
+      });
+      const time = backup?.manifest.time ?? new Date(wallMsOf(options.at as number)).toISOString();
+      const { dryRun = false, overwrite = false, deleteNew = false, json = false } = options;
+      terminal.out(json ? JSON.stringify({ time, dryRun, overwrite, deleteNew, ...tally }) : inWords(time, tally, options));
+      if (isNothing(tally)) finish(exitCodes.absent);
+    });
+}
+
+function fromHistory(job: Job): Promise<Tally> {
+  return job.cluster.during({ at: job.options.at }, (past) => putBack(past.rows(job.bounds), job)).catch((error: unknown) => {
+    if (!(error instanceof DtpError) || error.code !== 'history-gone') throw error;
+    throw new DtpError(error.code, error.message, { advice: 'Name a later instant, or a backup: dtp restore-keys DIRECTORY' });
+  });
+}
+
+async function fromBackup(backup: Backup, job: Job): Promise<Tally> {
+  const { cluster, bounds, options, show } = job;
+  if (options.otherCluster !== true) checkOrigin(backup.folder, backup.manifest, await cluster.origin(), 'If you mean it: --other-cluster');
+  // Damage is to be found before the first key is written.
+  let done = 0;
+  for await (const { length } of backup.rows(bounds)) {
+    done += length;
+    show({ what: 'checking the backup', done, total: null, unit: 'keys' });
+  }
+  return putBack(backup.rows(bounds), job);
+}
+
+function putBack(wanted: Rows, { cluster, bounds, options, terminal, show }: Job): Promise<Tally> {
+  const { dryRun = false, overwrite = false, deleteNew = false, json = false } = options;
+  const mends: Standing[] = ['missing', ...overwrite ? ['different'] as const : [], ...deleteNew ? ['extra'] as const : []];
+  const onKey = (standing: Standing, pair: Pair): void => {
+    if (mends.includes(standing)) terminal.out(describeChange(actions[standing] as string, pair, json));
+  };
+  const onProgress = async (done: number): Promise<void> => {
+    show({ what: dryRun ? 'comparing' : 'restoring', done, total: null, unit: 'keys' });
+    // A slow reader must not fill the memory, and without any a dry run is of no use.
+    if (dryRun && !await isOutputTaken()) process.exit();
+  };
+  return cluster.during({}, (now) => {
+    const pairs = join(wanted, now.rows(bounds));
+    if (dryRun) return reconcile(cluster, pairs, { now: now.at, mends: [], onKey, onProgress });
+    return reconcile(cluster, pairs, { now: now.at, mends, onProgress }).catch(partlyDone);
+  });
+}
+
+function describeChange(action: string, pair: Pair, json: boolean): string {
+  const key = decodeKey(keyOf(pair));
+  const [then, now] = [action === actions.extra ? undefined : pair[0], pair[1]].map((row) => row && entryOf(row));
+  if (json) return formatTypedJson({ action, key, ...(now && { from: now.value }), ...(then && { to: then.value }) });
+  const values = [now, then].flatMap((entry) => (entry === undefined ? [] : formatTypedJson(entry.value)))
+    .map((text) => (text.length > valueLengthMax ? `${text.slice(0, valueLengthMax)}…` : text));
+  return `${action.padEnd(9)}  ${formatKey(key)}  ${values.join(' → ')}`;
+}
+
+function isNothing(tally: Tally): boolean {
+  return Object.values(tally).every((count) => count === 0);
+}
+
+function inWords(time: string, tally: Tally, { dryRun = false, overwrite = false, deleteNew = false }: Options): string {
+  if (isNothing(tally)) return `There was no such key at ${time}. --prefix takes whole parts of a key, --starts-with the beginning of one.`;
+  const would = dryRun ? 'would be ' : '';
+  const rest: [number, string][] = [
+    [tally.different, overwrite ? `${would}overwritten` : 'changed since, left alone without --overwrite'],
+    [tally.extra, deleteNew ? `${would}deleted` : 'new since, left alone without --delete-new'],
+    [tally.same, 'unchanged'], [tally.expired, 'expired since'],
+  ];
+  const told = rest.filter(([count]) => count > 0).map(([count, what]) => `; ${count} ${what}`).join('');
+  const but = tally.overtaken > 0 ? ` But ${tally.overtaken} of those to be changed were written by others meanwhile, and stay so.` : '';
+  return `As of ${time}: ${counted(tally.missing, 'key')} ${would}put back${told}.${but}`;
+}

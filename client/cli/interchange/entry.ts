@@ -1,0 +1,42 @@
+/** What files and the cluster exchange. */
+import type { Row } from '../../backup/rows.ts';
+import { DtpError, limits, type Key } from '../../index.ts';
+import { decodeKey, encodeKey } from '../../keys.ts';
+import { decodeOf, encodeFor } from '../../stored.ts';
+import { dueMsOf, expiryBytes, ExpiryKind, withExpiry, withoutExpiry } from '../../wire/expiry.ts';
+
+export interface Entry {
+  readonly key: Key;
+  readonly value: unknown;
+  readonly expiresAt?: Date | undefined;
+}
+
+export type Entries = AsyncIterable<readonly Entry[]> | Iterable<readonly Entry[]>;
+
+/** How the key is made of a record of somebody else's. */
+export interface KeyOptions {
+  /** Names of columns or fields. */
+  readonly key?: readonly string[] | undefined;
+  /** Parts before these. */
+  readonly prefix?: Key | undefined;
+}
+
+export function entryOf(row: Row): Entry {
+  const key = decodeKey(row.key);
+  const dueMs = dueMsOf(row.value, row.version);
+  return { key, value: decodeOf(key, withoutExpiry(row.value)), ...(dueMs !== null && { expiresAt: new Date(dueMs) }) };
+}
+
+/** A row of a file has its line in place of a version. Throws DtpError. */
+export function rowOf({ key, value, expiresAt }: Entry, line: number, { prefix }: KeyOptions): Row {
+  const whole = prefix === undefined ? key : [prefix, key].flat() as Key;
+  const row = { key: encodeKey(whole), version: line, value: encodeFor(whole, value) };
+  if (expiresAt === undefined) return row;
+  const allowed = limits.valueBytesMax - expiryBytes;
+  if (row.value.length > allowed) throw new DtpError('value-too-large', `A value with an expiry takes at most ${allowed} bytes.`);
+  return { ...row, value: withExpiry(row.value, ExpiryKind.at, Math.max(0, expiresAt.getTime())) };
+}
+
+export function isRecord(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype;
+}

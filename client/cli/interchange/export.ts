@@ -1,0 +1,82 @@
+/** `dtp export`: keys of one instant, for other programs and for people. */
+import { lstatSync } from 'node:fs';
+import type { Command } from 'commander';
+import { allKeys } from '../../backup/rows.ts';
+import { wallMsOf } from '../../wire/instants.ts';
+import { atOption, boundsOf } from '../backup/arguments.ts';
+import { counted, withBulkOptions, withCluster } from '../backup/bulk.ts';
+import { fileFault, writeWhole } from '../backup/disk-folder.ts';
+import type { ConnectionOptions } from '../connection.ts';
+import { InputError } from '../exit-codes.ts';
+import { isOutputTaken } from '../output.ts';
+import { withRangeOptions, type RangeOptions } from '../ranges.ts';
+import type { Terminal } from '../terminal.ts';
+import type { CsvStyle } from './csv-write.ts';
+import { entryOf, type Entries, type Entry } from './entry.ts';
+import { formatByName, withFormatOptions, type Format } from './format.ts';
+
+interface Options extends ConnectionOptions, RangeOptions, CsvStyle {
+  readonly at?: number;
+  readonly format?: Format;
+  readonly overwrite?: boolean;
+}
+
+const help = `
+Examples:
+  dtp export | gzip > all.jsonl.gz
+  dtp export orders.csv --prefix order
+  dtp export orders.csv --prefix order --separator ";" --decimal comma`;
+
+export function registerExport(program: Command, terminal: Terminal): void {
+  withBulkOptions(withFormatOptions(withRangeOptions(program.command('export')))
+    .summary('write keys and values as JSON Lines or CSV')
+    .description('Write keys and values, as they are at one instant, as JSON Lines or CSV. dtp import reads both back to equal values.')
+    .argument('[file]', 'or - for standard output', '-')
+    .addOption(atOption('an instant of the last minutes'))
+    .option('--overwrite', 'the file may exist')
+    .addHelpText('after', help))
+    .action(async (file: string, options: Options) => {
+      const bounds = boundsOf(options) ?? allKeys;
+      if (file !== '-') checkFree(file, options);
+      await withCluster(options, terminal, (cluster, show) => cluster.during({ at: options.at }, async (instant) => {
+        let keys = 0;
+        async function* read(): AsyncGenerator<Entry[]> {
+          keys = 0;
+          for await (const rows of instant.rows(bounds)) {
+            show({ what: 'exporting', done: keys += rows.length, total: null, unit: 'keys' });
+            yield rows.map(entryOf);
+          }
+        }
+        if (file === '-') return print(textOf(read, file, options), terminal);
+        await writeWhole(file, textOf(read, file, options));
+        const time = new Date(wallMsOf(instant.at)).toISOString();
+        if (options.json === true) terminal.out(JSON.stringify({ file, keys, instant: instant.at, time }));
+        else terminal.out(`${file}: ${counted(keys, 'key')} as of ${time}`);
+      }));
+    });
+}
+
+function checkFree(file: string, { overwrite = false }: Options): void {
+  try {
+    const found = lstatSync(file, { throwIfNoEntry: false });
+    if (found?.isFile() === false) throw new InputError(`${file} is no plain file. Name one, or - for standard output.`, 'usage');
+    if (found !== undefined && !overwrite) throw new InputError(`${file} exists. Name another file, or say --overwrite.`, 'refused');
+  } catch (error) {
+    throw fileFault(error, file, 'written');
+  }
+}
+
+/** The libraries are loaded only here, since every command would wait for them. */
+async function* textOf(read: () => Entries, file: string, { format, separator, decimal }: Options): AsyncGenerator<string> {
+  const chosen = format ?? formatByName(file) ?? ((separator ?? decimal) === undefined ? 'jsonl' : 'csv');
+  if (chosen === 'jsonl') yield* (await import('./json-lines.ts')).writeJsonLines(read());
+  else yield* (await import('./csv-write.ts')).writeCsv(read, { decimal, separator: separator ?? (/\.tsv$/i.test(file) ? '\t' : ',') });
+}
+
+/** As fast as it is read, and no longer. */
+async function print(texts: AsyncIterable<string>, terminal: Terminal): Promise<void> {
+  for await (const text of texts) {
+    terminal.raw(process.stdout.isTTY ? text.replaceAll('\r\n', '\n') : text);
+    if (!await isOutputTaken()) return;
+  }
+}

@@ -1,0 +1,93 @@
+/** A file as text, piece by piece, in the encoding that it shows or that is named. */
+import { createReadStream } from 'node:fs';
+import iconv from 'iconv-lite';
+import { InputError } from '../exit-codes.ts';
+
+export interface TextFile {
+  readonly path: string;
+  /** In messages. */
+  readonly name: string;
+  readonly encoding?: string | undefined;
+  readonly onRead?: (bytes: number) => void;
+}
+
+/** Of one line or record. A value in JSON takes up to six times its bytes. */
+export const recordLengthMax = 8 * 1_024 * 1_024;
+export const lineEnd = /\r*\n|\r/g;
+
+export function faultAt({ name }: Pick<TextFile, 'name'>, line: number, column: string | number | null, what: string): InputError {
+  return new InputError(`${name}, line ${line}${column === null ? '' : `, column ${column}`}: ${what}`);
+}
+
+export function linesIn(text: string): number {
+  return text.match(lineEnd)?.length ?? 0;
+}
+
+/** By their first bytes. */
+const marks = { 'efbbbf': 'utf-8', 'fffe0000': 'utf-32le', '0000feff': 'utf-32be', 'fffe': 'utf-16le', 'feff': 'utf-16be' };
+const binaries = {
+  '504b0304': 'a workbook or a ZIP archive. Save the sheet as CSV', 'd0cf11e0': 'a workbook. Save the sheet as CSV',
+  '1f8b': 'compressed. Unpack it: gunzip -c FILE | dtp import -',
+};
+
+function encodingOf(file: TextFile, head: Buffer): string {
+  const beginning = head.toString('hex', 0, 4);
+  const [marked, binary] = [marks, binaries].map((table) => Object.entries(table).find(([hex]) => beginning.startsWith(hex))?.[1]);
+  if (binary !== undefined) throw new InputError(`${file.name} is ${binary}`);
+  const named = file.encoding?.toLowerCase().replace(/^utf(?=\d)/, 'utf-');
+  if (named !== undefined && !iconv.encodingExists(named)) {
+    throw new InputError(`--encoding takes a name such as utf-8, windows-1252, macintosh or shift_jis, not ${file.encoding}`, 'usage');
+  }
+  return marked ?? named ?? (/^..00..00/.test(beginning) ? 'utf-16le' : /^00..00/.test(beginning) ? 'utf-16be' : 'utf-8');
+}
+
+/** Gives null for bytes that are no such text. Called without bytes at the end. */
+function decoderOf(encoding: string): (bytes?: Buffer) => string | null {
+  // In Unicode the replacement character may be meant, so these need a decoder that throws.
+  const strict = /^utf-(8|16[lb]e)$/.test(encoding) ? new TextDecoder(encoding, { fatal: true }) : null;
+  const lenient = iconv.getDecoder(encoding);
+  return (bytes) => {
+    try {
+      if (strict !== null) return strict.decode(bytes, { stream: bytes !== undefined });
+    } catch {
+      return null;
+    }
+    const text = bytes === undefined ? lenient.end() ?? '' : lenient.write(bytes);
+    return text.includes('\ufffd') ? null : text;
+  };
+}
+
+export async function* textOf(file: TextFile): AsyncGenerator<string> {
+  let [encoding, bytes] = ['utf-8', 0];
+  let decode = decoderOf(encoding);
+  for await (const chunk of createReadStream(file.path) as AsyncIterable<Buffer>) {
+    if (bytes === 0) decode = decoderOf(encoding = encodingOf(file, chunk));
+    bytes += chunk.length;
+    file.onRead?.(bytes);
+    yield decode(chunk) ?? await refuse(file, encoding);
+  }
+  yield decode() ?? await refuse(file, encoding);
+}
+
+/** Reads it once more, to say where. */
+async function refuse(file: TextFile, encoding: string): Promise<never> {
+  const decoder = iconv.getDecoder(encoding);
+  let [line, column, last] = [1, 1, ''];
+  for await (const chunk of createReadStream(file.path) as AsyncIterable<Buffer>) {
+    const [good = '', rest] = decoder.write(chunk).split('\ufffd', 2);
+    const lines = good.split(lineEnd);
+    line += lines.length - (last === '\r' && good.startsWith('\n') ? 2 : 1);
+    column = (lines.length > 1 ? 1 : column) + (lines.at(-1) as string).length;
+    last = good.slice(-1);
+    if (rest !== undefined) break;
+  }
+  throw faultAt(file, line, column, `this is no text in ${encoding.toUpperCase()}. Name the file's encoding, as --encoding windows-1252 `
+    + '(Excel in Western Europe and the Americas), windows-1250, windows-1251, macintosh or shift_jis.');
+}
+
+/** At least so many characters, if there are. */
+export async function headOf(file: TextFile, length: number): Promise<string> {
+  let head = '';
+  for await (const text of textOf(file)) if ((head += text).length >= length) break;
+  return head;
+}

@@ -1,0 +1,206 @@
+/** Backups, restores and imports with real processes that are killed, disks that are full, and many rows. */
+import { execFile } from 'node:child_process';
+import { randomBytes, randomInt } from 'node:crypto';
+import { appendFileSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import path from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { afterEach, expect, it, onTestFinished } from 'vitest';
+import { Backup } from '../../client/backup/backup.ts';
+import { DiskFolder } from '../../client/cli/backup/disk-folder.ts';
+import { connect, type Database } from '../../client/index.ts';
+import { entriesIn, entriesOf, fill, totalOf, transfer } from '../unit/backup/scene.ts';
+import { Dtp, eventually, untilWhole, useClusters, type ClusterOptions, type Finished, type TestCluster } from './harness.ts';
+import { runProgram } from './program.ts';
+import { administer, asAdministrator, certify, secure } from './tls/secured.ts';
+
+const makeCluster = useClusters();
+const running: TestCluster[] = [];
+afterEach(() => Promise.all(running.splice(0).map((cluster) => cluster.stop())));
+
+async function start(options: ClusterOptions): Promise<{ cluster: TestCluster; db: Database; at: (name: string) => string }> {
+  const cluster = await makeCluster(options);
+  running.push(cluster);
+  await cluster.start();
+  const db = await connect({ nodes: cluster.urls, timeoutMs: 60_000 });
+  onTestFinished(() => db.close());
+  await untilWhole(db);
+  return { cluster, db, at: (name) => path.join(cluster.directory, name) };
+}
+
+/** Runs `dtp` behind a command of the shell. */
+function after(command: string, { directory }: TestCluster, ...words: string[]): Promise<Finished> {
+  const program = fileURLToPath(new URL('../../dist/client/cli/main.js', import.meta.url));
+  return new Promise((resolve) => {
+    const args = ['-c', `${command}; exec "$@"`, 'sh', process.execPath, program, ...words];
+    const child = execFile('sh', args, { cwd: directory }, (_error, stdout, stderr) => resolve({ code: child.exitCode, stdout, stderr }));
+  });
+}
+
+async function killWhen(cluster: TestCluster, words: string[], isFarEnough: () => boolean | Promise<boolean>): Promise<void> {
+  const dtp = new Dtp(words, cluster.directory);
+  await eventually(`dtp ${words[0]} is under way`, async () => dtp.child.exitCode !== null || isFarEnough());
+  dtp.child.kill('SIGKILL');
+  expect(await dtp.ended).toMatchObject({ code: null, stderr: '' });
+}
+
+const done = (words = ''): object => ({ code: 0, stderr: '', stdout: expect.stringContaining(words) });
+const oneLine = (code: number, words: string): object => ({ code, stderr: expect.stringMatching(new RegExp(`^.*${words}.*\n$`)) });
+
+it('a backup under transfers and kills has the exact sum, and fills a cluster of another shape', async () => {
+  const { cluster, db, at } = await start({});
+  // Accounts, with ballast between them.
+  await fill(db, 20_000, (index) => (index % 100 === 0 ? 100 : randomBytes(450).toString('hex')));
+  let isBusy = true;
+  const transfers = [1, 2].map(async () => {
+    while (isBusy) await transfer(db, 100 * randomInt(200), 100 * randomInt(200), randomInt(150));
+  });
+  await killWhen(cluster, ['backup', 'full'], () => existsSync(at('full/000002.rows')));
+  await cluster.node('n1').kill();
+  await cluster.start();
+  const resumed = cluster.dtp('backup', 'full');
+  await eventually('it goes on', () => existsSync(at('full/000004.rows')));
+  await cluster.node('n2').kill();
+  expect(await resumed).toMatchObject(oneLine(0, 'goes on after [1-9]'));
+  await cluster.start();
+  const increment = cluster.dtp('backup', 'next', '--since', 'full');
+  await eventually('it has begun', () => existsSync(at('next/unfinished.json')));
+  await cluster.node('n3').kill();
+  expect(await increment).toMatchObject(done('increment'));
+  isBusy = false;
+  await Promise.all(transfers);
+  await cluster.stop();
+  expect(await cluster.dtp('backup', '--verify', 'next')).toMatchObject(done('verified'));
+  expect(totalOf(await entriesIn((await Backup.open(new DiskFolder(at('full')))).rows()))).toBe(20_000);
+
+  const other = await start({ nodes: 4, config: { cluster: 'other', partitions: 96 } });
+  await killWhen(other.cluster, ['restore-cluster', at('next')], async () => await other.db.get(['k', 1]) !== undefined);
+  await other.cluster.node('n2').kill();
+  expect(await other.cluster.dtp('restore-cluster', at('next'))).toMatchObject(done('of them already'));
+  expect(totalOf(await entriesOf(other.db))).toBe(20_000);
+}, 600_000);
+
+it('a full disk, damage, a wrong file and another cluster are one line each, and watches hear of a restore', async () => {
+  const { cluster, db, at } = await start({ nodes: 1 });
+  await fill(db, 500, () => randomBytes(300).toString('hex'));
+  for (const words of [['backup', 'b'], ['export', 'all.jsonl']]) {
+    expect(await after('ulimit -f 16', cluster, ...words)).toMatchObject(oneLine(74, 'give this command again'));
+    expect(await cluster.dtp(...words)).toMatchObject({ code: 0 });
+  }
+  const watch = db.watch(['k']);
+  await watch.ready;
+  const heard = watch[Symbol.asyncIterator]().next().catch((error: unknown) => error);
+  await cluster.stop();
+  rmSync(cluster.dataDirectory, { recursive: true });
+  cluster.writeConfig({ partitions: 32 });
+  await cluster.start();
+  expect(await heard).toMatchObject({ code: 'history-gone' });
+
+  const sound = readFileSync(at('b/000001.rows'));
+  writeFileSync(at('b/000001.rows'), sound.with(999, sound[999]! ^ 4));
+  expect(await cluster.dtp('restore-cluster', 'b')).toMatchObject(oneLine(74, '000001.rows is damaged'));
+  rmSync(at('b/000001.rows'));
+  expect(await cluster.dtp('backup', '--verify', 'b')).toMatchObject(oneLine(74, '000001.rows is missing'));
+  writeFileSync(at('b/000001.rows'), sound);
+  expect(await cluster.dtp('restore-keys', 'b', '--prefix', 'k')).toMatchObject(oneLine(5, 'another cluster'));
+  appendFileSync(at('all.jsonl'), '{"key":["k",3],"value":1}\n');
+  expect(await cluster.dtp('import', 'all.jsonl')).toMatchObject(oneLine(65, 'line 501.*line 4'));
+  expect(await db.count([])).toBe(0);
+  expect(await cluster.dtp('restore-cluster', 'b')).toMatchObject(done('500 keys'));
+
+  writeFileSync(at('few.csv'), 'id;x\n3;a\n499;b\n777;c\n');
+  const few = ['import', 'few.csv', '--key', 'id', '--prefix', 'k'];
+  expect(await cluster.dtp(...few)).toMatchObject(oneLine(5, 'and 1 more.*--overwrite'));
+  expect(await cluster.dtp(...few, '--keep-existing')).toMatchObject(done('1 key added'));
+  expect(await cluster.dtp(...few, '--overwrite')).toMatchObject(done('2 overwritten; 1 there already'));
+  expect(await db.get(['k', 3])).toEqual({ id: 3, x: 'a' });
+});
+
+it('users come back with --access, and only an administrator has them in a backup', async () => {
+  const cluster = await makeCluster({ nodes: 1 });
+  running.push(cluster);
+  await certify(cluster);
+  secure(cluster, 'required');
+  await cluster.start();
+  const db = await administer(cluster);
+  await db.set('k', 'secret');
+  await db.access.setRole('keeper', { read: [[]], operate: true });
+  const { token } = await db.access.addUser('keeper', { roles: ['keeper'] });
+  await db.close();
+  const asKeeper = (...words: string[]): Promise<Finished> => after(`export DTP_TOKEN='${token}'`, cluster, ...words);
+  expect(await asKeeper('backup', 'keys')).toMatchObject(done('Users and roles are not in it'));
+  expect(await cluster.dtp('backup', 'all', ...asAdministrator)).toMatchObject(done('and the users'));
+  await cluster.stop();
+  rmSync(cluster.dataDirectory, { recursive: true });
+  await cluster.start();
+  expect(await cluster.dtp('restore-cluster', 'keys', '--access', ...asAdministrator)).toMatchObject(oneLine(5, 'has no users'));
+  expect(await cluster.dtp('restore-cluster', 'all', ...asAdministrator)).toMatchObject(done('again with --access'));
+  expect(await asKeeper('get', 'k')).toMatchObject({ code: 7 });
+  expect(await cluster.dtp('restore-cluster', 'all', '--access', ...asAdministrator)).toMatchObject(done());
+  expect(await asKeeper('get', 'k')).toMatchObject(done('secret'));
+});
+
+it('a service keeps a row, outlasts the cluster, and ends when it is asked to', async () => {
+  const { cluster, at } = await start({ nodes: 1 });
+  const service = new Dtp(['backup', 'row', '--every', '1s', '--keep', '2'], cluster.directory);
+  await eventually('old ones are removed', () => service.stdout.includes('removed: 000002'));
+  expect(await cluster.dtp('backup', 'row', '--keep', '2')).toMatchObject(oneLine(5, 'another dtp'));
+  service.stdout = '';
+  await eventually('it rests', () => service.stdout !== '');
+  await cluster.stop();
+  await eventually('it misses the cluster', () => service.stderr.includes('No backup was taken'));
+  service.stdout = '';
+  await cluster.start();
+  await eventually('it goes on', () => service.stdout.includes('0 keys'));
+  service.child.kill('SIGTERM');
+  expect(await service.ended).toMatchObject({ code: 0 });
+  expect(readdirSync(at('row')).filter((name) => /^\d/.test(name)).length).toBeLessThanOrEqual(3);
+  expect(await cluster.dtp('backup', '--verify', 'row')).toMatchObject(done('verified'));
+  const other = await start({ nodes: 1 });
+  expect(await other.cluster.dtp('backup', at('row'), '--every', '1h')).toMatchObject(oneLine(5, 'of another cluster'));
+});
+
+it('a majority is not restored from recovery points, and a cluster that has lost one is not called up', async () => {
+  const { cluster, db, at } = await start({});
+  await db.set('orders', 'precious');
+  await cluster.dtp('checkpoint', 'night', '--all');
+  await cluster.stop();
+  const restore = (id: string, ...more: string[]): Promise<Finished> => (
+    cluster.dtp('restore', '--node', id, '--from', at(`data/${id}/recovery-points/night`), ...more));
+  const results = await Promise.all(['n1', 'n2'].map((id) => restore(id)));
+  const [first, second] = results[0]?.code === 0 ? ['n1', 'n2'] : ['n2', 'n1'];
+  expect(results.filter(({ code }) => code !== 0)).toMatchObject([oneLine(73, `${first} is not sure.*restore-cluster`)]);
+
+  // As on another machine, where no directory tells of the others.
+  await cluster.node(first).start();
+  expect(await restore(second, '--data-directory', 'elsewhere')).toMatchObject(oneLine(73, `${first} is not sure`));
+  await cluster.stop();
+  expect(await restore(second, '--data-directory', 'elsewhere')).toMatchObject(done(`make sure that ${first}, n3`));
+
+  rmSync(at(`data/${second}`), { recursive: true });
+  const up = new Dtp(['up'], cluster.directory);
+  await eventually('it says what is wrong', () => /restore-cluster|is up/.test(up.stdout));
+  up.child.kill('SIGTERM');
+  expect((await up.ended).stdout).not.toContain('is up');
+});
+
+it('the benchmark has all its figures', async () => {
+  const { directory } = await makeCluster();
+  const briefly = ['--keys', '20000', '--pairs', '1', '--window-seconds', '1', '--out', directory];
+  const { code, output, errors } = await runProgram('bench/main.js', ['backup', ...briefly]);
+  expect({ code, errors }).toEqual({ code: 0, errors: '' });
+  expect(output).toMatch(/during \/ without: \d[^]*\nincrement, 1 % +\d[^]*\nrestore +\d/);
+});
+
+it('two million rows go in, out and back with a heap that could not hold them', async () => {
+  const { cluster, db, at } = await start({ nodes: 1 });
+  const rows = 2_000_000;
+  const rowOf = (index: number): string => `${index * 7_919 % rows};name ${index}\n`;
+  writeFileSync(at('many.csv'), `id;name\n${Array.from({ length: rows }, (_, index) => rowOf(index)).join('')}`);
+  const small = 'export NODE_OPTIONS=--max-old-space-size=96';
+  for (const words of [['import', 'many.csv', '--key', 'id'], ['backup', 'b'], ['export', 'out.jsonl']]) {
+    expect(await after(small, cluster, ...words)).toMatchObject(done(`${rows} keys`));
+  }
+  expect(await db.get([7_919])).toEqual({ id: 7_919, name: 'name 1' });
+  const other = await start({ nodes: 1 });
+  expect(await after(small, other.cluster, 'restore-cluster', at('b'))).toMatchObject(done(`${rows} keys`));
+}, 1_200_000);

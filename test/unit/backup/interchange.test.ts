@@ -1,0 +1,122 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
+import { parse } from 'csv-parse/sync';
+import fc from 'fast-check';
+import iconv from 'iconv-lite';
+import { afterAll, describe, expect, it } from 'vitest';
+import { CsvReader, type CsvOptions } from '../../../client/cli/interchange/csv-read.ts';
+import { writeCsv } from '../../../client/cli/interchange/csv-write.ts';
+import { entryOf, rowOf, type Entry } from '../../../client/cli/interchange/entry.ts';
+import { readJsonLines, writeJsonLines } from '../../../client/cli/interchange/json-lines.ts';
+import type { TextFile } from '../../../client/cli/interchange/text-file.ts';
+import { inputsFor } from '../../effort.ts';
+import { entriesIn } from './scene.ts';
+
+const directory = mkdtempSync(path.join(os.tmpdir(), 'dtp-cluster-test-'));
+afterAll(() => rmSync(directory, { recursive: true }));
+
+type Options = CsvOptions & { encoding?: string };
+
+function fileOf(content: string | Buffer, encoding?: string): TextFile {
+  writeFileSync(path.join(directory, 'f'), content);
+  return { path: path.join(directory, 'f'), name: 'f', encoding };
+}
+
+async function csv(content: string | Buffer, options: Options = {}): Promise<Entry[]> {
+  return entriesIn((await CsvReader.open(fileOf(content, options.encoding), { key: ['id'], ...options })).rows());
+}
+
+async function joined(texts: AsyncIterable<string>): Promise<string> {
+  let all = '';
+  for await (const text of texts) all += text;
+  return all;
+}
+
+describe('CSV as people save it', () => {
+  const plain = 'id,name\n1,Zoë €\n2,"a ""b"""\n';
+  it.each<[string, string | Buffer, Options?]>([
+    ...[';', '\t', '|', ', '].map((separator): [string, string] => [`with "${separator}"`, plain.replaceAll(',', separator)]),
+    ...['\r\n', '\r', '\r\r\n', '\n\n,\n', ',,\n'].map((end): [string, string] => [JSON.stringify(end), plain.replaceAll('\n', end)]),
+    ...['utf-8', 'utf-16le', 'utf-16be', 'utf-32le'].map((name): [string, Buffer] => [name, iconv.encode(plain, name, { addBOM: true })]),
+    ['UTF-16 without a mark', iconv.encode(plain, 'utf-16le')],
+    ['a code page', iconv.encode(plain, 'windows-1252'), { encoding: 'windows-1252' }],
+    ['titles', `ID\nAll "good" people; 2025\nPrinted,Monday\n\n${plain}`],
+    ['a hint', `sep=:\n${plain.replaceAll(',', ':')}`],
+    ['no header', plain.slice(8, -1), { columns: ['id', 'name'] }],
+    ['totals', `${plain}Total "2\n`, { toLine: 3 }],
+  ])('%s', async (_name, content, options = {}) => {
+    expect(await csv(content, options))
+      .toEqual([{ key: [1], value: { id: 1, name: 'Zoë €' } }, { key: [2], value: { id: 2, name: 'a "b"' } }]);
+  });
+
+  const column = (cells: string[]): string => `id;x\n${cells.map((cell, index) => `${index};${cell}\n`).join('')}`;
+  const dates = (...texts: string[]): Date[] => texts.map((text) => new Date(text));
+  it.each<[string[], unknown[], Options?]>([
+    [['1.234', '2,5', ''], [1_234, 2.5, undefined]],
+    [['1.234', '1,000.5', '-1E+3'], [1.234, 1_000.5, -1_000]],
+    [['1.234'], [1_234], { decimal: 'comma' }],
+    [['10115', '01067'], ['10115', '01067']],
+    [['12345678901234567890'], [12345678901234567890n], { type: new Map([['x', 'bigint']]) }],
+    [['TRUE', 'false'], [true, false]],
+    [['01/02/2025', '31/01/2025'], dates('2025-02-01', '2025-01-31')],
+    [['1/2/2025 12:05 AM'], dates('2025-01-02T05:05Z'), { dateOrder: 'mdy', zone: 'America/New_York' }],
+    [['5-Mar-68', 'March 5, 2025', '2025-03-05T10:00+01:00'], dates('1968-03-05', '2025-03-05', '2025-03-05T09:00Z'), { firstYear: 1950 }],
+  ])('has the cells %j', async (cells, values, options = {}) => {
+    expect((await csv(column(cells), options)).map(({ value }) => (value as { x: unknown }).x)).toEqual(values);
+  });
+
+  it.each<[string | Buffer, RegExp, Options?]>([
+    [column(['7', '1.234']), /line 3, column 2 \(x\): "1.234".*--decimal point or --decimal comma/],
+    [column(['01/02/2025']), /line 2, column 2.*--date-order dmy or --date-order mdy/],
+    [column(['2025-01-02 10:00']), /line 2, column 2.*--zone/],
+    [column(['2025-10-26 02:30']), /came twice/, { zone: 'Europe/Berlin' }],
+    [column(['2025-03-30 02:30']), /came never/, { zone: 'Europe/Berlin' }],
+    [column(['31.12.99']), /--first-year/],
+    [column(['2025-02-28', '2025-02-30']), /line 3.*is no date/],
+    [column(['1', '2', 'n/a']), /line 4, column 2.*is no number.*--type "x=text"/],
+    [column(['"a\r\nb"', '"open', 'c']), /line 4, column 2.*closing quote/],
+    [column(['5" disk']), /line 2, column 2: a quote/],
+    [column(['a;b']), /line 2, column 3.*without a name/],
+    ['id,x\n1\n', /line 2, column 2.*--short-rows/],
+    ['id,x\n,1\n', /line 2, column 1.*key is empty/],
+    ['id,x\n1,2\nTotal,2\n', /line 3, column 1.*--to-line 2/],
+    ['id,x,x\n', /line 1, column 3.*two columns/],
+    ['a,b\n1,2\n', /no column "id" among \["a","b"\].*--key/],
+    [Buffer.from(plain, 'latin1'), /line 2, column 5.*--encoding/],
+    ['PK\x03\x04', /workbook/],
+  ])('is asked about, not guessed at: %j', async (content, words, options = {}) => {
+    await expect(csv(content, options)).rejects.toThrow(words);
+  });
+});
+
+it.each([
+  ['{"key":"a","value":1}\r\n\r\n{"key":"b","value":}', /line 3, column 20/],
+  ['{"key":"a"}', /line 1: there is no field "value"/],
+  ['{"key":"a","value":1,"ttl":5}', /"ttl" would be lost/],
+  ['{"key":[null],"value":1}', /line 1: Part 0/],
+])('JSON Lines name their fault: %j', async (content, words) => {
+  await expect(entriesIn(readJsonLines(fileOf(content), {}))).rejects.toThrow(words);
+});
+
+it('an export comes back as it was, and gives a spreadsheet no formula', async () => {
+  const tricky = ['=1+1', '+a', '-a', '@a', '\'=a', '\'', '', ' ', '\t=a', 'a;=b', 'a\r\nb', '007', '1.234', '1/2/2025', 'TRUE', '["a"]'];
+  const text = fc.oneof(fc.constantFrom(...tricky), fc.string(), fc.string({ unit: 'binary' }));
+  const name = fc.oneof(text, fc.constantFrom('key', 'Key', 'value', 'value.key', '$expiresAt', 'a:text'));
+  const day = fc.date({ min: new Date(1), max: new Date('2100'), noInvalidDate: true });
+  const number = fc.oneof(fc.double(), fc.constantFrom(1.234, 1e20, -5));
+  const nothing = fc.constantFrom(null, undefined);
+  const any = fc.oneof(text, number, fc.bigInt(), fc.boolean(), fc.date(), nothing, fc.uint8Array(), fc.array(text));
+  const table = fc.record({ text: fc.option(text), number, day, big: fc.bigInt() }, { requiredKeys: ['text'], noNullPrototype: true });
+  const key = fc.oneof(text, fc.tuple(text, fc.integer()), fc.tuple(fc.tuple(text), fc.bigInt()));
+  const kinds: fc.Arbitrary<unknown>[] = [text, table, fc.oneof(any, fc.dictionary(name, any, { noNullPrototype: true }))];
+  const files = fc.oneof(...kinds.map((value) => fc.array(fc.record({ key, value, expiresAt: fc.option(day, { nil: undefined }) }))));
+  await fc.assert(fc.asyncProperty(files, fc.constantFrom(',', ';', '\t'), async (given, separator) => {
+    const entries = given.map((entry) => entryOf(rowOf(entry, 1, {})));
+    const written = await joined(writeCsv(() => [entries], { separator, decimal: separator === ';' ? 'comma' : 'point' }));
+    expect(await csv(written, { key: undefined })).toStrictEqual(entries);
+    const cells = parse(written, { delimiter: separator }).flat();
+    expect(cells.filter((cell) => /^\s*[=+\-@]/.test(cell) && !/^-[\d.,]+(e[+-]\d+)?$/.test(cell))).toEqual([]);
+    expect(await entriesIn(readJsonLines(fileOf(await joined(writeJsonLines([entries]))), {}))).toStrictEqual(entries);
+  }), inputsFor('exports'));
+});

@@ -1,0 +1,41 @@
+/** A folder in memory, whose changes can be watched and made to fail. */
+import { posix } from 'node:path';
+import type { Folder } from '../../../client/backup/folder.ts';
+
+export class MemoryDisk {
+  readonly files = new Map<string, Buffer>();
+  /** Before each change. */
+  onChange: (path: string) => void | Promise<void> = () => {};
+
+  /** Once, in place of the nth change from now. */
+  failAt(nth: number): void {
+    this.onChange = () => {
+      if (--nth === 0) throw new Error('the disk is full');
+    };
+  }
+
+  folder(path: string): Folder {
+    const { files } = this;
+    const below = (top: string): string[] => [...files.keys()].filter((file) => `${file}/`.startsWith(`${top}/`));
+    const move = async (name: string, to?: string): Promise<void> => {
+      await this.onChange(`${path}/${name}`);
+      for (const file of below(`${path}/${name}`)) {
+        if (to !== undefined) files.set(file.replace(`${path}/${name}`, `${path}/${to}`), files.get(file) as Buffer);
+        files.delete(file);
+      }
+    };
+    return {
+      path,
+      folder: (relative) => this.folder(posix.join(path, relative)),
+      pathTo: (other) => posix.relative(path, other.path),
+      names: async () => [...new Set(below(path).map((file) => file.slice(path.length + 1).split('/')[0] as string))],
+      read: async (name) => files.get(`${path}/${name}`) ?? null,
+      write: async (name, bytes) => {
+        await this.onChange(`${path}/${name}`);
+        files.set(`${path}/${name}`, Buffer.from(bytes));
+      },
+      rename: move,
+      remove: move,
+    };
+  }
+}
