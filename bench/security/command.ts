@@ -10,7 +10,7 @@ import { measureSecurity, type Options, type Series, type Turn } from './measure
 
 const say = (line: string): void => void process.stdout.write(`${line}\n`);
 
-const head = ['', 'calls/s', 'ratio (quartiles)', 'p99', 'nodes’ µs a call', 'failed', 'nuisances/s'];
+const head = ['', 'calls/s', 'ratio (quartiles)', 'p99', 'nodes’ µs a call', 'failed', 'nuisances/s', 'their sender, % of a core'];
 
 function rowOf({ name, against, turns }: Series, all: readonly Series[]): string[] {
   const medianOf = (figure: keyof Turn): number => spreadOf(turns.map((turn) => turn[figure])).median;
@@ -19,7 +19,7 @@ function rowOf({ name, against, turns }: Series, all: readonly Series[]): string
   return [
     name, number(medianOf('perSecond')), ratio ? `${ratio.median.toFixed(2)} (${ratio.lower.toFixed(2)} to ${ratio.upper.toFixed(2)})` : '',
     milliseconds(medianOf('p99Ms')), number(medianOf('nodeUsPerCall')), number(turns.reduce((sum, { failed }) => sum + failed, 0)),
-    number(medianOf('nuisancesPerSecond')),
+    number(medianOf('nuisancesPerSecond')), number(medianOf('pestPercent')),
   ];
 }
 

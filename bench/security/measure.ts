@@ -27,6 +27,8 @@ export interface Turn {
   readonly nodeUsPerCall: number;
   /** Wrong logins that were judged, or connections of strangers. */
   readonly nuisancesPerSecond: number;
+  /** Of one processor, taken by the process that makes them: elsewhere that is another machine's. */
+  readonly pestPercent: number;
 }
 
 export interface Series {
@@ -69,8 +71,9 @@ export async function measureSecurity(options: Options, say: (line: string) => v
   const clients = [await connect({ nodes: plain.urls }), await connect({ ...asUser, user: 'app', password })];
   const sessions = clients.map((db) => new DtpSession(db));
   const [puts, transfers] = [await pairOf('put', [plain, secured], sessions), await pairOf('transfer', [plain, secured], sessions)];
-  const [url = ''] = secured.urls;
-  const logIn = loginsAt(url, authority, token);
+  // Right logins go to another node than wrong ones, which come from the same address and use up its allowance.
+  const [url = '', calmUrl = ''] = secured.urls;
+  const logIn = loginsAt(calmUrl, authority, token);
   const call = (): Promise<number> => logIn().then((end) => (end === 'welcome' ? 1 : Promise.reject(new Error(end))));
   const { name: against, call: put } = puts[1] as Trial;
   const trials: Trial[] = [
@@ -79,7 +82,8 @@ export async function measureSecurity(options: Options, say: (line: string) => v
     { name: 'put, secured, 1,000 strangers', against, cluster: secured, call: put, nuisance: 'strangers' },
     { name: 'login at one node, 8 callers', cluster: secured, call, callers: 8 },
   ];
-  const pest = fork(programOf('nuisance.js'), [url, authority]);
+  // Detached as the nodes are: Linux shares the processors by session, and it shall not take the callers' share.
+  const pest = fork(programOf('nuisance.js'), [url, authority], { detached: true });
   const turns = new Map(trials.map((trial) => [trial, [] as Turn[]]));
   for (let round = 0; round <= options.rounds; round++) {
     say(round === 0 ? 'warming up ...' : `round ${round} of ${options.rounds} ...`);
@@ -148,6 +152,7 @@ async function take({ cluster, call, callers, nuisance }: Trial, options: Option
   });
   const nodeUsPerCall = (1_000 * (usedMs() - usedBeforeMs)) / calls;
   if (nuisance !== undefined) pest.send('stop');
-  const [nuisancesPerSecond] = nuisance === undefined ? [Number.NaN] : await once(pest, 'message') as [number];
-  return { perSecond, p99Ms, failed: Object.values(errors).reduce((sum, count) => sum + count, 0), nodeUsPerCall, nuisancesPerSecond };
+  const calm = { nuisancesPerSecond: Number.NaN, pestPercent: Number.NaN };
+  const [pestering] = nuisance === undefined ? [calm] : await once(pest, 'message') as [typeof calm];
+  return { perSecond, p99Ms, failed: Object.values(errors).reduce((sum, count) => sum + count, 0), nodeUsPerCall, ...pestering };
 }

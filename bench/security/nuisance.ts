@@ -16,6 +16,7 @@ const sockets = new Map<number, Socket>();
 let timer: NodeJS.Timeout | undefined;
 let done = 0;
 let beganAtMs = 0;
+let usedBefore = process.cpuUsage();
 
 /** Says nothing, or half a word, and stays until it is cut off. */
 function loiter(index: number): void {
@@ -30,7 +31,7 @@ function loiter(index: number): void {
 
 function repeat(perSecond: number, action: (index: number) => void): void {
   let begun = 0;
-  [done, beganAtMs] = [0, performance.now()];
+  [done, beganAtMs, usedBefore] = [0, performance.now(), process.cpuUsage()];
   timer = setInterval(() => {
     while (begun < (perSecond * (performance.now() - beganAtMs)) / 1_000) action(begun++);
   }, 10);
@@ -40,7 +41,8 @@ process.on('message', (order: Nuisance | 'stop') => {
   if (order === 'strangers') return repeat((1_000 * strangers) / comeBackMs, loiter);
   if (order === 'wrong logins') return repeat(wrongLoginsPerSecond, () => void logIn().then((end) => end === 'login-failed' && done++));
   clearInterval(timer);
+  const [tookMs, { user, system }] = [performance.now() - beganAtMs, process.cpuUsage(usedBefore)];
   for (const socket of sockets.values()) socket.destroy();
-  process.send?.((1_000 * done) / (performance.now() - beganAtMs));
+  process.send?.({ nuisancesPerSecond: (1_000 * done) / tookMs, pestPercent: (user + system) / (10 * tookMs) });
 });
 process.on('disconnect', () => process.exit());

@@ -45,7 +45,7 @@ export const errorCodes = {
   'wrong-version': { definite: true, retryable: false, advice: 'Client and nodes must speak the same protocol version; upgrade the older one.' },
   'wrong-cluster': { definite: true, retryable: false, advice: 'This address belongs to another cluster; check the configuration.' },
   'wrong-node': { definite: true, retryable: false, advice: 'Another node answers at this address; check the addresses in the configuration.' },
-  'tls-failed': { definite: true, retryable: false, advice: 'The message says which certificate, key or setting of TLS is wrong.' },
+  'tls-failed': { definite: true, retryable: false, advice: 'Mend the file or setting that is named; dtp certs list checks certificates.' },
   'stale-incarnation': { definite: true, retryable: false, advice: 'The node’s disk was lost or rolled back, so it has forgotten what it did. It begins a new life by itself, and learns from the others what it lacks.' },
 } as const satisfies Record<string, { definite: boolean; retryable: boolean; advice: string }>;
 
