@@ -117,7 +117,12 @@ function respond(request: IncomingMessage, response: ServerResponse, port: PortO
 function respondAt(socket: Socket, request: IncomingMessage, port: PortOptions): void {
   const response = new ServerResponse(request);
   socket.on('error', () => socket.destroy());
-  response.assignSocket(socket);
+  try {
+    response.assignSocket(socket);
+  } catch {
+    // It came right behind another request, whose answer has the socket still.
+    return void socket.destroy();
+  }
   response.on('finish', () => socket.end());
   respond(request, response, port);
 }

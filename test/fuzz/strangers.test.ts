@@ -24,6 +24,11 @@ const host = '127.0.0.1';
 const upgrade = Buffer.from('GET / HTTP/1.1\r\nHost: n1\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n'
   + `Sec-WebSocket-Key: ${'A'.repeat(22)}==\r\n\r\n`);
 
+const otherRequests = [
+  'GET /livez HTTP/1.1\r\nHost: n1', 'GET /readyz HTTP/1.1\r\nHost: n1\r\nConnection: Upgrade\r\nUpgrade: h2c', 'CONNECT n1:1 HTTP/1.1',
+  'POST / HTTP/1.1\r\nHost: n1\r\nExpect: 100-continue\r\nTransfer-Encoding: chunked\r\n\r\n0', 'HEAD / HTTP/1.0\r\nOrigin: null',
+].map((text) => Buffer.from(`${text}\r\n\r\n`));
+
 /** Binary, with a length of 64 bits and a mask of zeros. */
 function framed(payload: Buffer): Buffer {
   const head = Buffer.from([0x82, 0xff, ...new Uint8Array(12)]);
@@ -58,7 +63,8 @@ const next = fc.oneof(
 /** What a member says to a node that has to stop, or to forget its data. */
 const verdict = fc.tuple(fc.constant(Tag.refuse), fc.constantFrom('removed', 'stale-incarnation'), fc.string(), fc.integer({ min: 1 }));
 const visits = fc.record({
-  layer: fc.constantFrom('tls', 'certificate', 'http', 'frames', 'bytes', 'fields', 'fields'),
+  layer: fc.constantFrom('tls', 'certificate', 'http', 'pipeline', 'frames', 'bytes', 'fields', 'fields'),
+  requests: fc.array(fc.constantFrom(...otherRequests), { minLength: 1, maxLength: 3 }),
   isTls: fc.boolean(),
   messages: fc.tuple(fc.oneof({ arbitrary: hello, weight: 10 }, verdict), fc.oneof({ arbitrary: next, weight: 10 }, verdict), next),
   edits: fc.array(edit, { minLength: 1, maxLength: 3 }),
@@ -93,7 +99,8 @@ async function pay(visit: Visit, port: number, files: Files): Promise<string> {
   const at = (which: Visit['layer'], bytes: Buffer): Buffer => (layer === which ? damaged(bytes, visit) : bytes);
   const payloads = messages.map((message) => pack([message])).map((bytes, index) => (index === pauseAt % 2 ? at('bytes', bytes) : bytes));
   const frames = at('frames', Buffer.concat(payloads.map(framed)));
-  const said = layer === 'tls' ? damaged(clientHello, visit) : Buffer.concat([at('http', upgrade), frames]);
+  const requests = layer === 'pipeline' ? visit.requests : [];
+  const said = layer === 'tls' ? damaged(clientHello, visit) : Buffer.concat([...requests, at('http', upgrade), frames]);
   const socket: Socket = layer === 'certificate' ? connectTls({ host, port, secureContext: forgery(files, visit) })
     : isTls && layer !== 'tls' ? connectTls({ host, port, ca: files.authority }) : connect(port, host);
   let heard = '';

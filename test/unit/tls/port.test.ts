@@ -162,6 +162,13 @@ describe('strangers', () => {
     expect(server.strangers()).toEqual({ greeting: 0, turnedAway: 0, cutOff: 1 });
   });
 
+  it.each([['without', null], ['with', n1]])('end no node %s TLS by a wish for HTTP/2 behind another request', async (_what, files) => {
+    const server = await serve(files);
+    const request = 'GET / HTTP/1.1\r\nHost: n1\r\n';
+    await closed(connect(server.port, host).end(`${request}\r\n${request}Connection: Upgrade\r\nUpgrade: h2c\r\n\r\n`));
+    expect(await echo(dial(server))).toHaveLength(1);
+  });
+
   it('get 3 seconds wherever they stall, and 32 places; who was admitted stays', async () => {
     const server = await serve(n1);
     const admitted = dial(server, showing({ authority }));
