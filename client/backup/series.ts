@@ -41,6 +41,13 @@ export async function pickBackup(folder: Folder, at: Version = Infinity): Promis
   throw new BackupFault('absent', `${folder.path} has no backup that is so old. To see what it has: dtp backup --list ${folder.path}`);
 }
 
+/** For an increment outside of any row. */
+export async function openBase(folder: Folder): Promise<Backup> {
+  const backup = await pickBackup(folder);
+  if (!pattern.test(backup.folder.folder('..').pathTo(backup.folder))) return backup;
+  throw new BackupFault('refused', `${backup.folder.path} is of a row, which will remove it. Add to that row with --keep, not --since.`);
+}
+
 export interface SeriesOptions extends Omit<TakeOptions, 'since' | 'at'> {
   /** The newest so many stay, and what they build on. All, unless told. */
   readonly keep?: number | undefined;
@@ -51,14 +58,16 @@ export async function extendSeries(
   cluster: RawCluster, folder: Folder, options: SeriesOptions,
 ): Promise<{ backup: Backup; removed: string[] }> {
   const { keep = Infinity, fullEvery = Math.min(keep, chainLengthDefault), onNote } = options;
+  const working = folder.folder(underWay);
+  const whole = await soundManifest(working);
+  if (whole !== null) await admit(folder, whole);
   await checkSeries(cluster, folder);
   await folder.remove(onTheWayOut);
-  const working = folder.folder(underWay);
-  const whole = await readManifest(working);
-  if (whole !== null) await admit(folder, whole);
+  if ((await working.names()).includes(manifestName)) await discard(folder, underWay);
+  const isFull = (await namesInSeries(folder)).length === 0 || (await soundManifest(working, draftName))?.since === null;
   let taken: Backup;
   try {
-    const last = (await namesInSeries(folder)).length === 0 ? undefined : await pickBackup(folder);
+    const last = isFull ? undefined : await pickBackup(folder);
     taken = await takeBackup(cluster, working, { ...options, since: last && last.chain.length < fullEvery ? last : undefined });
   } catch (error) {
     if (!isDamage(error)) throw error;
@@ -92,15 +101,17 @@ async function prune(folder: Folder, keep: number): Promise<string[]> {
   while (first > 0 && (await soundManifest(folder.folder(names[first] as string)))?.since !== null) first--;
   // The newest first, so that none outlives its base.
   const surplus = names.slice(0, first).reverse();
-  for (const name of surplus) {
-    await folder.rename(name, onTheWayOut);
-    await folder.remove(onTheWayOut);
-  }
+  for (const name of surplus) await discard(folder, name);
   return surplus;
 }
 
-function soundManifest(folder: Folder): Promise<Manifest | null> {
-  return readManifest(folder).catch((error: Error) => (isDamage(error) ? null : Promise.reject(error)));
+async function discard(folder: Folder, name: string): Promise<void> {
+  await folder.rename(name, onTheWayOut);
+  await folder.remove(onTheWayOut);
+}
+
+function soundManifest(folder: Folder, name = manifestName): Promise<Manifest | null> {
+  return readManifest(folder, name).catch((error: Error) => (isDamage(error) ? null : Promise.reject(error)));
 }
 
 function isDamage(error: unknown): error is BackupFault {

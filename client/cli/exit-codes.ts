@@ -111,7 +111,7 @@ const ofChanges: Partial<Record<Ending, string>> = {
 
 const ofThePast: Partial<Record<Ending, string>> = { refused: `${withCluster.refused}; or the instant is not kept any more` };
 
-const brokenOff = 'it broke off: the same command goes on';
+const brokenOff = 'it broke off, and says how to go on';
 const ofBackups: Partial<Record<Ending, string>> = {
   unknown: brokenOff,
   refused: 'refused, with the reason: not empty, of another cluster or a later release, or the instant is gone',

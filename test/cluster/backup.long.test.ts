@@ -72,7 +72,7 @@ it('a backup under transfers and kills has the exact sum, and fills a cluster of
   expect(await cluster.dtp('backup', '--verify', 'next')).toMatchObject(done('verified'));
   expect(totalOf(await entriesIn((await Backup.open(new DiskFolder(at('full')))).rows()))).toBe(20_000);
 
-  const other = await start({ nodes: 4, config: { cluster: 'other', partitions: 96 } });
+  const other = await start({ nodes: 4, config: { cluster: 'other', partitions: 128 } });
   await killWhen(other.cluster, ['restore-cluster', at('next')], async () => await other.db.get(['k', 1]) !== undefined);
   await other.cluster.node('n2').kill();
   expect(await other.cluster.dtp('restore-cluster', at('next'))).toMatchObject(done('of them already'));

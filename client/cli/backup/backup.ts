@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Option, type Command } from 'commander';
 import { DirectoryLocked, lockDirectory } from '../../../node/runtime/directory-lock.ts';
 import type { Folder } from '../../backup/folder.ts';
-import { checkSeries, extendSeries, namesInSeries, pickBackup, timeMsOf } from '../../backup/series.ts';
+import { checkSeries, extendSeries, namesInSeries, openBase, timeMsOf } from '../../backup/series.ts';
 import { takeBackup } from '../../backup/take.ts';
 import { DtpError } from '../../index.ts';
 import type { ConnectionOptions } from '../connection.ts';
@@ -73,7 +73,7 @@ function note(text: string, { json }: BackupOptions, terminal: Terminal): void {
 
 async function takeOne(folder: Folder, options: BackupOptions, terminal: Terminal): Promise<void> {
   const { at, every, keep, fullEvery, json } = options;
-  const since = options.since === undefined ? undefined : await pickBackup(new DiskFolder(options.since));
+  const since = options.since === undefined ? undefined : await openBase(new DiskFolder(options.since));
   const onNote = (text: string): void => note(text, options, terminal);
   const isSingle = (every ?? keep ?? fullEvery) === undefined;
   const { backup, removed } = await withCluster(options, terminal, async (cluster, onProgress) => (isSingle

@@ -22,10 +22,10 @@ export function withCluster<T>(
 }
 
 /** One transaction's "nothing was written" is not true of the command. */
-export function partlyDone(error: unknown): never {
+export function partlyDone(error: unknown, wayOn = 'the same command goes on'): never {
   if (!(error instanceof DtpError) || (error.definite && !error.retryable && error.code !== 'history-gone')) throw error;
   const why = error.message.replace('Nothing was written: ', '');
-  throw new InputError(`it broke off, and some keys may be written; the same command goes on. The cause: ${why}`, 'unknown');
+  throw new InputError(`it broke off, and some keys may be written; ${wayOn}. The cause: ${why}`, 'unknown');
 }
 
 export function counted(count: number, noun: string): string {

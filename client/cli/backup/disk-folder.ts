@@ -1,6 +1,7 @@
 /** A directory of this machine, for its owner's eyes only. */
 import * as fs from 'node:fs/promises';
 import path from 'node:path';
+import { damaged } from '../../backup/fault.ts';
 import type { Folder } from '../../backup/folder.ts';
 import { InputError } from '../exit-codes.ts';
 
@@ -100,6 +101,8 @@ export class DiskFolder implements Folder {
 }
 
 function reading<T>(file: string, read: Promise<T>): Promise<T | null> {
-  return read.catch((error: NodeJS.ErrnoException) => (
-    error.code === 'ENOENT' || error.code === 'ENOTDIR' ? null : Promise.reject(fileFault(error, file, 'read'))));
+  return read.catch((error: NodeJS.ErrnoException) => {
+    if (error.code === 'ENOENT' || error.code === 'ENOTDIR') return null;
+    throw error.code === 'EIO' ? damaged(`${file} is damaged: the disk can't read it`) : fileFault(error, file, 'read');
+  });
 }

@@ -1,9 +1,9 @@
 /** `dtp restore-keys`: some keys of a backup, or of the last minutes, go back into the running cluster. */
 import type { Command } from 'commander';
 import { checkOrigin, type Backup } from '../../backup/backup.ts';
-import type { RawCluster } from '../../backup/cluster.ts';
+import type { Instant, RawCluster } from '../../backup/cluster.ts';
 import { reconcile, type Standing, type Tally } from '../../backup/reconcile.ts';
-import { join, keyOf, type Bounds, type Pair, type Rows } from '../../backup/rows.ts';
+import { join, keyOf, type Bounds, type Pair } from '../../backup/rows.ts';
 import { pickBackup } from '../../backup/series.ts';
 import { DtpError } from '../../index.ts';
 import { decodeKey } from '../../keys.ts';
@@ -31,6 +31,8 @@ interface Options extends ConnectionOptions, RangeOptions {
 
 interface Job {
   readonly cluster: RawCluster;
+  /** When the command began: what is written later stays. */
+  readonly now: Instant;
   readonly bounds: Bounds;
   readonly options: Options;
   readonly terminal: Terminal;
@@ -64,10 +66,10 @@ export function registerRestoreKeys(program: Command, terminal: Terminal, finish
       if (bounds === null) throw new InputError('say which keys: --prefix KEY, --starts-with TEXT, or --prefix "[]" for all', 'usage');
       if ((directory ?? options.at) === undefined) throw new InputError('name a backup, or a recent instant: --at 2m', 'usage');
       const backup = directory === undefined ? null : await pickBackup(new DiskFolder(directory), options.at);
-      const tally = await withCluster(options, terminal, (cluster, show) => {
-        const job = { cluster, bounds, options, terminal, show };
+      const tally = await withCluster(options, terminal, (cluster, show) => cluster.during({}, (now) => {
+        const job = { cluster, now, bounds, options, terminal, show };
         return backup === null ? fromHistory(job) : fromBackup(backup, job);
-      });
+      }));
       const time = backup?.manifest.time ?? new Date(wallMsOf(options.at as number)).toISOString();
       const { dryRun = false, overwrite = false, deleteNew = false, json = false } = options;
       terminal.out(json ? JSON.stringify({ time, dryRun, overwrite, deleteNew, ...tally }) : inWords(time, tally, options));
@@ -76,7 +78,7 @@ export function registerRestoreKeys(program: Command, terminal: Terminal, finish
 }
 
 function fromHistory(job: Job): Promise<Tally> {
-  return job.cluster.during({ at: job.options.at }, (past) => putBack(past.rows(job.bounds), job)).catch((error: unknown) => {
+  return job.cluster.during({ at: job.options.at }, (past) => putBack(past, past.at, job)).catch((error: unknown) => {
     if (!(error instanceof DtpError) || error.code !== 'history-gone') throw error;
     throw new DtpError(error.code, error.message, { advice: 'Name a later instant, or a backup: dtp restore-keys DIRECTORY' });
   });
@@ -91,10 +93,10 @@ async function fromBackup(backup: Backup, job: Job): Promise<Tally> {
     done += length;
     show({ what: 'checking the backup', done, total: null, unit: 'keys' });
   }
-  return putBack(backup.rows(bounds), job);
+  return putBack(backup, backup.manifest.instant, job);
 }
 
-function putBack(wanted: Rows, { cluster, bounds, options, terminal, show }: Job): Promise<Tally> {
+function putBack(source: Backup | Instant, at: number, { cluster, now, bounds, options, terminal, show }: Job): Promise<Tally> {
   const { dryRun = false, overwrite = false, deleteNew = false, json = false } = options;
   const mends: Standing[] = ['missing', ...overwrite ? ['different'] as const : [], ...deleteNew ? ['extra'] as const : []];
   const onKey = (standing: Standing, pair: Pair): void => {
@@ -105,11 +107,12 @@ function putBack(wanted: Rows, { cluster, bounds, options, terminal, show }: Job
     // A slow reader must not fill the memory, and without any a dry run is of no use.
     if (dryRun && !await isOutputTaken()) process.exit();
   };
-  return cluster.during({}, (now) => {
-    const pairs = join(wanted, now.rows(bounds));
-    if (dryRun) return reconcile(cluster, pairs, { now: now.at, mends: [], onKey, onProgress });
-    return reconcile(cluster, pairs, { now: now.at, mends, onProgress }).catch(partlyDone);
-  });
+  const pairs = join(source.rows(bounds), now.rows(bounds));
+  if (dryRun) return reconcile(cluster, pairs, { now: now.at, mends: [], onKey, onProgress });
+  // In a second run, "2m" and "the newest" may lie behind the mistake.
+  const wayOn = `go on with --at ${at}${'manifest' in source ? '' : ' while the cluster has that instant, later from a backup'}`;
+  terminal.note(json ? JSON.stringify({ instant: at }) : `If this breaks off, ${wayOn}.`);
+  return reconcile(cluster, pairs, { now: now.at, mends, onProgress }).catch((error: unknown) => partlyDone(error, wayOn));
 }
 
 function describeChange(action: string, pair: Pair, json: boolean): string {

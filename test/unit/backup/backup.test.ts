@@ -4,7 +4,7 @@ import { writeManifest } from '../../../client/backup/manifest.ts';
 import { reconcile } from '../../../client/backup/reconcile.ts';
 import { restoreCluster } from '../../../client/backup/restore-cluster.ts';
 import { allKeys, join } from '../../../client/backup/rows.ts';
-import { extendSeries, namesInSeries, pickBackup } from '../../../client/backup/series.ts';
+import { extendSeries, namesInSeries, openBase, pickBackup } from '../../../client/backup/series.ts';
 import { Sorter } from '../../../client/backup/sorter.ts';
 import { takeBackup } from '../../../client/backup/take.ts';
 import { rowOf } from '../../../client/cli/interchange/entry.ts';
@@ -136,6 +136,12 @@ describe('a row of backups', () => {
       await fill(db, 5);
       const { backup } = await extendSeries(raw, disk.folder('row'), {});
       await backup.folder.remove('000001.rows');
+      await disk.folder('row/unfinished').write('manifest.json', Buffer.from('damaged'));
+      disk.onChange = (path) => (path.endsWith('manifest.json') ? Promise.reject(new Error('full')) : undefined);
+      await expect(extendSeries(raw, disk.folder('row'), {})).rejects.toThrow('full');
+      disk.onChange = () => {};
+      // It is not in the full backup that was begun, if that goes on.
+      await db.set('later', 1);
       return (await extendSeries(raw, disk.folder('row'), {})).backup;
     });
     expect(since.manifest).toMatchObject({ since: null, sums: { keys: 5 } });
@@ -146,6 +152,7 @@ describe('a row of backups', () => {
       await expect(takeBackup(raw, since.folder)).rejects.toThrow('nothing is overwritten');
     }, { seed: 2 });
     expect(disk.files).toEqual(before);
+    for (const folder of [disk.folder('row'), since.folder]) await expect(openBase(folder)).rejects.toThrow('will remove it');
   });
 });
 
