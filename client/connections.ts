@@ -226,7 +226,10 @@ export class Connections {
   #followMost(): void {
     const ours = this.#placement?.view;
     if (ours === undefined) return;
-    const told = [...this.#lines].flatMap(({ view }) => (view?.epoch === ours.epoch ? [view] : []));
+    // A cluster that was restored at these addresses counts its epochs anew, and may have any shape.
+    const isAlike = ({ partitions, members }: View): boolean => (
+      partitions === ours.partitions && members.every(({ id }) => this.#peers.has(id)));
+    const told = [...this.#lines].flatMap(({ view }) => (view?.epoch === ours.epoch && isAlike(view) ? [view] : []));
     const others = told.filter((view) => !isSameList(view, ours));
     const [other] = others;
     // In a tie a proposal loses.

@@ -4,6 +4,7 @@ import { invalid } from '../options.ts';
 import { DtpError } from '../wire/errors.ts';
 import type { KeyRange } from '../wire/key-range.ts';
 import { limits } from '../wire/limits.ts';
+import type { View } from '../wire/view.ts';
 import { xxh32 } from '../wire/xxh32.ts';
 import type { Moment } from './instant.ts';
 
@@ -25,9 +26,9 @@ export class Cursors {
   readonly #cluster: string;
   readonly #range: string;
 
-  constructor(kind: Kind, cluster: string, { from, to, first, end }: KeyRange) {
+  constructor(kind: Kind, { cluster, partitions }: Pick<View, 'cluster' | 'partitions'>, { from, to, first, end }: KeyRange) {
     this.#kind = kind;
-    this.#cluster = hashOf(cluster);
+    this.#cluster = hashOf(`${partitions} ${cluster}`);
     this.#range = hashOf(`${first} ${end} ${from.length} ${from}${to}`);
   }
 

@@ -39,7 +39,7 @@ export class Listing<R = Row> extends Rows<R> {
     refuseUnknown(options, listOptionNames, 'the options of list');
     const { range: whole, model } = select(selector, router.view.partitions, options.partitions);
     const isReverse = options.reverse === true;
-    const cursors = (): Cursors => new Cursors(isReverse ? 'r' : 'f', router.view.cluster, whole);
+    const cursors = (): Cursors => new Cursors(isReverse ? 'r' : 'f', router.view, whole);
     const place = options.cursor === undefined ? null : cursors().read('cursor', options.cursor);
     const range = place === null ? whole : restOf(whole, place.bound, isReverse);
     const moment = fixed ?? (place !== null && options.at === undefined ? place : momentOf('at', options.at));

@@ -10,6 +10,7 @@ import { DtpError } from '../wire/errors.ts';
 import { fieldsOf, type Fields } from '../wire/fields.ts';
 import { Tag, type Failed } from '../wire/messages.ts';
 import type { Ranged, RangeMessage, Watch } from '../wire/range-messages.ts';
+import type { View } from '../wire/view.ts';
 
 export type Page = Omit<Fields<Ranged>, 'request'>;
 
@@ -79,6 +80,8 @@ export class PageCall extends Call<Page> implements Exchange {
     }
     if (this.#obstacle === 'unreachable') this.#obstacle = null;
     if (isOfFirstRelease(peer)) return this.fail(notSupported(peer, 'lists, snapshots or watches'));
+    const replaced = replacementBy(peer, router.view);
+    if (replaced !== null) return this.fail(replaced);
     const deadlineMs = (): number => Math.max(1, Math.floor(Math.min(attemptMs, nodesShare * (this.deadlineAtMs - router.nowMs()))));
     try {
       const kind = isWatch ? 'other' : 'question';
@@ -119,6 +122,14 @@ export class PageCall extends Call<Page> implements Exchange {
   #later(): void {
     this.#timer = this.router.later(backoffMs(this.router.environment, ++this.#failures), () => this.start());
   }
+}
+
+/** Partitions are counted once for the life of a cluster. Asked by the old count, a new one would tell only a share of its keys. */
+function replacementBy({ session }: Peer, ours: View): DtpError | null {
+  const { partitions } = session === null ? ours : fieldsOf(session.welcome).view as View;
+  if (partitions === ours.partitions) return null;
+  const told = `The cluster was replaced by one of ${partitions} partitions since this handle was connected.`;
+  return new DtpError('history-gone', told, { advice: 'Close the handle, and connect anew.' });
 }
 
 function withOldest(error: DtpError): DtpError {

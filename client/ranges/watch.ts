@@ -94,7 +94,7 @@ export class Watch<Value = unknown, K = readonly KeyPart[]> implements AsyncIter
     this.#timeoutMs = Math.min(limits.deadlineMsMax, quietAnswerMs + timeoutMsOf(options.timeoutMs, limits.deadlineMsMax));
     // Watches of one range meet at one node, where they share their rounds.
     this.#route = { partition: range.first + (xxh32(range.from) % (range.end - range.first)), detour: null };
-    this.#cursors = new Cursors('w', router.view.cluster, range);
+    this.#cursors = new Cursors('w', router.view, range);
     this.#fetched = typeof from === 'string' && from !== 'now' ? this.#cursors.read('from', from) : momentOf('from', from);
     this.#given = this.#fetched.at;
     this.#givenAtMs = router.nowMs();

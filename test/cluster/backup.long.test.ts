@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { afterEach, expect, it, onTestFinished } from 'vitest';
 import { Backup } from '../../client/backup/backup.ts';
 import { DiskFolder } from '../../client/cli/backup/disk-folder.ts';
-import { connect, type Database } from '../../client/index.ts';
+import { connect, type Database, type DtpError } from '../../client/index.ts';
 import { entriesIn, entriesOf, fill, totalOf, transfer } from '../unit/backup/scene.ts';
 import { Dtp, eventually, untilWhole, useClusters, type ClusterOptions, type Finished, type TestCluster } from './harness.ts';
 import { runProgram } from './program.ts';
@@ -79,21 +79,33 @@ it('a backup under transfers and kills has the exact sum, and fills a cluster of
   expect(totalOf(await entriesOf(other.db))).toBe(20_000);
 }, 600_000);
 
-it('a full disk, damage, a wrong file and another cluster are one line each, and watches hear of a restore', async () => {
+it.each([32, 64, 128])('watches hear it when a cluster of %i partitions has taken the place of theirs', async (partitions) => {
+  const { cluster, db } = await start({ nodes: 1, config: { partitions: 64 } });
+  const watch = db.watch(['k']);
+  await watch.ready;
+  const heard = watch[Symbol.asyncIterator]().next().catch((error: unknown) => error);
+  const from = watch.cursor;
+  await cluster.stop();
+  rmSync(cluster.dataDirectory, { recursive: true });
+  cluster.writeConfig({ partitions });
+  await cluster.start();
+  expect(await heard).toMatchObject({ code: 'history-gone' });
+  expect(await db.count([]).catch(({ code }: DtpError) => code)).toBe(partitions === 64 ? 0 : 'history-gone');
+  const anew = await connect({ nodes: cluster.urls });
+  onTestFinished(() => anew.close());
+  await expect(async () => anew.watch(['k'], { from })[Symbol.asyncIterator]().next()).rejects.toMatchObject({ code: 'history-gone' });
+});
+
+it('a full disk, damage, a wrong file and another cluster are one line each', async () => {
   const { cluster, db, at } = await start({ nodes: 1 });
   await fill(db, 500, () => randomBytes(300).toString('hex'));
   for (const words of [['backup', 'b'], ['export', 'all.jsonl']]) {
     expect(await after('ulimit -f 16', cluster, ...words)).toMatchObject(oneLine(74, 'give this command again'));
     expect(await cluster.dtp(...words)).toMatchObject({ code: 0 });
   }
-  const watch = db.watch(['k']);
-  await watch.ready;
-  const heard = watch[Symbol.asyncIterator]().next().catch((error: unknown) => error);
   await cluster.stop();
   rmSync(cluster.dataDirectory, { recursive: true });
-  cluster.writeConfig({ partitions: 32 });
   await cluster.start();
-  expect(await heard).toMatchObject({ code: 'history-gone' });
 
   const sound = readFileSync(at('b/000001.rows'));
   writeFileSync(at('b/000001.rows'), sound.with(999, sound[999]! ^ 4));

@@ -84,7 +84,8 @@ describe('a selector', () => {
 
 describe('a cursor', () => {
   const { range } = select(['order'], partitions);
-  const cursors = new Cursors('f', 'shop', range);
+  const shop = { cluster: 'shop', partitions: 64 };
+  const cursors = new Cursors('f', shop, range);
   const place = { at: 2 ** 53 - 1, line: '0f'.repeat(16), bound: encodeKey(['order', -1]) };
   const cursor = cursors.write(place);
 
@@ -96,9 +97,9 @@ describe('a cursor', () => {
   });
 
   it('is good for its cluster, range and kind alone', () => {
-    expect(() => new Cursors('f', 'bank', range).read('cursor', cursor)).toThrow('another cluster');
-    expect(() => new Cursors('f', 'shop', { ...range, end: 5 }).read('cursor', cursor)).toThrow('another range');
-    expect(() => new Cursors('w', 'shop', range).read('from', cursor)).toThrow('of a list, not of a watch');
+    expect(() => new Cursors('f', { ...shop, cluster: 'bank' }, range).read('cursor', cursor)).toThrow('another cluster');
+    expect(() => new Cursors('f', shop, { ...range, end: 5 }).read('cursor', cursor)).toThrow('another range');
+    expect(() => new Cursors('w', shop, range).read('from', cursor)).toThrow('of a list, not of a watch');
   });
 
   it('never widens the range', () => expect([restOf(range, '', false), restOf(range, '\xff', true)]).toEqual([range, range]));
