@@ -81,6 +81,7 @@ function unfinishedChange({ roster: { view, outcasts }, nodes }: SimCluster): st
   if (view.change !== null) return `a change is under way ${steward}`;
   if (view.moves.length > 0) return `the groups of epoch ${view.needed} are needed ${steward}`;
   if (odd !== undefined) return `${odd.id} is ${odd.state} ${steward}`;
+  if (view.gone.some(({ epoch }) => epoch > view.needed)) return `a node that is gone is not closed yet ${steward}`;
   if (outcasts.length > 0) return `${outcasts.join(', ')} runs on, and is removed or replaced`;
   for (const { id, epoch, toCopy, toDelete } of statuses) {
     if (epoch !== view.epoch) return `${id} is in epoch ${String(epoch)} and not ${view.epoch}`;
