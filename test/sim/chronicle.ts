@@ -13,17 +13,17 @@ import { Commits, contentOf, type Seen } from './checker/commits.ts';
 import { checkReadings, type Reading } from './checker/instants.ts';
 import { checkTimestamps } from './checker/timestamps.ts';
 import type { Observed, Rule } from './monitor/rule.ts';
-import type { Plan } from './plan/plan.ts';
+import type { PlanOfPast } from './plan/past.ts';
 import { machineIds } from './plan/shape.ts';
 import { recordsIn } from './story/journal.ts';
-import type { Findings } from './workloads/workload.ts';
+import type { Findings } from './workloads/findings.ts';
 import type { World } from './world.ts';
 
 /** One lost version shows in every later list. */
 const examplesMax = 5;
 
 export class Chronicle implements Rule {
-  readonly plan: Plan;
+  readonly plan: PlanOfPast;
   readonly commits: Commits;
   readonly readings: Reading[] = [];
   /** How far a hybrid clock may have got ahead of all wall clocks: a restart sets it to the ceiling. */
@@ -40,7 +40,7 @@ export class Chronicle implements Rule {
   /** By coordinator, number and version. */
   readonly #acknowledgedMs = new Map<string, number>();
 
-  constructor(world: World, plan: Plan) {
+  constructor(world: World, plan: PlanOfPast) {
     this.plan = plan;
     this.commits = new Commits(plan.shape.partitions);
     this.#world = world;

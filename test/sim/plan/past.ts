@@ -1,9 +1,19 @@
 /** How much of the past the nodes of a run keep, and who reads it. Runs of the first release have neither. */
 import type { HistorySettings } from '../../../node/config.ts';
+import type { Injection } from '../faults/fault.ts';
 import type { Random } from '../random.ts';
 import { longLatencyMs, type Conditions } from './conditions.ts';
-import type { Plan } from './plan.ts';
 import { hasFirstRelease } from './releases.ts';
+import type { ClusterShape } from './shape.ts';
+
+/** What those who read and judge the past know of a run's plan. */
+export interface PlanOfPast {
+  readonly shape: ClusterShape;
+  readonly conditions: Conditions;
+  readonly readers?: readonly ReaderPlan[];
+  readonly durationMs: number;
+  readonly injections: readonly Injection[];
+}
 
 export interface ReaderPlan {
   /** It lists; it takes snapshots; it watches; or it writes in families and beside them, so that there is more to be read. */
@@ -35,7 +45,7 @@ export function drawReaders(random: Random, lengthMs: number): ReaderPlan[] {
  * May the past end before the window has passed? It may for lack of room, where it begins with an upgrade, where the cluster draws
  * another line, and where rows rot. A lost disk or a change of members is no cause.
  */
-export function mayLosePast({ shape: { history, releases }, injections }: Plan): boolean {
+export function mayLosePast({ shape: { history, releases }, injections }: PlanOfPast): boolean {
   const isTight = (history?.bytesMax ?? Infinity) < ampleBytes;
   return isTight || hasFirstRelease(releases) || injections.some(({ fault }) => /^(other-history|rot-table|rot-past|rot-at)/.test(fault));
 }

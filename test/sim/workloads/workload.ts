@@ -3,13 +3,9 @@ import type { Verdict } from '../checker/verdict.ts';
 import type { Chronicle } from '../chronicle.ts';
 import type { Client } from '../client.ts';
 import type { Random } from '../random.ts';
+import type { Findings } from './findings.ts';
 
-export interface Findings {
-  /** What is wrong, each in words that begin with a name; none if nothing is. */
-  readonly failures: readonly string[];
-  /** How many observations that rests on: a run that saw nothing proves nothing. */
-  readonly observations: number;
-}
+export type { Findings };
 
 export interface Workload {
   /** Brings the database into its first state; run by one client, before any fault. */
