@@ -35,5 +35,6 @@ export function packagesOf(files: Files): string[] {
   const loaded = [...files].filter(([file]) => /^dist\/.*\.c?js$/.test(file)).flatMap(([, text]) => {
     return [...text.matchAll(/^(?:import (?:.*?from )?|.*\brequire\()["']([^."'][^"']*)["']/gm)].map(([, name = '']) => name);
   });
-  return [...new Set(loaded.filter((name) => !name.startsWith('node:')))].sort();
+  const packages = loaded.map((name) => name.split('/', name.startsWith('@') ? 2 : 1).join('/'));
+  return [...new Set(packages.filter((name) => !name.startsWith('node:')))].sort();
 }
