@@ -95,7 +95,7 @@ export class ScanAnswers {
     bars.raise(range.first, range.end, at);
     bars.whenDurable(at, (isDurable) => {
       if (!isDurable) return this.#decline(question, 'its disk takes no writes');
-      const writers = question.limit === 0 ? [] : writersIn(ledger, range, at);
+      const writers: Writer[] = question.limit === 0 ? [] : writersIn(ledger, range, at);
       this.#whenDecided(question, this.#beforeBlocked(question, writers), () => this.#answer(question));
     });
   }
