@@ -94,7 +94,7 @@ describe('the benchmarks', () => {
 
   it('security: compares, and leaves the data right', async () => {
     const { code, output } = await bench('security', '--rounds', '1', '--turn-ms', '500', '--out', directory);
-    expect(code, output).toBe(0);
+    expect({ code, output }).toMatchObject({ code: 0 });
     expect(output).toMatch(/^put, secured +[\d,.]+ +\d+\.\d\d /m);
   });
 
