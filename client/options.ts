@@ -78,7 +78,10 @@ export interface Settings {
   readonly cacheBytes: number;
 }
 
-const connectOptionNames: Record<keyof ConnectOptionsInEnvironment, true> = { nodes: true, cluster: true, tls: true, token: true, user: true, password: true, connectTimeoutMs: true, timeoutMs: true, maxAttempts: true, protocol: true, cacheBytes: true, environment: true };
+const connectOptionNames: Record<keyof ConnectOptionsInEnvironment, true> = {
+  nodes: true, cluster: true, tls: true, token: true, user: true, password: true, connectTimeoutMs: true, timeoutMs: true,
+  maxAttempts: true, protocol: true, cacheBytes: true, environment: true,
+};
 export const operationOptionNames: Record<keyof TransactionOptions, true> = {
   timeoutMs: true, signal: true, protocol: true, maxAttempts: true,
 };

@@ -288,7 +288,8 @@ function check(content: unknown, isOfFile = false): { readonly config: ClusterCo
   const { cluster, partitions, replicationFactor, dataDirectory, protocol, login, timing, store, history, healing, upgrade, log } = values;
   const listen = new Map(values.nodes.flatMap((each) => (each.listen === undefined ? [] : [[each.id, each.listen]])));
   const secured = values.tls && { tls: { isRequired: isTlsRequired(login, byTls.includes(true)) } };
-  return { config: { ...secured, listen, view: { epoch: 1, cluster, partitions, replicationFactor, members }, dataDirectory, protocol, login, timing, store, history, healing, upgrade, log } };
+  const view = { epoch: 1, cluster, partitions, replicationFactor, members };
+  return { config: { ...secured, listen, view, dataDirectory, protocol, login, timing, store, history, healing, upgrade, log } };
 }
 
 /** What must hold between values that are each well formed: pairs of (is it wrong, where, what is allowed). */

@@ -325,7 +325,9 @@ export class Versions {
     for (const { key: at, value } of this.table.range(from, to)) {
       const key = keyOfDataKey(at);
       met?.(at);
-      for (let each = fresh[next]; each !== undefined && each.at < at.toString('latin1'); each = fresh[++next]) if (each.row.version > 0) yield [each.key, each.row];
+      for (let each = fresh[next]; each !== undefined && each.at < at.toString('latin1'); each = fresh[++next]) {
+        if (each.row.version > 0) yield [each.key, each.row];
+      }
       const covering = fresh[next];
       if (covering?.key === key) continue;
       if (damaged !== undefined && !this.#isInPlace(partition, at, key)) damaged(at);

@@ -330,7 +330,10 @@ function member(start: () => void): Member {
   return { downMs: 0, effectsOfNextStart: null, diskFaults: 0, excused: false, spoilt: 'no', wasSpoilt: false, start };
 }
 
-function configOf({ nodes, replicationFactor, partitions, timing: { outcomeRetentionMs = limits.outcomeRetentionMs, ...timing }, store, healing: { bytesPerSecondMax, ...healing } = {}, sizes, history, releases }: ClusterShape): ClusterConfig {
+function configOf({
+  nodes, replicationFactor, partitions, timing: { outcomeRetentionMs = limits.outcomeRetentionMs, ...timing }, store,
+  healing: { bytesPerSecondMax, ...healing } = {}, sizes, history, releases,
+}: ClusterShape): ClusterConfig {
   const content = { cluster: 'simulated', partitions, replicationFactor, timing, history, healing, ...(releases?.settleMs !== undefined && { upgrade: { settleMs: releases.settleMs } }), nodes: nodeIds(nodes).map((id) => ({ id, url: urlOf(id) })) };
   const checked = checkConfig(content);
   if ('faults' in checked) throw new Error(checked.faults.map(({ path, message }) => `${path} ${message}`).join('; '));
