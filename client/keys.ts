@@ -15,6 +15,7 @@ import { pack } from 'fdb-tuple';
 import { inspect } from './inspect.ts';
 import { decodeParts, type KeyPart } from './key-parts.ts';
 import { DtpError } from './wire/errors.ts';
+import { partCode } from './wire/families.ts';
 import { limits } from './wire/limits.ts';
 import type { Key as EncodedKey } from './wire/transaction.ts';
 
@@ -65,7 +66,7 @@ function encodePart(part: unknown, position: number, key: Key): string {
       return encodeString(part, position, key);
     case 'number':
       if (Number.isNaN(part)) throw unsupported(key, position, 'NaN, which has no place in an order');
-      return binary(pack([{ type: 'double', value: part === 0 ? 0 : part }]));
+      return encodeNumber(part === 0 ? 0 : part);
     case 'bigint':
       return encodeBigint(part, position, key);
     case 'boolean':
@@ -90,6 +91,15 @@ function encodeString(part: string, position: number, key: Key): string {
     }
   }
   return `\x02${part}\0`;
+}
+
+const double = new DataView(new ArrayBuffer(8));
+
+/** As the library does, without its buffers: positive numbers have their sign flipped, and negative ones all bits. */
+function encodeNumber(part: number): string {
+  double.setFloat64(0, part < 0 ? part : -part);
+  const byte = (at: number): number => double.getUint8(at) ^ (part < 0 ? 0xff : 0);
+  return String.fromCharCode(partCode.double, byte(0), byte(1), byte(2), byte(3), byte(4), byte(5), byte(6), byte(7));
 }
 
 function encodeBigint(part: bigint, position: number, key: Key): string {

@@ -37,15 +37,17 @@ export function xxh32(text: string): number {
   return (hash ^ (hash >>> 16)) >>> 0;
 }
 
-/** Puts the text into `bytes`, and says how many it takes. Most keys are ASCII, and a call for a few bytes costs more than the bytes. */
+/** Puts the text into `bytes`, and says how many it takes. Keys have no character above FF, and a call for a few bytes costs more than the bytes. */
 function stage(text: string): number {
   if (text.length * bytesPerUnitMax > bytes.length) bytes = Buffer.allocUnsafeSlow(text.length * bytesPerUnitMax);
+  let at = 0;
   for (let i = 0; i < text.length; i++) {
     const unit = text.charCodeAt(i);
-    if (unit > 0x7f) return bytes.write(text);
-    bytes[i] = unit;
+    if (unit > 0xff) return bytes.write(text);
+    if (unit > 0x7f) bytes[at++] = 0xc0 | (unit >> 6);
+    bytes[at++] = unit > 0x7f ? 0x80 | (unit & 0x3f) : unit;
   }
-  return text.length;
+  return at;
 }
 
 function wordAt(at: number): number {

@@ -72,6 +72,12 @@ describe('encodeKey', () => {
     }), inputsFor('keys'));
   });
 
+  it('is the tuple encoding on the short way for numbers', () => {
+    fc.assert(fc.property(fc.double({ noNaN: true }), (value) => {
+      expect(encodeKey([value])).toBe(pack([{ type: 'double', value: value + 0 }]).toString('latin1'));
+    }), { examples: [[0], [-0], [Infinity], [-Infinity]] });
+  });
+
   it('is one character per byte of the tuple encoding, also on the short way for ASCII', () => {
     fc.assert(fc.property(fc.oneof(text, fc.string({ unit: 'grapheme-ascii' })), (value) => {
       expect(encodeKey(value)).toBe(pack([value]).toString('latin1'));
