@@ -32,6 +32,8 @@ interface Pass {
   left: string | null;
   /** Infinite while its transaction is under way. */
   nextAtMs: number;
+  /** Places that it has found empty since the last one with a value. */
+  emptied: number;
 }
 
 const lateLagMs = 2_000;
@@ -39,14 +41,16 @@ const restMs = 1_000;
 const deadlineMs = 5_000;
 /** Some milliseconds. */
 const placesPerStep = 2_000;
-/** Other commits wait while replicas work on these. Only who is behind by `hurryMs` takes as many as a transaction holds. */
+/** Other commits wait while replicas work on these. The further a pass is behind, the more it takes. */
 const keysPerCommit = 100;
-const hurryMs = 250;
+const behindMsPerKey = 25;
+/** Behind so many empty places the late pass has caught up with a prompt one at work, and the two would abort one another. */
+const emptiedByOthers = 500;
 
 export class Sweeper {
   readonly #options: SweeperOptions;
-  readonly #prompt: Pass = { lagMs: 0, from: '', left: null, nextAtMs: 0 };
-  readonly #late: Pass = { lagMs: lateLagMs, from: '', left: null, nextAtMs: 0 };
+  readonly #prompt: Pass = { lagMs: 0, from: '', left: null, nextAtMs: 0, emptied: 0 };
+  readonly #late: Pass = { lagMs: lateLagMs, from: '', left: null, nextAtMs: 0, emptied: 0 };
   #isStopped = false;
 
   constructor(options: SweeperOptions) {
@@ -96,11 +100,16 @@ export class Sweeper {
     const dues: Due[] = [];
     let places = 0;
     for (const place of queue.places(pass.from, byMs)) {
-      const keysMax = byMs - (dues[0]?.dueMs ?? byMs) < hurryMs ? keysPerCommit : limits.transactionKeysMax;
+      const keysMax = Math.min(limits.transactionKeysMax, keysPerCommit + (byMs - (dues[0]?.dueMs ?? byMs)) / behindMsPerKey);
       if (dues.length >= keysMax || ++places > placesPerStep || (isLate && place >= this.#prompt.from)) return dues;
       pass.from = `${place}\0`;
       const isOurs = isLate || topology.coordinatorsOf(topology.partitionOf(keyAt(place))).find((id) => outbox.isUp(id)) === topology.self;
       const due = isOurs ? queue.confirm(place) : null;
+      if (due !== null && isLate && pass.emptied >= emptiedByOthers && dues.length === 0) {
+        Object.assign(pass, { from: place, emptied: 0, nextAtMs: nowMs() + restMs });
+        return dues;
+      }
+      pass.emptied = due === null ? pass.emptied + 1 : 0;
       if (due !== null && (pass.left === null || place < pass.left)) pass.left = place;
       if (due !== null && this.#isFree(due)) dues.push(due);
     }
