@@ -62,7 +62,8 @@ export function registerLists(program: Command): void {
   register<Options>(program, 'lists', figures)
     .description('lists against etcd and in tables of several sizes, and what they cost puts and transfers')
     .option('--pairs <n>', 'scan: of a calm and a busy window', whole(1, 100), 10)
-    .option('--sizes <list>', 'sizes: keys of each cluster', wholes(10_000, 1_000_000_000), [100_000, 1_000_000]);
+    .option('--sizes <list>', 'sizes: keys of each cluster', wholes(10_000, 1_000_000_000), [100_000, 1_000_000])
+    .option('--backups', 'sizes: back up and restore each too, which spares `backup` writing them again');
 }
 
 export function registerWatches(program: Command): void {

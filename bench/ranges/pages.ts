@@ -1,4 +1,5 @@
 /** Lists of one page: against etcd, and in tables of several sizes. */
+import { measureRoundTrip, type RoundTrip } from '../backup/round-trip.ts';
 import { Observer } from '../healing/observer.ts';
 import { milliseconds, number } from '../report/table.ts';
 import { residentMiB } from '../usage.ts';
@@ -40,12 +41,15 @@ export async function measurePages(stage: Stage, options: TurnOptions & { readon
   return { table, results };
 }
 
+function rewrite({ db }: Site, keys: number, changes: number): Promise<void> {
+  return bulkLoad(db, changes, (tx, index) => setRow(tx, 'scattered', Math.floor(index * keys * sharesByLayout.scattered / changes)));
+}
+
 /** Of nodes, the greatest counts. */
 async function measureUpkeep(site: Site, keys: number) {
-  const scattered = keys * sharesByLayout.scattered;
-  const changes = Math.min(changesPerCheckpoint, scattered);
+  const changes = Math.min(changesPerCheckpoint, keys * sharesByLayout.scattered);
   const usedMs = nodesProcessorMs(site);
-  await bulkLoad(site.db, changes, (tx, index) => setRow(tx, 'scattered', Math.floor(index * scattered / changes)));
+  await rewrite(site, keys, changes);
   await settle(site);
   const processorUsPerChange = (nodesProcessorMs(site) - usedMs) * 1_000 / changes;
   const told = await Promise.all(site.cluster.nodes.map(({ id }) => new Observer(site.db).node(id)));
@@ -57,19 +61,28 @@ async function measureUpkeep(site: Site, keys: number) {
   };
 }
 
-export async function measureSizes(stage: Stage, options: TurnOptions & { readonly sizes: readonly number[] }): Promise<Figure> {
+interface SizesOptions extends TurnOptions {
+  readonly sizes: readonly number[];
+  readonly backups?: boolean;
+}
+
+export async function measureSizes(stage: Stage, options: SizesOptions): Promise<Figure> {
   const sites = [];
   const filled = [];
   for (const keys of options.sizes) {
     say(`Writing ${number(keys)} keys ...`);
     const site = await stage.site();
-    sites.push({ site, keys });
+    const fromMs = Date.now();
+    let written = 0;
     for (const layout of layouts) {
       const client = await stage.client(dtpContender(site.cluster.urls, layout));
       const groups = Math.ceil(keys * sharesByLayout[layout] / keysPerGroup);
       await client.fill(groups);
       filled.push({ layout, client, groups });
+      written += groups * keysPerGroup;
     }
+    sites.push({ site, keys: written });
+    say(`That took ${milliseconds(Date.now() - fromMs)}.`);
   }
   await Promise.all(sites.map(({ site }) => settle(site)));
   const table = [['keys', ...options.sizes.map(number)]];
@@ -93,5 +106,11 @@ export async function measureSizes(stage: Stage, options: TurnOptions & { readon
     ['MiB of a node: mapped files', ...upkeep.map((each) => number(each.mappedMiB))],
     ['MiB of a node: disk', ...upkeep.map((each) => number(each.diskMiB))],
   );
-  return { table, results: { pages, upkeep } };
+  const backups: RoundTrip[] = [];
+  for (const { site, keys } of options.backups === true ? sites : []) {
+    say(`Backing up ${number(keys)} keys ...`);
+    for (const mark of ['ready', 'settled']) await site.db.delete(mark);
+    backups.push(await measureRoundTrip(site.cluster, keys, () => rewrite(site, keys, keys / 100)));
+  }
+  return { table, results: { pages, upkeep, backups } };
 }
