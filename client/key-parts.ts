@@ -25,7 +25,8 @@ export class KeyDecoder {
 
   decode(encoded: EncodedKey): KeyPart[] {
     if (encoded.charCodeAt(0) !== partCode.nested) return this.#read(encoded, 0, 0);
-    if (this.#encodedFamily === null || !encoded.startsWith(this.#encodedFamily)) {
+    // On slices of a page, `startsWith` takes several times as long.
+    if (this.#encodedFamily === null || encoded.indexOf(this.#encodedFamily) !== 0) {
       const family = familyOf(encoded);
       if (family === null) throw noKey(encoded);
       this.#family = Object.freeze(this.#read(family.slice(0, -1), 1, 0) as PlainPart[]);

@@ -10,6 +10,7 @@ import { DtpError } from '../wire/errors.ts';
 import { dueMsOf, ExpiryKind, withExpiry, withoutExpiry } from '../wire/expiry.ts';
 import { keyBehind, keyRange } from '../wire/key-range.ts';
 import { limits } from '../wire/limits.ts';
+import { unpackRows } from '../wire/packed-rows.ts';
 import { RangeFlag } from '../wire/range-messages.ts';
 import type { Key, Version } from '../wire/transaction.ts';
 import { BatchCall, type Put } from './batch-call.ts';
@@ -142,7 +143,8 @@ async function* readAhead(pager: Pager): AsyncGenerator<Row[]> {
   }
 }
 
-function rowsIn({ rows: flat }: Page): Row[] {
+function rowsIn(page: Page): Row[] {
+  const flat = unpackRows(page.rows);
   const rows: Row[] = [];
   for (let at = 0; at < flat.length; at += 3) {
     const [key, version, cell] = [flat[at] as Key, flat[at + 1] as Version, flat[at + 2]];

@@ -63,14 +63,13 @@ export class AttemptLists {
       isDone: () => pager.isDone,
       page: async (limit) => {
         const { rows, next } = await pager.next(limit);
-        return { rows: limit === 0 ? [] : own.mergedWith(rows, next) };
+        return { rows: limit === 0 ? rows : own.mergedWith(rows, next, this.presumedVersion) };
       },
-      row: (key, version, cell) => {
+      row: (reader) => {
         this.#footprint.countRow();
-        if (options.reverse === true) seen(key, range.to);
-        else seen(range.from, keyBehind(key));
-        const row = rowOf(key, version, cell, version || this.presumedVersion);
-        return options.keysOnly === true && version === 0 ? { ...row, value: undefined } : row;
+        if (options.reverse === true) seen(reader.key, range.to);
+        else seen(range.from, keyBehind(reader.key));
+        return rowOf(reader);
       },
       ended: () => seen(range.from, range.to),
     }, options);

@@ -25,6 +25,8 @@ export class Cursors {
   readonly #kind: Kind;
   readonly #cluster: string;
   readonly #range: string;
+  /** A watch writes one for each commit. */
+  #line = { bare: '', armoured: '' };
 
   constructor(kind: Kind, { cluster, partitions }: Pick<View, 'cluster' | 'partitions'>, { from, to, first, end }: KeyRange) {
     this.#kind = kind;
@@ -33,7 +35,8 @@ export class Cursors {
   }
 
   write({ line, at, bound }: Place): string {
-    const text = `${this.#kind}.${this.#cluster}.${this.#range}.${armoured(line ?? '')}.${at.toString(36)}.${armoured(bound)}`;
+    if (this.#line.bare !== line) this.#line = { bare: line ?? '', armoured: armoured(line ?? '') };
+    const text = `${this.#kind}.${this.#cluster}.${this.#range}.${this.#line.armoured}.${at}.${armoured(bound)}`;
     return `${text}.${hashOf(text)}`;
   }
 
@@ -41,7 +44,7 @@ export class Cursors {
   read(argument: string, cursor: unknown): Place {
     const fields = typeof cursor === 'string' ? cursor.split('.') : [];
     const [kind = '', cluster, range, line = '', at = '', bound = '', sum] = fields;
-    const place = { at: Number.parseInt(at, 36), line: bare(line) || null, bound: bare(bound) };
+    const place = { at: Number.parseInt(at, 10), line: bare(line) || null, bound: bare(bound) };
     const isWhole = fields.length === 7 && Object.hasOwn(kinds, kind) && sum === hashOf(fields.slice(0, -1).join('.'));
     const fits = (place.line ?? '').length <= limits.nameLengthMax && place.bound.length <= limits.keyBytesMax + 1;
     const expected = kinds[this.#kind];

@@ -5,6 +5,7 @@ import type { Router } from '../routing.ts';
 import type { Transaction } from '../transaction.ts';
 import { DtpError } from '../wire/errors.ts';
 import { endOfKeys } from '../wire/key-range.ts';
+import { unpackRows } from '../wire/packed-rows.ts';
 import { RangeFlag } from '../wire/range-messages.ts';
 import { present } from './instant.ts';
 import { count } from './list.ts';
@@ -46,7 +47,7 @@ export async function deleteAll(router: Router, run: Run, selector: Selector, op
   while (!pager.isDone) {
     pager.moment = present;
     const { rows } = await pager.next(stepKeysMax);
-    const keys = rows.filter((_, i): _ is EncodedKey => i % 3 === 0).map(decodeKey);
+    const keys = unpackRows(rows).filter((_, i): _ is EncodedKey => i % 3 === 0).map(decodeKey);
     if (keys.length === 0) continue;
     await run((tx) => keys.forEach((key) => tx.delete(key)), each);
     deleted += keys.length;

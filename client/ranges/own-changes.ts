@@ -7,7 +7,8 @@ import type { EncodedKey } from '../keys.ts';
 import { dueMsOf, expiryBytes, ExpiryKind, hasExpiry, withExpiry, withoutExpiry } from '../wire/expiry.ts';
 import { each } from '../wire/flat.ts';
 import { contains, type KeyRange } from '../wire/key-range.ts';
-import type { Cell, Rows } from '../wire/range-messages.ts';
+import { packRows, unpackRows } from '../wire/packed-rows.ts';
+import type { Cell, PackedRows } from '../wire/range-messages.ts';
 import type { Version } from '../wire/transaction.ts';
 import { decodeValue, encodeValue } from '../wire/values.ts';
 import type { RowOptions } from './rows.ts';
@@ -16,28 +17,36 @@ type FlatRow = [key: EncodedKey, version: Version, cell: Cell];
 
 export class OwnChanges {
   readonly #isReverse: boolean;
+  readonly #keysOnly: boolean;
   /** Those that no page has reached yet. */
   readonly #changes = new Map<EncodedKey, Change>();
 
-  constructor(entries: Iterable<Entry>, range: KeyRange, { reverse }: RowOptions) {
+  constructor(entries: Iterable<Entry>, range: KeyRange, { reverse, keysOnly }: RowOptions) {
     this.#isReverse = reverse === true;
+    this.#keysOnly = keysOnly === true;
     for (const { key, partition, change } of entries) {
       if (change !== null && contains(range, key, partition)) this.#changes.set(key, change);
     }
   }
 
-  /** `next`: where the page ends, unless it is the last. */
-  mergedWith(page: Rows, next: EncodedKey | null): Rows {
+  /** `next`: where the page ends, unless it is the last. `writtenAt`: from when an expiry counts. */
+  mergedWith(page: PackedRows, next: EncodedKey | null, writtenAt: Version): PackedRows {
     const reached = [...this.#changes].filter(([key]) => next === null || key < next !== this.#isReverse);
     if (reached.length === 0) return page;
-    const rows = new Map([...each<FlatRow>(page, 3)].map((row) => [row[0], row]));
+    const rows = new Map([...each<FlatRow>(unpackRows(page), 3)].map((row) => [row[0], row]));
     for (const [key, change] of reached) {
       this.#changes.delete(key);
       const cell = change.kind === 'write' ? change.value : operated(rows.get(key), change.operations);
       if (cell === null) rows.delete(key);
-      else rows.set(key, [key, 0, cell]);
+      else rows.set(key, [key, 0, typeof cell === 'object' ? this.#cellOf(cell, writtenAt) : cell]);
     }
-    return [...rows.values()].sort(([a], [b]) => (a < b === this.#isReverse ? 1 : -1)).flat();
+    return packRows([...rows.values()].sort(([a], [b]) => (a < b === this.#isReverse ? 1 : -1)).flat());
+  }
+
+  #cellOf(value: Uint8Array, writtenAt: Version): Cell {
+    const dueMs = dueMsOf(value, writtenAt);
+    if (this.#keysOnly) return dueMs ?? 0;
+    return dueMs === null ? value : withExpiry(withoutExpiry(value), ExpiryKind.at, dueMs);
   }
 }
 

@@ -1,13 +1,12 @@
 /** A range at one instant, page by page, with keys and values as they travel. */
 import type { EncodedKey } from '../keys.ts';
-import type { OperationOptions } from '../options.ts';
 import type { Router } from '../routing.ts';
 import { keyRange, type KeyRange } from '../wire/key-range.ts';
 import { limits } from '../wire/limits.ts';
 import { Tag } from '../wire/messages.ts';
 import { RangeFlag } from '../wire/range-messages.ts';
-import { present, type Moment } from './instant.ts';
-import { asking, type Ask, type Page, type PageQuestion, type Route } from './page-call.ts';
+import type { Moment } from './instant.ts';
+import type { Ask, Page, PageQuestion, Route } from './page-call.ts';
 import { isEmpty } from './selector.ts';
 
 export interface Scan {
@@ -45,7 +44,7 @@ export class Pager {
   async next(limit: number): Promise<Page> {
     const page = await this.#ask(this.#question(this.#isEmpty ? 0 : limit));
     this.moment = { at: page.at, line: page.line };
-    this.#rows += Math.max(page.count, page.rows.length / 3);
+    this.#rows += page.count;
     if (limit > 0 && page.next !== null) this.#rest = restOf(this.#rest, page.next, (this.#scan.flags & RangeFlag.reverse) !== 0);
     this.isDone = this.#isEmpty || (limit > 0 && page.next === null) || isEmpty(this.#rest);
     return page;
@@ -67,13 +66,4 @@ export class Pager {
 export function restOf(range: KeyRange, bound: EncodedKey, isReverse: boolean): KeyRange {
   if (isReverse) return bound < range.to ? { ...range, to: bound } : range;
   return bound > range.from ? { ...range, from: bound } : range;
-}
-
-/** All pages of a range, one at least. */
-export async function* pages(
-  router: Router, range: KeyRange, options: OperationOptions & Partial<Moment> & { flags?: number } = {},
-): AsyncGenerator<Page, void> {
-  const { at = present.at, line = null, flags = 0 } = options;
-  const pager = new Pager(router, asking(router, options), { range, moment: { at, line }, flags });
-  while (!pager.isDone) yield await pager.next(limits.pageRowsMax);
 }

@@ -2,12 +2,14 @@
 import { KeyDecoder } from '../key-parts.ts';
 import type { EncodedKey, Key, KeyPart } from '../keys.ts';
 import { boundedInteger, flagOf, invalid } from '../options.ts';
-import { inSpaceOf } from '../space.ts';
-import { decodeOf } from '../stored.ts';
-import { dueMsOf } from '../wire/expiry.ts';
+import { inSpaceOf, valueStored } from '../space.ts';
+import { withKey } from '../stored.ts';
+import { BytePool } from '../wire/byte-pool.ts';
+import { expiryBytes } from '../wire/expiry.ts';
 import { limits } from '../wire/limits.ts';
-import { EXPIRED, RangeFlag, type Cell, type Rows as FlatRows } from '../wire/range-messages.ts';
-import type { Version } from '../wire/transaction.ts';
+import { RowReader } from '../wire/packed-rows.ts';
+import { RangeFlag, type PackedRows } from '../wire/range-messages.ts';
+import { decodeValueIn } from '../wire/value-reader.ts';
 
 export interface Row<Value = unknown, K = readonly KeyPart[]> {
   /** Always a tuple, also of one string. */
@@ -35,26 +37,30 @@ export function flagsOf({ reverse, keysOnly }: RowOptions): number {
   return (flagOf('reverse', reverse) ? RangeFlag.reverse : 0) | (flagOf('keysOnly', keysOnly) ? RangeFlag.keysOnly : 0);
 }
 
-/** `writtenAt`: from when an expiry counts. */
-export type RowDecoder = (encoded: EncodedKey, version: Version, cell: Cell, writtenAt?: Version) => Row;
+/** Of the row on which the reader stands. */
+export type RowDecoder = (reader: RowReader) => Row;
 
 /** For one list or watch, whose rows are of the space of `model`. */
 export function rowDecoder(model: Key): RowDecoder {
   const keys = new KeyDecoder();
-  return (encoded, version, cell, writtenAt = version) => {
+  const pool = new BytePool();
+  return ({ key: encoded, version, bareCell: dueMs, values, valueAt, valueEnd }) => {
     const key = inSpaceOf(model, keys.decode(encoded));
-    const bytes = typeof cell === 'number' || cell === EXPIRED ? null : cell;
-    const value = decodeOf(key, bytes);
-    const dueMs = typeof cell === 'number' && cell > 0 ? cell : dueMsOf(bytes, writtenAt);
-    return dueMs === null ? { key, value, version } : { key, value, version, expiresAt: new Date(dueMs) };
+    try {
+      const hasValue = values !== null && typeof dueMs === 'number';
+      const value = hasValue ? valueStored(key, decodeValueIn(values, valueAt + (dueMs > 0 ? expiryBytes : 0), valueEnd, pool)) : undefined;
+      return dueMs ? { key, value, version, expiresAt: new Date(dueMs) } : { key, value, version };
+    } catch (error) {
+      throw withKey(error, key);
+    }
   };
 }
 
 export interface RowSource<R> {
   /** No page follows. */
   readonly isDone: () => boolean;
-  readonly page: (limit: number) => Promise<{ readonly rows: FlatRows }>;
-  readonly row: (key: EncodedKey, version: Version, cell: Cell) => R;
+  readonly page: (limit: number) => Promise<{ readonly rows: PackedRows }>;
+  readonly row: (reader: RowReader) => R;
   /** The caller has wanted one more row, and learned that there is none. */
   readonly ended?: () => void;
 }
@@ -64,8 +70,7 @@ export class Rows<R> implements AsyncIterableIterator<R> {
   readonly #source: RowSource<R>;
   readonly #pageSize: number;
   #wanted: number;
-  #page: FlatRows | null = null;
-  #index = 0;
+  #page: RowReader | null = null;
   #loading: Promise<void> | null = null;
   #failure: { readonly error: unknown } | null = null;
   #lastTaken: EncodedKey | null = null;
@@ -118,34 +123,31 @@ export class Rows<R> implements AsyncIterableIterator<R> {
 
   /** The caller has got all that the range holds. */
   protected get isExhausted(): boolean {
-    return this.#failure === null && this.#loading === null && this.#source.isDone() && this.#index === this.#page?.length;
+    return this.#failure === null && this.#loading === null && this.#source.isDone() && this.#page?.hasRow === false;
   }
 
   get #hasRow(): boolean {
-    return this.#page !== null && this.#index < this.#page.length && this.#wanted > 0 && this.#failure === null;
+    return this.#page !== null && this.#page.hasRow && this.#wanted > 0 && this.#failure === null;
   }
 
   #ends(): boolean {
     if (this.#failure !== null) throw this.#failure.error;
-    // What waited for the page has grown old meanwhile, and would keep its rows alive until the next full collection.
-    if (this.#index === this.#page?.length) this.#index = this.#page.length = 0;
     if (this.#wanted === 0) return this.#page !== null;
     if (this.isExhausted) this.#source.ended?.();
     return this.isExhausted;
   }
 
   async #load(): Promise<void> {
-    this.#page = (await this.#source.page(Math.min(this.#wanted, this.#pageSize))).rows;
-    this.#index = 0;
+    this.#page = new RowReader((await this.#source.page(Math.min(this.#wanted, this.#pageSize))).rows);
     this.#loading = null;
   }
 
   #take(): R {
-    const page = this.#page as FlatRows;
-    const index = this.#index;
-    this.#index += 3;
+    const page = this.#page as RowReader;
+    const row = this.#source.row(page);
     this.#wanted--;
-    this.#lastTaken = page[index] as EncodedKey;
-    return this.#source.row(this.#lastTaken, page[index + 1] as Version, page[index + 2] as Cell);
+    this.#lastTaken = page.key;
+    page.advance();
+    return row;
   }
 }

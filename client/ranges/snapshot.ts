@@ -8,6 +8,7 @@ import type { Timer } from '../wire/environment.ts';
 import { DtpError } from '../wire/errors.ts';
 import { wallMsOf } from '../wire/instants.ts';
 import { endOfKeys, keyBehind, keyRange } from '../wire/key-range.ts';
+import { unpackRows } from '../wire/packed-rows.ts';
 import { RangeFlag } from '../wire/range-messages.ts';
 import type { Value, Version } from '../wire/transaction.ts';
 import { momentOf, type Instant, type Moment } from './instant.ts';
@@ -80,7 +81,7 @@ export class Snapshot {
     const range = keyRange(encoded, keyBehind(encoded), this.#router.view.partitions);
     const pager = new Pager(this.#router, asking(this.#router, options), { range, moment: this.#momentFor(options), flags: 0 });
     while (!pager.isDone) {
-      const { rows: [, version, value] } = await pager.next(1);
+      const [, version, value] = unpackRows((await pager.next(1)).rows);
       if (version !== undefined) return entryOf(key, version as Version, value as Value);
     }
     return undefined;

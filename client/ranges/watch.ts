@@ -9,7 +9,8 @@ import { DtpError } from '../wire/errors.ts';
 import type { KeyRange } from '../wire/key-range.ts';
 import { limits } from '../wire/limits.ts';
 import { Tag } from '../wire/messages.ts';
-import { EXPIRED, NEWEST, type Cell, type Rows } from '../wire/range-messages.ts';
+import { noPackedRows, RowReader } from '../wire/packed-rows.ts';
+import { EXPIRED, NEWEST } from '../wire/range-messages.ts';
 import type { Version } from '../wire/transaction.ts';
 import { xxh32 } from '../wire/xxh32.ts';
 import { Cursors } from './cursor.ts';
@@ -70,8 +71,9 @@ export class Watch<Value = unknown, K = readonly KeyPart[]> implements AsyncIter
   /** All up to it has been fetched; of the next version, the keys below `#resume`. */
   #fetched: Moment;
   #resume: EncodedKey | null = null;
-  #rows: Rows = [];
-  #index = 0;
+  #page = new RowReader(noPackedRows);
+  /** Of one version, which may go on in the next page. */
+  readonly #changes: Change[] = [];
   /** All up to it has been given. */
   #given: Version;
   #givenAtMs: number;
@@ -146,14 +148,12 @@ export class Watch<Value = unknown, K = readonly KeyPart[]> implements AsyncIter
   }
 
   #take(): ChangeBatch<Value, K> | null {
-    const rows = this.#rows;
-    const version = Math.min((rows[this.#index + 1] as Version | undefined) ?? Infinity, this.#fetched.at);
+    const page = this.#page;
+    const first = this.#changes[0]?.version ?? (page.hasRow ? page.version : Infinity);
+    for (; page.hasRow && page.version === first; page.advance()) this.#changes.push(changeOf(this.#rowOf(page), page));
+    const version = Math.min(first, this.#fetched.at);
     if (version <= this.#given) return null;
-    const changes: Change[] = [];
-    for (let i = this.#index; rows[i + 1] === version; i += 3) {
-      changes.push(changeOf(this.#rowOf, rows[i] as EncodedKey, version, rows[i + 2] as Cell));
-    }
-    this.#index += 3 * changes.length;
+    const changes = version === first ? this.#changes.splice(0) : [];
     this.#given = version;
     const nowMs = this.#router.nowMs();
     if (changes.length === 0 && nowMs - this.#givenAtMs < this.#heartbeatMs) return null;
@@ -175,9 +175,7 @@ export class Watch<Value = unknown, K = readonly KeyPart[]> implements AsyncIter
       route: this.#route, isWatch: true,
       compose: (request, ms, epoch) => [Tag.watch, request, ms, epoch, from, to, first, end, since, this.#resume, this.#flags, line],
     });
-    // What is left is the beginning of a version that did not fit into its page.
-    this.#rows = this.#index === this.#rows.length ? page.rows : this.#rows.slice(this.#index).concat(page.rows);
-    this.#index = 0;
+    this.#page = new RowReader(page.rows);
     this.#fetched = { at: Math.max(since, page.at), line: page.line };
     this.#resume = page.next;
     this.#loading = null;
@@ -197,8 +195,7 @@ export class Watch<Value = unknown, K = readonly KeyPart[]> implements AsyncIter
   };
 }
 
-function changeOf(rowOf: RowDecoder, encoded: EncodedKey, version: Version, cell: Cell): Change {
-  const { key, value, expiresAt } = rowOf(encoded, version, cell);
+function changeOf({ key, value, version, expiresAt }: Row, { bareCell: cell }: RowReader): Change {
   if (cell === null || cell === EXPIRED) return { key, value: undefined, version, deleted: true, expired: cell === EXPIRED };
   const change = { key, value, version, deleted: false, expired: false } as const;
   return expiresAt === undefined ? change : { ...change, expiresAt };

@@ -5,8 +5,9 @@
 import { EventKind, eventStride, type EventRow } from './events.ts';
 import { limits } from './limits.ts';
 import { AbortReason, firstTagOfVersion2, Gathered, PointState, Tag, tagNames, Vote, type MessageOf } from './messages.ts';
+import { isPackedRows } from './packed-rows.ts';
 import { commitProtocols } from './protocols.ts';
-import { EXPIRED, type Cell } from './range-messages.ts';
+import { EXPIRED, type Cell, type PackedRows } from './range-messages.ts';
 import type { Key, Value } from './transaction.ts';
 
 type Check<V> = ((value: unknown) => boolean) & { readonly checks?: V };
@@ -51,6 +52,7 @@ const bound = check<Key>((v) => typeof v === 'string' && v.length <= limits.keyB
 const partitionBound = check<number>((v) => uint(v) && (v as number) <= limits.partitionsMax);
 const bounds = [bound, bound, partitionBound, partitionBound] as const;
 const rows = flat(key, uint, check<Cell>((v) => uint(v) || value(v) || v === EXPIRED));
+const packedRows = check<PackedRows>(isPackedRows);
 const id = [name, uint, uint] as const;
 /** Between nodes only protocols that there are. A client that names another one is told so. */
 const protocol = check<number>((v) => Number.isSafeInteger(v) && (v as number) >= 0 && (v as number) < commitProtocols.length);
@@ -116,9 +118,9 @@ const grammar: { readonly [K in Tag]: Checks<MessageOf<K>> } = {
 
   [Tag.range]: [uint, uint, uint, ...bounds, atLeastMinusOne, uint, uint, orNull(name)],
   [Tag.watch]: [uint, uint, uint, ...bounds, uint, orNull(bound), uint, orNull(name)],
-  [Tag.ranged]: [uint, uint, name, rows, uint, orNull(bound), uint],
+  [Tag.ranged]: [uint, uint, name, packedRows, uint, orNull(bound), uint],
   [Tag.scan]: [uint, uint, uint, ...bounds, uint, bool, orNull(uint), orNull(bound), uint, uint],
-  [Tag.scanned]: [uint, uint, uint, rows, uint, orNull(bound), partitions, partitions, uint],
+  [Tag.scanned]: [uint, uint, uint, packedRows, uint, orNull(bound), partitions, partitions, uint],
   [Tag.unscanned]: [uint, bool, text],
   [Tag.listen]: [uint, uint, ...bounds, uint],
   [Tag.heard]: [uint, uint],

@@ -18,6 +18,8 @@ export type Cell = Value | typeof EXPIRED | number;
 export const EXPIRED = false;
 /** Flat: key, version, cell. */
 export type Rows = (Key | Version | Cell)[];
+/** The same as bytes (packed-rows.ts). */
+export type PackedRows = readonly [heads: Uint8Array, values: Uint8Array | null];
 
 /**
  * Bits. `bulk`: a page of a long read, which gives way to commits. `hold`: all nodes keep the instant readable for `holdMs`. `backup`: for
@@ -39,7 +41,9 @@ export type Watch = [
  * To `range`: rows by key, perhaps fewer than asked for, or none; the rest begins at `next` (backwards: ends before it), unless null.
  * To `watch`: rows by version and key; all up to `at` is told, and of version `at + 1` the keys below `next`.
  */
-export type Ranged = [T['ranged'], request: number, at: Version, line: string, rows: Rows, count: number, next: Key | null, holdMs: number];
+export type Ranged = [
+  T['ranged'], request: number, at: Version, line: string, rows: PackedRows, count: number, next: Key | null, holdMs: number,
+];
 
 /* Between nodes */
 /** `isNewest`: at a later instant than `at`, if the range has a later version. With `since`, changes are asked for. */
@@ -52,8 +56,8 @@ export type Scan = [
  * among the rows. `upTo` and `next` are `at` and `next` of `ranged`. `clock`: the latest timestamp that it knows.
  */
 export type Scanned = [
-  T['scanned'], request: number, at: Version, clock: number, rows: Rows, upTo: Version, next: Key | null, unsure: number[], gone: number[],
-  readableFrom: Version,
+  T['scanned'], request: number, at: Version, clock: number, rows: PackedRows, upTo: Version, next: Key | null, unsure: number[],
+  gone: number[], readableFrom: Version,
 ];
 /** In its place. `isLocked`: a transaction was in the way for all of `waitMs`. */
 export type Unscanned = [T['unscanned'], request: number, isLocked: boolean, why: string];

@@ -1,4 +1,5 @@
 /** The decoder of values: trusts nothing, for what is stored was encoded by some client. The format is in value-types.ts. */
+import type { BytePool } from './byte-pool.ts';
 import { BadFrame } from './codec.ts';
 import { limits } from './limits.ts';
 import { dateMsMax, Extension } from './value-types.ts';
@@ -10,7 +11,12 @@ import { dateMsMax, Extension } from './value-types.ts';
  */
 export function decodeValue(bytes: Uint8Array): unknown {
   if (bytes.length > limits.valueBytesMax) throw bad(`${bytes.length} bytes, more than ${limits.valueBytesMax}`);
-  const reader = new Reader(Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length));
+  return decodeValueIn(Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length), 0, bytes.length, null);
+}
+
+/** The same for one of many that lie side by side. */
+export function decodeValueIn(bytes: Buffer, start: number, end: number, pool: BytePool | null): unknown {
+  const reader = new Reader(bytes, start, end, pool);
   const value = reader.read(0);
   reader.finish();
   return value;
@@ -21,13 +27,16 @@ const double = new DataView(new ArrayBuffer(8));
 
 class Reader {
   readonly #bytes: Buffer;
-  #at = 0;
+  readonly #pool: BytePool | null;
+  #at: number;
   /** Behind the last byte of what is being read: the whole, or an extension's content. */
   #end: number;
 
-  constructor(bytes: Buffer) {
+  constructor(bytes: Buffer, start: number, end: number, pool: BytePool | null) {
     this.#bytes = bytes;
-    this.#end = bytes.length;
+    this.#pool = pool;
+    this.#at = start;
+    this.#end = end;
   }
 
   finish(): void {
@@ -116,6 +125,8 @@ class Reader {
 
   #copy(length: number): Uint8Array {
     const start = this.#skip(length);
+    const pooled = this.#pool?.copy(this.#bytes, start, length);
+    if (pooled !== undefined) return pooled;
     const copy = new Uint8Array(length);
     copy.set(this.#bytes.subarray(start, this.#at));
     return copy;

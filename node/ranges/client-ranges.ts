@@ -1,10 +1,10 @@
 /** Lists, counts, snapshots and watches of clients: a page for each question, and nothing kept in between. */
 import type { ErrorCode } from '../../client/wire/errors.ts';
-import { dueMsOf } from '../../client/wire/expiry.ts';
 import { ticksPerMs } from '../../client/wire/instants.ts';
 import { limits } from '../../client/wire/limits.ts';
 import { Tag } from '../../client/wire/messages.ts';
-import { NEWEST, RangeFlag, type Cell, type RangeMessage, type Rows, type Watch } from '../../client/wire/range-messages.ts';
+import { noPackedRows, summaryOf, unpackRows } from '../../client/wire/packed-rows.ts';
+import { NEWEST, RangeFlag, type PackedRows, type RangeMessage, type Watch } from '../../client/wire/range-messages.ts';
 import type { Key, Version } from '../../client/wire/transaction.ts';
 import type { Client } from '../commit/client.ts';
 import type { HybridClock } from '../commit/clock.ts';
@@ -12,7 +12,7 @@ import type { Expirer } from '../commit/reads/expirer.ts';
 import { objectionToEpoch } from '../membership/client-view.ts';
 import type { Topology } from '../membership/topology.ts';
 import type { Due } from '../store/history/due-queue.ts';
-import type { Page } from '../store/history/pages.ts';
+import type { Page } from '../store/history/page.ts';
 import type { Horizon } from './horizon.ts';
 import { goneInWords, type ScanFailed, type Scans } from './scans.ts';
 import type { Watches } from './watches.ts';
@@ -32,7 +32,7 @@ export interface ClientRangesOptions {
 }
 
 /** Beside commits, a long read goes by pages of about a millisecond, and rests some times as long as each took. */
-const bulk = { rowsMax: 250, restFactor: 3, restMsMax: 15 } as const;
+const bulk = { rowsMax: 125, restFactor: 3, restMsMax: 15 } as const;
 const otherLine = ['history-gone', 'that instant is of another history: the cluster was restored since, or is another one'] as const;
 
 export class ClientRanges {
@@ -80,12 +80,12 @@ export class ClientRanges {
     scans.verify(since, range, deadlineAtMs, () => watches.add({ range, since, resume, withValues, deadlineAtMs, done, failed }), failed);
   }
 
-  #teller(client: Client, request: number, isCount: boolean): (page: Page) => void {
+  #teller(client: Client, request: number, isCount: boolean): (page: Page<PackedRows>) => void {
     const { line, horizon } = this.#options;
     const asked = line.current as string;
     return ({ rows, upTo, next }) => {
       if (line.current !== asked) client.send([Tag.failed, request, 'not-ready', 'the cluster was restored meanwhile']);
-      else client.send([Tag.ranged, request, upTo, asked, isCount ? [] : rows, rows.length / 3, next, horizon.holdMs]);
+      else client.send([Tag.ranged, request, upTo, asked, isCount ? noPackedRows : rows, summaryOf(rows).count, next, horizon.holdMs]);
     };
   }
 
@@ -107,13 +107,12 @@ export class ClientRanges {
 }
 
 /** Only what was due when the question came, or a list of a range in which keys keep running out would never end. */
-function duesIn(rows: Rows, byMs: number): Due[] {
+function duesIn(packed: PackedRows, byMs: number): Due[] {
   const dues: Due[] = [];
+  const rows = summaryOf(packed).firstDueMs <= byMs ? unpackRows([packed[0], null]) : [];
   for (let at = 0; at < rows.length; at += 3) {
-    const version = rows[at + 1] as Version;
-    const cell = rows[at + 2] as Cell;
-    const dueMs = typeof cell === 'number' ? cell || null : dueMsOf(cell || null, version);
-    if (dueMs !== null && dueMs <= byMs) dues.push({ key: rows[at] as Key, version, dueMs });
+    const dueMs = rows[at + 2] as number;
+    if (dueMs > 0 && dueMs <= byMs) dues.push({ key: rows[at] as Key, version: rows[at + 1] as Version, dueMs });
   }
   return dues;
 }

@@ -58,7 +58,7 @@ export class Confirmations {
   #confirmRange(range: ListedRange, atLeast: Version, deadlineAtMs: number, done: Done, failed: Failed): void {
     const read = (since: Version, instant: Version, isNewest: boolean): void => this.#options.scans.read({
       ...noRows, range, at: instant, since, limit: 1, isNewest, deadlineAtMs,
-      done: ({ rows, upTo }, at) => (rows.length > 0 ? done({ key: null }) : upTo >= at ? done(null) : read(upTo, at, false)),
+      done: ({ rows: [heads], upTo }, at) => (heads.length > 0 ? done({ key: null }) : upTo >= at ? done(null) : read(upTo, at, false)),
       failed: (code) => (code === 'history-gone' ? done({ key: null }) : failed(code === 'unavailable' ? code : 'timeout')),
     });
     read(Math.min(range.at, atLeast), atLeast, true);

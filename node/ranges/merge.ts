@@ -1,8 +1,10 @@
 /** One page of those of several replicas. It ends where the first of them ends that has more: behind that, no majority has spoken. */
 import { limits } from '../../client/wire/limits.ts';
-import { EXPIRED, type Cell, type Rows } from '../../client/wire/range-messages.ts';
+import { packRows, summaryOf, unpackRows } from '../../client/wire/packed-rows.ts';
+import { EXPIRED, type Cell, type PackedRows, type Rows } from '../../client/wire/range-messages.ts';
 import type { Key, Version } from '../../client/wire/transaction.ts';
-import { bytesOfRow, type Page, type PageWanted } from '../store/history/pages.ts';
+import type { Page, PageWanted } from '../store/history/page.ts';
+import { bytesOfRow } from '../store/history/pages.ts';
 
 interface Row {
   key: Key;
@@ -17,7 +19,27 @@ const byKey: Order = (key, _version, other) => (key === other.key ? 0 : key < ot
 const backwards: Order = (key, version, other) => -byKey(key, version, other);
 const byVersion: Order = (key, version, other) => version - other.version || byKey(key, version, other);
 
-export function mergePages(pages: readonly Page[], wanted: Pick<PageWanted, 'since' | 'limit' | 'isReverse'>): Page {
+type Wanted = Pick<PageWanted, 'since' | 'limit' | 'isReverse' | 'withValues'>;
+
+/** Null if a value is missing: who has its version was not asked for values. */
+export function mergePacked(pages: readonly Page<PackedRows>[], wanted: Wanted): Page<PackedRows> | null {
+  const fullest = pages.find(({ rows: [, values] }) => values !== null) ?? pages[0] as Page<PackedRows>;
+  if (pages.every((page) => page === fullest || agree(page, fullest)) && isAsWanted(fullest.rows, wanted)) return fullest;
+  const { rows, upTo, next } = mergePages(pages.map((page) => ({ rows: unpackRows(page.rows), upTo: page.upTo, next: page.next })), wanted);
+  const lacksValue = wanted.withValues && rows.some((field, i) => i % 3 === 2 && typeof field === 'number');
+  return lacksValue ? null : { rows: packRows(rows), upTo, next };
+}
+
+function agree(a: Page<PackedRows>, b: Page<PackedRows>): boolean {
+  return a.upTo === b.upTo && a.next === b.next && Buffer.compare(a.rows[0], b.rows[0]) === 0;
+}
+
+function isAsWanted(rows: PackedRows, { since, limit, withValues }: Wanted): boolean {
+  const { count, deletions } = summaryOf(rows);
+  return count <= limit && (since !== null || deletions === 0) && (!withValues || rows[1] !== null || count === deletions);
+}
+
+export function mergePages(pages: readonly Page[], wanted: Omit<Wanted, 'withValues'>): Page {
   return wanted.since === null ? mergeRows(pages, wanted.limit, wanted.isReverse) : mergeChanges(pages, wanted.limit);
 }
 

@@ -16,13 +16,19 @@ import { writersIn, type Writer } from '../commit/replica/range-locks.ts';
 import type { Outbox } from '../membership/outbox.ts';
 import type { Topology } from '../membership/topology.ts';
 import type { DataLosses, VoteGate } from '../membership/vote-gate.ts';
-import { newestIn, readPage, type PageWanted, type Source } from '../store/history/pages.ts';
+import type { FamilyCache } from '../store/history/family-cache.ts';
+import type { PageWanted } from '../store/history/page.ts';
+import { newestIn, readPage, type Source } from '../store/history/pages.ts';
 import type { SyncState } from '../store/sync-state.ts';
 import type { Bars } from './bars.ts';
 
 export interface ScanAnswersOptions {
   readonly topology: Pick<Topology, 'self' | 'epoch' | 'isMine'>;
-  readonly store: Source & { readonly syncState: Pick<SyncState, 'isInSync'>; readonly ownIdentity: { readonly isRewritten: boolean } };
+  readonly store: Source & {
+    readonly past: { readonly families: FamilyCache };
+    readonly syncState: Pick<SyncState, 'isInSync'>;
+    readonly ownIdentity: { readonly isRewritten: boolean };
+  };
   readonly ledger: Pick<Ledger, 'locks' | 'undecided' | 'parse'>;
   readonly clock: Pick<HybridClock, 'last'>;
   readonly bars: Pick<Bars, 'raise' | 'whenDurable'>;
@@ -131,7 +137,8 @@ export class ScanAnswers {
     const gone = this.#goneAt(range, since ?? at);
     const leftOut = new Set([...unsure, ...gone]);
     const wanted = question.blockedBehind < at ? { ...question, at: question.blockedBehind } : question;
-    const { rows, upTo, next } = readPage(store, wanted, (partition) => topology.isMine(partition) && !leftOut.has(partition));
+    const isMine = (partition: number): boolean => topology.isMine(partition) && !leftOut.has(partition);
+    const { rows, upTo, next } = store.past.families.page(wanted, isMine, (each) => readPage(store, each, isMine));
     // Last, for it may be what was just read that turned out to be damaged.
     const lacking = this.#ownIn(range, (each) => !store.syncState.isInSync(each) || store.past.history.readableFrom(each) > (since ?? at));
     if (lacking.some((partition) => !leftOut.has(partition))) return this.#decline(question, 'it has found damage');

@@ -8,15 +8,15 @@ import type { ErrorCode } from '../../client/wire/errors.ts';
 import { ticksPerMs, wallMsOf } from '../../client/wire/instants.ts';
 import type { KeyRange } from '../../client/wire/key-range.ts';
 import { Tag } from '../../client/wire/messages.ts';
-import { RangeFlag, type Scanned, type Unscanned } from '../../client/wire/range-messages.ts';
+import { RangeFlag, type PackedRows, type Scanned, type Unscanned } from '../../client/wire/range-messages.ts';
 import type { Version } from '../../client/wire/transaction.ts';
 import { TransientMap } from '../../client/wire/transient.ts';
 import type { HybridClock } from '../commit/clock.ts';
 import type { Outbox } from '../membership/outbox.ts';
 import { membersOf, type Group, type Topology } from '../membership/topology.ts';
-import type { Page, PageWanted } from '../store/history/pages.ts';
+import type { Page, PageWanted } from '../store/history/page.ts';
 import { cover, groupsIn } from './cover.ts';
-import { mergePages } from './merge.ts';
+import { mergePacked } from './merge.ts';
 
 export interface ScansOptions {
   readonly topology: Topology;
@@ -34,11 +34,11 @@ export interface ScanWanted extends PageWanted {
   /** `at` is only the least: everything is to be there that was acknowledged before. */
   readonly isNewest: boolean;
   readonly deadlineAtMs: number;
-  readonly done: (page: Page, at: Version) => void;
+  readonly done: (page: Page<PackedRows>, at: Version) => void;
   readonly failed: ScanFailed;
 }
 
-interface Answer extends Page {
+interface Answer extends Page<PackedRows> {
   readonly at: Version;
   readonly unsure: ReadonlySet<number>;
   readonly gone: ReadonlySet<number>;
@@ -196,9 +196,8 @@ export class Scans {
     const at = Math.max(...answers.map((answer) => answer.at));
     this.#rounds.delete(round.request);
     if (answers.some((answer) => answer.at !== at)) return this.#begin(wanted, at, false, true);
-    const page = mergePages(answers, wanted);
-    const lacksValue = wanted.withValues && page.rows.some((field, i) => i % 3 === 2 && typeof field === 'number');
-    if (lacksValue) this.#begin(wanted, at, false, true);
+    const page = mergePacked(answers, wanted);
+    if (page === null) this.#begin(wanted, at, false, true);
     else wanted.done(page, at);
   }
 

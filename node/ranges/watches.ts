@@ -5,12 +5,12 @@
 import { ticksPerMs } from '../../client/wire/instants.ts';
 import type { KeyRange } from '../../client/wire/key-range.ts';
 import { Tag } from '../../client/wire/messages.ts';
-import type { Heard } from '../../client/wire/range-messages.ts';
+import type { Heard, PackedRows } from '../../client/wire/range-messages.ts';
 import type { Key, Version } from '../../client/wire/transaction.ts';
 import { TransientMap } from '../../client/wire/transient.ts';
 import type { Outbox } from '../membership/outbox.ts';
 import type { Topology } from '../membership/topology.ts';
-import type { Page } from '../store/history/pages.ts';
+import type { Page } from '../store/history/page.ts';
 import { cover } from './cover.ts';
 import type { ScanFailed, Scans } from './scans.ts';
 
@@ -30,7 +30,7 @@ export interface Watcher {
   readonly resume: Key | null;
   readonly withValues: boolean;
   readonly deadlineAtMs: number;
-  readonly done: (page: Page) => void;
+  readonly done: (page: Page<PackedRows>) => void;
   readonly failed: ScanFailed;
 }
 

@@ -66,6 +66,8 @@ export interface VersionListener {
   committed(partition: number, key: Key, version: Version, value: Value | typeof EXPIRED, newest: Version): void;
   /** Its row was read again, and is sound. */
   checked(key: Key): void;
+  /** Rows are lost, or mended, of which it hears nothing else. */
+  damaged(): void;
 }
 
 /** Rows that are written together. `work`: as much as so many data rows. */

@@ -229,6 +229,7 @@ export class Versions {
     this.tombstones.forgetCollected(partition);
     // Of a row that is missing altogether nobody knows the key.
     this.heads.clear();
+    this.listener?.damaged();
   }
 
   /** Reads the rows of the 16 leaves of a branch as they are now. If they are more than `rowsMax`, the next such call goes on. */
@@ -272,6 +273,7 @@ export class Versions {
     if (branch === 0) this.#recount = { partition, next: 0, kept: 0 };
     const recount = this.#recount as Recount;
     invariant(recount.partition === partition && recount.next === branch, 'a branch that is mended out of turn', partition, branch);
+    this.listener?.damaged();
     recount.next++;
     recount.kept += tombstones;
     if (recount.next === this.digests.branchesPerPartition) {

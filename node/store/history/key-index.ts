@@ -141,7 +141,7 @@ export class KeyIndex {
 }
 
 /** The first key behind the family's, which ends with a 0. */
-function behind(family: Key): Key {
+export function behind(family: Key): Key {
   return `${family.slice(0, -1)}\x01`;
 }
 

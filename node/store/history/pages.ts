@@ -5,30 +5,13 @@ import { limits } from '../../../client/wire/limits.ts';
 import { EXPIRED, type Cell, type Rows } from '../../../client/wire/range-messages.ts';
 import type { Key, Value, Version } from '../../../client/wire/transaction.ts';
 import type { Versions } from '../versions.ts';
+import type { Page, PageWanted } from './page.ts';
 import type { Past } from './past.ts';
 import type { Note } from './recent.ts';
 
 export interface Source {
   readonly past: Pick<Past, 'history' | 'index' | 'isIndexed'>;
   readonly versions: Pick<Versions, 'entryFound'>;
-}
-
-export interface PageWanted {
-  readonly range: KeyRange;
-  readonly at: Version;
-  /** Changes after this instant, of the version behind it from `resume` on; null for what the range holds. */
-  readonly since: Version | null;
-  readonly resume: Key | null;
-  readonly limit: number;
-  readonly isReverse: boolean;
-  readonly withValues: boolean;
-}
-
-/** As `Scanned` tells. */
-export interface Page {
-  readonly rows: Rows;
-  readonly upTo: Version;
-  readonly next: Key | null;
 }
 
 /** Tombstones, keys of other partitions and of later times, that a page passes beyond its limit. */

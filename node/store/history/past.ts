@@ -13,6 +13,7 @@ import { bookkeepingPut, bookkeepingValue, dataBounds, metaKey } from '../rows.t
 import type { Entry, Head, SideWork, Step, StoreOptions, VersionListener } from '../types.ts';
 import type { Versions } from '../versions.ts';
 import { dueOf, DueQueue } from './due-queue.ts';
+import { FamilyCache } from './family-cache.ts';
 import { History } from './history.ts';
 import { KeyIndex } from './key-index.ts';
 import type { Note } from './recent.ts';
@@ -50,6 +51,7 @@ export class Past implements VersionListener {
   readonly history: History;
   readonly index: KeyIndex;
   readonly due: DueQueue;
+  readonly families: FamilyCache;
   /** No version here is above it, however it came. */
   newest: Version = 0;
   /** Told of each change. */
@@ -70,6 +72,7 @@ export class Past implements VersionListener {
       this.#progress = { partition: 0, after: null };
     };
     this.due = new DueQueue(versions);
+    this.families = new FamilyCache(partitionOf);
     versions.listener = this;
     const row = versions.table.get(rowKey);
     if (row === undefined) return;
@@ -106,6 +109,7 @@ export class Past implements VersionListener {
 
   replacing(partition: number, key: Key, before: Head & Partial<Entry>, version: Version, value: Value): void {
     if (!this.isKept || isReserved(key)) return;
+    this.families.changed(key);
     this.newest = Math.max(this.newest, version);
     if (version === 0) return this.index.remove(key);
     if (before.version === 0) this.index.add(key);
@@ -133,6 +137,10 @@ export class Past implements VersionListener {
 
   checked(key: Key): void {
     if (this.isIndexed && !isReserved(key)) this.index.check(key);
+  }
+
+  damaged(): void {
+    this.families.clear();
   }
 
   /** Goes on with the index. To be called now and then. */

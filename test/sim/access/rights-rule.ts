@@ -11,6 +11,7 @@ import { decodeBody } from '../../../client/wire/codec.ts';
 import { fieldsOf, namesOf } from '../../../client/wire/fields.ts';
 import { tokenIdOf } from '../../../client/wire/login.ts';
 import { Tag, tagNames, type Message } from '../../../client/wire/messages.ts';
+import { unpackRows } from '../../../client/wire/packed-rows.ts';
 import type { Key, Version } from '../../../client/wire/transaction.ts';
 import type { Certificates } from '../certificates.ts';
 import { getOrAdd } from '../monitor/get-or-add.ts';
@@ -61,7 +62,7 @@ function mayList(roles: Roles, from: Key, to: Key): boolean {
 
 /** The keys that an answer names, and those of which it tells the value or that they exist. */
 function keysIn(answer: Message): { named: Key[]; shown: Key[] } {
-  if (answer[0] === Tag.ranged) return { named: [], shown: column(fieldsOf(answer).rows, 0, 3) };
+  if (answer[0] === Tag.ranged) return { named: [], shown: column(unpackRows(fieldsOf(answer).rows), 0, 3) };
   if (answer[0] !== Tag.aborted) return { named: [], shown: [] };
   const { key, value, fresh } = fieldsOf(answer);
   const named = key === null ? [] : [key];

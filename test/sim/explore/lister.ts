@@ -4,6 +4,7 @@
  * What these wait for is in closures. So they are written down by what has happened to them since they last waited for nothing.
  */
 import { Tag, type Message } from '../../../client/wire/messages.ts';
+import { unpackRows } from '../../../client/wire/packed-rows.ts';
 import type { Version } from '../../../client/wire/transaction.ts';
 import type { HybridClock } from '../../../node/commit/clock.ts';
 import type { Ledger } from '../../../node/commit/replica/ledger.ts';
@@ -15,6 +16,7 @@ import { Bars } from '../../../node/ranges/bars.ts';
 import { ScanAnswers } from '../../../node/ranges/scan-answers.ts';
 import { Scans } from '../../../node/ranges/scans.ts';
 import type { Source } from '../../../node/store/history/pages.ts';
+import type { Past } from '../../../node/store/history/past.ts';
 import type { MemoryStore } from './journal.ts';
 import type { Mistake } from './mistake.ts';
 import { listedRange, type Scope } from './scope.ts';
@@ -30,7 +32,7 @@ export interface ListerOptions {
   readonly mistake: Mistake | null;
   readonly topology: Topology;
   readonly store: MemoryStore;
-  readonly source: Source;
+  readonly source: Source & { readonly past: Past };
   readonly ledger: Ledger;
   readonly clock: HybridClock;
   readonly outbox: Outbox;
@@ -83,7 +85,8 @@ export class Lister {
     this.#scans.read({
       range: listedRange, at: list?.at ?? 0, isNewest: list?.at === null, since: null, resume: null, limit: keys.length, isReverse: false,
       withValues: true, deadlineAtMs: 0, failed: () => {},
-      done: ({ rows }, at) => {
+      done: (page, at) => {
+        const rows = unpackRows(page.rows);
         this.listing = { at, versions: keys.map((key) => (rows.includes(key) ? rows[rows.indexOf(key) + 1] as Version : 0)) };
       },
     });

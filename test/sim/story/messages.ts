@@ -3,7 +3,8 @@ import { fieldsOf, type Fields } from '../../../client/wire/fields.ts';
 import { each } from '../../../client/wire/flat.ts';
 import { viewKey } from '../../../client/wire/full-view.ts';
 import { AbortReason, Tag, tagNames, Vote, type Message, type MessageOf, type Rejected } from '../../../client/wire/messages.ts';
-import { EXPIRED, NEWEST, RangeFlag, type Cell, type Rows } from '../../../client/wire/range-messages.ts';
+import { unpackRows } from '../../../client/wire/packed-rows.ts';
+import { EXPIRED, NEWEST, RangeFlag, type Cell, type PackedRows, type Rows } from '../../../client/wire/range-messages.ts';
 import { formatTxnId, type Key, type Value, type Version } from '../../../client/wire/transaction.ts';
 import { messagesIn } from '../frames.ts';
 import { body, decision, groups, key, operations, range, value, version } from './parts.ts';
@@ -128,6 +129,7 @@ const members: Says = {
 };
 
 const cell = (content: Cell): string => (typeof content === 'number' ? '' : `=${content === EXPIRED ? 'expired' : value(content)}`);
+const page = (packed: PackedRows): string => rows(unpackRows(packed));
 const rows = (flat: Rows): string =>
   `{${[...each<[Key, Version, Cell]>(flat, 3)].map(([name, at, content]) => `${key(name)}@${version(at)}${cell(content)}`).join(', ')}}`;
 const flags = (bits: number): string => Object.entries(RangeFlag).map(([name, bit]) => ((bits & bit) === 0 ? '' : `, ${name}`)).join('');
@@ -139,14 +141,14 @@ const ranges: Says = {
     return `#${request} ${range(fields)} ${at === NEWEST ? 'now' : `at ${version(at)}`}, ${limit} rows${flags(fields.flags)}`;
   },
   [Tag.watch]: (fields) => `#${fields.request} ${range(fields)} since ${version(fields.since)}${onFrom(fields.resume)}`,
-  [Tag.ranged]: (fields) => `#${fields.request} at ${version(fields.at)}: ${fields.count} ${rows(fields.rows)}${onFrom(fields.next)}`,
+  [Tag.ranged]: (fields) => `#${fields.request} at ${version(fields.at)}: ${fields.count} ${page(fields.rows)}${onFrom(fields.next)}`,
   [Tag.scan]: (fields) => {
     const { request, at, isNewest, since, resume, limit } = fields;
     const when = `at ${version(at)}${isNewest ? ' or later' : ''}${since === null ? '' : ` since ${version(since)}`}`;
     return `#${request} ${range(fields)} ${when}${onFrom(resume)}, ${limit} rows${flags(fields.flags)}`;
   },
-  [Tag.scanned]: ({ request, at, upTo, rows: flat, next, unsure, gone, readableFrom }) => [
-    `#${request} at ${version(at)}${upTo === at ? '' : ` up to ${version(upTo)}`} ${rows(flat)}${onFrom(next)}`,
+  [Tag.scanned]: ({ request, at, upTo, rows: packed, next, unsure, gone, readableFrom }) => [
+    `#${request} at ${version(at)}${upTo === at ? '' : ` up to ${version(upTo)}`} ${page(packed)}${onFrom(next)}`,
     ...unsure.length === 0 ? [] : [`unsure of ${unsure.join(' ')}`],
     ...gone.length === 0 ? [] : [`has ${gone.join(' ')} only from ${version(readableFrom)}`],
   ].join(', '),

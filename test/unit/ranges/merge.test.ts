@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
+import { packRows } from '../../../client/wire/packed-rows.ts';
 import { EXPIRED, type Rows } from '../../../client/wire/range-messages.ts';
-import { mergePages } from '../../../node/ranges/merge.ts';
+import { mergePacked, mergePages } from '../../../node/ranges/merge.ts';
 
 const [x, y] = [Buffer.from('x'), Buffer.from('y')];
 const page = (rows: Rows, next: string | null = null, upTo = 9) => ({ rows, upTo, next });
@@ -30,5 +31,25 @@ describe('a merged page of a watch', () => {
     const large = Buffer.alloc(512 * 1_024);
     const { rows, upTo, next } = mergePages([page(['a', 5, large]), page(['b', 5, large])], watch);
     expect([rows.length, upTo, next]).toEqual([3, 4, 'b']);
+  });
+});
+
+describe('packed pages', () => {
+  const wanted = { since: null, limit: 9, isReverse: false, withValues: true };
+  const packed = (rows: Rows, next: string | null = null) => ({ rows: packRows(rows), upTo: 9, next });
+
+  it('are passed on as they are where all agree', () => {
+    const full = packed(['a', 1, x]);
+    expect(mergePacked([packed(['a', 1, 0]), full], wanted)).toBe(full);
+  });
+
+  it('are merged where versions or ends differ, or a list has deletions', () => {
+    expect(mergePacked([packed(['a', 1, x]), packed(['a', 2, y])], wanted)).toEqual(packed(['a', 2, y]));
+    expect(mergePacked([packed(['a', 1, x]), packed(['a', 1, 0], 'b')], wanted)).toEqual(packed(['a', 1, x], 'b'));
+    expect(mergePacked([packed(['a', 1, null]), packed(['a', 1, null])], wanted)).toEqual(packed([]));
+  });
+
+  it('give none where the newest version lacks its value', () => {
+    for (const first of [packed(['a', 1, x]), packed(['a', 2, 0])]) expect(mergePacked([first, packed(['a', 2, 0])], wanted)).toBeNull();
   });
 });

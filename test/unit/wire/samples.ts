@@ -1,6 +1,7 @@
 /** One well-formed message of each tag, with the edges of each field's range among them. */
 import { EventKind } from '../../../client/wire/events.ts';
 import { Tag } from '../../../client/wire/messages.ts';
+import { packRows } from '../../../client/wire/packed-rows.ts';
 import type { Message, MessageOf } from '../../../client/wire/messages.ts';
 
 const key = '\x02account\0\x15\x07';
@@ -87,9 +88,9 @@ export const samples: { readonly [K in Tag]: MessageOf<K> } = {
   [Tag.auditedKeys]: [Tag.auditedKeys, 1, [key, timestamp, 2 ** 32 - 1, 0, 100, highKey, 1, 0, 1, 0], true],
   [Tag.range]: [Tag.range, 1, 5_000, 1, '', highKey, 0, 1_024, -1, 20, 3, null],
   [Tag.watch]: [Tag.watch, 1, 5_000, 1, key, highKey, 0, 1_024, timestamp, null, 0, 'ab12'],
-  [Tag.ranged]: [Tag.ranged, 1, timestamp, 'ab12', [key, timestamp, bytes], 1, highKey, 60_000],
+  [Tag.ranged]: [Tag.ranged, 1, timestamp, 'ab12', packRows([key, timestamp, bytes]), 1, highKey, 60_000],
   [Tag.scan]: [Tag.scan, 1, 1, 5_000, key, highKey, 5, 6, timestamp, true, null, null, 20, 2],
-  [Tag.scanned]: [Tag.scanned, 1, timestamp, timestamp, [key, 7, 0, highKey, 8, false], timestamp, null, [5], [6], 3],
+  [Tag.scanned]: [Tag.scanned, 1, timestamp, timestamp, packRows([key, 7, 0, highKey, 8, false]), timestamp, null, [5], [6], 3],
   [Tag.unscanned]: [Tag.unscanned, 1, true, 'locked'],
   [Tag.listen]: [Tag.listen, 1, 1_000, key, highKey, 0, 1_024, timestamp],
   [Tag.heard]: [Tag.heard, 1, timestamp],

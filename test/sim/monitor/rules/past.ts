@@ -4,6 +4,7 @@
  */
 import { each } from '../../../../client/wire/flat.ts';
 import { RangeFlag, type Cell } from '../../../../client/wire/range-messages.ts';
+import { unpackRows } from '../../../../client/wire/packed-rows.ts';
 import type { Key, Version } from '../../../../client/wire/transaction.ts';
 import { getOrAdd } from '../get-or-add.ts';
 import type { History, Transaction } from '../history.ts';
@@ -46,7 +47,7 @@ export class PastIsKept implements Rule {
   #check(node: string, answer: ScanAnswer): void {
     const { scan: { from, to, since, resume, flags }, rows, upTo, next } = answer;
     const told = new Map<Key, Version[]>();
-    for (const [key, version] of each<[Key, Version, Cell]>(rows, 3)) getOrAdd(told, key, () => []).push(version);
+    for (const [key, version] of each<[Key, Version, Cell]>(unpackRows(rows), 3)) getOrAdd(told, key, () => []).push(version);
     const isReverse = (flags & RangeFlag.reverse) !== 0;
     for (const key of this.#commits.keys()) {
       if (key < from || key >= to || (since === null && next !== null && isReverse === key < next)) continue;

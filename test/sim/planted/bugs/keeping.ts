@@ -22,6 +22,11 @@ export const keepingBugs: readonly PlantedBug[] = [
     }],
   },
   {
+    name: 'cached-family-stays', seed: 35, releases: 'present', workload: 'phantoms', faults: [],
+    wrong: 'A family stays in the cache when one of its keys changes.',
+    patches: [{ module: past, in: 'replacing', find: 'this.families.changed($key);', replace: '' }],
+  },
+  {
     name: 'history-goes-unnoticed', seed: 152, releases: 'present', workload: 'watches', faults: [],
     wrong: 'Old versions go for lack of room, and their instants are still answered for.',
     patches: [{ module: history, find: 'this.raiseFloor(this.$runs.shift().latest);', replace: 'this.$runs.shift();' }],

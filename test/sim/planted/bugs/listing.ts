@@ -110,7 +110,7 @@ export const listingBugs: readonly PlantedBug[] = [
     wrong: 'A watch goes on from its last change, so a quiet one falls out of the window.',
     patches: [{
       module: 'client/ranges/watch.ts', find: 'Math.max($since, $page.at)',
-      replace: '$page.rows.length === 0 ? $since : Math.max($since, $page.at)',
+      replace: '$page.count === 0 ? $since : Math.max($since, $page.at)',
     }],
   },
   {

@@ -1,0 +1,38 @@
+/**
+ * Room for the short byte strings of one list or watch, side by side as in Node's own buffers: memory of its own for each costs more than
+ * all the rest of a row.
+ */
+const blockBytes = { least: 2 * 1_024, most: 8 * 1_024 } as const;
+const stringBytesMax = 512;
+/** So that any typed array can be laid over one. */
+const alignment = 8;
+const isLittleEndian = new Uint8Array(Int32Array.of(1).buffer)[0] === 1;
+const noWords = new Int32Array(0);
+
+export class BytePool {
+  #block = noWords.buffer;
+  #words = noWords;
+  #used = 0;
+  #source: { readonly bytes: Uint8Array; readonly view: DataView } | null = null;
+
+  /** Undefined for what is too long, or empty. */
+  copy(bytes: Uint8Array, start: number, length: number): Uint8Array | undefined {
+    if (length === 0 || length > stringBytesMax) return undefined;
+    // A block that a caller has transferred to a worker has no length.
+    if (this.#used + length > 4 * this.#words.length) {
+      this.#block = new ArrayBuffer(this.#words === noWords ? blockBytes.least : blockBytes.most);
+      this.#words = new Int32Array(this.#block);
+      this.#used = 0;
+    }
+    if (this.#source?.bytes !== bytes) this.#source = { bytes, view: new DataView(bytes.buffer, bytes.byteOffset, bytes.length) };
+    const copy = new Uint8Array(this.#block, this.#used, length);
+    const { view } = this.#source;
+    const words = this.#words;
+    // By hand, for `set` needs one more view, which costs as much as the copy.
+    let at = 0;
+    for (let word = this.#used >> 2; at + 4 <= length; at += 4) words[word++] = view.getInt32(start + at, isLittleEndian);
+    for (; at < length; at++) copy[at] = bytes[start + at] as number;
+    this.#used += Math.ceil(length / alignment) * alignment;
+    return copy;
+  }
+}

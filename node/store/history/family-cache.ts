@@ -1,0 +1,146 @@
+/**
+ * Families that are listed far more often than changed, packed as they travel: a page of one is two slices.
+ *
+ * One is packed only when lists have read several times its rows since it last changed, so where the cache is of no use it costs a
+ * fraction of these lists.
+ */
+import { familyOf } from '../../../client/wire/families.ts';
+import { familyAround } from '../../../client/wire/key-range.ts';
+import { beforeKeyBytes, beforeValueBytes, packRows } from '../../../client/wire/packed-rows.ts';
+import type { PackedRows, Rows } from '../../../client/wire/range-messages.ts';
+import type { Key, Version } from '../../../client/wire/transaction.ts';
+import { behind } from './key-index.ts';
+import type { Page, PageWanted } from './page.ts';
+import { firstWhere } from './sorted.ts';
+
+interface Slot {
+  rowsRead: number;
+  /** When so many are read, it is tried. */
+  rowsToRead: number;
+  packed: PackedFamily | null;
+}
+
+const bytesMaxDefault = 32 * 1_024 * 1_024;
+/** Some milliseconds. */
+const familyRowsMax = 2_048;
+const readsPerRowPacked = 4;
+const rowsToReadMin = 16;
+/** Of the heap, about. */
+const overheadBytes = { slot: 200, family: 800, row: 32 } as const;
+
+const nameOf = (family: Key, isReverse: boolean): string => (isReverse ? `-${family}` : family);
+
+export class FamilyCache {
+  bytes = 0;
+  /** By name, the oldest first. */
+  readonly #slots = new Map<string, Slot>();
+  readonly #partitionOf: (key: Key) => number;
+  readonly #bytesMax: number;
+
+  constructor(partitionOf: (key: Key) => number, bytesMax = bytesMaxDefault) {
+    this.#partitionOf = partitionOf;
+    this.#bytesMax = bytesMax;
+  }
+
+  /** The page that `read` gives. Precondition: that leaves out no partition but those of which `isMine` is false. */
+  page(wanted: PageWanted, isMine: (partition: number) => boolean, read: (wanted: PageWanted) => Page): Page<PackedRows> {
+    const { range, since, limit, at, isReverse } = wanted;
+    const family = since === null && limit > 0 ? familyAround(range) : null;
+    const isOfFamily = family !== null && this.#partitionOf(family) === range.first && range.first < range.end && isMine(range.first);
+    const slot = isOfFamily ? this.#slot(nameOf(family, isReverse)) : null;
+    if (slot?.packed && slot.packed.newest <= at) return slot.packed.page(wanted);
+    const { rows, upTo, next } = read(wanted);
+    if (slot !== null) slot.rowsRead += rows.length / 3;
+    if (isOfFamily && slot?.packed === null && slot.rowsRead >= slot.rowsToRead) this.#pack(family, slot, wanted, read);
+    if (this.bytes > this.#bytesMax) this.#makeRoom();
+    return { rows: packRows(rows), upTo, next };
+  }
+
+  changed(key: Key): void {
+    const family = this.#slots.size === 0 ? null : familyOf(key);
+    if (family === null) return;
+    this.#drop(nameOf(family, false));
+    this.#drop(nameOf(family, true));
+  }
+
+  clear(): void {
+    this.#slots.clear();
+    this.bytes = 0;
+  }
+
+  #slot(name: string): Slot {
+    const known = this.#slots.get(name);
+    if (known !== undefined) return known;
+    const slot = { rowsRead: 0, rowsToRead: rowsToReadMin, packed: null };
+    this.#slots.set(name, slot);
+    this.bytes += overheadBytes.slot + name.length;
+    return slot;
+  }
+
+  #pack(family: Key, slot: Slot, wanted: PageWanted, read: (wanted: PageWanted) => Page): void {
+    const limit = Math.min(familyRowsMax, Math.floor(slot.rowsRead / readsPerRowPacked));
+    const range = { ...wanted.range, from: family, to: behind(family) };
+    const { rows, next } = read({ ...wanted, range, limit, at: Number.POSITIVE_INFINITY, withValues: true });
+    slot.rowsToRead = limit === familyRowsMax ? Number.POSITIVE_INFINITY : 2 * slot.rowsRead;
+    // Damage that was met on the way has cleared the cache.
+    if (next !== null || !this.#slots.has(nameOf(family, wanted.isReverse))) return;
+    slot.packed = new PackedFamily(rows);
+    this.bytes += slot.packed.bytes;
+  }
+
+  /** For many at once: a map is slow to find its first entry behind deleted ones. */
+  #makeRoom(): void {
+    for (const name of this.#slots.keys()) {
+      if (this.bytes <= 0.9 * this.#bytesMax) return;
+      this.#drop(name);
+    }
+  }
+
+  #drop(name: string): void {
+    const slot = this.#slots.get(name);
+    if (slot === undefined) return;
+    this.#slots.delete(name);
+    this.bytes -= overheadBytes.slot + name.length + (slot.packed?.bytes ?? 0);
+  }
+}
+
+/** The newest versions of all its keys, tombstones too, in one direction. */
+class PackedFamily {
+  readonly newest: Version = 0;
+  readonly bytes: number;
+  readonly #keys: Key[] = [];
+  readonly #heads: Uint8Array;
+  readonly #values: Uint8Array;
+  /** Where each row begins, and the last one ends. */
+  readonly #headAt: Uint32Array;
+  readonly #valueAt: Uint32Array;
+
+  constructor(rows: Rows) {
+    const [heads, values] = packRows(rows);
+    const count = rows.length / 3;
+    // Copies, or a small family would keep a whole pool of buffers alive.
+    this.#heads = new Uint8Array(heads);
+    this.#values = new Uint8Array(values ?? []);
+    this.#headAt = new Uint32Array(count + 1);
+    this.#valueAt = new Uint32Array(count + 1);
+    for (let row = 0, headAt = 0, valueAt = 0; row < count; row++) {
+      const [key, version, cell] = [rows[3 * row] as Key, rows[3 * row + 1] as Version, rows[3 * row + 2]];
+      this.#keys.push(key);
+      this.newest = Math.max(this.newest, version);
+      this.#headAt[row + 1] = headAt += beforeKeyBytes + key.length;
+      this.#valueAt[row + 1] = valueAt += cell instanceof Uint8Array ? beforeValueBytes + cell.length : 0;
+    }
+    this.bytes = overheadBytes.family + count * overheadBytes.row + 2 * heads.length + this.#values.length;
+  }
+
+  page({ range: { from, to }, at, limit, isReverse, withValues }: PageWanted): Page<PackedRows> {
+    const [keys, valueAt] = [this.#keys, this.#valueAt];
+    const placeOf = (bound: Key): number => firstWhere(keys.length, (row) => (keys[row] as Key) < bound === isReverse);
+    const [first, endOfRange] = [placeOf(isReverse ? to : from), placeOf(isReverse ? from : to)];
+    let end = first;
+    for (let live = 0; end < endOfRange && live < limit; end++) if (valueAt[end + 1] !== valueAt[end]) live++;
+    const heads = this.#heads.subarray(this.#headAt[first], this.#headAt[end]);
+    const values = withValues ? this.#values.subarray(valueAt[first], valueAt[end]) : null;
+    return { rows: [heads, values], upTo: at, next: end < endOfRange ? keys[isReverse ? end - 1 : end] as Key : null };
+  }
+}
