@@ -53,7 +53,9 @@ export function indexOfColumn(headings: readonly string[], name: string): number
 export async function findTable(file: TextFile, options: TableOptions): Promise<Table> {
   const { columns, key = [ownColumns.key] } = options;
   const candidates = candidatesIn(await headOf(file, headLength), options);
-  const fitting = candidates.filter(({ header }) => key.every((name) => indexOfColumn(columns ?? header.cells, name) >= 0));
+  const naming = candidates.filter(({ header }) => key.every((name) => indexOfColumn(columns ?? header.cells, name) >= 0));
+  const certain = naming.filter((each) => isCertain(each, options));
+  const fitting = certain.length > 0 ? certain : naming;
   const table = widest(fitting);
   if (table === undefined) {
     const likely = widest(candidates)?.header;
@@ -63,12 +65,24 @@ export async function findTable(file: TextFile, options: TableOptions): Promise<
     throw faultAt(file, likely.line, null, `there is no column "${lacking}" among ${JSON.stringify(names.slice(0, 20)).slice(0, 400)}. `
       + 'Name the one that has the key: --key NAME; in a file without a header, all of them too: --columns A,B,C');
   }
+  // The wider one may be data, as "en|id|fr" is, and the rows above it would be lost.
+  const above = fitting.find((other) => other.header.line < table.header.line && filled(other) > 1)?.header.line;
+  if (above !== undefined) {
+    const below = table.header.line;
+    throw faultAt(file, above, null, `this may be the header, or line ${below}. Say --from-line ${above} or --from-line ${below}`);
+  }
   const rival = fitting.find((other) => other.separator !== table.separator && filled(other) === filled(table) && filled(table) > 1);
   if (rival !== undefined) {
     const ways = [table, rival].map(({ separator }) => `--separator ${separator === '\t' ? 'tab' : `"${separator}"`}`);
     throw faultAt(file, table.header.line, null, `this can be split in two ways. Say ${ways.join(' or ')}`);
   }
   return columns === undefined ? table : { ...table, header: { ...table.header, cells: columns } };
+}
+
+/** It is on the line that was named, or begins an export, whose texts may hold whole tables. */
+function isCertain(table: Table, { key, fromLine }: TableOptions): boolean {
+  const { line, cells } = table.header;
+  return line === fromLine || (key === undefined && line === 1 && cells[0] === ownColumns.key && filled(table) > 1);
 }
 
 /** Each of the first lines as a header, with each separator. Each is parsed by itself, since a title need not be CSV. */

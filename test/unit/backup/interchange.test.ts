@@ -42,6 +42,7 @@ describe('CSV as people save it', () => {
     ['UTF-16 without a mark', iconv.encode(plain, 'utf-16le')],
     ['a code page', iconv.encode(plain, 'windows-1252'), { encoding: 'windows-1252' }],
     ['titles', `ID\nAll "good" people; 2025\nPrinted,Monday\n\n${plain}`],
+    ['a title that names the key', `Sorted by;id\n${plain}`, { fromLine: 2 }],
     ['a hint', `sep=:\n${plain.replaceAll(',', ':')}`],
     ['no header', plain.slice(8, -1), { columns: ['id', 'name'] }],
     ['totals', `${plain}Total "2\n`, { toLine: 3 }],
@@ -58,6 +59,7 @@ describe('CSV as people save it', () => {
     [['1.234'], [1_234], { decimal: 'comma' }],
     [['10115', '01067'], ['10115', '01067']],
     [['12345678901234567890'], [12345678901234567890n], { type: new Map([['x', 'bigint']]) }],
+    [['de', 'en|id|fr', 'a|b|c'], ['de', 'en|id|fr', 'a|b|c'], { fromLine: 1 }],
     [['TRUE', 'false'], [true, false]],
     [['01/02/2025', '31/01/2025'], dates('2025-02-01', '2025-01-31')],
     [['1/2/2025 12:05 AM'], dates('2025-01-02T05:05Z'), { dateOrder: 'mdy', zone: 'America/New_York' }],
@@ -81,6 +83,8 @@ describe('CSV as people save it', () => {
     ['id,x\n1\n', /line 2, column 2.*--short-rows/],
     ['id,x\n,1\n', /line 2, column 1.*key is empty/],
     ['id,x\n1,2\nTotal,2\n', /line 3, column 1.*--to-line 2/],
+    [column(['de', 'en|id|fr', 'a|b|c']), /line 1.*--from-line 1 or --from-line 3/],
+    [',id,land\n0,1,DE\n1,2,ID\n2,3,FR\n', /line 1.*--from-line 1 or --from-line 3/],
     ['id,x,x\n', /line 1, column 3.*two columns/],
     ['a,b\n1,2\n', /no column "id" among \["a","b"\].*--key/],
     [Buffer.from(plain, 'latin1'), /line 2, column 5.*--encoding/],
@@ -119,4 +123,9 @@ it('an export comes back as it was, and gives a spreadsheet no formula', async (
     expect(cells.filter((cell) => /^\s*[=+\-@]/.test(cell) && !/^-[\d.,]+(e[+-]\d+)?$/.test(cell))).toEqual([]);
     expect(await entriesIn(readJsonLines(fileOf(await joined(writeJsonLines([entries]))), {}))).toStrictEqual(entries);
   }), inputsFor('exports'));
+});
+
+it.each(['x\nkey,a,b\n1,2,3\n', 'x\nkey;a\n'])('an export comes back with a table in a text: %j', async (value) => {
+  const entries = [{ key: 'template', value }];
+  expect(await csv(await joined(writeCsv(() => [entries], {})), { key: undefined })).toEqual(entries);
 });
