@@ -31,11 +31,11 @@ const clock = String.raw`(\d\d?):([0-5]\d)(?::([0-5]\d)(?:[.,](\d+))?)?\s?([ap]m
 const form = new RegExp(String.raw`^(?:${weekday})?${part}${gap}${part}${gap}(\d{1,4})(?:(?:t|,?\s+)${clock})?$`, 'i');
 
 /** Undefined if it is none in this order. A day alone is midnight in UTC, as everywhere on the command line. */
-export function readDate(text: string, order: DateOrder, { zone, firstYear }: DateOptions): Date | Question | undefined {
+export function readDate(text: string, order: DateOrder, { dateOrder, zone, firstYear }: DateOptions): Date | Question | undefined {
   const match = form.exec(text);
   if (match === null) return undefined;
   const [, a = '', b = '', c = '', hour, minute, second = '0', fraction = '', half, ownZone] = match;
-  const named = /\d/.test(a) ? (/\d/.test(b) ? order : 'dmy') : 'mdy';
+  const named = /\d/.test(a) ? (/\d/.test(b) || (dateOrder === 'ymd' && c.length <= 2) ? order : 'dmy') : 'mdy';
   const [y = '', m = '', d = ''] = { ymd: [a, b, c], dmy: [c, b, a], mdy: [c, a, b] }[/^\d{4}$/.test(a) ? 'ymd' : named];
   if (!/^(\d\d|[1-9]\d{3})$/.test(y) || d.length > 2) return undefined;
   const first = firstYear ?? 2000;

@@ -42,7 +42,7 @@ export const asText: Reading = { type: 'text', read: unguard };
 
 /** Postal codes, telephone and card numbers: as numbers they would lose something. */
 export function isCode(cell: string): boolean {
-  return /^\s*(0\d+|\+\d[\d ]{6,}|-?\d{16,})\s*$/.test(cell);
+  return /^\s*((0\d+|-?\d{16,})([.,]\d+)?|\+\d[\d ]{6,})\s*$/.test(cell);
 }
 
 function asNumber(decimal: 'point' | 'comma', isGrouped: boolean): Reading {
