@@ -141,6 +141,7 @@ const ofCommands: Readonly<Record<string, Partial<Record<Ending, string>>>> = {
   import: {
     unknown: brokenOff, refused: `${withCluster.refused}; or keys have other values`,
     input: 'nothing was written: the file is wrong or ambiguous',
+    output: 'nothing was written, as TMPDIR can’t take the sorted file; or done, but standard output did not take the result',
   },
   drain: ofChanges, replace: ofChanges, change: ofChanges, 'abort-change': ofChanges,
   explain: { absent: 'nothing is known of the transaction' },

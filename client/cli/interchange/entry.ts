@@ -1,5 +1,6 @@
 /** What files and the cluster exchange. */
-import type { Row } from '../../backup/rows.ts';
+import { isDeepStrictEqual } from 'node:util';
+import { isSameValue, type Row } from '../../backup/rows.ts';
 import { DtpError, limits, type Key } from '../../index.ts';
 import { decodeKey, encodeKey } from '../../keys.ts';
 import { decodeOf, encodeFor } from '../../stored.ts';
@@ -25,6 +26,17 @@ export function entryOf(row: Row): Entry {
   const key = decodeKey(row.key);
   const dueMs = dueMsOf(row.value, row.version);
   return { key, value: decodeOf(key, withoutExpiry(row.value)), ...(dueMs !== null && { expiresAt: new Date(dueMs) }) };
+}
+
+export function differsOnlyInOrder(a: Row, b: Row): boolean {
+  if (a.value?.length !== b.value?.length || isSameValue(a, b)) return false;
+  try {
+    return isDeepStrictEqual(entryOf(a), entryOf(b));
+  } catch (error) {
+    // A value that can't be decoded may still be overwritten.
+    if (error instanceof DtpError) return false;
+    throw error;
+  }
 }
 
 /** A row of a file has its line in place of a version. Throws DtpError. */

@@ -4,7 +4,7 @@ import os from 'node:os';
 import path from 'node:path';
 import type { RawCluster } from '../../backup/cluster.ts';
 import { reconcile, type ReconcileOptions, type Tally } from '../../backup/reconcile.ts';
-import type { Row } from '../../backup/rows.ts';
+import type { Pair, Row } from '../../backup/rows.ts';
 import { Sorter } from '../../backup/sorter.ts';
 import { decodeKey } from '../../keys.ts';
 import { counted, partlyDone, withCluster } from '../backup/bulk.ts';
@@ -17,7 +17,7 @@ import type { Show } from '../progress.ts';
 import type { Terminal } from '../terminal.ts';
 import { formatTypedJson } from '../typed-json.ts';
 import { CsvReader, type CsvOptions } from './csv-read.ts';
-import { entryOf } from './entry.ts';
+import { differsOnlyInOrder, entryOf } from './entry.ts';
 import { formatByName, type Format } from './format.ts';
 import { readJsonLines } from './json-lines.ts';
 import { faultAt, headOf, type TextFile } from './text-file.ts';
@@ -39,6 +39,7 @@ interface Content {
 }
 
 const shownRowsMax = 10;
+const onlyForCsv = ['separator', 'decimal', 'type', 'dateOrder', 'zone', 'firstYear', 'columns', 'fromLine', 'toLine'] as const;
 
 export function runImport(source: string, options: ImportOptions, terminal: Terminal): Promise<void> {
   const { dryRun = false, overwrite = false, json = false } = options;
@@ -49,8 +50,9 @@ export function runImport(source: string, options: ImportOptions, terminal: Term
     if (dryRun) for (const row of first) terminal.out(formatTypedJson(entryOf(row)));
     if (json) return terminal.out(JSON.stringify({ keys, dryRun, overwrite, missing, different, same, expired, overtaken, types }));
     const would = dryRun ? 'would be ' : '';
+    const otherwise = dryRun && options.keepExisting !== true ? 'which needs --overwrite or --keep-existing' : 'left alone';
     const rest: [number, string][] = [
-      [different, overwrite ? `${would}overwritten` : 'with another value in the cluster, left alone'], [same, 'there already'],
+      [different, overwrite ? `${would}overwritten` : `with another value in the cluster, ${otherwise}`], [same, 'there already'],
       [expired, 'expired'], [overtaken, 'not written after all, since others wrote them meanwhile'],
     ];
     const columns = Object.entries(types ?? {}).map(([column, type]) => `${harmless(column)} (${type})`);
@@ -86,6 +88,11 @@ async function read(source: string, options: ImportOptions, show: Show): Promise
   const scratch = makeScratch();
   const file = await fileOf(source, scratch, options, show);
   const format = options.format ?? formatByName(source) ?? (/^\s*[{[]/.test(await headOf(file, 1)) ? 'jsonl' : 'csv');
+  const unfit = format === 'csv' ? undefined : onlyForCsv.find((name) => options[name] !== undefined);
+  if (unfit !== undefined) {
+    const flag = `--${unfit.replace(/[A-Z]/, '-$&').toLowerCase()}`;
+    throw new InputError(`${flag} is for CSV, and ${file.name} is read as JSON Lines. Leave it out, or say --format csv.`, 'usage');
+  }
   const csv = format === 'csv' ? await CsvReader.open(file, options) : null;
   const sorter = new Sorter(new DiskFolder(scratch, false), (earlier, later) => {
     throw faultAt(file, later.version, null, `the key ${formatKey(decodeKey(later.key))} is that of line ${earlier.version} too. `
@@ -101,12 +108,18 @@ async function read(source: string, options: ImportOptions, show: Show): Promise
   return { name: file.name, sorter, keys, first, types: csv?.types };
 }
 
+/** CSV gives all objects the order of its columns. That is no other value, or an export would clash with the cluster it came from. */
+async function* pairsOf(cluster: RawCluster, { sorter, types }: Content): AsyncGenerator<Pair[]> {
+  const evened = (pair: Pair): Pair => (pair[0] && pair[1] && differsOnlyInOrder(pair[0], pair[1]) ? [pair[1], pair[1]] : pair);
+  for await (const pairs of cluster.lookUp(sorter.sorted())) yield types === undefined ? pairs : pairs.map(evened);
+}
+
 async function write(cluster: RawCluster, content: Content, options: ImportOptions, show: Show): Promise<Tally> {
   const { dryRun = false, overwrite = false, keepExisting = false } = options;
   const { at: now } = await cluster.origin();
   const pass = async (what: string, how: Pick<ReconcileOptions, 'mends' | 'onKey'>): Promise<Tally> => {
     const onProgress = (done: number): void => show({ what, done, total: content.keys, unit: 'keys' });
-    const tally = await reconcile(cluster, cluster.lookUp(content.sorter.sorted()), { ...how, now, onProgress });
+    const tally = await reconcile(cluster, pairsOf(cluster, content), { ...how, now, onProgress });
     // Only the file's keys are looked at, so the cluster has one alone only if the file's has run out.
     return { ...tally, expired: tally.expired + tally.extra };
   };

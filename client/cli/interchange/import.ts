@@ -27,6 +27,11 @@ function addType(text: string, types: ReadonlyMap<string, CellType> | undefined)
   return new Map(types).set(text.slice(0, text.lastIndexOf('=')), type);
 }
 
+function yearIn(text: string): number {
+  if (!/^[1-9]\d{3}$/.test(text)) throw new InputError(`--first-year takes four digits, such as 1950, not ${text}`, 'usage');
+  return Number(text);
+}
+
 export function registerImport(program: Command, terminal: Terminal): void {
   const command = program
     .command('import')
@@ -43,7 +48,7 @@ export function registerImport(program: Command, terminal: Terminal): void {
     .option('--type <column=type>', `CSV: ${cellTypes.join(', ')}; may be repeated; the column * is all others`, addType)
     .addOption(new Option('--date-order <order>', 'CSV: of day, month and year in 01/02/2025').choices(dateOrders))
     .option('--zone <zone>', 'CSV: of times that name none: UTC, +01:00, Europe/Berlin')
-    .option('--first-year <year>', 'CSV: the earliest that two digits stand for', wholeNumber('--first-year'))
+    .option('--first-year <year>', 'CSV: the earliest that two digits stand for', yearIn)
     .option('--columns <names>', 'CSV: of a file without a header', namesIn)
     .option('--from-line <number>', 'CSV: pass over the lines before', wholeNumber('--from-line'))
     .option('--to-line <number>', 'CSV: pass over the lines after, such as totals', wholeNumber('--to-line'))
