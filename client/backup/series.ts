@@ -110,7 +110,8 @@ async function discard(folder: Folder, name: string): Promise<void> {
   await folder.remove(onTheWayOut);
 }
 
-function soundManifest(folder: Folder, name = manifestName): Promise<Manifest | null> {
+/** Null also if it is damaged. */
+export function soundManifest(folder: Folder, name = manifestName): Promise<Manifest | null> {
   return readManifest(folder, name).catch((error: Error) => (isDamage(error) ? null : Promise.reject(error)));
 }
 

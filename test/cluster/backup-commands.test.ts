@@ -2,7 +2,11 @@
 import { writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import { RawCluster } from '../../client/backup/cluster.ts';
+import { takeBackup } from '../../client/backup/take.ts';
+import { DiskFolder } from '../../client/cli/backup/disk-folder.ts';
 import { connect, type Database } from '../../client/index.ts';
+import { routerOf } from '../../client/router-of.ts';
 import { useClusters, type TestCluster } from './harness.ts';
 
 const makeCluster = useClusters();
@@ -26,4 +30,19 @@ it('an import clashes only with values that differ, and passes over no option', 
   expect(await cluster.dtp('import', 'all.csv', '--first-year', '50')).toMatchObject(ending(64, 'four digits'));
   writeFileSync(at('all.jsonl'), '{"key":"a","value":1}\n{"key":"b","value":2}\n');
   expect(await cluster.dtp('import', 'all.jsonl', '--to-line', '1')).toMatchObject(ending(64, '--to-line is for CSV'));
+});
+
+it('a rescue that broke off does not slip behind the mistake', async () => {
+  const { cluster, db, at } = await start();
+  const { version } = await db.set('orders', 'precious');
+  await db.delete('orders');
+  const onProgress = (): never => {
+    throw new Error('broken off');
+  };
+  const broken = takeBackup(new RawCluster(routerOf(db)), new DiskFolder(at('rescue')), { at: version, onProgress });
+  await expect(broken).rejects.toThrow('broken off');
+  expect(await cluster.dtp('backup', 'rescue', '--at', '1ms')).toMatchObject(ending(5, `Go on with --at ${version}`));
+  expect(await cluster.dtp('backup', 'rescue', '--at', String(version))).toMatchObject(ending(0, 'goes on'));
+  expect(await cluster.dtp('restore-keys', 'rescue', '--prefix', 'orders')).toMatchObject(ending(0, `go on with --at ${version}`));
+  expect(await db.get('orders')).toBe('precious');
 });

@@ -3,7 +3,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Option, type Command } from 'commander';
 import { DirectoryLocked, lockDirectory } from '../../../node/runtime/directory-lock.ts';
 import type { Folder } from '../../backup/folder.ts';
-import { checkSeries, extendSeries, namesInSeries, openBase, timeMsOf } from '../../backup/series.ts';
+import { draftName } from '../../backup/manifest.ts';
+import { checkSeries, extendSeries, namesInSeries, openBase, soundManifest, timeMsOf } from '../../backup/series.ts';
 import { takeBackup } from '../../backup/take.ts';
 import { DtpError } from '../../index.ts';
 import type { ConnectionOptions } from '../connection.ts';
@@ -71,8 +72,17 @@ function note(text: string, { json }: BackupOptions, terminal: Terminal): void {
   terminal.note(json === true ? JSON.stringify({ note: text }) : text);
 }
 
+/** In a second run "4m" is a later instant, which may lie behind the mistake that the backup is to undo. */
+async function checkInstant(folder: Folder, at: number): Promise<void> {
+  const draft = await soundManifest(folder, draftName);
+  if (draft === null || draft.instant === at) return;
+  throw new InputError(`${folder.path} is an unfinished backup of another instant, ${draft.time}. `
+    + `Go on with --at ${draft.instant}, or name a new directory.`, 'refused');
+}
+
 async function takeOne(folder: Folder, options: BackupOptions, terminal: Terminal): Promise<void> {
   const { at, every, keep, fullEvery, json } = options;
+  if (at !== undefined) await checkInstant(folder, at);
   const since = options.since === undefined ? undefined : await openBase(new DiskFolder(options.since));
   const onNote = (text: string): void => note(text, options, terminal);
   const isSingle = (every ?? keep ?? fullEvery) === undefined;
