@@ -186,7 +186,8 @@ export class Connections {
   }
 
   #down(line: Line, end: SessionEnd): void {
-    line.failure = end;
+    // A node that makes guessers wait has not looked at the login: what it has said of it last still stands.
+    if (end.code !== 'overloaded' || line.failure?.code !== 'login-failed') line.failure = end;
     line.view = null;
     this.#followMost();
     if ([...this.#peers.values()].every((peer) => peer === line.peer || peer.session === null)) this.#handlers.disconnected();

@@ -33,6 +33,8 @@ export interface Handshake {
   /** Of the side that speaks first. */
   begin?(): void;
   heard(step: Step, frame: Uint8Array): void;
+  /** By the other side. */
+  refused?(objection: Refuse): void;
 }
 
 /** Whoever listens to a login can try passwords against it. */
@@ -54,6 +56,8 @@ export class Dialing implements Handshake {
   #sent: Uint8Array | null = null;
   /** What the welcome must bring, once the proof has left. */
   #signature: Uint8Array | null = null;
+  /** To whom the proof has gone, and by which salt. */
+  #tried: [node: string, salt: Uint8Array] | null = null;
 
   constructor(threshold: Threshold, options: DialingOptions) {
     this.#threshold = threshold;
@@ -86,11 +90,17 @@ export class Dialing implements Handshake {
     else threshold.refuse(objection);
   }
 
+  refused([, code]: Refuse): void {
+    if (code === 'login-failed' && this.#tried !== null) this.#options.login?.wrongWith?.set(...this.#tried);
+  }
+
   #prove(challenge: Challenge, transcript: Uint8Array): void {
     const { environment, login } = this.#options;
-    const { salt, costs } = fieldsOf(challenge);
+    const { nodeId, salt, costs } = fieldsOf(challenge);
+    if (isSame(login?.wrongWith?.get(nodeId), salt)) return this.#threshold.refuse(refusal('login-failed', 'wrong user or secret'));
     login?.salted(environment, salt, costs, (salted) => {
       if (salted instanceof Error) return this.#threshold.refuse(refusal('login-failed', salted.message));
+      this.#tried = [nodeId, Uint8Array.from(salt)];
       this.#signature = signatureOf(verifierOf(salted), transcript);
       this.#threshold.send(encodeGreeting([Tag.prove, proofOf(salted, transcript)]));
     });

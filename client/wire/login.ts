@@ -8,12 +8,18 @@ export type Claim = { readonly user: string } | { readonly tokenId: string };
 
 export interface Login {
   readonly claim: Claim;
+  /**
+   * By node, the salt with which a password was found wrong there. Each password that is set has a new salt, so another proof would be in
+   * vain; and it would count as a guess, for which all at this address have to wait, also those who have the right one.
+   */
+  readonly wrongWith?: Map<string, Uint8Array>;
   /** The key of the proof, by what the node's challenge says; at once or later. */
   salted(environment: Environment, salt: Uint8Array, costs: unknown, done: (salted: Uint8Array | Error) => void): void;
 }
 
 export class PasswordLogin implements Login {
   readonly claim: Claim;
+  readonly wrongWith = new Map<string, Uint8Array>();
   readonly #password: string;
 
   constructor(user: string, password: string) {

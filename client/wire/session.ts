@@ -358,6 +358,7 @@ export class Session {
   }
 
   #refused(objection: Refuse): void {
+    if (!this.wasOpen) this.#handshake.refused?.(objection);
     this.#end(
       { code: codeOf(objection), message: `the peer refused: ${objection[2]}`, ...(objection[3] > 0 && { detail: objection[3] }) },
       'close',
