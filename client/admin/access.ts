@@ -171,7 +171,7 @@ export class Access {
       ...user,
       ...(roles !== undefined && { roles: [...new Set(roles.map((role: string) => find('role', record.roles, role).name))] }),
       ...(password !== undefined && { password: password === null ? null : await this.#verifierOf(password, salt, record) }),
-      ...(certificate === 'new' && user.certificatesSinceMs !== null && { certificatesSinceMs: await this.#nextSecondMs() }),
+      ...(certificate === 'new' && { certificatesSinceMs: await this.#revoking(user) }),
       ...(typeof certificate === 'boolean' && { certificatesSinceMs: certificate ? user.certificatesSinceMs ?? 0 : null }),
     });
   }
@@ -179,6 +179,16 @@ export class Access {
   #verifierOf(password: string, salt: Uint8Array, { costs }: AccessRecord): Promise<UserRecord['password']> {
     return new Promise((resolve, reject) => saltPassword(this.#router.environment, password, salt, costs, (salted) => (
       salted instanceof Error ? reject(salted) : resolve({ salt, ...verifierOf(salted) }))));
+  }
+
+  /** By a clock that is behind that of the last time, it would revoke nothing, and let those in again that were revoked then. */
+  async #revoking({ name, certificatesSinceMs: formerMs }: UserRecord): Promise<number | null> {
+    if (formerMs === null) return null;
+    const sinceMs = await this.#nextSecondMs();
+    if (sinceMs >= formerMs) return sinceMs;
+    const [former, now] = [new Date(formerMs).toISOString(), new Date(sinceMs).toISOString()];
+    throw refused(`Certificates of ${name} were revoked at ${former}, and the clock of this machine says ${now}. Set it right; `
+      + 'or if it is, change the user by --no-certificate, then by --certificate, and revoke again.');
   }
 
   /** Certificates tell whole seconds, so only the beginning of one parts those before from those after. It is waited for. */

@@ -105,6 +105,16 @@ describe('administrators', () => {
     expect((await access.users()).at(-1)).toMatchObject({ name: 'bob', certificate: false });
   }));
 
+  it('let no revoked certificate in again by revoking with a clock that is a day behind', () => simulate(withAnn, async ({ db }) => {
+    await db.access.changeUser('ann', { certificate: 'new' });
+    const record = decodeAccess(await db.access.export() as Uint8Array) as AccessRecord;
+    const tomorrowMs = (record.users[1]?.certificatesSinceMs as number) + 86_400_000;
+    const users = record.users.map((user) => (user.name === 'ann' ? { ...user, certificatesSinceMs: tomorrowMs } : user));
+    await db.access.import(encodeAccess({ ...record, users }));
+    await expect(db.access.changeUser('ann', { certificate: 'new' })).rejects.toThrow(/were revoked at .* the clock of this machine says/);
+    expect((await db.access.users())[1]?.certificate).toEqual(new Date(tomorrowMs));
+  }));
+
   it('get the token of a user whose node died before it answered', () => simulate(withAnn, async ({ db, cluster }) => {
     const died = cluster.crashAt('n1', 'send committed');
     const { token, unconfirmed } = await db.access.addUser('bob');
