@@ -100,6 +100,11 @@ export function checkOperationOptions(options: OperationOptions | undefined): vo
 
 /** @throws DtpError `invalid-argument` for an option that `connect` has not. */
 export function checkConnectOptions(options: ConnectOptions): void {
+  // Not shown: other databases take a text that has the password in it.
+  const given: unknown = options;
+  if (typeof given === 'string' || Array.isArray(given)) {
+    throw wrongSecret('the options of connect', 'an object expected, as { nodes: ["ws://host:port"] }');
+  }
   refuseUnknown(options, connectOptionNames, 'the options of connect');
 }
 
@@ -107,7 +112,7 @@ export function checkConnectOptions(options: ConnectOptions): void {
 export function settingsOf(options: ConnectOptions): Settings {
   checkConnectOptions(options);
   const { nodes, cluster } = options;
-  if ([nodes].flat().some((url) => typeof url === 'string' && url.includes('@'))) {
+  if ([nodes].flat().some((url) => (typeof url === 'string' ? url : inspect(url)).includes('@'))) {
     throw wrongSecret('nodes', 'addresses get into errors and logs, so they take no login; give user and password as options');
   }
   if (!Array.isArray(nodes) || nodes.length === 0) throw invalid('nodes', 'an array of at least one address, as ws://host:port', nodes);

@@ -73,6 +73,14 @@ function tell({ code, message, advice }: Failure): void {
   if (advice !== undefined) terminal.note(advice);
 }
 
+/** Commander repeats an unknown option with its value, and errors get into logs. */
+function tellUsage(said: string, write: (text: string) => void): void {
+  const isSecret = /unknown option '--(password|token)=/.test(said);
+  const text = isSecret ? 'error: secrets are no arguments; they come from DTP_TOKEN, DTP_PASSWORD, or when they are asked for\n' : said;
+  if (asJson) tell({ ending: 'usage', code: 'usage', message: text.trim().replace(/^error: /, '') });
+  else write(text);
+}
+
 guardOutput({ tell: (message) => tell({ ending: 'output', code: 'output', message }) });
 
 const program = new Command('dtp')
@@ -81,7 +89,7 @@ const program = new Command('dtp')
   .helpOption('-h, --help', 'show help')
   .helpCommand('help [command]', 'show help for a command')
   .showHelpAfterError(asJson ? false : '(dtp --help shows what there is)')
-  .configureOutput({ outputError: (text, write) => (asJson ? tell({ ending: 'usage', code: 'usage', message: text.trim().replace(/^error: /, '') }) : write(text)) })
+  .configureOutput({ outputError: tellUsage })
   .exitOverride();
 registerUp(program, terminal, finish);
 registerInit(program, terminal);

@@ -31,6 +31,7 @@ Example:
   dtp node --join ws://10.0.0.1:7101 --id n4 --url ws://10.0.0.4:7101`;
 
 const addressFor = (flag: string) => (text: string): string => {
+  if (text.includes('@')) throw new InputError(`${flag}: an address takes no login; a node goes by its certificate`, 'usage');
   const clean = cleanAddress(text);
   if ('url' in clean) return withScheme(clean.url, isTlsUrl(text));
   throw new InputError(`${flag}: "${text}": ${clean.message}`, 'usage');

@@ -4,6 +4,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, it } from 'vitest';
+import { exitCodes } from '../../client/cli/exit-codes.ts';
 import { connect } from '../../client/index.ts';
 import { useClusters } from './harness.ts';
 
@@ -45,4 +46,13 @@ it('locks a node, lets users in, and keeps no secret in its log or its files', a
   const isKept = (text: string | Buffer): boolean => contents.some((bytes) => bytes.includes(text));
   const secrets = [rescue, again, root.DTP_TOKEN].flatMap((token) => [token.slice(-64), Buffer.from(token.slice(-64), 'hex')]);
   expect([isKept('sold'), [password, ...secrets].filter(isKept)]).toEqual([true, []]);
+});
+
+it.each([
+  ['user add ann --password=c0ffee', /DTP_PASSWORD/], ['status --json --token=c0ffee', /DTP_TOKEN/],
+  ['node --id n4 --join wss://ann:c0ffee@127.0.0.1:1', /takes no login/],
+])('dtp %s is refused without repeating the secret', (words, why) => {
+  const { status, stderr } = spawnSync(process.execPath, [program, ...words.split(' ')], { encoding: 'utf8' });
+  expect(stderr).not.toContain('c0ffee');
+  expect([status, stderr]).toEqual([exitCodes.usage, expect.stringMatching(why)]);
 });

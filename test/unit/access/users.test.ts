@@ -193,6 +193,14 @@ it('operators get digests that can be compared, and are not those of the data', 
   masked.forEach((each, i) => expect(each).not.toEqual(plain[i]));
 });
 
+it('no secret is shown that is given in an address, as other databases take it', async () => {
+  const url = 'ws://ann:c0ffee@127.0.0.1:1';
+  const wrong: unknown[] = [url, [url], { nodes: [new URL(url)] }, { nodes: [{ id: 'n1', url }] }, `dtp_a_${'c0ffee'.padEnd(64, '0')}`];
+  const errors = await Promise.all(wrong.map((given) => connect(given as ConnectOptions).catch((error: unknown) => error)));
+  expect(errors).toMatchObject(wrong.map(() => ({ code: 'invalid-argument' })));
+  expect(inspect(errors, { depth: null })).not.toContain('c0ffee');
+});
+
 it('no secret is shown by objects or errors', async () => {
   const secret = 'c0ffee'.padEnd(64, '0');
   const nodes = ['ws://127.0.0.1:1'];
