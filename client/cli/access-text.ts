@@ -4,8 +4,8 @@ import type { ConnectionOptions } from './connection.ts';
 import { duration } from './duration.ts';
 import type { Terminal } from './terminal.ts';
 
-/** For an option that may be given several times. */
-export const collect = (value: string, earlier: readonly string[] = []): string[] => [...earlier, value];
+/** For an option that may be given several times. `earlier` is false behind its negation. */
+export const collect = (value: string, earlier: readonly string[] | false = []): string[] => [...earlier || [], value];
 
 /** A token is all that standard output gets, so that a script can take it from there. */
 export function tellChange(terminal: Terminal, { json }: ConnectionOptions, words: string, change: AccessChange & Partial<NewToken>): void {
