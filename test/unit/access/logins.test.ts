@@ -98,6 +98,18 @@ describe('where logins are required', () => {
     expect(stage.cluster.nodes.get('n1') === node).toBe(true);
   });
 
+  it('a stranger’s words get into the log as one short line', async () => {
+    const stage = await Stage.open({ nodes: 1, replicationFactor: 1 });
+    stage.machine().dial(urlOf('n1')).send(encodeGreeting(refusal('bad-message', `one\ntwo\x1b${'x'.repeat(1_000)}`)));
+    await stage.world.runFor(50);
+    expect(stage.world.story(10_000)).toMatch(/session refused.*one two x{1,300}(?!x)/);
+  });
+
+  it('a login that all nodes refuse is told of once', async () => {
+    const connecting = (await Stage.open()).connect({});
+    await expect(connecting).rejects.toThrow(/^The login failed: the peer refused: this node wants [^;]*a login\.$/);
+  });
+
   it('probes learn whether a node is ready, and not why', () => {
     const request = { method: 'GET', path: '/readyz', origin: undefined };
     expect(answer(request, () => 'its disk takes no writes', 'required')).toEqual({ status: 503, text: 'not ready: dtp status tells why' });

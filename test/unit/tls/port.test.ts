@@ -1,7 +1,7 @@
 /** One port with and without TLS, over real sockets. */
 import { once } from 'node:events';
 import { connect, type AddressInfo, type Socket } from 'node:net';
-import { connect as connectTls, createServer, type TlsOptions } from 'node:tls';
+import { connect as connectTls, createServer, TLSSocket, type TlsOptions } from 'node:tls';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { freePorts } from '../../../bench/free-ports.ts';
 import type { Connection } from '../../../client/wire/environment.ts';
@@ -65,6 +65,13 @@ it('takes connections with and without TLS, and both ends know who is at the oth
   const plain = { address: host, isLoopback: true, isTls: false, certificate: null };
   const secure = (certificate: object | null): object => ({ ...plain, isTls: true, certificate });
   expect(told).toMatchObject([[plain, plain], [secure(node('n1')), secure(null)], [secure(node('n1')), secure(user('Jörg Müller'))]]);
+});
+
+it('reads certificates without the call that loses memory on Node.js 20', async () => {
+  const leaking = vi.spyOn(TLSSocket.prototype, 'getPeerX509Certificate');
+  onTestFinished(() => leaking.mockRestore());
+  await echo(dial(await serve(n1), showing(await ours.of(user('ann')))));
+  expect(leaking).not.toHaveBeenCalled();
 });
 
 it('takes chains of a company’s authority, which is one of 20', async () => {
