@@ -85,5 +85,7 @@ async function findBase(folder: Folder, { id, path }: NonNullable<Manifest['sinc
     // What else lies there is none of our business.
     if ((await readManifest(parent.folder(name)).catch(() => null))?.id === id) return parent.folder(name);
   }
+  const target = await folder.target();
+  if (target !== null) return findBase(target, { id, path });
   throw damaged(`${folder.path} has only what changed since the backup ${named.path}, which is missing there`);
 }

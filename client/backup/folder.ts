@@ -5,6 +5,8 @@ export interface Folder {
   folder(path: string): Folder;
   /** The opposite. */
   pathTo(other: Folder): string;
+  /** What it points to, if it is a symbolic link. */
+  target(): Promise<Folder | null>;
   names(): Promise<string[]>;
   /** Null if there is no such file. */
   read(name: string): Promise<Buffer | null>;

@@ -44,7 +44,9 @@ export async function pickBackup(folder: Folder, at: Version = Infinity): Promis
 /** For an increment outside of any row. */
 export async function openBase(folder: Folder): Promise<Backup> {
   const backup = await pickBackup(folder);
-  if (!pattern.test(backup.folder.folder('..').pathTo(backup.folder))) return backup;
+  // A link such as "latest" will point elsewhere tomorrow.
+  const lasting = await backup.folder.target() ?? backup.folder;
+  if (!pattern.test(lasting.folder('..').pathTo(lasting))) return new Backup(lasting, backup.manifest, backup.chain.at(-2) ?? null);
   throw new BackupFault('refused', `${backup.folder.path} is of a row, which will remove it. Add to that row with --keep, not --since.`);
 }
 

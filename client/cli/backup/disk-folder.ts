@@ -62,6 +62,12 @@ export class DiskFolder implements Folder {
     return path.relative(this.path, other.path).split(path.sep).join('/');
   }
 
+  async target(): Promise<Folder | null> {
+    const isLink = (await reading(this.path, fs.lstat(this.path)))?.isSymbolicLink() === true;
+    const target = isLink ? await reading(this.path, fs.realpath(this.path)) : null;
+    return target === null ? null : this.folder(target);
+  }
+
   async names(): Promise<string[]> {
     return await reading(this.path, fs.readdir(this.path)) ?? [];
   }
@@ -100,7 +106,8 @@ export class DiskFolder implements Folder {
   }
 }
 
-function reading<T>(file: string, read: Promise<T>): Promise<T | null> {
+/** Null if it is absent. */
+export function reading<T>(file: string, read: Promise<T>): Promise<T | null> {
   return read.catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'ENOENT' || error.code === 'ENOTDIR') return null;
     throw error.code === 'EIO' ? damaged(`${file} is damaged: the disk can't read it`) : fileFault(error, file, 'read');

@@ -26,8 +26,11 @@ export async function inspectBackups(folder: Folder, options: { verify?: boolean
     try {
       const backup = await Backup.open(each);
       if (verify) await withProgress(terminal, options, (show) => backup.verify(show));
-      if (json) terminal.out(JSON.stringify({ ...backupAsJson(backup), verified: verify }));
-      else terminal.out(`${backupInWords(backup)}${verify ? '; verified' : ''}`);
+      // Outside a row, --at chooses among those that a backup builds on.
+      for (const shown of names.length === 0 && !verify ? backup.chain : [backup]) {
+        if (json) terminal.out(JSON.stringify({ ...backupAsJson(shown), verified: verify }));
+        else terminal.out(`${backupInWords(shown)}${verify ? '; verified' : ''}`);
+      }
     } catch (error) {
       if (!(error instanceof BackupFault) || names.length === 0) throw error;
       // The row's service may have removed it meanwhile.
@@ -36,5 +39,6 @@ export async function inspectBackups(folder: Folder, options: { verify?: boolean
       terminal.out(json ? JSON.stringify({ backup: each.path, fault: error.message }) : `${each.path}: unusable: ${error.message}`);
     }
   }
-  if (faults.length > 0) throw new BackupFault('damaged', `${faults.length} of ${names.length} can't be restored: ${faults[0]?.message}`);
+  const kind = faults.every((fault) => fault.kind === 'refused') ? 'refused' : 'damaged';
+  if (faults.length > 0) throw new BackupFault(kind, `${faults.length} of ${names.length} can't be restored: ${faults[0]?.message}`);
 }

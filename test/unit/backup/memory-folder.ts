@@ -28,6 +28,7 @@ export class MemoryDisk {
       path,
       folder: (relative) => this.folder(posix.join(path, relative)),
       pathTo: (other) => posix.relative(path, other.path),
+      target: async () => null,
       names: async () => [...new Set(below(path).map((file) => file.slice(path.length + 1).split('/')[0] as string))],
       read: async (name) => files.get(`${path}/${name}`) ?? null,
       write: async (name, bytes) => {
