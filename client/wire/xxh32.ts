@@ -37,7 +37,7 @@ export function xxh32(text: string): number {
   return (hash ^ (hash >>> 16)) >>> 0;
 }
 
-/** Puts the text into `bytes`, and says how many it takes. Keys have no character above FF, and a call for a few bytes costs more than the bytes. */
+/** Puts the text into `bytes`, and says how many it takes. For a key, a call into Node would cost more than its bytes. */
 function stage(text: string): number {
   if (text.length * bytesPerUnitMax > bytes.length) bytes = Buffer.allocUnsafeSlow(text.length * bytesPerUnitMax);
   let at = 0;

@@ -51,11 +51,15 @@ it.each([1, 2, 3])('the cache gives the pages that the store would, and most of 
   expect(counts.reads).toBeLessThan(1_500);
 });
 
-it('it says nothing of a partition that is left out, and forgets everything at damage', () => {
-  const { store, list, warm } = stage();
+it('the cache says nothing of a partition that is left out, and forgets everything at damage', () => {
+  const { store, runtime, list, warm } = stage();
   warm(whole(family));
   expect(list(whole(family), false).rows).toEqual([]);
-  store.versions.markIncomplete(partitionOf(family));
+  expect(store.past.families.bytes).toBeGreaterThan(0);
+  runtime.advance(2_000);
+  const { table } = runtime.store;
+  table.set([...table.keys()].find((key) => key.endsWith(keys[3]!))!, Buffer.alloc(20));
+  store.entry(keys[3]!);
   expect(store.past.families.bytes).toBe(0);
 });
 
@@ -68,7 +72,7 @@ it('a family that changes between its lists is never read for the cache', () => 
   expect(counts.reads).toBe(50);
 });
 
-it('it keeps to its bound, and keeps the latest', () => {
+it('the cache keeps to its bound, and keeps the latest', () => {
   const cache = new FamilyCache(partitionOf, 10_000);
   const { owner, counts, warm } = stage(cache);
   for (let name = 0; name < 30; name++) {
