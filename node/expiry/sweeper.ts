@@ -44,7 +44,7 @@ const placesPerStep = 2_000;
 /** Other commits wait while replicas work on these. The further a pass is behind, the more it takes. */
 const keysPerCommit = 100;
 const behindMsPerKey = 25;
-/** Behind so many empty places the late pass has caught up with a prompt one at work, and the two would abort one another. */
+/** A whole commit's keys behind so many empty places: a prompt pass is at work there, and the late one would only abort it. */
 const emptiedByOthers = 500;
 
 export class Sweeper {
@@ -99,16 +99,18 @@ export class Sweeper {
     const isLate = pass === this.#late;
     const dues: Due[] = [];
     let places = 0;
+    let front: { readonly place: string; readonly before: number } | null = null;
     for (const place of queue.places(pass.from, byMs)) {
       const keysMax = Math.min(limits.transactionKeysMax, keysPerCommit + (byMs - (dues[0]?.dueMs ?? byMs)) / behindMsPerKey);
+      if (dues.length >= keysMax && front !== null) {
+        Object.assign(pass, { from: front.place, nextAtMs: nowMs() + restMs });
+        return dues.slice(0, front.before);
+      }
       if (dues.length >= keysMax || ++places > placesPerStep || (isLate && place >= this.#prompt.from)) return dues;
       pass.from = `${place}\0`;
       const isOurs = isLate || topology.coordinatorsOf(topology.partitionOf(keyAt(place))).find((id) => outbox.isUp(id)) === topology.self;
       const due = isOurs ? queue.confirm(place) : null;
-      if (due !== null && isLate && pass.emptied >= emptiedByOthers && dues.length === 0) {
-        Object.assign(pass, { from: place, emptied: 0, nextAtMs: nowMs() + restMs });
-        return dues;
-      }
+      if (due !== null && isLate && pass.emptied >= emptiedByOthers) front = { place, before: dues.length };
       pass.emptied = due === null ? pass.emptied + 1 : 0;
       if (due !== null && (pass.left === null || place < pass.left)) pass.left = place;
       if (due !== null && this.#isFree(due)) dues.push(due);
