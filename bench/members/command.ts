@@ -97,6 +97,7 @@ export function registerMembers(program: Command): void {
     .option('--keys <n>', 'held by the cluster that gets a fourth node; 0 to leave that out', whole(0, 100_000_000), 1_000_000)
     .option('--callers <n>', 'that transfer at once', whole(1, 10_000), 16)
     .option('--rate <n>', 'transfers a second, in an open loop (default: as many as the callers can)', whole(1, 1_000_000))
+    .option('--history-seconds <n>', 'of the past that nodes keep, and that moves with the data', whole(1, 3_600), 300)
     .addOption(new Option('--short', 'a little of each').implies({ rounds: 1, pairs: 1, pairKeys: 2_000, keys: 10_000 }))
     .option('--out <directory>', 'where members.json is written', 'bench-results')
     .action(measure);

@@ -14,6 +14,7 @@ export interface LoadOptions {
   readonly callers: number;
   /** Transfers a second, in an open loop; else each caller goes on when it is answered. */
   readonly rate?: number;
+  readonly historySeconds: number;
 }
 
 /** Of the transfers that ended in a window. */
@@ -131,9 +132,9 @@ async function untilChanged(db: Database, fromMs: number): Promise<Window> {
 
 /** Rejects unless the sums are right afterwards, and all keys are there, alike in three replicas. */
 async function underLoad<T>(
-  keys: number, { callers, rate }: LoadOptions, work: (stage: Stage) => Promise<T>,
+  keys: number, { callers, rate, historySeconds }: LoadOptions, work: (stage: Stage) => Promise<T>,
 ): Promise<[T, (window: Window) => Felt]> {
-  const cluster = await LocalCluster.start();
+  const cluster = await LocalCluster.start({ settings: { history: { windowMs: historySeconds * 1_000 } } });
   const load = new Load();
   try {
     await using db = await connect({ nodes: cluster.urls });
