@@ -64,6 +64,11 @@ async function expectRanges(db: Database, { entries, unfinished }: Archive): Pro
   expect((await watch.next()).value?.changes).toMatchObject([{ key: ['greeting'], value: 'bye' }]);
   expect((await watch.next()).value?.changes).toMatchObject([{ key: ['greeting'], expired: true }]);
   expect(await db.list(['greeting'], { at: list.at }).toArray()).toEqual([{ key: ['greeting'], ...before }]);
+  await using past = await db.snapshot({ at: list.at });
+  const first = past.list([], { limit: 1 });
+  expect([...await first.toArray(), ...await db.list([], { cursor: first.cursor }).toArray()]).toHaveLength(rows.size);
+  expect(await db.transaction((tx) => tx.list([], { keysOnly: true }).toArray())).toHaveLength(rows.size - 1);
+  expect([await db.deleteAll([], { everything: true }), await db.count([]), await past.count([])]).toEqual([rows.size - 1, 0, rows.size]);
 }
 
 async function up({ directory }: TestCluster): Promise<Dtp> {
