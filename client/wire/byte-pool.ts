@@ -2,6 +2,8 @@
  * Room for the short byte strings of one list or watch, side by side as in Node's own buffers: memory of its own for each costs more than
  * all the rest of a row.
  */
+import { markAsUntransferable } from 'node:worker_threads';
+
 const blockBytes = { least: 2 * 1_024, most: 8 * 1_024 } as const;
 const stringBytesMax = 512;
 /** So that any typed array can be laid over one. */
@@ -18,9 +20,10 @@ export class BytePool {
   /** Undefined for what is too long, or empty. */
   copy(bytes: Uint8Array, start: number, length: number): Uint8Array | undefined {
     if (length === 0 || length > stringBytesMax) return undefined;
-    // A block that a caller has transferred to a worker has no length.
     if (this.#used + length > 4 * this.#words.length) {
       this.#block = new ArrayBuffer(this.#words === noWords ? blockBytes.least : blockBytes.most);
+      // Or who hands one value to a worker would empty its neighbours.
+      markAsUntransferable(this.#block);
       this.#words = new Int32Array(this.#block);
       this.#used = 0;
     }

@@ -14,7 +14,7 @@ The backup is checked first, and the cluster is compared with it at the end. Aft
 
 Examples:
   dtp restore-cluster backups/monday
-  dtp restore-cluster backups/hourly --at 2025-01-31T03:00Z`;
+  dtp restore-cluster backups/hourly --at 2025-01-31T03:30Z`;
 
 export function registerRestoreCluster(program: Command, terminal: Terminal): void {
   withBulkOptions(program
