@@ -7,9 +7,11 @@
 import { isDeepStrictEqual } from 'node:util';
 import { inspect } from '../inspect.ts';
 import { decodeKey, encodeKey } from '../keys.ts';
+import { familyOf } from '../wire/families.ts';
 import { keyBehind } from '../wire/key-range.ts';
 import type { Version } from '../wire/transaction.ts';
 import { decodeValue, encodeValue } from '../wire/values.ts';
+import { xxh32 } from '../wire/xxh32.ts';
 import type { Backup, OnProgress } from './backup.ts';
 import type { Instant, RawCluster } from './cluster.ts';
 import { BackupFault } from './fault.ts';
@@ -19,6 +21,9 @@ import { addTo, allKeys, join, keyOf, noSums, sumsInWords, type Pair, type Row }
 const markKey = encodeKey('dtp:restore-cluster');
 /** Two are enough, but for keys that expire just then. */
 const passesMax = 5;
+const stripeKeysDefault = 1_000_000;
+/** The backup is read once for each. */
+const stripesMax = 16;
 
 interface Mark {
   readonly id: string;
@@ -36,6 +41,7 @@ export async function unfinishedRestore(instant: Instant): Promise<Mark | null> 
 export interface RestoreOptions {
   /** Users and roles too. */
   readonly access?: boolean | undefined;
+  readonly stripeKeys?: number;
   readonly onProgress?: OnProgress;
 }
 
@@ -52,9 +58,10 @@ export async function restoreCluster(cluster: RawCluster, backup: Backup, option
   const access = options.access === true ? await accessFor(cluster, backup) : null;
   await backup.verify(options.onProgress);
   const mark = await claim(cluster, backup);
-  let written = 0;
+  const isFresh = mark !== null && await cluster.during({}, (now) => isEmpty(now, markKey));
+  let written = isFresh ? await writeStripes(cluster, backup, options) : 0;
   for (let pass = 0; pass < passesMax; pass++) {
-    const what = pass === 0 && mark !== null ? 'restoring' : 'comparing';
+    const what = pass === 0 && mark !== null && !isFresh ? 'restoring' : 'comparing';
     const onProgress = (done: number): void => options.onProgress?.({ what, done, total: backup.manifest.sums.keys, unit: 'keys' });
     const { same, missing, overtaken, expired } = await cluster.during({ isUrgent: mark !== null }, (now) => (
       fill(cluster, backup, now, mark !== null, onProgress)));
@@ -88,9 +95,27 @@ async function claim(cluster: RawCluster, backup: Backup): Promise<Mark | null> 
     + `Go on with that one (--at ${mark.time}), or start a new cluster.`);
 }
 
-async function isEmpty(instant: Instant): Promise<boolean> {
-  for await (const batch of instant.rows(allKeys, { keysOnly: true })) if (batch.length > 0) return false;
+async function isEmpty(instant: Instant, butFor?: string): Promise<boolean> {
+  for await (const batch of instant.rows(allKeys, { keysOnly: true })) if (batch.some(({ key }) => key !== butFor)) return false;
   return true;
+}
+
+/**
+ * Tables are in the order of the keys' hashes (node/store/hash.ts), so in the order of the backup each key of a large one would cost a page
+ * of its own. The keys of one *stripe* of hashes share pages. Resolves to how many were written.
+ */
+async function writeStripes(cluster: RawCluster, backup: Backup, options: RestoreOptions): Promise<number> {
+  const total = backup.manifest.sums.keys;
+  const stripes = Math.min(stripesMax, Math.ceil(total / (options.stripeKeys ?? stripeKeysDefault)));
+  async function* pairs(): AsyncGenerator<Pair[]> {
+    for (let stripe = 0; stripe < stripes; stripe++) {
+      const isInStripe = ({ key }: Row): boolean => Math.floor(stripes * xxh32(familyOf(key) ?? key) / 2 ** 32) === stripe;
+      for await (const batch of backup.rows()) yield batch.filter(isInStripe).map((row) => [row, undefined]);
+    }
+  }
+  const onProgress = (done: number): void => options.onProgress?.({ what: 'restoring', done, total, unit: 'keys' });
+  const { missing, overtaken } = await reconcile(cluster, pairs(), { now: (await cluster.origin()).at, mends: ['missing'], onProgress });
+  return missing - overtaken;
 }
 
 async function* dataOf(instant: Instant): AsyncGenerator<Row[]> {

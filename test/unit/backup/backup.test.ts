@@ -188,6 +188,17 @@ describe('a restore', () => {
     }, { seed: 2, nodes: 3 });
   });
 
+  it('writes each key of a large backup in one of several stripes, which leave nothing to mend', () => inCluster(async ({ db, raw }) => {
+    await fill(db, 90);
+    const backup = await takeBackup(raw, new MemoryDisk().folder('b'));
+    await db.deleteAll(['k']);
+    const steps: number[] = [];
+    const onProgress = ({ what, done }: { what: string; done: number }): void => void (what === 'restoring' && steps.push(done));
+    expect(await restoreCluster(raw, backup, { stripeKeys: 30, onProgress })).toEqual({ keys: 90, written: 90, expired: 0 });
+    expect([new Set(steps).size, steps.at(-1)]).toEqual([3, 90]);
+    expect(await entriesOf(db)).toEqual(await entriesIn(backup.rows()));
+  }));
+
   it('keeps the due time of values, and leaves out those that are due', () => inCluster(async ({ db, raw, sleep }) => {
     await db.set(['k', 0], 'soon', { expireInMs: 5_000 });
     await db.set(['k', 1], 'later', { expireInMs: 20_000 });
