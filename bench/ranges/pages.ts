@@ -26,10 +26,10 @@ export async function measurePages(stage: Stage, options: TurnOptions & { readon
   const clients = await Promise.all(contenders.map((contender) => stage.client(contender)));
   for (const client of clients) await client.fill(groups);
   await settle(site);
-  await warmUp(clients.map((client) => lister(client, groups, pageSizes[0])), options);
   const table = [['keys a list', 'callers', '', ...turnsHead]];
   const results = [];
   for (const count of pageSizes) {
+    await warmUp(clients.map((client) => lister(client, groups, count)), options);
     for (const callers of [1, manyCallers]) {
       const turns = await takeTurns(clients.map((client) => lister(client, groups, count)), callers, options);
       for (const [i, { name }] of contenders.entries()) {
