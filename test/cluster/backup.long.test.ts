@@ -200,7 +200,7 @@ it('the benchmark has all its figures', async () => {
   const briefly = ['--keys', '20000', '--pairs', '1', '--window-seconds', '1', '--out', directory];
   const { code, output, errors } = await runProgram('bench/main.js', ['backup', ...briefly]);
   expect({ code, errors }).toEqual({ code: 0, errors: '' });
-  expect(output).toMatch(/during \/ without: \d[^]*\nincrement, 1 % +\d[^]*\nrestore +\d/);
+  expect(output).toMatch(/\nincrement, 1 % +\d[^]*\nrestore +\d[^]*during \/ without: \d/);
 });
 
 it('two million rows go in, out and back with a heap that could not hold them', async () => {

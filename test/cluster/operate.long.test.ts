@@ -3,6 +3,7 @@ import { cpSync, mkdirSync, readdirSync } from 'node:fs';
 import path from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { connect, type Database } from '../../client/index.ts';
+import { isReserved } from '../../client/wire/reserved-keys.ts';
 import { encodeKey, type Key } from '../../client/keys.ts';
 import { RealDisk } from '../../node/runtime/real-disk.ts';
 import type { Put } from '../../node/runtime/runtime.ts';
@@ -130,7 +131,8 @@ describe('recovery points', () => {
     const restored = await cluster.dtp('restore', '--node', 'n1', '--from', 'old');
     expect(restored).toMatchObject({ code: 0, stdout: expect.stringContaining('60 keys (deleted ones included)') });
     expect(readdirSync(path.join(cluster.dataDirectory, 'n1')).filter((name) => name.startsWith('replaced-'))).toHaveLength(1);
-    expect((await versionsIn(path.join(cluster.dataDirectory, 'n1'))).size).toBe(60);
+    const stored = await versionsIn(path.join(cluster.dataDirectory, 'n1'));
+    expect([...stored.keys()].filter((key) => !isReserved(key))).toHaveLength(60);
 
     await cluster.node('n1').start();
     await untilWhole(db);

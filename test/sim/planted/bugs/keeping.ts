@@ -81,7 +81,7 @@ export const keepingBugs: readonly PlantedBug[] = [
     }],
   },
   {
-    name: 'takeover-without-floor', seed: 152, releases: 'present', workload: 'watches', faults: ['membership'],
+    name: 'takeover-without-floor', seed: 4006, releases: 'present', workload: 'watches', faults: ['membership'],
     wrong: 'A new replica answers for instants that its witnesses had given up.',
     patches: [{ module: takeover, find: '$history.raiseFloor(Math.min($floor, $newest), $partition);', replace: '' }],
   },

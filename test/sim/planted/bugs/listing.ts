@@ -35,7 +35,7 @@ export const listingBugs: readonly PlantedBug[] = [
     patches: [{ module: scans, find: '$members.reduce($count, 0) >= $majority', replace: '$members.reduce($count, 0) >= 1' }],
   },
   {
-    name: 'answer-of-former-life', seed: 70, releases: 'present', workload: 'watches', faults: ['crash-at-scan'],
+    name: 'answer-of-former-life', seed: 68, releases: 'present', workload: 'watches', faults: ['crash-at-scan'],
     wrong: 'An answer counts although its session has ended before the others came.',
     patches: [{
       module: scans, find: '$round.answers.delete($peer)',
@@ -48,7 +48,7 @@ export const listingBugs: readonly PlantedBug[] = [
     patches: [{ module: answers, find: '$gate.isOpenTo($told)', replace: 'true' }],
   },
   {
-    name: 'newest-passes-locks', seed: 35, releases: 'present', workload: 'watches', faults: [],
+    name: 'newest-passes-locks', seed: 191, releases: 'present', workload: 'watches', faults: [],
     wrong: 'The present is chosen without waiting for write locks, whose holders may be acknowledged.',
     patches: [{ module: answers, find: 'writersIn($ledger, $range, Number.POSITIVE_INFINITY)', replace: '[]' }],
   },
