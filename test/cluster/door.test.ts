@@ -65,7 +65,7 @@ it('refuses clients that it has no files for, with the reason, and goes on writi
   const store = { journalSegmentBytes: 9 * 1_024 ** 2, journalBytesMax: 36 * 1_024 ** 2 };
   const cluster = await makeCluster({ nodes: 1, config: { store } });
   const [url] = cluster.urls as [string];
-  const node = spawn('/bin/sh', limited('-n 130', cluster), { stdio: 'ignore' });
+  const node = spawn('/bin/sh', limited('-n 256', cluster), { stdio: 'ignore' });
   const ended = new Promise((resolve) => node.once('exit', resolve));
   cleanUps.push(() => node.kill('SIGKILL') && ended);
   await eventually('the node is ready', async () => (await probe(url)) === '200 ready');
@@ -73,11 +73,11 @@ it('refuses clients that it has no files for, with the reason, and goes on writi
   const db = await client([url]);
   let refusal: unknown;
   let clients = 1;
-  for (; refusal === undefined && clients < 130; clients++) {
+  for (; refusal === undefined && clients < 256; clients++) {
     await client([url], { connectTimeoutMs: 500 }).catch((error: unknown) => (refusal = error));
   }
   expect(String(refusal)).toMatch(/this node has \d+ clients, as many as it can take.*ulimit -n/);
-  expect(clients).toBeGreaterThan(40);
+  expect(clients).toBeGreaterThan(160);
   // More than two journal files.
   for (let i = 0; i < 50; i++) await db.set(['document', i % 4], Buffer.alloc(480_000, i), { timeoutMs: 5_000 });
   await db.checkpoint('n1', 'while-it-is-full');
