@@ -35,7 +35,7 @@ const worldlyModules = [
   `^node:(?!(${harmlessModules.join('|')})$)`, '^(ws|lmdb|pino|pino-pretty|bufferutil)($|/)',
 ].join('|');
 
-const digests = ['hash', 'createHmac', 'scryptSync', 'timingSafeEqual'];
+const harmlessNames = ['hash', 'createHmac', 'scryptSync', 'timingSafeEqual', 'markAsUntransferable'];
 
 /** Where a value gets another name, under which nobody sees which of its members is used. */
 const renaming = ':matches(VariableDeclarator[id.type="Identifier"], Property, CallExpression)';
@@ -96,7 +96,7 @@ export default defineConfig(
       'no-restricted-globals': ['error', ...worldlyGlobals.map((name) => ({ name, message: `It is global; ${handedIn}.` }))],
       // A digest is the same in every run.
       'no-restricted-imports': [
-        'error', { patterns: [{ regex: worldlyModules, allowImportNames: digests, message: `It opens the world; ${handedIn}.` }] },
+        'error', { patterns: [{ regex: worldlyModules, allowImportNames: harmlessNames, message: `It opens the world; ${handedIn}.` }] },
       ],
       'no-restricted-properties': ['error', ...worldlyProperties],
       'no-restricted-syntax': ['error', ...worldlySyntax],
