@@ -7,11 +7,13 @@ import { endOfKeys, type KeyRange } from '../../client/wire/key-range.ts';
 import { Tag, type Message } from '../../client/wire/messages.ts';
 import { parseBody } from '../commit/body.ts';
 import type { Levels } from '../membership/levels.ts';
+import type { Outbox } from '../membership/outbox.ts';
 import type { Topology } from '../membership/topology.ts';
 import { levelOfRanges } from '../store/history/past.ts';
 
 export interface RangeGuardOptions {
-  readonly topology: Pick<Topology, 'view' | 'partitionOf'>;
+  readonly topology: Pick<Topology, 'view' | 'partitionOf' | 'active' | 'self'>;
+  readonly outbox: Pick<Outbox, 'isUp'>;
   readonly levels: Pick<Levels, 'current' | 'status'>;
   readonly store: { readonly ownIdentity: { readonly isBootstrapping: boolean }; readonly syncState: { readonly count: number } };
 }
@@ -41,7 +43,13 @@ export class RangeGuard {
     if (levels.current >= levelOfRanges || (ranges.length === 0 && !this.#fieldsIn(message).some(isNew))) return null;
     if (store.ownIdentity.isBootstrapping || levels.status.risesInMs === 0) return ['not-ready', 'the cluster is only just beginning'];
     if (store.syncState.count > 0) return ['not-ready', 'this node has lost data, and may not know the cluster’s level yet'];
+    if (this.#isInMinority) return ['not-ready', 'this node reaches too few others to know the cluster’s level'];
     return ['not-supported', `lists, watches, families and expiry need level ${levelOfRanges}, and the cluster is at ${levels.current}`];
+  }
+
+  get #isInMinority(): boolean {
+    const { topology: { active, self }, outbox } = this.#options;
+    return 2 * active.filter((id) => id === self || outbox.isUp(id)).length <= active.length;
   }
 
   #rangesIn(message: Message): readonly KeyRange[] {
