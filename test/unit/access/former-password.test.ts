@@ -1,4 +1,4 @@
-/** A program that runs on after its password was changed dials again and again, and is no guesser. */
+/** A program with an outdated password dials again and again, and is no guesser. */
 import { expect, it } from 'vitest';
 import type { Database } from '../../../client/database.ts';
 import { Stage } from '../../sim/access/stage.ts';
