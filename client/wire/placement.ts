@@ -15,9 +15,8 @@
  * replicas: the more of them meet, the fewer abort one another, and the more are committed with one vote
  * (node/commit/coordinator/batches.ts).
  */
-import { hash } from 'node:crypto';
-import HashRing from 'hashring';
 import { familyOf } from './families.ts';
+import { Ring } from './ring.ts';
 import type { Key } from './transaction.ts';
 import type { Member, Replicas, View } from './view.ts';
 import { xxh32 } from './xxh32.ts';
@@ -141,15 +140,10 @@ function coordinatorsIn({ members }: View, groups: readonly (readonly string[])[
   return coordinators;
 }
 
-/** The ring's own hash, without a native object and an allocation of its own for each of some ten thousand digests. */
-const md5 = (text: string): Buffer => Buffer.from(hash('md5', text, 'binary'), 'latin1');
-
 function placeAll(view: View): string[][] {
   const servers: Record<string, { vnodes: number }> = {};
   for (const member of view.members) servers[member.id] = { vnodes: Math.round(vnodesPerWeight * member.weight) };
-  // A count that equals the default is taken for none given, and then rounded so that nodes may lose one and keys move
-  // between old nodes. No count equals a default of 0. Nothing is looked up twice, so the cache is kept from growing.
-  const ring = new HashRing(servers, md5, { 'vnode count': 0, 'max cache size': 1 });
+  const ring = new Ring(servers);
 
   const size = Math.min(view.replicationFactor, view.members.length);
   const zones = zonesOf(view.members);
