@@ -83,6 +83,7 @@ export class Takeover {
     else this.#keep(rows, floors);
     witness.keys = witness.keys.slice(2 * done);
     if (rows.length > 0 && rows.at(-3) === witness.keys[0]) witness.keys[1] = rows.at(-2) as Version;
+    if (floors.size === 0) witness.keys = [];
     if (witness.keys.length === 0) this.#endWalked(witness);
     this.#goOn(peer, witness);
   }
@@ -97,19 +98,30 @@ export class Takeover {
 
   #goOn(peer: string, witness: Witness): void {
     const { topology, store, pacer } = this.#options;
-    const job = witness.current[0] ?? witness.waiting[0];
-    if (witness.request !== 0 || job === undefined || store.past.filled >= 1) return;
+    if (witness.request !== 0 || store.past.filled >= 1) return;
+    const job = witness.current[0] ?? this.#startable(witness)[0];
+    if (job === undefined) return;
     witness.request = ++this.#lastRequest;
     const ask = (): void => void (this.#witnesses.get(peer) === witness && this.#ask(peer, witness));
     // Where no majority is without this replica, callers wait meanwhile.
     if (topology.groupOf(job.partition).members.length <= 2 || !pacer.whenFree(ask)) ask();
   }
 
+  /** The witnesses of a partition take turns: the evidence is complete without the last ones, which would tell all of it once more. */
+  #startable(witness: Witness): Job[] {
+    const taken = new Set([...this.#witnesses.values()].flatMap(({ current }) => current.map(({ partition }) => partition)));
+    witness.waiting = witness.waiting.filter((job) => job.isWanted());
+    return witness.waiting.filter(({ partition }) => !taken.has(partition));
+  }
+
   /** The first question about a partition names no keys: which are wanted, its answer tells. */
   #ask(peer: string, witness: Witness): void {
-    witness.waiting = witness.waiting.filter((job) => job.isWanted());
-    if (witness.current.length === 0) witness.current = witness.waiting.splice(0, partitionsPerQuestion);
-    else if (witness.keys.length === 0) this.#walk(witness);
+    if (witness.current.length === 0) {
+      witness.current = this.#startable(witness).slice(0, partitionsPerQuestion);
+      witness.waiting = witness.waiting.filter((job) => !witness.current.includes(job));
+    } else if (witness.keys.length === 0) {
+      this.#walk(witness);
+    }
     const { request, current, keys } = witness;
     const from = Math.min(never, ...current.map(({ floor }) => floor));
     this.#options.outbox.send(peer, [Tag.recall, request, current.map(({ partition }) => partition), from, keys]);
@@ -136,12 +148,13 @@ export class Takeover {
 
   #keep(rows: Rows, floors: ReadonlyMap<number, Version>): void {
     const { topology, store } = this.#options;
+    let [key, partition, until] = ['', 0, 0];
     for (let at = 0; at < rows.length; at += 3) {
-      const [key, version, value] = rows.slice(at, at + 3) as [Key, Version, Value | typeof EXPIRED];
-      const partition = topology.partitionOf(key);
+      const [named, version, value] = rows.slice(at, at + 3) as [Key, Version, Value | typeof EXPIRED];
+      if (named !== key) [key, partition, until] = [named, topology.partitionOf(named), 0];
       const floor = floors.get(partition);
       if (floor === undefined) continue;
-      const until = store.head(key)?.version ?? 0;
+      until ||= store.head(key)?.version ?? 0;
       if (version < until) store.past.history.note({ key, partition, version, until, value: value || null });
       if (version > floor) store.past.history.note({ key, partition, version, until: 0, value });
     }
@@ -155,7 +168,9 @@ export class Takeover {
       this.#options.store.past.history.raiseFloor(Math.min(floor, newest), partition);
       done();
     }
-    if (witness.current.length < wanted.length) this.onDone();
+    if (witness.current.length === wanted.length) return;
+    this.onDone();
+    this.tick();
   }
 
   /* The witness */
