@@ -26,7 +26,7 @@ export interface ScanAnswersOptions {
   readonly topology: Pick<Topology, 'self' | 'epoch' | 'isMine'>;
   readonly store: Source & {
     readonly past: { readonly families: FamilyCache };
-    readonly syncState: Pick<SyncState, 'isInSync'>;
+    readonly syncState: Pick<SyncState, 'isInSync' | 'count'>;
     readonly ownIdentity: { readonly isRewritten: boolean };
   };
   readonly ledger: Pick<Ledger, 'locks' | 'undecided' | 'parse'>;
@@ -68,7 +68,7 @@ export class ScanAnswers {
     const range = { from, to, first, end };
     const question: Question = {
       asker, request, epoch, untilMs: nowMs() + waitMs, told: gate.toldBy(asker), waitsFor: null, range, at, since, resume, limit,
-      blockedBehind: Number.POSITIVE_INFINITY, unsure: this.#ownIn(range, (partition) => !store.syncState.isInSync(partition)),
+      blockedBehind: Number.POSITIVE_INFINITY, unsure: this.#unsureIn(range),
       isReverse: (flags & RangeFlag.reverse) !== 0, withValues: (flags & RangeFlag.keysOnly) === 0,
     };
     this.#questions.add(question);
@@ -140,15 +140,20 @@ export class ScanAnswers {
     const isMine = (partition: number): boolean => topology.isMine(partition) && !leftOut.has(partition);
     const { rows, upTo, next } = store.past.families.page(wanted, isMine, (each) => readPage(store, each, isMine));
     // Last, for it may be what was just read that turned out to be damaged.
-    const lacking = this.#ownIn(range, (each) => !store.syncState.isInSync(each) || store.past.history.readableFrom(each) > (since ?? at));
+    const lacking = [...this.#unsureIn(range), ...this.#goneAt(range, since ?? at)];
     if (lacking.some((partition) => !leftOut.has(partition))) return this.#decline(question, 'it has found damage');
     if (!store.past.isIndexed) return this.#decline(question, 'its index is damaged');
     this.#tell(question, [Tag.scanned, request, at, clock.last, rows, upTo, next, unsure, gone, this.#readableFrom(gone, 0)]);
   }
 
+  #unsureIn(range: KeyRange): number[] {
+    const { syncState } = this.#options.store;
+    return syncState.count === 0 ? [] : this.#ownIn(range, (partition) => !syncState.isInSync(partition));
+  }
+
   #goneAt(range: KeyRange, instant: Version): number[] {
     const { history } = this.#options.store.past;
-    return this.#ownIn(range, (partition) => history.readableFrom(partition) > instant);
+    return instant >= history.allReadableFrom ? [] : this.#ownIn(range, (partition) => history.readableFrom(partition) > instant);
   }
 
   #readableFrom(partitions: readonly number[], atLeast: Version): Version {

@@ -14,6 +14,8 @@ import { bookkeepingPut, soundValue, tombstoneBounds, tombstoneKey } from './row
 const recordBytes = 12;
 
 export class Tombstones {
+  /** The `collected` of no partition is above it. */
+  collectedMax: number;
   readonly #collected: Float64Array;
   readonly #kept: Int32Array;
   /** The same as far as the table has them. */
@@ -41,6 +43,7 @@ export class Tombstones {
       this.#kept[partition] = value.readUInt32LE(8);
       this.#keptTotal += value.readUInt32LE(8);
     }
+    this.collectedMax = Math.max(...this.#collected);
     this.#tableCollected = this.#collected.slice();
     this.#tableKept = this.#kept.slice();
   }
@@ -61,6 +64,7 @@ export class Tombstones {
 
   setCollected(partition: number, timestamp: number): void {
     this.#collected[partition] = timestamp;
+    this.collectedMax = Math.max(this.collectedMax, timestamp);
   }
 
   count(partition: number, change: number): void {

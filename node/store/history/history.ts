@@ -10,6 +10,7 @@ import type { Log, Put } from '../../runtime/runtime.ts';
 import { bookkeepingPut, bookkeepingValue, historyKey, metaKey } from '../rows.ts';
 import type { Entry, Step } from '../types.ts';
 import type { Versions } from '../versions.ts';
+import type { KeyBounds } from './change-log.ts';
 import { hashOf, Recent, type Note, type Notes } from './recent.ts';
 import { Run, RunWriter, type RunFacts } from './run.ts';
 import { merged } from './sorted.ts';
@@ -51,6 +52,7 @@ export class History {
   #nextRun: number;
   #floor: Version;
   readonly #floors: Float64Array;
+  #floorMax: Version;
   readonly #latestIn: Float64Array;
   #hasRisen = false;
 
@@ -63,6 +65,7 @@ export class History {
     this.#floor = floor;
     this.#floors = new Float64Array(options.partitions);
     for (const [partition, own] of floors) this.#floors[partition] = own;
+    this.#floorMax = Math.max(floor, ...this.#floors);
     this.#runs = runs.map((facts) => this.#open(facts));
     this.#nextRun = nextRun;
     this.latest = this.#runs.reduce((latest, run) => Math.max(latest, run.latest), 0);
@@ -74,10 +77,16 @@ export class History {
     return Math.max(this.horizon, this.#floor, this.#floors[partition] as number, this.#options.versions.tombstones.collected(partition));
   }
 
+  /** The `readableFrom` of no partition is above it. */
+  get allReadableFrom(): Version {
+    return Math.max(this.horizon, this.#floorMax, this.#options.versions.tombstones.collectedMax);
+  }
+
   /** Something may be missing before this instant: in one partition, or in all. */
   raiseFloor(instant: Version, partition: number | null = null): void {
     if (instant <= Math.max(this.#floor, partition === null ? 0 : this.#floors[partition] as number)) return;
     this.#hasRisen = true;
+    this.#floorMax = Math.max(this.#floorMax, instant);
     if (partition === null) this.#floor = instant;
     else this.#floors[partition] = instant;
   }
@@ -143,9 +152,9 @@ export class History {
     }
   }
 
-  /** In order of version, some of them twice. To be ended in the turn in which it was begun. */
-  changesAfter(since: Version): Iterable<Note> {
-    return merged(this.#after(since).map((notes) => notes.changesAfter(since)), (a, b) => a.version < b.version);
+  /** In order of version, some of them twice, and some outside the bounds. To be ended in the turn in which it was begun. */
+  changesAfter(since: Version, bounds?: KeyBounds): Iterable<Note> {
+    return merged(this.#after(since).map((notes) => notes.changesAfter(since, bounds)), (a, b) => a.version < b.version);
   }
 
   /** Was the key deleted at this version because it had run out? */

@@ -52,7 +52,7 @@ function changesUpTo({ past: { history } }: Source, wanted: PageWanted, since: V
   const { range, resume, limit, withValues } = wanted;
   const notes: Note[] = [];
   let [upTo, passed, last] = [wanted.at, 0, 0];
-  for (const note of history.changesAfter(since)) {
+  for (const note of history.changesAfter(since, range)) {
     const { key, partition, version } = note;
     if (version > last && (passed >= changesPassedMax || notes.length >= limit)) upTo = Math.min(upTo, version - 1);
     if (version > upTo) break;
@@ -92,7 +92,7 @@ export function newestIn(source: Source, range: KeyRange, since: Version): Versi
   const bound = latestBound(source, range);
   if (bound <= since) return since;
   let [newest, passed] = [since, 0];
-  for (const { key, partition, version } of source.past.history.changesAfter(since)) {
+  for (const { key, partition, version } of source.past.history.changesAfter(since, range)) {
     if (++passed > changesPassedMax) return bound;
     if (contains(range, key, partition)) newest = version;
   }
@@ -109,7 +109,7 @@ export function hasChanged(source: Source, range: KeyRange, since: Version): boo
 export function changedKey(source: Source, range: KeyRange, since: Version): Key | null | undefined {
   if (latestBound(source, range) <= since) return null;
   let passed = 0;
-  for (const { key, partition } of source.past.history.changesAfter(since)) {
+  for (const { key, partition } of source.past.history.changesAfter(since, range)) {
     if (contains(range, key, partition)) return key;
     if (++passed > changesPassedMax) return undefined;
   }

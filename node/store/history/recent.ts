@@ -2,7 +2,7 @@
 import type { EXPIRED } from '../../../client/wire/range-messages.ts';
 import type { Key, Value, Version } from '../../../client/wire/transaction.ts';
 import { xxh32 } from '../../../client/wire/xxh32.ts';
-import { firstWhere } from './sorted.ts';
+import { ChangeLog, firstAfter, type KeyBounds } from './change-log.ts';
 
 /** A *change*, which says that a version was committed, or a *replaced version*. */
 export interface Note {
@@ -19,7 +19,8 @@ export interface Note {
 export interface Notes {
   /** No `version` or `until` is above it. */
   readonly latest: Version;
-  changesAfter(since: Version): Iterable<Note>;
+  /** Those outside the bounds may be left out. */
+  changesAfter(since: Version, bounds?: KeyBounds): Iterable<Note>;
   /** The replaced versions of the key up to the instant, from new to old. */
   replacedUpTo(key: Key, hash: number, instant: Version): Iterable<Note>;
 }
@@ -39,10 +40,7 @@ export class Recent implements Notes {
   latest = 0;
   bytes = 0;
   replacedCount = 0;
-  readonly #changes: Note[] = [];
-  /** Versions arrive nearly in order. So many are, and none of the others is below that version. */
-  #sortedCount = 0;
-  #leastUnsorted = Number.POSITIVE_INFINITY;
+  readonly #changes = new ChangeLog<Note>();
   /** By the first bits of the hash, so that no sorting takes long; then by hash, from old to new. */
   readonly #buckets: (Map<number, Note[]> | undefined)[] = [];
 
@@ -51,10 +49,7 @@ export class Recent implements Notes {
   }
 
   addChange(note: Note): void {
-    const isInOrder = this.#sortedCount === this.#changes.length && (this.#changes.at(-1)?.version ?? 0) <= note.version;
-    if (isInOrder) this.#sortedCount++;
-    else this.#leastUnsorted = Math.min(this.#leastUnsorted, note.version);
-    this.#changes.push(note);
+    this.#changes.add(note);
     this.latest = Math.max(this.latest, note.version);
     this.bytes += changeBytes + note.key.length;
   }
@@ -72,15 +67,8 @@ export class Recent implements Notes {
     this.bytes += replacedBytes + (note.value ? note.value.length : 0);
   }
 
-  * changesAfter(since: Version): Generator<Note> {
-    const changes = this.#changes;
-    if (this.#sortedCount < changes.length) {
-      const tail = changes.splice(firstAfter(changes, this.#leastUnsorted, this.#sortedCount));
-      for (const note of tail.sort((a, b) => a.version - b.version)) changes.push(note);
-      this.#sortedCount = changes.length;
-      this.#leastUnsorted = Number.POSITIVE_INFINITY;
-    }
-    for (let at = firstAfter(changes, since); at < changes.length; at++) yield changes[at] as Note;
+  changesAfter(since: Version, bounds?: KeyBounds): Iterable<Note> {
+    return this.#changes.after(since, bounds);
   }
 
   * replacedUpTo(key: Key, hash: number, instant: Version): Generator<Note> {
@@ -98,8 +86,4 @@ export class Recent implements Notes {
 
 function isSame(known: Note | undefined, { key, version }: Note): boolean {
   return known?.version === version && known.key === key;
-}
-
-function firstAfter(notes: readonly Note[], version: Version, length = notes.length): number {
-  return firstWhere(length, (at) => (notes[at] as Note).version > version);
 }

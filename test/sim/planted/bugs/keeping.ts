@@ -62,9 +62,7 @@ export const keepingBugs: readonly PlantedBug[] = [
     name: 'lists-out-of-sync', seed: 457, releases: 'present', workload: 'watches', faults: ['lost-disk'],
     wrong: 'A replica that has lost its data answers for ranges at once.',
     patches: [{
-      module: answers, in: 'onScan', find: '!$store.syncState.isInSync($partition)', replace: 'false',
-    }, {
-      module: answers, find: '!$store.syncState.isInSync($each) || $isGone', replace: '$isGone',
+      module: answers, find: '!$syncState.isInSync($partition)', replace: 'false',
     }],
   },
   {

@@ -1,0 +1,26 @@
+import { expect, it } from 'vitest';
+import { ChangeLog } from '../../../node/store/history/change-log.ts';
+import { Random } from '../../sim/random.ts';
+
+it.each([1, 2, 3])('gives the changes of a range in order, however they came and how often it is asked: %i', (seed) => {
+  const random = new Random(seed);
+  const keyOf = (number: number): string => String(number).padStart(3, '0');
+  const all: { key: string; version: number }[] = [];
+  const log = new ChangeLog<(typeof all)[number]>();
+  for (let latest = 1; latest <= 300; latest++) {
+    for (let count = random.chance(0.01) ? 400 : random.below(12); count > 0; count--) {
+      all.push({ key: keyOf(random.below(500)), version: random.chance(0.1) ? 1 + random.below(latest) : latest });
+      log.add(all.at(-1)!);
+    }
+    all.sort((a, b) => a.version - b.version);
+    for (let walk = 0; walk < 4; walk++) {
+      const [since, first] = [random.below(latest), random.below(500)];
+      const bounds = { from: keyOf(first), to: keyOf(first + random.pick([1, 10, 200])) };
+      const isWithin = ({ key }: { key: string }): boolean => key >= bounds.from && key < bounds.to;
+      expect([...log.after(since, bounds)].filter(isWithin)).toEqual(all.filter((change) => change.version > since && isWithin(change)));
+    }
+  }
+  expect([...log.after(0)]).toEqual(all);
+  const passed = Array.from({ length: 10 }, () => [...log.after(0, { from: '007', to: '008' })].length);
+  expect(passed.at(-1)).toBeLessThan(all.length / 10);
+});
