@@ -18,19 +18,18 @@ export function decodeParts(encoded: EncodedKey): KeyPart[] {
 
 /** For keys in their order: neighbours of one family share its tuple. */
 export class KeyDecoder {
-  #encodedFamily: EncodedKey | null = null;
+  #encodedFamily: Uint8Array | null = null;
   #family: readonly PlainPart[] = [];
   /** Used again and again, and copied at its length: an array that has grown by itself has room for 17 parts. */
   readonly #parts: KeyPart[] = [];
 
   decode(encoded: EncodedKey): KeyPart[] {
     if (encoded.charCodeAt(0) !== partCode.nested) return this.#read(encoded, 0, 0);
-    // On slices of a page, `startsWith` takes several times as long.
-    if (this.#encodedFamily === null || encoded.indexOf(this.#encodedFamily) !== 0) {
+    if (this.#encodedFamily === null || !beginsWith(encoded, this.#encodedFamily)) {
       const family = familyOf(encoded);
       if (family === null) throw noKey(encoded);
       this.#family = Object.freeze(this.#read(family.slice(0, -1), 1, 0) as PlainPart[]);
-      this.#encodedFamily = family;
+      this.#encodedFamily = Buffer.from(family, 'latin1');
     }
     this.#parts[0] = this.#family;
     return this.#read(encoded, this.#encodedFamily.length, 1);
@@ -56,6 +55,12 @@ export class KeyDecoder {
     }
     return parts.slice(0, count);
   }
+}
+
+/** On slices of a page, `startsWith` and `indexOf` take several times as long. */
+function beginsWith(encoded: EncodedKey, bytes: Uint8Array): boolean {
+  for (let at = 0; at < bytes.length; at++) if (encoded.charCodeAt(at) !== bytes[at]) return false;
+  return true;
 }
 
 /** Behind the string that begins there, if it is its own encoding; else 0. */

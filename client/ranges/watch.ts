@@ -6,6 +6,7 @@ import type { EncodedKey, KeyPart } from '../keys.ts';
 import { boundedInteger, invalid, refuseUnknown, timeoutMsOf } from '../options.ts';
 import type { Router } from '../routing.ts';
 import { DtpError } from '../wire/errors.ts';
+import { ticksPerMs } from '../wire/instants.ts';
 import type { KeyRange } from '../wire/key-range.ts';
 import { limits } from '../wire/limits.ts';
 import { Tag } from '../wire/messages.ts';
@@ -15,10 +16,11 @@ import type { Version } from '../wire/transaction.ts';
 import { xxh32 } from '../wire/xxh32.ts';
 import { Cursors } from './cursor.ts';
 import { momentOf, present, type Instant, type Moment } from './instant.ts';
-import { PageCall, type Ask, type Route } from './page-call.ts';
+import { PageCall, type Ask, type Page, type Route } from './page-call.ts';
 import { Pager } from './pages.ts';
 import { flagsOf, rowDecoder, type Row, type RowDecoder } from './rows.ts';
 import { isEmpty, select, type Selector, type Share } from './selector.ts';
+import { SharedPage } from './shared-page.ts';
 
 export interface WatchOptions {
   /** Tell what was committed after this cursor, version or time. By default now: see `ready`. */
@@ -55,6 +57,8 @@ const optionNames: Record<keyof WatchOptions, true> = {
 const heartbeatMsDefault = 30_000;
 /** Nodes keep a question open for about a second while nothing changes. */
 const quietAnswerMs = 2_000;
+/** A question that is further behind is catching up, and would hold back who shares it. */
+const sharedLagMax = 1_000 * ticksPerMs;
 
 export class Watch<Value = unknown, K = readonly KeyPart[]> implements AsyncIterableIterator<ChangeBatch<Value, K>> {
   /** Resolves when it is settled where the watch begins: whatever is written from then on will be told. */
@@ -78,7 +82,7 @@ export class Watch<Value = unknown, K = readonly KeyPart[]> implements AsyncIter
   #given: Version;
   #givenAtMs: number;
   #loading: Promise<void> | null = null;
-  #call: PageCall | null = null;
+  #call: PageCall | SharedPage | null = null;
   #isClosed = false;
 
   /** Made by `db.watch`. */
@@ -138,7 +142,7 @@ export class Watch<Value = unknown, K = readonly KeyPart[]> implements AsyncIter
   /** Ends the loop without an error, also one that waits. May be called again. */
   close(): Promise<void> {
     this.#isClosed = true;
-    this.#call?.abandon(new DtpError('closed', 'The watch was closed.'));
+    this.#call?.abandon(closed());
     return Promise.resolve();
   }
 
@@ -169,16 +173,36 @@ export class Watch<Value = unknown, K = readonly KeyPart[]> implements AsyncIter
   }
 
   async #load(): Promise<void> {
-    const { from, to, first, end } = this.#range;
-    const { at: since, line } = this.#fetched;
-    const page = await this.#ask({
-      route: this.#route, isWatch: true,
-      compose: (request, ms, epoch) => [Tag.watch, request, ms, epoch, from, to, first, end, since, this.#resume, this.#flags, line],
-    });
+    const since = this.#fetched.at;
+    const page = await this.#nextPage();
     this.#page = new RowReader(page.rows);
+    while (this.#page.hasRow && this.#page.version <= since) this.#page.advance();
     this.#fetched = { at: Math.max(since, page.at), line: page.line };
     this.#resume = page.next;
     this.#loading = null;
+  }
+
+  async #nextPage(): Promise<Page> {
+    const { from, to, first, end } = this.#range;
+    const { at: since, line } = this.#fetched;
+    const { signal, timeoutMs } = this.#options;
+    // Without a line, no node has checked the instant yet. With a deadline, its own question tells what was in the way.
+    const mayShare = line !== null && this.#resume === null && timeoutMs === undefined;
+    const subject = `${first} ${end} ${this.#flags} ${from.length} ${to.length} ${from}${to}${line}`;
+    for (let least = since - sharedLagMax; mayShare; least = since) {
+      const shared = SharedPage.find(this.#router, subject, [least, since], { signal, timeoutMs: this.#timeoutMs });
+      if (shared === null) break;
+      this.#call = shared;
+      const page = await shared.begin();
+      if (page !== null && page.at >= since) return page;
+      if (this.#isClosed) throw closed();
+    }
+    const answer = this.#ask({
+      route: this.#route, isWatch: true,
+      compose: (request, ms, epoch) => [Tag.watch, request, ms, epoch, from, to, first, end, since, this.#resume, this.#flags, line],
+    });
+    if (mayShare) SharedPage.offer(this.#router, subject, since, answer);
+    return answer;
   }
 
   readonly #ask: Ask = async (question) => {
@@ -193,6 +217,10 @@ export class Watch<Value = unknown, K = readonly KeyPart[]> implements AsyncIter
       }
     }
   };
+}
+
+function closed(): DtpError {
+  return new DtpError('closed', 'The watch was closed.');
 }
 
 function changeOf({ key, value, version, expiresAt }: Row, { bareCell: cell }: RowReader): Change {

@@ -1,6 +1,7 @@
 /** Watches and expiry as a program sees them, in a simulated cluster. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { commitProtocols, limits, type ChangeBatch, type Watch } from '../../../client/index.ts';
+import { PageCall } from '../../../client/ranges/page-call.ts';
 import { simulate } from '../../sim/testing.ts';
 
 const nextOf = async (watch: Watch): Promise<ChangeBatch> => (await watch.next()).value as ChangeBatch;
@@ -78,6 +79,47 @@ describe('a watch', () => {
     await db.close();
     expect((await ends).slice(0, 3))
       .toMatchObject([{ value: { done: true } }, { reason: { code: 'cancelled' } }, { reason: { code: 'closed' } }]);
+  }));
+
+  it.each([1, 2, 3])('shares its questions, with others ahead, behind or leaving: %i', (seed) => simulate({ seed }, async (stage) => {
+    const { db, sleep } = stage;
+    const { at: from } = await db.snapshot();
+    const follow = async (pauseMs: number, watch = db.watch(['a'], { from })): Promise<unknown[]> => {
+      const told: unknown[] = [];
+      for await (const { changes } of watch) {
+        // What one does with its value, no other sees.
+        if (told.push(...changes.map(({ value }) => (value as number[]).pop())) >= 160) break;
+        if (pauseMs > 0) await sleep(pauseMs);
+      }
+      return told;
+    };
+    const leaving = db.watch(['a'], { from });
+    const followed = Promise.all([follow(0, leaving), ...[0, 0, 1, 3, 7, 20, 100].map((pauseMs) => follow(pauseMs))]);
+    for (let i = 0; i < 160; i += 4) {
+      const filling = new Uint8Array(i % 40 === 20 ? 300_000 : 1);
+      await db.transaction((tx) => [0, 1, 2, 3].forEach((part) => tx.set(['a', part], [filling, i + part])));
+      if (i === 80) await sleep(200).then(() => leaving.close());
+    }
+    const upTo = (length: number): number[] => Array.from({ length }, (_, i) => i);
+    expect(await followed).toEqual([84, 160, 160, 160, 160, 160, 160, 160].map(upTo));
+  }));
+
+  it('passes over what it has had in a shared answer, and ends by itself', () => simulate({}, async ({ db }) => {
+    const ahead = db.watch(['a']);
+    await ahead.ready;
+    const from = ahead.cursor;
+    await db.set(['a', 1], 1);
+    await nextOf(ahead);
+    await db.set(['a', 2], 2);
+    const asked = vi.spyOn(PageCall.prototype, 'begin');
+    const stop = new AbortController();
+    const watches = [db.watch(['a'], { from }), ahead, db.watch(['a'], { from, signal: stop.signal }), db.watch(['a'], { from })];
+    const ends = Promise.allSettled(watches.map(async (watch) => (await watch.next()).value?.changes[0]?.value));
+    stop.abort();
+    await watches[3]?.close();
+    expect(await ends).toMatchObject([{ value: 1 }, { value: 2 }, { reason: { code: 'cancelled' } }, { value: undefined }]);
+    expect(asked).toHaveBeenCalledOnce();
+    asked.mockRestore();
   }));
 
   it('refuses what makes no sense', () => simulate({}, async ({ db }) => {
