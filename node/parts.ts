@@ -208,7 +208,7 @@ function healersOf({ timing, healing, sizes }: Surroundings, common: Common, pac
 /** What serves clients. */
 function servantsOf(
   { runtime, timing, sizes, defaultProtocol, clients }: Surroundings, common: Common,
-  { peers, core, exchange, scrub, bars, scans }: Pick<Parts, 'bars' | 'scans' | 'peers' | 'core' | 'exchange' | 'scrub'>,
+  { peers, core, exchange, scrub, bars, scans, pacer }: Pick<Parts, 'bars' | 'scans' | 'pacer' | 'peers' | 'core' | 'exchange' | 'scrub'>,
 ) {
   const { topology, store } = common;
   const { coordinator, recovery } = core;
@@ -246,7 +246,7 @@ function servantsOf(
   });
   const resolver = new Resolver({ ...common, recovery, blocked });
   const watermarks = new Watermarks({ topology, coordinator, commits, outbox: peers, contacts: peers.contacts });
-  const sweeper = new Sweeper({ ...common, expiry });
+  const sweeper = new Sweeper({ ...common, expiry, pacer });
   return { expiry, sweeper, reads, blocked, affinity, rounds, gathering, commits, clientReads, resolver, watermarks };
 }
 

@@ -17,6 +17,7 @@ export interface ExpiryOptions {
 }
 
 const pairs = 10;
+const samples = 100;
 const lateMs = 5_000;
 /** For the checkpoint of the last writes. */
 const settleMs = 20_000;
@@ -31,21 +32,32 @@ async function estimateWritingMs(db: Database, keys: number): Promise<number> {
   return Math.ceil(2 * (Date.now() - fromMs) * keys / sample);
 }
 
-/** From the history: a reader would have the keys deleted, and a watch meanwhile would be a load of its own. */
-async function measureLateness(db: Database, keys: number, from: Date, dueMs: (index: number) => number) {
+async function countFound(db: Database, keys: number, dueMs: (index: number) => number): Promise<number> {
+  const values = await Promise.all(upTo(samples).map(async (sample) => {
+    const index = Math.floor(sample * keys / samples);
+    await until(dueMs(index) + lateMs);
+    return db.get(['session', index]);
+  }));
+  return values.filter((value) => value !== undefined).length;
+}
+
+/** Of keys that nobody reads. From the history, for a watch beside the transfers would be a load of its own. */
+async function measureLateness(db: Database, keys: number, dueMs: (index: number) => number) {
   const lateness = latencies();
-  let late = 0;
+  const from = new Date(dueMs(0) - 1);
+  let [late, meanwhile] = [0, 0];
   for await (const { version, changes } of db.watch(['session'], { from, keysOnly: true, signal: AbortSignal.timeout(patienceMs) })) {
     for (const { key, expired } of changes) {
       if (!expired) throw new Error(`${JSON.stringify(key)} has changed, and not by expiry`);
       const afterMs = wallMsOf(Number(version)) - dueMs((key as [string, number])[1]);
       record(lateness, afterMs);
+      meanwhile += Number(wallMsOf(version) < dueMs(keys));
       late += Number(afterMs > lateMs);
     }
     if (lateness.totalCount >= keys) break;
   }
   if (lateness.totalCount !== keys) throw new Error(`${lateness.totalCount} of ${keys} keys have expired`);
-  return { late, p50Ms: percentileMs(lateness, 50), longestMs: longestMs(lateness) };
+  return { late, meanwhile, p50Ms: percentileMs(lateness, 50), longestMs: longestMs(lateness) };
 }
 
 export async function measureExpiry(stage: Stage, options: ExpiryOptions): Promise<Figure> {
@@ -56,28 +68,26 @@ export async function measureExpiry(stage: Stage, options: ExpiryOptions): Promi
   const withinMs = withinSeconds * 1_000;
   const leadMs = leadSeconds === undefined ? await estimateWritingMs(db, expiring) + settleMs : leadSeconds * 1_000;
   const calmAtMs = Date.now() + leadMs;
-  const dueMs = (index: number): number => calmAtMs + withinMs / 2 + Math.floor(index * withinMs / expiring);
+  const dueMs = (index: number): number => calmAtMs + withinMs + Math.floor(index * withinMs / expiring);
   say(`Writing ${number(expiring)} keys, of which the first is due in ${milliseconds(dueMs(0) - Date.now())} ...`);
   await bulkLoad(db, expiring, (tx, index) => tx.set(['session', index], valueOf(index), { expireAt: new Date(dueMs(index)) }));
   await settle(site);
-  // Calm windows that writing has left no time for come afterwards.
-  const windowMs = withinMs / pairs;
-  const before = Math.min(pairs / 2, Math.floor((dueMs(0) - Date.now()) / windowMs));
-  if (before < 0) throw new Error(`writing took ${milliseconds(leadMs + Date.now() - calmAtMs)}; name more than that with --lead-seconds`);
-  const windows = (fromMs: number, count: number): Window[] => upTo(count).map((i) => [fromMs + i * windowMs, fromMs + (i + 1) * windowMs]);
-  let lateness = { late: Number.NaN, p50Ms: Number.NaN, longestMs: Number.NaN };
+  if (Date.now() > calmAtMs) {
+    throw new Error(`writing took ${milliseconds(leadMs + Date.now() - calmAtMs)}; name more than that with --lead-seconds`);
+  }
+  const window = (fromMs: number, i: number): Window => [fromMs + i * withinMs / pairs, fromMs + (i + 1) * withinMs / pairs];
+  let found = Number.NaN;
   const { table, results } = await underTransfers(site, load, rate, async () => {
-    await until(dueMs(expiring) + lateMs);
-    lateness = await measureLateness(db, expiring, new Date(dueMs(0) - 1), dueMs);
-    await settle(site);
-    const calm = [...windows(dueMs(0) - before * windowMs, before), ...windows(Date.now(), pairs - before)];
-    await until(calm.at(-1)![1]);
-    return windows(dueMs(0), pairs).map((busy, i) => ({ calm: calm[i]!, busy }));
+    found = await countFound(db, expiring, dueMs);
+    return upTo(pairs).map((i) => ({ calm: window(calmAtMs, i), busy: window(dueMs(0), i) }));
   });
+  const lateness = await measureLateness(db, expiring, dueMs);
   const rows = [
+    [`found by a get ${lateMs / 1_000} s after its instant, of ${samples}`, '', number(found)],
+    ['deleted a second, beside the transfers', '', number(lateness.meanwhile / withinSeconds)],
     ['deleted after its instant: p50', '', milliseconds(lateness.p50Ms)],
     ['deleted after its instant: latest', '', milliseconds(lateness.longestMs)],
-    [`keys there ${lateMs / 1_000} s after it, of ${number(expiring)}`, '', number(lateness.late)],
+    [`deleted over ${lateMs / 1_000} s after it, of ${number(expiring)}`, '', number(lateness.late)],
   ];
-  return { table: [...table, ...rows], results: { pairs: results, lateness } };
+  return { table: [...table, ...rows], results: { pairs: results, found, lateness } };
 }

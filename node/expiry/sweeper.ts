@@ -4,8 +4,12 @@
  * The *prompt* one takes what is due in the partitions of which this node is the first replica that is up, and tries each key once. The
  * *late* one follows some seconds behind, in all of the node's partitions, and comes back to whatever is left: keys that were held, and
  * those of a first replica that is gone, lacks them, or has a slow clock.
+ *
+ * A pass hurries while it can be on time. A backlog beyond that gives way to callers, as healing does: who reads one of its keys has that
+ * deleted anyway. It still takes as many keys as get an expiry meanwhile, or it might grow for ever.
  */
 import { limits } from '../../client/wire/limits.ts';
+import type { Pacer } from '../anti-entropy/pacer.ts';
 import type { HybridClock } from '../commit/clock.ts';
 import type { Ledger } from '../commit/replica/ledger.ts';
 import type { Outbox } from '../membership/outbox.ts';
@@ -21,6 +25,7 @@ export interface SweeperOptions {
   readonly clock: Pick<HybridClock, 'wallMs'>;
   readonly outbox: Pick<Outbox, 'isUp'>;
   readonly expiry: Pick<Expiry, 'delete'>;
+  readonly pacer: Pick<Pacer, 'hasForegroundWork' | 'whenFree' | 'spent'>;
   readonly nowMs: () => number;
 }
 
@@ -30,10 +35,8 @@ interface Pass {
   from: string;
   /** The first place that it has left behind with a value, to which the late one comes back. */
   left: string | null;
-  /** Infinite while its transaction is under way. */
+  /** Infinite while its transaction is under way, or waits for the pacer. */
   nextAtMs: number;
-  /** Places that it has found empty since the last one with a value. */
-  emptied: number;
 }
 
 const lateLagMs = 2_000;
@@ -44,18 +47,28 @@ const placesPerStep = 2_000;
 /** Other commits wait while replicas work on these. The further a pass is behind, the more it takes. */
 const keysPerCommit = 100;
 const behindMsPerKey = 25;
-/** A whole commit's keys behind so many empty places: a prompt pass is at work there, and the late one would only abort it. */
-const emptiedByOthers = 500;
+const onTimeMs = 5_000;
+const keysBesideOthers = 50;
+/** At the pacer's least rate, a thousand keys a second. */
+const pacedBytesPerKey = 256;
+const creditMax = 2 * limits.transactionKeysMax;
 
 export class Sweeper {
   readonly #options: SweeperOptions;
-  readonly #prompt: Pass = { lagMs: 0, from: '', left: null, nextAtMs: 0, emptied: 0 };
-  readonly #late: Pass = { lagMs: lateLagMs, from: '', left: null, nextAtMs: 0, emptied: 0 };
+  readonly #prompt: Pass = { lagMs: 0, from: '', left: null, nextAtMs: 0 };
+  readonly #late: Pass = { lagMs: lateLagMs, from: '', left: null, nextAtMs: 0 };
+  /** Many keys that the late pass has met. A prompt one may be at work there, and they would abort each other: it looks again first. */
+  #suspects: readonly Due[] = [];
+  /** Nobody had touched those. */
+  #isLateInCharge = false;
+  /** Keys that have got an expiry lately, less those that were taken. */
+  #credit = 0;
   #isStopped = false;
 
   constructor(options: SweeperOptions) {
     this.#options = options;
     options.store.past.due.onAdded = (place, { dueMs }) => {
+      this.#credit = Math.min(this.#credit + 1, creditMax);
       // What is overdue when it comes is left to the late pass: or the prompt one would go through the same places again and again.
       if (place < this.#prompt.from && dueMs > options.clock.wallMs) this.#prompt.from = place;
       if (place < (this.#late.left ?? this.#late.from)) this.#late.left = place;
@@ -72,22 +85,55 @@ export class Sweeper {
   }
 
   #step(pass: Pass): void {
-    const { nowMs } = this.#options;
+    const { pacer, nowMs } = this.#options;
     if (this.#isStopped || nowMs() < pass.nextAtMs) return;
-    const dues = this.#next(pass);
+    const dues = pass === this.#late ? this.#nextLate() : this.#next(pass);
     if (dues.length === 0) return;
+    const isPaced = this.#givesWay(dues[0] as Due) && this.#credit < dues.length;
+    if (!isPaced) this.#credit = Math.max(0, this.#credit - dues.length);
     pass.nextAtMs = Number.POSITIVE_INFINITY;
     this.#delete(dues, (ending) => {
-      pass.nextAtMs = ending === 'deleted' || (ending === 'lost' && pass === this.#prompt) ? 0 : nowMs() + restMs;
-      this.#step(pass);
+      const goOn = (): void => {
+        pass.nextAtMs = ending === 'deleted' || (ending === 'lost' && pass === this.#prompt) ? 0 : nowMs() + restMs;
+        this.#step(pass);
+      };
+      if (isPaced) pacer.spent(pacedBytesPerKey * dues.length);
+      if (!isPaced || !pacer.whenFree(goOn)) goOn();
     });
+  }
+
+  #givesWay({ dueMs }: Due): boolean {
+    const { pacer, clock } = this.#options;
+    return pacer.hasForegroundWork && clock.wallMs - dueMs > onTimeMs;
+  }
+
+  /** Of a commit that begins with this one. */
+  #keysMax(first: Due): number {
+    const inHaste = Math.min(limits.transactionKeysMax, keysPerCommit + (this.#options.clock.wallMs - first.dueMs) / behindMsPerKey);
+    return this.#givesWay(first) ? Math.min(inHaste, Math.max(keysBesideOthers, this.#credit)) : inHaste;
+  }
+
+  #nextLate(): Due[] {
+    const suspects = this.#suspects;
+    if (suspects.length > 0) {
+      const left = this.#stillFree(suspects);
+      this.#suspects = [];
+      this.#isLateInCharge = left.length > suspects.length / 2;
+      return left;
+    }
+    const dues = this.#next(this.#late);
+    if (dues.length < keysBesideOthers) this.#isLateInCharge = false;
+    if (dues.length < keysBesideOthers || this.#isLateInCharge) return dues;
+    this.#suspects = dues;
+    this.#late.nextAtMs = this.#options.nowMs() + restMs;
+    return [];
   }
 
   /** Without those that others have changed or taken meanwhile, it is tried again. */
   #delete(dues: readonly Due[], done: (ending: Ending) => void): void {
-    const { expiry, store } = this.#options;
-    expiry.delete(dues, deadlineMs, (ending) => {
-      const rest = ending === 'lost' && !this.#isStopped ? dues.filter((due) => store.past.due.holds(due) && this.#isFree(due)) : [];
+    this.#options.expiry.delete(dues, deadlineMs, (ending) => {
+      if (ending !== 'deleted') this.#isLateInCharge = false;
+      const rest = ending === 'lost' && !this.#isStopped ? this.#stillFree(dues) : [];
       if (rest.length > 0 && rest.length < dues.length) this.#delete(rest, done);
       else done(ending);
     });
@@ -98,27 +144,23 @@ export class Sweeper {
     const byMs = clock.wallMs - pass.lagMs;
     const isLate = pass === this.#late;
     const dues: Due[] = [];
-    let places = 0;
-    let front: { readonly place: string; readonly before: number } | null = null;
+    let [places, keysMax] = [0, 1];
     for (const place of queue.places(pass.from, byMs)) {
-      const keysMax = Math.min(limits.transactionKeysMax, keysPerCommit + (byMs - (dues[0]?.dueMs ?? byMs)) / behindMsPerKey);
-      if (dues.length >= keysMax && front !== null) {
-        Object.assign(pass, { from: front.place, nextAtMs: nowMs() + restMs });
-        return dues.slice(0, front.before);
-      }
       if (dues.length >= keysMax || ++places > placesPerStep || (isLate && place >= this.#prompt.from)) return dues;
       pass.from = `${place}\0`;
       const isOurs = isLate || topology.coordinatorsOf(topology.partitionOf(keyAt(place))).find((id) => outbox.isUp(id)) === topology.self;
       const due = isOurs ? queue.confirm(place) : null;
-      if (due !== null && isLate && pass.emptied >= emptiedByOthers) front = { place, before: dues.length };
-      pass.emptied = due === null ? pass.emptied + 1 : 0;
       if (due !== null && (pass.left === null || place < pass.left)) pass.left = place;
-      if (due !== null && this.#isFree(due)) dues.push(due);
+      if (due !== null && this.#isFree(due) && dues.push(due) === 1) keysMax = this.#keysMax(due);
     }
     if (isLate && dues.length === 0 && pass.left !== null) {
       Object.assign(pass, { from: pass.left < pass.from ? pass.left : pass.from, left: null, nextAtMs: nowMs() + restMs });
     }
     return dues;
+  }
+
+  #stillFree(dues: readonly Due[]): Due[] {
+    return dues.filter((due) => this.#options.store.past.due.holds(due) && this.#isFree(due));
   }
 
   #isFree({ key }: Due): boolean {

@@ -122,7 +122,7 @@ export class Participant {
     this.#ledger.enter([Kind.prepared, node, incarnation, number, present.epoch, protocol, timestamp, body]);
     const vote: VoteMessage = [Tag.vote, node, incarnation, number, Vote.ok, timestamp, null, null];
     if (from === this.#topology.self && protocols[protocol]?.ownVoteWaitsForDecision === true) this.#outbox.send(from, vote);
-    else this.#sendWhenDurable(from, vote);
+    else this.#sendWhenDurable(from, vote, parsed.dueMs === 0);
   }
 
   #prepareLater(from: string, message: Prepare, told: DataLosses | undefined): void {
@@ -148,7 +148,9 @@ export class Participant {
       return;
     }
     this.#ledger.enter([Kind.accepted, node, incarnation, number, round, proposer, decision]);
-    this.#sendWhenDurable(from, [Tag.accepted, node, incarnation, number, round, proposer]);
+    const record = this.#ledger.find(id);
+    const isExpiry = record?.state === 'prepared' && this.#ledger.parse(record.body as Uint8Array).dueMs > 0;
+    this.#sendWhenDurable(from, [Tag.accepted, node, incarnation, number, round, proposer], !isExpiry);
   }
 
   onRecover(from: string, [, node, incarnation, number, round, proposer]: Recover): void {
@@ -256,12 +258,12 @@ export class Participant {
     this.#outbox.send(to, [Tag.vote, node, incarnation, number, vote, detail, key, holder]);
   }
 
-  /** Persist, then send. */
-  #sendWhenDurable(to: string, message: Message): void {
+  /** Persist, then send. Deletions of what has run out are no foreground work, or they would give way to themselves. */
+  #sendWhenDurable(to: string, message: Message, isForeground = true): void {
     this.counters.forcedWrites++;
     const beganMs = this.#nowMs();
     this.#store.whenDurable(() => this.#during(() => {
-      this.#pacer?.felt(this.#nowMs() - beganMs);
+      if (isForeground) this.#pacer?.felt(this.#nowMs() - beganMs);
       this.#trace?.noteMessage(EventKind.forced, null, message);
       this.#outbox.send(to, message);
     }));

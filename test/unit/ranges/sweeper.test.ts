@@ -4,34 +4,61 @@ import { Sweeper, type SweeperOptions } from '../../../node/expiry/sweeper.ts';
 import type { Due } from '../../../node/store/history/due-queue.ts';
 import { openStore, partitionOf } from '../store/helpers.ts';
 
-/** A second replica, at which the first 600 keys that were due are deleted, and so many are not. */
-function behindAnother(left: number) {
+/** A replica with so many keys that were due at 1 ms; n1 is the first one. Its pacer lets nothing go on by itself. */
+function replica(self: string, keys: number, hasForegroundWork = false) {
   const { store, runtime } = openStore();
   store.format.raise(2, () => {});
   runtime.settle();
-  for (let i = 0; i < 600 + left; i++) {
-    store.install(partitionOf(`k${i}`), `k${i}`, 1 + i, withExpiry(Buffer.alloc(1), ExpiryKind.at, 1));
-    if (i < 600) store.install(partitionOf(`k${i}`), `k${i}`, 9_999, null);
-  }
+  let version = 0;
+  const write = (from: number, to: number, dueMs: number | null): void => {
+    const value = dueMs === null ? null : withExpiry(Buffer.alloc(1), ExpiryKind.at, dueMs);
+    for (let i = from; i < to; i++) store.install(partitionOf(`k${i}`), `k${i}`, ++version, value);
+  };
+  write(0, keys, 1);
   const [members, free, clock] = [['n1', 'n2', 'n3'], { holderOf: () => null }, { wallMs: 0 }];
-  const taken: string[] = [];
+  const paced: (() => void)[] = [];
+  let taken = 0;
   const sweeper = new Sweeper({
     store, clock, nowMs: () => clock.wallMs, ledger: { locks: free, rangeLocks: free }, outbox: { isUp: () => true },
-    topology: { self: 'n2', partitionOf, coordinatorsOf: () => members, groupOf: () => ({ members, majority: 2 }), isMine: () => true },
-    expiry: { delete: (dues: Due[]) => taken.push(...dues.map(({ key }) => key)) },
+    topology: { self, partitionOf, coordinatorsOf: () => members, groupOf: () => ({ members, majority: 2 }), isMine: () => true },
+    pacer: { hasForegroundWork, spent: () => {}, whenFree: (action: () => void) => paced.push(action) > 0 },
+    expiry: {
+      delete: (dues: Due[], _deadlineMs: number, done: (ending: string) => void) => {
+        for (const { key } of dues) store.install(partitionOf(key), key, ++version, null);
+        taken += dues.length;
+        done('deleted');
+      },
+    },
   } as unknown as SweeperOptions);
-  return (wallMs: number): string[] => {
+  const takenBy = (wallMs: number): number => {
     clock.wallMs = wallMs;
     sweeper.tick();
-    return taken.splice(0);
+    return taken;
   };
+  return { takenBy, write, paced };
 }
 
 it('the late pass takes single keys that a prompt one has left, at once', () => {
-  expect(behindAnother(2)(2_001)).toEqual(['k600', 'k601']);
+  const { takenBy, write } = replica('n2', 602);
+  write(0, 600, null);
+  expect([takenBy(2_000), takenBy(2_001)]).toEqual([0, 2]);
 });
 
 it('the late pass leaves a backlog to a prompt one, until that has stood still for a second', () => {
-  const takenAt = behindAnother(300);
-  expect([takenAt(2_001), takenAt(2_900), takenAt(3_001)[0]]).toEqual([[], [], 'k600']);
+  const { takenBy, write } = replica('n2', 900);
+  expect(takenBy(2_001)).toBe(0);
+  write(0, 200, null);
+  expect([3_001, 3_050, 4_000, 4_050].map(takenBy)).toEqual([0, 0, 0, 700]);
+});
+
+it('hurries while it can be on time, or nobody else calls', () => {
+  expect([replica('n1', 900, true).takenBy(5_000), replica('n1', 900).takenBy(9_000)]).toEqual([900, 900]);
+});
+
+it('an older backlog gives way to callers, and keeps up with the keys that come', () => {
+  const { takenBy, write, paced } = replica('n1', 900, true);
+  expect([9_000, 9_500].map(takenBy)).toEqual([50, 50]);
+  write(1_000, 1_600, 99_000);
+  paced.shift()?.();
+  expect(takenBy(9_500)).toBe(700);
 });

@@ -10,7 +10,8 @@ export const rememberingBugs: readonly PlantedBug[] = [
     wrong: 'An OK vote leaves before its record is on the disk.',
     patches: [{
       module: participant, in: 'onPrepare',
-      find: 'this.$afterwards($from, $vote)', where: ['$vote: VoteMessage', '$outbox: Outbox'], replace: 'this.$outbox.send($from, $vote)',
+      find: 'this.$afterwards($from, $vote, $isForeground)', where: ['$vote: VoteMessage', '$outbox: Outbox'],
+      replace: 'this.$outbox.send($from, $vote)',
     }],
   },
   {
@@ -26,7 +27,8 @@ export const rememberingBugs: readonly PlantedBug[] = [
     wrong: 'An acceptance leaves before its record is on the disk.',
     patches: [{
       module: participant, in: 'onAccept',
-      find: 'this.$afterwards($from, $accepted);', where: ['$outbox: Outbox'], replace: 'void this.$outbox.send($from, $accepted);',
+      find: 'this.$afterwards($from, $accepted, $isForeground);', where: ['$outbox: Outbox'],
+      replace: 'void this.$outbox.send($from, $accepted);',
     }],
   },
   {
