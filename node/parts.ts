@@ -269,7 +269,12 @@ function rejoiningOf(
   takeover.onDone = () => resync.tick();
   // After the resync, which hears of every partition that a new node is not sure of.
   const bootstrap = new Bootstrap({
-    ...common, refused, ended: () => levels.bootstrapped(),
+    ...common, refused,
+    ended: () => {
+      levels.bootstrapped();
+      // A late founder has not asked for the evidence that a removal from one of its groups calls for.
+      if (common.topology.own.some((partition) => resync.lacksEvidence(partition))) resync.viewChanged();
+    },
     whenPlaced: (action) => (placement.status.proposed ? levels.finish(action) : action()),
   });
   const closedIncarnations = new ClosedIncarnations({ ...common, contacts: peers.contacts });

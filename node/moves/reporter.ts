@@ -14,7 +14,7 @@ import type { ViewAdoption } from './views.ts';
 
 export interface ReporterOptions {
   readonly topology: Topology;
-  readonly store: Pick<Store, 'storeId' | 'syncState' | 'view' | 'whenDurable' | 'atRest'>;
+  readonly store: Pick<Store, 'storeId' | 'ownIdentity' | 'syncState' | 'view' | 'whenDurable' | 'atRest'>;
   readonly ledger: Pick<Ledger, 'undecided' | 'parse'>;
   readonly core: Pick<CommitCore, 'coordinator' | 'recovery'>;
   readonly views: Pick<ViewAdoption, 'oldestAskedFor'>;
@@ -48,6 +48,8 @@ export class Reporter {
     const { topology, store, url, outbox, nowMs, during } = this.#options;
     const { full, member } = topology;
     if (full === null || this.#isSending || !store.view.isWritten) return;
+    // Without a founder's report the first view stays needed, which its bootstrap relies on (rejoin/bootstrap.ts).
+    if (store.ownIdentity.isBootstrapping && member?.state !== 'joining') return;
     if (isAtRest(full) && member?.disk === store.storeId && member.url === url) return;
     const unsettled = this.#unsettled(full);
     this.#makeDurable(unsettled);

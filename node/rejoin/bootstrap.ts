@@ -6,7 +6,9 @@
  * disk ever was in sync under this node's name, every member knew that disk. So a member that still has its own disk refuses the empty one,
  * and this node rejoins as one that lost its data.
  *
- * Once the members have changed, the view tells instead: it names the disk of a node that joins before it gives it anything to keep.
+ * Once the members have changed, the view tells instead: it names the disk of a node that joins before it gives it anything to keep. But the
+ * first change may come while a founder has yet to meet all others. That one goes on waiting for them: if it took its disk for a lost one,
+ * it would be silent about the transactions so far, which a group of two can't decide without it.
  */
 import type { Topology } from '../membership/topology.ts';
 import type { SyncState } from '../store/sync-state.ts';
@@ -31,12 +33,12 @@ export interface BootstrapOptions {
 
 export class Bootstrap {
   readonly #options: BootstrapOptions;
-  readonly #awaited: Set<string>;
+  /** Those that are connected, and durably know this incarnation. */
+  readonly #knownBy = new Set<string>();
 
   constructor(options: BootstrapOptions) {
     const { topology, store } = options;
     this.#options = options;
-    this.#awaited = new Set(topology.view.members.map(({ id }) => id).filter((id) => id !== topology.self));
     if (!store.ownIdentity.isBootstrapping) return;
     const all = Array.from({ length: topology.view.partitions }, (_, partition) => partition);
     store.syncState.markOutOfSync(all, 'this node is new, and has not been connected with all others at once');
@@ -47,7 +49,7 @@ export class Bootstrap {
   onKnown(from: string, storeId: string, incarnation: number): void {
     const { store } = this.#options;
     if (!store.ownIdentity.isBootstrapping || storeId !== store.storeId || incarnation !== store.incarnation) return;
-    this.#awaited.delete(from);
+    this.#knownBy.add(from);
     this.#endIfComplete();
   }
 
@@ -58,16 +60,35 @@ export class Bootstrap {
     const { member } = topology;
     if (member === undefined || member.state === 'joining') return;
     if (member.disk === store.storeId && topology.partitionsWhere((partition) => topology.keeps(partition)).length === 0) this.#end();
+    else if (this.#mayBeFounder) this.#endIfComplete();
     else refused(null, 0, 'the view has it as a member, and its disk is a new one');
   }
 
   peerDown(peer: string): void {
-    this.#awaited.add(peer);
+    this.#knownBy.delete(peer);
+  }
+
+  /** Who would know of another disk in this one's place. */
+  get #witnesses(): string[] {
+    const { full, view, self } = this.#options.topology;
+    const members = full?.members.filter(({ state }) => state === 'in' || state === 'leaving') ?? view.members;
+    return members.map(({ id }) => id).filter((id) => id !== self);
+  }
+
+  /**
+   * While the first view is needed, all moves are listed. If none has brought a partition here, a founder is like one that was cut off
+   * since the founding. The view names its disk if it crashed before the end of its bootstrap was durable.
+   */
+  get #mayBeFounder(): boolean {
+    const { topology: { full, member, self }, store } = this.#options;
+    if (full === null) return true;
+    if (member === undefined || member.state === 'joining' || (member.disk ?? store.storeId) !== store.storeId) return false;
+    return full.needed <= 1 && full.moves.every(({ added }) => added !== self) && this.#witnesses.length > 0;
   }
 
   #endIfComplete(): void {
-    const { topology, whenPlaced } = this.#options;
-    if (this.#awaited.size === 0) whenPlaced(() => topology.full === null && this.#end());
+    const { whenPlaced } = this.#options;
+    if (this.#witnesses.every((id) => this.#knownBy.has(id))) whenPlaced(() => this.#mayBeFounder && this.#end());
   }
 
   #end(): void {

@@ -1,0 +1,73 @@
+/** The members change while n3, which all others have met, has never been connected with all of them at once. */
+import { beforeAll, expect, it } from 'vitest';
+import { hashing } from '../../node/store/hash.ts';
+import { metaKey } from '../../node/store/rows.ts';
+import type { Client } from './client.ts';
+import { SimCluster } from './cluster.ts';
+import { goodDay } from './plan/conditions.ts';
+import { Random } from './random.ts';
+import { World } from './world.ts';
+
+const late = 'n3';
+const keys = Array.from({ length: 24 }, (_, i) => `key ${i}`);
+
+async function until(cluster: SimCluster, condition: () => boolean): Promise<void> {
+  for (let looks = 0; looks < 600 && !condition() && cluster.failures.length === 0; looks++) await cluster.world.runFor(100);
+  expect(cluster.failures).toEqual([]);
+  expect(condition(), String(condition)).toBe(true);
+}
+
+function run(cluster: SimCluster, name: string, main: (client: Client) => Promise<unknown>): Promise<void> {
+  cluster.addClient(name, { random: new Random(name), hasty: false, cacheBytes: 0 }, async (client) => void await main(client));
+  return until(cluster, () => cluster.clientsDone);
+}
+
+/** The late one is down at the end, and a change from so many replicas to so many is under way. */
+async function changedWithoutOne(from: number, to: number): Promise<SimCluster> {
+  const shape = { nodes: 4, replicationFactor: from, partitions: 16, timing: {}, store: {} };
+  const cluster = new SimCluster(new World({ seed: 'late' }), shape, goodDay);
+  const isFounded = (id: string): boolean => cluster.nodes.get(id)?.status['founded'] === true;
+  for (const id of cluster.ids) cluster.start(id);
+  const first = cluster.world.network.partition([late], ['n1']);
+  await until(cluster, () => isFounded('n2') && isFounded('n4'));
+  const second = cluster.world.network.partition([late], ['n2']);
+  cluster.crash(late, 0);
+  first.heal();
+  await until(cluster, () => isFounded('n1'));
+  expect(isFounded(late)).toBe(false);
+  cluster.crash(late, 600_000);
+  second.heal();
+  await run(cluster, 'operator', async ({ db }) => {
+    await Promise.allSettled(keys.map((key) => db.set(key, key, { timeoutMs: 1_000 })));
+    await db.changeMembers({ replicas: to });
+  });
+  await cluster.world.runFor(3_000);
+  return cluster;
+}
+
+async function endChange(cluster: SimCluster): Promise<void> {
+  await until(cluster, () => cluster.roster.view.change === null);
+  await run(cluster, 'user', async ({ db }) => {
+    await Promise.all(keys.map((key) => db.set(key, 'later')));
+    expect(await db.verify()).toMatchObject({ identical: true });
+  });
+}
+
+const hasLostData = (cluster: SimCluster, id: string): boolean => cluster.world.host(id).disk.table.get(metaKey('reborn')) !== undefined;
+
+beforeAll(() => hashing);
+
+it.each([[1, 2], [2, 3], [3, 4], [4, 3]])('a late founder keeps its disk, and a change from %i to %i replicas ends', async (from, to) => {
+  const cluster = await changedWithoutOne(from, to);
+  cluster.start(late);
+  await endChange(cluster);
+  expect(hasLostData(cluster, late)).toBe(false);
+});
+
+it('an empty disk in its place is a lost one, though the view names no other', async () => {
+  const cluster = await changedWithoutOne(3, 4);
+  cluster.wipe(late);
+  cluster.start(late);
+  await endChange(cluster);
+  expect(hasLostData(cluster, late)).toBe(true);
+});
