@@ -6,8 +6,8 @@
  * disk ever was in sync under this node's name, every member knew that disk. So a member that still has its own disk refuses the empty one,
  * and this node rejoins as one that lost its data.
  *
- * Once the members have changed, the view tells instead: it names the disk of a node that joins before it gives it anything to keep. But the
- * first change may come while a founder has yet to meet all others. That one goes on waiting for them: if it took its disk for a lost one,
+ * Once the members have changed, the view tells instead: it names the disk of a node that joins before it gives it anything to keep.
+ * But the first change may come while a founder has yet to meet all others. That one goes on waiting: if it took its disk for a lost one,
  * it would be silent about the transactions so far, which a group of two can't decide without it.
  */
 import type { Topology } from '../membership/topology.ts';

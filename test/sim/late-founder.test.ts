@@ -14,7 +14,7 @@ const keys = Array.from({ length: 24 }, (_, i) => `key ${i}`);
 async function until(cluster: SimCluster, condition: () => boolean): Promise<void> {
   for (let looks = 0; looks < 600 && !condition() && cluster.failures.length === 0; looks++) await cluster.world.runFor(100);
   expect(cluster.failures).toEqual([]);
-  expect(condition(), String(condition)).toBe(true);
+  expect(condition()).toBe(true);
 }
 
 function run(cluster: SimCluster, name: string, main: (client: Client) => Promise<unknown>): Promise<void> {
