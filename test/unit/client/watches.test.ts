@@ -81,7 +81,7 @@ describe('a watch', () => {
       .toMatchObject([{ value: { done: true } }, { reason: { code: 'cancelled' } }, { reason: { code: 'closed' } }]);
   }));
 
-  it.each([1, 2, 3])('shares its questions, with others ahead, behind or leaving: %i', (seed) => simulate({ seed }, async (stage) => {
+  it.each([1, 2, 3])('shares questions: ahead, behind, leaving: %i', async (seed) => void await simulate({ seed }, async (stage) => {
     const { db, sleep } = stage;
     const { at: from } = await db.snapshot();
     const follow = async (pauseMs: number, watch = db.watch(['a'], { from })): Promise<unknown[]> => {

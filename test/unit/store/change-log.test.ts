@@ -3,7 +3,7 @@ import { ChangeLog } from '../../../node/store/history/change-log.ts';
 import { Random } from '../../sim/random.ts';
 
 it.each([1, 2, 3])('gives the changes of a range in order, however they came and how often it is asked: %i', (seed) => {
-  const random = new Random(seed);
+  const random = new Random(`change log ${seed}`);
   const keyOf = (number: number): string => String(number).padStart(3, '0');
   const all: { key: string; version: number }[] = [];
   const log = new ChangeLog<(typeof all)[number]>();
