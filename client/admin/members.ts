@@ -62,7 +62,7 @@ async function untilFounded(router: Router, inTime: () => OperationOptions): Pro
   }
 }
 
-/** Before the first change: it would stand still until each founder has met all others. */
+/** Before the first change: it may stand still until each founder has met all others. */
 export function checkFounded(nodes: readonly NodeStatus[]): void {
   const unfounded = nodes.filter(({ founded }) => founded === false).map(({ id }) => id);
   if (unfounded.length === 0) return;

@@ -30,6 +30,8 @@ export interface ReporterOptions {
 
 /** While more partitions are on their way, one checkpoint in so long does for all that have come. */
 const checkpointIntervalMs = 10_000;
+/** A report goes through all partitions and moves. Under load the steward takes its steps further apart than this anyway. */
+const pauseMsPerPartition = 1 / 4;
 
 export class Reporter {
   readonly #options: ReporterOptions;
@@ -38,6 +40,7 @@ export class Reporter {
   #undurableSinceMs: number | null = null;
   #isCheckpointing = false;
   #isSending = false;
+  #lookedAtMs = Number.NEGATIVE_INFINITY;
   #last = { text: '', atMs: 0 };
 
   constructor(options: ReporterOptions) {
@@ -45,12 +48,14 @@ export class Reporter {
   }
 
   tick(): void {
-    const { topology, store, url, outbox, nowMs, during } = this.#options;
+    const { topology, store, url, pacer, outbox, nowMs, during } = this.#options;
     const { full, member } = topology;
     if (full === null || this.#isSending || !store.view.isWritten) return;
     // Without a founder's report the first view stays needed, which its bootstrap relies on (rejoin/bootstrap.ts).
-    if (store.ownIdentity.isBootstrapping && member?.state !== 'joining') return;
+    if (store.ownIdentity.restartsBootstrapping && member?.state !== 'joining') return;
     if (isAtRest(full) && member?.disk === store.storeId && member.url === url) return;
+    if (pacer.hasForegroundWork && nowMs() - this.#lookedAtMs < Math.min(reportIntervalMs, pauseMsPerPartition * full.partitions)) return;
+    this.#lookedAtMs = nowMs();
     const unsettled = this.#unsettled(full);
     this.#makeDurable(unsettled);
     const report = this.#report(full, unsettled);

@@ -16,11 +16,13 @@ export class OwnIdentity {
   readonly #syncState: SyncState;
   readonly #table: TableWriter;
   #isBootstrapping: boolean;
+  #restartsBootstrapping: boolean;
   #isRewritten: boolean;
 
   constructor(identity: OpenedIdentity, { isBootstrapping, isRewritten }: Beginning, syncState: SyncState, table: TableWriter) {
     this.current = identity;
     this.#isBootstrapping = isBootstrapping;
+    this.#restartsBootstrapping = isBootstrapping;
     this.#isRewritten = isRewritten;
     this.#syncState = syncState;
     this.#table = table;
@@ -31,12 +33,17 @@ export class OwnIdentity {
     return this.#isBootstrapping;
   }
 
+  /** The same by the table, which a crash would go back to. */
+  get restartsBootstrapping(): boolean {
+    return this.#restartsBootstrapping;
+  }
+
   /** All others confirm it: there never was another disk in place of this one, so there is nothing that this one lacks. */
   endBootstrap(): void {
     invariant(this.#isBootstrapping, 'a store that was not new is taken for in sync as if it were');
     this.#isBootstrapping = false;
     this.#syncState.dismiss();
-    this.#table.write([removalOf('unfounded'), this.#syncState.put()], () => {});
+    this.#table.write([removalOf('unfounded'), this.#syncState.put()], () => (this.#restartsBootstrapping = false));
   }
 
   /**

@@ -64,6 +64,24 @@ it.each([[1, 2], [2, 3], [3, 4], [4, 3]])('a late founder keeps its disk, and a 
   expect(hasLostData(cluster, late)).toBe(false);
 });
 
+it('the first view stays needed until the end of its bootstrap is on its disk', async () => {
+  const cluster = await changedWithoutOne(1, 2);
+  const { faults, table } = cluster.world.host(late).disk;
+  const cut = cluster.world.network.partition([late], ['n1']);
+  cluster.start(late);
+  await until(cluster, () => cluster.nodes.get(late)?.status['epoch'] === cluster.roster.view.epoch);
+  await cluster.world.runFor(1_000);
+  faults.tableFailureChance = 1;
+  cut.heal();
+  await until(cluster, () => cluster.nodes.get(late)?.status['founded'] === true);
+  await cluster.world.runFor(10_000);
+  expect(table.get(metaKey('unfounded'))).toBeDefined();
+  cluster.crash(late, 0);
+  faults.tableFailureChance = 0;
+  await endChange(cluster);
+  expect(hasLostData(cluster, late)).toBe(false);
+});
+
 it('an empty disk in its place is a lost one, though the view names no other', async () => {
   const cluster = await changedWithoutOne(3, 4);
   cluster.wipe(late);
