@@ -67,15 +67,15 @@ export class Topology {
     this.#wanted = full?.change ? groupsIn(full.change.to).map((group) => group.includes(this.self)) : [];
     this.#moves = new Map();
     // Of thousands of moves, most are from the same group to the same.
-    const befores = new Map<string, Group>();
+    const ways = new Map<Group, GroupMove[]>();
     for (const move of full?.moves.toReversed() ?? []) {
       const later = this.movesOf(move.partition);
       const after = later[0]?.before ?? this.groupOf(move.partition);
       const { epoch, partition, added, removed, isSettled } = move;
-      const way = `${after.members.join()} +${added ?? ''} -${removed ?? ''}`;
-      const before = befores.get(way) ?? intern(groupBefore(after.members, move));
-      befores.set(way, before);
-      this.#moves.set(partition, [{ epoch, partition, added, removed, isSettled, before }, ...later]);
+      const same = ways.get(after)?.find((way) => way.added === added && way.removed === removed);
+      const placed = { epoch, partition, added, removed, isSettled, before: same?.before ?? intern(groupBefore(after.members, move)) };
+      if (same === undefined) ways.set(after, [placed, ...ways.get(after) ?? []]);
+      this.#moves.set(partition, [placed].concat(later));
     }
   }
 

@@ -1,6 +1,6 @@
 /** How far a change is, and what it waits for, as operators are told. */
 import type { ChangeStatus } from '../../client/wire/change-status.ts';
-import { movesTo, shapeOf, type FullView } from '../../client/wire/full-view.ts';
+import { movesTo, shapeOf, type Change, type FullView } from '../../client/wire/full-view.ts';
 import type { View } from '../../client/wire/view.ts';
 import { placementInWords, type Topology } from '../membership/topology.ts';
 import type { Guest } from './guest.ts';
@@ -25,13 +25,22 @@ export function changeStatusOf({ topology: { full }, writtenView, steward, guest
   const unsettled = moves.filter(({ isSettled }) => !isSettled).length;
   return {
     isSteward,
-    moves: change && { total: change.moves, left: Math.min(change.moves, movesTo(change.to, full)), unsettled },
+    moves: change && { total: change.moves, left: Math.min(change.moves, movesLeft(change, full)), unsettled },
     members: Object.fromEntries(others.map(({ id, state }) => [id, state])),
     waitsFor: isSteward ? waitsOf(full, steward.reports, outbox) : [],
     toCopy: guest.toCopy.length,
     toDelete: leftovers.partitionCount,
     differences: differencesOf(writtenView, full),
   };
+}
+
+/** Whoever follows a change asks twice a second. */
+const leftByView = new WeakMap<FullView, number>();
+
+function movesLeft({ to }: Change, view: FullView): number {
+  const left = leftByView.get(view) ?? movesTo(to, view);
+  leftByView.set(view, left);
+  return left;
 }
 
 function waitsOf({ members, change }: FullView, reports: Reports, outbox: ChangeStatusSources['outbox']): string[] {

@@ -27,7 +27,7 @@ export const reportIntervalMs = 1_000;
 const silenceMsMax = 3 * reportIntervalMs;
 
 /** Each view holds up every node for some milliseconds, the longer the more partitions there are. Under load they come so far apart. */
-const pauseMsPerPartition = 1;
+const pauseMsPerPartition = 2;
 const pauseMsMax = 2_000;
 
 /** Those who may be the steward, in their order. */
