@@ -96,13 +96,16 @@ export function groupsIn({ members, replicas }: Pick<Goal, 'members' | 'replicas
 export function listOf(members: readonly Member[], byPartition: readonly (readonly string[])[]): Replicas {
   const positions = new Map(members.map(({ id }, position) => [id, position]));
   const groups: number[][] = [];
-  const known = new Map<string | readonly string[], number>();
+  const byName = new Map<string, number>();
+  const byArray = new Map<readonly string[], number>();
   const enter = (ids: readonly string[]): number => {
-    const group = known.get(ids.join()) ?? groups.push(ids.map((id) => positions.get(id) as number)) - 1;
-    known.set(ids.join(), group).set(ids, group);
+    const name = ids.join();
+    const group = byName.get(name) ?? groups.push(ids.map((id) => positions.get(id) as number)) - 1;
+    byName.set(name, group);
+    byArray.set(ids, group);
     return group;
   };
-  return { groups, groupOf: byPartition.map((ids) => known.get(ids) ?? enter(ids)) };
+  return { groups, groupOf: byPartition.map((ids) => byArray.get(ids) ?? enter(ids)) };
 }
 
 export function groupBefore(after: readonly string[], { added, removed }: Move): string[] {

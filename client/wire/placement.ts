@@ -118,26 +118,28 @@ function placed(view: View): Placed {
   return last.placed;
 }
 
+interface Load extends Pick<Member, 'id' | 'weight'> {
+  partitions: number;
+}
+
 /** The largest groups first, each is coordinated by that of its members which has the least to coordinate so far, for its weight. */
 function coordinatorsIn({ members }: View, groups: readonly (readonly string[])[]): (readonly string[])[] {
-  const weights = new Map(members.map(({ id, weight }) => [id, weight]));
-  const partitions = new Map<string, number[]>();
-  groups.forEach((group, partition) => {
-    const name = [...group].sort().join('\n');
-    const own = partitions.get(name);
-    if (own === undefined) partitions.set(name, [partition]);
-    else own.push(partition);
+  const loads = new Map(members.map(({ id, weight }) => [id, { id, weight, partitions: 0 }]));
+  const byName = new Map<string, { readonly name: string; ids: string[]; partitions: number }>();
+  const shared = groups.map((group) => {
+    const ids = group.toSorted();
+    const name = ids.join('\n');
+    const same = byName.get(name) ?? { name, ids, partitions: 0 };
+    if (same.partitions++ === 0) byName.set(name, same);
+    return same;
   });
-  const loads = new Map<string, number>();
-  const loadOf = (id: string): number => (loads.get(id) ?? 0) / (weights.get(id) ?? 1);
-  const coordinators: (readonly string[])[] = [];
-  for (const [name, own] of [...partitions].sort(([a, { length: m }], [b, { length: n }]) => n - m || (a < b ? -1 : 1))) {
-    const order = name.split('\n').sort((a, b) => loadOf(a) - loadOf(b) || (a < b ? -1 : 1));
-    const [first] = order as [string];
-    loads.set(first, (loads.get(first) ?? 0) + own.length);
-    for (const partition of own) coordinators[partition] = order;
+  for (const group of [...byName.values()].sort((a, b) => b.partitions - a.partitions || (a.name < b.name ? -1 : 1))) {
+    // The sort is stable: of equal loads the least id comes first.
+    const order = group.ids.map((id) => loads.get(id) as Load).sort((a, b) => a.partitions / a.weight - b.partitions / b.weight);
+    (order[0] as Load).partitions += group.partitions;
+    group.ids = order.map(({ id }) => id);
   }
-  return coordinators;
+  return shared.map(({ ids }) => ids);
 }
 
 function placeAll(view: View): string[][] {

@@ -8,8 +8,9 @@ const digestBytes = 16;
 const pointBytes = 4;
 
 function pointAt(digest: string, at: number): number {
-  const byte = (i: number): number => digest.charCodeAt(at + i) << (8 * i);
-  return (byte(0) | byte(1) | byte(2) | byte(3)) >>> 0;
+  let point = 0;
+  for (let i = pointBytes - 1; i >= 0; i--) point = 256 * point + digest.charCodeAt(at + i);
+  return point;
 }
 
 export class Ring extends HashRing {
