@@ -47,10 +47,12 @@ export interface CheckpointParts {
 /** A slice ends here even if it holds few keys: copying larger ones would hold the event loop for more than a few milliseconds. */
 const sliceBytesMax = 4 * 1_024 * 1_024;
 
+type Keyed = readonly [Key, OverlayEntry];
+
 interface Slice {
   readonly puts: Put[];
-  /** Keys of the frozen generation whose rows are in `puts`. */
-  readonly keys: Key[];
+  /** Of the frozen generation, those whose rows are in `puts`. */
+  readonly keys: Keyed[];
   /** Of what is to be written, how much: rows, and parts of the owner's state. */
   count: number;
   rowBytes: number;
@@ -95,8 +97,7 @@ export function takeCheckpoint(parts: CheckpointParts, owner: JournalOwner, done
     }
     const { puts, keys, count } = step.value;
     parts.write(puts, () => {
-      for (const key of keys) {
-        const { version, tombstone, checksum } = frozen.entries.get(key) as OverlayEntry;
+      for (const [key, { version, tombstone, checksum }] of keys) {
         heads.update(key, version === 0 ? absent : { version, tombstone, checksum });
       }
       written += count;
@@ -110,34 +111,38 @@ export function takeCheckpoint(parts: CheckpointParts, owner: JournalOwner, done
 function* slicesOf(parts: CheckpointParts, frozen: Generation, state: readonly [string, Buffer | null][], first: number): Generator<Slice> {
   const { journal, syncState, versions: { tableDigests, tombstones }, sliceKeys } = parts;
   let slice = emptySlice();
+  let rowsLeft = frozen.entries.size;
 
   /** Of each branch the keys that `wanted` takes. */
   function* rows(wanted: (entry: OverlayEntry) => boolean): Generator<Slice> {
     for (const place of [...frozen.keysOf.keys()].sort((a, b) => a - b)) {
+      if (rowsLeft === 0) return;
       const partition = Math.floor(place / tableDigests.branchesPerPartition);
       const branch = place % tableDigests.branchesPerPartition;
       const finish = (): void => {
         const digests = tableDigests.branch(partition, branch);
         slice.puts.push(bookkeepingPut(digestKey(partition, branch), digests), ...tombstones.puts(partition));
       };
-      const keys = (frozen.keysOf.get(place) as Key[]).filter((key) => wanted(frozen.entries.get(key) as OverlayEntry));
+      const keys = (frozen.keysOf.get(place) as Key[]).map((key): Keyed => [key, frozen.entries.get(key) as OverlayEntry])
+        .filter(([, entry]) => wanted(entry));
       if (keys.length === 0) continue;
+      rowsLeft -= keys.length;
       let digested = slice.keys.length;
-      for (const key of inTableOrder(frozen, keys)) {
+      for (const keyed of keys.sort(inTableOrder)) {
         if (slice.keys.length >= sliceKeys || slice.rowBytes >= sliceBytesMax) {
           if (slice.keys.length > digested) finish();
           yield slice;
           slice = emptySlice();
           digested = 0;
         }
-        const entry = frozen.entries.get(key) as OverlayEntry;
+        const [key, entry] = keyed;
         const { slot, version, tombstone, checksum, value, itemA, itemB, baseA, baseB, baseIsTombstone } = entry;
         tableDigests.change(partition, tableDigests.leafOf(slot), itemA, itemB, baseA, baseB);
         tombstones.countInTable(partition, Number(tombstone && version > 0) - Number(baseIsTombstone));
         const row = version === 0 ? null : encodeRow(version, checksum, value);
         slice.puts.push([dataKey(partition, slot, key), row]);
         slice.rowBytes += row?.length ?? 0;
-        slice.keys.push(key);
+        slice.keys.push(keyed);
         slice.count++;
       }
       finish();
@@ -167,6 +172,6 @@ function* slicesOf(parts: CheckpointParts, frozen: Generation, state: readonly [
 }
 
 /** By slot, then by key. */
-function inTableOrder({ entries }: Generation, keys: readonly Key[]): Key[] {
-  return keys.map((key) => String.fromCharCode((entries.get(key) as OverlayEntry).slot) + key).sort().map((placed) => placed.slice(1));
+function inTableOrder(a: Keyed, b: Keyed): number {
+  return a[1].slot - b[1].slot || (a[0] < b[0] ? -1 : 1);
 }

@@ -26,14 +26,19 @@ export interface Notes {
 }
 
 const hashBits = 30;
+const partitionBits = 10;
 const bucketBits = 8;
 /** What one takes besides its key and value, about. */
 const changeBytes = 100;
 const replacedBytes = 200;
 
-/** Small enough for V8 to keep it unboxed, and never 0, which stands for changes. */
+/**
+ * Small enough for V8 to keep it unboxed, and never 0, which stands for changes. The bits that cut the usual partitions come first, then
+ * those of the slot: so a checkpoint reads old rows in the order of the table, and a takeover finds a partition's versions side by side.
+ */
 export function hashOf(key: Key): number {
-  return (xxh32(key) >>> (32 - hashBits)) || 1;
+  const hash = xxh32(key);
+  return (((hash << (32 - partitionBits)) | (hash >>> partitionBits)) >>> (32 - hashBits)) || 1;
 }
 
 export class Recent implements Notes {

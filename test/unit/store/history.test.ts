@@ -1,8 +1,10 @@
 /** A replica must keep every version that it applied: through overlay, checkpoint, crash, replay and late arrival. */
 import { describe, expect, it } from 'vitest';
 import type { KeyRange } from '../../../client/wire/key-range.ts';
+import { partitionOf as placedIn } from '../../../client/wire/placement.ts';
 import { slotOf } from '../../../node/store/hash.ts';
 import { hasChanged, newestIn, readPage } from '../../../node/store/history/pages.ts';
+import { hashOf } from '../../../node/store/history/recent.ts';
 import { SortedStrings } from '../../../node/store/history/sorted.ts';
 import { Random } from '../../sim/random.ts';
 import { closeStore, openStore, partitionOf, partitions, toValue, type Opened } from './helpers.ts';
@@ -163,4 +165,10 @@ it('a sorted set of many blocks gives each range in both directions', () => {
       [...sorted.slice(at, at + 3), ...sorted.slice(at, at + 3).reverse()].join(),
     );
   }
+});
+
+it('orders stored runs by a hash that begins with the partition and goes on with the slot', () => {
+  const placeOf = (key: string): number => (placedIn(key, 1_024) << 16) | slotOf(key);
+  const many = Array.from({ length: 100 }, (_, i) => `key ${i}`);
+  expect(many.map((key) => hashOf(key) >>> 4)).toEqual(many.map(placeOf));
 });
