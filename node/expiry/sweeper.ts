@@ -5,7 +5,7 @@
  * *late* one follows some seconds behind, in all of the node's partitions, and comes back to whatever is left: keys that were held, and
  * those of a first replica that is gone, lacks them, or has a slow clock.
  *
- * A pass hurries while it can be on time. A backlog beyond that gives way to callers, as healing does: who reads one of its keys has that
+ * A pass hurries while it can be on time. A backlog beyond that gives way to callers, as healing does: who gets one of its keys has that
  * deleted anyway. It still takes as many keys as get an expiry meanwhile, or it might grow for ever.
  */
 import { limits } from '../../client/wire/limits.ts';
@@ -49,8 +49,8 @@ const keysPerCommit = 100;
 const behindMsPerKey = 25;
 const onTimeMs = 5_000;
 const keysBesideOthers = 50;
-/** At the pacer's least rate, a thousand keys a second. */
-const pacedBytesPerKey = 256;
+/** By default from 250 to 4,000 keys a second. In a large table each of them has a page written. */
+const pacedBytesPerKey = 1_024;
 const creditMax = 2 * limits.transactionKeysMax;
 
 export class Sweeper {
@@ -61,14 +61,15 @@ export class Sweeper {
   #suspects: readonly Due[] = [];
   /** Nobody had touched those. */
   #isLateInCharge = false;
-  /** Keys that have got an expiry lately, less those that were taken. */
+  /** Keys that have got an expiry, less those that were taken. It is saved up only while there is a backlog. */
   #credit = 0;
+  #behindUntilMs = 0;
   #isStopped = false;
 
   constructor(options: SweeperOptions) {
     this.#options = options;
     options.store.past.due.onAdded = (place, { dueMs }) => {
-      this.#credit = Math.min(this.#credit + 1, creditMax);
+      this.#credit = options.nowMs() < this.#behindUntilMs ? this.#credit + 1 : Math.min(this.#credit + 1, creditMax);
       // What is overdue when it comes is left to the late pass: or the prompt one would go through the same places again and again.
       if (place < this.#prompt.from && dueMs > options.clock.wallMs) this.#prompt.from = place;
       if (place < (this.#late.left ?? this.#late.from)) this.#late.left = place;
@@ -89,7 +90,9 @@ export class Sweeper {
     if (this.#isStopped || nowMs() < pass.nextAtMs) return;
     const dues = pass === this.#late ? this.#nextLate() : this.#next(pass);
     if (dues.length === 0) return;
-    const isPaced = this.#givesWay(dues[0] as Due) && this.#credit < dues.length;
+    const givesWay = this.#givesWay(dues[0] as Due);
+    if (givesWay) this.#behindUntilMs = nowMs() + onTimeMs;
+    const isPaced = givesWay && this.#credit < dues.length;
     if (!isPaced) this.#credit = Math.max(0, this.#credit - dues.length);
     pass.nextAtMs = Number.POSITIVE_INFINITY;
     this.#delete(dues, (ending) => {

@@ -56,9 +56,9 @@ it('hurries while it can be on time, or nobody else calls', () => {
 });
 
 it('an older backlog gives way to callers, and keeps up with the keys that come', () => {
-  const { takenBy, write, paced } = replica('n1', 900, true);
+  const { takenBy, write, paced } = replica('n1', 4_000, true);
   expect([9_000, 9_500].map(takenBy)).toEqual([50, 50]);
-  write(1_000, 1_600, 99_000);
+  write(5_000, 8_000, 99_000);
   paced.shift()?.();
-  expect(takenBy(9_500)).toBe(700);
+  expect(takenBy(9_500)).toBe(3_100);
 });
