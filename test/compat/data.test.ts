@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import path from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
-import { connect, type Database } from '../../client/index.ts';
+import { commitProtocols, connect, type Database } from '../../client/index.ts';
 import { encodeKey } from '../../client/keys.ts';
 import { partitionOf } from '../../client/wire/placement.ts';
 import { slotOf } from '../../node/store/hash.ts';
@@ -58,17 +58,20 @@ async function expectRanges(db: Database, { entries, unfinished }: Archive): Pro
   const rows = new Map((await list.toArray()).map(({ key, ...entry }) => [encodeKey(key), entry]));
   expect([...rows.keys()]).toEqual([...new Set([...entries, ...unfinished].map(({ key }) => encodeKey(key)))].sort());
   assert.deepStrictEqual(entries.map(({ key }) => rows.get(encodeKey(key))), entries.map(({ value, version }) => ({ value, version })));
-  const before = await db.entry('greeting');
-  await db.set('greeting', 'bye', { expireInMs: 100 });
-  await using watch = db.watch([], { from: list.at });
-  expect((await watch.next()).value?.changes).toMatchObject([{ key: ['greeting'], value: 'bye' }]);
-  expect((await watch.next()).value?.changes).toMatchObject([{ key: ['greeting'], expired: true }]);
-  expect(await db.list(['greeting'], { at: list.at }).toArray()).toEqual([{ key: ['greeting'], ...before }]);
   await using past = await db.snapshot({ at: list.at });
+  await using watch = db.watch([], { from: list.at });
+  for (const [i, protocol] of commitProtocols.entries()) {
+    const { key, value } = entries[i] as Archive['entries'][number];
+    const told = async () => (await watch.next()).value?.changes.map((change) => [encodeKey(change.key), change.value, change.expired]);
+    await db.transaction((tx) => tx.set(key, 'bye', { expireInMs: 100 }), { protocol });
+    expect([await told(), await told()]).toEqual([[[encodeKey(key), 'bye', false]], [[encodeKey(key), undefined, true]]]);
+    assert.deepStrictEqual([await db.get(key), await past.get(key)], [undefined, value]);
+  }
+  const left = rows.size - commitProtocols.length;
   const first = past.list([], { limit: 1 });
   expect([...await first.toArray(), ...await db.list([], { cursor: first.cursor }).toArray()]).toHaveLength(rows.size);
-  expect(await db.transaction((tx) => tx.list([], { keysOnly: true }).toArray())).toHaveLength(rows.size - 1);
-  expect([await db.deleteAll([], { everything: true }), await db.count([]), await past.count([])]).toEqual([rows.size - 1, 0, rows.size]);
+  expect(await db.transaction((tx) => tx.list([], { keysOnly: true }).toArray())).toHaveLength(left);
+  expect([await db.deleteAll([], { everything: true }), await db.count([]), await past.count([])]).toEqual([left, 0, rows.size]);
 }
 
 async function up({ directory }: TestCluster): Promise<Dtp> {

@@ -122,6 +122,20 @@ describe('a watch', () => {
     asked.mockRestore();
   }));
 
+  it('has nothing open at any node while its consumer is busy', () => simulate({}, async ({ db, sleep }) => {
+    const open = async (): Promise<number> => (await db.status()).reduce((sum, { history }) => sum + (history?.watches ?? NaN), 0);
+    const watch = db.watch(['a']);
+    await watch.ready;
+    const first = nextOf(watch);
+    await sleep(100);
+    expect(await open()).toBe(1);
+    for (let i = 0; i < 50; i++) await db.set(['a', i], i);
+    expect(await open()).toBe(0);
+    const batches = [await first];
+    while (batches.length < 50) batches.push(await nextOf(watch));
+    expect(batches.map(({ changes }) => changes[0]?.value)).toEqual([...batches.keys()]);
+  }));
+
   it('refuses what makes no sense', () => simulate({}, async ({ db }) => {
     const odd: object[] = [{ from: 'x' }, { from: 2 ** 53 - 1 }, { partitions: [3, 3] }, { heartbeatMs: 0 }, { signal: 1 }, { at: 1 }];
     for (const options of odd) await expect(async () => db.watch([], options).next()).rejects.toMatchObject({ code: 'invalid-argument' });

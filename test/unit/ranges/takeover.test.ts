@@ -1,0 +1,40 @@
+import { expect, it } from 'vitest';
+import { Tag } from '../../../client/wire/messages.ts';
+import type { Recall } from '../../../client/wire/range-messages.ts';
+import { Takeover, type TakeoverOptions } from '../../../node/ranges/takeover.ts';
+import { openStore, partitionOf } from '../store/helpers.ts';
+
+/** An empty replica that wants the past of partition 0 from a and from b. */
+function newcomer() {
+  const { store, runtime } = openStore();
+  store.format.raise(2, () => {});
+  runtime.settle();
+  const asked: { peer: string; request: number }[] = [];
+  const done: string[] = [];
+  const takeover = new Takeover({
+    store, pageRowsMax: 100, topology: { partitionOf, groupOf: () => ({ members: ['a', 'b', 'c'] }), full: null },
+    pacer: { hasForegroundWork: false, whenFree: () => false },
+    outbox: { send: (peer: string, [, request]: Recall) => asked.push({ peer, request }) },
+  } as unknown as TakeoverOptions);
+  for (const peer of ['a', 'b']) takeover.take(peer, 0, () => true, () => done.push(peer));
+  const answer = (): string | undefined => {
+    const question = asked.shift();
+    if (question !== undefined) takeover.onRecalled(question.peer, [Tag.recalled, question.request, [0], [], 0]);
+    return question?.peer;
+  };
+  return { takeover, done, answer };
+}
+
+it('asks the witnesses of a partition one after another', () => {
+  const { done, answer } = newcomer();
+  expect(Array.from({ length: 5 }, answer)).toEqual(['a', 'a', 'b', 'b', undefined]);
+  expect(done).toEqual(['a', 'b']);
+});
+
+it('goes on with the next witness when one goes away in its turn', () => {
+  const { takeover, done, answer } = newcomer();
+  takeover.peerDown('a');
+  takeover.tick();
+  expect(Array.from({ length: 4 }, answer)).toEqual(['a', 'b', 'b', undefined]);
+  expect(done).toEqual(['b']);
+});
