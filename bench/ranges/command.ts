@@ -71,7 +71,7 @@ export function registerWatches(program: Command): void {
   const figures = { feeds: [measureFeeds, 1], expiry: [measureExpiry, 1], puts: [measurePuts, 2] } as const;
   register<Options>(program, 'watches', figures, ['feeds', 'expiry'])
     .description('watches against etcd, and what many keys that expire cost transfers')
-    .option('--watches <list>', 'feeds: at once', wholes(1, 1_000), [1, 10, 100])
+    .option('--watches <list>', 'feeds: at once; 0 for what puts alone can do', wholes(0, 1_000), [1, 10, 100])
     .option('--rate-max <n>', 'feeds: puts a second, beyond which it is not raised', whole(10, 1_000_000), 128_000)
     .option('--expiring <n>', 'expiry: keys', whole(100, 100_000_000), 1_000_000)
     .option('--within-seconds <n>', 'expiry: from the first instant to the last', whole(3, 120), 60)

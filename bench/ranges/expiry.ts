@@ -21,7 +21,7 @@ const samples = 100;
 const lateMs = 5_000;
 /** For the checkpoint of the last writes. */
 const settleMs = 20_000;
-const patienceMs = 240_000;
+const patienceMs = 600_000;
 const until = (wallMs: number): Promise<void> => delay(Math.max(0, wallMs - Date.now()));
 
 /** A key is written with its instant, so the time for writing all must be known before: twice what a sample says. */

@@ -104,7 +104,7 @@ export async function measureFeeds(stage: Stage, options: FeedOptions): Promise<
     `p99 at ${number(options.rate)}/s: put`, 'its answer to consumer', 'its call to consumer',
   ]];
   const results = [];
-  for (const shape of options.watches.flatMap((watches) => [...new Set([1, watches])].map((ranges) => ({ watches, ranges })))) {
+  for (const shape of options.watches.flatMap((watches) => [...new Set([1, watches || 1])].map((ranges) => ({ watches, ranges })))) {
     say(`Watches: ${shape.watches}, ranges: ${shape.ranges} ...`);
     const ladders = await climb(entrants, shape, options);
     const yardstick = ladders[layouts.length]?.kept ?? 0;
