@@ -58,8 +58,11 @@ export class LevelWatch {
     const running = ids.filter((id) => world.host(id).process !== null);
     if (running.some((id) => !nodes.has(id))) return [];
     const level = this.#level;
-    const statuses = running.map((id) => ({ id, known: levelOf(id), status: (nodes.get(id) as Node).status['level'] as LevelStatus }));
-    return statuses.flatMap(({ id, known }) => {
+    const least = Math.min(...running.map((id) => levelOf(id)));
+    const statuses = running.filter((id) => levelOf(id) > least)
+      .map((id) => ({ known: levelOf(id), status: (nodes.get(id) as Node).status['level'] as LevelStatus }));
+    return running.flatMap((id) => {
+      const known = levelOf(id);
       const later = statuses.filter((other) => other.known > known);
       const isKnown = later.every(({ status }) => status.heldBackBy.includes(id) && status.risesInMs !== 0);
       return isKnown && known >= level ? [{ node: id, process: world.host(id).process?.name ?? '', known }] : [];
