@@ -10,8 +10,11 @@ const makeCluster = useClusters();
 /** Copies are slow, so that each phase lasts until somebody is killed in it; earlier groups are needed as briefly as may be. */
 const config = { partitions: 128, healing: { bytesPerSecondMax: 256 * 1_024 }, timing: { outcomeRetentionMs: 121_000 } };
 
-/** `retention`: all is in place, and the groups of before are still needed. `deletion`: they have just ceased to be. */
-type Phase = 'copy' | 'switch' | 'retention' | 'deletion';
+/**
+ * `retention`: all is in place, and the groups of before are still needed. `deletion`: they have just ceased to be. `resync`: a machine that
+ * has replaced another fills its disk.
+ */
+type Phase = 'copy' | 'switch' | 'retention' | 'deletion' | 'resync';
 /** Only for a node that the change has to wait for: without any other, it may be over before that one is back. */
 const moving: readonly Phase[] = ['copy', 'switch'];
 
@@ -68,6 +71,12 @@ class Site {
     }
   }
 
+  /** Begins a change as an operator does. */
+  async command(...words: string[]): Promise<void> {
+    const { code, stderr } = await this.cluster.dtp(...words, '--no-wait');
+    expect(code, stderr).toBe(0);
+  }
+
   async inPlace(ids: string, replicas = 3): Promise<void> {
     await untilInPlace(this.db, ids.split(' '), replicas);
     await this.transfers.progress();
@@ -90,6 +99,7 @@ class Site {
       case 'switch': return untilView(db, 'a move is not settled', ({ moves }) => moves.some(({ isSettled }) => !isSettled));
       case 'retention': return untilView(db, 'all is in place', ({ change, moves }) => change === null && moves.length > 0);
       case 'deletion': return untilView(db, 'no earlier group is needed', ({ change, moves }) => change === null && moves.length === 0);
+      case 'resync': return eventually('a node is out of sync', async () => (await db.status()).some(({ doubtful }) => Boolean(doubtful)));
     }
   }
 }
@@ -105,13 +115,13 @@ it('one node becomes three, five, and three without the founder', async () => {
   await site.inPlace('n1 n2 n3');
 
   await site.join('n4');
-  await site.kill('n4', [...moving, 'retention']);
+  await site.kill('n4', [...moving, 'retention', 'deletion']);
   await site.inPlace('n1 n2 n3 n4');
   await site.join('n5');
   await site.kill('bystander', ['switch', 'retention']);
   await site.inPlace('n1 n2 n3 n4 n5');
 
-  await db.changeMembers({ drain: ['n1'] });
+  await site.command('drain', 'n1');
   await site.kill('n1', ['copy', 'retention']);
   await site.inPlace('n2 n3 n4 n5');
   await db.changeMembers({ drain: ['n4'] });
@@ -133,16 +143,16 @@ it('a machine is replaced, and a dead one removed; neither gets in again', async
   const [old, dead] = [site.machine('n3'), site.machine('n2')];
   await transfers.underDtpAlone(() => old.kill());
   const heir = await site.empty('n3');
-  await db.changeMembers({ replace: 'n3', url: heir.url });
+  await site.command('replace', 'n3', '--with', heir.url);
   await heir.start();
-  await heir.kill();
-  await heir.start();
+  await site.kill('n3', ['resync']);
+  await site.kill('n1', ['resync']);
   await site.inPlace('n1 n2 n3 n4');
   await expectTurnedAway(old, /n3 was replaced/);
   await expectTurnedAway(new Machine(site.cluster, 'n3', old.url).withFileOf(site.cluster), /n3 was replaced/);
 
   await transfers.underDtpAlone(() => dead.kill());
-  await db.changeMembers({ dead: ['n2'] });
+  await site.command('drain', 'n2', '--dead', '--yes');
   await site.kill('steward', ['switch']);
   await expectTurnedAway(dead, /n2 was removed from cluster test as dead/);
   await site.inPlace('n1 n3 n4');
@@ -160,12 +170,14 @@ it('a drain is taken back, and three replicas become five, and three again', asy
   const all = 'n1 n2 n3 n4 n5';
   await db.changeMembers({ drain: ['n5'] });
   await untilView(db, 'partitions have moved', ({ moves }) => moves.length > 20);
-  await db.changeMembers({ abort: true });
+  await site.command('abort-change');
   await site.kill('n5', ['switch']);
   await site.inPlace(all);
 
-  await db.changeMembers({ replicas: 5 });
-  await site.kill('bystander', moving);
+  await site.command('change', '--replicas', '5');
+  await site.kill('bystander', ['copy']);
+  await site.kill('steward', moving);
+  await site.kill('bystander', ['switch']);
   await site.inPlace(all, 5);
   // Until then a commit of which no replica has heard can be ruled out only by majorities of the earlier groups too.
   await untilView(db, 'no group of three is needed', ({ moves }) => moves.length === 0);
@@ -176,9 +188,9 @@ it('a drain is taken back, and three replicas become five, and three again', asy
     await Promise.all(two.map((machine) => machine.start()));
   });
 
-  await db.changeMembers({ replicas: 3 });
+  await site.command('change', '--replicas', '3', '--weight', 'n1=2', '--zone', 'n2=b', '--placement', 'ring');
   await site.kill('steward', ['switch']);
   await site.inPlace(all);
-  expect((await db.members()).view.gone).toEqual([]);
+  expect((await db.members()).view).toMatchObject({ gone: [], placement: 'ring', members: [{ weight: 2 }, { zone: 'b' }, {}, {}, {}] });
   await transfers.check(db);
 });
