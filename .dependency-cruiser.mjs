@@ -55,7 +55,7 @@ const coordinator = [...replica, 'recovery', 'reads', 'coordinator', 'commit/cor
 // It looks into all of them.
 room('reserved', '^node/reserved/', ...coordinator);
 room('ranges', '^node/ranges/', ...replica, 'recovery', 'reads', 'anti-entropy');
-room('expiry', '^node/expiry/', ...coordinator, 'reserved');
+room('expiry', '^node/expiry/', ...coordinator, 'reserved', 'anti-entropy');
 room('moves', '^node/moves/', ...coordinator, 'reserved', 'rejoin', 'anti-entropy');
 room('access', '^node/access/', ...coordinator, 'clients', 'reserved', 'moves');
 room('status', '^node/admin/status[.]ts$', ...coordinator, 'anti-entropy', 'access', 'clients', 'reserved', 'moves');
