@@ -182,11 +182,16 @@ export class Commit implements Exchange {
         return this.#committer.aborted(answer, lease === 0 ? null : new Reservation(lease, peer, this.#order));
       }
       case Tag.failed:
-        if (this.#stage === 'resolving') return this.#later(() => this.#resolve());
+        if (this.#stage === 'resolving' && !this.#isAsGoodAsUnsent(answer)) return this.#later(() => this.#resolve());
         return this.#failed(answer, peer);
       default: // An answer to some other question leaves this one open.
         return this.#resolve();
     }
+  }
+
+  /** Its view may be forgotten everywhere, and its outcome with it. What only reads has no effect, and can be sent again. */
+  #isAsGoodAsUnsent(answer: Failed): boolean {
+    return fieldsOf(answer).code === 'wrong-view' && this.#order.writes.length === 0 && this.#order.operations === null;
   }
 
   #failed(answer: Failed, peer: Peer): void {

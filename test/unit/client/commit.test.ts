@@ -119,6 +119,24 @@ describe('a commit whose coordinator is lost', () => {
     expect(cluster.received(Tag.commit)).toHaveLength(1);
   });
 
+  it.each([['reads', 2], ['writes', 1]])('is sent again only if it just reads, where its view is forgotten: %s', async (kind, sent) => {
+    const cluster = new FakeCluster();
+    const [first, ...others] = replicas(cluster);
+    const db = await cluster.connect();
+    dieOnCommit(first, 'kill', false);
+    for (const node of others) {
+      node.script = (message, session) => {
+        if (message[0] === Tag.resolve) session.send([Tag.failed, message[1], 'wrong-view', 'the view is of epoch 22, not 1']);
+        return message[0] === Tag.resolve;
+      };
+    }
+    const [end] = await cluster.world.settle(Promise.allSettled([db.transaction(async (tx) => {
+      await tx.getMany(['k', 'l']);
+      if (kind === 'writes') tx.set('k', 1);
+    })]));
+    expect([end.status, cluster.received(Tag.commit).length]).toEqual([kind === 'reads' ? 'fulfilled' : 'rejected', sent]);
+  });
+
   it('is asked for at the next node when one takes more than a second or so', async () => {
     const cluster = new FakeCluster();
     const [first, second, third] = replicas(cluster);
