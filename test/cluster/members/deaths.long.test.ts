@@ -11,8 +11,8 @@ const makeCluster = useClusters();
 const config = { partitions: 128, healing: { bytesPerSecondMax: 256 * 1_024 }, timing: { outcomeRetentionMs: 121_000 } };
 
 /**
- * `retention`: all is in place, and the groups of before are still needed. `deletion`: they have just ceased to be. `resync`: a machine that
- * has replaced another fills its disk.
+ * `retention`: all is in place, and the groups of before are still needed. `deletion`: they have just ceased to be. `resync`: a machine
+ * that has replaced another fills its disk.
  */
 type Phase = 'copy' | 'switch' | 'retention' | 'deletion' | 'resync';
 /** Only for a node that the change has to wait for: without any other, it may be over before that one is back. */
@@ -74,7 +74,7 @@ class Site {
   /** Begins a change as an operator does. */
   async command(...words: string[]): Promise<void> {
     const { code, stderr } = await this.cluster.dtp(...words, '--no-wait');
-    expect(code, stderr).toBe(0);
+    if (code !== 0) throw new Error(`dtp ${words.join(' ')} has ended with ${code}: ${stderr}`);
   }
 
   async inPlace(ids: string, replicas = 3): Promise<void> {

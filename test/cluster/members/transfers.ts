@@ -24,6 +24,15 @@ const pauseMs = 150;
 /** No call is to fail because it had to wait. */
 const patiently = { timeoutMs: 60_000, maxAttempts: 10_000 };
 
+/** A replica that has just come back may have missed a commit that was under way then, until its next exchange. Nothing else may differ. */
+async function expectHealed(db: Database): Promise<void> {
+  const { nodes, divergent } = await db.verify();
+  expect(nodes).toMatchObject(nodes.map(() => ({ reachable: true, missing: 0, different: 0, damaged: 0, doubtful: 0, misdigested: 0 })));
+  if (divergent.length === 0) return;
+  console.info(`behind: ${JSON.stringify(divergent)}`);
+  await eventually('all replicas are identical', async () => (await db.verify()).identical);
+}
+
 export class Transfers {
   readonly #recorder = new Recorder<ListOperation>(() => performance.now());
   readonly #errors: unknown[] = [];
@@ -77,7 +86,7 @@ export class Transfers {
     expect(verdict.observations).toBeGreaterThan(accounts.length);
     const texts = await db.getMany<string>(documents);
     expect(documents.filter((key, index) => texts[index] !== textOf(key))).toEqual([]);
-    expect(await db.verify()).toMatchObject({ identical: true });
+    await expectHealed(db);
     expect(this.#errors.map(String)).toEqual([]);
     console.info(`${last} transfers`);
   }
