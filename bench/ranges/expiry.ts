@@ -2,7 +2,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Database } from '../../client/index.ts';
 import { wallMsOf } from '../../client/wire/instants.ts';
-import { latencies, longestMs, percentileMs, record } from '../load/histogram.ts';
 import { milliseconds, number } from '../report/table.ts';
 import { bulkLoad, upTo, valueOf } from './contenders.ts';
 import { say, settle, type Figure, type Stage } from './stage.ts';
@@ -43,21 +42,23 @@ async function countFound(db: Database, keys: number, dueMs: (index: number) => 
 
 /** Of keys that nobody reads. From the history, for a watch beside the transfers would be a load of its own. */
 async function measureLateness(db: Database, keys: number, dueMs: (index: number) => number) {
-  const lateness = latencies();
+  // Minutes, which no histogram of latencies holds.
+  const lateness: number[] = [];
   const from = new Date(dueMs(0) - 1);
   let [late, meanwhile] = [0, 0];
   for await (const { version, changes } of db.watch(['session'], { from, keysOnly: true, signal: AbortSignal.timeout(patienceMs) })) {
     for (const { key, expired } of changes) {
       if (!expired) throw new Error(`${JSON.stringify(key)} has changed, and not by expiry`);
       const afterMs = wallMsOf(Number(version)) - dueMs((key as [string, number])[1]);
-      record(lateness, afterMs);
+      lateness.push(afterMs);
       meanwhile += Number(wallMsOf(version) < dueMs(keys));
       late += Number(afterMs > lateMs);
     }
-    if (lateness.totalCount >= keys) break;
+    if (lateness.length >= keys) break;
   }
-  if (lateness.totalCount !== keys) throw new Error(`${lateness.totalCount} of ${keys} keys have expired`);
-  return { late, meanwhile, p50Ms: percentileMs(lateness, 50), longestMs: longestMs(lateness) };
+  if (lateness.length !== keys) throw new Error(`${lateness.length} of ${keys} keys have expired`);
+  const sorted = Float64Array.from(lateness).sort();
+  return { late, meanwhile, p50Ms: sorted[keys >> 1]!, longestMs: sorted[keys - 1]! };
 }
 
 export async function measureExpiry(stage: Stage, options: ExpiryOptions): Promise<Figure> {
