@@ -42,13 +42,16 @@ interface Pass {
 const lateLagMs = 2_000;
 const restMs = 1_000;
 const deadlineMs = 5_000;
-/** Some milliseconds. */
-const placesPerStep = 2_000;
+/** Places of others, and of keys that are gone. Each takes a look at its key. */
+const passedPerStep = 2_000;
+const passedBesideOthers = 200;
 /** Other commits wait while replicas work on these. The further a pass is behind, the more it takes. */
 const keysPerCommit = 100;
 const behindMsPerKey = 25;
 const onTimeMs = 5_000;
 const keysBesideOthers = 50;
+/** Callers that haste has held up are silent for a moment, and have not gone. */
+const quietMs = 2_000;
 /** By default from 250 to 4,000 keys a second. In a large table each of them has a page written. */
 const pacedBytesPerKey = 1_024;
 const creditMax = 2 * limits.transactionKeysMax;
@@ -64,6 +67,7 @@ export class Sweeper {
   /** Keys that have got an expiry, less those that were taken. It is saved up only while there is a backlog. */
   #credit = 0;
   #behindUntilMs = 0;
+  #calledAtMs = Number.NEGATIVE_INFINITY;
   #isStopped = false;
 
   constructor(options: SweeperOptions) {
@@ -82,7 +86,9 @@ export class Sweeper {
   }
 
   tick(): void {
-    if (this.#options.store.past.isKept) for (const pass of [this.#prompt, this.#late]) this.#step(pass);
+    const { store, pacer, nowMs } = this.#options;
+    if (pacer.hasForegroundWork) this.#calledAtMs = nowMs();
+    if (store.past.isKept) for (const pass of [this.#prompt, this.#late]) this.#step(pass);
   }
 
   #step(pass: Pass): void {
@@ -105,9 +111,12 @@ export class Sweeper {
     });
   }
 
+  get #hasCallers(): boolean {
+    return this.#options.nowMs() - this.#calledAtMs < quietMs;
+  }
+
   #givesWay({ dueMs }: Due): boolean {
-    const { pacer, clock } = this.#options;
-    return pacer.hasForegroundWork && clock.wallMs - dueMs > onTimeMs;
+    return this.#hasCallers && this.#options.clock.wallMs - dueMs > onTimeMs;
   }
 
   /** Of a commit that begins with this one. */
@@ -147,9 +156,10 @@ export class Sweeper {
     const byMs = clock.wallMs - pass.lagMs;
     const isLate = pass === this.#late;
     const dues: Due[] = [];
+    const passedMax = this.#hasCallers ? passedBesideOthers : passedPerStep;
     let [places, keysMax] = [0, 1];
     for (const place of queue.places(pass.from, byMs)) {
-      if (dues.length >= keysMax || ++places > placesPerStep || (isLate && place >= this.#prompt.from)) return dues;
+      if (dues.length >= keysMax || ++places > dues.length + passedMax || (isLate && place >= this.#prompt.from)) return dues;
       pass.from = `${place}\0`;
       const isOurs = isLate || topology.coordinatorsOf(topology.partitionOf(keyAt(place))).find((id) => outbox.isUp(id)) === topology.self;
       const due = isOurs ? queue.confirm(place) : null;

@@ -17,11 +17,11 @@ function replica(self: string, keys: number, hasForegroundWork = false) {
   write(0, keys, 1);
   const [members, free, clock] = [['n1', 'n2', 'n3'], { holderOf: () => null }, { wallMs: 0 }];
   const paced: (() => void)[] = [];
+  const pacer = { hasForegroundWork, spent: () => {}, whenFree: (action: () => void) => paced.push(action) > 0 };
   let taken = 0;
   const sweeper = new Sweeper({
-    store, clock, nowMs: () => clock.wallMs, ledger: { locks: free, rangeLocks: free }, outbox: { isUp: () => true },
+    store, clock, pacer, nowMs: () => clock.wallMs, ledger: { locks: free, rangeLocks: free }, outbox: { isUp: () => true },
     topology: { self, partitionOf, coordinatorsOf: () => members, groupOf: () => ({ members, majority: 2 }), isMine: () => true },
-    pacer: { hasForegroundWork, spent: () => {}, whenFree: (action: () => void) => paced.push(action) > 0 },
     expiry: {
       delete: (dues: Due[], _deadlineMs: number, done: (ending: string) => void) => {
         for (const { key } of dues) store.install(partitionOf(key), key, ++version, null);
@@ -35,7 +35,7 @@ function replica(self: string, keys: number, hasForegroundWork = false) {
     sweeper.tick();
     return taken;
   };
-  return { takenBy, write, paced };
+  return { takenBy, write, paced, pacer };
 }
 
 it('the late pass takes single keys that a prompt one has left, at once', () => {
@@ -61,4 +61,22 @@ it('an older backlog gives way to callers, and keeps up with the keys that come'
   write(5_000, 8_000, 99_000);
   paced.shift()?.();
   expect(takenBy(9_500)).toBe(3_100);
+});
+
+it('does not take callers for gone that are silent for a moment', () => {
+  const { takenBy, paced, pacer } = replica('n1', 900, true);
+  const goOnAt = (wallMs: number): number => {
+    takenBy(wallMs);
+    paced.shift()?.();
+    return takenBy(wallMs);
+  };
+  expect(takenBy(9_000)).toBe(50);
+  pacer.hasForegroundWork = false;
+  expect([10_000, 11_000].map(goOnAt)).toEqual([100, 900]);
+});
+
+it('passes over few keys at a time beside callers', () => {
+  const [alone, busy] = [replica('n2', 602), replica('n2', 602, true)];
+  for (const { write } of [alone, busy]) write(0, 600, null);
+  expect([alone.takenBy(2_001), [2_001, 2_002, 2_003, 2_004].map(busy.takenBy)]).toEqual([2, [0, 0, 0, 2]]);
 });
