@@ -81,8 +81,10 @@ export async function withDatabase<T>(options: ConnectionOptions, work: (db: Dat
 }
 
 async function connectTo({ nodes, cluster, isLocal }: FoundCluster, credentials: ConnectOptions, timeoutMs: number): Promise<Database> {
+  // On a busy machine, making the key of a password takes seconds.
+  const connectTimeoutMs = credentials.password === undefined ? Math.min(timeoutMs, connectTimeoutMsMax) : timeoutMs;
   try {
-    return await connect({ nodes, cluster, ...credentials, connectTimeoutMs: Math.min(timeoutMs, connectTimeoutMsMax), timeoutMs });
+    return await connect({ nodes, cluster, ...credentials, connectTimeoutMs, timeoutMs });
   } catch (error) {
     if (!isLocal || !(error instanceof DtpError) || !['unreachable', 'wrong-cluster'].includes(error.code)) throw error;
     // Nobody is there, or another project's cluster has the ports.
