@@ -35,7 +35,7 @@ export const movingBugs: readonly PlantedBug[] = [
     }],
   },
   {
-    name: 'guest-answers-reads', seed: 653, releases: 'both', faults: ['membership'],
+    name: 'guest-answers-reads', seed: 3, releases: 'both', faults: ['membership'],
     wrong: 'A node answers from its own table for a partition that it is only copying.',
     patches: [
       {
@@ -54,7 +54,7 @@ export const movingBugs: readonly PlantedBug[] = [
     }],
   },
   {
-    name: 'witness-of-move-undrained', seed: 1, releases: 'present', faults: ['membership'],
+    name: 'witness-of-move-undrained', seed: 5, releases: 'present', faults: ['membership'],
     wrong: 'A replica gives evidence to a new one while it does not know what became of all that it voted for.',
     patches: [{
       module: answers, find: '[...$awaited].some($isUndecided)', where: ['this.$options.ledger'],
@@ -78,17 +78,17 @@ export const movingBugs: readonly PlantedBug[] = [
     patches: [{ module: answers, find: '$topology.vouchesFor($partition)', in: 'onVouch', replace: '$topology.isMine($partition)' }],
   },
   {
-    name: 'leaver-vouches-out-of-sync', seed: 11, releases: 'present', faults: ['membership', 'lost-at-move', 'lost-disk'],
+    name: 'leaver-vouches-out-of-sync', seed: 35, releases: 'present', faults: ['membership', 'lost-at-move', 'lost-disk'],
     wrong: 'A replica that has left gives evidence although it is not in sync.',
     patches: [{ module: resync, find: '!$topology.vouchesFor($each)', replace: '!$topology.isMine($each)' }],
   },
   {
-    name: 'reborn-asks-new-group-alone', seed: 66, releases: 'present', faults: ['membership', 'lost-at-move'],
+    name: 'reborn-asks-new-group-alone', seed: 48, releases: 'present', faults: ['membership', 'lost-at-move'],
     wrong: 'Who loses its disk while a partition moves takes evidence from the new group alone.',
     patches: [{ module: evidence, find: '[...$earlier, $topology.groupOf($partition)]', replace: '[$topology.groupOf($partition)]' }],
   },
   {
-    name: 'reborn-newcomer-asks-old-group', seed: 11, releases: 'present', faults: ['membership', 'lost-at-move'],
+    name: 'reborn-newcomer-asks-old-group', seed: 20, releases: 'present', faults: ['membership', 'lost-at-move'],
     wrong: 'A new replica that has lost its disk is content with the group before, though it may have voted in the new one.',
     patches: [{ module: evidence, find: '$syncState.isArriving($partition) && $isAdded', replace: '$isAdded' }],
   },
@@ -108,7 +108,7 @@ export const movingBugs: readonly PlantedBug[] = [
     }],
   },
   {
-    name: 'votes-in-changed-group', seed: 11, releases: 'present', faults: ['membership'],
+    name: 'votes-in-changed-group', seed: 3, releases: 'present', faults: ['membership'],
     wrong: 'A replica votes in a group that it knows to have changed.',
     patches: [{ module: participant, find: '$present.hasMoved($partitions, $epoch)', replace: '!$present.knows($epoch)' }],
   },

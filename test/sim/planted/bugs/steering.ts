@@ -12,7 +12,7 @@ export const steeringBugs: readonly PlantedBug[] = [
     patches: [{ module: 'node/moves/steward.ts', find: '$views.current.version', replace: 'null' }],
   },
   {
-    name: 'view-used-before-durable', seed: 402, releases: 'present', faults: ['membership', 'crash-at-move', 'failing-table'],
+    name: 'view-used-before-durable', seed: 1, releases: 'present', faults: ['membership', 'crash-at-move', 'failing-table'],
     wrong: 'A node acts on a view that is not on its disk yet.',
     patches: [
       { module: views, find: '$store.append($record);', replace: '' },
