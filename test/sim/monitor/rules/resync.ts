@@ -50,7 +50,9 @@ export class ResyncIsComplete implements Rule {
     }
     if (message[0] !== Tag.prepare && message[0] !== Tag.scan) return;
     const told = this.#told.get(`${from} ${to}`);
-    const untold = [...(this.#known.get(to) ?? [])].find(([node, rebornAt]) => (told?.get(node) ?? 0) < rebornAt);
+    // No group that is still needed has the votes of a former member, and nobody tells of it.
+    const isGone = (node: string): boolean => this.#history.views.newest?.gone.some(({ id }) => id === node) === true;
+    const untold = [...(this.#known.get(to) ?? [])].find(([node, rebornAt]) => (told?.get(node) ?? 0) < rebornAt && !isGone(node));
     const question = message[0] === Tag.scan ? `${from} ${fieldsOf(message).request}` : formatTxnId(fieldsOf(message));
     this.#untold.set(`${to} ${question}`, untold?.[0] ?? null);
   }
