@@ -36,8 +36,8 @@ export interface PeerIdentitiesOptions {
 
 export class PeerIdentities {
   readonly #options: PeerIdentitiesOptions;
-  /** Of nodes of which nothing was known, what is on its way to the disk. */
-  readonly #firsts = new Map<string, NodeIdentity>();
+  /** What is on its way to the disk. Each is told to all when it is there: entered for every claim, they would multiply on slow disks. */
+  readonly #underWay = new Map<string, NodeIdentity>();
 
   constructor(options: PeerIdentitiesOptions) {
     this.#options = options;
@@ -62,8 +62,12 @@ export class PeerIdentities {
     for (const [node, identity] of known) {
       if (node === topology.self) this.#heardOfSelf(from, identity);
       else if (!topology.view.members.some(({ id }) => id === node)) continue;
-      else if (succeeds(ledger.histories.latestOf(node) ?? this.#firsts.get(node) ?? null, identity)) this.#raise(node, identity);
+      else if (this.#isNews(node, identity)) this.#raise(node, identity);
     }
+  }
+
+  #isNews(node: string, identity: NodeIdentity): boolean {
+    return succeeds(this.#options.ledger.histories.latestOf(node), identity) && succeeds(this.#underWay.get(node) ?? null, identity);
   }
 
   #heardOfSelf(from: string, told: NodeIdentity): void {
@@ -75,14 +79,15 @@ export class PeerIdentities {
     else refused(from, incarnation, `node ${from} knows this node with disk ${storeId} in life ${incarnation}`);
   }
 
-  #raise(node: string, { storeId, incarnation, rebornAt, nonce }: NodeIdentity): void {
+  #raise(node: string, identity: NodeIdentity): void {
+    const { storeId, incarnation, rebornAt, nonce } = identity;
     const { topology, ledger, store, during, peers, closedIncarnations, coordinator, levels } = this.#options;
     // A first identity ends none, so it is news to that node alone. Told to all, founding would grow with the fourth power of the members.
     const isFirst = levels.known > 1 && rebornAt === 0 && ledger.histories.latestOf(node) === null;
-    if (isFirst) this.#firsts.set(node, { storeId, incarnation, rebornAt, nonce });
+    if (levels.known > 1) this.#underWay.set(node, identity);
     ledger.enterDurably([Kind.floor, node, storeId, incarnation, rebornAt, nonce]);
     store.whenDurable(() => during(() => {
-      this.#firsts.delete(node);
+      if (this.#underWay.get(node) === identity) this.#underWay.delete(node);
       peers.part(node);
       // It has no records of what it voted on any more, and may want them.
       if (rebornAt > 0) coordinator.peerUp(node);

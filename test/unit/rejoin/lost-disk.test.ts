@@ -248,6 +248,17 @@ describe('acquaintance', () => {
     expect(log).toEqual(['part n3', 'tell n3', 'part n3', 'tell n1,n2,n3']);
   });
 
+  it('takes a later identity in once, however many claim it before it is durable, and one that is later still as well', () => {
+    const { replica, log, hear } = open();
+    hear('n2', 7, { n3: identity({ incarnation: 1 }) });
+    replica.settle();
+    log.length = 0;
+    for (const incarnation of [2, 2, 3, 2, 3]) hear('n2', 7, { n3: identity({ incarnation }) });
+    replica.settle();
+    expect(log).toEqual(['part n3', 'tell n1,n2,n3', 'part n3', 'tell n1,n2,n3']);
+    expect(replica.ledger.histories.latestOf('n3')?.incarnation).toBe(3);
+  });
+
   it('finds out what others know of this node', () => {
     const { replica, log, hear } = open();
     const { storeId, nonce, incarnation } = replica.store.ownIdentity.current;
