@@ -72,15 +72,20 @@ function withSwitches(view: FullView, change: Change, reports: Reports): FullVie
   if (astray.length === 0 && unsettled.size === 0 && view.members.every(({ state }) => state !== 'joining')) {
     return { ...view, replicas: listOf(view.members, goal), change: null };
   }
-  const room = roomFor(view, [...unsettled.values()], reports);
+  const silent = [...unsettled.values()].filter((move) => isSilent(move, view, reports));
+  const room = roomFor(view, [...unsettled.values()], silent.length);
+  // A newcomer votes NO for the whole of a transaction, so also in its other groups: two would leave one of these without a majority.
+  let newcomer = silent[0]?.added ?? null;
+  const hasTurn = ({ added }: Switch): boolean => added === null || added === (newcomer ?? added);
   const moves: Move[] = [];
   for (const partition of astray) {
     if (moves.length >= room) break;
     const [group, to] = [groups[partition], goal[partition]] as [Ids, Ids];
     const last = unsettled.get(partition);
     const isDue = ({ removed }: Switch): boolean => last === undefined || (removed === last.added && isDead(view, removed));
-    const step = switchesTo(to, group, view).find((each) => isDue(each) && isReady(each, partition, group, view, reports));
+    const step = switchesTo(to, group, view).find((each) => isDue(each) && hasTurn(each) && isReady(each, partition, group, view, reports));
     if (step === undefined) continue;
+    newcomer ??= step.added;
     const after = groupAfter(group, step);
     groups[partition] = [...to.filter((id) => after.includes(id)), ...after.filter((id) => !to.includes(id))];
     moves.push({ epoch: view.epoch + 1, partition, ...step, isSettled: false });
@@ -88,15 +93,16 @@ function withSwitches(view: FullView, change: Change, reports: Reports): FullVie
   return moves.length === 0 ? view : { ...view, replicas: listOf(view.members, groups), moves: [...view.moves, ...moves] };
 }
 
+function isSilent({ partition, added }: Move, view: FullView, reports: Reports): boolean {
+  return added !== null && !isDead(view, added) && reports.get(added)?.outOfSync.has(partition) !== false;
+}
+
 /** How many partitions may be switched now. A view for a few is not worth it. */
-function roomFor(view: FullView, unsettled: readonly Move[], reports: Reports): number {
+function roomFor(view: FullView, unsettled: readonly Move[], silent: number): number {
   const slice = sliceOf(view.partitions);
-  const silent = unsettled.filter(({ partition, added }) => (
-    added !== null && !isDead(view, added) && reports.get(added)?.outOfSync.has(partition) !== false
-  ));
   // Room is left for replacing newcomers that die: until then their moves can't be forgotten.
   const mayGrow = view.moves.length + slice <= limits.movesMax || unsettled.some(({ added }) => isDead(view, added));
-  return mayGrow && silent.length <= slice / 2 ? slice - silent.length : 0;
+  return mayGrow && silent <= slice / 2 ? slice - silent : 0;
 }
 
 /** The changes by one replica that bring a group nearer to its goal, the best first. */

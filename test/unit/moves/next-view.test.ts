@@ -1,9 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { decodeView, encodeView } from '../../../client/wire/full-view-codec.ts';
+import { groupsIn, listOf } from '../../../client/wire/full-view.ts';
 import { successorBy } from '../../../client/wire/proposal.ts';
 import { Topology } from '../../../node/membership/topology.ts';
 import { isAtRest } from '../../../node/moves/next-view.ts';
-import { end, founded, groupIn, steps, towards, type Exceptions } from './stage.ts';
+import { end, founded, goalOf, groupIn, steps, towards, type Exceptions } from './stage.ts';
 
 const first = new Set([0]);
 const replacing = towards(founded('abc'), 'abd');
@@ -45,6 +46,17 @@ describe('the steward', () => {
   it('has newcomers silent in a thirty-second of the partitions at most', () => {
     const all = new Set(Array(256).keys());
     expect(end(towards(founded('abc', 256), 'abd'), { d: { outOfSync: all, unsettled: all } }).moves).toHaveLength(8);
+  });
+
+  it('has one newcomer silent at a time, for a transaction that touches both partitions needs a majority in each', () => {
+    const goal = goalOf('abcde', 256);
+    const groups = Array.from({ length: 256 }, (_, partition) => [...['abd', 'ade'][partition] ?? 'abc']);
+    const replicas = listOf(goal.members, groups);
+    const change = towards(founded('abc', 256), 'abcde', { goal: { ...goal, replicationFactor: 3, replicas } });
+    const lagging = { outOfSync: new Set([0, 1]), unsettled: new Set([0, 1]) };
+    const waiting = end(change, { d: { ...lagging, copied: first }, e: lagging });
+    expect(waiting.moves.map(({ partition, added }) => [partition, added])).toEqual([[0, 'd']]);
+    expect(groupsIn(end(waiting)).slice(0, 2).map((group) => group.join(''))).toEqual(['abd', 'ade']);
   });
 
   it.each<[string, Exceptions]>([
