@@ -40,6 +40,8 @@ const membersMax = 16;
 /** Commits at once for each member. */
 const loadMax: Readonly<CommitLoad> = { within: 32, across: 160 };
 const busyShareMax = 0.85;
+/** So many busy windows in a row end it. A new view, or a collection of garbage, fills one or two. */
+const busyWindowsMax = 3;
 /** Gathering begins only within this share of each bound, so that a load near one does not switch to and fro. */
 const margin = 0.6;
 /** After the processor was short. */
@@ -53,6 +55,7 @@ export class Gathering {
   #sum: CommitLoad = { within: 0, across: 0 };
   #samples = 0;
   #sinceMs: number;
+  #busyWindows = 0;
   #restsUntilMs = 0;
   #crowdedUntilMs = 0;
 
@@ -94,7 +97,8 @@ export class Gathering {
     const within = (this.#sum.within / this.#samples) * (hasWithin ? 1 : members.length);
     const across = (this.#sum.across / this.#samples) * (hasAcross ? 1 : members.length);
     const slack = hasAcross ? 1 : margin;
-    const isBusy = busyShare() > slack * busyShareMax;
+    this.#busyWindows = busyShare() > slack * busyShareMax ? this.#busyWindows + 1 : 0;
+    const isBusy = this.#busyWindows >= (hasAcross ? busyWindowsMax : 1);
     if (isBusy && hasAcross) this.#restsUntilMs = nowMs() + restMs;
     if (isBusy || nowMs() < this.#restsUntilMs) return Gathered.nothing;
     if (within + across >= crowdMin) this.#crowdedUntilMs = nowMs() + lingerMs;

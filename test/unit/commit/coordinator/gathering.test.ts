@@ -47,6 +47,16 @@ describe('one node coordinates for all', () => {
       ['everything', 'everything', 'nothing', 'nothing', 'nothing', 'everything']);
   });
 
+  it('through a second in which its processor is short', () => {
+    const { under, world } = stage();
+    under(9, 55);
+    const statuses = [1, 0.7, 1, 0.7].map((busyShare) => {
+      world.busyShare = busyShare;
+      return under(9, 55, 1_000);
+    });
+    expect(new Set(statuses)).toEqual(new Set(['everything']));
+  });
+
   it('the first, while it reaches all others and its disk takes writes', () => {
     const { under, world } = stage();
     world.away = 'n5';
