@@ -21,6 +21,7 @@ export interface TakeoverOptions {
   readonly outbox: Outbox;
   readonly pacer: Pick<Pacer, 'whenFree' | 'work' | 'hasForegroundWork'>;
   readonly pageRowsMax: number;
+  readonly nowMs: () => number;
 }
 
 interface Job {
@@ -45,8 +46,9 @@ interface Witness {
 }
 
 const partitionsPerQuestion = 64;
-/** Beside commits, about a millisecond for each side. */
+/** Beside commits. A witness looks for each key in all runs of its history, which are many, and at first on the disk. */
 const keysBesideOthers = 200;
+const answerMsBesideOthers = 8;
 /** Of a witness that keeps no past yet. */
 const never = Number.MAX_SAFE_INTEGER;
 
@@ -183,15 +185,17 @@ export class Takeover {
   }
 
   #recall(keys: readonly (Key | Version)[], from: Version): { rows: Rows; done: number } {
-    const { store, pacer, pageRowsMax } = this.#options;
+    const { store, pacer, pageRowsMax, nowMs } = this.#options;
     const { history } = store.past;
+    const untilMs = pacer.hasForegroundWork ? nowMs() + answerMsBesideOthers : Number.POSITIVE_INFINITY;
     const rowsMax = Math.min(pageRowsMax, pacer.hasForegroundWork ? keysBesideOthers : pageRowsMax);
     const rows: Rows = [];
     let bytes = 0;
     for (let at = 0; at < keys.length; at += 2) {
       const key = keys[at] as Key;
       for (const { version, value } of this.#versionsOf(key, keys[at + 1] as Version, from)) {
-        if (rows.length >= 3 * rowsMax || bytes >= limits.pageBytesTarget) return { rows, done: at / 2 };
+        const isLate = rows.length > 0 && nowMs() > untilMs;
+        if (isLate || rows.length >= 3 * rowsMax || bytes >= limits.pageBytesTarget) return { rows, done: at / 2 };
         rows.push(key, version, value ?? (version > from && history.isExpiry(key, version) ? EXPIRED : null));
         bytes += bytesOfRow(key, value);
       }

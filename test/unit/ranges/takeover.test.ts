@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { Tag } from '../../../client/wire/messages.ts';
-import type { Recall } from '../../../client/wire/range-messages.ts';
+import type { Recall, Recalled } from '../../../client/wire/range-messages.ts';
 import { Takeover, type TakeoverOptions } from '../../../node/ranges/takeover.ts';
 import { openStore, partitionOf } from '../store/helpers.ts';
 
@@ -12,7 +12,7 @@ function newcomer() {
   const asked: { peer: string; request: number }[] = [];
   const done: string[] = [];
   const takeover = new Takeover({
-    store, pageRowsMax: 100, topology: { partitionOf, groupOf: () => ({ members: ['a', 'b', 'c'] }), full: null },
+    store, pageRowsMax: 100, nowMs: () => 0, topology: { partitionOf, groupOf: () => ({ members: ['a', 'b', 'c'] }), full: null },
     pacer: { hasForegroundWork: false, whenFree: () => false },
     outbox: { send: (peer: string, [, request]: Recall) => asked.push({ peer, request }) },
   } as unknown as TakeoverOptions);
@@ -37,4 +37,18 @@ it('goes on with the next witness when one goes away in its turn', () => {
   takeover.tick();
   expect(Array.from({ length: 4 }, answer)).toEqual(['a', 'b', 'b', undefined]);
   expect(done).toEqual(['b']);
+});
+
+it.each([[false, 3], [true, 1]])('with callers %s, a witness that is slow answers for %i of three keys', (hasForegroundWork, done) => {
+  const { store } = openStore();
+  const keys = ['a', 'b', 'c'];
+  for (const key of keys) store.install(partitionOf(key), key, 5, Buffer.from(key));
+  const answers: Recalled[] = [];
+  let nowMs = 0;
+  const witness = new Takeover({
+    store, pageRowsMax: 100, topology: { partitionOf }, pacer: { hasForegroundWork }, nowMs: () => (nowMs += 100),
+    outbox: { send: (_asker: string, answer: Recalled) => answers.push(answer) },
+  } as unknown as TakeoverOptions);
+  witness.onRecall('d', [Tag.recall, 1, [], 0, keys.flatMap((key) => [key, 9])]);
+  expect(answers.map((answer) => answer.slice(3))).toEqual([[keys.slice(0, done).flatMap((key) => [key, 5, Buffer.from(key)]), done]]);
 });
