@@ -23,7 +23,9 @@ export interface ChangeProgress {
 }
 
 const optionNames: Record<keyof WaitForChangeOptions, true> = { gone: true, onProgress: true, signal: true };
-const lookIntervalMs = 500;
+/** Each look holds up all nodes at once, so they become rarer in a long change: the end is seen late by an eighth of the time at most. */
+const lookIntervalMsMin = 500;
+const lookIntervalMsMax = 2_000;
 const answerMs = 2_000;
 
 export async function waitForChange(router: Router, options: WaitForChangeOptions, epochMin: number): Promise<FullView> {
@@ -31,7 +33,9 @@ export async function waitForChange(router: Router, options: WaitForChangeOption
   const { gone = [], onProgress, signal } = options;
   const isOver = ({ epoch, change, members }: FullView): boolean => (
     epoch >= epochMin && change === null && members.every(({ id, state }) => state === 'in' || !gone.includes(id)));
-  for (let moves: ChangeProgress['moves'] = null; ; await pause(router.environment, lookIntervalMs)) {
+  const beganAtMs = router.nowMs();
+  const lookIntervalMs = (): number => Math.min(lookIntervalMsMax, Math.max(lookIntervalMsMin, (router.nowMs() - beganAtMs) / 8));
+  for (let moves: ChangeProgress['moves'] = null; ; await pause(router.environment, lookIntervalMs())) {
     const nodes = await statusOfMembers(router, { timeoutMs: answerMs, signal });
     const progress: ChangeProgress = progressIn(nodes) ?? { moves, waitsFor: ['an answer of any node'] };
     moves = progress.moves;

@@ -34,7 +34,7 @@ export function changeStatusOf({ topology: { full }, writtenView, steward, guest
   };
 }
 
-/** Whoever follows a change asks twice a second. */
+/** Whoever follows a change asks up to twice a second. */
 const leftByView = new WeakMap<FullView, number>();
 
 function movesLeft({ to }: Change, view: FullView): number {
