@@ -304,7 +304,7 @@ function moversOf(
   const guest = new Guest(common);
   const reporter = new Reporter({ ...common, core, views, guest, resync, pacer, url });
   const proposals = new Proposals({ ...common, views, steward, levels });
-  return { views, steward, guest, reporter, proposals, leftovers: new Leftovers(common) };
+  return { views, steward, guest, reporter, proposals, leftovers: new Leftovers({ ...common, pacer }) };
 }
 
 /** What operators ask. */

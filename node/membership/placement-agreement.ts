@@ -87,7 +87,7 @@ export class PlacementAgreement {
   get #holdsData(): boolean {
     const { topology, store: { syncState, tree } } = this.#options;
     const mine = Array.from({ length: topology.view.partitions }, (_, partition) => partition).filter((each) => topology.isMine(each));
-    return mine.some((partition) => syncState.isInSync(partition) || tree.leaves(partition).some((byte) => byte !== 0));
+    return mine.some((partition) => syncState.isInSync(partition) || !tree.isEmpty(partition));
   }
 }
 

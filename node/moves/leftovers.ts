@@ -1,5 +1,6 @@
 /** What is left of partitions that have moved away, and of members that are gone, once no view that names them is needed. */
 import type { Key } from '../../client/wire/transaction.ts';
+import type { Pacer } from '../anti-entropy/pacer.ts';
 import type { Ledger } from '../commit/replica/ledger.ts';
 import type { Topology } from '../membership/topology.ts';
 import { Kind } from '../store/records.ts';
@@ -9,10 +10,12 @@ export interface LeftoversOptions {
   readonly topology: Topology;
   readonly store: Pick<Store, 'tree' | 'versions' | 'full' | 'syncState'>;
   readonly ledger: Pick<Ledger, 'histories' | 'enterDurably'>;
+  readonly pacer: Pick<Pacer, 'hasForegroundWork'>;
 }
 
-/** Some milliseconds. */
+/** Some milliseconds; beside callers about one, for all who have given partitions away begin at once. */
 const rowsPerTick = 500;
+const rowsPerTickBesideOthers = 50;
 const everyIncarnation = Number.MAX_SAFE_INTEGER;
 
 export class Leftovers {
@@ -30,10 +33,10 @@ export class Leftovers {
   }
 
   viewChanged(): void {
-    const { topology, ledger } = this.#options;
+    const { topology, store: { tree }, ledger } = this.#options;
     const { full } = topology;
     if (full === null) return;
-    const left = topology.partitionsWhere((each) => !topology.keeps(each) && !topology.takesIn(each) && this.#hasRows(each));
+    const left = topology.partitionsWhere((each) => !topology.keeps(each) && !topology.takesIn(each) && !tree.isEmpty(each));
     this.#toDelete = new Map(left.map((partition) => [partition, this.#toDelete.get(partition) ?? null]));
     // No member holds anything undecided from before that epoch, and none has voted for the node since.
     const closed = full.gone.filter(({ id, epoch }) => epoch <= full.needed && ledger.histories.closedBelow(id) < everyIncarnation);
@@ -41,8 +44,8 @@ export class Leftovers {
   }
 
   tick(): void {
-    const { store } = this.#options;
-    let rowsLeft = rowsPerTick;
+    const { store, pacer } = this.#options;
+    let rowsLeft = pacer.hasForegroundWork ? rowsPerTickBesideOthers : rowsPerTick;
     for (const [partition, after] of this.#toDelete) {
       if (rowsLeft <= 0 || store.full) return;
       if (store.syncState.damaged.has(partition)) continue;
@@ -51,9 +54,5 @@ export class Leftovers {
       if (keys.length === 0) this.#toDelete.delete(partition);
       else this.#toDelete.set(partition, keys.at(-1) ?? null);
     }
-  }
-
-  #hasRows(partition: number): boolean {
-    return this.#options.store.tree.leaves(partition).some((byte) => byte !== 0);
   }
 }

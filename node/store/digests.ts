@@ -42,6 +42,7 @@ export interface Tree {
   root(partition: number): Buffer;
   /** All leaves of a partition, 16 bytes each. */
   leaves(partition: number): Buffer;
+  isEmpty(partition: number): boolean;
 }
 
 /** Typed arrays are in the machine's order of bytes, digests are not. */
@@ -136,6 +137,11 @@ export class Digests implements Tree {
 
   leaves(partition: number): Buffer {
     return this.#bytes(partition, 0, this.leavesPerPartition);
+  }
+
+  isEmpty(partition: number): boolean {
+    const laneCount = this.leavesPerPartition * 2;
+    return this.#lanes.subarray(partition * laneCount, (partition + 1) * laneCount).every((lane) => lane === 0n);
   }
 
   /** The leaves that make one row of the table, as `load` takes them. */
