@@ -197,7 +197,9 @@ export class TransactionRun<R> extends Call<R> implements Committer, Reader<Entr
     keepStack(thrown);
     // What may succeed unchanged comes from nodes that could not answer, and not from what was read.
     if (thrown instanceof DtpError && thrown.retryable) return this.fail(thrown);
-    this.#failIfTrue(thrown);
+    if (this.#lists?.hasLostInstant !== true) return this.#failIfTrue(thrown);
+    this.#giveUpReservation();
+    this.#tryAgain(AbortReason.stale, null, { cause: thrown });
   }
 
   #failIfTrue(thrown: unknown): void {
@@ -271,9 +273,12 @@ export class TransactionRun<R> extends Call<R> implements Committer, Reader<Entr
           ),
       );
     }
+    // What the function threw, if it did, may be due to what it read, and that is not known to be true.
+    this.#tryAgain(reason, fresh, phase.at === 'checking' ? { cause: phase.thrown } : undefined);
+  }
+
+  #tryAgain(reason: AbortReason, fresh: readonly (string | Version | Value)[] | null, options: ErrorOptions | undefined): void {
     if (this.#attempts >= this.#maxAttempts) {
-      // What the function threw, if it did, may be due to what it read, and that is not known to be true.
-      const options = phase.at === 'checking' ? { cause: phase.thrown } : undefined;
       return this.fail(
         new DtpError(
           'conflict',
@@ -285,7 +290,7 @@ export class TransactionRun<R> extends Call<R> implements Committer, Reader<Entr
     this.#conflicts = reason === AbortReason.conflict ? this.#conflicts + 1 : 0;
     // With a reservation it is first in line. But a key may be locked by one that nobody can end before its coordinator is found to
     // be gone.
-    const failures = reservation === null ? this.#attempts : this.#conflicts - conflictsInHaste;
+    const failures = this.#reservation === null ? this.#attempts : this.#conflicts - conflictsInHaste;
     if (failures <= 0) return this.#attempt(fresh ?? []);
     this.#phase = { at: 'pausing', timer: this.router.later(pauseMs(this, reason, failures), () => this.#attempt(fresh ?? [])) };
   }

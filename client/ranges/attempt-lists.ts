@@ -11,7 +11,7 @@ import type { CommitProtocolName } from '../wire/protocols.ts';
 import type { Version } from '../wire/transaction.ts';
 import { present } from './instant.ts';
 import { OwnChanges } from './own-changes.ts';
-import { PageCall, type Ask } from './page-call.ts';
+import { isInstantLost, PageCall, type Ask } from './page-call.ts';
 import { Pager } from './pages.ts';
 import { flagsOf, rowDecoder, rowOptionNames, Rows, type Row, type RowOptions } from './rows.ts';
 import { select, type Selector } from './selector.ts';
@@ -24,6 +24,8 @@ export interface Lister {
 }
 
 export class AttemptLists {
+  /** By a restore between two pages, or for want of room at the nodes. Another attempt has another one. */
+  hasLostInstant = false;
   readonly #lister: Lister;
   readonly #footprint: Footprint;
   #calls: PageCall[] = [];
@@ -85,7 +87,10 @@ export class AttemptLists {
     const { router, deadlineAtMs } = this.#lister;
     const call = new PageCall(router, question, { timeoutMs: Math.max(1, Math.round(deadlineAtMs - router.nowMs())) });
     this.#calls = [...this.#calls.filter(({ settled }) => !settled), call];
-    return call.begin();
+    return call.begin().catch((error: unknown) => {
+      this.hasLostInstant ||= isInstantLost(error);
+      throw error;
+    });
   };
 }
 

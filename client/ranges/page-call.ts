@@ -129,7 +129,12 @@ function replacementBy({ session }: Peer, ours: View): DtpError | null {
   const { partitions } = session === null ? ours : fieldsOf(session.welcome).view as View;
   if (partitions === ours.partitions) return null;
   const told = `The cluster was replaced by one of ${partitions} partitions since this handle was connected.`;
-  return new DtpError('history-gone', told, { advice: 'Close the handle, and connect anew.' });
+  return new DtpError('history-gone', told, { partitions, advice: 'Close the handle, and connect anew.' });
+}
+
+/** The instant of a list is gone, and the present may be listed in its place. */
+export function isInstantLost(error: unknown): boolean {
+  return error instanceof DtpError && error.code === 'history-gone' && error.details['partitions'] === undefined;
 }
 
 function withOldest(error: DtpError): DtpError {

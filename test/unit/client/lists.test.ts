@@ -1,7 +1,9 @@
 /** Lists, counts and snapshots as a program sees them, in a simulated cluster. */
 import { describe, expect, expectTypeOf, it } from 'vitest';
 import { z } from 'zod';
+import { RawCluster } from '../../../client/backup/cluster.ts';
 import { commitProtocols, space, type Database, type KeyPart, type Row, type Rows, type Transaction } from '../../../client/index.ts';
+import { routerOf } from '../../../client/router-of.ts';
 import { simulate } from '../../sim/testing.ts';
 
 const upTo = (count: number): number[] => Array.from({ length: count }, (_, i) => i);
@@ -82,6 +84,18 @@ describe.each<{ where: string; first: KeyPart; nodes: number }>([
     expect(await runsWith(5, (tx) => tx.list([first], { reverse: true }).next())).toBe(2);
     expect(await runsWith(6, (tx) => tx.count([first]))).toBe(2);
     expect(await runsWith(7, (tx) => tx.count([first, 7]))).toBe(2);
+  }));
+
+  it('a transaction runs again if a restore comes between two pages', () => simulate({ nodes }, async ({ db }) => {
+    await fill(db, first, 3);
+    let runs = 0;
+    const values = await db.transaction(async (tx) => {
+      const rows = tx.list([first], { pageSize: 1 });
+      await rows.next();
+      if (++runs === 1) await new RawCluster(routerOf(db)).drawLine();
+      return valuesOf(rows);
+    });
+    expect([runs, values]).toEqual([2, [1, 2]]);
   }));
 
   it('there are no phantoms', () => simulate({ nodes }, async ({ db, cluster }) => {
