@@ -8,7 +8,7 @@
  * The first replica of a partition leads, now and then, a round for it with all the others:
  *
  *   1. `cut` begins a snapshot at a timestamp just ahead: from now on each replica keeps account of what it holds up to there
- *      (digest-snapshots.ts).
+ *      (digest-snapshots.ts). One that has a later version already, by a clock that is ahead, says so, and the leader cuts above that.
  *   2. `bar`, when that time is long past, closes the timestamp: each replica votes only for later writes from now on. Where no write up to
  *      the timestamp that it voted for is undecided, it notes the snapshot's digest; and answers with it when all that it stands for would
  *      survive a crash.
@@ -26,6 +26,8 @@
  * comparing digests shows it, and a replica that is told of a later `collected` timestamp than its own drops what that says is deleted
  * (exchange-walk.ts).
  */
+import { addNames, namesOf } from '../../client/wire/fields.ts';
+import { ticksPerMs } from '../../client/wire/instants.ts';
 import { Tag, type Bar, type Barred, type Collect, type Cut } from '../../client/wire/messages.ts';
 import type { Key } from '../../client/wire/transaction.ts';
 import type { Outbox } from '../membership/outbox.ts';
@@ -83,6 +85,8 @@ interface Round {
   partitions: readonly number[];
   readonly members: readonly string[];
   readonly sinceMs: number;
+  /** How many cuts before this one came too late for some member. */
+  readonly lateCuts: number;
   isClosed: boolean;
   /** Its partitions are those on which all agree. */
   isAgreed: boolean;
@@ -189,7 +193,7 @@ export class TombstoneCollection {
   /* Leading */
 
   #begin(): void {
-    const { topology, store, clock, outbox, nowMs, intervalMs } = this.#options;
+    const { topology, store, outbox, nowMs, intervalMs } = this.#options;
     this.#nextAtMs = nowMs() + intervalMs;
     const led = topology.partitionsWhere((partition) => topology.preferenceOf(partition)[0] === topology.self && this.#isSteady(partition));
     const due = led.filter((partition) => (
@@ -200,9 +204,16 @@ export class TombstoneCollection {
     if (partitions.length === 0) return;
     this.#from = (partitions.at(-1) as number) + 1;
     this.counters.rounds++;
+    this.#cut(partitions, 0, 0);
+  }
+
+  /** `theirNewest`: the version for which the last cut came too late. More such may follow before this one arrives. */
+  #cut(partitions: readonly number[], theirNewest: number, lateCuts: number): void {
+    const { topology, clock, nowMs, intervalMs, newestVersion } = this.#options;
+    const aheadMs = Math.min(snapshotAheadMsMax, intervalMs / 4);
     const members = [...new Set(partitions.flatMap((partition) => topology.groupOf(partition).members))];
-    const at = Math.max(this.#options.newestVersion?.() ?? 0, clock.ahead(Math.min(snapshotAheadMsMax, intervalMs / 4)));
-    this.#round = { at, partitions, members, sinceMs: nowMs(), isClosed: false, isAgreed: false, answers: new Map() };
+    const at = Math.max(newestVersion?.() ?? 0, clock.ahead(aheadMs), theirNewest + aheadMs * ticksPerMs);
+    this.#round = { at, partitions, members, sinceMs: nowMs(), lateCuts, isClosed: false, isAgreed: false, answers: new Map() };
     this.#tell(this.#round, partitions, Tag.cut);
   }
 
@@ -211,9 +222,15 @@ export class TombstoneCollection {
     this.#tell(round, round.partitions, Tag.bar);
   }
 
-  onBarred(from: string, [, at, partitions, digests]: Barred): void {
+  onBarred(from: string, message: Barred): void {
+    const [, at, partitions, digests] = message;
     const round = this.#round;
     if (round === null || round.at !== at || !round.members.includes(from)) return;
+    const { newest } = namesOf(message);
+    if (newest !== undefined) {
+      const isWorthIt = Number.isSafeInteger(newest) && !round.isAgreed && round.lateCuts < round.members.length;
+      return isWorthIt ? this.#cut(round.partitions, newest as number, round.lateCuts + 1) : undefined;
+    }
     const digestOf = (i: number): Uint8Array => digests.subarray(i * digestBytes, (i + 1) * digestBytes);
     round.answers.set(from, new Map(partitions.map((partition, i) => [partition, digestOf(i)])));
     if (round.answers.size === round.members.length) this.#end(round);
@@ -246,9 +263,11 @@ export class TombstoneCollection {
 
   /* Following */
 
-  onCut(_from: string, [, at, partitions]: Cut): void {
+  onCut(from: string, [, at, partitions]: Cut): void {
+    const newest = this.#options.newestVersion?.() ?? 0;
+    if (newest > at) return void this.#options.outbox.send(from, addNames([Tag.barred, at, [], new Uint8Array()], { newest }));
     for (const partition of partitions) {
-      if (!this.#isSteady(partition) || (this.#options.newestVersion?.() ?? 0) > at) continue;
+      if (!this.#isSteady(partition)) continue;
       this.#options.store.versions.snapshots.begin(partition, at);
       this.#answered.delete(partition);
     }

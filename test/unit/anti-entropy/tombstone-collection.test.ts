@@ -22,6 +22,7 @@ interface Side {
 class Trio {
   readonly sides = new Map<Id, Side>();
   nowMs = 0;
+  readonly newest: Record<string, number> = {};
   /** Messages that are lost on their way. */
   loses: (from: Id, to: Id, message: Message) => boolean = () => false;
 
@@ -31,7 +32,7 @@ class Trio {
 
   side(replica: Replica): Side {
     const { topology, store, ledger, clock, outbox, loopback } = replica;
-    const collection = new TombstoneCollection({ topology, store, ledger, clock, outbox, log: replica.runtime.log, nowMs: () => this.nowMs, during: (work) => loopback.during(work), intervalMs });
+    const collection = new TombstoneCollection({ topology, store, ledger, clock, outbox, log: replica.runtime.log, nowMs: () => this.nowMs, during: (work) => loopback.during(work), intervalMs, newestVersion: () => this.newest[topology.self] ?? 0 });
     return { replica, collection };
   }
 
@@ -155,6 +156,14 @@ describe('tombstones that all replicas have', () => {
       late = [version % 2 === 0 ? b : c, version++];
       trio.write(['n1'], ...late, 'later');
     });
+    expect(trio.tombstones()).toEqual([0, 0, 0]);
+  });
+
+  it('go though the others have versions from clocks that are an hour and two ahead of the leader’s', () => {
+    deleted();
+    const { clock } = trio.at('n1').replica;
+    Object.assign(trio.newest, { n2: clock.ahead(3_600_000), n3: clock.ahead(7_200_000) });
+    trio.round();
     expect(trio.tombstones()).toEqual([0, 0, 0]);
   });
 
