@@ -32,7 +32,10 @@ class Trio {
 
   side(replica: Replica): Side {
     const { topology, store, ledger, clock, outbox, loopback } = replica;
-    const collection = new TombstoneCollection({ topology, store, ledger, clock, outbox, log: replica.runtime.log, nowMs: () => this.nowMs, during: (work) => loopback.during(work), intervalMs, newestVersion: () => this.newest[topology.self] ?? 0 });
+    const collection = new TombstoneCollection({
+      topology, store, ledger, clock, outbox, log: replica.runtime.log, nowMs: () => this.nowMs, during: (work) => loopback.during(work),
+      intervalMs, newestVersion: () => this.newest[topology.self] ?? 0,
+    });
     return { replica, collection };
   }
 
