@@ -24,10 +24,17 @@ async function withDatabase<R>(work: (db: Database) => Promise<R>, { urls } = cl
   }
 }
 
+/** A new cluster writes a record of its own. A write that meets it goes in one batch with it, and has no votes under its own name. */
+async function writeAlone(db: Database, protocol: CommitProtocol): Promise<string> {
+  const { transaction } = await db.set(['account', protocol], 1, { protocol });
+  const { events } = await db.explain(transaction);
+  return events.some(({ what }) => what === 'batched') ? writeAlone(db, protocol) : transaction;
+}
+
 /** The story of a write, when all nodes have applied it and said so. */
 async function storyOfWrite(protocol: CommitProtocol): Promise<{ name: string; story: Story }> {
   return withDatabase(async (db) => {
-    const { transaction: name } = await db.set(['account', protocol], 1, { protocol });
+    const name = await writeAlone(db, protocol);
     let story = await db.explain(name);
     await eventually('all nodes acknowledge', async () => {
       story = await db.explain(name);
