@@ -14,6 +14,17 @@ import { firstWhere } from './sorted.ts';
 
 export type RunFacts = readonly [number: number, rows: number, bytes: number, latest: Version];
 
+/** A takeover goes through millions of notes, and Buffer's own readers take several times as long as a DataView. */
+interface Row {
+  readonly bytes: Buffer;
+  readonly fields: DataView;
+}
+
+interface Summary {
+  readonly fences: DataView;
+  readonly filter: Buffer;
+}
+
 /** With its checksum it fits one page of LMDB, which has to search its free list for longer stretches. */
 const rowBytesTarget = 4_040;
 const headerBytes = 28;
@@ -22,6 +33,7 @@ const inPlaceOfValues = [null, EXPIRED, undefined] as const;
 /** One look in two hundred is in vain. */
 const filterBytesPerNote = 2;
 const probes = 3;
+const none: readonly Note[] = [];
 
 function bitOf(hash: number, probe: number, filter: Uint8Array): number {
   return (hash + probe * (Math.imul(hash, 0x9e37_79b1) >>> 8)) % (8 * filter.length);
@@ -89,8 +101,8 @@ export class Run implements Notes {
   readonly #table: Pick<Table, 'get'>;
   readonly #damaged: (run: Run) => void;
   /** Read when somebody first asks for the past. */
-  #summary: { readonly fences: Buffer; readonly filter: Buffer } | null = null;
-  #last: { readonly at: number; readonly row: Buffer } | null = null;
+  #summary: Summary | null = null;
+  #last: { readonly at: number; readonly row: Row } | null = null;
 
   /** A row that is not as it was written is told to `damaged`, and ends what is being read. */
   constructor(facts: RunFacts, table: Pick<Table, 'get'>, damaged: (run: Run) => void) {
@@ -101,59 +113,87 @@ export class Run implements Notes {
   }
 
   changesAfter(since: Version): Iterable<Note> {
-    return this.#notes(0, (version) => version > since);
+    return this.#notes(0, since, null);
   }
 
-  * replacedUpTo(key: Key, hash: number, instant: Version): Generator<Note> {
+  replacedUpTo(key: Key, hash: number, instant: Version): Iterable<Note> {
     const filter = this.#readSummary()?.filter;
-    if (filter === undefined) return;
+    if (filter === undefined) return none;
     for (let probe = 0; probe < probes; probe++) {
       const bit = bitOf(hash, probe, filter);
-      if (((filter[bit >>> 3] as number) & (1 << (bit & 7))) === 0) return;
+      if (((filter[bit >>> 3] as number) & (1 << (bit & 7))) === 0) return none;
     }
-    for (const note of this.#notes(hash, (version) => version <= instant)) if (note.key === key) yield note;
+    return this.#notes(hash, instant, key);
   }
 
-  /** Those of this hash, from the first one on whose version is wanted. */
-  * #notes(hash: number, isWanted: (version: Version) => boolean): Generator<Note> {
+  /** Those of this hash from the instant on, in their order; of one key, or of any. */
+  * #notes(hash: number, instant: Version, key: Key | null): Generator<Note> {
     const fences = this.#readSummary()?.fences;
     if (fences === undefined) return;
-    const isReached = (bytes: Buffer, at: number): boolean => (
-      bytes.readUInt32LE(at) === hash ? isWanted(bytes.readDoubleLE(at + 4)) : bytes.readUInt32LE(at) > hash
-    );
-    const first = Math.max(0, firstWhere(this.#rows, (each) => isReached(fences, each * fenceBytes)) - 1);
-    for (let number = first; number < this.#rows && fences.readUInt32LE(number * fenceBytes) <= hash; number++) {
+    const first = Math.max(0, firstWhere(this.#rows, (each) => isReached(fences, each * fenceBytes, hash, instant)) - 1);
+    for (let number = first; number < this.#rows && fences.getUint32(number * fenceBytes, true) <= hash; number++) {
       const row = this.#read(number);
       if (row === null) return;
-      for (let at = 0; at < row.length; at += headerBytes + row.readUInt16LE(at + 22) + Math.max(0, row.readInt32LE(at + 24))) {
-        if (row.readUInt32LE(at) > hash) return;
-        if (isReached(row, at)) yield noteAt(row, at);
+      const { bytes, fields } = row;
+      for (let at = seek(fields, hash, instant); at < bytes.length; at = behind(fields, at)) {
+        if (fields.getUint32(at, true) > hash) return;
+        if (key === null || hasKey(row, at, key)) yield noteAt(row, at, key);
       }
     }
   }
 
-  #readSummary(): { readonly fences: Buffer; readonly filter: Buffer } | null {
-    const fences = this.#summary === null ? this.#read(this.#rows) : null;
-    if (fences !== null) this.#summary = { fences, filter: fences.subarray(this.#rows * fenceBytes) };
+  #readSummary(): Summary | null {
+    const row = this.#summary === null ? this.#read(this.#rows) : null;
+    if (row !== null) this.#summary = { fences: row.fields, filter: row.bytes.subarray(this.#rows * fenceBytes) };
     return this.#summary;
   }
 
-  #read(at: number): Buffer | null {
+  #read(at: number): Row | null {
     if (this.#last?.at === at) return this.#last.row;
     const key = historyKey(this.number, at);
     const stored = this.#table.get(key);
-    const row = stored === undefined ? null : soundValue(key, stored);
-    if (row === null) this.#damaged(this);
-    else if (row.length <= rowBytesTarget) this.#last = { at, row };
+    const bytes = stored === undefined ? null : soundValue(key, stored);
+    if (bytes === null) {
+      this.#damaged(this);
+      return null;
+    }
+    const row = { bytes, fields: new DataView(bytes.buffer, bytes.byteOffset, bytes.length) };
+    if (bytes.length <= rowBytesTarget) this.#last = { at, row };
     return row;
   }
 }
 
-function noteAt(row: Buffer, at: number): Note {
-  const valueAt = at + headerBytes + row.readUInt16LE(at + 22);
-  const length = row.readInt32LE(at + 24);
+/** Of a note or a fence. Changes lie from old to new, replaced versions from new to old. */
+function isReached(fields: DataView, at: number, hash: number, instant: Version): boolean {
+  const found = fields.getUint32(at, true);
+  if (found !== hash) return found > hash;
+  const isLater = fields.getFloat64(at + 4, true) > instant;
+  return hash === 0 ? isLater : !isLater;
+}
+
+function seek(fields: DataView, hash: number, instant: Version): number {
+  let at = 0;
+  while (at < fields.byteLength && !isReached(fields, at, hash, instant)) at = behind(fields, at);
+  return at;
+}
+
+function behind(fields: DataView, at: number): number {
+  return at + headerBytes + fields.getUint16(at + 22, true) + Math.max(0, fields.getInt32(at + 24, true));
+}
+
+function hasKey({ bytes, fields }: Row, at: number, key: Key): boolean {
+  if (fields.getUint16(at + 22, true) !== key.length) return false;
+  for (let i = 0; i < key.length; i++) if (bytes[at + headerBytes + i] !== key.charCodeAt(i)) return false;
+  return true;
+}
+
+/** `key`: if it is known. */
+function noteAt({ bytes, fields }: Row, at: number, key: Key | null): Note {
+  const valueAt = at + headerBytes + fields.getUint16(at + 22, true);
+  const length = fields.getInt32(at + 24, true);
   return {
-    key: row.toString('latin1', at + headerBytes, valueAt), partition: row.readUInt16LE(at + 20), version: row.readDoubleLE(at + 4),
-    until: row.readDoubleLE(at + 12), value: length < 0 ? inPlaceOfValues[-1 - length] : row.subarray(valueAt, valueAt + length),
+    key: key ?? bytes.toString('latin1', at + headerBytes, valueAt), partition: fields.getUint16(at + 20, true),
+    version: fields.getFloat64(at + 4, true), until: fields.getFloat64(at + 12, true),
+    value: length < 0 ? inPlaceOfValues[-1 - length] : bytes.subarray(valueAt, valueAt + length),
   };
 }
