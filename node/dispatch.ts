@@ -133,6 +133,7 @@ const ofOperators = (
   [Tag.setAccess]: (client, message) => recordKeeper.onSet(client, message),
   [Tag.settle]: (client, message) => operatorDecision.onSettle(client, message),
   [Tag.status]: (client, [, request]) => client.send([Tag.statusIs, request, status.report]),
+  [Tag.progressWanted]: (client, [, request]) => client.send([Tag.statusIs, request, status.ofChange]),
   [Tag.explain]: (client, [, request, node, incarnation, number]) => (
     client.send([Tag.explained, request, trace.of({ node, incarnation, number })])),
   [Tag.recent]: (client, [, request, count]) => (

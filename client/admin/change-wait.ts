@@ -5,7 +5,7 @@ import type { Router } from '../routing.ts';
 import { DtpError } from '../wire/errors.ts';
 import type { FullView } from '../wire/full-view.ts';
 import { newestView } from './members.ts';
-import { newestOf, statusOfMembers, type NodeStatus } from './status.ts';
+import { newestOf, progressInquiry, statusInquiry, statusOfMembers, type NodeStatus } from './status.ts';
 
 export interface WaitForChangeOptions {
   /** Also until these members, which leave, are needed no more. */
@@ -23,7 +23,7 @@ export interface ChangeProgress {
 }
 
 const optionNames: Record<keyof WaitForChangeOptions, true> = { gone: true, onProgress: true, signal: true };
-/** Each look holds up all nodes at once, so they become rarer in a long change: the end is seen late by an eighth of the time at most. */
+/** Each look asks all nodes, so they become rarer in a long change: the end is seen late by an eighth of the time at most. */
 const lookIntervalMsMin = 500;
 const lookIntervalMsMax = 2_000;
 const answerMs = 2_000;
@@ -36,7 +36,8 @@ export async function waitForChange(router: Router, options: WaitForChangeOption
   const beganAtMs = router.nowMs();
   const lookIntervalMs = (): number => Math.min(lookIntervalMsMax, Math.max(lookIntervalMsMin, (router.nowMs() - beganAtMs) / 8));
   for (let moves: ChangeProgress['moves'] = null; ; await pause(router.environment, lookIntervalMs())) {
-    const nodes = await statusOfMembers(router, { timeoutMs: answerMs, signal });
+    // Where a view has had a successor, no node is of the first release.
+    const nodes = await statusOfMembers(router, { timeoutMs: answerMs, signal }, epochMin > 1 ? progressInquiry : statusInquiry);
     const progress: ChangeProgress = progressIn(nodes) ?? { moves, waitsFor: ['an answer of any node'] };
     moves = progress.moves;
     // Views are large: one is fetched only when it may be the last.

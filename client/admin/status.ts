@@ -55,9 +55,14 @@ export const statusInquiry: Inquiry<NodeStatus> = {
   silent: (node, reason) => ({ ...node, reachable: false, reason }),
 };
 
+/** Only `epoch` and `membership`. Nodes of the first release can't be asked this. */
+export const progressInquiry: Inquiry<NodeStatus> = { ...statusInquiry, message: (request) => [Tag.progressWanted, request] };
+
 /** Without those that were removed as dead: the view names them for a while yet, but nobody is to miss them. */
-export async function statusOfMembers(router: Router, options: OperationOptions | undefined): Promise<NodeStatus[]> {
-  const nodes = await new InquiryCall(router, options, statusInquiry).begin();
+export async function statusOfMembers(
+  router: Router, options: OperationOptions | undefined, inquiry = statusInquiry,
+): Promise<NodeStatus[]> {
+  const nodes = await new InquiryCall(router, options, inquiry).begin();
   const states = newestOf(nodes)?.members;
   return nodes.filter(({ id }) => states?.[id] !== 'dead');
 }

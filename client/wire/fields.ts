@@ -119,6 +119,7 @@ export const fieldNames = {
   [Tag.restart]: ['request'],
   [Tag.raiseLevel]: ['request'],
   [Tag.drawLine]: ['request', 'line'],
+  [Tag.progressWanted]: ['request'],
 } as const satisfies { readonly [K in Tag]: readonly string[] };
 
 type NameOf<K extends Tag, At> = At extends keyof (typeof fieldNames)[K] ? (typeof fieldNames)[K][At] & string : never;

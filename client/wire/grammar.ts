@@ -183,6 +183,7 @@ const grammar: { readonly [K in Tag]: Checks<MessageOf<K>> } = {
   [Tag.restart]: [uint],
   [Tag.raiseLevel]: [uint],
   [Tag.drawLine]: [uint, name],
+  [Tag.progressWanted]: [uint],
 };
 
 const isReads = flat(key, uint);

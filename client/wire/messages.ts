@@ -32,7 +32,7 @@ export const Tag = {
   ...accessTags,
   ready: 100, raised: 101, holding: 102, notice: 103, stopping: 104, restart: 105, raiseLevel: 106,
   prepares: 107, votes: 108, accepts: 109, acceptances: 110, decisions: 111, gather: 112, farewell: 113,
-  view: 114, viewWanted: 115, viewIs: 116, propose: 117, report: 118, drawLine: 150,
+  view: 114, viewWanted: 115, viewIs: 116, propose: 117, report: 118, drawLine: 150, progressWanted: 151,
 } as const;
 export type Tag = (typeof Tag)[keyof typeof Tag];
 
@@ -330,6 +330,8 @@ export type Restart = [T['restart'], request: number];
 export type RaiseLevel = [T['raiseLevel'], request: number];
 /** A restore begins: if the cluster's line is still this one, draw another. The answer is `statusIs`, whatever came of it. */
 export type DrawLine = [T['drawLine'], request: number, line: string];
+/** How far is the change of members? The answer is `statusIs`, with `epoch` and `membership` alone. */
+export type ProgressWanted = [T['progressWanted'], request: number];
 /** Of a recovery point. The latest that failed is listed until another one is begun. */
 export const PointState = { kept: 0, underWay: 1, failed: 2 } as const;
 export type PointState = (typeof PointState)[keyof typeof PointState];
@@ -346,7 +348,7 @@ export type Message =
   | Get | Read | Values | Commit | Committed | Aborted | Resolve | GiveUp | Grant
   | Status | StatusIs | Failed | Explain | Explained | Recent | Settle
   | KeepPoint | RemovePoint | ListPoints | Points | Audit | Audited | AuditKeys | AuditedKeys | Heal | Lead | Gather
-  | Stopping | Farewell | Restart | RaiseLevel | DrawLine;
+  | Stopping | Farewell | Restart | RaiseLevel | DrawLine | ProgressWanted;
 
 export type MessageOf<K extends Tag> = Extract<Message, [K, ...unknown[]]>;
 

@@ -35,6 +35,7 @@ export interface DoorOptions {
 const sessionShareMax = 0.9;
 /** Half of the numbers that a session has left at least (commit/coordinator/numbers.ts). */
 const refusalsPerGrant = 256;
+const openWithoutRecord: ReadonlySet<Tag> = new Set([Tag.status, Tag.progressWanted, Tag.viewWanted, Tag.giveUp]);
 
 export class Door {
   readonly #options: DoorOptions;
@@ -139,7 +140,7 @@ export class Door {
     }
     const { by, name } = visitor.identity;
     // The first administrator may have been removed long ago. But who founds a cluster must be able to see which node is missing.
-    if (by === 'certificate' && this.mayLackRecord && tag !== Tag.status && tag !== Tag.viewWanted && tag !== Tag.giveUp) {
+    if (by === 'certificate' && this.mayLackRecord && !openWithoutRecord.has(tag)) {
       return [Tag.failed, request, 'not-ready', 'this node has yet to learn the users from the others'];
     }
     const lack = (needs[tag] as Need<Message>)(message, visitor, this.#facts);

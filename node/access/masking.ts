@@ -14,7 +14,8 @@ type KeyRow = [key: Key, version: number, checksum: number, tombstone: number, b
 export function masked(message: Message, mask: Uint8Array): Message {
   switch (message[0]) {
     case Tag.statusIs: {
-      const [tag, request, status] = message as [typeof Tag.statusIs, number, { digest: string }];
+      const [tag, request, status] = message as [typeof Tag.statusIs, number, { digest?: string }];
+      if (status.digest === undefined) return message;
       return [tag, request, { ...status, digest: maskedDigests(Buffer.from(status.digest, 'hex'), mask).toString('hex') }];
     }
     case Tag.audited: {

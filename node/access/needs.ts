@@ -38,6 +38,7 @@ const operate = (what: string): Need<unknown> => (_message, { rights }) => (righ
 const admin = (what: string): Need<unknown> => (_message, { rights }) => (rights.admin ? null : `${what}: that needs admin`);
 const unless = <M>(isExempt: (...given: Parameters<Need<M>>) => boolean, need: Need<M>): Need<M> => (...given) => (
   isExempt(...given) ? null : need(...given));
+const seeStatus = unless<unknown>((_message, { identity }) => identity.by === 'node', operate('see how nodes are'));
 
 export const needs = {
   [Tag.get]: readEach,
@@ -50,7 +51,8 @@ export const needs = {
   [Tag.resolve]: unless(hasTicket, admin('ask for the outcome of a transaction without its ticket')),
   [Tag.viewWanted]: anyLogin,
 
-  [Tag.status]: unless((_message, { identity }) => identity.by === 'node', operate('see how nodes are')),
+  [Tag.status]: seeStatus,
+  [Tag.progressWanted]: seeStatus,
   [Tag.explain]: operate('see how transactions went'),
   [Tag.recent]: operate('see how transactions went'),
   [Tag.audit]: operate('compare replicas'),

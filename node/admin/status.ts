@@ -61,6 +61,11 @@ export class Status {
     this.#options = options;
   }
 
+  /** Without the digest above all, for which a busy node has to go through all partitions. */
+  get ofChange(): Record<string, unknown> {
+    return { epoch: this.#options.topology.epoch, membership: changeStatusOf(this.#options) };
+  }
+
   get report(): Record<string, unknown> {
     const { topology, store, clients, levels, line, peers, exchange, collection, scrub, nowMs, startedAtMs } = this.#options;
     const { dataBytes } = store;

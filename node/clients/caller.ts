@@ -19,7 +19,7 @@ const answerBytesMax = 2 * 1_024 * 1_024;
 const answerBytesAtFirst = answerBytesMax / 16;
 
 /** Answered soon, once, and perhaps at length. */
-const questionTags = [Tag.get, Tag.read, Tag.range, Tag.status, Tag.explain, Tag.recent] as const;
+const questionTags = [Tag.get, Tag.read, Tag.range, Tag.status, Tag.progressWanted, Tag.explain, Tag.recent] as const;
 type Question = Extract<SessionMessage, readonly [(typeof questionTags)[number], ...unknown[]]>;
 const questions: ReadonlySet<Tag> = new Set(questionTags);
 const answers: ReadonlySet<Tag> = new Set([Tag.values, Tag.ranged, Tag.statusIs, Tag.explained, Tag.failed]);

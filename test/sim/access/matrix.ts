@@ -102,6 +102,7 @@ export const matrix: { readonly [Name in keyof typeof Tag]?: readonly Case[] } =
   giveUp: [['', ({ session }) => (session.send([Tag.giveUp, 1]), [Tag.viewWanted, 0]), all]],
   viewWanted: just([Tag.viewWanted, 0], all),
   status: just([Tag.status, 0], [...operators, 'node']),
+  progressWanted: just([Tag.progressWanted, 0], [...operators, 'node']),
   explain: just([Tag.explain, 0, 'n1', 1, 1], operators),
   recent: just([Tag.recent, 0, 1], operators),
   audit: just([Tag.audit, 0, [0]], operators),

@@ -110,6 +110,7 @@ export const samples: { readonly [K in Tag]: MessageOf<K> } = {
   [Tag.stopping]: [Tag.stopping],
   [Tag.restart]: [Tag.restart, 1],
   [Tag.raiseLevel]: [Tag.raiseLevel, 1],
+  [Tag.progressWanted]: [Tag.progressWanted, 1],
   [Tag.drawLine]: [Tag.drawLine, 1, 'ab'.repeat(16)],
   [Tag.view]: [Tag.view, { epoch: 2 }],
   [Tag.viewWanted]: [Tag.viewWanted, 1],
