@@ -105,11 +105,11 @@ export class Pacer {
     this.#tokens -= bytes;
   }
 
-  /** Runs the action, which can't wait; what comes after it waits the longer. */
-  work(action: () => void): void {
+  /** Runs the action, which can't wait; what comes after it waits the longer. Beside others its time counts `weight` times. */
+  work(action: () => void, weight = 1): void {
     if (this.#isRunning) return action();
     this.#isRunning = true;
-    this.#timed(action);
+    this.#timed(action, weight);
     this.#isRunning = false;
     this.#run();
   }
@@ -149,11 +149,11 @@ export class Pacer {
     });
   }
 
-  #timed(action: () => void): void {
+  #timed(action: () => void, weight = 1): void {
     const { nowMs } = this.#options;
     const beganAtMs = nowMs();
     action();
-    this.#restsUntilMs = Math.max(this.#restsUntilMs, beganAtMs) + (nowMs() - beganAtMs) / (this.#isAlone ? 1 : shareBesideOthers);
+    this.#restsUntilMs = Math.max(this.#restsUntilMs, beganAtMs) + (nowMs() - beganAtMs) * (this.#isAlone ? 1 : weight / shareBesideOthers);
   }
 
   /** Until there is something to spend. */

@@ -49,6 +49,8 @@ const partitionsPerQuestion = 64;
 /** Beside commits. A witness looks for each key in all runs of its history, which are many, and at first on the disk. */
 const keysBesideOthers = 200;
 const answerMsBesideOthers = 8;
+/** Callers wait for all replicas: also while the witness reads the rows and sends them, and while a checkpoint writes them here. */
+const costPerKeeping = 3;
 /** Of a witness that keeps no past yet. */
 const never = Number.MAX_SAFE_INTEGER;
 
@@ -81,7 +83,7 @@ export class Takeover {
     witness.current.forEach((job, i) => (job.floor = Math.max(job.floor, readableFrom[i] ?? never)));
     const floors = new Map(witness.current.filter((job) => job.isWanted()).map(({ partition, floor }) => [partition, floor]));
     // A move can wait for callers. After a loss, the cluster is a replica short until this is done.
-    if (this.#options.topology.full?.change) this.#options.pacer.work(() => this.#keep(rows, floors));
+    if (this.#options.topology.full?.change) this.#options.pacer.work(() => this.#keep(rows, floors), this.#weightOf(witness));
     else this.#keep(rows, floors);
     witness.keys = witness.keys.slice(2 * done);
     if (rows.length > 0 && rows.at(-3) === witness.keys[0]) witness.keys[1] = rows.at(-2) as Version;
@@ -98,15 +100,25 @@ export class Takeover {
     for (const [peer, witness] of this.#witnesses) this.#goOn(peer, witness);
   }
 
+  /** Not all is counted while a dead member is being made up for, or callers wait. */
+  #weightOf({ current }: Witness): number {
+    const isShort = this.#options.topology.full?.members.some(({ state }) => state === 'dead') === true;
+    return isShort || current.some((job) => this.#isAwaited(job)) ? 1 : costPerKeeping;
+  }
+
+  /** Where no majority is without this replica, callers wait meanwhile. */
+  #isAwaited({ partition }: Job): boolean {
+    return this.#options.topology.groupOf(partition).members.length <= 2;
+  }
+
   #goOn(peer: string, witness: Witness): void {
-    const { topology, store, pacer } = this.#options;
+    const { store, pacer } = this.#options;
     if (witness.request !== 0 || store.past.filled >= 1) return;
     const job = witness.current[0] ?? this.#startable(witness)[0];
     if (job === undefined) return;
     witness.request = ++this.#lastRequest;
     const ask = (): void => void (this.#witnesses.get(peer) === witness && this.#ask(peer, witness));
-    // Where no majority is without this replica, callers wait meanwhile.
-    if (topology.groupOf(job.partition).members.length <= 2 || !pacer.whenFree(ask)) ask();
+    if (this.#isAwaited(job) || !pacer.whenFree(ask)) ask();
   }
 
   /** The witnesses of a partition take turns: the evidence is complete without the last ones, which would tell all of it once more. */

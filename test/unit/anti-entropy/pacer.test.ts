@@ -119,14 +119,15 @@ describe('the pacer', () => {
     expect(busyMs / (bench.nowMs - beganAtMs)).toBeLessThan(1.1 * share);
   });
 
-  it('counts what could not wait, and has the rest wait for it', () => {
+  it.each([[100, 1], [25, 4]])('counts %i ms that could not wait %i times, and has the rest wait for it', (tookMs, weight) => {
     const bench = new Bench();
     bench.pass(5_000, 1);
     let ran = false;
     bench.pacer.work(() => {
-      bench.nowMs += 100;
+      bench.nowMs += tookMs;
       bench.pacer.whenFree(() => (ran = true));
-    });
+    }, weight);
+    bench.nowMs += 100 - tookMs;
     bench.pass(600, 1);
     expect(ran).toBe(false);
     bench.pass(200, 1);

@@ -5,15 +5,16 @@ import { Takeover, type TakeoverOptions } from '../../../node/ranges/takeover.ts
 import { openStore, partitionOf } from '../store/helpers.ts';
 
 /** An empty replica that wants the past of partition 0 from a and from b. */
-function newcomer() {
+function newcomer(view = {}) {
   const { store, runtime } = openStore();
   store.format.raise(2, () => {});
   runtime.settle();
   const asked: { peer: string; request: number }[] = [];
   const done: string[] = [];
+  const weights = new Set<number>();
   const takeover = new Takeover({
-    store, pageRowsMax: 100, nowMs: () => 0, topology: { partitionOf, groupOf: () => ({ members: ['a', 'b', 'c'] }), full: null },
-    pacer: { hasForegroundWork: false, whenFree: () => false },
+    store, pageRowsMax: 100, nowMs: () => 0, topology: { partitionOf, groupOf: () => ({ members: ['a', 'b', 'c'] }), full: null, ...view },
+    pacer: { hasForegroundWork: false, whenFree: () => false, work: (_keep: unknown, weight: number) => weights.add(weight) },
     outbox: { send: (peer: string, [, request]: Recall) => asked.push({ peer, request }) },
   } as unknown as TakeoverOptions);
   for (const peer of ['a', 'b']) takeover.take(peer, 0, () => true, () => done.push(peer));
@@ -22,7 +23,7 @@ function newcomer() {
     if (question !== undefined) takeover.onRecalled(question.peer, [Tag.recalled, question.request, [0], [], 0]);
     return question?.peer;
   };
-  return { takeover, done, answer };
+  return { takeover, done, answer, weights };
 }
 
 it('asks the witnesses of a partition one after another', () => {
@@ -37,6 +38,14 @@ it('goes on with the next witness when one goes away in its turn', () => {
   takeover.tick();
   expect(Array.from({ length: 4 }, answer)).toEqual(['a', 'b', 'b', undefined]);
   expect(done).toEqual(['b']);
+});
+
+it.each([
+  ['for a move', 'abc', 'in', true], ['not where callers wait', 'ab', 'in', false], ['not in place of a dead member', 'abc', 'dead', false],
+])('rests for the time of its witnesses too: %s', (_when, group, state, isWeighted) => {
+  const { answer, weights } = newcomer({ groupOf: () => ({ members: [...group] }), full: { change: {}, members: [{ state }] } });
+  answer();
+  expect([...weights].map((weight) => weight > 1)).toEqual([isWeighted]);
 });
 
 it.each([[false, 3], [true, 1]])('with callers %s, a witness that is slow answers for %i of three keys', (hasForegroundWork, done) => {
