@@ -31,15 +31,15 @@ export type Reports = ReadonlyMap<string, Report>;
 type Ids = readonly string[];
 type Switch = Pick<Move, 'added' | 'removed'>;
 
-/** So many partitions are copied and switched at once: commits take the slow path where a newcomer is not in sync yet. */
+/** So many partitions are copied at once, and switched at most: commits take the slow path where a newcomer is not in sync yet. */
 export function sliceOf(partitions: number): number {
   return Math.ceil(partitions / 32);
 }
 
-/** Null if there is no step to take. */
-export function nextView(view: FullView, reports: Reports): FullView | null {
+/** Null if there is no step to take. `slice`: how many partitions may be out of sync at their newcomer. */
+export function nextView(view: FullView, reports: Reports, slice = sliceOf(view.partitions)): FullView | null {
   let next = withSettled(view, reports);
-  if (view.change !== null) next = withSwitches(next, view.change, reports);
+  if (view.change !== null) next = withSwitches(next, view.change, reports, slice);
   next = withReported(next, reports);
   next = cleanedUp(next, reports, next !== view);
   return next === view ? null : { ...next, epoch: view.epoch + 1 };
@@ -63,7 +63,7 @@ function withSettled(view: FullView, reports: Reports): FullView {
   return { ...view, moves: view.moves.map((move) => (settled.has(move.partition) ? { ...move, isSettled: true } : move)) };
 }
 
-function withSwitches(view: FullView, change: Change, reports: Reports): FullView {
+function withSwitches(view: FullView, change: Change, reports: Reports, slice: number): FullView {
   const groups = groupsIn(view);
   const goal = groupsIn(change.to);
   const unsettled = unsettledMoves(view);
@@ -73,7 +73,7 @@ function withSwitches(view: FullView, change: Change, reports: Reports): FullVie
     return { ...view, replicas: listOf(view.members, goal), change: null };
   }
   const silent = [...unsettled.values()].filter((move) => isSilent(move, view, reports));
-  const room = roomFor(view, [...unsettled.values()], silent.length);
+  const room = roomFor(view, [...unsettled.values()], silent.length, slice);
   // A newcomer votes NO for the whole of a transaction, so also in its other groups: two would leave one of these without a majority.
   let newcomer = silent[0]?.added ?? null;
   const hasTurn = ({ added }: Switch): boolean => added === null || added === (newcomer ?? added);
@@ -97,12 +97,11 @@ function isSilent({ partition, added }: Move, view: FullView, reports: Reports):
   return added !== null && !isDead(view, added) && reports.get(added)?.outOfSync.has(partition) !== false;
 }
 
-/** How many partitions may be switched now. A view for a few is not worth it. */
-function roomFor(view: FullView, unsettled: readonly Move[], silent: number): number {
-  const slice = sliceOf(view.partitions);
+/** How many partitions may be switched now. Only stragglers are not waited for: with more to ask for, a newcomer begins anew. */
+function roomFor(view: FullView, unsettled: readonly Move[], silent: number, slice: number): number {
   // Room is left for replacing newcomers that die: until then their moves can't be forgotten.
   const mayGrow = view.moves.length + slice <= limits.movesMax || unsettled.some(({ added }) => isDead(view, added));
-  return mayGrow && silent <= slice / 2 ? slice - silent : 0;
+  return mayGrow && silent <= Math.ceil(slice / 8) ? slice - silent : 0;
 }
 
 /** The changes by one replica that bring a group nearer to its goal, the best first. */

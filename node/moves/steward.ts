@@ -9,7 +9,8 @@ import type { Outbox } from '../membership/outbox.ts';
 import type { Topology } from '../membership/topology.ts';
 import type { OwnCommits } from '../reserved/own-commits.ts';
 import type { Store } from '../store/store.ts';
-import { nextView, type Report, type Reports } from './next-view.ts';
+import { nextView, sliceOf, type Report, type Reports } from './next-view.ts';
+import { SliceSize } from './slice-size.ts';
 import type { ViewAdoption } from './views.ts';
 
 export interface StewardOptions {
@@ -40,6 +41,7 @@ export class Steward {
   readonly #heard = new Map<string, Report & { readonly epoch: number; readonly atMs: number }>();
   /** Since this node's start. A peer tells its view first. */
   readonly #met = new Set<string>();
+  readonly #sliceSize = new SliceSize();
   #hasNews = false;
   #isWriting = false;
   #wroteAtMs = Number.NEGATIVE_INFINITY;
@@ -88,8 +90,10 @@ export class Steward {
     if (full === null || !this.#hasNews || this.#isWriting || !this.isThisNode || this.mayBeBehind) return;
     if (pacer.hasForegroundWork && nowMs() - this.#wroteAtMs < Math.min(pauseMsMax, pauseMsPerPartition * full.partitions)) return;
     this.#hasNews = false;
-    const next = nextView(full, this.#reportsFrom(full.epoch));
+    const slice = pacer.hasForegroundWork ? this.#sliceSize.at(nowMs(), full.partitions) : sliceOf(full.partitions);
+    const next = nextView(full, this.#reportsFrom(full.epoch), slice);
     if (next === null) return;
+    if (next.moves.at(-1)?.epoch === next.epoch) this.#sliceSize.switched(slice, nowMs());
     this.#isWriting = true;
     this.#wroteAtMs = nowMs();
     this.write(next, () => (this.#isWriting = false));

@@ -48,6 +48,13 @@ describe('the steward', () => {
     expect(end(towards(founded('abc', 256), 'abd'), { d: { outOfSync: all, unsettled: all } }).moves).toHaveLength(8);
   });
 
+  it.each([[0, 32], [4, 60], [5, 32]])('with %i of a slice of 32 lagging, has switched %i of 1,024 partitions', (lagging, switched) => {
+    const copied = new Set(Array.from({ length: lagging === 0 ? 32 : 1_024 }, (_, partition) => partition));
+    const late = new Set([...copied].filter((partition) => partition < lagging || partition >= 32));
+    const waiting = end(towards(founded('abc', 1_024), 'abd'), { d: { copied, outOfSync: late, unsettled: late } });
+    expect(groupsIn(waiting).filter((group) => group.includes('d'))).toHaveLength(switched);
+  });
+
   it('has one newcomer silent at a time, for a transaction that touches both partitions needs a majority in each', () => {
     const goal = goalOf('abcde', 256);
     const groups = Array.from({ length: 256 }, (_, partition) => [...['abd', 'ade'][partition] ?? 'abc']);
