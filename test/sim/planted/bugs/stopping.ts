@@ -5,7 +5,7 @@ const handover = 'node/handover.ts';
 
 export const stoppingBugs: readonly PlantedBug[] = [
   {
-    name: 'stop-before-answers', seed: 1, releases: 'present', faults: ['stop'],
+    name: 'stop-before-answers', seed: 3, releases: 'present', faults: ['stop'],
     wrong: 'Sessions are closed before the last outcomes are decided and told.',
     patches: [{
       module: handover,

@@ -28,7 +28,7 @@ export const upgradingBugs: readonly PlantedBug[] = [
     }],
   },
   {
-    name: 'reads-on-before-level-is-durable', seed: 2, releases: 'both',
+    name: 'reads-on-before-level-is-durable', seed: 4, releases: 'both',
     wrong: 'Who is told of a level reads on while it is still being written.',
     patches: [{ module: levels, find: 'this.$raise($level, this.$listener?.hold($from))', replace: 'this.$raise($level)' }],
   },
