@@ -5,9 +5,12 @@ import type { Environment, Release } from './environment.ts';
 export const protocolVersion = 2;
 
 /** `version` must match package.json. */
-export const presentRelease = { version: '0.3.0', protocolVersion, level: 2 } as const satisfies Release & {
+export const presentRelease = { version: '0.3.0', protocolVersion, level: 3 } as const satisfies Release & {
   version: string;
 };
+
+/** Messages with this tag or a higher one need feature level 3. */
+export const firstTagOfLevel3 = 160;
 
 /** Assumed for a node that reports no release. */
 export const firstRelease = { version: '0.1.0', protocolVersion: 1, level: 1 } as const satisfies Release & {

@@ -46,11 +46,13 @@ export function membersAfterRecovery({ view, full }: Topology): readonly Member[
 export async function rebuild(options: RebuildOptions): Promise<VersionedView | null> {
   const { survivors, topology: former, config, runtimeOf, randomUint32 } = options;
   const proposal = former.full === null ? former.view.replicas : undefined;
+  // The rows may need the survivors' level, so programs below it must not open the new stores.
+  const level = Math.max(levelOfLists, ...survivors.map(({ data }) => data.store.format.level));
   const targets = new Map<string, OfflineStore>();
   for (const { id: node } of membersAfterRecovery(former)) {
     const target = new OfflineStore({ runtime: runtimeOf(node), config, node, proposal });
     await target.open();
-    await target.until((done) => target.store.placement.raise(levelOfLists, done));
+    await target.until((done) => target.store.placement.raise(level, done));
     targets.set(node, target);
   }
   const view = former.full && viewAfterRecovery(former.full, targets);

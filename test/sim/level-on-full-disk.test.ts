@@ -45,10 +45,10 @@ it('the other nodes continue, and the full node rejoins when it has free space',
     }
     faults.full = true;
     await work(settleMs + 30_000);
-    expect(levels().sort()).toEqual([1, 2, 2]);
+    expect(levels().sort()).toEqual([1, 3, 3]);
     faults.full = false;
     await work(10_000);
-    expect(levels()).toEqual([2, 2, 2]);
+    expect(levels()).toEqual([3, 3, 3]);
   });
   await world.until(() => cluster.clientsDone || cluster.failures.length > 0, 300_000);
   expect(cluster.failures).toEqual([]);

@@ -9,6 +9,7 @@ import type { Random } from '../world/random.ts';
 /** Oldest first. `next` supports one more feature level and stands for all future upgrades. */
 export const releases = {
   first: { protocolVersion: 1, level: 1 },
+  second: { protocolVersion: 2, level: 2 },
   present: { protocolVersion, level: presentRelease.level },
   next: { protocolVersion, level: presentRelease.level + 1 },
 } as const satisfies Record<string, Release>;
@@ -38,7 +39,7 @@ export interface ReleasesPlan {
 const drawn: readonly Mixture[] = ['present', 'present', 'both'];
 const exchanges: readonly (readonly ReleaseName[])[] = [
   ['first', 'present'],
-  ['first', 'present'],
+  ['second', 'present'],
   ['present', 'next'],
   releaseNames,
 ];

@@ -73,8 +73,8 @@ describe('a data directory', () => {
     ],
     [
       'a level that it does not support',
-      { format: 5, level: 3, uses: [] },
-      /belongs to a cluster at feature level 3; this version supports level 2/,
+      { format: 5, level: 4, uses: [] },
+      /belongs to a cluster at feature level 4; this version supports level 3/,
     ],
   ];
   it.each(unsupportedLabels)('with %s is left unchanged', (_what, fields, message) => {
