@@ -1,6 +1,6 @@
 /**
- * The linter's rules. What files from before the linter break stands in eslint-suppressions.json, which may only get
- * shorter: `npx eslint . --prune-suppressions` after some of it was mended.
+ * The lint rules that need no type information; .oxlintrc.json has the others. eslint-suppressions.json lists the violations in
+ * files that predate the linter. It may only get shorter: run `npx eslint . --prune-suppressions` after fixing some.
  */
 import { builtinModules } from 'node:module';
 import eslint from '@eslint/js';
@@ -72,7 +72,8 @@ export default defineConfig(
       'max-len': ['error', { code: 140, ignoreUrls: true }],
       'max-lines': ['error', { max: 500 }],
       'max-lines-per-function': ['error', { max: 100, skipBlankLines: true, skipComments: true }],
-      'no-warning-comments': ['error', { terms: ['todo', 'fixme', 'xxx', 'hack'], location: 'anywhere' }],
+      // The last term prevents comments that switch off the other linter.
+      'no-warning-comments': ['error', { terms: ['todo', 'fixme', 'xxx', 'hack', 'oxlint'], location: 'anywhere' }],
     },
   },
   {
@@ -83,13 +84,6 @@ export default defineConfig(
     files: ['**/*.ts'],
     ignores: ['*.config.ts'],
     extends: [tseslint.configs.recommended],
-    languageOptions: { parserOptions: { projectService: true } },
-    // Of the rules that need types, which take most of the time, those that find what the compiler can't: promises that nobody waits for.
-    rules: {
-      '@typescript-eslint/await-thenable': 'error',
-      '@typescript-eslint/no-floating-promises': 'error',
-      '@typescript-eslint/no-misused-promises': 'error',
-    },
   },
   {
     files: ['client/**/*.ts', 'node/**/*.ts'],

@@ -1,8 +1,4 @@
-/**
- * Runs ESLint, the import rules and the format check over the whole tree. With arguments, runs only ESLint and passes them on.
- *
- * ESLint caches its results by file content. After a change of types in another file, a fresh clone may therefore find more.
- */
+/** Runs both linters, the import rules and the format check. With arguments, runs only ESLint and passes them on. */
 import { spawnSync } from 'node:child_process';
 import path from 'node:path';
 import { root } from './steps.mjs';
@@ -18,6 +14,7 @@ const checks =
     ? { eslint: [...eslint, ...args] }
     : {
         eslint: [...eslint, '.'],
+        promises: ['oxlint/bin/oxlint', 'client', 'node', 'bench', 'test'],
         imports: ['dependency-cruiser/bin/dependency-cruise.mjs', 'client', 'node', 'bench', 'test', '.ci'],
         format: ['prettier/bin/prettier.cjs', '--check', '--log-level', 'warn', '**/*.{ts,mjs}'],
       };

@@ -2,17 +2,7 @@
 import { ESLint } from 'eslint';
 import { root } from './sources.ts';
 
-/** These rules need type information, which requires the file to exist. */
-const typed = ['await-thenable', 'no-floating-promises', 'no-misused-promises'];
-
-const eslint = new ESLint({
-  cwd: root,
-  overrideConfig: {
-    files: ['**/*.ts'],
-    languageOptions: { parserOptions: { projectService: false } },
-    rules: Object.fromEntries(typed.map((name) => [`@typescript-eslint/${name}`, 'off'])),
-  },
-});
+const eslint = new ESLint({ cwd: root });
 
 /** Returns the names of the violated rules, ignoring unused names, which short samples often have. */
 export async function lint(file: string, text: string): Promise<string[]> {
