@@ -87,6 +87,7 @@ const required = new Set([
   'pino',
   'pino-pretty',
   'ws',
+  'zod',
 ]);
 const requiring = {
   name: 'requiring',

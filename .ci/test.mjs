@@ -62,7 +62,14 @@ const [first, ...others] = process.argv.slice(2);
 const isLong = first === '--long';
 const suite = isLong ? 'long' : first === '--integration' ? 'integration' : 'quick';
 const { names, rest } = isLong ? chooseParts(others) : { names: [], rest: suite === 'quick' ? process.argv.slice(2) : others };
-const env = { ...process.env, DTP_CLUSTER_SUITE: suite, ...(isLong && { DTP_CLUSTER_PARTS: names.join() }) };
+const env = {
+  ...process.env,
+  DTP_CLUSTER_SUITE: suite,
+  ...(isLong && { DTP_CLUSTER_PARTS: names.join() }),
+  // Tests bring their own certificates. Reading the machine's would slow down each of the many processes that they start.
+  NODE_EXTRA_CA_CERTS: undefined,
+  DTP_CLUSTER_NPM_CERTS: process.env['NODE_EXTRA_CA_CERTS'],
+};
 
 const vitest = path.join(root, 'node_modules', 'vitest', 'vitest.mjs');
 const reporters = ['default', 'json', path.join(root, '.ci', 'slowest-files.mjs')].map((name) => `--reporter=${name}`);

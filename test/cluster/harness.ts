@@ -197,8 +197,7 @@ export class Dtp {
   stderr = '';
 
   constructor(words: readonly string[], cwd: string, program = cliProgram, variables: Record<string, string> = {}) {
-    // Tests bring their own certificates, and reading the machine's takes a third of a short command's time.
-    const env = { ...process.env, NO_COLOR: '1', NODE_EXTRA_CA_CERTS: undefined, ...variables };
+    const env = { ...process.env, NO_COLOR: '1', ...variables };
     const child = spawn(process.execPath, [program, ...words], { cwd, stdio: ['ignore', 'pipe', 'pipe'], env });
     this.child = child;
     live.add(child);

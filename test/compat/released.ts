@@ -10,6 +10,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, w
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
+import { npm } from '../npm.ts';
 
 const run = promisify(execFile);
 
@@ -96,10 +97,7 @@ async function build(root: string, commit: string, directory: string): Promise<v
   await run('git', ['checkout-index', '--all', `--prefix=${directory}${path.sep}`], options);
   if (!hasPackagesFor(root, directory)) {
     // Its `prepare` script would refuse to run without the development packages.
-    await run('npm', ['ci', '--omit=dev', '--ignore-scripts', '--no-audit', '--no-fund'], {
-      cwd: directory,
-      shell: process.platform === 'win32',
-    });
+    await npm(directory, 'ci', '--omit=dev', '--ignore-scripts');
   }
   const project = path.join(directory, 'tsconfig.released.json');
   // Not type-checked, because the types of the development packages may have changed since the release.

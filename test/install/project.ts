@@ -6,6 +6,7 @@ import path from 'node:path';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
 import { transformSync } from 'rolldown/utils';
+import { npm } from '../npm.ts';
 import { root } from '../tidy/sources.ts';
 
 const execute = promisify(execFile);
@@ -27,9 +28,7 @@ export class Project {
    * contacts no registry.
    */
   async install(): Promise<void> {
-    const options = ['--ignore-scripts', '--no-audit', '--no-fund'];
-    const npm = (...args: string[]): Promise<unknown> => execute('npm', [...args, ...options], { cwd: this.directory });
-    await npm('pack', root);
+    await npm(this.directory, 'pack', root, '--ignore-scripts');
     const [archive] = readdirSync(this.directory) as [string];
     const { version, dependencies, bin } = readJson('package.json') as Record<string, unknown>;
     const { packages } = readJson('package-lock.json') as { packages: Record<string, LockedPackage> };
@@ -48,13 +47,13 @@ export class Project {
         },
       }),
     );
-    await npm('ci', '--prefer-offline');
+    await npm(this.directory, 'ci', '--prefer-offline', '--ignore-scripts');
   }
 
   /** Installs as a user does: npm builds the package and resolves its dependencies at the registry. */
   async installFrom(address: string): Promise<void> {
     this.write('package.json', JSON.stringify({ name: 'project', version: '1.0.0' }));
-    await execute('npm', ['install', '--no-audit', '--no-fund', address], { cwd: this.directory });
+    await npm(this.directory, 'install', address);
   }
 
   /** Resolves to what the README's first example prints. `database` is its DATABASE variable. */
