@@ -53,7 +53,9 @@ room(
   'claims',
   'client/config',
 );
-room('store/ground', '^node/store/(records|store-error|disk-health)[.]ts$', ...ground, 'runtime');
+// The counters that components update. The rest of node/metrics reads the components.
+room('counters', '^node/metrics/(histogram|requests|series)[.]ts$', ...ground, 'runtime');
+room('store/ground', '^node/store/(records|store-error|disk-health)[.]ts$', ...ground, 'runtime', 'counters');
 room('store/journal', '^node/store/journal/', ...ground, 'runtime', 'store/ground');
 room(
   'store',
@@ -64,9 +66,9 @@ room(
   'store/journal',
 );
 room('config', '^node/config[.]ts$', ...ground, 'client/config', 'claims', 'store');
-const storage = [...ground, 'runtime', 'store/ground', 'store/journal', 'store', 'config'];
+const storage = [...ground, 'runtime', 'counters', 'store/ground', 'store/journal', 'store', 'config'];
 room('http', '^node/http/', ...storage);
-room('clients', '^node/clients/', ...ground, 'runtime');
+room('clients', '^node/clients/', ...ground, 'runtime', 'counters');
 room('membership', '^node/membership/', ...storage);
 const logic = [...storage, 'membership'];
 room('anti-entropy', '^node/anti-entropy/', ...logic);
@@ -91,7 +93,9 @@ room('expiry', '^node/expiry/', ...coordinator, 'reserved', 'anti-entropy');
 room('moves', '^node/moves/', ...coordinator, 'reserved', 'rejoin', 'anti-entropy');
 room('access', '^node/access/', ...coordinator, 'clients', 'reserved', 'moves');
 room('status', '^node/admin/status[.]ts$', ...coordinator, 'anti-entropy', 'access', 'clients', 'reserved', 'moves');
+room('metrics', '^node/metrics/(?!(histogram|requests|series)[.]ts$)', ...rooms.status.imports, 'status');
 const all = [
+  'metrics',
   ...coordinator,
   'ranges',
   'expiry',

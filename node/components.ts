@@ -68,6 +68,7 @@ export function componentsOf(
     store: { tick: () => store.flush() },
     watermarks: { peerUp: () => watermarks.peerUp(), tick: every(marksIntervalMs, () => watermarks.tick()) },
     notices: parts.notices,
+    series: parts.series,
     closedIncarnations: {
       tick: every(claimsIntervalMs, () => {
         if (store.admission.refusal === null) closedIncarnations.tick();

@@ -32,7 +32,7 @@ import { Handover } from './handover.ts';
 import { answer } from './http/probes.ts';
 import { Readiness } from './http/readiness.ts';
 import { assemble, type Parts } from './parts.ts';
-import type { Listener, Runtime } from './runtime/runtime.ts';
+import type { Listener, Runtime, WebAnswer, WebRequest } from './runtime/runtime.ts';
 import { Standstill } from './standstill.ts';
 import { Kind, type ViewRecord } from './store/records.ts';
 import { Store, type JournalOwner } from './store/store.ts';
@@ -267,6 +267,7 @@ export class Node {
     const agreements = () => exchange.agreements;
     const readiness = new Readiness({ nowMs: this.#nowMs, store: this.#store, agreements, isUp: (node) => peers.isUp(node) });
     const objection = (): string | null => (this.#handover === null ? readiness.objection : 'it is stopping');
+    const scrape = (request: WebRequest): WebAnswer => this.#part.metrics.scrape(request, this.#config, objection() === null);
     const url = this.#url;
     this.#listener = this.#runtime.listen(url, (connection) => this.#accept(connection), (error) => {
       if (error !== undefined) return ready(error);
@@ -277,7 +278,7 @@ export class Node {
       this.#tick();
       this.#runtime.log.info({ url, epoch: this.#topology.epoch, ...this.#topology.partitionCounts }, 'ready');
       ready();
-    }, { connectionsMax: this.#clients.connectionsMax, answer: (request) => answer(request, objection, this.#config.login) });
+    }, { connectionsMax: this.#clients.connectionsMax, answer: (request) => answer(request, objection, this.#config.login, scrape) });
   }
 
   get #part(): Parts {

@@ -32,6 +32,9 @@ import { Scrub } from './anti-entropy/scrub.ts';
 import { ResyncAnswers } from './rejoin/resync-answers.ts';
 import { Expiry } from './expiry/expiry.ts';
 import { Sweeper } from './expiry/sweeper.ts';
+import { RequestCounters } from './metrics/requests.ts';
+import { Metrics } from './metrics/scrape.ts';
+import { Series } from './metrics/series.ts';
 import { ClientRanges } from './ranges/client-ranges.ts';
 import { Confirmations } from './ranges/confirmations.ts';
 import { rangePartsOf, type RangeParts } from './ranges/parts.ts';
@@ -124,6 +127,9 @@ export interface Parts extends RangeParts, AccessParts {
   readonly audits: Audits;
   readonly auditRelay: AuditRelay;
   readonly status: Status;
+  readonly requests: RequestCounters;
+  readonly series: Series;
+  readonly metrics: Metrics;
   readonly gate: VoteGate;
   readonly bootstrap: Bootstrap;
   readonly peerIdentities: PeerIdentities;
@@ -292,7 +298,9 @@ function reservedOf(
   const timeline = new ClusterTimeline({
     ...common, levels, notices, ownIdentity: store.ownIdentity, ownCommits, randomUint32: () => runtime.randomUint32(),
   });
-  return { notices, timeline, ...accessOf({ ...common, runtime, login, clients, views, levels, commits, reads, notices, ownCommits }) };
+  const requests = new RequestCounters(common.nowMs);
+  const access = accessOf({ ...common, runtime, login, clients, views, levels, commits, reads, notices, ownCommits, requests });
+  return { notices, timeline, requests, ...access };
 }
 
 /** Changes of members. */
@@ -310,7 +318,7 @@ function moversOf(
 /** What operators ask. */
 function administrationOf(
   { runtime, clients, startedAtMs, writtenView }: Surroundings, common: Common,
-  parts: Omit<Parts, 'status' | 'audits' | 'auditRelay' | 'recoveryPoints' | 'exchangeWithAll'>,
+  parts: Omit<Parts, 'status' | 'series' | 'metrics' | 'audits' | 'auditRelay' | 'recoveryPoints' | 'exchangeWithAll'>,
 ) {
   const { topology, store, during } = common;
   const { peers, exchange, pacer } = parts;
@@ -318,10 +326,13 @@ function administrationOf(
   // What was turned away meanwhile, only the others can bring.
   store.admission.onRelief = () => during(exchangeWithAll);
   const recoveryPoints = new RecoveryPoints({ ...common, disk: runtime.disk, wallMs: () => runtime.clock.wallMs() });
-  const status = new Status({ ...common, ...parts, runtime, recoveryPoints, clients, startedAtMs, writtenView });
+  const series = new Series({ runtime, requests: parts.requests, flushLatency: store.diskHealth.latency.journal });
+  const sources = { ...common, ...parts, runtime, recoveryPoints, clients, startedAtMs, writtenView, series };
+  const status = new Status(sources);
+  const metrics = new Metrics(sources);
   const audits = new Audits({
     ...common, pacer, exchangeSoon: exchangeWithAll, status: () => status.report,
     after: (delayMs, action) => runtime.after(delayMs, action),
   });
-  return { exchangeWithAll, status, audits, auditRelay: new AuditRelay({ ...common, audits }), recoveryPoints };
+  return { exchangeWithAll, status, series, metrics, audits, auditRelay: new AuditRelay({ ...common, audits }), recoveryPoints };
 }

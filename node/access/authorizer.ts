@@ -12,6 +12,7 @@ import { Caller, type CallerOptions } from '../clients/caller.ts';
 import type { Clients } from '../clients/clients.ts';
 import type { Commits } from '../commit/coordinator/commits.ts';
 import type { Topology } from '../membership/topology.ts';
+import { RequestMeter, type RequestCounters } from '../metrics/requests.ts';
 import type { ViewAdoption } from '../moves/views.ts';
 import type { Notices } from '../reserved/notices.ts';
 import type { Runtime } from '../runtime/runtime.ts';
@@ -30,6 +31,7 @@ export interface AuthorizerOptions {
   readonly notices: Pick<Notices, 'follow'>;
   readonly commits: Pick<Commits, 'clientOpened' | 'onGiveUp'>;
   readonly clients: Pick<Clients, 'max'>;
+  readonly requests: RequestCounters;
 }
 
 /**
@@ -99,11 +101,12 @@ export class Authorizer {
   }
 
   opened(options: CallerOptions & { readonly session: ClientSession }, identity: Identity | null): Caller {
-    if (identity === null) return new Caller(options);
+    const meter = new RequestMeter(this.#options.requests);
+    if (identity === null) return new Caller({ ...options, meter });
     const quota = this.#quotas.get(identity.name) ?? new UserQuota();
     this.#quotas.set(identity.name, quota);
     const client = new AuthenticatedClient(options.session, identity, this.#users, quota);
-    const caller = new Caller({ ...options, session: client });
+    const caller = new Caller({ ...options, session: client, meter });
     this.#clients.set(caller, client);
     this.counters.logins++;
     return caller;
@@ -135,6 +138,7 @@ export class Authorizer {
     }
     if (client === undefined) return caller.send(refused);
     client.sendRefusal(refused);
+    this.#options.requests.failed(fieldsOf(refused).code);
     if (message[0] !== Tag.commit) return;
     // The coordinator never sees this commit, which has used a transaction number and may hold a reservation.
     const { commits } = this.#options;

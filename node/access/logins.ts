@@ -8,9 +8,18 @@ import { addNames, fieldsOf } from '../../client/wire/messages/fields.ts';
 import { namesInHello } from '../../client/wire/transport/handshake-codec.ts';
 import { refusalOfPlainLogin, refusal, type Verdict } from '../../client/wire/transport/handshake.ts';
 import { limits } from '../../client/wire/limits.ts';
-import { tokenIdOf, type Claim } from '../../client/wire/auth/login.ts';
+import { isToken, secretOfToken, tokenIdOf, type Claim } from '../../client/wire/auth/login.ts';
 import { Tag, type Hello, type Refuse, type Welcome } from '../../client/wire/messages/messages.ts';
-import { isBytes, isProven, keyBytes, nonceBytes, randomBytes, signatureOf } from '../../client/wire/auth/scram.ts';
+import {
+  isBytes,
+  isProven,
+  isSame,
+  keyBytes,
+  nonceBytes,
+  randomBytes,
+  signatureOf,
+  verifierOf,
+} from '../../client/wire/auth/scram.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import { LoginThrottle } from './login-throttle.ts';
 import type { Identity, SecretIdentity, Users } from './users.ts';
@@ -73,6 +82,35 @@ export class Logins {
       'wrong-version',
       'this node requires wss:// and a login, which this client’s release does not support: upgrade the client',
     );
+  }
+
+  /** Authenticates an HTTP request by its bearer token or, without one, by the certificate of a user. */
+  identityOfRequest(channel: Channel, authorization: string | undefined): Identity | Refuse {
+    const {
+      cluster,
+      authorizer: { users },
+    } = this.#options;
+    const { certificate } = channel;
+    if (!channel.isTls && !channel.isLoopback)
+      return refusal('login-failed', 'a login from another machine needs https://');
+    if (authorization === undefined && certificate?.kind === 'user' && certificate.cluster === cluster) {
+      const identity = {
+        name: certificate.name.normalize(),
+        by: 'certificate',
+        validFromMs: certificate.validFromMs,
+      } as const;
+      return users.rightsOf(identity) === null ? this.#unknown(whyRejected(identity, users)) : identity;
+    }
+    const token = /^bearer +(\S+)$/i.exec(authorization ?? '')?.[1];
+    if (!isToken(token))
+      return refusal(
+        'login-failed',
+        'this node requires a login: send "Authorization: Bearer <token>" (dtp user --help)',
+      );
+    const verifier = verifierOf(secretOfToken(token));
+    const identity = users.withToken(tokenIdOf(verifier));
+    const isRight = isSame(verifier.storedKey, (identity?.verifier ?? decoy).storedKey);
+    return isRight && identity !== null ? identity : this.#unknown('wrong token');
   }
 
   #challenge(arrival: Arrival, claimed: unknown): Verdict {

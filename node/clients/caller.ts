@@ -11,6 +11,7 @@ import { limits } from '../../client/wire/limits.ts';
 import { Tag, type Message } from '../../client/wire/messages/messages.ts';
 import type { Session, SessionMessage } from '../../client/wire/transport/session.ts';
 import { TransientMap } from '../../client/wire/transient.ts';
+import type { RequestMeter } from '../metrics/requests.ts';
 import { withPlainValues } from './first-protocol.ts';
 
 /**
@@ -32,6 +33,7 @@ export interface CallerOptions {
   /** Handles a message from the client. */
   readonly handle: (caller: Caller, message: SessionMessage) => void;
   readonly after: Environment['after'];
+  readonly meter?: RequestMeter;
 }
 
 export class Caller {
@@ -57,12 +59,14 @@ export class Caller {
   }
 
   received(message: SessionMessage): void {
+    this.#options.meter?.received(message);
     if (isQuestion(message)) this.#ask(message);
     else this.#options.handle(this, message);
   }
 
   send(said: Message): void {
-    const { session } = this.#options;
+    const { session, meter } = this.#options;
+    meter?.sent(said);
     const message = session.version === 1 ? withPlainValues(said) : said;
     const load = answers.has(message[0]) ? this.#asked.get(message[1] as number) : undefined;
     if (load === undefined) return session.send(message);
@@ -75,9 +79,9 @@ export class Caller {
   }
 
   #ask(question: Question): void {
-    const { handle, session } = this.#options;
+    const { handle } = this.#options;
     if (this.#lane.waitingSize >= limits.sessionRequestsMax) {
-      return session.send([
+      return this.send([
         Tag.failed,
         question[1],
         'overloaded',

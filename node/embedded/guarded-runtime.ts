@@ -6,6 +6,7 @@
  */
 import type { Connection, Timer } from '../../client/wire/environment.ts';
 import { realEnvironment } from '../../client/wire/real-environment.ts';
+import { processUsage } from '../runtime/process-usage.ts';
 import type { Disk, Listener, Log, Runtime } from '../runtime/runtime.ts';
 import { GuardedDisk } from './guarded-disk.ts';
 import { IdleTimers } from './idle-timers.ts';
@@ -25,6 +26,7 @@ export class NodeHalted extends Error {
 export class GuardedRuntime implements Runtime {
   readonly #environment = realEnvironment();
   readonly clock = this.#environment.clock;
+  readonly processUsage = processUsage;
   readonly disk: GuardedDisk;
   readonly log: Log;
   readonly #timers = new IdleTimers(this.#environment.background ?? this.#environment);

@@ -1,6 +1,7 @@
 /**
- * Answers plain HTTP requests on the node's port, for the probes of service managers. It reveals no data and no other
- * node, because probes do not log in and any web page can reach ports on the browser's machine.
+ * Answers plain HTTP requests on the node's port, for the probes of service managers and for Prometheus. The probes
+ * reveal no data and no other node, because they need no login and any web page can reach ports on the browser's
+ * machine.
  */
 import type { LoginMode } from '../../client/wire/auth/access-record.ts';
 import type { WebAnswer, WebRequest } from '../runtime/runtime.ts';
@@ -9,16 +10,18 @@ const methods = ['GET', 'HEAD'];
 
 /** `notReady` returns why the node is not ready, or null. The reason is withheld where logins are required. */
 export function answer(
-  { method, path, origin }: WebRequest,
+  request: WebRequest,
   notReady: () => string | null,
   login: LoginMode = 'none',
+  scrape?: (request: WebRequest) => WebAnswer,
 ): WebAnswer {
+  const { method, path, origin } = request;
   if (origin !== undefined) return { status: 403, text: 'requests from web pages are not allowed' };
-  const page = pages.get(path);
+  const page = path === '/metrics' && scrape ? () => scrape(request) : pages.get(path);
   if (page === undefined)
     return {
       status: 404,
-      text: `available paths: ${[...pages.keys()].join(' and ')}; clients and nodes connect by WebSocket`,
+      text: `available paths: ${[...pages.keys()].join(', ')} and /metrics; clients and nodes connect by WebSocket`,
     };
   if (methods.includes(method))
     return page(login === 'required' ? () => notReady() && 'dtp status shows why' : notReady);

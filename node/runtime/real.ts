@@ -10,6 +10,7 @@ import { listen } from './port/listener.ts';
 import type { ListenAddress } from './port/listen-address.ts';
 import type { NodeLog } from './log.ts';
 import { connectionsMax } from './machine.ts';
+import { processUsage } from './process-usage.ts';
 import { RealDisk } from './real-disk.ts';
 import { restartCheck } from './restart-check.ts';
 import type { Listener, Runtime } from './runtime.ts';
@@ -40,6 +41,7 @@ export function realRuntime({ directory, log, listenAt, guard }: RealRuntimeOpti
     connectionsMax: connectionsMax(),
     rescue: new RescueNote(directory),
     busyShare: busyShareMeter(),
+    processUsage,
     listen(url, onConnection, done, port) {
       const listener = listen(listenAt ?? url, log, onConnection, done, port, guard);
       listeners.add(listener);

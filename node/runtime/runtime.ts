@@ -7,6 +7,7 @@
  */
 import type { Connection, Environment } from '../../client/wire/environment.ts';
 import type { PortStatus } from '../../client/wire/messages/port-status.ts';
+import type { Channel } from '../../client/wire/transport/channel.ts';
 import type { Verifier } from '../../client/wire/auth/scram.ts';
 
 export interface Runtime extends Environment {
@@ -22,6 +23,9 @@ export interface Runtime extends Environment {
   /** The share of the time since the last call for which the event loop has kept a processor busy. Without it work takes no time. */
   busyShare?(): number;
 
+  /** Absent in the simulator. */
+  processUsage?(): ProcessUsage;
+
   /** Accepts connections at this ws:// address. `done` gets an error if the address can't be had. */
   listen(url: string, onConnection: (connection: Connection) => void, done: (error?: Error) => void, port?: PortOptions): Listener;
 
@@ -33,6 +37,13 @@ export interface Runtime extends Environment {
 
   /** Stops the node at once: an invariant is broken or the disk can't be trusted, and a wrong vote would be worse. */
   fatal(reason: string, details?: Record<string, unknown>): never;
+}
+
+export interface ProcessUsage {
+  readonly cpuMs: number;
+  readonly memoryBytes: number;
+  /** In milliseconds since 1970. */
+  readonly startedAtMs: number;
 }
 
 export interface PortOptions {
@@ -48,11 +59,13 @@ export interface WebRequest {
   readonly path: string;
   /** The site whose page asks; undefined if it is no page. */
   readonly origin: string | undefined;
+  readonly authorization?: string | undefined;
+  readonly channel?: Channel | undefined;
 }
 
 export interface WebAnswer {
   readonly status: number;
-  /** One line. */
+  /** Without the final line break. */
   readonly text: string;
   readonly headers?: Readonly<Record<string, string>>;
 }

@@ -4,6 +4,7 @@
  * the disk takes it.
  */
 import type { Clock } from '../../client/wire/environment.ts';
+import { Histogram } from '../metrics/histogram.ts';
 import type { Log } from '../runtime/runtime.ts';
 
 export type DiskPart = 'journal' | 'table';
@@ -48,6 +49,8 @@ export class DiskHealth {
   readonly #changed: () => void;
   readonly #parts: Record<DiskPart, Part> = { journal: sound(), table: sound() };
   #troubles = 0;
+  /** The durations of successful writes. */
+  readonly latency: Record<DiskPart, Histogram> = { journal: new Histogram(), table: new Histogram() };
 
   /** `changed` is called when a part is not sound any more, or is again. */
   constructor({ clock, log }: { readonly clock: Clock; readonly log: Log }, changed: () => void) {
@@ -89,7 +92,8 @@ export class DiskHealth {
   /** It is durable. */
   succeeded(name: DiskPart): void {
     const part = this.#parts[name];
-    const { sinceMs } = part;
+    const { sinceMs, writingSinceMs } = part;
+    if (writingSinceMs !== null) this.latency[name].observe(this.#clock.monotonicMs() - writingSinceMs);
     Object.assign(part, { writingSinceMs: null, failuresInRow: 0, sinceMs: null });
     if (sinceMs === null) return;
     this.#log.info({ part: name, forMs: Math.round(this.#clock.monotonicMs() - sinceMs) }, 'the disk takes writes again');

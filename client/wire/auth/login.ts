@@ -54,13 +54,16 @@ export function drawToken(
   return { text: `dtp_${cluster}_${secret.toString('hex')}`, verifier: verifierOf(secret) };
 }
 
+/** Precondition: `isToken`. */
+export const secretOfToken = (token: string): Uint8Array => Buffer.alloc(keyBytes, token.slice(-2 * keyBytes), 'hex');
+
 export class TokenLogin implements Login {
   readonly claim: Claim;
   readonly #secret: Uint8Array;
 
   /** Precondition: `isToken`. */
   constructor(token: string) {
-    this.#secret = Buffer.alloc(keyBytes, token.slice(-2 * keyBytes), 'hex');
+    this.#secret = secretOfToken(token);
     this.claim = { tokenId: tokenIdOf(verifierOf(this.#secret)) };
   }
 

@@ -87,8 +87,9 @@ export function listen(
 
 function webServer(port: PortOptions, requests: Requests, onConnection: (connection: Connection) => void): Server {
   const portFor = (stream: Duplex): PortOptions => {
-    const text = requests.get(stream)?.certificate;
-    return typeof text === 'string' ? { ...port, answer: () => ({ status: 403, text }) } : port;
+    const certificate = requests.get(stream)?.certificate ?? null;
+    if (typeof certificate === 'string') return { ...port, answer: () => ({ status: 403, text: certificate }) };
+    return { ...port, answer: (request) => port.answer({ ...request, channel: channelOf((stream as FirstRequest).socket, certificate) }) };
   };
   const server = createServer((request, response) => respond(request, response, portFor(request.socket)));
   const sockets = new WebSocketServer({ ...socketOptions, noServer: true, clientTracking: false, verifyClient: isNoBrowser });
@@ -112,8 +113,8 @@ const commonHeaders = {
 };
 
 function respond(request: IncomingMessage, response: ServerResponse, port: PortOptions): void {
-  const { method = '', url = '', headers: { origin } } = request;
-  const { status, text, headers }: WebAnswer = port.answer({ method, path: url.replace(/\?.*$/s, ''), origin });
+  const { method = '', url = '', headers: { origin, authorization } } = request;
+  const { status, text, headers }: WebAnswer = port.answer({ method, path: url.replace(/\?.*$/s, ''), origin, authorization });
   const body = Buffer.from(`${text}\n`);
   response.writeHead(status, { ...commonHeaders, 'Content-Length': body.length, ...headers }).end(body);
 }

@@ -1,0 +1,202 @@
+/**
+ * The metrics of a node, read from its components at each scrape. docs/metrics.md lists them.
+ *
+ * Label values come from the configuration or from fixed lists, never from clients: no keys, users or addresses.
+ */
+import { ticksPerMs } from '../../client/wire/instants.ts';
+import { AbortReason } from '../../client/wire/messages/messages.ts';
+import { presentRelease } from '../../client/wire/release.ts';
+import type { StatusOptions } from '../admin/status.ts';
+import type { Topology } from '../membership/topology.ts';
+import { changeStatusOf } from '../moves/change-status.ts';
+import type { Runtime } from '../runtime/runtime.ts';
+import { by, counter, gauge, histogram, type Family } from './exposition.ts';
+import type { RequestCounters } from './requests.ts';
+
+export interface MetricSources extends Omit<StatusOptions, 'runtime'> {
+  readonly runtime: Pick<Runtime, 'clock' | 'disk' | 'portStatus' | 'processUsage'>;
+  readonly requests: RequestCounters;
+}
+
+/** Reported from zero, because Prometheus cannot see the first increase of a series that appears with it. */
+const commonErrors = ['deadline-exceeded', 'not-allowed', 'outcome-unknown', 'overloaded', 'unavailable'];
+
+const abortReasons: Record<AbortReason, string> = {
+  [AbortReason.stale]: 'stale_read',
+  [AbortReason.conflict]: 'locked',
+  [AbortReason.timeout]: 'timeout',
+  [AbortReason.superseded]: 'superseded',
+  [AbortReason.boundMin]: 'below_min',
+  [AbortReason.boundMax]: 'above_max',
+  [AbortReason.operand]: 'operand',
+};
+
+export function familiesOf(sources: MetricSources, isReady: boolean): Family[] {
+  return [
+    gauge('dtp_node_ready', '1 if /readyz reports the node as ready.', Number(isReady)),
+    ...[ofNode, ofRequests, ofTransactions, ofMembers, ofReplicas, ofStorage].flatMap((part) => part(sources)),
+  ];
+}
+
+/** Counts all partitions of the cluster by how many of their replicas are up. */
+export function partitionsByReplicasUp(
+  topology: Pick<Topology, 'view' | 'groupOf'>,
+  isUp: (node: string) => boolean,
+): { all: number; majority: number; minority: number } {
+  const counts = { all: 0, majority: 0, minority: 0 };
+  for (let partition = 0; partition < topology.view.partitions; partition++) {
+    const { members, majority } = topology.groupOf(partition);
+    const up = members.filter(isUp).length;
+    counts[up === members.length ? 'all' : up >= majority ? 'majority' : 'minority']++;
+  }
+  return counts;
+}
+
+function ofNode({ runtime, topology, levels, clients, clock, loginMonitor }: MetricSources): Family[] {
+  const zone = topology.view.members.find(({ id }) => id === topology.self)?.zone ?? '';
+  const usage = runtime.processUsage?.();
+  const tls = runtime.portStatus?.()?.tls ?? undefined;
+  const seconds = (ms: number | undefined): number | undefined => ms && ms / 1_000;
+  return [
+    gauge('dtp_node_info', 'The software version and zone of the node.', [
+      [{ version: presentRelease.version, zone }, 1],
+    ]),
+    gauge('dtp_feature_level', 'The feature level that the cluster uses.', levels.status.cluster),
+    gauge('dtp_clients', 'Connected clients.', clients.size),
+    gauge('dtp_clients_limit', 'The most clients that fit.', Number.isFinite(clients.max) ? clients.max : undefined),
+    counter('dtp_logins_refused_total', 'Connections refused at login.', loginMonitor.status?.refused),
+    gauge('dtp_certificate_expiry_timestamp_seconds', 'When the certificate or CA expires.', seconds(tls?.endsAtMs)),
+    gauge(
+      'dtp_clock_lead_seconds',
+      'How far commit timestamps are ahead of the wall clock.',
+      Math.max(0, Math.floor((clock.last - clock.wall) / ticksPerMs)) / 1_000,
+    ),
+    counter('process_cpu_seconds_total', 'User and system processor time.', seconds(usage?.cpuMs)),
+    gauge('process_resident_memory_bytes', 'Resident memory, including mapped table pages.', usage?.memoryBytes),
+    gauge('process_start_time_seconds', 'When the process started.', seconds(usage?.startedAtMs)),
+  ];
+}
+
+function ofRequests({ requests, watches }: MetricSources): Family[] {
+  const aborts = [...requests.aborted].map(([reason, count]) => [{ reason: abortReasons[reason] }, count] as const);
+  const errors = Object.fromEntries([...commonErrors.map((code) => [code, 0] as const), ...requests.errors]);
+  return [
+    counter('dtp_commits_total', 'Client transactions committed, including read-only ones.', requests.committed),
+    counter('dtp_aborts_total', 'Attempts of client transactions that were aborted.', aborts),
+    counter('dtp_request_errors_total', 'Client requests that failed, by error code.', by('code', errors)),
+    histogram('dtp_commit_duration_seconds', 'Time from a commit request to its response.', requests.commitLatency),
+    histogram('dtp_read_duration_seconds', 'Time from a read or list request to its response.', requests.readLatency),
+    gauge('dtp_watches', 'Watches that are waiting for a change.', watches.count),
+  ];
+}
+
+function ofTransactions({ commits, core: { coordinator, recovery }, blocked, ledger }: MetricSources): Family[] {
+  const { fastCommits, slowCommits, fastAborts, slowAborts } = coordinator.counters;
+  const { committed, aborted } = recovery.counters;
+  const states = {
+    in_flight: commits.pendingCount,
+    in_doubt: coordinator.inDoubtCount + recovery.activeCount,
+    blocked: blocked.status.count,
+  };
+  return [
+    gauge('dtp_transactions', 'Unfinished transactions.', by('state', states)),
+    gauge('dtp_locks', 'Locked keys and ranges.', ledger.locks.size + ledger.rangeLocks.size),
+    counter(
+      'dtp_decisions_total',
+      'Runs of the commit protocol; one run may decide a batch of transactions.',
+      by('path', { fast: fastCommits + fastAborts, slow: slowCommits + slowAborts }),
+    ),
+    counter(
+      'dtp_recoveries_total',
+      'Transactions finished in place of their coordinator.',
+      by('outcome', { committed, aborted }),
+    ),
+  ];
+}
+
+function ofMembers(sources: MetricSources): Family[] {
+  const { topology, peers } = sources;
+  const others = peers.status;
+  const { moves, toCopy } = changeStatusOf(sources);
+  return [
+    gauge(
+      'dtp_peer_up',
+      '1 if the node is connected to this other member.',
+      others.map(({ id, up }) => [{ peer: id }, Number(up)]),
+    ),
+    gauge(
+      'dtp_peer_round_trip_seconds',
+      'The round-trip time of heartbeats.',
+      others.filter(({ up }) => up).map(({ id, roundTripMs }) => [{ peer: id }, roundTripMs / 1_000]),
+    ),
+    counter('dtp_peers_lost_total', 'Lost connections to other members.', peers.counters.peersLost),
+    counter('dtp_messages_sent_total', 'Messages sent to other members.', by('type', peers.sent)),
+    gauge(
+      'dtp_partitions',
+      'All partitions of the cluster, by how many of their replicas this node can reach.',
+      by(
+        'replicas_up',
+        partitionsByReplicasUp(topology, (node) => peers.isUp(node)),
+      ),
+    ),
+    gauge('dtp_view_epoch', 'The epoch of the membership view.', topology.epoch),
+    gauge('dtp_replica_moves_pending', 'Replica moves left in the membership change.', moves?.left ?? 0),
+    gauge('dtp_partitions_to_copy', 'Partitions that this node has yet to copy for the change.', toCopy),
+  ];
+}
+
+function ofReplicas({ store, topology, exchange, nowMs, startedAtMs }: MetricSources): Family[] {
+  const { partitionsBehind, lastAgreementMs } = exchange.lag;
+  const { keysPulled, keysRepaired, sameVersionDiffers } = exchange.counters;
+  return [
+    gauge('dtp_partitions_stored', 'Partitions of which this node is a replica.', topology.own.length),
+    gauge('dtp_partitions_behind', 'Partitions last seen to differ from another replica.', partitionsBehind),
+    gauge(
+      'dtp_partitions_out_of_sync',
+      'Partitions that this node does not serve until it has resynchronized them.',
+      store.syncState.count - store.syncState.arrivingCount,
+    ),
+    gauge(
+      'dtp_replica_agreement_age_seconds',
+      'Time since all partitions matched all other replicas; the uptime while that is unknown.',
+      Math.round(lastAgreementMs ?? nowMs() - startedAtMs) / 1_000,
+    ),
+    counter(
+      'dtp_keys_repaired_total',
+      'Keys brought up to date from other replicas.',
+      by('by', { anti_entropy: keysPulled, read_repair: keysRepaired }),
+    ),
+    counter('dtp_replica_contradictions_total', 'Keys with two values for one version.', sameVersionDiffers),
+    counter('dtp_damaged_rows_total', 'Rows that failed their checksum.', store.stats.damagedRows),
+  ];
+}
+
+function ofStorage({ store, runtime, expiry }: MetricSources): Family[] {
+  const { journalBytes, journalBytesWritten } = store.stats;
+  const { latency, status } = store.diskHealth;
+  return [
+    gauge('dtp_disk_writable', '0 while the disk rejects writes or has stalled.', Number(status.state === 'sound')),
+    gauge('dtp_disk_free_bytes', 'Free space in the file system of the data directory.', freeBytesOf(runtime)),
+    counter(
+      'dtp_disk_errors_total',
+      'Writes that the disk rejected.',
+      by('part', { journal: status.journalFailures, table: status.tableFailures }),
+    ),
+    gauge('dtp_data_bytes', 'The approximate size of the rows.', store.dataBytes),
+    gauge('dtp_journal_bytes', 'The journal that a restart would replay.', journalBytes),
+    counter('dtp_journal_written_bytes_total', 'Bytes written to the journal.', journalBytesWritten),
+    histogram('dtp_journal_flush_duration_seconds', 'Time to write and flush a journal block.', latency.journal),
+    histogram('dtp_table_write_duration_seconds', 'Time to write and flush a batch of table rows.', latency.table),
+    gauge('dtp_tombstones', 'Deletion markers that are still kept.', store.versions.tombstones.keptTotal),
+    counter('dtp_keys_expired_total', 'Expired keys that this node deleted.', expiry.count),
+  ];
+}
+
+/** The other metrics matter most when the disk fails. */
+function freeBytesOf({ disk }: Pick<Runtime, 'disk'>): number | undefined {
+  try {
+    return disk.freeBytes?.();
+  } catch {
+    return undefined;
+  }
+}
