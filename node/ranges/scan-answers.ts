@@ -193,8 +193,9 @@ export class ScanAnswers {
   }
 
   #outOfSyncIn(range: KeyRange): number[] {
-    const { syncState } = this.#options.store;
-    return syncState.count === 0 ? [] : this.#ownIn(range, (partition) => !syncState.isInSync(partition));
+    const { syncState, past } = this.#options.store;
+    if (syncState.count === 0 && past.unindexed.size === 0) return [];
+    return this.#ownIn(range, (partition) => !syncState.isInSync(partition) || past.unindexed.has(partition));
   }
 
   #goneAt(range: KeyRange, instant: Version): number[] {

@@ -72,6 +72,16 @@ export class NoticeRows {
     return notices;
   }
 
+  /** An upper bound on the versions of the system keys in the table: a notice is written before its data row. */
+  get newest(): Version {
+    try {
+      return Math.max(0, ...noticesIn(this.#table).map(({ version }) => version));
+    } catch {
+      // `read` reports the damage.
+      return Number.POSITIVE_INFINITY;
+    }
+  }
+
   /** The newest version that was read or stored. */
   latest(key: Key): Notice | undefined {
     return this.#latest.get(key);

@@ -6,6 +6,8 @@ import { levelOfChanges } from '../../client/wire/placement/full-view.ts';
 import type { Key } from '../../client/wire/messages/transaction.ts';
 import type { Replicas } from '../../client/wire/placement/view.ts';
 import type { Put, Runtime } from '../runtime/runtime.ts';
+import { BlockMarks } from './blocks/block-marks.ts';
+import { TableWithPendingRows } from './blocks/pending-rows.ts';
 import { Damage } from './damage.ts';
 import { atLevel, DirectoryFormat, firstFormat } from './identity/directory-format.ts';
 import type { DiskHealth } from './disk-health.ts';
@@ -48,6 +50,8 @@ export interface Opened {
   readonly syncState: SyncState;
   readonly damage: Damage;
   readonly tableWriter: TableWriter;
+  readonly pendingRows: TableWithPendingRows;
+  readonly marks: BlockMarks;
 }
 
 /** Throws StoreError if the table or the journal is damaged, or is not the expected one. */
@@ -74,8 +78,9 @@ export function openParts(
     label: (current) => labelPut(label, identity.storeId, current),
     table: tableWriter,
   });
+  const pendingRows = new TableWithPendingRows(table);
   const versions = new Versions(
-    table,
+    pendingRows,
     options.headCacheEntries,
     label.partitions,
     partitionOf,
@@ -85,8 +90,19 @@ export function openParts(
   for (const partition of syncState.damaged) versions.markIncomplete(partition);
   for (const partition of versions.tombstones.damaged)
     damage.markOutOfSync(partition, 'its record of what was deleted was damaged');
-  const past = new Mvcc({ ...options, versions, format, partitions: label.partitions, partitionOf, log: runtime.log });
+  const marks = new BlockMarks(table);
+  const past = new Mvcc({
+    ...options,
+    versions,
+    format,
+    partitions: label.partitions,
+    partitionOf,
+    log: runtime.log,
+    unindexed: marks.unindexed,
+  });
+  past.newest = Math.max(past.newest, marks.newest);
   const notices = new NoticeRows(table, tableWriter, format);
+  versions.newest.boundAll(Math.max(past.newestInTable, notices.newest));
   const placement = new StoredPlacement({
     proposal,
     partitions: label.partitions,
@@ -109,6 +125,8 @@ export function openParts(
     syncState,
     damage,
     tableWriter,
+    pendingRows,
+    marks,
   };
 }
 

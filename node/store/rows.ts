@@ -172,6 +172,11 @@ export function looksLikeTombstone(row: Buffer): boolean {
   return row.length === headerBytes && row[0] === tombstoneFlag;
 }
 
+/** NaN if the row is too short to have one. */
+export function uncheckedVersion(row: Buffer): number {
+  return row.length < headerBytes ? Number.NaN : row.readDoubleLE(5);
+}
+
 /** Undefined unless every bit is as it was written. */
 export function soundRow(key: Key, row: Buffer): Row | undefined {
   const read = readRow(key, row);

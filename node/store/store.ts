@@ -19,6 +19,7 @@ import type { Replicas } from '../../client/wire/placement/view.ts';
 import { invariant } from '../invariant.ts';
 import type { Put, Runtime } from '../runtime/runtime.ts';
 import { Admission } from './admission.ts';
+import { Blocks } from './blocks/blocks.ts';
 import { CheckpointSchedule } from './checkpoint/checkpoint-schedule.ts';
 import { Closing } from './closing.ts';
 import type { Tree } from './digests.ts';
@@ -65,6 +66,7 @@ export class Store {
   #syncState!: SyncState;
   #journal!: Journal;
   #checkpoints!: CheckpointSchedule;
+  #blocks!: Blocks;
   /** The segment being replayed; null from then on. */
   #replaying: number | null = 0;
   readonly #counts = { replayedRecords: 0, replayMs: 0, replayedBytes: 0 };
@@ -160,6 +162,11 @@ export class Store {
     return this.#opened.past;
   }
 
+  /** Once it is open. */
+  get blocks(): Blocks {
+    return this.#blocks;
+  }
+
   get storeId(): string {
     return this.#opened.ownIdentity.current.storeId;
   }
@@ -205,6 +212,7 @@ export class Store {
     this.#opened.damage.tick();
     this.#versions.absence.tick();
     this.past.tick();
+    this.#blocks.tick();
     this.#checkpoints.look();
   }
 
@@ -239,7 +247,7 @@ export class Store {
   /** What else there is to ask about versions, and what is done with deleted ones. Once the store is open, or is being replayed. */
   get versions(): Pick<
     Versions, 'newerThan' | 'changedSince' | 'absentAt' | 'isNewer' | 'collect' | 'remove' | 'discard' | 'tombstones' | 'snapshots'
-    | 'entryFound'
+    | 'entryFound' | 'newest'
   > {
     return this.#versions;
   }
@@ -350,6 +358,10 @@ export class Store {
     if (opened.facts?.lost?.isFinal === true) this.#owner.lossAccepted?.();
     this.#counts.replayMs = clock.monotonicMs() - startedMs;
     this.#beginJournal(survey);
+    this.#blocks = new Blocks({
+      ...opened, options: this.#options, partitionOf: this.#opening.partitionOf, install: (...row) => this.install(...row),
+      isOpen: () => this.#state === 'open', mayWrite: () => !this.full && !this.#checkpoints.isHeld,
+    });
     return { puts: putsOfOpening(opened, this.#opening), survey };
   }
 
@@ -374,6 +386,7 @@ export class Store {
       },
       label: () => ({ ...this.#label, storeId: this.storeId, incarnation: this.incarnation }),
       isFull: () => this.full,
+      whenBlocksWritten: (action) => this.#blocks.whenWritten(action),
       ended: () => this.#relieve(),
     });
   }

@@ -8,6 +8,7 @@ import type { Key, Value, Version } from '../../client/wire/messages/transaction
 import { invariant } from '../invariant.ts';
 import type { Put, Table } from '../runtime/runtime.ts';
 import { AbsenceCheck, RowSum } from './absence.ts';
+import { LeafVersions } from './blocks/leaf-versions.ts';
 import { BranchReading, type Finding } from './branch-reading.ts';
 import { DigestSnapshots } from './digest-snapshots.ts';
 import { branchBytes, depthFor, Digests, fanout } from './digests.ts';
@@ -50,6 +51,7 @@ export class Versions {
   readonly tombstones: Tombstones;
   readonly snapshots: DigestSnapshots;
   readonly absence: AbsenceCheck;
+  readonly newest: LeafVersions;
   /** What must be written in place of digests that could not be read back. */
   readonly damagedDigests: Put[] = [];
   listener: VersionListener | null = null;
@@ -81,6 +83,7 @@ export class Versions {
       else if (value?.length !== branchBytes) this.damagedDigests.push(this.#rebuildBranch(place.partition, place.branch));
       else for (const digests of [this.digests, this.tableDigests]) digests.load(place.partition, place.branch, value);
     }
+    this.newest = new LeafVersions(this.digests, partitions);
   }
 
   /** From the rows, each of which has a checksum of its own. A row that is missing among them is not found out by this; others have it. */
@@ -205,6 +208,16 @@ export class Versions {
     return { removed, after: null };
   }
 
+  /** Accounts for rows of new keys that a block adds to a leaf. `a` and `b` are the sums of their items. */
+  addedToTable(partition: number, leaf: number, rows: { a: bigint; b: bigint; newest: Version; tombstones: number }): void {
+    for (const digests of [this.digests, this.tableDigests]) digests.change(partition, leaf, rows.a, rows.b, 0n, 0n);
+    this.newest.raise(partition, leaf, rows.newest);
+    this.tombstones.count(partition, rows.tombstones);
+    this.tombstones.countInTable(partition, rows.tombstones);
+    this.snapshots.end(partition);
+    if (this.#reading?.branch === this.#branchOf(partition, leaf)) this.#reading = null;
+  }
+
   /** Puts one version, or none, in the place of another; keeps account of it. */
   #replace(partition: number, key: Key, covered: OverlayEntry | undefined, before: Head, { version, tombstone, checksum, value }: Head & { value: Value }): void {
     this.listener?.replacing(partition, key, before, version, value);
@@ -221,6 +234,7 @@ export class Versions {
 
     this.overlay.set(key, { version, tombstone, checksum, value, partition, slot, branch: this.#branchOf(partition, leaf), itemA, itemB, baseA, baseB, baseIsTombstone });
     this.digests.change(partition, leaf, itemA, itemB, wasA, wasB);
+    this.newest.raise(partition, leaf, version);
     this.snapshots.changed(partition, version, itemA - wasA, itemB - wasB);
     if (this.#reading?.hasPassed(this.#branchOf(partition, leaf), slot, key)) this.#reading.add(leaf, itemA - wasA, itemB - wasB);
     const more = Number(tombstone && version > 0) - Number(isTombstone(before));

@@ -105,6 +105,6 @@ export function mayHaveChanged(store: Source, topology: Pick<Topology, 'own'>, r
   return (
     hasChanged(store, range, range.at) ||
     !past.isIndexed ||
-    own.some((each) => past.history.readableFrom(each) > range.at)
+    own.some((each) => past.unindexed.has(each) || past.history.readableFrom(each) > range.at)
   );
 }

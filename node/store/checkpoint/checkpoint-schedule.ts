@@ -15,6 +15,8 @@ export interface CheckpointsEnvironment {
   readonly label: () => Rest['label'];
   /** No new work is taken in before this one ends. */
   readonly isFull: () => boolean;
+  /** Blocks reach the table without a checkpoint. None begins while this schedule is held. */
+  readonly whenBlocksWritten: (action: () => void) => void;
   /** One has ended: there is room again. */
   ended(): void;
 }
@@ -74,6 +76,11 @@ export class CheckpointSchedule {
     this.#isHurried ||= isHurried;
     if (isHurried) this.#spread.hurry();
     this.#ask();
+  }
+
+  /** A caller of `atRest` relies on the table's data not changing. */
+  get isHeld(): boolean {
+    return this.#state === 'held';
   }
 
   /** Takes a last one if there is anything to be taken, and none any more. */
@@ -158,8 +165,11 @@ export class CheckpointSchedule {
   #hold([first, ...others]: readonly AtRest[]): void {
     if (this.#onEnd !== null || first === undefined) return this.#goOn();
     this.#state = 'held';
-    const { parts: { versions }, label } = this.#environment;
-    first({ table: versions.table, label: label(), digest: versions.tableDigests.whole() }, () => this.#hold(others));
+    const { parts: { versions }, label, whenBlocksWritten } = this.#environment;
+    whenBlocksWritten(() => {
+      if (this.#onEnd !== null) return this.#goOn();
+      first({ table: versions.table, label: label(), digest: versions.tableDigests.whole() }, () => this.#hold(others));
+    });
   }
 
   /** One has ended, and nobody holds the next one. */

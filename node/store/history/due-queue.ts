@@ -28,7 +28,7 @@ const nothing = Buffer.alloc(0);
 /** The approximate checkpoint cost, relative to a data row. */
 const workPerRow = 1 / 2;
 
-function placeOf({ key, version, dueMs }: Due): string {
+export function placeOf({ key, version, dueMs }: Due): string {
   numbers.writeDoubleBE(version, numbers.writeDoubleBE(dueMs));
   return numbers.toString('latin1') + key;
 }
@@ -44,6 +44,8 @@ export class DueQueue {
   #active = new SortedStrings();
   #frozen = new SortedStrings();
   #over = new Set<string>();
+  /** Those of them that the running checkpoint deletes. */
+  #clearing = new Set<string>();
 
   constructor(versions: Pick<Versions, 'table' | 'entry'>) {
     this.#versions = versions;
@@ -62,6 +64,24 @@ export class DueQueue {
 
   remove(due: Due): void {
     this.#over.add(placeOf(due));
+  }
+
+  /** Whether a checkpoint is going to delete the entry. */
+  isRemoving(due: Due): boolean {
+    const place = placeOf(due);
+    return this.#over.has(place) || this.#clearing.has(place);
+  }
+
+  /** The rows that add these positions without a checkpoint. Call `stored` when they are written. */
+  putsOf(places: readonly string[]): Put[] {
+    return places.map((place) => [dueKey(place), nothing]);
+  }
+
+  stored(places: readonly string[]): void {
+    for (const place of places) {
+      numbers.write(place, 'latin1');
+      this.onAdded(place, { key: keyAt(place), dueMs: numbers.readDoubleBE(0), version: numbers.readDoubleBE(8) });
+    }
   }
 
   /**
@@ -108,9 +128,10 @@ export class DueQueue {
   }
 
   *clear(workPerStep: number): Generator<Step> {
-    const over = this.#over;
+    this.#clearing = this.#over;
     this.#over = new Set();
-    yield* steps(over, null, workPerStep);
+    yield* steps(this.#clearing, null, workPerStep);
+    this.#clearing = new Set();
   }
 
   *#stored(from: string, to: string): Generator<string> {

@@ -63,6 +63,16 @@ export class KeyIndex {
     this.#active.removed.add(key);
   }
 
+  /** Whether a checkpoint is going to delete the key's row. */
+  isRemoving(key: Key): boolean {
+    return this.#frozen.removed.has(key) || this.#active.removed.has(key);
+  }
+
+  /** The rows that index these keys, which are in order, without a checkpoint. */
+  putsOf(keys: readonly Key[]): Put[] {
+    return [...this.#rowsFor(keys, Number.POSITIVE_INFINITY)].flatMap(({ puts }) => puts);
+  }
+
   /** Indexes a stored key if it is missing. No digest covers the index, so the checks of the data call this. */
   check(key: Key): void {
     if (this.#versions.overlay.get(key) === undefined && !this.hasRow(key)) this.add(key);
@@ -99,8 +109,12 @@ export class KeyIndex {
 
   /** Runs before the checkpoint's data rows. */
   write(workPerStep: number): Generator<Step> {
+    return this.#rowsFor(this.#frozen.added, workPerStep);
+  }
+
+  #rowsFor(added: Iterable<Key>, workPerStep: number): Generator<Step> {
     const ofKey = (key: Key): Put => bookkeepingPut(indexKey(key), nothing);
-    return steps(this.#frozen.added, workPerStep, ofKey, (family, keys) => this.#counted(family, keys));
+    return steps(added, workPerStep, ofKey, (family, keys) => this.#counted(family, keys));
   }
 
   /** Runs after the checkpoint's data rows are durable. */

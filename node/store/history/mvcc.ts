@@ -26,6 +26,7 @@ export interface MvccOptions extends Pick<StoreOptions, 'overlayBytesMax' | 'che
   readonly partitions: number;
   readonly partitionOf: (key: Key) => number;
   readonly log: Log;
+  readonly unindexed?: ReadonlySet<number>;
 }
 
 /** All keys of partitions below `partition` are indexed, and those of `partition` up to `after`. */
@@ -52,6 +53,8 @@ export class Mvcc implements VersionListener {
   readonly index: KeyIndex;
   readonly due: DueQueue;
   readonly families: FamilyCache;
+  /** Partitions whose keys came in blocks and are not indexed yet. Their ranges must not be served. */
+  readonly unindexed: ReadonlySet<number>;
   /** An upper bound on all versions on this node, whatever their source. */
   newest: Version = 0;
   /** Called for each change. */
@@ -62,11 +65,14 @@ export class Mvcc implements VersionListener {
   /** How far the index in the table goes. Keys that are indexed again wait in memory until the next checkpoint. */
   #progressInTable: Progress | null = null;
   #written = '';
+  /** There were no keys when the index was begun. */
+  #beganEmpty = false;
 
   /** Throws StoreError. */
   constructor(options: MvccOptions) {
     const { versions, partitionOf, overlayBytesMax } = options;
     this.#options = options;
+    this.unindexed = options.unindexed ?? new Set();
     this.history = new History({ ...options, pendingBytesMax: Math.max(pendingBytesMin, 2 * overlayBytesMax) });
     this.index = new KeyIndex(versions, partitionOf);
     this.index.onDamage = () => {
@@ -83,6 +89,7 @@ export class Mvcc implements VersionListener {
       this.#progressInTable === this.#progress &&
       this.#progress?.partition === options.partitions &&
       !isReserved(key) &&
+      !this.#isDeferred(key) &&
       !this.index.hasRow(key);
     const row = versions.table.get(rowKey);
     if (row === undefined) return;
@@ -103,7 +110,8 @@ export class Mvcc implements VersionListener {
     } = this.#options;
     if (format.level < levelOfRanges) return false;
     const [row] = table.range(...dataBounds);
-    this.#progress = { partition: row === undefined && overlay.isEmpty ? partitions : 0, after: null };
+    this.#beganEmpty = row === undefined && overlay.isEmpty;
+    this.#progress = { partition: this.#beganEmpty ? partitions : 0, after: null };
     return true;
   }
 
@@ -162,7 +170,28 @@ export class Mvcc implements VersionListener {
   }
 
   checked(key: Key): void {
-    if (this.isIndexed && !isReserved(key)) this.index.check(key);
+    if (this.isIndexed && !isReserved(key) && !this.#isDeferred(key)) this.index.check(key);
+  }
+
+  #isDeferred(key: Key): boolean {
+    return this.unindexed.size > 0 && this.unindexed.has(this.#options.partitionOf(key));
+  }
+
+  /** Whether a checkpoint is going to delete an index or queue row that this version needs. */
+  isRemoving(key: Key, version: Version, value: Value): boolean {
+    const due = dueOf(key, version, value);
+    return this.index.isRemoving(key) || (due !== null && this.due.isRemoving(due));
+  }
+
+  /** Without these, a table whose first rows came in a block would be indexed from scratch after a crash. */
+  putsBeforeBlock(): Put[] {
+    if (!this.isIndexed || !this.#beganEmpty || this.#written !== '') return [];
+    return [...this.#options.format.begin('history'), ...this.#putsOf(this.#progress as Progress)];
+  }
+
+  /** As `newest`, but infinite if the table may have keys that were never indexed. */
+  get newestInTable(): Version {
+    return this.#progressInTable?.partition === this.#options.partitions ? this.newest : Number.POSITIVE_INFINITY;
   }
 
   damaged(): void {

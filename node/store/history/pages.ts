@@ -10,7 +10,7 @@ import type { Mvcc } from './mvcc.ts';
 import type { Note } from './recent.ts';
 
 export interface Source {
-  readonly past: Pick<Mvcc, 'history' | 'index' | 'isIndexed'>;
+  readonly past: Pick<Mvcc, 'history' | 'index' | 'isIndexed' | 'unindexed'>;
   readonly versions: Pick<Versions, 'entryFound'>;
 }
 

@@ -1,0 +1,126 @@
+/**
+ * Takes in a block past the journal and the overlay.
+ *
+ * A row of whose key the store has no trace goes straight to the table, in one batch with the digests and tombstone
+ * counts that it changes, so the table is consistent after a crash. Checkpoints use the same queue of batches, and
+ * both change `tableDigests` when they queue one. Every other row is installed as usual, and the newer version wins.
+ */
+import { BlockReader, type CheckedBlock } from '../../../client/wire/blocks/block.ts';
+import type { Key, Value, Version } from '../../../client/wire/messages/transaction.ts';
+import { isReserved } from '../../../client/wire/placement/reserved-keys.ts';
+import type { Put } from '../../runtime/runtime.ts';
+import { fanout } from '../digests.ts';
+import { itemOf, slotOf } from '../hash.ts';
+import type { Mvcc } from '../history/mvcc.ts';
+import { bookkeepingPut, dataBehind, dataTo, digestKey } from '../rows.ts';
+import type { SyncState } from '../sync-state.ts';
+import type { Versions } from '../versions.ts';
+import type { BlockMarks } from './block-marks.ts';
+import type { DeferredIndex } from './deferred-index.ts';
+import type { RowPut } from './pending-rows.ts';
+
+export interface IntakeParts {
+  readonly versions: Versions;
+  readonly past: Mvcc;
+  readonly syncState: Pick<SyncState, 'damaged'>;
+  readonly marks: BlockMarks;
+  readonly index: Pick<DeferredIndex, 'add'>;
+  readonly partitionOf: (key: Key) => number;
+}
+
+export type Install = readonly [partition: number, key: Key, version: Version, value: Value];
+
+/** The caller must queue `rows` and `bookkeeping` as one batch in this turn, and then install the others. */
+export interface Intake {
+  readonly rows: RowPut[];
+  readonly bookkeeping: Put[];
+  readonly others: Install[];
+}
+
+/** Counts the block's new rows in everything that the store keeps in memory. */
+export function takeIn(parts: IntakeParts, { bytes, keys }: CheckedBlock): Intake {
+  const { versions, past, syncState, marks, index } = parts;
+  const { table, overlay, tombstones, heads } = versions;
+  const intake: Intake = { rows: [], bookkeeping: past.putsBeforeBlock(), others: [] };
+  const sums = new LeafSums(versions, intake.bookkeeping);
+  const row = new BlockReader(bytes);
+  const lastKey = keys.at(-1) ?? '';
+  const end = dataBehind(parts.partitionOf(lastKey), slotOf(lastKey), lastKey);
+  let [partition, isVacant] = [-1, false];
+  for (let i = 0; row.next(); i++) {
+    const key = keys[i] as Key;
+    const { version, checksum, tombstone, value, tableKey } = row;
+    if (row.partition !== partition) {
+      partition = row.partition;
+      // One seek saves a lookup for each key.
+      const [stored] = table.range(tableKey, end.compare(dataTo(partition)) < 0 ? end : dataTo(partition));
+      isVacant = stored === undefined;
+    }
+    const isNew =
+      version > tombstones.collected(partition) &&
+      overlay.get(key) === undefined &&
+      !isReserved(key) &&
+      !syncState.damaged.has(partition) &&
+      !past.isRemoving(key, version, value) &&
+      (isVacant || table.get(tableKey) === undefined);
+    if (!isNew) {
+      // A copy, so that the overlay does not keep the whole block alive.
+      intake.others.push([partition, key, version, value && Buffer.from(value)]);
+      continue;
+    }
+    sums.add(partition, row.slot, key, version, checksum, tombstone);
+    heads.update(key, { version, tombstone, checksum });
+    past.families.changed(key);
+    index.add(partition, key, version, value);
+    marks.newest = Math.max(marks.newest, version);
+    intake.rows.push([tableKey, row.row]);
+  }
+  sums.end();
+  past.newest = Math.max(past.newest, marks.newest);
+  return intake;
+}
+
+/** Adds rows, which come in table order, to the digests and tombstone counts, and collects the puts that record them. */
+class LeafSums {
+  readonly #versions: Versions;
+  readonly #puts: Put[];
+  readonly #lanes = new BigUint64Array(2);
+  #partition = -1;
+  #leaf = 0;
+  #newest: Version = 0;
+  #tombstones = 0;
+
+  constructor(versions: Versions, puts: Put[]) {
+    this.#versions = versions;
+    this.#puts = puts;
+  }
+
+  add(partition: number, slot: number, key: Key, version: Version, checksum: number, tombstone: boolean): void {
+    const leaf = this.#versions.digests.leafOf(slot);
+    if (partition !== this.#partition || leaf !== this.#leaf) this.#moveTo(partition, leaf);
+    const { a, b } = itemOf(key, version, checksum, tombstone);
+    this.#lanes[0] = (this.#lanes[0] as bigint) + a;
+    this.#lanes[1] = (this.#lanes[1] as bigint) + b;
+    this.#newest = Math.max(this.#newest, version);
+    if (tombstone) this.#tombstones++;
+  }
+
+  end(): void {
+    this.#moveTo(-1, 0);
+  }
+
+  #moveTo(nextPartition: number, nextLeaf: number): void {
+    const { tableDigests, tombstones } = this.#versions;
+    const [partition, leaf] = [this.#partition, this.#leaf];
+    [this.#partition, this.#leaf] = [nextPartition, nextLeaf];
+    if (partition < 0) return;
+    const [a = 0n, b = 0n] = this.#lanes;
+    this.#versions.addedToTable(partition, leaf, { a, b, newest: this.#newest, tombstones: this.#tombstones });
+    this.#lanes.fill(0n);
+    [this.#newest, this.#tombstones] = [0, 0];
+    const branch = Math.floor(leaf / fanout);
+    if (nextPartition === partition && Math.floor(nextLeaf / fanout) === branch) return;
+    const digests = bookkeepingPut(digestKey(partition, branch), tableDigests.branch(partition, branch));
+    this.#puts.push(digests, ...tombstones.puts(partition));
+  }
+}

@@ -1,0 +1,138 @@
+/**
+ * Reads a partition into a block. Rows of the table are copied as they are: the receiver checks them anyway, and finds
+ * missing ones by comparing digests.
+ */
+import type { BlockWriter } from '../../../client/wire/blocks/block.ts';
+import type { Key, Version } from '../../../client/wire/messages/transaction.ts';
+import { fanout } from '../digests.ts';
+import { slotOf } from '../hash.ts';
+import type { History } from '../history/history.ts';
+import type { OverlayEntry } from '../overlay.ts';
+import { dataBehind, dataFrom, dataKeyText, keyOfDataKey, uncheckedVersion } from '../rows.ts';
+import type { Entry } from '../types.ts';
+import type { Versions } from '../versions.ts';
+
+export interface ScanOptions {
+  /** Continues behind this key. */
+  readonly after?: Key | null;
+  /** Omits versions up to this one. */
+  readonly above?: Version;
+  /** Reads as of this timestamp. Afterwards the caller must check that the history still reaches back to it. */
+  readonly at?: Version;
+  /** The scan stops once the block has this size, or once it has visited so many rows. It visits at least one. */
+  readonly bytesMax: number;
+  readonly rowsMax?: number;
+}
+
+export interface ScanSource {
+  readonly versions: Versions;
+  readonly history: Pick<History, 'entryAt'>;
+}
+
+/** Returns the key behind which to continue; null at the end of the partition. */
+export function scanPartition(
+  source: ScanSource,
+  partition: number,
+  into: BlockWriter,
+  options: ScanOptions,
+): Key | null {
+  const { digests, newest } = source.versions;
+  const { after = null, above = 0 } = options;
+  const scan = new Scan(source, partition, into, options);
+  const firstLeaf = after === null ? 0 : digests.leafOf(slotOf(after));
+  const isWanted = (leaf: number): boolean => newest.inLeaf(partition, leaf) > above;
+  for (let leaf = firstLeaf; leaf < digests.leavesPerPartition; leaf++) {
+    if (!isWanted(leaf)) continue;
+    const from =
+      leaf === firstLeaf && after !== null
+        ? dataBehind(partition, slotOf(after), after)
+        : dataFrom(partition, digests.slotsOf(leaf)[0]);
+    // The overlay lists its keys by branch.
+    while ((leaf + 1) % fanout !== 0 && isWanted(leaf + 1)) leaf++;
+    const stoppedAt = scan.between(Math.floor(leaf / fanout), from, dataFrom(partition, digests.slotsOf(leaf)[1]));
+    if (stoppedAt !== null) return stoppedAt;
+  }
+  return null;
+}
+
+interface Recent {
+  readonly key: Key;
+  readonly place: string;
+  readonly entry: OverlayEntry;
+}
+
+class Scan {
+  readonly #source: ScanSource;
+  readonly #partition: number;
+  readonly #into: BlockWriter;
+  readonly #above: Version;
+  readonly #at: Version;
+  readonly #bytesMax: number;
+  #rowsLeft: number;
+
+  constructor(source: ScanSource, partition: number, into: BlockWriter, options: ScanOptions) {
+    this.#source = source;
+    this.#partition = partition;
+    this.#into = into;
+    this.#above = options.above ?? 0;
+    this.#at = options.at ?? Number.POSITIVE_INFINITY;
+    this.#bytesMax = options.bytesMax;
+    this.#rowsLeft = options.rowsMax ?? Number.POSITIVE_INFINITY;
+  }
+
+  /** Adds the rows between two table keys of one branch. Returns the last key visited if a limit was reached. */
+  between(branch: number, from: Buffer, to: Buffer): Key | null {
+    const recent = this.#inOverlay(branch, from, to);
+    for (const { key: tableKey, value: row } of this.#source.versions.table.range(from, to)) {
+      const place = recent.length === 0 ? '' : tableKey.toString('latin1');
+      let isCovered = false;
+      for (let next = recent.at(-1); next !== undefined && next.place <= place; next = recent.at(-1)) {
+        recent.pop();
+        isCovered = next.place === place;
+        this.#addEntry(next.key, next.entry);
+        if (this.#isFull()) return next.key;
+      }
+      if (isCovered) continue;
+      this.#addRow(tableKey, row);
+      if (this.#isFull()) return keyOfDataKey(tableKey);
+    }
+    for (const { key, entry } of recent.reverse()) {
+      this.#addEntry(key, entry);
+      if (this.#isFull()) return key;
+    }
+    return null;
+  }
+
+  /** In reverse table order. */
+  #inOverlay(branch: number, from: Buffer, to: Buffer): Recent[] {
+    const { overlay, digests } = this.#source.versions;
+    const [first, end] = [from.toString('latin1'), to.toString('latin1')];
+    const recent: Recent[] = [];
+    for (const key of new Set(overlay.keysOf(this.#partition * digests.branchesPerPartition + branch))) {
+      const entry = overlay.get(key) as OverlayEntry;
+      const place = dataKeyText(this.#partition, entry.slot, key);
+      if (place >= first && place < end) recent.push({ key, place, entry });
+    }
+    return recent.sort((a, b) => (a.place < b.place ? 1 : -1));
+  }
+
+  #addRow(tableKey: Buffer, row: Buffer): void {
+    const version = uncheckedVersion(row);
+    if (version <= this.#above && version > 0) return;
+    if (!(version > this.#at)) return this.#into.addRaw(tableKey, row);
+    const key = keyOfDataKey(tableKey);
+    const head = this.#source.versions.rowInTable(this.#partition, key);
+    if (head !== undefined) this.#addEntry(key, head);
+  }
+
+  #addEntry(key: Key, head: Entry): void {
+    const entry = this.#source.history.entryAt(key, this.#at, head);
+    if (entry !== undefined && entry.version > this.#above)
+      this.#into.add(this.#partition, key, entry.version, entry.value);
+  }
+
+  /** Counts the row just visited. */
+  #isFull(): boolean {
+    return --this.#rowsLeft <= 0 || this.#into.bytes >= this.#bytesMax;
+  }
+}

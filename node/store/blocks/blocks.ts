@@ -1,0 +1,138 @@
+/** The store's interface for bulk transfers: it reads partitions into blocks, and takes blocks in. */
+import { checkBlock, type BlockWriter, type CheckedBlock } from '../../../client/wire/blocks/block.ts';
+import type { Key } from '../../../client/wire/messages/transaction.ts';
+import { invariant } from '../../invariant.ts';
+import type { TableWriter } from '../checkpoint/table-writer.ts';
+import type { DirectoryFormat } from '../identity/directory-format.ts';
+import type { StoreOptions } from '../types.ts';
+import { takeIn, type Install, type IntakeParts } from './block-intake.ts';
+import type { BlockMarks } from './block-marks.ts';
+import { scanPartition, type ScanOptions } from './block-scan.ts';
+import { DeferredIndex, type Pace } from './deferred-index.ts';
+import type { TableWithPendingRows } from './pending-rows.ts';
+
+/** The feature level from which a store may take in blocks. Older programs would overlook the marks. */
+export const levelOfBlocks = 3;
+
+export interface BlocksOptions extends Omit<IntakeParts, 'index'> {
+  readonly options: Pick<StoreOptions, 'overlayBytesMax' | 'checkpointSliceKeys'>;
+  readonly format: Pick<DirectoryFormat, 'level'>;
+  readonly pendingRows: TableWithPendingRows;
+  readonly tableWriter: Pick<TableWriter, 'write'>;
+  readonly install: (...row: Install) => void;
+  readonly isOpen: () => boolean;
+  /** False while the overlay is full or the table must not change. */
+  readonly mayWrite: () => boolean;
+}
+
+/** One is written while the next is checked. */
+const pendingBlocksMax = 2;
+
+export class Blocks {
+  readonly marks: BlockMarks;
+  /** Rows that went straight to the table, and those that were installed. */
+  readonly counters = { rowsWritten: 0, rowsInstalled: 0 };
+  readonly #options: BlocksOptions;
+  readonly #index: DeferredIndex;
+  readonly #whenReady: (() => void)[] = [];
+  readonly #whenWritten: (() => void)[] = [];
+  readonly #whenIndexed: (() => void)[] = [];
+
+  constructor(options: BlocksOptions) {
+    this.#options = options;
+    this.marks = options.marks;
+    this.#index = new DeferredIndex({
+      ...options,
+      bytesMax: options.options.overlayBytesMax,
+      rowsPerStep: options.options.checkpointSliceKeys,
+      write: (puts, done) => options.tableWriter.write(puts, done),
+      onWritten: () => this.tick(),
+    });
+  }
+
+  /** Without this the index is written at full speed. */
+  paceBy(pace: Pace): void {
+    this.#index.pace = pace;
+  }
+
+  /** Appends the partition's rows to a block. Returns the key behind which to continue; null at the end. */
+  scan(partition: number, into: BlockWriter, options: ScanOptions): Key | null {
+    const { versions, past } = this.#options;
+    return scanPartition({ versions, history: past.history }, partition, into, options);
+  }
+
+  /** The sum of the items of all the partition's rows, not reduced modulo 2^64. */
+  sum(partition: number): { a: bigint; b: bigint } {
+    return this.#options.versions.digests.sum(partition);
+  }
+
+  /** Throws DamagedBlock. */
+  check(bytes: Uint8Array): CheckedBlock {
+    return checkBlock(bytes, this.#options.partitionOf);
+  }
+
+  /** Runs the action, in order of calls, when it may call `take` once. The caller bounds how many wait. */
+  whenReady(action: () => void): void {
+    if (this.#whenReady.length === 0 && this.#isReady) action();
+    else this.#whenReady.push(action);
+  }
+
+  /**
+   * The rows are readable at once. When `done` is called, those of new keys and any change of `marks` are durable; the
+   * others become so with the next checkpoint. The block's bytes must not change.
+   */
+  take(block: CheckedBlock, done: () => void): void {
+    const { format, marks, pendingRows, tableWriter, install } = this.#options;
+    invariant(
+      format.level >= levelOfBlocks && this.#isReady,
+      'a block is taken in while the store is not ready for it',
+    );
+    const { rows, bookkeeping, others } = takeIn({ ...this.#options, index: this.#index }, block);
+    pendingRows.queued(rows);
+    tableWriter.write([...rows, ...bookkeeping, marks.put()], () => {
+      pendingRows.written();
+      if (pendingRows.pendingBlocks === 0) for (const action of this.#whenWritten.splice(0)) action();
+      done();
+      this.tick();
+    });
+    for (const row of others) install(...row);
+    this.counters.rowsWritten += rows.length;
+    this.counters.rowsInstalled += others.length;
+    this.#index.goOn();
+  }
+
+  /** Makes a change of `marks` durable without a block. */
+  writeMarks(): void {
+    const { format, marks, tableWriter, isOpen } = this.#options;
+    if (format.level >= levelOfBlocks && isOpen()) tableWriter.write([marks.put()], () => {});
+  }
+
+  /** Runs the action when no block is being written. */
+  whenWritten(action: () => void): void {
+    if (this.#options.pendingRows.pendingBlocks === 0) action();
+    else this.#whenWritten.push(action);
+  }
+
+  isIndexed(partition: number): boolean {
+    return !this.marks.unindexed.has(partition);
+  }
+
+  /** Writes the index now, and runs the action when all partitions are indexed. */
+  whenIndexed(action: () => void): void {
+    if (this.marks.unindexed.size === 0) return action();
+    this.#whenIndexed.push(action);
+    this.#index.flush();
+  }
+
+  tick(): void {
+    if (!this.#options.isOpen()) return;
+    this.#index.goOn();
+    if (this.marks.unindexed.size === 0) for (const action of this.#whenIndexed.splice(0)) action();
+    while (this.#whenReady.length > 0 && this.#isReady) this.#whenReady.shift()?.();
+  }
+
+  get #isReady(): boolean {
+    const { pendingRows, isOpen, mayWrite } = this.#options;
+    return isOpen() && mayWrite() && pendingRows.pendingBlocks < pendingBlocksMax && this.#index.hasRoom;
+  }
+}

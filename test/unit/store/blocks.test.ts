@@ -1,0 +1,242 @@
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import { BlockReader, BlockWriter } from '../../../client/wire/blocks/block.ts';
+import { ExpiryKind, withExpiry } from '../../../client/wire/values/expiry.ts';
+import { SortedRuns } from '../../../node/store/blocks/sorted-runs.ts';
+import { slotOf } from '../../../node/store/hash.ts';
+import { keyAt } from '../../../node/store/history/due-queue.ts';
+import type { Store, StoreOptions } from '../../../node/store/store.ts';
+import { closeStore, openStore, partitionOf, partitions, rowsOf, type Opened } from './helpers.ts';
+import { MemoryDisk, prefix } from './memory-runtime.ts';
+
+type Row = [key: string, version: number, value: Uint8Array | null];
+
+const all = Array.from({ length: partitions }, (_, partition) => partition);
+const inTableOrder = ([a]: Row, [b]: Row) =>
+  partitionOf(a) - partitionOf(b) || slotOf(a) - slotOf(b) || (a < b ? -1 : 1);
+const value = Buffer.from('v');
+const someRows = (count: number, version = 5): Row[] =>
+  Array.from({ length: count }, (_, i): Row => [`k${i}`, version, i % 5 === 4 ? null : value]).sort(inTableOrder);
+
+function open(disk = new MemoryDisk(), options: Partial<StoreOptions> = {}): Opened {
+  const opened = openStore(disk, { digestDepth: 2, ...options });
+  opened.store.format.raise(3, () => {});
+  opened.runtime.settle();
+  return opened;
+}
+
+function take({ blocks }: Store, rows: Row[], done = () => {}): void {
+  const writer = new BlockWriter();
+  for (const row of rows.toSorted(inTableOrder)) writer.add(partitionOf(row[0]), ...row);
+  const block = blocks.check(writer.take());
+  blocks.whenReady(() => blocks.take(block, done));
+}
+
+function scanned(
+  { blocks }: Store,
+  options: { above?: number; at?: number; bytesMax?: number; rowsMax?: number },
+): Row[] {
+  const rows: Row[] = [];
+  for (const partition of all) {
+    let after: string | null = null;
+    do {
+      const writer = new BlockWriter();
+      after = blocks.scan(partition, writer, { bytesMax: 1_000_000, ...options, after });
+      for (const row = new BlockReader(blocks.check(writer.take()).bytes); row.next();)
+        rows.push([row.key, row.version, row.value && Buffer.from(row.value)]);
+    } while (after !== null);
+  }
+  return rows;
+}
+
+const stored = (store: Store): Row[] =>
+  all.flatMap((partition) => rowsOf(store, partition).map(([key, row]): Row => [key, row.version, row.value]));
+const indexed = ({ past }: Store): string[] => [
+  ...new Set([...past.index.keys({ from: '', to: '\xff', first: 0, end: partitions }, false)].map(({ key }) => key)),
+];
+
+function expectConsistent(store: Store): void {
+  for (const partition of all) {
+    expect(Buffer.from(store.rebuildLeaves(partition)).equals(store.tree.leaves(partition))).toBe(true);
+    const tombstones = rowsOf(store, partition).filter(([, row]) => row.tombstone);
+    expect(store.versions.tombstones.kept(partition)).toBe(tombstones.length);
+  }
+  expect(store.syncState.count).toBe(0);
+}
+
+function index({ store, runtime }: Opened): void {
+  let isDone = false;
+  store.blocks.whenIndexed(() => (isDone = true));
+  for (let i = 0; i < 100 && !isDone; i++) runtime.settle();
+  expect(isDone).toBe(true);
+}
+
+describe('a scan', () => {
+  it('merges table and overlay, whatever its limits', () => {
+    const { store, owner, runtime } = open();
+    for (let i = 0; i < 60; i++) owner.commit(`k${i}`, 10 + i, 'old');
+    runtime.advance(1_000);
+    for (let i = 40; i < 80; i += 2) owner.commit(`k${i}`, 100 + i, i % 3 === 0 ? null : 'new');
+    expect(stored(store)).toHaveLength(70);
+    for (const limits of [{}, { bytesMax: 1 }, { bytesMax: 100 }, { rowsMax: 3 }]) {
+      expect(scanned(store, limits)).toEqual(stored(store));
+      expect(scanned(store, { ...limits, above: 50 })).toEqual(stored(store).filter(([, version]) => version > 50));
+    }
+  });
+
+  it('reads as of a timestamp', () => {
+    const { store, owner, runtime } = open();
+    for (let i = 0; i < 20; i++) owner.commit(`k${i}`, 10, 'old');
+    const before = stored(store);
+    for (let i = 10; i < 30; i++) {
+      owner.commit(`k${i}`, 20, i % 2 === 0 ? null : 'new');
+      if (i === 15) runtime.advance(1_000);
+    }
+    expect(scanned(store, { at: 15, rowsMax: 4 })).toEqual(before);
+  });
+
+  it('skips leaves without a newer version, also after a restart', () => {
+    const first = open();
+    for (let i = 0; i < 40; i++) first.owner.commit(`k${i}`, 10 + i, 'old');
+    const { store, owner } = open(closeStore(first));
+    expect(all.map((partition) => store.versions.newest.inPartition(partition))).toEqual([49, 49, 49, 49]);
+    owner.commit('k0', 60, 'new');
+    const withOneRow = { bytesMax: 1_000, rowsMax: 1, above: 49 };
+    const stops = all.map((partition) => store.blocks.scan(partition, new BlockWriter(), withOneRow));
+    expect(stops.filter((key) => key !== null)).toEqual(['k0']);
+  });
+});
+
+describe('a block that is taken in', () => {
+  it('is readable at once, bypasses the overlay, and survives a crash with its digests', () => {
+    const { store, runtime } = open();
+    const rows = someRows(50);
+    expect(store.head('k1')).toBeUndefined();
+    let isDurable = false;
+    take(store, rows, () => (isDurable = true));
+    expect([stored(store), store.head('k1')?.version, store.stats.overlayBytes, isDurable]).toEqual([
+      rows,
+      5,
+      0,
+      false,
+    ]);
+    runtime.settle();
+    expect(isDurable).toBe(true);
+    const again = open(runtime.crash(0)).store;
+    expect([stored(again), again.past.newest, again.past.isIndexed]).toEqual([rows, 5, true]);
+    expectConsistent(again);
+  });
+
+  it('loses against newer versions and collected deletions, and wins against older ones', () => {
+    const { store, owner, runtime } = open();
+    owner.commit('a', 9, 'table');
+    owner.commit('e', 1, 'table');
+    runtime.advance(1_000);
+    owner.commit('i', 9, 'overlay');
+    store.versions.collect(partitionOf('b'), 6);
+    take(
+      store,
+      ['a', 'e', 'i', 'm', 'b'].map((key) => [key, 5, value]),
+    );
+    expect(['a', 'e', 'i', 'm', 'b'].map((key) => store.head(key)?.version)).toEqual([9, 5, 9, 5, undefined]);
+    expect(store.blocks.counters).toEqual({ rowsWritten: 1, rowsInstalled: 4 });
+    expectConsistent(store);
+  });
+
+  it('is indexed and queued for expiry afterwards, also if the node crashes first', () => {
+    const first = open();
+    const rows: Row[] = [...someRows(100), ['brief', 5, withExpiry(value, ExpiryKind.at, 1_000)]];
+    take(first.store, rows);
+    first.runtime.settle();
+    expect([indexed(first.store), first.store.past.unindexed.size]).toEqual([[], partitions]);
+    const second = open(first.runtime.crash(0));
+    index(second);
+    const { store } = open(second.runtime.crash(0));
+    expect([indexed(store), store.past.unindexed.size]).toEqual([rows.map(([key]) => key).sort(), 0]);
+    expect([...store.past.due.places('', 2_000)].map(keyAt)).toEqual(['brief']);
+  });
+
+  it('waits while the keys to index fill their memory', () => {
+    const { store, runtime } = open(undefined, { overlayBytesMax: 1_000 });
+    const rows = someRows(200);
+    const waiting: number[] = [];
+    for (let at = 0; at < rows.length; at += 10)
+      take(store, rows.slice(at, at + 10), () => waiting.push(stored(store).length - indexed(store).length));
+    runtime.settle();
+    expect(waiting).toHaveLength(20);
+    expect(Math.max(...waiting)).toBeLessThanOrEqual(40);
+  });
+
+  it('is either wholly before a recovery point or after it', () => {
+    for (let steps = 0; steps < 8; steps++) {
+      const { store, owner, runtime } = open();
+      const dataRows = () => [...runtime.store.table.keys()].filter((key) => key.startsWith('d')).length;
+      const [first, second] = [someRows(20).slice(0, 10), someRows(20).slice(10)];
+      let rest: { rows: number; isDigested: boolean; resume: () => void } | undefined;
+      owner.commit('a', 1, 'x');
+      store.atRest(
+        (_rest, resume) => (rest = { rows: dataRows(), isDigested: stored(store).length === dataRows(), resume }),
+      );
+      for (let i = 0; i < steps; i++) runtime.step();
+      take(store, first);
+      runtime.settle();
+      take(store, second);
+      runtime.settle();
+      expect(rest).toMatchObject({ rows: dataRows(), isDigested: true });
+      rest?.resume();
+      runtime.settle();
+      runtime.settle();
+      expect(dataRows()).toBe(21);
+    }
+  });
+
+  it('keeps rows, digests and index consistent amid commits, removals, checkpoints and crashes', () => {
+    const key = fc.nat(24).map((i) => `k${i}`);
+    const action = fc.oneof(
+      fc.record({ block: fc.uniqueArray(key, { maxLength: 8 }), age: fc.nat(3) }),
+      fc.record({ commit: key }),
+      fc.record({ discard: fc.nat(partitions - 1) }),
+      fc.record({ steps: fc.nat(6) }),
+      fc.constant({ checkpoint: true }),
+      fc.record({ crashAfter: fc.nat(4), keepsBatch: fc.boolean() }),
+    );
+    const property = fc.property(fc.array(action, { maxLength: 40, size: 'max' }), (actions) => {
+      const options = { overlayBytesMax: 6_000, checkpointSliceKeys: 2, digestDepth: 1 };
+      let opened = open(undefined, options);
+      for (const [i, each] of actions.entries()) {
+        const { store, owner, runtime } = opened;
+        const version = 10 + i;
+        const valueAt = (at: number) => (at % 4 === 0 ? null : `v${at}`);
+        if ('block' in each) {
+          const text = valueAt(version - each.age);
+          take(
+            store,
+            each.block.map((name) => [name, version - each.age, text === null ? null : Buffer.from(text)]),
+          );
+        } else if ('commit' in each) owner.commit(each.commit, version, valueAt(version));
+        else if ('discard' in each) store.versions.discard(each.discard, null, 100);
+        else if ('steps' in each) for (let step = 0; step < each.steps; step++) runtime.step();
+        else if ('checkpoint' in each) store.atRest((_rest, resume) => resume());
+        else runtime.crashAfter(each.crashAfter, prefix(Number(each.keepsBatch)));
+        if (runtime.dead) opened = open(runtime.store, options);
+        expectConsistent(opened.store);
+      }
+      opened.runtime.advance(2_000);
+      opened = open(opened.runtime.crash(0), options);
+      index(opened);
+      expectConsistent(opened.store);
+      expect(indexed(opened.store)).toEqual(expect.arrayContaining(stored(opened.store).map(([name]) => name)));
+    });
+    fc.assert(property, { numRuns: 60, seed: 1 });
+  });
+});
+
+it('sorted runs return all strings in order, in bounded steps', () => {
+  const runs = new SortedRuns();
+  const texts = Array.from({ length: 10_000 }, (_, i) => String((i * 7_919) % 9_001));
+  for (const text of texts) runs.add(text);
+  const steps: string[][] = [];
+  for (let step = runs.take(300); step.length > 0; step = runs.take(300)) steps.push(step);
+  expect(steps.flat()).toEqual(texts.toSorted());
+  expect(Math.max(...steps.map((step) => step.length))).toBeLessThanOrEqual(310);
+});
