@@ -1,6 +1,7 @@
 /** `npm run bench`: each measurement is a file beside this one. */
 import { Command } from 'commander';
 import { registerBackup } from './backup/command.ts';
+import { registerBulk } from './bulk/command.ts';
 import { registerEmbedded } from './embedded/command.ts';
 import { registerFigures } from './figures/command.ts';
 import { registerCompare } from './figures/compare.ts';
@@ -28,6 +29,7 @@ Without a command: figures. Each has options of its own:
   npm run bench -- growth --nodes 3,7
   npm run bench -- healing --keys 100000
   npm run bench -- backup --keys 100000
+  npm run bench -- bulk --keys 10000,200000
   npm run bench -- timeline --target dtp,etcd
   npm run bench -- restarts --program present,released
   npm run bench -- members --short
@@ -46,6 +48,7 @@ registerCompare(program);
 registerGrowth(program);
 registerHealing(program);
 registerBackup(program);
+registerBulk(program);
 registerTimeline(program);
 registerRestarts(program);
 registerMembers(program);

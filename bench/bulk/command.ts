@@ -1,0 +1,154 @@
+/** `npm run bench -- bulk`: the processor time per key of operations that move or delete many keys. */
+import path from 'node:path';
+import type { Command } from 'commander';
+import { latestRelease, released, type Release } from '../../test/compat/released.ts';
+import { exitOnSignals } from '../cluster.ts';
+import { whole, wholes, words } from '../options.ts';
+import { writeFiles } from '../report/files.ts';
+import { milliseconds, number, table } from '../report/table.ts';
+import { etcd } from '../targets/etcd.ts';
+import { describeMachine, machine } from '../usage.ts';
+import { measureChanges, type ChangeOptions, type Phase } from './changes.ts';
+import type { Cost, Costs } from './cost.ts';
+import { etcdOperations, EtcdStage } from './etcd.ts';
+import { operations, type OperationName } from './operations.ts';
+import { presentBuild, Stage } from './stage.ts';
+
+const targets = ['present', 'released', 'etcd'] as const;
+type Target = (typeof targets)[number];
+const operationNames = Object.keys(operations) as OperationName[];
+const figures = [...operationNames, 'changes'] as const;
+
+interface Options extends ChangeOptions {
+  readonly target: readonly Target[];
+  readonly figure: readonly (typeof figures)[number][];
+  readonly keys: readonly number[];
+  readonly releasedIn?: string;
+  readonly profile?: string;
+  readonly out: string;
+}
+
+interface Run {
+  readonly target: Target;
+  readonly keys: number;
+  readonly costs: Costs;
+}
+
+const say = (line: string): void => void process.stdout.write(`${line}\n`);
+const flagsOf = ({ profile }: Options): string[] =>
+  profile === undefined ? [] : ['--cpu-prof', `--cpu-prof-dir=${path.resolve(profile)}`];
+
+function buildOf(target: Target, { releasedIn }: Options): Promise<Release> {
+  if (target === 'present') return Promise.resolve(presentBuild);
+  if (releasedIn === undefined) return released(latestRelease);
+  return Promise.resolve({ commit: 'released', directory: path.resolve(releasedIn) });
+}
+
+async function costsOfEtcd(keys: number, names: readonly OperationName[]): Promise<Costs> {
+  const stage = new EtcdStage(keys);
+  const costs: Costs = {};
+  try {
+    await stage.fill();
+    for (const name of names) {
+      const operation = etcdOperations[name];
+      if (operation !== undefined) costs[name] = await operation(stage);
+    }
+    return costs;
+  } finally {
+    await stage.servers.stop();
+  }
+}
+
+async function costsOfBuild(
+  build: Release,
+  keys: number,
+  names: readonly OperationName[],
+  flags: string[],
+): Promise<Costs> {
+  const stage = await Stage.start(build, keys, flags);
+  try {
+    const costs: Costs = { load: await stage.measure(() => stage.dataset.write().then(() => keys)) };
+    for (const name of names) costs[name] = await operations[name](stage);
+    const { identical, nodes } = await stage.db.verify();
+    if (!identical) throw new Error(`the replicas differ: ${JSON.stringify(nodes)}`);
+    return costs;
+  } finally {
+    await stage.stop();
+  }
+}
+
+/** The net figure leaves out what the smallest run costs too: starting processes and compiling. */
+function costsTable(runs: readonly Run[]): string {
+  const perKey = ({ processorMs, keys }: Cost, base = { processorMs: 0, keys: 0 }): string =>
+    number((1_000 * (processorMs - base.processorMs)) / (keys - base.keys));
+  const rows = ['load', ...operationNames].flatMap((name) =>
+    runs.flatMap(({ target, costs: { [name]: cost } }) => {
+      if (cost === undefined) return [];
+      const base = runs.find((run) => run.target === target)?.costs[name];
+      return [[name, target, number(cost.keys), number(cost.seconds), perKey(cost), perKey(cost, base)]];
+    }),
+  );
+  return table([['operation', 'target', 'keys', 'seconds', 'µs per key', 'net'], ...rows]);
+}
+
+function changesTable(changes: readonly { target: Target; phases: Phase[] }[]): string {
+  const rows = changes.flatMap(({ target, phases }) =>
+    phases.map(({ name, seconds, perSecond, p99Ms, errors }) => [
+      name,
+      target,
+      number(seconds),
+      number(perSecond),
+      milliseconds(p99Ms),
+      String(errors),
+    ]),
+  );
+  return table([['under load', 'target', 'seconds', 'transfers/s', 'p99', 'failed calls'], ...rows]);
+}
+
+async function measure(options: Options): Promise<void> {
+  exitOnSignals();
+  const here = machine();
+  say(`On ${describeMachine(here)}.`);
+  const missing = options.target.includes('etcd') ? etcd.missing() : null;
+  if (missing !== null) say(missing);
+  const present = options.target.filter((target) => target !== 'etcd' || missing === null);
+  const names = operationNames.filter((name) => options.figure.includes(name));
+  const runs: Run[] = [];
+  for (const keys of names.length === 0 ? [] : options.keys.toSorted((a, b) => a - b)) {
+    for (const target of present) {
+      say(`${target} with ${number(keys)} keys ...`);
+      const costs = await (target === 'etcd'
+        ? costsOfEtcd(keys, names)
+        : costsOfBuild(await buildOf(target, options), keys, names, flagsOf(options)));
+      runs.push({ target, keys, costs });
+    }
+  }
+  if (runs.length > 0) say(`\n${costsTable(runs)}\n`);
+  const changes = [];
+  for (const target of options.figure.includes('changes') ? present.filter((each) => each !== 'etcd') : [])
+    changes.push({ target, phases: await measureChanges(await buildOf(target, options), options, flagsOf(options)) });
+  if (changes.length > 0) say(`\n${changesTable(changes)}\n`);
+  const report = { format: 1, kind: 'bulk', machine: here, settings: options, runs, changes };
+  say(`Written: ${writeFiles(options.out, 'bulk', report, null).join(', ')}`);
+}
+
+export function registerBulk(program: Command): void {
+  program
+    .command('bulk')
+    .description('processor time per key of bulk operations, and the duration of membership changes under load')
+    .option('--target <list>', `any of ${targets.join(', ')}`, words(targets), [...targets])
+    .option('--figure <list>', `any of ${figures.join(', ')}`, words(figures), [...figures])
+    .option(
+      '--keys <list>',
+      'numbers of keys; net figures leave out the cost of the smallest',
+      wholes(4, 100_000_000),
+      [10_000, 1_000_000],
+    )
+    .option('--accounts <n>', 'number of keys during the changes under load', whole(2, 100_000_000), 500)
+    .option('--callers <n>', 'number of concurrent callers during those changes', whole(1, 10_000), 32)
+    .option('--calm-seconds <n>', 'duration of the load before those changes', whole(1, 3_600), 10)
+    .option('--released-in <directory>', `a built checkout to use as the released target (default: ${latestRelease})`)
+    .option('--profile <directory>', 'write CPU profiles of the nodes there')
+    .option('--out <directory>', 'output directory for bulk.json', 'bench-results')
+    .action(measure);
+}

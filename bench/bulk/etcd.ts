@@ -1,0 +1,124 @@
+/** The corresponding operations of etcd, through its JSON gateway. */
+import { rmSync } from 'node:fs';
+import path from 'node:path';
+import { freePorts } from '../free-ports.ts';
+import { Dataset } from '../healing/dataset.ts';
+import { EtcdSession } from '../targets/etcd-session.ts';
+import { findProgram, Servers, untilServes, type ServerDefinition } from '../targets/servers.ts';
+import { inParallel } from '../targets/session.ts';
+import { processorMs } from '../usage.ts';
+import { keyOf } from '../workloads/values.ts';
+import { valueBytes, type Cost } from './cost.ts';
+import { deletedShare } from './operations.ts';
+
+interface Member {
+  readonly id: string;
+  readonly port: number;
+  readonly url: string;
+  readonly peerUrl: string;
+}
+
+/** etcd replays its log to a new member, instead of sending its database, unless the log is longer than 5,000 entries. */
+const entriesToOutgrowLog = 5_500;
+const base64 = (text: string): string => Buffer.from(text).toString('base64');
+
+export class EtcdStage {
+  readonly servers = new Servers('etcd');
+  readonly keys: number;
+  readonly members: Member[] = [];
+
+  constructor(keys: number) {
+    this.keys = keys;
+  }
+
+  async fill(): Promise<void> {
+    for (const id of ['e1', 'e2', 'e3']) await this.newMember(id);
+    await this.servers.start(this.members.map((member) => this.definitionOf(member, 'new')));
+    const session = new EtcdSession(this.members.map(({ url }) => url));
+    try {
+      await untilServes(() => session.put('ready', Buffer.alloc(1)));
+      await new Dataset(session, this.keys, valueBytes).write();
+      const entries = Array.from({ length: entriesToOutgrowLog }, (_, i) => i);
+      await inParallel(entries, 64, () => session.put('ready', Buffer.alloc(1)));
+    } finally {
+      await session.close();
+    }
+  }
+
+  async measure(keys: number, work: () => Promise<unknown>): Promise<Cost> {
+    const [beforeMs, beganAtMs] = [processorMs(process.pid), performance.now()];
+    await work();
+    return { keys, seconds: (performance.now() - beganAtMs) / 1_000, processorMs: processorMs(process.pid) - beforeMs };
+  }
+
+  async call<T>(method: string, body: object, { url } = this.members[0] as Member): Promise<T> {
+    const response = await fetch(`${url}/v3/${method}`, { method: 'POST', body: JSON.stringify(body) });
+    if (!response.ok) throw new Error(`etcd refused ${method}: ${await response.text()}`);
+    return (await response.json()) as T;
+  }
+
+  /** Resolves when the member serves a linearizable read, for which it needs all data. */
+  async add(id: string): Promise<void> {
+    const member = await this.newMember(id);
+    await untilServes(() => this.call('cluster/member/add', { peerURLs: [member.peerUrl] }));
+    await this.servers.start([this.definitionOf(member, 'existing')]);
+    await untilServes(() => this.call('kv/range', { key: base64('ready') }, member));
+  }
+
+  async removeLast(): Promise<void> {
+    const { id } = this.members.pop() as Member;
+    await this.servers.kill(id);
+    rmSync(path.join(this.servers.directory, id), { recursive: true });
+    await untilServes(async () => {
+      const { members } = await this.call<{ members: { ID: string; name: string }[] }>('cluster/member/list', {});
+      const member = members.find(({ name }) => name === id);
+      if (member !== undefined) await this.call('cluster/member/remove', { ID: member.ID });
+    });
+  }
+
+  async newMember(id: string): Promise<Member> {
+    const [port = 0, peerPort = 0] = await freePorts(2);
+    const member = { id, port, url: `http://127.0.0.1:${port}`, peerUrl: `http://127.0.0.1:${peerPort}` };
+    this.members.push(member);
+    return member;
+  }
+
+  definitionOf({ id, port, url, peerUrl }: Member, state: 'new' | 'existing'): ServerDefinition {
+    const flags = {
+      name: id,
+      'data-dir': this.servers.makeDirectory(id),
+      'listen-client-urls': url,
+      'advertise-client-urls': url,
+      'listen-peer-urls': peerUrl,
+      'initial-advertise-peer-urls': peerUrl,
+      'initial-cluster': this.members.map((member) => `${member.id}=${member.peerUrl}`).join(),
+      'initial-cluster-state': state,
+      'election-timeout': 2_000,
+      'snapshot-count': 200,
+      'strict-reconfig-check': false,
+      'quota-backend-bytes': 8 * 2 ** 30,
+      'log-level': 'error',
+    };
+    const args = Object.entries(flags).map(([name, value]) => `--${name}=${String(value)}`);
+    return { id, port, program: findProgram('etcd') as string, args };
+  }
+}
+
+/** By the name of the operation of dtp-cluster that each corresponds to. */
+export const etcdOperations: Readonly<Record<string, (stage: EtcdStage) => Promise<Cost>>> = {
+  async refill(stage) {
+    await stage.removeLast();
+    return stage.measure(stage.keys, () => stage.add('e4'));
+  },
+
+  deleteAll(stage) {
+    const keys = Math.ceil(deletedShare * stage.keys);
+    const range = { key: base64(keyOf('row', 0)), range_end: base64(keyOf('row', keys)) };
+    return stage.measure(keys, async () => {
+      await stage.call('kv/deleterange', range);
+      for (const member of stage.members) await stage.call('kv/range', { key: base64('ready') }, member);
+    });
+  },
+
+  join: (stage) => stage.measure(stage.keys, () => stage.add('e5')),
+};
