@@ -32,6 +32,7 @@ import { Scrub } from './anti-entropy/scrub.ts';
 import { ResyncAnswers } from './rejoin/resync-answers.ts';
 import { Expiry } from './expiry/expiry.ts';
 import { Sweeper } from './expiry/sweeper.ts';
+import { CommitWaits } from './metrics/commit-waits.ts';
 import { RequestCounters } from './metrics/requests.ts';
 import { Metrics } from './metrics/scrape.ts';
 import { Series } from './metrics/series.ts';
@@ -299,7 +300,9 @@ function reservedOf(
     ...common, levels, notices, ownIdentity: store.ownIdentity, ownCommits, randomUint32: () => runtime.randomUint32(),
   });
   const requests = new RequestCounters(common.nowMs);
-  const access = accessOf({ ...common, runtime, login, clients, views, levels, commits, reads, notices, ownCommits, requests });
+  const access = accessOf({
+    ...common, runtime, login, clients, views, levels, commits, reads, notices, ownCommits, requests, commitWaits: new CommitWaits(common),
+  });
   return { notices, timeline, requests, ...access };
 }
 

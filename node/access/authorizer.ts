@@ -10,6 +10,7 @@ import { limits } from '../../client/wire/limits.ts';
 import { Tag, type Failed, type Message, type MessageOf, type Refuse } from '../../client/wire/messages/messages.ts';
 import { Caller, type CallerOptions } from '../clients/caller.ts';
 import type { Clients } from '../clients/clients.ts';
+import { TracedCommits, type WaitReporter } from '../clients/traced-commits.ts';
 import type { Commits } from '../commit/coordinator/commits.ts';
 import type { Topology } from '../membership/topology.ts';
 import { RequestMeter, type RequestCounters } from '../metrics/requests.ts';
@@ -32,6 +33,7 @@ export interface AuthorizerOptions {
   readonly commits: Pick<Commits, 'clientOpened' | 'onGiveUp'>;
   readonly clients: Pick<Clients, 'max'>;
   readonly requests: RequestCounters;
+  readonly commitWaits: WaitReporter;
 }
 
 /**
@@ -101,12 +103,13 @@ export class Authorizer {
   }
 
   opened(options: CallerOptions & { readonly session: ClientSession }, identity: Identity | null): Caller {
-    const meter = new RequestMeter(this.#options.requests);
-    if (identity === null) return new Caller({ ...options, meter });
+    const { requests, commitWaits } = this.#options;
+    const observed = { ...options, meter: new RequestMeter(requests), traced: new TracedCommits(commitWaits) };
+    if (identity === null) return new Caller(observed);
     const quota = this.#quotas.get(identity.name) ?? new UserQuota();
     this.#quotas.set(identity.name, quota);
     const client = new AuthenticatedClient(options.session, identity, this.#users, quota);
-    const caller = new Caller({ ...options, session: client, meter });
+    const caller = new Caller({ ...observed, session: client });
     this.#clients.set(caller, client);
     this.counters.logins++;
     return caller;

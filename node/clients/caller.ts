@@ -13,6 +13,7 @@ import type { Session, SessionMessage } from '../../client/wire/transport/sessio
 import { TransientMap } from '../../client/wire/transient.ts';
 import type { RequestMeter } from '../metrics/requests.ts';
 import { withPlainValues } from './first-protocol.ts';
+import type { TracedCommits } from './traced-commits.ts';
 
 /**
  * The response bytes that may wait for the network; as many again may be in preparation. Sending them takes longer than
@@ -34,6 +35,7 @@ export interface CallerOptions {
   readonly handle: (caller: Caller, message: SessionMessage) => void;
   readonly after: Environment['after'];
   readonly meter?: RequestMeter;
+  readonly traced?: TracedCommits;
 }
 
 export class Caller {
@@ -60,14 +62,15 @@ export class Caller {
 
   received(message: SessionMessage): void {
     this.#options.meter?.received(message);
+    if (message[0] === Tag.commit) this.#options.traced?.received(message);
     if (isQuestion(message)) this.#ask(message);
     else this.#options.handle(this, message);
   }
 
   send(said: Message): void {
-    const { session, meter } = this.#options;
+    const { session, meter, traced } = this.#options;
     meter?.sent(said);
-    const message = session.version === 1 ? withPlainValues(said) : said;
+    const message = session.version === 1 ? withPlainValues(said) : (traced?.withReport(said) ?? said);
     const load = answers.has(message[0]) ? this.#asked.get(message[1] as number) : undefined;
     if (load === undefined) return session.send(message);
     const before = session.queuedBytes;

@@ -150,6 +150,21 @@ export class TraceRecorder {
     return rows.reverse().flat();
   }
 
+  /** The events of a transaction from `sinceMs` on, timed by the monotonic clock, and how many events had to be scanned. */
+  since({ node, incarnation, number }: TxnId, sinceMs: number): { rows: EventRow[]; scanned: number } {
+    const rows: EventRow[] = [];
+    let scanned = 0;
+    for (const page of this.#pages.toReversed()) {
+      const { numbers, words } = page;
+      for (let at = page.count - 1; at >= 0; at--, scanned++) {
+        const n = numberStride * at;
+        if ((numbers[n + 2] as number) < sinceMs) return { rows: rows.reverse(), scanned };
+        if (numbers[n + 1] === number && numbers[n] === incarnation && words[wordStride * at] === node) rows.push(rowOf(page, at, 0));
+      }
+    }
+    return { rows: rows.reverse(), scanned };
+  }
+
   /** What became of the latest transactions, `count` of them at most: those events that tell how they went. */
   recent(count: number): EventRow[number][] {
     const names = new Set<string>();
