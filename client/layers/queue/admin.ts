@@ -1,13 +1,14 @@
 /** `db.queues`: the state of queues, their dead letters, and pausing. */
 import { routerOf } from '../../router-of.ts';
+import { wallMsOf } from '../../wire/instants.ts';
 import { decodeValue } from '../../wire/values/values.ts';
 import type { Handle } from '../handle.ts';
 import { admit } from './enqueue.ts';
 import { checkName, type QueueName } from './queue.ts';
 import { retireId } from './remove.ts';
-import { attemptsOf, idOf, isTimed, laneNumbers, namesOf, positionAt, QueueKeys, readHeads, timeOf } from './rows.ts';
+import { attemptsOf, idOf, laneNumbers, namesOf, positionAt, QueueKeys, readHeads, timeOf } from './rows.ts';
 import type { AttemptError, Envelope, LaneName, Settings } from './rows.ts';
-import { clusterTime, type StoredSchedule } from './schedules.ts';
+import type { StoredSchedule } from './schedules.ts';
 
 export interface QueueStatus {
   readonly name: string;
@@ -66,13 +67,14 @@ export class Queues {
   async status(queue: QueueName | string): Promise<QueueStatus> {
     const db = this.#db;
     const keys = keysOf(queue);
-    const [nowMs, control, depth, deadLetters, running] = await Promise.all([
-      clusterTime(db, keys),
-      db.list(keys.control()).toArray(),
+    const controlRows = db.list(keys.control());
+    const [control, depth, deadLetters, running] = await Promise.all([
+      controlRows.toArray(),
       db.count(keys.under('message')),
       db.count(keys.dead()),
       this.#countRunning(keys),
     ]);
+    const nowMs = wallMsOf(controlRows.at as number);
     const rowsOf = (kind: string): typeof control => control.filter(({ key }) => key[1] === kind);
     const { paused = false, priorities = [] } = (rowsOf('settings')[0]?.value ?? {}) as Settings;
     const names = [0, ...priorities].flatMap((priority) => laneNumbers.map((lane) => ({ priority, lane })));
@@ -134,7 +136,7 @@ export class Queues {
       const envelope = await tx.get<Envelope | undefined>(key);
       if (envelope === undefined) return false;
       tx.delete(key);
-      const ofAttempts = ['failures', 'lostLeases', 'errors', 'dueAt', 'committed'];
+      const ofAttempts = ['failures', 'lostLeases', 'errors', 'dueAt', 'runAt', 'committed'];
       const fresh = Object.fromEntries(Object.entries(envelope).filter(([field]) => !ofAttempts.includes(field)));
       if (action === 'retry') await admit(tx, routerOf(this.#db), keys, fresh as Envelope);
       else retireId(tx, keys, envelope);
@@ -157,8 +159,8 @@ export class Queues {
   async #inspectLane(keys: QueueKeys, name: LaneName, nowMs: number): Promise<{ delayed: number; dueSince: number }> {
     const [first] = await this.#db.list<Envelope>(keys.lane(name), { limit: 1 }).toArray();
     if (first === undefined) return { delayed: 0, dueSince: Infinity };
-    const { dueAt, serial } = first.value;
-    if (!isTimed(name.lane) || dueAt === undefined) return { delayed: 0, dueSince: timeOf(serial) };
+    const { runAt, dueAt = runAt, serial } = first.value;
+    if (dueAt === undefined) return { delayed: 0, dueSince: timeOf(serial) };
     const delayed = await this.#db.count({ prefix: keys.lane(name), start: keys.message(name, positionAt(nowMs + 1)) });
     return { delayed, dueSince: dueAt <= nowMs ? Math.max(dueAt, timeOf(serial)) : Infinity };
   }

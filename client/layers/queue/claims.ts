@@ -8,7 +8,7 @@ import { encodeValue } from '../../wire/values/values.ts';
 import type { Transaction } from '../transaction.ts';
 import type { Consumer } from './consumer.ts';
 import type { Lane } from './lanes.ts';
-import { emptyHead, isTimed, lowest, timeOf } from './rows.ts';
+import { emptyHead, kindOf, lowest, timeOf } from './rows.ts';
 import type { Envelope, LaneHead, LaneName, Place, Settings } from './rows.ts';
 
 export interface Claim extends Place {
@@ -31,7 +31,9 @@ export interface ClaimRequest {
 
 interface Found {
   readonly claims: Claim[];
+  /** The first message that is left, other than a skipped one, and the time until one of those may be due. */
   next?: string;
+  waitMs: number;
   skipped?: string;
 }
 
@@ -47,13 +49,14 @@ export const isSuspect = ({ lostLeases = 0 }: Envelope): boolean => lostLeases >
 /** Resolves to undefined if the lease has ended. */
 export async function claim(consumer: Consumer, lane: Lane, request: ClaimRequest): Promise<Claim[] | undefined> {
   const { db, keys } = consumer;
-  const { next, from } = lane;
+  const { next, from, checkAtMs } = lane;
   const restoreHints = (): void => {
     if (next !== undefined) lane.next = lowest(lane.next, next);
     if (from !== undefined) lane.from = lowest(lane.from, from);
+    lane.checkAtMs = checkAtMs === undefined ? lane.checkAtMs : Math.min(lane.checkAtMs ?? Infinity, checkAtMs);
   };
   // The watch may report more messages while the transaction runs.
-  lane.next = lane.from = undefined;
+  lane.next = lane.from = lane.checkAtMs = undefined;
   let found: Found | 'paused' | 'lease-ended';
   let runs = 0;
   try {
@@ -70,7 +73,7 @@ export async function claim(consumer: Consumer, lane: Lane, request: ClaimReques
       if ((settings as Settings | undefined)?.paused === true) return 'paused';
       const positions = result.claims.map(({ position }) => position);
       if (positions.length === 0) return result;
-      const floor = lowest(result.skipped, positions.at(-1) as string);
+      const floor = lowest(result.skipped, lowest(result.next, positions.at(-1) as string));
       tx.set(keys.head(lane), { floor, claims: { ...head.claims, [request.lease]: [...request.held, ...positions] } });
       request.onAttempt(result.claims);
       return result;
@@ -85,6 +88,7 @@ export async function claim(consumer: Consumer, lane: Lane, request: ClaimReques
   }
   if (found.next !== undefined) lane.next = lowest(lane.next, found.next);
   if (found.next !== undefined && found.claims.length === 0) lane.from = lowest(lane.from, found.next);
+  lane.checkAtMs = Math.min(lane.checkAtMs ?? Infinity, consumer.router.nowMs() + found.waitMs);
   if (found.skipped !== undefined) lane.skipped = lowest(lane.skipped, found.skipped);
   // This saves each completion a round trip. Its commit validates the version like any cached read.
   for (const { position, version, envelope } of found.claims)
@@ -99,24 +103,39 @@ async function findFree(
   start: string,
   { lease, count, held, takesSuspect }: ClaimRequest,
 ): Promise<Found> {
-  const { db, keys } = consumer;
+  const { db, keys, clock } = consumer;
   const all = Object.values(head.claims).flat();
   if (all.length - (head.claims[lease]?.length ?? 0) + held.length > claimsPerLaneMax)
     throw new DtpError('overloaded', `A lane of queue ${keys.name} has over ${claimsPerLaneMax} running jobs.`);
   const claimed = new Set(all.filter((position) => position >= start));
   const selector = { prefix: keys.lane({ priority, lane }), start: keys.message({ priority, lane }, start) };
-  const list = db.list<Envelope>(selector, { pageSize: Math.min(1_000, count + claimed.size + 1) });
-  const found: Found = { claims: [] };
+  const kind = kindOf(lane);
+  // While the cluster's time stands still, the search may have to pass many delays that began later than others.
+  const isStalled = kind === 'delayed' && clock.horizonMs > clock.nowMs + 1_000;
+  const list = db.list<Envelope>(selector, { pageSize: isStalled ? 1_000 : Math.min(1_000, count + claimed.size + 1) });
+  const found: Found = { claims: [], waitMs: Infinity };
+  const leave = (position: string, waitMs: number): void => {
+    found.next ??= position;
+    found.waitMs = Math.min(found.waitMs, waitMs);
+  };
   let hasRoomForSuspect = takesSuspect;
-  let isFirst = true;
+  let untilMs: number | undefined;
   for await (const { key, value: envelope, version } of list) {
-    if (isFirst) consumer.observe(list.at);
-    isFirst = false;
+    if (untilMs === undefined) {
+      clock.observe(list.at);
+      untilMs = kind === 'dated' ? await clock.confirm(db, keys) : clock.horizonMs;
+    }
     const position = key[1] as string;
     if (claimed.has(position)) continue;
-    if (found.claims.length === count || (isTimed(lane) && timeOf(position) > consumer.clusterMs)) {
-      found.next = position;
+    const beyondMs = kind === 'immediate' ? 0 : timeOf(position) - untilMs;
+    if (found.claims.length === count || beyondMs > 0) {
+      leave(position, beyondMs);
       break;
+    }
+    const waitMs = kind === 'delayed' ? clock.msUntil(timeOf(position), envelope.committed ?? version) : 0;
+    if (waitMs > 0) {
+      leave(position, waitMs);
+      continue;
     }
     if (isSuspect(envelope) && !hasRoomForSuspect) {
       found.skipped ??= position;

@@ -1,13 +1,13 @@
-/** What workers and relays share: background loops that survive errors, the cluster's time, and error reports. */
+/** What workers and relays share: background loops that survive errors, timers, and error reports. */
 import type { Router } from '../../connection/routing.ts';
 import { inspect } from '../../inspect.ts';
 import { invalid } from '../../options.ts';
 import { routerOf } from '../../router-of.ts';
 import type { Timer } from '../../wire/environment.ts';
 import { DtpError } from '../../wire/errors.ts';
-import { wallMsOf } from '../../wire/instants.ts';
 import type { Handle } from '../handle.ts';
 import type { Transaction } from '../transaction.ts';
+import { clockOf, type ClusterClock } from './clock.ts';
 import { checkQueue, type QueueName } from './queue.ts';
 import { QueueKeys } from './rows.ts';
 
@@ -35,10 +35,10 @@ export class Consumer {
   readonly db: Handle<Transaction>;
   readonly router: Router;
   readonly keys: QueueKeys;
+  readonly clock: ClusterClock;
   readonly #onError: ErrorListener | undefined;
   readonly #ending = new AbortController();
   readonly #sleepers = new Set<() => void>();
-  #clockOffsetMs: number;
   #warnedAtMs = -Infinity;
 
   constructor(db: Handle<Transaction>, queue: QueueName, onError?: ErrorListener) {
@@ -49,7 +49,7 @@ export class Consumer {
     if (this.router.closed) throw new DtpError('closed', 'The database handle is closed.');
     this.keys = new QueueKeys(queue);
     this.#onError = onError;
-    this.#clockOffsetMs = this.router.environment.clock.wallMs() - this.router.nowMs();
+    this.clock = clockOf(this.router);
   }
 
   get signal(): AbortSignal {
@@ -63,16 +63,6 @@ export class Consumer {
   end(): void {
     this.#ending.abort();
     for (const wake of this.#sleepers) wake();
-  }
-
-  /** Due times are compared with the cluster's time, so that a consumer's wrong clock starts nothing early. */
-  get clusterMs(): number {
-    return this.router.nowMs() + this.#clockOffsetMs;
-  }
-
-  /** Takes the timestamp of a read of the current state. */
-  observe(version: number | undefined): void {
-    if (version !== undefined) this.#clockOffsetMs = wallMsOf(version) - this.router.nowMs();
   }
 
   random(): number {

@@ -3,7 +3,7 @@ import type { Row } from '../../ranges/rows.ts';
 import { Wakeup, type Consumer } from './consumer.ts';
 import { OverdueLeases } from './overdue-leases.ts';
 import type { Settings } from './rows.ts';
-import { fireSchedule, type StoredSchedule } from './schedules.ts';
+import { calendarTime, fireSchedule, type StoredSchedule } from './schedules.ts';
 
 export class Control {
   isPaused = false;
@@ -25,16 +25,16 @@ export class Control {
   }
 
   async #follow(): Promise<void> {
-    const { db, keys, signal } = this.#consumer;
+    const { db, keys, clock, signal } = this.#consumer;
     const list = db.list(keys.control());
     const rows = await list.toArray();
-    this.#consumer.observe(list.at);
+    clock.observe(list.at);
     this.isPaused = false;
     this.#schedules.clear();
     for (const row of rows) this.#apply(row);
     this.#onChange(true);
     for await (const { changes, version } of db.watch(keys.control(), { from: list.at, signal })) {
-      if (changes.length === 0) this.#consumer.observe(version);
+      if (changes.length === 0) clock.observe(version);
       for (const change of changes) this.#apply(change);
       this.#onChange(changes.some(({ key, deleted }) => deleted && key[1] === 'lease'));
     }
@@ -50,12 +50,14 @@ export class Control {
   }
 
   async #fireSchedules(): Promise<void> {
-    let earliest = Infinity;
-    for (const [name, nextAt] of [...this.#schedules]) {
-      const next = nextAt <= this.#consumer.clusterMs ? await fireSchedule(this.#consumer, name) : nextAt;
+    const { db, keys, clock } = this.#consumer;
+    const due = [...this.#schedules].filter(([, nextAt]) => nextAt <= clock.calendarMs);
+    const nowMs = due.length > 0 ? await calendarTime(db, keys) : 0;
+    for (const [name, nextAt] of due) {
+      const next = nextAt <= nowMs ? await fireSchedule(this.#consumer, name, nowMs) : nextAt;
       if (this.#schedules.get(name) === nextAt) this.#schedules.set(name, next);
-      earliest = Math.min(earliest, next);
     }
-    await this.#scheduleChanged.wait(earliest - this.#consumer.clusterMs);
+    const earliest = [...this.#schedules.values()].reduce((a, b) => Math.min(a, b), Infinity);
+    await this.#scheduleChanged.wait(earliest - clock.calendarMs);
   }
 }

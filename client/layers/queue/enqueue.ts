@@ -3,8 +3,9 @@ import type { Router } from '../../connection/routing.ts';
 import type { Key } from '../../keys/keys.ts';
 import { invalid, refuseUnknown } from '../../options.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
+import { clockOf } from './clock.ts';
 import { checkName, checkQueue, checkRange, encodeMessage, type Queue } from './queue.ts';
-import { idOf, lanesPerKind, nextLane, nextSerial, positionAt, QueueKeys, timeMax } from './rows.ts';
+import { idOf, nextLane, nextSerial, positionAt, QueueKeys, timeMax } from './rows.ts';
 import type { Chain, Envelope, Settings } from './rows.ts';
 
 export interface EnqueueOptions {
@@ -44,19 +45,18 @@ export function enqueue(
   options: EnqueueOptions = {},
 ): string {
   checkQueue(queue);
-  const envelope = { serial: nextSerial(router), body: encodeMessage(queue, message), ...fieldsOf(router, options) };
-  addMessage(tx, router, new QueueKeys(queue), envelope);
+  const envelope = { serial: nextSerial(router), body: encodeMessage(queue, message), ...fieldsOf(options) };
+  addMessage(tx, router, new QueueKeys(queue), envelope, delayMsOf(options));
   return idOf(envelope);
 }
 
-function fieldsOf(router: Router, options: EnqueueOptions): Partial<Envelope> {
+function fieldsOf(options: EnqueueOptions): Partial<Envelope> {
   refuseUnknown(options, optionNames, 'the options of enqueue');
-  const { priority = 0, orderBy, id, deduplicateMs } = options;
-  const dueAt = dueTimeOf(router, options);
+  const { priority = 0, orderBy, id, deduplicateMs, runAt } = options;
   if (deduplicateMs !== undefined && id === undefined) throw invalid('id', 'an id to go with deduplicateMs', id);
   const isNumeric = typeof orderBy === 'bigint' || Number.isFinite(orderBy);
   return {
-    ...(dueAt !== undefined && { dueAt }),
+    ...(runAt !== undefined && { runAt: checkRunAt(runAt) }),
     ...(priority !== 0 && { priority: checkPriority(priority) }),
     ...(orderBy !== undefined && { orderBy: checkName('orderBy', isNumeric ? String(orderBy) : orderBy) }),
     ...(id !== undefined && { id: checkName('id', id) }),
@@ -64,35 +64,40 @@ function fieldsOf(router: Router, options: EnqueueOptions): Partial<Envelope> {
   };
 }
 
-function dueTimeOf(router: Router, { delayMs, runAt }: EnqueueOptions): number | undefined {
-  if (runAt !== undefined) {
-    if (delayMs !== undefined) throw invalid('delayMs', 'either delayMs or runAt', delayMs);
-    if (typeof runAt?.getTime === 'function' && runAt.getTime() <= timeMax) return runAt.getTime();
-    throw invalid('runAt', 'a valid Date before the year 5000', runAt);
-  }
-  if (delayMs === undefined || delayMs === 0) return undefined;
-  if (typeof delayMs === 'number' && delayMs > 0 && delayMs <= 100 * yearMs)
-    return router.environment.clock.wallMs() + delayMs;
+function checkRunAt(runAt: Date): number {
+  if (typeof runAt?.getTime === 'function' && runAt.getTime() <= timeMax) return runAt.getTime();
+  throw invalid('runAt', 'a valid Date before the year 5000', runAt);
+}
+
+function delayMsOf({ delayMs, runAt }: EnqueueOptions): number {
+  if (delayMs === undefined) return 0;
+  if (runAt !== undefined) throw invalid('delayMs', 'either delayMs or runAt', delayMs);
+  if (typeof delayMs === 'number' && delayMs >= 0 && delayMs <= 100 * yearMs) return delayMs;
   throw invalid('delayMs', 'milliseconds from 0 to 100 years', delayMs);
 }
 
 /** Messages whose placement depends on a read. `enqueue` is synchronous, so they wait until the function has returned. */
-const deferred = new WeakMap<object, { keys: QueueKeys; envelope: Envelope }[]>();
+const deferred = new WeakMap<object, { keys: QueueKeys; envelope: Envelope; delayMs: number }[]>();
 
-export function addMessage(tx: Transaction, router: Router, keys: QueueKeys, envelope: Envelope): void {
-  if (keysToRead(keys, envelope).length === 0) return void putInLane(tx, router, keys, envelope, envelope.serial);
+export function addMessage(tx: Transaction, router: Router, keys: QueueKeys, envelope: Envelope, delayMs = 0): void {
+  if (delayMs === 0 && keysToRead(keys, envelope).length === 0)
+    return void putInLane(tx, router, keys, envelope, envelope.serial);
   const attempt = tx.attempt();
   const known = deferred.get(attempt);
-  if (known !== undefined) return void known.push({ keys, envelope });
-  const messages = [{ keys, envelope }];
+  if (known !== undefined) return void known.push({ keys, envelope, delayMs });
+  const messages = [{ keys, envelope, delayMs }];
   deferred.set(attempt, messages);
   attempt.beforeCommit('write', async (hookTx) => {
     deferred.delete(attempt);
+    const delayed = messages.find((each) => each.delayMs > 0);
     // One round trip for all messages.
-    await hookTx.getMany(messages.flatMap((each) => keysToRead(each.keys, each.envelope)));
+    const [startMs = 0] = await Promise.all([
+      delayed && clockOf(router).delayStartMs(delayed.keys, { signal: attempt.signal }),
+      hookTx.getMany(messages.flatMap((each) => keysToRead(each.keys, each.envelope))),
+    ]);
     for (const each of messages) {
-      if (await isNew(hookTx, each.keys, each.envelope))
-        await admit(hookTx, router, each.keys, each.envelope, each.envelope.serial);
+      const stored = each.delayMs === 0 ? each.envelope : { ...each.envelope, dueAt: startMs + each.delayMs };
+      if (await isNew(hookTx, each.keys, stored)) await admit(hookTx, router, each.keys, stored, stored.serial);
     }
   });
 }
@@ -143,12 +148,10 @@ export function putInLane(
   envelope: Envelope,
   serial = nextSerial(router),
 ): Key {
-  const { priority = 0, dueAt } = envelope;
-  const lane = nextLane(router);
-  const key =
-    dueAt === undefined
-      ? keys.message({ priority, lane }, serial)
-      : keys.message({ priority, lane: lanesPerKind + lane }, positionAt(dueAt) + serial);
+  const { priority = 0, dueAt, runAt } = envelope;
+  const lane = nextLane(router, dueAt !== undefined ? 'delayed' : runAt !== undefined ? 'dated' : 'immediate');
+  const time = dueAt ?? runAt;
+  const key = keys.message({ priority, lane }, time === undefined ? serial : positionAt(time) + serial);
   tx.set(key, envelope);
   return key;
 }

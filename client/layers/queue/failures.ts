@@ -54,7 +54,7 @@ export class Failures {
 
   /** Does nothing if the claim has ended, so it can be repeated. */
   record(claim: Claim, thrown: unknown): Promise<void> {
-    const { db, keys, router } = this.#consumer;
+    const { db, keys, router, clock } = this.#consumer;
     const key = keys.message(claim, claim.position);
     return db.transaction(async (tx) => {
       if ((await tx.entry(key))?.version !== claim.version) return;
@@ -66,8 +66,11 @@ export class Failures {
         backoffMaxMs,
         backoffMs * 2 ** Math.min(failures - 1, 50) * (1 + this.#consumer.random() / 4),
       );
+      const dueAt = (await clock.delayStartMs(keys)) + delayMs;
       tx.delete(key);
-      putInLane(tx, router, keys, { ...failure.envelope, dueAt: this.#consumer.clusterMs + delayMs });
+      // The backoff counts from this commit, not from the original one.
+      const { committed: _committed, ...envelope } = failure.envelope;
+      putInLane(tx, router, keys, { ...envelope, dueAt });
     });
   }
 
@@ -97,7 +100,7 @@ export class Failures {
   #failure(envelope: Envelope, thrown: unknown, isFinal: boolean): Failure {
     const stack = (thrown as Error | undefined)?.stack;
     const error = {
-      at: new Date(this.#consumer.clusterMs),
+      at: new Date(this.#consumer.clock.calendarMs),
       message: errorText(thrown),
       ...(typeof stack === 'string' && { stack: shortened(stack, stackLengthMax) }),
     };

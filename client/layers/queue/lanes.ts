@@ -6,7 +6,7 @@
  */
 import { wallMsOf } from '../../wire/instants.ts';
 import { Wakeup, type Consumer } from './consumer.ts';
-import { emptyHead, isTimed, laneNumbers, lowest, placeOf, positionAt, readHeads, timeOf } from './rows.ts';
+import { emptyHead, kindOf, laneNumbers, lowest, placeOf, positionAt, readHeads, timeOf } from './rows.ts';
 import type { LaneName, Place, Settings } from './rows.ts';
 
 export interface Lane extends LaneName {
@@ -16,6 +16,8 @@ export interface Lane extends LaneName {
   from?: string | undefined;
   /** The first message that was left because it must run apart from another one. */
   skipped?: string | undefined;
+  /** When a delay may have passed although the cluster's time stands still, by the local timers. */
+  checkAtMs?: number | undefined;
 }
 
 const watchedChangesPerSecondMax = 500;
@@ -53,6 +55,9 @@ export class Lanes {
     const lane = this.#laneOf(place);
     lane.next = lowest(lane.next, place.position);
     lane.from = lowest(lane.from, place.position);
+    const { router, clock } = this.#consumer;
+    if (kindOf(lane.lane) === 'delayed')
+      lane.checkAtMs = Math.min(lane.checkAtMs ?? Infinity, router.nowMs() + timeOf(place.position) - clock.nowMs);
   }
 
   revisitSkipped(): void {
@@ -66,9 +71,8 @@ export class Lanes {
   async choose(spread: boolean): Promise<Lane | undefined> {
     const { router } = this.#consumer;
     if (!this.#isWatching && router.nowMs() - this.#probedAtMs > probeIntervalMs) await this.#probe('floor');
-    const { clusterMs } = this.#consumer;
     const due = [...this.#lanes.values()]
-      .filter(({ lane, next }) => next !== undefined && (!isTimed(lane) || timeOf(next) <= clusterMs))
+      .filter((lane) => this.#msUntilDue(lane) <= 0)
       .sort((a, b) => b.priority - a.priority || ((a.next as string) < (b.next as string) ? -1 : 1));
     if (due.length === 0) {
       this.#dryAtMs = router.nowMs();
@@ -80,10 +84,15 @@ export class Lanes {
   }
 
   get msUntilDue(): number {
-    const times = [...this.#lanes.values()].map(({ lane, next }) =>
-      isTimed(lane) && next !== undefined ? timeOf(next) : Infinity,
-    );
-    return Math.min(...times) - this.#consumer.clusterMs;
+    return Math.min(...[...this.#lanes.values()].map((lane) => this.#msUntilDue(lane)));
+  }
+
+  #msUntilDue({ lane, next, checkAtMs = Infinity }: Lane): number {
+    const { router, clock } = this.#consumer;
+    if (next === undefined) return Infinity;
+    if (kindOf(lane) === 'immediate') return 0;
+    if (kindOf(lane) === 'dated') return timeOf(next) - clock.calendarMs;
+    return Math.min(timeOf(next) - clock.nowMs, checkAtMs - router.nowMs());
   }
 
   #laneOf({ priority, lane }: LaneName): Lane {
@@ -112,7 +121,7 @@ export class Lanes {
       if (busy.changes > watchedChangesPerSecondMax) break;
     }
     this.#isWatching = false;
-    this.#coveredUntilMs = Math.min(this.#consumer.clusterMs, wallMsOf(watchedUntil));
+    this.#coveredUntilMs = Math.min(this.#consumer.clock.nowMs, wallMsOf(watchedUntil));
     this.#sweepWanted.notify();
     this.#onFound();
     const closedAtMs = router.nowMs();
@@ -131,7 +140,7 @@ export class Lanes {
 
   async #probe(from: 'floor' | 'start'): Promise<void> {
     const { db, keys, router } = this.#consumer;
-    const { clusterMs } = this.#consumer;
+    const clusterMs = this.#consumer.clock.nowMs;
     const recent = positionAt(Math.min(this.#coveredUntilMs, clusterMs) - probeOverlapMs);
     const [settings, heads] = await Promise.all([
       db.get<Settings | undefined>(keys.control('settings')),

@@ -2,10 +2,8 @@
  * Revokes leases that are neither renewed nor expired. After a node's clock was ahead, the cluster's time stands still until the clocks
  * catch up, and no key expires. The jobs of a dead worker must not wait for that, so consumers also time leases on their own clocks.
  */
+import { fallbackRate } from './clock.ts';
 import { Wakeup, type Consumer } from './consumer.ts';
-
-/** In lease lengths. With correct clocks, the key has expired long before. */
-const overdueAfter = 2;
 
 export class OverdueLeases {
   readonly #consumer: Consumer;
@@ -23,7 +21,7 @@ export class OverdueLeases {
     const known = this.#leases.get(id);
     if (leaseMs === undefined) this.#leases.delete(id);
     else if (known?.version !== version) {
-      this.#leases.set(id, { version, overdueAtMs: this.#consumer.router.nowMs() + overdueAfter * leaseMs });
+      this.#leases.set(id, { version, overdueAtMs: this.#consumer.router.nowMs() + leaseMs / fallbackRate });
       if (known === undefined) this.#added.notify();
     }
   }

@@ -8,6 +8,7 @@ import type { Row } from '../../ranges/rows.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
 import type { Transaction } from '../transaction.ts';
+import type { ClusterClock } from './clock.ts';
 import { Consumer, Wakeup, type ErrorListener } from './consumer.ts';
 import { Control } from './control.ts';
 import { Lease, leaseMsOf } from './lease.ts';
@@ -44,7 +45,8 @@ interface Entry {
   readonly key: Key;
   readonly serial: string;
   readonly committed: number;
-  readonly dueAt: number;
+  readonly dueAt: number | undefined;
+  readonly runAt: number | undefined;
   readonly orderBy: string | undefined;
   readonly bytes: number;
 }
@@ -58,19 +60,27 @@ const optionNames: Record<keyof RelayOptions, true> = {
 /** Deleting a message can take five keys of a transaction. */
 const batchSizeMax = 150;
 const batchBytesMax = 1_024 * 1_024;
+/** A long wait is split, because the cluster's time can jump. */
+const recheckMs = 60_000;
 
 function entryOf({ key, value, version }: Row<Envelope>): Entry {
-  const { serial, committed = version, dueAt = 0, orderBy, body } = value;
-  return { key, serial, committed, dueAt, orderBy, bytes: body.length };
+  const { serial, committed = version, dueAt, runAt, orderBy, body } = value;
+  return { key, serial, committed, dueAt, runAt, orderBy, bytes: body.length };
 }
 
 const byCommit = (a: Entry, b: Entry): number => a.committed - b.committed || (a.serial < b.serial ? -1 : 1);
 
+function msUntilDue({ dueAt, runAt, committed }: Entry, clock: ClusterClock): number {
+  if (dueAt !== undefined) return clock.msUntil(dueAt, committed);
+  return runAt === undefined ? 0 : runAt - clock.calendarMs;
+}
+
 class Backlog {
   /** The new keys of messages that became the first of their ordering key. */
   readonly moved = new Map<string, Key>();
-  /** When the first postponed message is due. */
-  wakeAt = Infinity;
+  /** When the first postponed message may be due, by the local timers. */
+  wakeAtMs = Infinity;
+  hasDates = false;
   #entries: Entry[] = [];
   #next = 0;
   #postponed: Entry[] = [];
@@ -81,22 +91,24 @@ class Backlog {
   }
 
   add(entries: Entry[]): void {
+    this.hasDates ||= entries.some(({ runAt }) => runAt !== undefined);
     this.#entries = this.#entries.slice(this.#next).concat(entries.sort(byCommit));
     this.#next = 0;
   }
 
-  take(count: number, nowMs: number): Entry[] {
-    if (this.wakeAt <= nowMs) {
+  take(count: number, clock: ClusterClock, nowMs: number): Entry[] {
+    if (this.wakeAtMs <= nowMs) {
       this.#entries = this.#postponed.concat(this.#entries.slice(this.#next));
-      [this.#next, this.#postponed, this.wakeAt] = [0, [], Infinity];
+      [this.#next, this.#postponed, this.wakeAtMs] = [0, [], Infinity];
       this.#blockedKeys.clear();
     }
     const batch: Entry[] = [];
     for (let bytes = 0; this.size > 0 && batch.length < count && bytes < batchBytesMax;) {
       const entry = this.#entries[this.#next++] as Entry;
-      if (entry.dueAt > nowMs || this.#blockedKeys.has(entry.orderBy)) {
+      const waitMs = msUntilDue(entry, clock);
+      if (waitMs > 0 || this.#blockedKeys.has(entry.orderBy)) {
         this.#postponed.push(entry);
-        if (entry.dueAt > nowMs) this.wakeAt = Math.min(this.wakeAt, entry.dueAt);
+        if (waitMs > 0) this.wakeAtMs = Math.min(this.wakeAtMs, nowMs + Math.min(waitMs, recheckMs));
         if (entry.orderBy !== undefined) this.#blockedKeys.add(entry.orderBy);
       } else {
         batch.push(entry);
@@ -168,12 +180,12 @@ export class Relay<Message> implements Worker {
 
   /** Any error of the cluster ends this, and the relay starts again from a fresh list. */
   async #forward(isActive: () => boolean): Promise<void> {
-    const consumer = this.#consumer;
-    const { db, keys } = consumer;
+    const { db, keys, router, clock } = this.#consumer;
     const backlog = new Backlog();
     const list = db.list<Envelope>(keys.under('message'));
     const listed: Entry[] = [];
     for await (const row of list) listed.push(entryOf(row));
+    clock.observe(list.at);
     backlog.add(listed);
     const watch = db.watch<Envelope>(keys.under('message'), { from: list.at });
     const fetch = { isWaiting: false, failure: undefined as { error: unknown } | undefined };
@@ -187,6 +199,7 @@ export class Relay<Message> implements Worker {
             row.deleted || row.value.committed !== undefined ? [] : [entryOf(row)],
           );
           if (added.length === 0) continue;
+          clock.observeCommit(value.version);
           backlog.add(added);
           this.#wakeup.notify();
         }
@@ -199,10 +212,11 @@ export class Relay<Message> implements Worker {
     try {
       while (isActive()) {
         if (fetch.failure !== undefined) throw fetch.failure.error;
-        const batch = backlog.take(this.#batchSize, consumer.clusterMs);
+        if (backlog.hasDates) await clock.confirm(db, keys);
+        const batch = backlog.take(this.#batchSize, clock, router.nowMs());
         if (!fetch.isWaiting && backlog.size < this.#batchSize) void fetchMore();
         if (batch.length > 0) await this.#forwardBatch(batch, backlog, isActive);
-        else await this.#wakeup.wait(backlog.wakeAt - consumer.clusterMs);
+        else await this.#wakeup.wait(backlog.wakeAtMs - router.nowMs());
       }
     } finally {
       await watch.close();

@@ -10,17 +10,20 @@ import type { QueueName } from './queue.ts';
 
 type Parts = readonly KeyPart[];
 
-/** Lanes 0 to 7 hold messages that are due at once, whatever a clock says. Lanes 8 to 15 hold those with a due time. */
-export const lanesPerKind = 8;
-export const laneNumbers = Array.from({ length: 2 * lanesPerKind }, (_, lane) => lane);
-export const isTimed = (lane: number): boolean => lane >= lanesPerKind;
+/** Lanes 0 to 7 hold messages that are due at once, whatever a clock says; 8 to 11 those with a delay; 12 to 15 those with a date. */
+const laneKinds = { immediate: [0, 8], delayed: [8, 4], dated: [12, 4] } as const;
+type LaneKind = keyof typeof laneKinds;
+export const laneNumbers = Array.from({ length: 16 }, (_, lane) => lane);
+export const kindOf = (lane: number): LaneKind =>
+  lane < laneKinds.delayed[0] ? 'immediate' : lane < laneKinds.dated[0] ? 'delayed' : 'dated';
+const shards = 8;
 
 export interface LaneName {
   readonly priority: number;
   readonly lane: number;
 }
 
-/** Positions sort by time: that of the enqueue, or the due time in a timed lane. */
+/** Positions sort by time: that of the enqueue, or the due time if there is one. */
 export interface Place extends LaneName {
   readonly position: string;
 }
@@ -39,7 +42,9 @@ export interface Envelope {
   readonly id?: string;
   readonly deduplicateMs?: number;
   readonly priority?: number;
+  /** The end of a delay or backoff, in the cluster's time. It replaces `runAt`. */
   readonly dueAt?: number;
+  readonly runAt?: number;
   readonly orderBy?: string;
   readonly scheduledFor?: number;
   /** The version of the original commit, if the message has moved since. */
@@ -72,7 +77,7 @@ export interface Settings {
 
 export const idOf = ({ id, serial }: Envelope): string => id ?? serial;
 export const attemptsOf = ({ failures = 0, lostLeases = 0 }: Envelope): number => failures + lostLeases;
-export const shardOf = (text: string): number => xxh32(encodeKey([text])) % lanesPerKind;
+export const shardOf = (text: string): number => xxh32(encodeKey([text])) % shards;
 
 export class QueueKeys {
   readonly name: string;
@@ -121,6 +126,10 @@ export class QueueKeys {
     return [this.family('dead'), ...id];
   }
 
+  clockProbe(serial: string): Parts {
+    return [this.family('clock'), serial];
+  }
+
   /** The few rows that every consumer follows. */
   control(...parts: [] | ['settings' | 'relay' | 'schedule' | 'lease'] | ['schedule' | 'lease', string]): Parts {
     return [this.family('control'), ...parts];
@@ -166,7 +175,7 @@ function producerOf(router: Router) {
   let producer = producers.get(router);
   if (producer === undefined) {
     const random = (): number => router.environment.randomUint32();
-    const turn = (random() % lanesPerKind) * messagesPerLane;
+    const turn = (random() % laneNumbers.length) * messagesPerLane;
     producer = { tag: digits(random(), 7) + digits(random(), 7), count: 0, lastMs: 0, turn };
     producers.set(router, producer);
   }
@@ -183,6 +192,7 @@ export function nextSerial(router: Router): string {
   return positionAt(producer.lastMs) + digits(producer.count, 3) + producer.tag;
 }
 
-export function nextLane(router: Router): number {
-  return Math.floor(producerOf(router).turn++ / messagesPerLane) % lanesPerKind;
+export function nextLane(router: Router, kind: LaneKind): number {
+  const [first, count] = laneKinds[kind];
+  return first + (Math.floor(producerOf(router).turn++ / messagesPerLane) % count);
 }

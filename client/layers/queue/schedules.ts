@@ -1,9 +1,10 @@
 /** Recurring jobs. A schedule stores its next occurrence; one transaction enqueues that job and advances the schedule. */
 import { Cron } from 'croner';
 import { invalid, refuseUnknown } from '../../options.ts';
+import { routerOf } from '../../router-of.ts';
 import { DtpError } from '../../wire/errors.ts';
-import { instantAt, wallMsOf } from '../../wire/instants.ts';
 import type { Handle } from '../handle.ts';
+import { clockOf } from './clock.ts';
 import { messageOf, type Consumer } from './consumer.ts';
 import { addMessage, checkPriority } from './enqueue.ts';
 import { checkName, checkQueue, encodeMessage, type Queue, type QueueName } from './queue.ts';
@@ -46,10 +47,10 @@ export function occurrenceAfter({ cron, timeZone }: { cron: string; timeZone: st
   return new Cron(cron, { timezone: timeZone }).nextRun(new Date(afterMs))?.getTime() ?? Infinity;
 }
 
-export async function clusterTime(db: Handle<unknown>, keys: QueueKeys): Promise<number> {
-  const list = db.list(keys.control('settings'), { keysOnly: true });
-  await list.toArray();
-  return wallMsOf(list.at as number);
+export async function calendarTime(db: Handle<unknown>, keys: QueueKeys): Promise<number> {
+  const clock = clockOf(routerOf(db));
+  await clock.read(keys);
+  return clock.confirm(db, keys);
 }
 
 /** Resolves to the next occurrence. */
@@ -72,7 +73,7 @@ export async function setSchedule(
     priority: checkPriority(priority),
     body: encodeMessage(queue, options.message),
   };
-  const first = firstOccurrence(cron, timeZone, await clusterTime(db, keys));
+  const first = firstOccurrence(cron, timeZone, await calendarTime(db, keys));
   return db.transaction(async (tx) => {
     const old = await tx.get<StoredSchedule | undefined>(key);
     // Applications declare their schedules at every start, which must not skip an occurrence that is due.
@@ -117,11 +118,9 @@ export async function removeSchedule(db: Handle, queue: QueueName, name: string)
 }
 
 /** Enqueues the occurrences that are due, and resolves to the next one. */
-export async function fireSchedule(consumer: Consumer, name: string): Promise<number> {
+export async function fireSchedule(consumer: Consumer, name: string, nowMs: number): Promise<number> {
   const { db, keys, router } = consumer;
   const key = keys.control('schedule', name);
-  const nowMs = await clusterTime(db, keys);
-  consumer.observe(instantAt(nowMs));
   return db.transaction(async (tx) => {
     const schedule = await tx.get<StoredSchedule | undefined>(key);
     if (schedule === undefined || schedule.nextAt > nowMs) return schedule?.nextAt ?? Infinity;

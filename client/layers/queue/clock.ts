@@ -1,0 +1,126 @@
+/**
+ * The time by which messages come due. It is taken from the cluster's timestamps, so the clock of a producer or worker does not matter.
+ *
+ * Timestamps follow the fastest node clock and never go back. After a clock was ahead, they stand still until the clocks catch up.
+ * Delays must pass even then, and dates must not arrive early.
+ */
+import type { Router } from '../../connection/routing.ts';
+import type { OperationOptions } from '../../options.ts';
+import { Listing } from '../../ranges/list.ts';
+import { wallMsOf } from '../../wire/instants.ts';
+import type { Handle } from '../handle.ts';
+import { nextSerial, type QueueKeys } from './rows.ts';
+
+/** While timestamps stand still, local timers count at this rate. It is so low that their drift never starts anything early. */
+export const fallbackRate = 1 / 2;
+/** The timestamp of a read of the current state lags the node's clock by up to this much. */
+const readLagMs = 50;
+/** A reading of the cluster's time, and a confirmation of it, are reused for this long. */
+const reuseMs = 1_000;
+/** Clocks that differ by less agree. */
+const toleranceMs = 1_000;
+const distrustMs = 10_000;
+const samplesMax = 1_000;
+
+const clocks = new WeakMap<Router, ClusterClock>();
+
+export function clockOf(router: Router): ClusterClock {
+  if (!clocks.has(router)) clocks.set(router, new ClusterClock(router));
+  return clocks.get(router) as ClusterClock;
+}
+
+export class ClusterClock {
+  readonly #router: Router;
+  #offsetMs: number;
+  /** Versions rise and offsets fall: a sample is dropped if a later one gives a later time. With running clocks, one or two remain. */
+  #samples: { readonly version: number; readonly offsetMs: number }[] = [];
+  #reading = { atMs: -Infinity, offsetMs: 0, errorMs: 0 };
+  #confirmedAtMs = -Infinity;
+  #distrustedAtMs = -Infinity;
+
+  constructor(router: Router) {
+    this.#router = router;
+    this.#offsetMs = this.#ownMs - router.nowMs();
+  }
+
+  get #ownMs(): number {
+    return this.#router.environment.clock.wallMs();
+  }
+
+  /** The last observed timestamp plus the time since. */
+  get nowMs(): number {
+    return this.#router.nowMs() + this.#offsetMs;
+  }
+
+  /** The time for `runAt` and schedules. Call `confirm` before acting on it. */
+  get calendarMs(): number {
+    return this.#router.nowMs() - this.#distrustedAtMs < distrustMs ? Math.min(this.#ownMs, this.nowMs) : this.nowMs;
+  }
+
+  /** No delay that ends later has passed. */
+  get horizonMs(): number {
+    return Math.max(this.nowMs, this.#fallbackMs(0));
+  }
+
+  /** Takes the timestamp of a read of the current state. */
+  observe(version: number | undefined): void {
+    if (version === undefined) return;
+    this.#offsetMs = wallMsOf(version) - this.#router.nowMs();
+    this.observeCommit(version);
+  }
+
+  /** Takes any timestamp that the cluster has reached. */
+  observeCommit(version: number): void {
+    const offsetMs = wallMsOf(version) - fallbackRate * this.#router.nowMs();
+    if (version <= (this.#samples.at(-1)?.version ?? 0)) return;
+    while ((this.#samples.at(-1)?.offsetMs ?? Infinity) <= offsetMs) this.#samples.pop();
+    if (this.#samples.length === samplesMax) this.#samples = this.#samples.filter((_sample, i) => i % 2 === 0);
+    this.#samples.push({ version, offsetMs });
+  }
+
+  /** The time until the delay of a message has passed, at the earliest. `version` is the commit that started the delay. */
+  msUntil(dueAt: number, version: number): number {
+    return Math.min(dueAt - this.nowMs, (dueAt - this.#fallbackMs(version)) / fallbackRate);
+  }
+
+  /** The cluster's time by local timers, counted from an observation at which this version was already committed. */
+  #fallbackMs(version: number): number {
+    const sample = this.#samples.find((each) => each.version >= version);
+    return (sample?.offsetMs ?? -Infinity) + fallbackRate * this.#router.nowMs();
+  }
+
+  /** Asks the cluster for its time. */
+  async read(keys: QueueKeys, options: OperationOptions = {}): Promise<void> {
+    const sentAtMs = this.#router.nowMs();
+    const list = new Listing(this.#router, keys.control('settings'), { ...options, keysOnly: true });
+    await list.toArray();
+    this.observe(list.at);
+    const atMs = this.#router.nowMs();
+    this.#reading = { atMs, offsetMs: this.#offsetMs, errorMs: readLagMs + 1 + atMs - sentAtMs };
+  }
+
+  /** The time from which a new delay counts. It is not before the cluster's time, or the delay would be too short. */
+  async delayStartMs(keys: QueueKeys, options?: OperationOptions): Promise<number> {
+    if (this.#router.nowMs() - this.#reading.atMs > reuseMs) await this.read(keys, options);
+    const earliestMs = this.#router.nowMs() + this.#reading.offsetMs;
+    const latestMs = earliestMs + this.#reading.errorMs;
+    const ownMs = this.#ownMs;
+    // A clock that agrees with the reading is more precise than it.
+    return ownMs >= earliestMs - 1 && ownMs <= latestMs ? ownMs : latestMs;
+  }
+
+  /**
+   * Resolves to `calendarMs`. If the timestamps are ahead of this process's clock, an expiring key decides who is right, because it
+   * expires only if a majority of its replicas' clocks agree.
+   */
+  async confirm(db: Handle<unknown>, keys: QueueKeys): Promise<number> {
+    const claimedMs = this.nowMs - toleranceMs;
+    const isSettled = this.#router.nowMs() - this.#confirmedAtMs < reuseMs || this.calendarMs < claimedMs;
+    if (this.#ownMs >= claimedMs || isSettled) return this.calendarMs;
+    const key = keys.clockProbe(nextSerial(this.#router));
+    await db.set(key, true, { expireAt: new Date(claimedMs) });
+    if ((await db.get(key)) === undefined) this.#confirmedAtMs = this.#router.nowMs();
+    else this.#distrustedAtMs = this.#router.nowMs();
+    return this.calendarMs;
+  }
+}
