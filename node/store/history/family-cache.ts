@@ -14,6 +14,7 @@ import type { Page, PageWanted } from './page.ts';
 import { firstWhere } from './sorted.ts';
 
 interface Slot {
+  lists: number;
   rowsRead: number;
   /** Packing is attempted after this many rows were read. */
   rowsToRead: number;
@@ -56,7 +57,9 @@ export class FamilyCache {
     if (slot?.packed && slot.packed.newest <= at) return slot.packed.page(wanted);
     const { rows, upTo, next } = read(wanted);
     if (slot !== null) slot.rowsRead += rows.length / 3;
-    if (isOfFamily && slot?.packed === null && slot.rowsRead >= slot.rowsToRead) this.#pack(family, slot, wanted, read);
+    // Fewer lists cannot have read enough. A failed attempt is costly if the family starts with tombstones, as a queue does.
+    if (isOfFamily && slot?.packed === null && ++slot.lists >= readsPerRowPacked && slot.rowsRead >= slot.rowsToRead)
+      this.#pack(family, slot, wanted, read);
     if (this.bytes > this.#bytesMax) this.#makeRoom();
     return { rows: packRows(rows), upTo, next };
   }
@@ -76,7 +79,7 @@ export class FamilyCache {
   #slot(name: string): Slot {
     const known = this.#slots.get(name);
     if (known !== undefined) return known;
-    const slot = { rowsRead: 0, rowsToRead: rowsToReadMin, packed: null };
+    const slot = { lists: 0, rowsRead: 0, rowsToRead: rowsToReadMin, packed: null };
     this.#slots.set(name, slot);
     this.bytes += overheadBytes.slot + name.length;
     return slot;

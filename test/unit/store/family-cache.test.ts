@@ -77,7 +77,7 @@ it('the cache returns nothing for an excluded partition, and is cleared on damag
 it('a family that changes between lists is never loaded into the cache', () => {
   const { owner, counts, list } = stage();
   for (let version = 10; version < 60; version++) {
-    owner.commit(family, version, 'next');
+    owner.commit(family + version, version, 'next');
     list(whole(family));
   }
   expect(counts.reads).toBe(50);
