@@ -167,6 +167,12 @@ export class TestCluster {
     this.#sim.world.host(this.#known(host)).pause(ms);
   }
 
+  /** Sets the wall clock of a node or a client forward, or back if `ms` is negative. Its timers are not affected. */
+  shiftClock(host: string, ms: number): void {
+    if (!Number.isFinite(ms)) throw new RangeError(`shiftClock: a number of milliseconds expected, not ${inspect(ms)}`);
+    this.#sim.world.host(this.#known(host)).clock.jump(ms);
+  }
+
   /** Nothing gets from the hosts (nodes or clients) of the one side to those of the other; nor back, unless it is `one-way`. Until `heal`, its own or the cluster's. */
   partition(one: readonly string[], other: readonly string[], direction: 'both' | 'one-way' = 'both'): { heal(): void } {
     const { heal } = this.#sim.world.network.partition(this.#allKnown(one), this.#allKnown(other), direction);
