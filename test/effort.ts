@@ -21,6 +21,7 @@ const efforts = {
   // Clusters of real processes.
   'deaths of a coordinator': [1, 6],
   'steps at which servers are killed': [3, 10],
+  'deaths of a queue worker': [2, 3],
   strangers: [150, 5_000],
   // Small cases that are tried in every event order.
   scopes: [17, 21],

@@ -128,9 +128,12 @@ async function measureRates(all: Contenders, stage: Stage, options: Options): Pr
 }
 
 async function measureBacklog(all: Contenders, stage: Stage, options: Options): Promise<string[][][]> {
-  const start = options.on === 'embedded' ? all.embedded : all.threeNodes;
-  const small = { ...(await start(stage)), title: `${number(options.jobs)} waiting` };
-  const large = { ...(await start(stage)), title: `${number(options.backlog)} waiting` };
+  const start = async (waiting: number): Promise<Contender> => {
+    const contender = await (options.on === 'embedded' ? all.embedded : all.threeNodes)(stage);
+    const settings: Contender['settings'] = (workers) => ({ '': contender.settings(workers)[all.returning]! });
+    return { ...contender, settings, title: `${number(waiting)} waiting` };
+  };
+  const [small, large] = [await start(options.jobs), await start(options.backlog)];
   await small.fill(options.jobs);
   await large.fill(options.backlog);
   const workers = options.workers.slice(-1);

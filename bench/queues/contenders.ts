@@ -3,7 +3,7 @@ import path from 'node:path';
 import { Queue, Worker } from 'bullmq';
 import { Redis } from 'ioredis';
 import PgBoss from 'pg-boss';
-import { open, queue, type Database } from '../../client/index.ts';
+import { open, queue, type Database, type Job } from '../../client/index.ts';
 import { freePorts } from '../free-ports.ts';
 import type { Stage } from '../ranges/stage.ts';
 import { findProgram, runOnce, Servers, untilServes, versionOf } from '../targets/servers.ts';
@@ -20,6 +20,7 @@ export interface Contender {
 
 export const message = { to: 'alice@example.com', order: 17 };
 export const jobs = queue<typeof message>('jobs');
+export const returning = 'handler returns';
 const fillSize = 500;
 
 function fillBy(count: number, add: (messages: (typeof message)[]) => Promise<unknown>): Promise<void> {
@@ -42,12 +43,17 @@ function dtp(title: string, db: Database, pids: number[]): Contender & { db: Dat
       fillBy(count, (messages) =>
         db.transaction((tx) => messages.map((each) => tx.enqueue(jobs, each)), { timeoutMs: 60_000 }),
       ),
-    settings: (concurrency) => ({
-      '': (onDone) => {
-        const worker = db.work(jobs, (job) => job.done().then(() => onDone(1)), { concurrency });
+    settings: (concurrency) => {
+      const start = (handler: (job: Job) => unknown) => {
+        const worker = db.work(jobs, handler, { concurrency });
         return () => worker.stop();
-      },
-    }),
+      };
+      return {
+        // The worker treats this like an empty handler. The promise only counts the job once its completion is flushed.
+        [returning]: (onDone) => start((job) => void job.done().then(() => onDone(1))),
+        'handler awaits done': (onDone) => start((job) => job.done().then(() => onDone(1))),
+      };
+    },
   };
 }
 

@@ -4,7 +4,7 @@ import { wallMsOf } from '../../wire/instants.ts';
 import { decodeValue } from '../../wire/values/values.ts';
 import type { Handle } from '../handle.ts';
 import { admit } from './enqueue.ts';
-import { checkName, type QueueName } from './queue.ts';
+import { checkName, checkQueue, type QueueName } from './queue.ts';
 import { retireId } from './remove.ts';
 import { attemptsOf, idOf, laneNumbers, namesOf, positionAt, QueueKeys, readHeads, timeOf } from './rows.ts';
 import type { AttemptError, Envelope, LaneName, Settings } from './rows.ts';
@@ -38,8 +38,9 @@ export interface DeadLetter {
 }
 
 function keysOf(queue: QueueName | string): QueueKeys {
-  const name = checkName('queue', typeof queue === 'string' ? queue : queue?.name);
-  return new QueueKeys({ feature: 'queue', name });
+  if (typeof queue === 'string') return new QueueKeys({ feature: 'queue', name: checkName('queue', queue) });
+  checkQueue(queue);
+  return new QueueKeys(queue);
 }
 
 function deadLetterOf(envelope: Envelope): DeadLetter {

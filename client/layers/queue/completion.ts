@@ -15,6 +15,8 @@ interface Pending {
 }
 
 const batchSizeMax = 256;
+/** With two, one batch is prepared while the other is flushed. Jobs that end meanwhile join the next batch. */
+const batchesInFlightMax = 2;
 /** Repeating the commit is cheaper than repeating the handler, but a commit that can never succeed must fail the job. */
 const roundsMax = 5;
 
@@ -22,7 +24,8 @@ export class Completions {
   readonly #consumer: Consumer;
   readonly #isCurrent: (claim: Claim) => boolean;
   readonly #abandoned = new WeakSet<Claim>();
-  #pending: Pending[] = [];
+  readonly #pending: Pending[] = [];
+  #batchesInFlight = 0;
 
   constructor(consumer: Consumer, isCurrent: (claim: Claim) => boolean) {
     this.#consumer = consumer;
@@ -34,7 +37,7 @@ export class Completions {
     this.#abandoned.add(claim);
   }
 
-  /** Jobs without writes that end in the same turn of the event loop share a transaction. */
+  /** Jobs without writes that end at about the same time share a transaction. */
   withoutEffects(claim: Claim): Promise<void> {
     if (claim.envelope.orderBy !== undefined) return this.withEffects(claim, () => {});
     if (this.#pending.length === 0) this.#consumer.router.environment.defer(() => this.#flush());
@@ -77,17 +80,17 @@ export class Completions {
   }
 
   #flush(): void {
-    const pending = this.#pending;
-    this.#pending = [];
-    while (pending.length > 0) void this.#commitTogether(pending.splice(0, batchSizeMax));
+    while (this.#pending.length > 0 && this.#batchesInFlight < batchesInFlightMax)
+      void this.#commitTogether(this.#pending.splice(0, batchSizeMax));
   }
 
   async #commitTogether(batch: readonly Pending[]): Promise<void> {
     const { db, keys } = this.#consumer;
     const messages = batch.map(({ claim }) => keys.message(claim, claim.position));
+    this.#batchesInFlight++;
     try {
       await db.transaction(async (tx) => {
-        const entries = await Promise.all(messages.map((key) => tx.entry(key)));
+        const entries = await Promise.all(messages.map((key) => tx.committedValue(key)));
         if (batch.some(({ claim }, i) => entries[i]?.version !== claim.version)) throw leaseLost('a claim has ended');
         for (const key of messages) tx.delete(key);
         for (const { claim } of batch) retireId(tx, keys, claim.envelope);
@@ -96,6 +99,8 @@ export class Completions {
     } catch (error) {
       for (const { claim, resolve } of batch) resolve(this.withEffects(claim, () => {}, undefined, isUnknown(error)));
     }
+    this.#batchesInFlight--;
+    this.#flush();
   }
 }
 

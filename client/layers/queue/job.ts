@@ -38,6 +38,8 @@ export interface JobContext<Message> {
   readonly timeoutMs: number;
   readonly completions: Completions;
   readonly failures: Failures;
+  /** The handler has returned, and only the removal of its message is left. */
+  readonly onHandled: (run: JobRun<Message>) => void;
 }
 
 class DeliveredJob<Message> implements Job<Message> {
@@ -78,6 +80,7 @@ export class JobRun<Message> {
   /** Whether the claim has passed to a release or a recovery, so that this run records nothing more. */
   #isRevoked = false;
   #completion: Promise<unknown> | undefined;
+  #hasEffects = false;
   #state: 'open' | 'completing' | 'completed' | 'failed' = 'open';
 
   constructor(context: JobContext<Message>, claim: Claim) {
@@ -136,7 +139,7 @@ export class JobRun<Message> {
   }
 
   async #handle(): Promise<void> {
-    const { queue, handler } = this.#context;
+    const { queue, handler, onHandled } = this.#context;
     try {
       await handler(new DeliveredJob(this, decodeMessage(queue, this.claim.envelope.body)));
     } catch (error) {
@@ -144,7 +147,9 @@ export class JobRun<Message> {
       throw error;
     }
     // If `done` failed, the job fails. Completing it now would lose the handler's writes.
-    await (this.#completion ?? this.done());
+    const completion = this.#completion ?? this.done();
+    if (!this.#hasEffects) onHandled(this);
+    await completion;
   }
 
   #complete<R>(fn: Effects<R> | undefined, options: TransactionOptions | undefined): Promise<R> {
@@ -154,6 +159,7 @@ export class JobRun<Message> {
       );
     const completion = this.#commit(fn, options);
     this.#completion = completion;
+    this.#hasEffects = fn !== undefined;
     return completion;
   }
 

@@ -139,7 +139,7 @@ export class Lanes {
   }
 
   async #probe(from: 'floor' | 'start'): Promise<void> {
-    const { db, keys, router } = this.#consumer;
+    const { db, keys, router, signal } = this.#consumer;
     const clusterMs = this.#consumer.clock.nowMs;
     const recent = positionAt(Math.min(this.#coveredUntilMs, clusterMs) - probeOverlapMs);
     const [settings, heads] = await Promise.all([
@@ -149,10 +149,13 @@ export class Lanes {
     const probeLane = async (name: LaneName): Promise<Place[]> => {
       const { floor, claims } =
         heads.find((head) => head.priority === name.priority && head.lane === name.lane) ?? emptyHead;
+      // A claim in this lane is still to come, and will pass all recent messages.
+      if (from === 'floor' && floor < recent && this.#laneOf(name).next !== undefined) return [];
       const claimed = new Set(Object.values(claims).flat());
       const start = from === 'floor' ? lowest(recent, floor) : '';
       const pageSize = Math.min(1_000, 1 + [...claimed].filter((position) => position >= start).length);
-      const list = db.list({ prefix: keys.lane(name), start: keys.message(name, start) }, { keysOnly: true, pageSize });
+      const selector = { prefix: keys.lane(name), start: keys.message(name, start) };
+      const list = db.list(selector, { keysOnly: true, pageSize, signal });
       for await (const { key } of list) if (!claimed.has(key[1] as string)) return [placeOf(key)];
       return [];
     };

@@ -50,12 +50,17 @@ export class PermanentError extends Error {
 export function checkQueue(given: QueueName): void {
   if (given?.feature !== 'queue' && given?.feature !== 'saga')
     throw invalid('queue', 'the result of queue(name)', given);
+  // A worker or relay on a saga's own queue would remove the jobs of its steps.
+  if ('steps' in given) throw invalid('queue', 'the result of queue(name)', `the saga ${given.name}`);
 }
 
-/** Names and ids become parts of keys. */
+/** Names and ids become parts of keys, which cannot hold half of a surrogate pair, and need two bytes for a NUL. */
 export function checkName(argument: string, value: unknown, bytesMax = nameBytesMax): string {
-  if (typeof value === 'string' && value !== '' && Buffer.byteLength(value) <= bytesMax) return value;
-  throw invalid(argument, `a string of 1 to ${bytesMax} bytes`, value);
+  if (typeof value !== 'string' || value === '' || Buffer.byteLength(value) > bytesMax)
+    throw invalid(argument, `a string of 1 to ${bytesMax} bytes`, value);
+  if (value.includes('\0') || /\p{Surrogate}/u.test(value))
+    throw invalid(argument, 'text without NUL characters or unpaired surrogates', value);
+  return value;
 }
 
 export function checkRange(argument: string, value: unknown, min: number, max: number): number {

@@ -130,6 +130,7 @@ export class Relay<Message> implements Worker {
   readonly #control: Control;
   readonly #relaying: Promise<void>;
   #stopped: Promise<void> | undefined;
+  #endGrace: (() => void) | undefined;
 
   constructor(
     db: Handle<Transaction>,
@@ -156,7 +157,9 @@ export class Relay<Message> implements Worker {
   async stop(options: StopOptions = {}): Promise<void> {
     const graceMs = graceMsOf(options);
     this.#wakeup.notify();
-    this.#stopped ??= Promise.race([this.#relaying, this.#consumer.sleep(graceMs)]).then(() => this.#lease.surrender());
+    const grace = new Promise<void>((resolve) => (this.#endGrace ??= resolve));
+    this.#stopped ??= Promise.race([this.#relaying, grace]).then(() => this.#lease.surrender());
+    void this.#consumer.sleep(graceMs).then(this.#endGrace);
     return this.#stopped;
   }
 

@@ -83,14 +83,21 @@ export async function setSchedule(
   });
 }
 
+function isTimeZone(timeZone: string): boolean {
+  // The runtime accepts abbreviations, but takes BST for Bangladesh, and EST for a zone without daylight saving time.
+  if (/^(?!UTC|GMT)[a-z]{3}$/i.test(timeZone)) return false;
+  try {
+    new Intl.DateTimeFormat('en', { timeZone });
+    return true;
+  } catch {
+    return false;
+  }
+}
+
 function firstOccurrence(cron: string, timeZone: string, nowMs: number): number {
   // The parser reads text with a colon as a single date, in the local time zone.
   if (typeof cron !== 'string' || cron.includes(':')) throw invalid('cron', 'an expression such as "0 3 * * *"', cron);
-  try {
-    new Intl.DateTimeFormat('en', { timeZone });
-  } catch {
-    throw invalid('timeZone', 'an IANA time zone such as Europe/Berlin', timeZone);
-  }
+  if (!isTimeZone(timeZone)) throw invalid('timeZone', 'an IANA time zone such as Europe/Berlin', timeZone);
   let first: number;
   try {
     first = occurrenceAfter({ cron, timeZone }, nowMs);

@@ -40,7 +40,7 @@ export interface StopOptions {
 }
 
 export interface Worker extends AsyncDisposable {
-  /** Starts no more jobs, waits for the running ones, and returns the rest to the queue. Call it before `db.close()`. */
+  /** Starts no more jobs, waits for the running ones, and returns the rest to the queue. Call it before `db.close()`. A further call can shorten the wait. */
   stop(options?: StopOptions): Promise<void>;
 }
 
@@ -57,6 +57,8 @@ export const workOptionNames: Record<keyof WorkOptions, true> = {
 /** The longest delay of a Node.js timer. */
 const timerMsMax = 2 ** 31 - 1;
 const claimSizeMax = 256;
+/** No job starts while this many have been handled but not yet removed. They would run again after a crash. */
+const uncommittedMax = 512;
 /** A worker claims ahead as many jobs as it finished in this time. */
 const prefetchWindowMs = 100;
 /** Jobs claimed ahead are released if none of them starts for this long. */
@@ -85,10 +87,14 @@ export class QueueWorker<Message> implements Worker {
   readonly #held = new Set<Claim>();
   #prefetched: Claim[] = [];
   readonly #running = new Set<JobRun<Message>>();
+  /** The runs that count towards the concurrency. */
+  readonly #handling = new Set<JobRun<Message>>();
+  readonly #handled: JobRun<Message>[] = [];
   #pace = { startMs: 0, finished: 0, before: 0 };
   #progressAtMs = 0;
   #conflictAtMs = -Infinity;
   #stopped: Promise<void> | undefined;
+  #endGrace: (() => void) | undefined;
   #onIdle: (() => void) | undefined;
 
   constructor(
@@ -112,7 +118,8 @@ export class QueueWorker<Message> implements Worker {
     const timeoutMs = limitOf('timeoutMs', options.timeoutMs ?? 300_000);
     this.#concurrency = checkRange('concurrency', options.concurrency ?? 1, 1, 10_000);
     this.#consumer = consumer;
-    this.#context = { consumer, queue, handler, timeoutMs, completions, failures };
+    const onHandled = (run: JobRun<Message>): void => this.#freeSlot(run);
+    this.#context = { consumer, queue, handler, timeoutMs, completions, failures, onHandled };
     this.#wakeup = new Wakeup(consumer);
     this.#lease = new Lease(consumer, leaseMsOf(options.leaseMs), () => this.#leaseChanged());
     this.#lanes = new Lanes(consumer, () => this.#wakeup.notify());
@@ -133,22 +140,23 @@ export class QueueWorker<Message> implements Worker {
 
   async stop(options: StopOptions = {}): Promise<void> {
     const graceMs = graceMsOf(options);
-    return (this.#stopped ??= this.#stop(graceMs));
+    this.#stopped ??= this.#stop(new Promise((resolve) => (this.#endGrace = resolve)));
+    void this.#consumer.sleep(graceMs).then(this.#endGrace);
+    return this.#stopped;
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.stop();
   }
 
-  async #stop(graceMs: number): Promise<void> {
-    const grace = this.#consumer.timer(graceMs);
+  async #stop(grace: Promise<void>): Promise<void> {
     this.#wakeup.notify();
     const drain = async (): Promise<void> => {
       await this.#claiming;
       await this.#release(this.#prefetched.splice(0));
       if (this.#running.size > 0) await new Promise<void>((resolve) => (this.#onIdle = resolve));
     };
-    await Promise.race([drain(), grace.elapsed]);
+    await Promise.race([drain(), grace]);
     for (const run of this.#running) run.revoke('the worker was stopped');
     // One try only. What it cannot release is recovered when the lease has ended.
     await this.#releaseOnce([...this.#held]).catch(() => {});
@@ -170,7 +178,7 @@ export class QueueWorker<Message> implements Worker {
       return this.#release(this.#prefetched.splice(0));
     const lease = this.#lease.id;
     const ahead = this.#recentlyFinished();
-    const count = Math.min(claimSizeMax, this.#concurrency - this.#running.size + ahead - this.#prefetched.length);
+    const count = Math.min(claimSizeMax, this.#freeSlots + ahead - this.#prefetched.length);
     const releaseInMs = this.#prefetched.length > 0 ? prefetchIdleMs - idleMs : Infinity;
     if (lease === undefined || this.#control.isPaused || count <= 0 || this.#prefetched.length > ahead / 2)
       return this.#wakeup.wait(releaseInMs);
@@ -202,12 +210,27 @@ export class QueueWorker<Message> implements Worker {
     this.#startJobs();
   }
 
+  get #freeSlots(): number {
+    return this.#concurrency - Math.max(this.#handling.size, this.#running.size - uncommittedMax);
+  }
+
+  /** In the next turn of the event loop, or a series of synchronous handlers would keep the lease from being renewed. */
+  #freeSlot(run: JobRun<Message>): void {
+    if (this.#handled.push(run) > 1) return;
+    this.#consumer.router.environment.defer(() => {
+      for (const each of this.#handled.splice(0)) this.#handling.delete(each);
+      this.#startJobs();
+      this.#wakeup.notify();
+    });
+  }
+
   #startJobs(): void {
-    while (this.#running.size < this.#concurrency && this.#stopped === undefined && !this.#control.isPaused) {
+    while (this.#freeSlots > 0 && this.#stopped === undefined && !this.#control.isPaused) {
       const next = this.#prefetched.shift();
       if (next === undefined) return;
       const run = new JobRun(this.#context, next);
       this.#running.add(run);
+      this.#handling.add(run);
       this.#progressAtMs = this.#consumer.router.nowMs();
       void run.run().then(() => this.#finished(run));
     }
@@ -215,6 +238,7 @@ export class QueueWorker<Message> implements Worker {
 
   #finished(run: JobRun<Message>): void {
     this.#running.delete(run);
+    this.#handling.delete(run);
     this.#forget(run.claim);
     this.#recentlyFinished();
     this.#pace.finished++;

@@ -1,11 +1,12 @@
 /** `dtp queue`, `dtp saga`, and queues in a backup. */
 import path from 'node:path';
-import { expect, it } from 'vitest';
+import { beforeAll, expect, it } from 'vitest';
 import { connect, PermanentError, queue, saga } from '../../../client/index.ts';
 import { eventually, useClusters } from '../harness.ts';
 
 const makeCluster = useClusters();
 const mails = queue<string>('mails');
+const letters = queue<string>('letters');
 const quiet = { onError: () => {} };
 const refuse = () => Promise.reject(new PermanentError('refused\u001b[2J'));
 const trip = (compensate: () => unknown) =>
@@ -14,9 +15,13 @@ const trip = (compensate: () => unknown) =>
     { name: 'car', action: refuse },
   ]);
 
-it('shows, retries and drops dead letters, and pauses a queue', async () => {
-  const cluster = await makeCluster({ nodes: 1 });
+let cluster;
+beforeAll(async () => {
+  cluster = await makeCluster({ nodes: 1 });
   await cluster.start();
+});
+
+it('shows, retries and drops dead letters, and pauses a queue', async () => {
   await using db = await connect({ nodes: cluster.urls, timeoutMs: 30_000 });
   await db.transaction((tx) => ['a', 'b', 'c'].map((id) => tx.enqueue(mails, `to ${id}`, { id })));
   await db.schedule(mails, 'digest', { cron: '0 0 29 2 *', timeZone: 'Europe/Berlin', message: 'digest' });
@@ -44,17 +49,17 @@ it('shows, retries and drops dead letters, and pauses a queue', async () => {
 });
 
 it('lists a stuck saga, and a restored cluster finishes it and the jobs that were running', async () => {
-  const [cluster, restored] = [await makeCluster({ nodes: 1 }), await makeCluster({ nodes: 1 })];
-  await Promise.all([cluster.start(), restored.start()]);
+  const restored = await makeCluster({ nodes: 1 });
+  await restored.start();
   await using db = await connect({ nodes: cluster.urls, timeoutMs: 30_000 });
   const id = await db.transaction((tx) => {
-    for (const message of ['first', 'second']) tx.enqueue(mails, message, { orderBy: 'bob' });
+    for (const message of ['first', 'second']) tx.enqueue(letters, message, { orderBy: 'bob' });
     return tx.startSaga(trip(refuse), null);
   });
-  db.runSaga(trip(refuse), { backoffMs: 10, backoffMaxMs: 500, leaseMs: 5_000, ...quiet });
-  db.work(mails, () => new Promise(() => {}), { leaseMs: 5_000, ...quiet });
+  db.runSaga(trip(refuse), { backoffMs: 10, backoffMaxMs: 2_000, leaseMs: 5_000, ...quiet });
+  db.work(letters, () => new Promise(() => {}), { leaseMs: 5_000, ...quiet });
   await eventually('the saga is stuck', async () => (await db.unfinishedSagas().next()).value.status === 'stuck');
-  await eventually('a job is running', async () => (await db.queues.status(mails)).running === 1);
+  await eventually('a job is running', async () => (await db.queues.status(letters)).running === 1);
   expect(await cluster.dtp('saga')).toMatchObject({
     code: 1,
     stdout: expect.stringMatching(/trip +\w+ +stuck +hotel .*car: refused/),
@@ -65,10 +70,11 @@ it('lists a stuck saga, and a restored cluster finishes it and the jobs that wer
   expect(await restored.dtp('restore-cluster', backup)).toMatchObject({ code: 0 });
   await using copy = await connect({ nodes: restored.urls, timeoutMs: 30_000 });
   const seen: string[] = [];
-  copy.work(mails, (job) => seen.push(job.message));
+  copy.work(letters, (job) => seen.push(job.message));
   copy.runSaga(trip(() => {}));
   expect(await copy.sagaResult('trip', id)).toMatchObject({ status: 'compensated' });
   await eventually('both jobs have run', () => seen.length === 2);
   expect(seen).toEqual(['first', 'second']);
+  expect(await copy.queues.status(mails)).toEqual({ ...(await db.queues.status(mails)), workers: expect.any(Number) });
   expect(await restored.dtp('saga')).toMatchObject({ code: 0, stdout: 'There are no unfinished sagas.\n' });
 });

@@ -7,6 +7,7 @@ import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, it, onTestFinished } from 'vitest';
 import { open, queue, saga } from '../../../client/index.ts';
+import { effort } from '../../effort.ts';
 import { eventually, useClusters } from '../harness.ts';
 
 const makeCluster = useClusters();
@@ -17,7 +18,8 @@ const order = saga(
   ['reserve', 'charge', 'ship'].map((name) => ({ name, action: () => {} })),
 );
 const upTo = (count: number) => Array.from({ length: count }, (_, i) => i);
-const [jobCount, sagaCount] = [400, 40];
+const deaths = effort('deaths of a queue worker');
+const [jobCount, sagaCount] = [deaths * 80, deaths * 6];
 
 async function kill(child: ChildProcess) {
   if (child.exitCode !== null || child.signalCode !== null) return;
@@ -25,7 +27,7 @@ async function kill(child: ChildProcess) {
   await once(child, 'exit');
 }
 
-/** Three workers in turn die in the middle of their jobs. The fourth finishes the rest. */
+/** Workers die in turn in the middle of their jobs. The last one finishes the rest. */
 async function survive(where: string, disturb: (round: number) => Promise<unknown>) {
   {
     await using db = await open(where, { timeoutMs: 60_000 });
@@ -41,7 +43,7 @@ async function survive(where: string, disturb: (round: number) => Promise<unknow
     onTestFinished(() => kill(child));
     return child;
   };
-  for (const round of upTo(3)) {
+  for (const round of upTo(deaths)) {
     const [worker, before] = [startWorker(), starts];
     await eventually('the worker starts jobs', () => starts > before + 10);
     await disturb(round);
@@ -52,10 +54,10 @@ async function survive(where: string, disturb: (round: number) => Promise<unknow
   const last = startWorker();
   await using db = await open(where, { timeoutMs: 60_000 });
   const results = await Promise.all(upTo(sagaCount).map((i) => db.sagaResult(order, `s${i}`)));
+  await eventually('a job has started twice', () => starts > jobCount);
   await eventually('the queue is empty', async () => (await db.queues.status(jobs)).depth === 0);
   await kill(last);
   expect(await db.getMany(upTo(jobCount).map((i) => ['effect', i]))).toEqual(upTo(jobCount).map(() => 1));
-  expect(starts).toBeGreaterThan(jobCount);
   const entries = await db.getMany<string[]>(upTo(sagaCount).map((i) => ['entries', `s${i}`]));
   const expected = ['completed: reserve,charge,ship', 'compensated: reserve,charge,undo charge,undo reserve'];
   return [

@@ -1,4 +1,5 @@
 /** A worker process for the tests that kill it. Its argument is what `open` takes. It prints a line for each job that it starts. */
+import { once } from 'node:events';
 import { setTimeout as delay } from 'node:timers/promises';
 import { open, PermanentError, queue, saga, type StepContext } from '../../../client/index.ts';
 
@@ -31,6 +32,8 @@ db.work(
   queue<number>('jobs'),
   async (job) => {
     process.stdout.write(`${job.message}\n`);
+    // However fast the other jobs are, the first worker dies in the middle of this one.
+    if (job.message === 0 && job.attempt === 1) await once(job.signal, 'abort');
     await delay(30);
     await job.done((tx) => tx.add(['effect', job.message], 1));
   },

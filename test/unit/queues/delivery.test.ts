@@ -1,9 +1,9 @@
 /** Which messages are delivered, when, and in which order. */
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { featurePrefix, queue } from '../../../client/index.ts';
+import { featurePrefix, queue, saga } from '../../../client/index.ts';
 import { routerOf } from '../../../client/router-of.ts';
-import { quiet, scenario, skewClock, upTo } from './helpers.ts';
+import { isEmpty, quiet, scenario, skewClock, upTo } from './helpers.ts';
 
 const jobs = queue('jobs');
 
@@ -51,12 +51,12 @@ describe('a queue', () => {
         other.work(jobs, () => (startedAt = now()));
         await sleep(1_000);
         const before = other.stats.attempts;
-        await sleep(5_000);
+        await sleep(3_000);
         expect(other.stats.attempts).toBe(before);
         const sentAt = now();
         await db.enqueue(jobs, 1);
         const committedAt = now();
-        await sleep(1_000);
+        await sleep(200);
         expect(startedAt - committedAt).toBeLessThan(8 * (committedAt - sentAt));
       },
       { nodes: 3 },
@@ -69,13 +69,13 @@ describe('a queue', () => {
       const start = now();
       const seen = {};
       ahead.work(jobs, (job) => (seen[job.message] = Math.round((now() - start) / 1_000)));
-      await db.enqueue(jobs, 'later', { delayMs: 20_000 });
-      await db.enqueue(jobs, 'at', { runAt: new Date(date().getTime() + 5_000) });
+      await db.enqueue(jobs, 'later', { delayMs: 3_000 });
+      await db.enqueue(jobs, 'at', { runAt: new Date(date().getTime() + 2_000) });
       await ahead.enqueue(jobs, 'now');
       await sleep(1_000);
       expect(await db.queues.status(jobs)).toMatchObject({ depth: 2, delayed: 2, oldestAgeMs: null });
-      await sleep(21_000);
-      expect(seen).toEqual({ now: 0, at: 5, later: 20 });
+      await sleep(2_500);
+      expect(seen).toEqual({ now: 0, at: 2, later: 3 });
     }));
 
   it('handles the messages of one key one at a time in commit order, through failures and skewed clocks', () =>
@@ -98,27 +98,27 @@ describe('a queue', () => {
         await [db, behind][i % 2].transaction((tx) =>
           ['a', 'b', 'c'].map((key) => tx.enqueue(jobs, [key, i], { orderBy: key })),
         );
-      await until(async () => (await db.queues.status(jobs)).depth === 0);
+      await until(() => isEmpty(db, jobs));
       expect(done).toEqual({ a: upTo(10), b: upTo(10), c: upTo(10) });
       expect([overlaps, widest > 1]).toEqual([0, true]);
     }));
 
   it('drops a message whose id is pending or finished recently', () =>
     scenario(async ({ db, sleep }) => {
-      const options = { id: 'order-17', deduplicateMs: 5_000 };
+      const options = { id: 'order-17', deduplicateMs: 1_000 };
       await Promise.all([
         db.transaction((tx) => [tx.enqueue(jobs, 'first', options), tx.enqueue(jobs, 'first', options)]),
         db.enqueue(jobs, 'first', options),
       ]);
-      await sleep(6_000);
+      await sleep(1_200);
       await db.enqueue(jobs, 'still pending', options);
       const seen = [];
       db.work(jobs, (job) => seen.push(job.message));
-      await sleep(1_000);
+      await sleep(300);
       await db.enqueue(jobs, 'just finished', options);
-      await sleep(6_000);
+      await sleep(1_200);
       await db.enqueue(jobs, 'again', options);
-      await sleep(1_000);
+      await sleep(300);
       expect(seen).toEqual(['first', 'again']);
     }));
 
@@ -129,13 +129,13 @@ describe('a queue', () => {
       await db.queues.pause(jobs);
       await db.enqueue(jobs, 1, { priority: 1 });
       await db.enqueue(queue('jobs2'), 2);
-      await sleep(3_000);
+      await sleep(1_000);
       const all = await db.queues.list();
       expect(all).toMatchObject([
         { name: 'jobs', paused: true, depth: 1 },
         { name: 'jobs2', paused: false, depth: 1 },
       ]);
-      expect([seen, Math.round(all[0].oldestAgeMs / 1_000)]).toEqual([[], 3]);
+      expect([seen, Math.round(all[0].oldestAgeMs / 1_000)]).toEqual([[], 1]);
       await db.queues.resume('jobs');
       await sleep(500);
       expect(seen).toEqual([1]);
@@ -154,9 +154,19 @@ describe('a queue', () => {
         { runAt: 5 },
         { priority: 11 },
       ];
-      for (const options of [...wrong, { id: '' }, { orderBy: {} }, { deduplicateMs: 5 }])
+      for (const options of [
+        ...wrong,
+        { id: '' },
+        { id: '\ud800' },
+        { id: 'a\0' },
+        { orderBy: {} },
+        { deduplicateMs: 5 },
+      ])
         await expect(db.enqueue(jobs, 1, options)).rejects.toMatchObject({ code: 'invalid-argument' });
       await expect(db.enqueue('jobs', 1)).rejects.toThrow('the result of queue(name)');
+      const trip = saga('trip', [{ name: 'hotel', action: () => {} }]);
+      expect(() => db.work(trip, () => {})).toThrow('the saga trip');
+      await expect(db.queues.pause(trip)).rejects.toThrow('the saga trip');
       expect(() => db.work(jobs, () => {}, { concurrency: 0 })).toThrow('concurrency');
       await db.enqueue(jobs, { to: 'old' });
       await db.enqueue(jobs, 'unfit');

@@ -1,7 +1,7 @@
 /** Handlers that fail, hang or take long, and workers that stall, die or stop. */
 import { describe, expect, it } from 'vitest';
 import { PermanentError, queue } from '../../../client/index.ts';
-import { collect, forever, quiet, scenario, upTo } from './helpers.ts';
+import { collect, forever, isEmpty, quiet, scenario, upTo } from './helpers.ts';
 
 const jobs = queue('jobs');
 
@@ -15,12 +15,12 @@ describe('a failing job', () => {
         times.push(now());
         if (isBroken) throw new Error(`failure ${job.attempt}`);
       };
-      db.work(jobs, handler, { maxAttempts: 4, ...quiet });
+      db.work(jobs, handler, { maxAttempts: 4, backoffMs: 300, ...quiet });
       const id = await db.enqueue(jobs, 'flaky');
       await db.enqueue(jobs, 'hopeless', { id: 'z' });
-      await sleep(12_000);
-      const delays = times.slice(1).map((time, i) => (time - times[i]) / (1_000 * 2 ** i));
-      expect(delays.map((ratio) => ratio > 0.9 && ratio < 1.4)).toEqual([true, true, true]);
+      await sleep(3_200);
+      const delays = times.slice(1).map((time, i) => (time - times[i]) / (300 * 2 ** i));
+      expect(delays.map((ratio) => ratio >= 1 && ratio < 1.5)).toEqual([true, true, true]);
       expect(await collect(db.queues.deadLetters(jobs))).toMatchObject([
         { id, message: 'flaky', attempts: 4, errors: [1, 2, 3, 4].map((n) => ({ message: `failure ${n}` })) },
         { id: 'z', attempts: 1, errors: [{ message: 'declined', stack: expect.stringContaining('failures.test') }] },
@@ -61,7 +61,7 @@ describe('a failing job', () => {
       const messages = ['forgets await', 'swallows', 'throws later'];
       db.work(jobs, handler, quiet);
       await db.transaction((tx) => messages.map((message) => tx.enqueue(jobs, message)));
-      await sleep(5_000);
+      await sleep(1_600);
       expect(await db.getMany(messages)).toEqual([1, 1, 1]);
       expect((await db.queues.status(jobs)).depth).toBe(0);
     }));
@@ -70,16 +70,16 @@ describe('a failing job', () => {
     scenario(async ({ db, sleep }) => {
       const late = [];
       const handler = async (job) => {
-        if (job.attempt === 1) await sleep(10_000);
+        if (job.attempt === 1) await sleep(1_500);
         if (job.attempt === 2) await new Promise((resolve) => job.signal.addEventListener('abort', resolve));
         else
           await job
             .done((tx) => tx.add('effects', job.attempt))
             .catch((error) => late.push(job.signal.reason.code, error.code));
       };
-      db.work(jobs, handler, { timeoutMs: 1_000, backoffMs: 10, ...quiet });
+      db.work(jobs, handler, { timeoutMs: 200, backoffMs: 10, ...quiet });
       await db.enqueue(jobs, 1);
-      await sleep(11_000);
+      await sleep(1_800);
       expect([await db.get('effects'), late]).toEqual([3, ['deadline-exceeded', 'lease-lost']]);
     }));
 });
@@ -90,13 +90,13 @@ describe('a worker', () => {
       let starts = 0;
       const handler = async (job) => {
         starts++;
-        await sleep(20_000);
+        await sleep(3_000);
         await job.done((tx) => tx.add('effects', 1));
       };
-      const worker = db.work(jobs, handler, { leaseMs: 1_000 });
+      const worker = db.work(jobs, handler, { leaseMs: 300 });
       await db.enqueue(jobs, 1);
-      await sleep(5_000);
-      (await cluster.connect()).work(jobs, handler, { leaseMs: 1_000 });
+      await sleep(1_000);
+      (await cluster.connect()).work(jobs, handler, { leaseMs: 300 });
       expect((await db.queues.status(jobs)).running).toBe(1);
       await worker.stop();
       expect([starts, await db.get('effects')]).toEqual([1, 1]);
@@ -110,11 +110,11 @@ describe('a worker', () => {
       hung.work(
         jobs,
         async (job) => {
-          cluster.pause('hung', 10_000);
-          await sleep(5_000);
+          cluster.pause('hung', 2_000);
+          await sleep(1_500);
           outcomes.push(await job.done((tx) => tx.add('effects', 1)).catch((error) => error.code), job.signal.aborted);
         },
-        { leaseMs: 3_000, ...quiet },
+        { leaseMs: 1_000, ...quiet },
       );
       await sleep(100);
       await db.enqueue(jobs, 1);
@@ -122,16 +122,16 @@ describe('a worker', () => {
       const start = now();
       db.work(jobs, async (job) => {
         takenAt = now();
-        await sleep(12_000);
+        await sleep(2_000);
         await job.done((tx) => tx.add('effects', 10));
       });
-      await sleep(20_000);
+      await sleep(3_500);
       expect([outcomes, await db.get('effects')]).toEqual([['lease-lost', true], 10]);
-      expect(Math.round((takenAt - start) / 1_000)).toBe(3);
+      expect(takenAt - start).toSatisfy((ms) => ms > 600 && ms < 1_300);
     }));
 
   it('aborts its jobs when it is cut off, and works again afterwards', () =>
-    scenario(async ({ db, cluster, sleep }) => {
+    scenario(async ({ db, cluster, sleep, until }) => {
       const events = [];
       db.work(
         jobs,
@@ -141,15 +141,15 @@ describe('a worker', () => {
           await new Promise((resolve) => job.signal.addEventListener('abort', resolve));
           events.push(job.signal.reason.code);
         },
-        { leaseMs: 2_000, ...quiet },
+        { leaseMs: 1_000, ...quiet },
       );
       await db.enqueue(jobs, 1);
       await sleep(500);
       cluster.partition(['c1'], ['n1']);
-      await sleep(2_100);
+      await sleep(1_100);
       expect(events).toEqual([1, 'lease-lost']);
       cluster.heal();
-      await sleep(15_000);
+      await until(() => events.length > 2, 15_000);
       expect(events).toEqual([1, 'lease-lost', 2]);
     }));
 
@@ -168,11 +168,11 @@ describe('a worker', () => {
             await own.close();
             await startWorker();
           },
-          { concurrency: 8, leaseMs: 1_000, maxAttempts: 1, ...quiet },
+          { concurrency: 8, leaseMs: 400, maxAttempts: 1, ...quiet },
         );
       };
       await startWorker();
-      await until(async () => (await db.queues.status(jobs)).depth === 0);
+      await until(() => isEmpty(db, jobs));
       expect([deaths, await db.get('effects')]).toEqual([5, 5]);
       const letters = await collect(db.queues.deadLetters(jobs));
       expect(letters).toMatchObject([{ message: 'poison', attempts: 5 }]);
@@ -185,12 +185,12 @@ describe('a worker', () => {
       const worker = db.work(jobs, (job) => ((signal = job.signal), forever()), { concurrency: 9 });
       for (const i of upTo(9)) await db.enqueue(jobs, new Uint8Array(440_000).fill(i));
       await sleep(1_000);
-      await worker.stop({ graceMs: 100 });
+      await Promise.all([worker.stop({ graceMs: Infinity }), worker.stop({ graceMs: 100 })]);
       expect(signal.aborted).toBe(true);
       expect(await db.queues.status(jobs)).toMatchObject({ depth: 9, running: 0, workers: 0 });
       const attempts = [];
       db.work(jobs, (job) => attempts.push(job.attempt));
-      await sleep(2_000);
+      await sleep(500);
       expect(attempts).toEqual(Array(9).fill(1));
     }));
 
@@ -200,10 +200,23 @@ describe('a worker', () => {
       const seen = [];
       const handler = ({ message }) => (message === 30 ? forever() : seen.push(message));
       db.work(jobs, handler);
-      await sleep(2_000);
-      (await cluster.connect()).work(jobs, handler);
       await sleep(1_000);
+      (await cluster.connect()).work(jobs, handler);
+      await sleep(300);
       expect(seen).toHaveLength(59);
+    }));
+
+  it('starts the next handler while completions commit, and commits all of them before it stops', () =>
+    scenario(async ({ db, cluster, until }) => {
+      await db.transaction((tx) => upTo(150).map((i) => tx.enqueue(jobs, i)));
+      cluster.slow(['c1'], 5);
+      const [seen, before] = [[], db.stats.attempts];
+      const worker = db.work(jobs, (job) => seen.push(job.message));
+      await until(() => seen.length >= 100);
+      await worker.stop();
+      expect(db.stats.attempts - before).toBeLessThan(seen.length / 2);
+      expect(seen).toEqual(upTo(seen.length));
+      expect((await db.queues.status(jobs)).depth).toBe(150 - seen.length);
     }));
 
   it('ends with its database handle', () =>
@@ -223,7 +236,7 @@ describe('a worker', () => {
     }));
 
   it('learns that its done committed although the answer was lost', () =>
-    scenario(async ({ db, cluster, sleep }) => {
+    scenario(async ({ db, cluster, sleep, until }) => {
       const own = await cluster.connect({ name: 'own', timeoutMs: 500 });
       const results = [];
       own.work(
@@ -240,10 +253,10 @@ describe('a worker', () => {
         quiet,
       );
       await db.enqueue(jobs, 1);
-      await sleep(3_000);
+      await sleep(1_500);
       expect([results, await db.get('effects')]).toEqual([[], 1]);
       cluster.heal();
-      await sleep(10_000);
+      await until(() => results.length > 0, 10_000);
       expect([results, await db.get('effects')]).toEqual([['run 1'], 1]);
     }));
 });

@@ -1,4 +1,5 @@
 /** Shared by the tests of queues and sagas, which run under virtual time. */
+import { QueueKeys } from '../../../client/layers/queue/rows.ts';
 import { simulate } from '../../../node/testing/index.ts';
 
 export const upTo = (count) => Array.from({ length: count }, (_, i) => i);
@@ -15,6 +16,9 @@ export function scenario(fn, options = {}) {
     return fn({ ...simulation, until });
   });
 }
+
+/** Cheaper than `db.queues.status`, for conditions that are checked often. */
+export const isEmpty = async (db, queue) => (await db.count(new QueueKeys(queue).under('message'))) === 0;
 
 export async function collect(iterator) {
   const items = [];

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { queue } from '../../../client/index.ts';
-import { quiet, scenario, upTo } from './helpers.ts';
+import { isEmpty, quiet, scenario, upTo } from './helpers.ts';
 
 const jobs = queue('jobs');
 
@@ -10,7 +10,7 @@ it('a job writes to a joined database exactly once, although workers die before 
     db.participants.add(billing.participant(db));
     await db.transaction((tx) => upTo(4).map((i) => tx.enqueue(jobs, `row ${i}`)));
     const startWorker = async () => {
-      const own = await cluster.connect();
+      const own = await cluster.connect({ timeoutMs: 1_000 });
       const participant = billing.participant(own);
       const handler = (job) =>
         job.done(async (tx) => {
@@ -34,7 +34,7 @@ it('a job writes to a joined database exactly once, although workers die before 
     }
     await startWorker();
     const rows = upTo(4).map((i) => `row ${i}`);
-    await until(async () => (await db.queues.status(jobs)).depth === 0 && rows.every((row) => billing.get(row) >= 1));
+    await until(async () => rows.every((row) => billing.get(row) >= 1) && (await isEmpty(db, jobs)));
     expect([rows.map((row) => billing.get(row)), await db.getMany(rows)]).toEqual([
       [1, 1, 1, 1],
       [1, 1, 1, 1],

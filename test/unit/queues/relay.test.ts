@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest';
 import { queue } from '../../../client/index.ts';
 import { routerOf } from '../../../client/router-of.ts';
-import { forever, quiet, scenario, skewClock, upTo } from './helpers.ts';
+import { forever, isEmpty, quiet, scenario, skewClock, upTo } from './helpers.ts';
 
 const events = queue('events');
 
 describe('a relay', () => {
   it('forwards in commit order despite skewed producers, broker failures and the death of the active relay', () =>
-    scenario(async ({ db, cluster, until, random, sleep }) => {
+    scenario(async ({ db, cluster, until, random }) => {
       const behind = await cluster.connect();
       skewClock(routerOf(behind), -60_000);
       const produce = async (from) => {
@@ -43,7 +43,7 @@ describe('a relay', () => {
       await produce(60);
       await until(() => broker.size === 120);
       await produce(120);
-      await sleep(3_000);
+      await until(() => isEmpty(db, events));
       expect([...broker.values()]).toEqual(upTo(180));
       expect(repeated).toBeGreaterThan(0);
       expect((await db.queues.status(events)).depth).toBe(0);

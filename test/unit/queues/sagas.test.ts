@@ -75,12 +75,12 @@ describe('a saga', () => {
   );
 
   it('shows a compensation that keeps failing, and never drops it', () =>
-    scenario(async ({ db, sleep }) => {
+    scenario(async ({ db, until }) => {
       const log = [];
       const car = { action: failing(new PermanentError('sold out')) };
       const broken = db.runSaga(trip(log, { car, hotel: { compensate: failing(new PermanentError('closed')) } }), fast);
       const id = await start(db, trip(log));
-      await sleep(5_000);
+      await until(async () => (await collect(db.unfinishedSagas('trip')))[0].failures > 20);
       const [stuck] = await collect(db.unfinishedSagas('trip'));
       expect(stuck).toMatchObject({
         id,
@@ -89,7 +89,6 @@ describe('a saga', () => {
         lastError: 'closed',
         cause: { failedStep: 'car' },
       });
-      expect(stuck.failures).toBeGreaterThan(20);
       await broken.stop();
       db.runSaga(trip(log));
       expect((await db.sagaResult('trip', id)).status).toBe('compensated');
@@ -117,7 +116,7 @@ describe('a saga', () => {
       const old = trip(log);
       const id = await start(db, old);
       const lacking = db.runSaga(saga('trip', [old.steps[2], old.steps[0]]), fast);
-      await sleep(2_000);
+      await sleep(1_000);
       expect(await collect(db.unfinishedSagas())).toMatchObject([
         { status: 'running', lastError: expect.stringContaining('no step hotel') },
       ]);

@@ -10,7 +10,7 @@ describe('a schedule', () => {
   it('runs each occurrence once and on time, across workers with wrong clocks that come and go', () =>
     scenario(async ({ db, cluster, sleep, date }) => {
       const runs = [];
-      const options = { cron: '*/2 * * * * *', message: 'tick' };
+      const options = { cron: '* * * * * *', message: 'tick' };
       const first = await db.schedule(jobs, 'clock', options);
       const workers = [];
       for (const offsetMs of [0, 3_600_000, -3_600_000]) {
@@ -21,17 +21,17 @@ describe('a schedule', () => {
           own.work(jobs, (job) => runs.push([job.scheduledFor - first, Math.floor((date() - job.scheduledFor) / 500)])),
         );
       }
-      await sleep(10_000);
+      await sleep(3_000);
       await workers[0].stop();
-      await sleep(first - date() + 19_000);
+      await sleep(first - date() + 5_500);
       expect((await db.queues.status(jobs)).schedules).toMatchObject([{ name: 'clock', timeZone: 'UTC' }]);
       expect([await db.unschedule(jobs, 'clock'), await db.unschedule(jobs, 'clock')]).toEqual([true, false]);
-      await sleep(5_000);
-      expect(runs).toEqual(upTo(10).map((i) => [2_000 * i, 0]));
+      await sleep(2_000);
+      expect(runs).toEqual(upTo(6).map((i) => [1_000 * i, 0]));
     }));
 
   it('treats missed occurrences as configured', () =>
-    scenario(async ({ db, sleep, date }) => {
+    scenario(async ({ db, cluster, sleep, date }) => {
       const runs = { once: [], all: [], skip: [] };
       let first;
       const declare = async () => {
@@ -39,10 +39,11 @@ describe('a schedule', () => {
           first = await db.schedule(jobs, missed, { cron: '* * * * *', message: missed, missed });
       };
       await declare();
-      await sleep(first - date() + 330_000);
+      const laterMs = first - date() + 330_000;
+      for (const host of ['n1', 'c1']) cluster.shiftClock(host, laterMs);
       await declare();
       db.work(jobs, (job) => runs[job.message].push((job.scheduledFor - first) / 60_000));
-      await sleep(2_000);
+      await sleep(500);
       expect(runs).toEqual({ once: [0, 5], all: upTo(6), skip: [5] });
     }));
 
@@ -57,12 +58,28 @@ describe('a schedule', () => {
     expect(times.map((each) => new Date(each).toISOString().slice(8, 16))).toEqual(expected);
   });
 
+  it.each(['Europe/Berlin', 'Australia/Lord_Howe', 'America/Santiago'])(
+    'always finds a later occurrence around the changes of daylight saving time in %s',
+    (timeZone) => {
+      const changes = {
+        'Europe/Berlin': ['2027-03-28T01:00Z', '2027-10-31T01:00Z'],
+        'Australia/Lord_Howe': ['2027-04-03T15:00Z', '2027-10-02T15:30Z'],
+        'America/Santiago': ['2027-04-04T03:00Z', '2027-09-05T04:00Z'],
+      }[timeZone];
+      for (const change of changes.map(Date.parse))
+        for (const afterMs of [-70, -20, 0, 10, 40].map((minutes) => change + minutes * 60_000)) {
+          expect(occurrenceAfter({ cron: '*/10 * * * *', timeZone }, afterMs)).toBe(afterMs + 600_000);
+          expect(occurrenceAfter({ cron: '45 0,1,2,23 * * *', timeZone }, afterMs)).toBeGreaterThan(afterMs);
+        }
+    },
+  );
+
   it('names what is wrong with it', () =>
     scenario(async ({ db }) => {
       const set = (options) => db.schedule(jobs, 'x', { cron: '@daily', message: 1, ...options });
       for (const cron of ['* * *', '61 * * * *', '0 0 30 2 *', '2030-01-01T00:00:00', 5])
         await expect(set({ cron })).rejects.toThrow('cron');
-      await expect(set({ timeZone: 'Europe/Atlantis' })).rejects.toThrow('timeZone');
+      for (const timeZone of ['Europe/Atlantis', 'BST']) await expect(set({ timeZone })).rejects.toThrow('timeZone');
       await expect(set({ missed: 'never' })).rejects.toThrow('missed');
     }));
 });
