@@ -224,6 +224,7 @@ class Run {
       // Nobody sleeps past the end: a client that is not done then counts as stuck.
       await client.sleep(Math.max(0, Math.min(pause, this.#endMs - this.#world.nowMs)));
     }
+    await this.#workload.linger?.(client);
   }
 
   /** Does something now and then while the clients of the workload are at work. */

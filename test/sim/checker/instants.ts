@@ -4,6 +4,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { dueMsOf, withoutExpiry } from '../../../client/wire/values/expiry.ts';
+import { isFeatureKey } from '../../../client/wire/placement/feature-range.ts';
 import type { KeyRange } from '../../../client/wire/placement/key-range.ts';
 import type { Key, Version } from '../../../client/wire/messages/transaction.ts';
 import { decodeValue } from '../../../client/wire/values/values.ts';
@@ -41,16 +42,19 @@ export function checkReadings(commits: Commits, readings: readonly Reading[]): s
   });
 }
 
+/** No reader selects a feature's rows, and wider ranges leave them out. */
+const isVisible = ({ key }: Write): boolean => !isFeatureKey(key);
+
 function faultOf(commits: Commits, reading: Reading): string | null {
   const { range, at } = reading;
   switch (reading.kind) {
     case 'list': {
-      const expected = commits.rowsAt(range, at);
+      const expected = commits.rowsAt(range, at).filter(isVisible);
       if (reading.reverse) expected.reverse();
       return difference(reading.rows, reading.isWhole ? expected : expected.slice(0, reading.rows.length));
     }
     case 'count': {
-      const { length } = commits.rowsAt(range, at);
+      const { length } = commits.rowsAt(range, at).filter(isVisible);
       return length === reading.count ? null : `counts ${reading.count} keys of ${length}`;
     }
     case 'present': {
@@ -62,7 +66,8 @@ function faultOf(commits: Commits, reading: Reading): string | null {
       const isWhole = (rows: readonly Row[], i: number): boolean =>
         new Set(rows.map(({ version }) => version)).size === 1 && rows[0]?.version !== batches[i - 1]?.[0]?.version;
       if (!batches.every(isWhole)) return 'is not delivered one whole version at a time';
-      return difference(batches.flat(), commits.eventsIn(range, at, batches.at(-1)?.[0]?.version ?? at));
+      const events = commits.eventsIn(range, at, batches.at(-1)?.[0]?.version ?? at);
+      return difference(batches.flat(), events.filter(isVisible));
     }
   }
 }

@@ -81,8 +81,6 @@ export function drawPlan(options: PlanOptions): Plan {
   const isOfRanges = options.workload === undefined && !hasFirstRelease(shape.releases) && random.chance(rangeWorkloadChance);
   const workload = isOfRanges ? random.pick(Object.keys(rangeWorkloads)) : plan.workload;
   const history = drawHistory(random.fork('history'), plan.conditions, workload);
-  // The readers' model expects every committed key in a wide range, and the client leaves the layers' rows out of those.
-  if (Object.hasOwn(layerWorkloads, workload)) return { ...plan, shape: { ...shape, history } };
   return { ...plan, workload, shape: { ...shape, history }, readers: drawReaders(random.fork('readers'), lengthMs) };
 }
 

@@ -1,8 +1,11 @@
 /** What the workloads of queues, sagas and the outbox share: one consumer per client process, which dies with it. */
 import { DtpError, type Worker } from '../../../client/index.ts';
+import { routerOf } from '../../../client/router-of.ts';
 import { undisturbedMs, type Client } from '../../../node/testing/client.ts';
 import { longLatencyMs } from '../../../node/testing/plan/conditions.ts';
+import type { SimClock } from '../../../node/testing/world/clock.ts';
 import type { Random } from '../../../node/testing/world/random.ts';
+import type { SimRuntime } from '../../../node/testing/world/runtime.ts';
 import type { Chronicle } from '../chronicle.ts';
 
 /** A failure that a handler of the workload causes on purpose. */
@@ -15,6 +18,8 @@ export interface ConsumerOptions {
 
 const mistakes = ['invalid-argument', 'value-unsupported', 'key-unsupported', 'transaction-too-large', 'not-allowed'];
 
+const runtimeOf = ({ db }: Client): SimRuntime => routerOf(db).environment as SimRuntime;
+
 export class Consumers {
   readonly failures: string[] = [];
   /** Short enough to expire within a run, and long enough for a renewal on the run's network. */
@@ -22,16 +27,38 @@ export class Consumers {
   readonly #started = new WeakSet<Client>();
   readonly #start: (client: Client, options: ConsumerOptions) => Worker;
 
-  constructor(random: Random, { plan }: Chronicle, start: (client: Client, options: ConsumerOptions) => Worker) {
+  readonly #chronicle: Chronicle;
+  #activeAtMs = 0;
+
+  constructor(random: Random, chronicle: Chronicle, start: (client: Client, options: ConsumerOptions) => Worker) {
+    const { plan } = chronicle;
+    this.#chronicle = chronicle;
     const delayMs = longLatencyMs(plan.conditions) + (plan.conditions.disk.flush?.tailMs ?? 0);
     this.leaseMs = Math.ceil(random.pick([100, 300, 1_000]) + 4 * delayMs);
     this.#start = start;
   }
 
   ensure(client: Client): void {
+    this.noteActivity();
     if (this.#started.has(client)) return;
     this.#started.add(client);
+    (runtimeOf(client).clock as SimClock).jump(client.random.pick([0, 0, 0, 0, 5_000, -5_000, 3_600_000, -3_600_000]));
     this.#start(client, { leaseMs: this.leaseMs, onError: (error) => this.#judge(client, error) });
+  }
+
+  noteActivity(): void {
+    this.#activeAtMs = this.#chronicle.nowMs;
+  }
+
+  /** Otherwise most messages would be left to the consumer that runs after the faults. */
+  async linger(client: Client): Promise<void> {
+    while (!client.over() && this.#chronicle.nowMs < this.#activeAtMs + 3 * this.leaseMs) await client.sleep(50);
+  }
+
+  /** Sometimes blocks the client's event loop for about as long as its lease, or longer. */
+  mayHang(client: Client, chance: number): void {
+    if (client.hasty && !client.over() && client.random.chance(chance))
+      runtimeOf(client).process.pause(this.leaseMs * client.random.between(0.7, 3));
   }
 
   /** After the faults, one consumer must finish everything. */

@@ -13,6 +13,8 @@ export const outbox: MakeWorkload = (random, _nowMs, chronicle) => {
     client.db.relay(
       events,
       async (messages) => {
+        consumers.noteActivity();
+        consumers.mayHang(client, 0.05);
         for (const { id, message } of messages) {
           if (client.hasty && client.random.chance(0.1))
             await client.sleep(client.random.exponential(options.leaseMs / 3));
@@ -40,6 +42,7 @@ export const outbox: MakeWorkload = (random, _nowMs, chronicle) => {
         }, terms),
       );
     },
+    linger: (client) => consumers.linger(client),
     async finish(client) {
       await consumers.drain(client, async () => (await client.db.queues.status(events)).depth);
       const count = (await patiently(() => client.db.get<number | undefined>('count'))) ?? 0;

@@ -34,20 +34,30 @@ export const queues: MakeWorkload = (random, _nowMs, chronicle) => {
     const started = attempts.get(number) ?? new Set();
     if (started.has(job.attempt)) failures.push(`delivered-twice: attempt ${job.attempt} of message ${number}`);
     attempts.set(number, started.add(job.attempt));
+    consumers.noteActivity();
     client.tell('handles', `message ${number}, attempt ${job.attempt}`);
     if (client.hasty && client.random.chance(0.3)) await client.sleep(client.random.exponential(consumers.leaseMs / 3));
+    // The handler of an earlier attempt may still be running, and must meet this one.
+    if (client.hasty && job.attempt > 1) await client.sleep(client.random.exponential(consumers.leaseMs));
     if (client.hasty && client.random.chance(0.1)) throw new Flaky();
     if (kind === 'doomed') throw new PermanentError('doomed');
     if (kind === 'plain') return;
+    let meetsDeadline = client.hasty && client.random.chance(0.25);
     const write: Parameters<Job['done']>[0] = async (tx) => {
+      consumers.mayHang(client, 0.08);
       if (client.hasty && client.random.chance(0.3))
         await client.sleep(client.random.exponential(consumers.leaseMs / 3));
       tx.add(['effect', number], 1);
-      if (order === undefined) return;
-      tx.set(['log', order.key], [...((await tx.get<number[] | undefined>(['log', order.key])) ?? []), order.index]);
+      if (order !== undefined)
+        tx.set(['log', order.key], [...((await tx.get<number[] | undefined>(['log', order.key])) ?? []), order.index]);
+      if (!meetsDeadline) return;
+      // A commit that is sent just before the deadline has an unknown outcome.
+      meetsDeadline = false;
+      await client.sleep(Math.max(0, tx.attempt().remainingMs - (consumers.leaseMs / 8) ** client.random.float()));
     };
-    // Short timeouts make unknown outcomes.
-    await job.done(write, client.hasty && client.random.chance(0.3) ? { timeoutMs: 1 + client.random.below(60) } : {});
+    const isShort = client.hasty && client.random.chance(0.15);
+    const timeoutMs = meetsDeadline ? consumers.leaseMs >> 1 : isShort ? 1 + client.random.below(60) : undefined;
+    await job.done(write, { timeoutMs });
     if (Math.max(...started) > job.attempt)
       failures.push(`stale-done: attempt ${job.attempt} of message ${number} committed`);
   }
@@ -80,6 +90,7 @@ export const queues: MakeWorkload = (random, _nowMs, chronicle) => {
         }, terms),
       );
     },
+    linger: (client) => consumers.linger(client),
     async finish(client) {
       await consumers.drain(client, async () => (await client.db.queues.status(jobs)).depth);
       const sent = await readAll<Message['kind']>(client, 'sent');

@@ -2,6 +2,7 @@
  * Clients that run alongside every workload and read its keys, and all others, with range reads and historical reads.
  */
 import { decodeKey, type KeyPart } from '../../../client/keys/keys.ts';
+import { isFeatureKey } from '../../../client/wire/placement/feature-range.ts';
 import type { Key, Version } from '../../../client/wire/messages/transaction.ts';
 import type { Chronicle } from '../chronicle.ts';
 import type { Client } from '../../../node/testing/client.ts';
@@ -15,7 +16,7 @@ import { RangeReader, withPrefix, type Feed, type Selection } from './ranges.ts'
 type Reader = (client: Client, chronicle: Chronicle) => () => Promise<void>;
 
 function drawKey(random: Random, chronicle: Chronicle): Key | undefined {
-  const keys = chronicle.commits.keysIn(withPrefix(chronicle, []).range);
+  const keys = chronicle.commits.keysIn(withPrefix(chronicle, []).range).filter((key) => !isFeatureKey(key));
   return keys[random.below(keys.length)];
 }
 

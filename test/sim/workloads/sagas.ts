@@ -14,12 +14,15 @@ const steps = [1, 10, 100];
 const sagasMax = 40;
 
 /** Each client runs its own copy of the steps, on its own clock. */
-function transfer(client: Client): Saga<Input> {
+function transfer(client: Client, consumers: Consumers): Saga<Input> {
   const apply = async (step: StepContext<Input>, amount: number): Promise<void> => {
+    consumers.noteActivity();
     if (client.hasty && client.random.chance(0.3)) await client.sleep(client.random.exponential(50));
     // A compensation must survive even a permanent error.
-    if (client.hasty && client.random.chance(0.15)) throw amount < 0 ? new PermanentError() : new Flaky();
+    if (amount < 0 && step.attempt === 1 && client.random.chance(0.5)) throw new PermanentError();
+    if (client.hasty && client.random.chance(0.15)) throw new Flaky();
     await step.done(async (tx) => {
+      consumers.mayHang(client, 0.03);
       const key = ['entries', step.sagaId];
       tx.set(key, [...((await tx.get<number[] | undefined>(key)) ?? []), amount]);
     });
@@ -35,9 +38,13 @@ function transfer(client: Client): Saga<Input> {
 }
 
 export const sagas: MakeWorkload = (random, _nowMs, chronicle) => {
-  const consumers = new Consumers(random, chronicle, (client, options) => {
+  const consumers: Consumers = new Consumers(random, chronicle, (client, options) => {
     const retries = { maxAttempts: Infinity, maxLostLeases: Infinity, backoffMs: 20, backoffMaxMs: 100 };
-    return client.db.runSaga(transfer(client), { ...options, ...retries, concurrency: client.hasty ? 3 : 16 });
+    return client.db.runSaga(transfer(client, consumers), {
+      ...options,
+      ...retries,
+      concurrency: client.hasty ? 3 : 16,
+    });
   });
   const { failures } = consumers;
   let count = 0;
@@ -53,10 +60,11 @@ export const sagas: MakeWorkload = (random, _nowMs, chronicle) => {
       await perform(client, `start ${id}`, (terms) =>
         client.db.transaction((tx) => {
           tx.set(['started', id], failsAt);
-          tx.startSaga(transfer(client), { failsAt }, { id });
+          tx.startSaga(transfer(client, consumers), { failsAt }, { id });
         }, terms),
       );
     },
+    linger: (client) => consumers.linger(client),
     async finish(client) {
       await consumers.drain(client, async () => Number((await client.db.unfinishedSagas().next()).done !== true));
       if (failures.length > 0) return;

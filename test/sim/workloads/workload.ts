@@ -12,6 +12,8 @@ export interface Workload {
   setUp(client: Client): Promise<void>;
   /** One operation of one client. It settles however the operation ends, unless the client is killed. */
   act(client: Client): Promise<void>;
+  /** Keeps a client alive after its last operation, for work in the background. */
+  linger?(client: Client): Promise<void>;
   /** Reads the last state; run by one client after all faults. */
   finish(client: Client): Promise<void>;
   check(): Findings;
