@@ -69,8 +69,9 @@ export class Failures {
       const dueAt = (await clock.delayStartMs(keys)) + delayMs;
       tx.delete(key);
       // The backoff counts from this commit, not from the original one.
-      const { committed: _committed, ...envelope } = failure.envelope;
-      putInLane(tx, router, keys, { ...envelope, dueAt });
+      const envelope = { ...failure.envelope, dueAt };
+      delete envelope.committed;
+      putInLane(tx, router, keys, envelope);
     });
   }
 

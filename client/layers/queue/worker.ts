@@ -40,7 +40,10 @@ export interface StopOptions {
 }
 
 export interface Worker extends AsyncDisposable {
-  /** Starts no more jobs, waits for the running ones, and returns the rest to the queue. Call it before `db.close()`. A further call can shorten the wait. */
+  /**
+   * Starts no more jobs, waits for the running ones, and returns the rest to the queue. Call it before `db.close()`.
+   * A further call can shorten the wait.
+   */
   stop(options?: StopOptions): Promise<void>;
 }
 
