@@ -39,6 +39,9 @@ room('client/index', '^client/(index|deprecated)[.]ts$', ...client, 'client/data
 // Adapters use only the public API.
 room('client/adapters', '^client/adapters/', 'client/index');
 
+// A node's port needs only the dashboard's HTTP side and its types, which import nothing of the client.
+room('dashboard/site', '^client/dashboard/(site|model|worker-messages)[.]ts$');
+
 // A process's exclusive resources (its data directory and address) and its exit codes.
 room(
   'claims',
@@ -52,6 +55,7 @@ room(
   ...ground,
   'claims',
   'client/config',
+  'dashboard/site',
 );
 // The counters that components update. The rest of node/metrics reads the components.
 room('counters', '^node/metrics/(histogram|requests|series)[.]ts$', ...ground, 'runtime');
@@ -72,7 +76,7 @@ room('clients', '^node/clients/', ...ground, 'runtime', 'counters');
 room('membership', '^node/membership/', ...storage);
 const logic = [...storage, 'membership'];
 room('anti-entropy', '^node/anti-entropy/', ...logic);
-room('admin', '^node/admin/(?!status[.]ts$)', ...logic, 'anti-entropy');
+room('admin', '^node/admin/(?!(status|activity)[.]ts$)', ...logic, 'anti-entropy');
 
 // The stages of a commit. Each may import the earlier ones.
 room('commit', '^node/commit/(?!core[.]ts$)[^/]+$', ...logic);
@@ -92,7 +96,16 @@ room('ranges', '^node/ranges/', ...replica, 'recovery', 'reads', 'anti-entropy')
 room('expiry', '^node/expiry/', ...coordinator, 'reserved', 'anti-entropy');
 room('moves', '^node/moves/', ...coordinator, 'reserved', 'rejoin', 'anti-entropy');
 room('access', '^node/access/', ...coordinator, 'clients', 'reserved', 'moves');
-room('status', '^node/admin/status[.]ts$', ...coordinator, 'anti-entropy', 'access', 'clients', 'reserved', 'moves');
+room(
+  'status',
+  '^node/admin/(status|activity)[.]ts$',
+  ...coordinator,
+  'anti-entropy',
+  'access',
+  'clients',
+  'reserved',
+  'moves',
+);
 room('metrics', '^node/metrics/(?!(histogram|requests|series)[.]ts$)', ...rooms.status.imports, 'status');
 const all = [
   'metrics',
@@ -146,7 +159,16 @@ room(
   'salvage',
   'main',
 );
-room('client/cli/main', '^client/cli/(main|commands)[.]ts$', ...commands, 'client/cli/bulk', 'client/cli/recovery');
+// The dashboard is a client that shares its diagnoses and formats with the commands.
+room('dashboard', '^client/dashboard/(?!(site|model|worker-messages)[.]ts$)', ...commands, 'client', 'dashboard/site');
+room(
+  'client/cli/main',
+  '^client/cli/(main|commands)[.]ts$',
+  ...commands,
+  'client/cli/bulk',
+  'client/cli/recovery',
+  'dashboard',
+);
 
 const product = Object.keys(rooms).filter((name) => name !== 'scripts');
 room('simulator', '^node/testing/(?!index[.]ts$)', ...product);
@@ -158,6 +180,7 @@ room('released', '^test/compat/released[.]ts$');
 room(
   'bench',
   '^bench/',
+  'dashboard/site',
   'client/adapters',
   'client/participants',
   'output',

@@ -14,7 +14,7 @@ const nodeGlobals = [
 
 /** The doors to the world: all other sources of the product get time, chance, sockets, disks and processes handed in. */
 const doors = [
-  'client/participants/{http*,postgres*,mysql*}.ts', 'client/adapters/**',
+  'client/participants/{http*,postgres*,mysql*}.ts', 'client/adapters/**', 'client/dashboard/**',
   'node/runtime/**', 'node/testing/**', 'node/main.ts', 'client/wire/{real-clock,real-environment,transport/websocket-connection}.ts',
   'client/config/{cluster-file,find,growth-mark,login-variables,rescue-note,tls-options,view-note}.ts',
   'client/wire/tls/**', 'client/cli/**', 'client/embedded/{engine,location}.ts', 'node/embedded/**',
@@ -81,7 +81,7 @@ export default defineConfig(
     languageOptions: { globals: Object.fromEntries(nodeGlobals.map((name) => [name, 'readonly'])) },
   },
   {
-    files: ['**/*.ts'],
+    files: ['**/*.{ts,tsx}'],
     ignores: ['*.config.ts'],
     extends: [tseslint.configs.recommended],
   },

@@ -22,6 +22,8 @@ const settings = [
   'test/tsconfig.json',
   '.ci/build.mjs',
   '.ci/bundle.mjs',
+  '.ci/bundle-dashboard.mjs',
+  'client/dashboard/page/tsconfig.json',
 ];
 
 /** Lists all files under a directory, in the same order on every platform. */
@@ -36,7 +38,7 @@ function filesIn(directory) {
 
 function hashOfInputs() {
   const hash = createHash('sha256');
-  for (const file of [...settings, ...sources.flatMap(filesIn).filter((file) => file.endsWith('.ts'))]) {
+  for (const file of [...settings, ...sources.flatMap(filesIn).filter((file) => /\.(tsx?|css)$/.test(file))]) {
     const text = readFileSync(path.join(root, file));
     hash.update(`${file} ${text.length}\n`).update(text);
   }
@@ -102,8 +104,10 @@ export async function build() {
     // The programs in test/ (simulation, explorer) are compiled, but only the source is type-checked.
     tookMs = await compile('-p', 'test', '--noCheck');
     tookMs += await compile('-p', '.');
+    tookMs += await compile('-p', 'client/dashboard/page');
     removeLeftovers();
     tookMs += await run('bundling', process.execPath, [path.join('.ci', 'bundle.mjs')]);
+    tookMs += await run('bundling', process.execPath, [path.join('.ci', 'bundle-dashboard.mjs')]);
   } catch (error) {
     // The next build can continue incrementally: the compiler emits what it can and records its errors.
     if (existsSync(dist)) keep(null);

@@ -16,7 +16,7 @@ const checks =
         eslint: [...eslint, '.'],
         promises: ['oxlint/bin/oxlint', 'client', 'node', 'bench', 'test'],
         imports: ['dependency-cruiser/bin/dependency-cruise.mjs', 'client', 'node', 'bench', 'test', '.ci'],
-        format: ['prettier/bin/prettier.cjs', '--check', '--log-level', 'warn', '**/*.{ts,mjs}'],
+        format: ['prettier/bin/prettier.cjs', '--check', '--log-level', 'warn', '**/*.{ts,tsx,css,mjs}'],
       };
 
 for (const [name, [program, ...options]] of Object.entries(checks)) {

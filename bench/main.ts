@@ -2,6 +2,7 @@
 import { Command } from 'commander';
 import { registerBackup } from './backup/command.ts';
 import { registerBulk } from './bulk/command.ts';
+import { registerDashboard } from './dashboard/command.ts';
 import { registerEmbedded } from './embedded/command.ts';
 import { registerFigures } from './figures/command.ts';
 import { registerCompare } from './figures/compare.ts';
@@ -40,6 +41,7 @@ Without a command: figures. Each has options of its own:
   npm run bench -- participants
   npm run bench -- embedded
   npm run bench -- queues --workers 64
+  npm run bench -- dashboard --rounds 1
   npm run bench -- micro
   npm run bench -- floor
   npm run bench -- protocols --out bench-results`);
@@ -59,6 +61,7 @@ registerSecurity(program);
 registerParticipants(program);
 registerEmbedded(program);
 registerQueues(program);
+registerDashboard(program);
 registerMicro(program);
 registerFloor(program);
 registerProtocols(program);

@@ -19,6 +19,7 @@ import type { Topology } from './membership/topology.ts';
 import type { Parts } from './parts.ts';
 import { refusalOf } from './reserved/guard.ts';
 import type { Store } from './store/store.ts';
+import { namesOf } from '../client/wire/messages/fields.ts';
 
 type PeerHandlers = { readonly [K in Tag]?: (from: string, message: MessageOf<K>) => void };
 /** Only messages in the permission table can have a handler. */
@@ -159,7 +160,8 @@ const ofOperators = (
   [Tag.accessWanted]: (client, message) => userAdmin.onWanted(client, message),
   [Tag.setAccess]: (client, message) => userAdmin.onSet(client, message),
   [Tag.settle]: (client, message) => operatorDecision.onSettle(client, message),
-  [Tag.status]: (client, [, request]) => client.send([Tag.statusIs, request, status.report]),
+  [Tag.status]: (client, message) =>
+    client.send([Tag.statusIs, message[1], status.answer(namesOf(message)['activity'])]),
   [Tag.progressWanted]: (client, [, request]) => client.send([Tag.statusIs, request, status.ofChange]),
   [Tag.explain]: (client, [, request, node, incarnation, number]) =>
     client.send([Tag.explained, request, trace.of({ node, incarnation, number })]),

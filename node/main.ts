@@ -17,7 +17,7 @@ import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { format, parseArgs } from 'node:util';
 import { cleanAddress } from '../client/config/address.ts';
-import { ClusterFile, dataDirectoryDefault } from '../client/config/cluster-file.ts';
+import { ClusterFile, dataDirectoryDefault, type ConfiguredTls } from '../client/config/cluster-file.ts';
 import { ClusterFileError } from '../client/config/fault.ts';
 import { isLocalFile } from '../client/config/find.ts';
 import { GrowthMark } from '../client/config/growth-mark.ts';
@@ -38,6 +38,7 @@ import { restoreFrom } from './process/restore-command.ts';
 import { lockDirectory, type DirectoryLock } from './runtime/directory-lock.ts';
 import { endProcess } from './runtime/ending.ts';
 import { nodeExitCodes as exitCodes } from './runtime/exit-codes.ts';
+import { NodeDashboard } from './runtime/port/dashboard.ts';
 import type { Guard } from './runtime/port/guarded-port.ts';
 import { parseListenAddress, type ListenAddress } from './runtime/port/listen-address.ts';
 import { whileReading } from './runtime/lmdb-table.ts';
@@ -181,7 +182,7 @@ async function main(): Promise<void> {
     const refuseAddress = (error: unknown): never => end('usage', `--listen: ${(error as Error).message}`);
     const text = args.listen ?? written?.listen?.get(id) ?? url;
     const listenAt = orElse(() => parseListenAddress(text, Number(new URL(url).port)), refuseAddress);
-    return { id, url, directory, guard, listenAt, isEmbedded: identity !== null };
+    return { id, url, directory, guard, tls: clusterFile?.tls, listenAt, isEmbedded: identity !== null };
   };
   if (args.vet) return vet(placeAt(addressOf('--url', args.url ?? '')));
 
@@ -243,6 +244,7 @@ interface Place {
   readonly directory: string;
   readonly listenAt: ListenAddress;
   readonly guard: Guard | undefined;
+  readonly tls: ConfiguredTls | undefined;
   /** Applications may have the directory open. */
   readonly isEmbedded: boolean;
 }
@@ -270,7 +272,7 @@ async function vet(place: Place): Promise<void> {
 
 /** Runs the node until it is asked to stop, or is removed. */
 async function serve(place: Place, config: ClusterConfig, json: boolean, mark: GrowthMark | null): Promise<void> {
-  const { id, url, directory, listenAt, guard } = place;
+  const { id, url, directory, listenAt, guard, tls } = place;
   const failToStart = failureAt(place);
   const lock = await claim(place);
   if (isInterrupted(directory)) {
@@ -285,7 +287,8 @@ async function serve(place: Place, config: ClusterConfig, json: boolean, mark: G
   warnOfMeans(log, config.store.overlayBytesMax + headBytes * config.store.headCacheEntries);
   if (lock.warning !== undefined) log.warn({ directory }, lock.warning);
   if (isInMemory(directory)) log.warn({ directory }, 'the data directory is in memory (tmpfs): it is gone when the machine is restarted');
-  const real = orElse(() => realRuntime({ directory, log, listenAt, guard }), failToStart);
+  const dashboard = new NodeDashboard({ url, listenAt, tls, log, cluster: config.view.cluster, login: config.login });
+  const real = orElse(() => realRuntime({ directory, log, listenAt, guard, dashboard }), failToStart);
   const runtime = place.isEmbedded ? orElse(() => withDirectorySocket(real, directory, guard), failToStart) : real;
   const note = new ViewNoteWriter(directory, ({ message }) => log.warn({ error: message }, 'the view note cannot be written'));
   let toldView = config.toldView ?? null;

@@ -16,6 +16,7 @@ import { viewOver } from '../client/wire/transport/scheme.ts';
 import { refusal, Session, sessionDefaults, type SessionEnd, type SessionMessage } from '../client/wire/transport/session.ts';
 import type { Timer } from '../client/wire/environment.ts';
 import type { Replicas, View } from '../client/wire/placement/view.ts';
+import { httpDenial } from './access/http-denial.ts';
 import type { Identity } from './access/users.ts';
 import type { Caller } from './clients/caller.ts';
 import { Clients } from './clients/clients.ts';
@@ -278,7 +279,11 @@ export class Node {
       this.#tick();
       this.#runtime.log.info({ url, epoch: this.#topology.epoch, ...this.#topology.partitionCounts }, 'ready');
       ready();
-    }, { connectionsMax: this.#clients.connectionsMax, answer: (request) => answer(request, objection, this.#config.login, scrape) });
+    }, {
+      connectionsMax: this.#clients.connectionsMax,
+      answer: (request) => answer(request, objection, this.#config.login, scrape),
+      denial: (request) => httpDenial(request, this.#config, this.#part.logins),
+    });
   }
 
   get #part(): Parts {

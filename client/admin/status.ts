@@ -6,6 +6,7 @@ import type { ChangeStatus } from '../wire/messages/change-status.ts';
 import { fieldsOf } from '../wire/messages/fields.ts';
 import { Tag } from '../wire/messages/messages.ts';
 import type { PortStatus } from '../wire/messages/port-status.ts';
+import type { TunedValue } from '../wire/messages/tuning.ts';
 import type { Work } from '../wire/messages/work.ts';
 import type { NodeHistory } from './history-status.ts';
 import { InquiryCall, type Inquiry, type Member } from './inquiry.ts';
@@ -32,6 +33,8 @@ export interface NodeStatus extends Member {
   readonly level?: NodeLevel;
   /** Long-running jobs on this node. */
   readonly progress?: readonly Work[];
+  /** The values that the node adapts by itself. Nodes before 0.3.0 report none. */
+  readonly tuning?: readonly TunedValue[];
   /** Present if the cluster uses logins. */
   readonly access?: AccessStatus;
   /** The approximate size of the node's rows. */

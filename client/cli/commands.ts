@@ -21,6 +21,7 @@ export const commandModules: Record<string, () => Promise<Register>> = {
   resolve: async () => (await import('./cluster/resolve.ts')).registerResolve,
   participants: async () => (await import('./cluster/participants.ts')).registerParticipants,
   status: async () => (await import('./cluster/status.ts')).registerStatus,
+  dashboard: async () => (await import('../dashboard/command.ts')).registerDashboard,
   verify: async () => (await import('./cluster/verify.ts')).registerVerify,
   export: async () => (await import('./interchange/export.ts')).registerExport,
   import: async () => (await import('./interchange/import.ts')).registerImport,

@@ -2,6 +2,7 @@
 import { ticksPerMs } from '../../client/wire/instants.ts';
 import { presentRelease } from '../../client/wire/release.ts';
 import { ABORT, formatTxnId } from '../../client/wire/messages/transaction.ts';
+import type { TunedValue } from '../../client/wire/messages/tuning.ts';
 import type { Work } from '../../client/wire/messages/work.ts';
 import type { LoginMonitor } from '../access/login-monitor.ts';
 import type { Exchange } from '../anti-entropy/exchange.ts';
@@ -12,7 +13,7 @@ import type { CommitCore } from '../commit/core.ts';
 import type { CoordinatorAffinity } from '../commit/coordinator/affinity.ts';
 import type { Commits } from '../commit/coordinator/commits.ts';
 import type { SingleCoordinatorMode } from '../commit/coordinator/single-coordinator.ts';
-import type { Rounds } from '../commit/coordinator/rounds.ts';
+import { goesByRounds, type Rounds } from '../commit/coordinator/rounds.ts';
 import type { Reads } from '../commit/reads/quorum-reads.ts';
 import type { BlockedView } from '../commit/recovery/blocked.ts';
 import type { Ledger } from '../commit/replica/ledger.ts';
@@ -24,9 +25,10 @@ import { changeStatusOf, type ChangeStatusSources } from '../moves/change-status
 import type { ClusterTimeline } from '../reserved/cluster-timeline.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import type { Store } from '../store/store.ts';
+import { activityOf, type ActivityOptions } from './activity.ts';
 
-export interface StatusOptions extends ChangeStatusSources {
-  readonly runtime: Pick<Runtime, 'portStatus'>;
+export interface StatusOptions extends ChangeStatusSources, ActivityOptions {
+  readonly runtime: Pick<Runtime, 'portStatus' | 'clock' | 'disk'>;
   readonly topology: Topology;
   readonly store: Store;
   readonly ledger: Ledger;
@@ -66,6 +68,11 @@ export class Status {
     return { epoch: this.#options.topology.epoch, membership: changeStatusOf(this.#options) };
   }
 
+  /** The dashboard sends `cursors`, and gets the recent activity too. */
+  answer(cursors: unknown): Record<string, unknown> {
+    return cursors === undefined ? this.report : { ...this.report, activity: activityOf(this.#options, cursors) };
+  }
+
   get report(): Record<string, unknown> {
     const { topology, store, clients, levels, timeline, peers, exchange, collection, scrub, nowMs, startedAtMs } =
       this.#options;
@@ -91,6 +98,7 @@ export class Status {
       membership: changeStatusOf(this.#options),
       transactions: this.#transactions,
       progress: this.#progress,
+      tuning: this.#tuning,
       /** Out-of-sync partitions, which this node does not serve until it has resynced them; null if there are none. */
       doubtful: store.syncState.status,
       clients: clients.size,
@@ -139,6 +147,11 @@ export class Status {
       watches: watches.count,
       expired: expiry.count,
     };
+  }
+
+  get #tuning(): TunedValue[] {
+    const { topology, peers, core, rounds } = this.#options;
+    return [...peers.tuning, core.coordinator.tuning, ...(goesByRounds(topology.view) ? [rounds.tuning] : [])];
   }
 
   /** The progress of long-running work. */

@@ -180,6 +180,22 @@ export class TraceRecorder {
     return rows.reverse().flat();
   }
 
+  /** Visits the events from the newest on, until `visit` returns false. Times are those of the monotonic clock. */
+  visitBackwards(
+    visit: (kind: EventKind, atMs: number, number: number, about: number, first: number, key: Key | null, text: string | null) => boolean,
+  ): void {
+    for (const { numbers, codes, words, count } of this.#pages.toReversed()) {
+      for (let at = count - 1; at >= 0; at--) {
+        const n = numberStride * at;
+        const goesOn = visit(
+          codes[codeStride * at] as EventKind, numbers[n + 2] as number, numbers[n + 1] as number, codes[codeStride * at + 1] as number,
+          numbers[n + 3] as number, words[wordStride * at + 2] as Key | null, words[wordStride * at + 3] as string | null,
+        );
+        if (!goesOn) return;
+      }
+    }
+  }
+
   #backwards(isWanted: (page: Page, at: number) => boolean, rows: EventRow[]): void {
     // Told in wall time, for other machines to compare; kept in a time that never jumps.
     const wallLessMonotonicMs = this.#clock.wallMs() - this.#clock.monotonicMs();

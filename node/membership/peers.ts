@@ -11,6 +11,7 @@ import type { Outbox, Loopback } from './outbox.ts';
 import type { NodeIdentity } from './identity.ts';
 import { Handshakes, type HandshakesOptions } from './handshakes.ts';
 import type { LevelListener } from './levels.ts';
+import type { TunedValue } from '../../client/wire/messages/tuning.ts';
 
 export interface PeersOptions extends HandshakesOptions {
   readonly runtime: Runtime;
@@ -196,6 +197,11 @@ export class Peers implements Outbox, LevelListener {
     const counts: Record<string, number> = {};
     this.#sent.forEach((count, tag) => (counts[tagNames.get(tag) ?? tag] = count));
     return counts;
+  }
+
+  /** The failure detector of the connected node whose silence is tolerated longest; none without a connection. */
+  get tuning(): TunedValue[] {
+    return [...this.#sessions.values()].flatMap(({ tuning }) => tuning ?? []).sort((a, b) => b.value - a.value).slice(0, 1);
   }
 
   get status(): PeerStatus[] {

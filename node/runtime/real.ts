@@ -5,6 +5,7 @@ import { realEnvironment } from '../../client/wire/real-environment.ts';
 import { busyShareMeter } from './busy-share.ts';
 import { endProcess } from './ending.ts';
 import { nodeExitCodes } from './exit-codes.ts';
+import type { NodeDashboard } from './port/dashboard.ts';
 import type { Guard } from './port/guarded-port.ts';
 import { listen } from './port/listener.ts';
 import type { ListenAddress } from './port/listen-address.ts';
@@ -22,6 +23,7 @@ export interface RealRuntimeOptions {
   /** Where to listen if not at the address that others dial, as in a container or behind a forwarded port. */
   listenAt?: ListenAddress | undefined;
   guard?: Guard | undefined;
+  dashboard?: NodeDashboard | undefined;
 }
 
 /** In which a node dials with its certificate, if it has one. */
@@ -31,7 +33,7 @@ export function environmentOf(guard: Guard | undefined): Environment {
 }
 
 /** Throws what the file system throws if the directory can't be had. */
-export function realRuntime({ directory, log, listenAt, guard }: RealRuntimeOptions): Runtime {
+export function realRuntime({ directory, log, listenAt, guard, dashboard }: RealRuntimeOptions): Runtime {
   const listeners = new Set<Listener>();
   const restartProblem = listenAt && restartCheck(listenAt.port, directory);
   return {
@@ -43,7 +45,7 @@ export function realRuntime({ directory, log, listenAt, guard }: RealRuntimeOpti
     busyShare: busyShareMeter(),
     processUsage,
     listen(url, onConnection, done, port) {
-      const listener = listen(listenAt ?? url, log, onConnection, done, port, guard);
+      const listener = listen(listenAt ?? url, log, onConnection, done, port, guard, dashboard);
       listeners.add(listener);
       return listener;
     },

@@ -51,6 +51,8 @@ export interface PortOptions {
   readonly connectionsMax: number;
   /** Answers a plain HTTP request; without it there is nothing to be had. */
   answer(request: WebRequest): WebAnswer;
+  /** Why a request for the dashboard's data lacks the TLS or the token that it needs; null if it does not. */
+  denial?(request: Pick<WebRequest, 'channel' | 'authorization'>): WebAnswer | null;
 }
 
 export interface WebRequest {

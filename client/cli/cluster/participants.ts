@@ -9,6 +9,7 @@ import { withConnectionOptions, withDatabase, type ConnectionOptions } from '../
 import { exitCodes, InputError } from '../exit-codes.ts';
 import { duration } from '../output/duration.ts';
 import { table, wrap, type Terminal } from '../output/terminal.ts';
+import { needsAttention } from '../../layers/participants/survey.ts';
 
 interface Options extends ConnectionOptions {
   readonly from?: string;
@@ -58,10 +59,7 @@ async function run(options: Options, terminal: Terminal): Promise<number> {
   if (file === undefined && options.json !== true)
     terminal.note('Only the records in the cluster were read. Pass --from <module> to ask the participants too.');
   if (report.open.some(({ state }) => state === 'damaged')) return exitCodes.diverged;
-  const isBusy = (state: string, ageMs: number): boolean =>
-    state === 'running' || (state === 'committing' && ageMs < 15_000);
-  const needsAttention = report.failures.length > 0 || report.open.some(({ state, ageMs }) => !isBusy(state, ageMs));
-  return needsAttention ? exitCodes.absent : exitCodes.done;
+  return report.failures.length > 0 || report.open.some(needsAttention) ? exitCodes.absent : exitCodes.done;
 }
 
 async function load(file: string): Promise<Participant[]> {

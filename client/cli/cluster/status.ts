@@ -5,6 +5,9 @@ import type { ConnectionOptions } from '../connection.ts';
 import { exitCodes } from '../exit-codes.ts';
 import { columnsHelp, describeStatus } from '../output/status-text.ts';
 import type { Terminal } from '../output/terminal.ts';
+import { describeTuning } from '../output/tuning-text.ts';
+
+type Options = ConnectionOptions & { readonly tuning?: boolean };
 
 /** A node that takes longer to tell of itself counts as silent. */
 const answerMs = 1_000;
@@ -14,14 +17,15 @@ export function registerStatus(program: Command, terminal: Terminal, finish: (co
     .command('status')
     .summary('show the state of all nodes')
     .description('Show each node: its share of the data, its transactions in progress, and its replication lag. Exits with 1 if a node does not answer.')
+    .option('--tuning', 'show the values that the nodes adapt by themselves instead')
     .addHelpText('after', columnsHelp);
-  withConnectionOptions(command).action(async (options: ConnectionOptions) => finish(await status(options, terminal)));
+  withConnectionOptions(command).action(async (options: Options) => finish(await status(options, terminal)));
 }
 
-async function status(options: ConnectionOptions, terminal: Terminal): Promise<number> {
+async function status(options: Options, terminal: Terminal): Promise<number> {
   const nodes = await withDatabase(options, (db) => untilComplete(() => db.status({ timeoutMs: answerMs }), (all) => all.every((node) => node.reachable)));
   const answering = nodes.filter((node) => node.reachable);
   if (options.json === true) terminal.out(JSON.stringify({ nodes }));
-  else for (const line of describeStatus(nodes, terminal)) terminal.out(line);
+  else for (const line of (options.tuning === true ? describeTuning : describeStatus)(nodes, terminal)) terminal.out(line);
   return answering.length === nodes.length ? exitCodes.done : exitCodes.absent;
 }

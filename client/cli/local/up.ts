@@ -371,7 +371,16 @@ class Cluster {
     const { paint } = this.#terminal;
     const commands = [`set greeting '"hello"'`, 'get greeting', 'status'].map((command) => `  ${paint('cyan', `npx dtp ${command}${this.#where()}`)}`);
     const logs = path.join(this.#relative(this.#plan.dataDirectory), 'logs');
-    return ['', 'The cluster is up. Try, in another terminal:', ...commands, '', paint('dim', `Logs are in ${logs}. Ctrl-C stops the cluster.`)].join('\n');
+    // A browser does not trust the cluster's certificate authority.
+    const dashboard = this.#plan.tls === undefined ? this.#dashboardUrl : `npx dtp dashboard${this.#where()}`;
+    return [
+      '', 'The cluster is up. Try, in another terminal:', ...commands, '', `Dashboard: ${paint('cyan', dashboard)}`,
+      paint('dim', `Logs are in ${logs}. Ctrl-C stops the cluster.`),
+    ].join('\n');
+  }
+
+  get #dashboardUrl(): string {
+    return withScheme(this.#nodes[0]?.url ?? '', this.#plan.tls !== undefined).replace(/^ws/, 'http');
   }
 }
 

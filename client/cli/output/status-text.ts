@@ -60,7 +60,7 @@ const transactionColumns: readonly Column[] = [
   at('locks', 'transactions', 'locks'), at('records', 'transactions', 'records'), at('tombstones', 'tombstones', 'kept'),
 ];
 
-function stateOf(node: NodeStatus): ['red' | 'yellow' | 'green', string] {
+export function stateOf(node: NodeStatus): ['red' | 'yellow' | 'green', string] {
   if (!node.reachable) return ['red', 'down'];
   if (diskFaultOf(node) !== null) return isRefusing(node) ? ['red', 'no votes'] : ['yellow', 'disk'];
   if (node.membership?.members[node.id] === 'leaving') return ['yellow', 'leaving'];
@@ -112,7 +112,7 @@ function describePlacement(nodes: readonly NodeStatus[]): string[] {
 }
 
 /** Why a node's disk takes no writes; null if it does, or nothing is known. */
-function diskFaultOf(node: NodeStatus): string | null {
+export function diskFaultOf(node: NodeStatus): string | null {
   const state = dig(node, ['disk', 'state']);
   if (state === undefined || state === 'sound') return null;
   const forMs = duration(dig(node, ['disk', 'forMs']));
@@ -120,7 +120,7 @@ function diskFaultOf(node: NodeStatus): string | null {
 }
 
 /** Does it turn new work away? With a table alone that fails it has room for some more. */
-function isRefusing(node: NodeStatus): boolean {
+export function isRefusing(node: NodeStatus): boolean {
   return dig(node, ['disk', 'refusal']) !== null;
 }
 
@@ -146,7 +146,7 @@ export function describeOutOfSync(node: NodeStatus): string[] {
 const blockedShownMax = 5;
 
 /** Each blocked transaction once, however many nodes wait for it: those that wait longest, and how many more there are at least, as no node tells of all. */
-function describeBlocked(nodes: readonly NodeStatus[]): string[] {
+export function describeBlocked(nodes: readonly NodeStatus[]): string[] {
   const lines = new Map<string, string>();
   for (const node of nodes) {
     const first = dig(node, ['transactions', 'blocked', 'first']);
@@ -167,7 +167,7 @@ function describeBlocked(nodes: readonly NodeStatus[]): string[] {
 const namedMax = 5;
 
 /** Who is not connected to whom: a line for each node that others miss. */
-function describeGaps(nodes: readonly NodeStatus[]): string[] {
+export function describeGaps(nodes: readonly NodeStatus[]): string[] {
   const missing = new Map<string, string[]>();
   for (const node of nodes) for (const peer of downPeers(node)) missing.set(peer, [...(missing.get(peer) ?? []), node.id]);
   return [...missing].map(([peer, ids]) => {

@@ -8,20 +8,32 @@ import type { Look } from './terminal.ts';
 /** Nodes read their wall clocks to the millisecond, so two good ones may differ by this much. */
 const clockNoiseMs = 2;
 
-/** One line for each event; what a node sends to several others at once is one. */
-export function describeStory(story: Story, { paint }: Look): string[] {
-  const lines: { section: string; cells: [time: string, node: string, peers: string, what: string] }[] = [];
-  let before: TraceEvent | undefined;
-  for (const event of story.events) {
-    const last = lines.at(-1);
-    if (last !== undefined && before !== undefined && isMore(before, event)) last.cells[2] += `, ${event.peer}`;
-    else lines.push({ section: sectionOf(event), cells: [(event.atMs - (story.atMs ?? 0)).toFixed(2), event.node, peerOf(event), wordsFor(event)] });
-    before = event;
+export interface Step {
+  /** Since the first event. */
+  readonly atMs: number;
+  readonly section: string;
+  readonly node: string;
+  peers: string;
+  readonly what: string;
+}
+
+/** One step for each event. A message that a node sends to several others at once is one step. */
+export function stepsOf({ events, atMs = 0 }: Story): Step[] {
+  const steps: Step[] = [];
+  for (const [index, event] of events.entries()) {
+    const [last, before] = [steps.at(-1), events[index - 1]];
+    if (last !== undefined && before !== undefined && isMore(before, event)) last.peers += `, ${event.peer}`;
+    else steps.push({ atMs: event.atMs - atMs, section: sectionOf(event), node: event.node, peers: peerOf(event), what: wordsFor(event) });
   }
-  const width = (column: number): number => Math.max(0, ...lines.map(({ cells }) => (cells[column] as string).length));
-  const [timeWidth, nodeWidth, peersWidth] = [width(0), width(1), width(2)];
+  return steps;
+}
+
+export function describeStory(story: Story, { paint }: Look): string[] {
+  const lines = stepsOf(story).map((step) => ({ ...step, time: step.atMs.toFixed(2) }));
+  const width = (column: 'time' | 'node' | 'peers'): number => Math.max(0, ...lines.map((line) => line[column].length));
+  const [timeWidth, nodeWidth, peersWidth] = [width('time'), width('node'), width('peers')];
   const begun = new Set<string>();
-  const text = lines.flatMap(({ section, cells: [time, node, peers, what] }) => {
+  const text = lines.flatMap(({ section, time, node, peers, what }) => {
     const line = `  ${time.padStart(timeWidth)}  ${node.padEnd(nodeWidth)}  ${peers.padEnd(peersWidth)}  ${what}`;
     if (begun.has(section)) return [line];
     begun.add(section);
@@ -38,7 +50,7 @@ export function describeSummaries(summaries: readonly TransactionSummary[], { pa
   return table(['transaction', 'when', 'protocol', 'outcome', 'took', 'why'], rows, { paint });
 }
 
-function headOf({ transaction, protocol, outcome, version, reason, key, atMs, tookMs }: Story): string[] {
+export function headOf({ transaction, protocol, outcome, version, reason, key, atMs, tookMs }: Story): string[] {
   const how = outcome === 'committed' ? (version === 0 ? ', read-only' : version === undefined ? '' : ` at ${version}`) : reason === undefined ? '' : `, ${reason}${key === undefined ? '' : ` at ${formatKey(key)}`}`;
   return [
     `${transaction}${protocol === undefined ? '' : ` (${protocol})`} is ${outcome}${how}`,
@@ -46,7 +58,7 @@ function headOf({ transaction, protocol, outcome, version, reason, key, atMs, to
   ];
 }
 
-function notesOn({ nodes }: Story): string[] {
+export function notesOn({ nodes }: Story): string[] {
   const silent = nodes.filter((node) => node.silent !== undefined).map(({ node, silent }) => `${node} does not answer (${silent}): its events are missing.`);
   const apart = nodes.filter(({ clockAheadMs }) => Math.abs(clockAheadMs) >= clockNoiseMs).map(({ node, clockAheadMs }) => (
     `The clock of ${node} is ${Math.abs(clockAheadMs).toFixed(2)} ms ${clockAheadMs > 0 ? 'ahead' : 'behind'}, judging by the messages; its times have been corrected.`));

@@ -144,3 +144,8 @@ export function openBranches(findings: readonly Finding[]): OpenBranch[] {
       reason,
     }));
 }
+
+/** False while its own transaction can be expected to finish the branch. */
+export function needsAttention({ state, ageMs }: OpenBranch): boolean {
+  return state !== 'running' && !(state === 'committing' && ageMs < 15_000);
+}

@@ -10,6 +10,7 @@ import type { Environment, Timer } from '../environment.ts';
 import { limits } from '../limits.ts';
 import { Liveness } from './liveness.ts';
 import type { LivenessOptions } from './liveness.ts';
+import type { TunedValue } from '../messages/tuning.ts';
 
 export interface HeartbeatOptions extends LivenessOptions {
   /** The phi (liveness.ts) at which the peer is taken for dead. */
@@ -60,6 +61,10 @@ export class Heartbeat {
 
   get phi(): number {
     return this.#liveness.phi(this.#environment.clock.monotonicMs());
+  }
+
+  get tuning(): TunedValue {
+    return this.#liveness.tuning(this.#options.suspicionThreshold);
   }
 
   /** A frame arrived. */

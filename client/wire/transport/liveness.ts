@@ -11,6 +11,8 @@
  * With the defaults, heartbeats each 150 ms: a peer that stops dead is suspected 0.9 s after its last sign of life; one
  * whose heartbeats come each 600 ms is let be, and once that is learnt it may be silent for 1.5 to 2.5 s.
  */
+import type { TunedValue } from '../messages/tuning.ts';
+
 export interface LivenessOptions {
   /** The interval expected before anything is learnt. */
   readonly heartbeatIntervalMs: number;
@@ -67,14 +69,27 @@ export class Liveness {
 
   /** How surprising the silence is: 0 not at all, 1 once in ten silences of a living peer, 8 once in 10^8. */
   phi(nowMs: number): number {
+    const [mean, deviation] = this.#rhythm;
+    return surprise((this.silenceMs(nowMs) - mean - this.#options.acceptablePauseMs) / deviation);
+  }
+
+  /** The silence at which phi reaches the threshold. */
+  tuning(threshold: number): TunedValue {
+    const { acceptablePauseMs, deviationFloorMs } = this.#options;
+    const [mean, deviation] = this.#rhythm;
+    const deviations = deviationsAt(threshold);
+    const [value, min] = [mean + acceptablePauseMs + deviations * deviation, acceptablePauseMs + deviations * deviationFloorMs];
+    return { name: 'failure-detection', value, min, max: null, observed: mean };
+  }
+
+  get #rhythm(): [mean: number, deviation: number] {
     const size = Math.min(this.#count, this.#intervals.length);
     let sum = 0;
     for (let i = 0; i < size; i++) sum += this.#intervals[i]!;
     const mean = sum / size;
     let squares = 0;
     for (let i = 0; i < size; i++) squares += (this.#intervals[i]! - mean) ** 2;
-    const deviation = Math.max(Math.sqrt(squares / size), this.#options.deviationFloorMs);
-    return surprise((this.silenceMs(nowMs) - mean - this.#options.acceptablePauseMs) / deviation);
+    return [mean, Math.max(Math.sqrt(squares / size), this.#options.deviationFloorMs)];
   }
 
   #learn(intervalMs: number): void {
@@ -93,3 +108,10 @@ function surprise(y: number): number {
 }
 
 const phiMax = 300;
+
+/** The inverse of `surprise`, by bisection. */
+function deviationsAt(phi: number): number {
+  let deviations = 0;
+  for (let step = 16; step > 0.001; step /= 2) if (surprise(deviations + step) < phi) deviations += step;
+  return deviations;
+}

@@ -31,6 +31,7 @@ import { firstTagOfVersion2, Tag } from '../messages/messages.ts';
 import type { Hello, Message, Ping, Pong, Ready, Refuse, Welcome } from '../messages/messages.ts';
 import { releaseOf } from '../release.ts';
 import { SendQueue } from './send-queue.ts';
+import type { TunedValue } from '../messages/tuning.ts';
 
 export { refusal };
 
@@ -213,6 +214,10 @@ export class Session {
   /** Smoothed; 0 until the first answer to a heartbeat. */
   get roundTripMs(): number {
     return this.#heartbeat?.roundTripMs ?? 0;
+  }
+
+  get tuning(): TunedValue | undefined {
+    return this.#heartbeat?.tuning;
   }
 
   /** Bytes that wait for the peer, about. */

@@ -15,6 +15,7 @@ import type { Environment } from '../../../client/wire/environment.ts';
 import { FlowWindow, Outlet, type Load } from '../../../client/wire/transport/flow-window.ts';
 import { TransientMap } from '../../../client/wire/transient.ts';
 import type { PendingCommit } from './pending-commit.ts';
+import type { TunedValue } from '../../../client/wire/messages/tuning.ts';
 
 export interface CongestionWindowOptions {
   readonly after: Environment['after'];
@@ -48,10 +49,21 @@ export class CongestionWindow {
   readonly #inFlight = new TransientMap<PendingCommit, InFlight>();
   #narrowedAtMs = Number.NEGATIVE_INFINITY;
   #cloggedSinceMs: number | null = null;
+  #latencyMs: number | null = null;
 
   constructor(options: CongestionWindowOptions) {
     this.#options = options;
     this.#outlet = new Outlet(this.#window, () => this.#isClogged(), options.after);
+  }
+
+  get tuning(): TunedValue {
+    return {
+      name: 'send-window',
+      value: this.#window.max,
+      min: lightBytesMax,
+      max: windowBytesMax,
+      observed: this.#latencyMs,
+    };
   }
 
   /** Returns whether the commit may proceed at once. Otherwise `goOn` is called when it may. */
@@ -82,6 +94,7 @@ export class CongestionWindow {
 
   #learn({ size, departedAtMs }: InFlight): void {
     const now = this.#options.nowMs();
+    this.#latencyMs = now - departedAtMs;
     if (now - departedAtMs <= soonMs)
       this.#window.max = Math.min(windowBytesMax, this.#window.max + windowStepBytes * (size / this.#window.max));
     // Halve only once for all transactions that were in flight together.

@@ -22,6 +22,7 @@ import {
   type MemberVote,
 } from './coordination.ts';
 import { AdaptiveVoteTimeout } from './vote-timeout.ts';
+import type { TunedValue } from '../../../client/wire/messages/tuning.ts';
 
 export interface CoordinatorOptions {
   readonly topology: Topology;
@@ -61,6 +62,10 @@ export class Coordinator {
   constructor(options: CoordinatorOptions) {
     this.#options = options;
     this.#patience = new AdaptiveVoteTimeout(options.fastCommitWaitMs);
+  }
+
+  get tuning(): TunedValue {
+    return this.#patience.tuning;
   }
 
   get undecidedCount(): number {

@@ -14,6 +14,7 @@ import { limits } from '../../../client/wire/limits.ts';
 import type { Timer } from '../../../client/wire/environment.ts';
 import type { View } from '../../../client/wire/placement/view.ts';
 import type { Group } from '../../membership/topology.ts';
+import type { TunedValue } from '../../../client/wire/messages/tuning.ts';
 
 export interface RoundsOptions {
   readonly nowMs: () => number;
@@ -82,6 +83,11 @@ export class Rounds {
 
   constructor(options: RoundsOptions) {
     this.#options = options;
+  }
+
+  get tuning(): TunedValue {
+    const observed = this.counters.rounds === 0 ? null : this.#usualMs;
+    return { name: 'round-wait', value: this.#limitMs, min: roundMsMin, max: roundMsMax, observed };
   }
 
   /** Counts a transaction of this size for the next round. */

@@ -4,6 +4,7 @@
  */
 import { Vote } from '../../../client/wire/messages/messages.ts';
 import type { Coordination } from './coordination.ts';
+import type { TunedValue } from '../../../client/wire/messages/tuning.ts';
 
 /** A replica's stall is waited out for at most this multiple of the usual wait. */
 const stallWaitsMax = 8;
@@ -33,6 +34,16 @@ export class AdaptiveVoteTimeout {
 
   constructor(leastMs: number) {
     this.#leastMs = leastMs;
+  }
+
+  get tuning(): TunedValue {
+    return {
+      name: 'vote-wait',
+      value: this.#waitMs,
+      min: this.#leastMs,
+      max: null,
+      observed: this.#majorityMs || null,
+    };
   }
 
   /** When the wait for a transaction's votes ends. */

@@ -31,6 +31,12 @@ export class FirstRequest extends Duplex {
     return this.socket.off('end', this.#onEnd).off('error', this.#onClose).off('close', this.#onClose);
   }
 
+  /** Lifts the time limit, for a response that has its own. Any further input ends the connection. */
+  keepOpen(): void {
+    this.#stopTimer();
+    this.socket.on('data', this.#onClose).resume();
+  }
+
   override _read(): void {}
 
   override _write(chunk: Buffer, _encoding: BufferEncoding, done: () => void): void {

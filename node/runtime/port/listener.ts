@@ -3,7 +3,7 @@
  * requests.
  *
  * A request with an `Origin` header comes from a web page, and pages of any site can reach the ports of the machine
- * that their reader sits at. Nodes have no business with browsers, so such requests are refused.
+ * that their reader sits at. So such requests are refused, unless the page is the node's own dashboard.
  *
  * A connection carries one HTTP request, which is limited in time and size (first-request.ts).
  */
@@ -11,11 +11,13 @@ import { createServer, ServerResponse, type IncomingMessage, type Server } from 
 import { createServer as createTcpServer, type AddressInfo, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { WebSocketServer } from 'ws';
+import { isDashboardPath } from '../../../client/dashboard/site.ts';
 import { socketOptions, WebSocketConnection } from '../../../client/wire/transport/websocket-connection.ts';
 import type { Connection } from '../../../client/wire/environment.ts';
 import { encodeFrame } from '../../../client/wire/messages/codec.ts';
 import { Tag } from '../../../client/wire/messages/messages.ts';
 import { channelOf } from '../../../client/wire/tls/peer.ts';
+import type { NodeDashboard } from './dashboard.ts';
 import { FirstRequest } from './first-request.ts';
 import { GuardedPort, type Guard, type GuardedConnection } from './guarded-port.ts';
 import { isLoopback, parseListenAddress, type ListenAddress } from './listen-address.ts';
@@ -42,6 +44,7 @@ export function listen(
   done: (error?: Error) => void,
   port: PortOptions = websocketsOnly,
   guard?: Guard,
+  dashboard?: NodeDashboard,
 ): Listener {
   let address: ListenAddress;
   try {
@@ -51,7 +54,7 @@ export function listen(
     return { close() {} };
   }
   const requests: Requests = new Map();
-  const web = webServer(port, requests, onConnection);
+  const web = webServer(port, requests, onConnection, dashboard);
   const serve = (socket: Socket, connection?: GuardedConnection): void => {
     const request = new FirstRequest(socket);
     requests.set(request.once('close', () => requests.delete(request)), connection);
@@ -85,16 +88,32 @@ export function listen(
   };
 }
 
-function webServer(port: PortOptions, requests: Requests, onConnection: (connection: Connection) => void): Server {
+function webServer(
+  port: PortOptions, requests: Requests, onConnection: (connection: Connection) => void, dashboard: NodeDashboard | undefined,
+): Server {
   const portFor = (stream: Duplex): PortOptions => {
     const certificate = requests.get(stream)?.certificate ?? null;
     if (typeof certificate === 'string') return { ...port, answer: () => ({ status: 403, text: certificate }) };
     return { ...port, answer: (request) => port.answer({ ...request, channel: channelOf((stream as FirstRequest).socket, certificate) }) };
   };
-  const server = createServer((request, response) => respond(request, response, portFor(request.socket)));
+  const route = (request: IncomingMessage, response: ServerResponse): void => {
+    const stream = request.socket as Duplex as FirstRequest;
+    const { certificate = null, admit } = requests.get(stream) ?? {};
+    if (!dashboard || !isDashboardPath(request.url) || typeof certificate === 'string') return respond(request, response, portFor(stream));
+    // The dashboard logs in to the other nodes as the user, which it cannot do with a browser's certificate.
+    const login = { channel: channelOf(stream.socket, null), authorization: request.headers.authorization };
+    dashboard.handle(request, response, {
+      denial: () => port.denial?.(login) ?? null,
+      admit() {
+        admit?.();
+        stream.keepOpen();
+      },
+    });
+  };
+  const server = createServer(route);
   const sockets = new WebSocketServer({ ...socketOptions, noServer: true, clientTracking: false, verifyClient: isNoBrowser });
   return server.on('upgrade', (request: IncomingMessage, stream: FirstRequest, head: Buffer) => {
-    if (request.headers.upgrade?.toLowerCase() !== 'websocket') return respondAt(request, portFor(stream));
+    if (request.headers.upgrade?.toLowerCase() !== 'websocket') return route(request, responseTo(request));
     const { certificate = null, admit, upgraded } = requests.get(stream) ?? {};
     const socket = stream.detach();
     sockets.handleUpgrade(request, socket, head, (opened) => {
@@ -120,12 +139,11 @@ function respond(request: IncomingMessage, response: ServerResponse, port: PortO
 }
 
 /** Clients that would rather speak HTTP/2 ask for it in their first request, and take an answer without it. */
-function respondAt(request: IncomingMessage, port: PortOptions): void {
+function responseTo(request: IncomingMessage): ServerResponse {
   const { socket } = request;
   const response = new ServerResponse(request);
   response.assignSocket(socket);
-  response.on('finish', () => socket.end());
-  respond(request, response, port);
+  return response.on('finish', () => socket.end());
 }
 
 function isNoBrowser({ req }: { req: IncomingMessage }): boolean {

@@ -1,0 +1,137 @@
+/** `npm run bench -- dashboard`: what open dashboards cost the nodes, and how soon they show a failure. */
+import { readdirSync, readFileSync } from 'node:fs';
+import { get } from 'node:http';
+import { createInterface } from 'node:readline';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Command } from 'commander';
+import type { Update } from '../../client/dashboard/model.ts';
+import { connect } from '../../client/index.ts';
+import { exitOnSignals, LocalCluster } from '../cluster.ts';
+import { whole } from '../options.ts';
+import { table } from '../report/table.ts';
+import { describeMachine, machine } from '../usage.ts';
+
+interface Options {
+  readonly dashboards: number;
+  readonly seconds: number;
+  readonly rounds: number;
+  readonly putsPerSecond: number;
+  readonly failures: number;
+}
+
+const scrapeIntervalMs = 15_000;
+/** For the dashboard's thread to start, or to close its connections. */
+const settleMs = { opened: 15_000, closed: 32_000 };
+
+const httpOf = (url: string): string => url.replace(/^ws/, 'http');
+const median = (values: readonly number[]): number =>
+  values.toSorted((a, b) => a - b)[values.length >> 1] ?? Number.NaN;
+const say = (text: string): void => void process.stdout.write(`${text}\n`);
+
+/** Reads the stream that a page reads. Returns a function that closes it. */
+function openDashboard(url: string, onUpdate: (update: Update) => void = () => {}): () => void {
+  const request = get(`${httpOf(url)}/dashboard/live`, { headers: { 'X-Dtp-Dashboard': '1' } }, (input) => {
+    if (input.statusCode !== 200) throw new Error(`the dashboard answers with ${input.statusCode}`);
+    const lines = createInterface({ input }).on('error', () => {});
+    lines.on('line', (line) => onUpdate(JSON.parse(line) as Update));
+  });
+  return () => void request.destroy();
+}
+
+/** The time for which the threads of a process have run. The ticks in /proc/<pid>/stat are too coarse for 1 %. */
+function runTimeMs(pid: number): number {
+  const ofThread = (thread: string): number =>
+    Number.parseInt(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, 'utf8'), 10);
+  return readdirSync(`/proc/${pid}/task`).reduce((sum, thread) => sum + ofThread(thread), 0) / 1e6;
+}
+
+/** Of each node, in percent of a core. */
+async function usage({ nodes }: LocalCluster, seconds: number): Promise<number[]> {
+  const [before, startMs] = [nodes.map(({ pid }) => runTimeMs(pid)), performance.now()];
+  await sleep(1_000 * seconds);
+  return nodes.map(
+    ({ pid }, index) => (100 * (runTimeMs(pid) - (before[index] as number))) / (performance.now() - startMs),
+  );
+}
+
+async function measureCost(cluster: LocalCluster, { dashboards, seconds, rounds }: Options): Promise<void> {
+  const scrape = (): void =>
+    cluster.urls.forEach((url) => get(`${httpOf(url)}/metrics`, (response) => response.resume()));
+  const turns = { without: [] as number[][], with: [] as number[][] };
+  for (let round = 0; round < rounds; round++) {
+    await sleep(settleMs.closed);
+    turns.without.push(await usage(cluster, seconds));
+    const closers = Array.from({ length: dashboards }, () => openDashboard(cluster.urls[0] as string));
+    const timer = setInterval(scrape, scrapeIntervalMs);
+    await sleep(settleMs.opened);
+    turns.with.push(await usage(cluster, seconds));
+    clearInterval(timer);
+    for (const close of closers) close();
+  }
+  const rows = cluster.nodes.map(({ id }, index) => {
+    const [without, watched] = [turns.without, turns.with].map((all) => all.map((turn) => turn[index] as number)) as [
+      number[],
+      number[],
+    ];
+    const added = watched.map((each, round) => each - (without[round] as number));
+    const range = `${Math.min(...added).toFixed(2)} to ${Math.max(...added).toFixed(2)}`;
+    return [
+      index === 0 ? `${id}, serves all` : id,
+      ...[without, watched, added].map((each) => median(each).toFixed(2)),
+      range,
+    ];
+  });
+  say(`\n${table([['% of a core', 'without', `with ${dashboards} and scrapes`, 'added', 'range'], ...rows])}\n`);
+}
+
+async function measureDetection(cluster: LocalCluster, failures: number): Promise<void> {
+  let onState: (state: string | undefined) => void = () => {};
+  const close = openDashboard(cluster.urls[0] as string, ({ overview }) =>
+    onState('nodes' in overview ? overview.nodes.find(({ id }) => id === 'n3')?.state : undefined),
+  );
+  const shown = (wanted: string): Promise<void> =>
+    new Promise((resolve) => (onState = (state) => state === wanted && resolve()));
+  const tookMs: number[] = [];
+  for (let failure = 0; failure < failures; failure++) {
+    await shown('up');
+    // The kills are spread over the interval between two polls, beginning with the worst moment.
+    await sleep((1_000 * failure) / failures);
+    const startMs = performance.now();
+    await Promise.all([shown('down'), cluster.kill('n3')]);
+    tookMs.push(performance.now() - startMs);
+    await cluster.start('n3');
+  }
+  close();
+  say(
+    `A killed node showed after ${median(tookMs).toFixed(0)} ms (median of ${failures}), at most ${Math.max(...tookMs).toFixed(0)} ms.`,
+  );
+}
+
+export function registerDashboard(program: Command): void {
+  program
+    .command('dashboard')
+    .description('processor time of open dashboards, and the time until they show a killed node (Linux only)')
+    .option('--dashboards <n>', 'open dashboards, all on the first node', whole(1, 32), 10)
+    .option('--seconds <n>', 'length of one turn', whole(1, 3_600), 30)
+    .option('--rounds <n>', 'pairs of turns without and with dashboards', whole(0, 100), 3)
+    .option('--puts-per-second <n>', 'background load', whole(0, 1_000), 0)
+    .option('--failures <n>', 'how often a node is killed', whole(0, 100), 5)
+    .action(async (options: Options) => {
+      exitOnSignals();
+      say(`On ${describeMachine(machine())}. Measuring ...`);
+      const cluster = await LocalCluster.start();
+      const db = await connect({ nodes: cluster.urls });
+      let puts = 0;
+      const put = (): void => void db.set(['value', puts++ % 1_000], puts);
+      const load = options.putsPerSecond > 0 ? setInterval(put, 1_000 / options.putsPerSecond) : undefined;
+      try {
+        if (options.rounds > 0) await measureCost(cluster, options);
+        clearInterval(load);
+        if (options.failures > 0) await measureDetection(cluster, options.failures);
+      } finally {
+        clearInterval(load);
+        await db.close();
+        await cluster.stop();
+      }
+    });
+}

@@ -1,0 +1,72 @@
+/**
+ * The dashboard of one login. It is an ordinary client that only reads, so the nodes check the user's rights as they do
+ * for any call.
+ */
+import { InputError } from '../cli/exit-codes.ts';
+import { DtpError, type Database } from '../index.ts';
+import { readQueue } from './features.ts';
+import { Feed } from './feed.ts';
+import { listKeys, readKey } from './keys.ts';
+import { readManual } from './manual.ts';
+import type { Answer, Subscriber } from './site.ts';
+import { problemOf } from './text.ts';
+import { Traces } from './traces.ts';
+
+export class Api {
+  readonly #db: Database;
+  readonly #traces: Traces;
+  readonly #feed: Feed;
+
+  constructor(db: Database) {
+    this.#db = db;
+    this.#traces = new Traces(db);
+    this.#feed = new Feed(db, this.#traces);
+  }
+
+  subscribe(subscriber: Subscriber): () => void {
+    return this.#feed.subscribe(subscriber);
+  }
+
+  /** Never rejects. */
+  async answer(route: string, query: string): Promise<Answer> {
+    try {
+      const body = await this.#route(route, new URLSearchParams(query));
+      if (body !== null) return { status: 200, body };
+      const isTrace = route === 'trace';
+      return {
+        status: 404,
+        body: { error: isTrace ? 'The nodes no longer have events of this transaction.' : 'Not found.' },
+      };
+    } catch (error) {
+      return { status: statusOf(error), body: problemOf(error) };
+    }
+  }
+
+  #route(route: string, query: URLSearchParams): Promise<object | null> | object | null {
+    const text = (name: string): string => query.get(name) ?? '';
+    switch (route) {
+      case 'keys':
+        return listKeys(this.#db, text('prefix'), query.get('cursor'));
+      case 'key':
+        return readKey(this.#db, text('key'));
+      case 'queue':
+        return readQueue(this.#db, text('name'));
+      case 'trace':
+        return this.#traces.get(text('transaction'));
+      case 'manual':
+        return readManual(text('link'));
+      case 'refresh':
+        this.#feed.refreshFeatures();
+        return {};
+      default:
+        return null;
+    }
+  }
+}
+
+function statusOf(error: unknown): number {
+  if (error instanceof InputError) return 400;
+  if (!(error instanceof DtpError)) return 500;
+  if (error.code === 'not-allowed' || error.code === 'login-failed') return 403;
+  return ['invalid-argument', 'key-unsupported', 'key-too-large'].includes(error.code) ? 400 : 503;
+}

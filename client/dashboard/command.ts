@@ -1,0 +1,82 @@
+/** `dtp dashboard`: connects like any other command, and serves the dashboard to a browser on this machine. */
+import { spawn } from 'node:child_process';
+import { createInterface } from 'node:readline';
+import type { Command } from 'commander';
+import { withConnectionOptions, withDatabase, type ConnectionOptions } from '../cli/connection.ts';
+import { InputError } from '../cli/exit-codes.ts';
+import type { Terminal } from '../cli/output/terminal.ts';
+import type { Database } from '../index.ts';
+import { linkMinutes, LocalServer } from './local-server.ts';
+
+interface Options extends ConnectionOptions {
+  readonly port: number;
+  readonly open: boolean;
+}
+
+const help = `
+Examples:
+  dtp dashboard                       the cluster of this folder
+  dtp dashboard --data ./data         an embedded database
+  dtp dashboard --user alice          with the rights of this user
+  dtp dashboard --no-open --port 7100 on a server, for ssh -L 7100:127.0.0.1:7100`;
+
+function parsePort(text: string): number {
+  if (/^\d{1,5}$/.test(text) && Number(text) <= 65_535) return Number(text);
+  throw new InputError(`--port takes a number from 0 to 65535, not ${text}`, 'usage');
+}
+
+export function registerDashboard(program: Command, terminal: Terminal): void {
+  const command = program
+    .command('dashboard')
+    .summary('open the dashboard in a browser')
+    .description('Open the dashboard in a browser, with the rights of this command’s login. Runs until Ctrl-C.')
+    .option('--port <number>', 'the port on 127.0.0.1; 0 picks a free one', parsePort, 0)
+    .option('--no-open', 'only print the link')
+    .addHelpText('after', help);
+  withConnectionOptions(command).action((options: Options) =>
+    withDatabase(options, (db) => serve(db, options, terminal)),
+  );
+}
+
+async function serve(db: Database, options: Options, terminal: Terminal): Promise<void> {
+  const server = new LocalServer(db);
+  await server.listen(options.port).catch((error: Error) => {
+    throw new InputError(
+      `cannot listen on port ${options.port}: ${error.message}. Choose another with --port`,
+      'usage',
+    );
+  });
+  const printLink = (): string => {
+    const url = server.newLink();
+    terminal.out(options.json === true ? JSON.stringify({ url }) : url);
+    return url;
+  };
+  const input = process.stdin.isTTY ? createInterface({ input: process.stdin }).on('line', printLink) : undefined;
+  const stopped = new Promise((resolve) =>
+    ['SIGINT', 'SIGTERM', 'SIGHUP'].map((signal) => process.once(signal, resolve)),
+  );
+  const url = printLink();
+  if (options.json !== true) {
+    const another = input === undefined ? '' : ' Enter prints another.';
+    terminal.note(`This link logs in once, within ${linkMinutes} minutes.${another} Ctrl-C stops the dashboard.`);
+  }
+  if (options.open) openBrowser(url, () => terminal.note('No browser could be started. Open the link yourself.'));
+  await stopped;
+  input?.close();
+  server.close();
+}
+
+function openBrowser(url: string, onFailure: () => void): void {
+  const openers: Partial<Record<NodeJS.Platform, string[]>> = {
+    darwin: ['open'],
+    win32: ['rundll32', 'url.dll,FileProtocolHandler'],
+  };
+  const [program = 'xdg-open', ...words] = process.env['BROWSER']
+    ? [process.env['BROWSER']]
+    : (openers[process.platform] ?? []);
+  // The browser must not inherit the login.
+  const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('DTP_')));
+  const child = spawn(program, [...words, url], { stdio: 'ignore', detached: true, env });
+  child.on('error', onFailure).on('exit', (code) => code === 0 || onFailure());
+  child.unref();
+}

@@ -1,0 +1,167 @@
+/** The live stream of one login. It polls the nodes once a second for all its pages, and only while one is open. */
+import { statusInquiry, statusOfMembers } from '../admin/status.ts';
+import { tuningRows } from '../cli/output/tuning-text.ts';
+import type { Router } from '../connection/routing.ts';
+import type { Database } from '../index.ts';
+import { routerOf } from '../router-of.ts';
+import type { ActivityCursor } from '../wire/messages/activity.ts';
+import { addNames } from '../wire/messages/fields.ts';
+import { allClear, availabilityOf, clusterAttention, featureAttention, type ClusterState } from './attention.ts';
+import { Charts } from './charts.ts';
+import { readFeatures } from './features.ts';
+import type { AttentionItem, Features, Overview, Problem, Update } from './model.ts';
+import type { NodeReport } from './node-report.ts';
+import { NodeTable } from './nodes.ts';
+import { Operations } from './operations.ts';
+import { ReplicaGroups } from './replicas.ts';
+import type { Subscriber } from './site.ts';
+import { problemOf } from './text.ts';
+import type { Traces } from './traces.ts';
+import { TransactionWindow } from './transactions.ts';
+
+const intervalMs = 1_000;
+/** With the interval, a frozen node shows within two seconds. */
+const timeoutMs = 900;
+const featuresIntervalMsMin = 15_000;
+/** Counting deep queues is expensive, so the pause is at least this multiple of the time that it took. */
+const featuresPauseFactor = 100;
+const featuresIntervalMsMax = 600_000;
+
+export class Feed {
+  readonly #db: Database;
+  readonly #router: Router;
+  readonly #traces: Traces;
+  readonly #subscribers = new Set<Subscriber>();
+  readonly #cursors = new Map<string, ActivityCursor>();
+  readonly #nodes = new NodeTable();
+  readonly #operations = new Operations();
+  readonly #transactions = new TransactionWindow();
+  #charts = new Charts();
+  #groups: ReplicaGroups | null = null;
+  #isPolling = false;
+  /** Null unless it is current. */
+  #last: Update | null = null;
+  #features: Features | undefined;
+  #sentFeatures: Features | undefined;
+  #featuresDueAtMs = 0;
+  #inDoubtSinceMs: number | null = null;
+
+  constructor(db: Database, traces: Traces) {
+    this.#db = db;
+    this.#router = routerOf(db);
+    this.#traces = traces;
+  }
+
+  /** Returns a function that ends the subscription. */
+  subscribe(subscriber: Subscriber): () => void {
+    this.#subscribers.add(subscriber);
+    if (this.#last !== null) subscriber.send(this.#complete(this.#last));
+    if (!this.#isPolling) void this.#poll();
+    return () => void this.#subscribers.delete(subscriber);
+  }
+
+  /** Reads queues and branches with the next poll, unless they are being read. */
+  refreshFeatures(): void {
+    if (this.#featuresDueAtMs !== Infinity) this.#featuresDueAtMs = 0;
+  }
+
+  async #poll(): Promise<void> {
+    this.#isPolling = true;
+    while (this.#subscribers.size > 0 && !this.#router.closed) {
+      const startedAtMs = performance.now();
+      if (startedAtMs >= this.#featuresDueAtMs) void this.#readFeatures();
+      const update = await this.#update();
+      const { lockout } = this.#router;
+      if (lockout !== null) {
+        for (const subscriber of this.#subscribers)
+          subscriber.end({ error: `The login is no longer valid: ${lockout}.` });
+        break;
+      }
+      const line = this.#last === null ? this.#complete(update) : JSON.stringify(update);
+      this.#last = update;
+      for (const subscriber of this.#subscribers) subscriber.send(line);
+      await new Promise((resume) =>
+        setTimeout(resume, Math.max(0, startedAtMs + intervalMs - performance.now())).unref(),
+      );
+    }
+    this.#last = this.#inDoubtSinceMs = null;
+    this.#isPolling = false;
+  }
+
+  #complete(update: Update): string {
+    return JSON.stringify({ ...update, points: this.#charts.all, features: this.#features });
+  }
+
+  async #readFeatures(): Promise<void> {
+    const startedAtMs = performance.now();
+    this.#featuresDueAtMs = Infinity;
+    const features = (this.#features = await readFeatures(this.#db));
+    const hasFailed = 'error' in features.queues || 'error' in features.branches;
+    const pauseMs = hasFailed ? 0 : featuresPauseFactor * (performance.now() - startedAtMs);
+    this.#featuresDueAtMs =
+      performance.now() + Math.min(featuresIntervalMsMax, Math.max(featuresIntervalMsMin, pauseMs));
+  }
+
+  async #update(): Promise<Update> {
+    let overview: Overview | Problem;
+    let state: ClusterState | undefined;
+    let attention: AttentionItem[] = [];
+    try {
+      state = this.#stateOf(await this.#ask());
+      overview = this.#overviewOf(state);
+      attention = clusterAttention(state);
+    } catch (error) {
+      // Usually the user lacks the operate right, and then must not see earlier figures either.
+      overview = problemOf(error);
+      this.#charts = new Charts();
+      this.#cursors.clear();
+    }
+    if (this.#features !== undefined) attention.push(...featureAttention(this.#features));
+    if (attention.length === 0 && state !== undefined && !('error' in overview)) attention.push(allClear(state));
+    const features = this.#features === this.#sentFeatures ? undefined : this.#features;
+    this.#sentFeatures = this.#features;
+    const atMs = Date.now();
+    return {
+      cluster: this.#router.view.cluster,
+      atMs,
+      attention: attention.sort((a, b) => Number(b.level === 'critical') - Number(a.level === 'critical')),
+      overview,
+      points: this.#charts.takeChanges(atMs),
+      features,
+    };
+  }
+
+  #ask(): Promise<NodeReport[]> {
+    const activity = Object.fromEntries(this.#cursors);
+    const message: typeof statusInquiry.message = (request) => addNames(statusInquiry.message(request), { activity });
+    return statusOfMembers(this.#router, { timeoutMs }, { ...statusInquiry, message });
+  }
+
+  #stateOf(nodes: readonly NodeReport[]): ClusterState {
+    const router = this.#router;
+    if (this.#groups?.view !== router.view)
+      this.#groups = new ReplicaGroups(router.view, (each) => router.groupOf(each));
+    const isInDoubt = nodes.some(({ transactions }) => (transactions?.inDoubt ?? 0) > 0);
+    this.#inDoubtSinceMs = isInDoubt ? (this.#inDoubtSinceMs ?? performance.now()) : null;
+    return { nodes, groups: this.#groups, inDoubtForMs: performance.now() - (this.#inDoubtSinceMs ?? Infinity) };
+  }
+
+  #overviewOf(state: ClusterState): Overview {
+    const { nodes, groups } = state;
+    const nowMs = Date.now();
+    for (const { id, activity } of nodes) {
+      if (activity === undefined) continue;
+      this.#cursors.set(id, activity.cursor);
+      this.#charts.add(id, activity, nowMs);
+    }
+    const transactions = this.#transactions.update(nodes, nowMs);
+    this.#traces.keep(transactions.slowest.map(({ transaction }) => transaction));
+    return {
+      availability: availabilityOf(state),
+      ...this.#nodes.update(nodes, groups, nowMs),
+      operations: this.#operations.update(nodes, nowMs),
+      transactions,
+      tuning: tuningRows(nodes),
+    };
+  }
+}

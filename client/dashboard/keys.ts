@@ -1,0 +1,90 @@
+/** The key browser: pages of keys, and the versions of one key that the history still has. */
+import { parseKey } from '../cli/data/keys.ts';
+import { DtpError, type Database, type Key, type Row, type Selector } from '../index.ts';
+import { wallMsOf } from '../wire/instants.ts';
+import type { KeyHistory, KeyPage } from './model.ts';
+import { keyText, valueLine, valueText } from './text.ts';
+
+const rowsPerPage = 20;
+const versionsMax = 20;
+/** The search for a deletion reads the key's changes from the start of the history. */
+const searchMsMax = 3_000;
+
+/** In the order in which they are tried. A role for `["shop"]` may list that prefix, but not `shopping` too. */
+function selectorsFor(text: string): Selector[] {
+  if (text === '') return [[]];
+  const key = parseKey(text);
+  return [{ startsWith: key }, { prefix: key }, ...(typeof key === 'string' ? [{ startsWith: [[key]] }] : [])];
+}
+
+/** The cursor begins with the position of the selector that matched. */
+export async function listKeys(db: Database, text: string, cursor: string | null): Promise<KeyPage> {
+  const [, chosen, position] = /^(\d):(.*)$/.exec(cursor ?? '') ?? [];
+  let refusal: unknown;
+  let isAllowed = false;
+  for (const [index, selector] of selectorsFor(text).entries()) {
+    if (chosen !== undefined && Number(chosen) !== index) continue;
+    try {
+      const listing = db.list(selector, { limit: rowsPerPage, cursor: position, at: 'now' });
+      const rows = (await listing.toArray()).map(({ key, value }) => ({ key: keyText(key), value: valueLine(value) }));
+      if (rows.length > 0) return { rows, cursor: listing.cursor === undefined ? null : `${index}:${listing.cursor}` };
+      isAllowed = true;
+    } catch (error) {
+      if (!(error instanceof DtpError) || !['not-allowed', 'invalid-argument'].includes(error.code)) throw error;
+      refusal ??= error;
+    }
+  }
+  if (!isAllowed && refusal !== undefined) throw refusal;
+  return { rows: [], cursor: null };
+}
+
+export async function readKey(db: Database, text: string): Promise<KeyHistory> {
+  const key = parseKey(text);
+  const entry = await db.entry(key);
+  const versions: KeyHistory['versions'][number][] = [];
+  const add = (version: number, value: string | null): void =>
+    void versions.push({ version, atMs: wallMsOf(version), value });
+  if (entry !== undefined) add(entry.version, valueLine(entry.value));
+  let end = `Only the latest ${versionsMax} versions are shown.`;
+  try {
+    while (versions.length < versionsMax) {
+      const newer = versions.at(-1)?.version;
+      const listing = db.list<unknown>({ start: key, through: key }, { at: newer === undefined ? 'now' : newer - 1 });
+      const [row]: (Row | undefined)[] = await listing.toArray();
+      const version = row?.version ?? (await lastDeletion(db, key, listing.at as number));
+      if (version === null) {
+        end = 'The history has no earlier change of this key.';
+        break;
+      }
+      add(version, row === undefined ? null : valueLine(row.value));
+    }
+  } catch (error) {
+    if (!(error instanceof DtpError)) throw error;
+    const isGone = error.code === 'history-gone';
+    end = isGone
+      ? 'Earlier versions are older than the history window.'
+      : `Earlier versions cannot be read: ${error.message}`;
+  }
+  const value = entry === undefined ? null : valueText(entry.value);
+  return { value, expiresAtMs: entry?.expiresAt?.getTime() ?? null, versions, end };
+}
+
+/** The version of the last change up to `at`, where the key is absent. Lists omit deletions, so this uses a watch. */
+async function lastDeletion(db: Database, key: Key, at: number): Promise<number | null> {
+  const signal = AbortSignal.timeout(searchMsMax);
+  let last: number | null = null;
+  for (let from = 0; from < at;) {
+    try {
+      const watch = db.watch({ start: key, through: key }, { from, keysOnly: true, heartbeatMs: 1, signal });
+      for await (const { version, changes } of watch) {
+        if (version <= at && changes.length > 0) last = version;
+        if (version >= at) return last;
+      }
+    } catch (error) {
+      const oldest = error instanceof DtpError ? error.details['oldest'] : undefined;
+      if (typeof oldest !== 'number' || oldest <= from) throw error;
+      from = oldest;
+    }
+  }
+  return last;
+}

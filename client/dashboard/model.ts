@@ -1,0 +1,187 @@
+/** The JSON that the dashboard's server sends to its page. It imports nothing, because both sides compile it. */
+
+export type Level = 'critical' | 'warning' | 'ok';
+
+/** Something that an operator should know about. */
+export interface AttentionItem {
+  readonly level: Level;
+  readonly title: string;
+  /** The effect on callers. */
+  readonly meaning: string;
+  readonly details?: readonly string[];
+  readonly commands?: readonly { readonly purpose: string; readonly command: string }[];
+  /** A section of the manual, as `page.md#anchor`. */
+  readonly manual?: string;
+}
+
+/** Counts of partitions by how many of their replicas can vote. */
+export interface Availability {
+  readonly total: number;
+  readonly replicas: number;
+  /** Fewer than all replicas, but a majority. */
+  readonly degraded: number;
+  /** Of these, the ones that one more failure would make unavailable. */
+  readonly atRisk: number;
+  readonly unavailable: number;
+}
+
+export interface NodeRow {
+  readonly id: string;
+  readonly url: string;
+  readonly zone: string | null;
+  readonly version: string | null;
+  readonly state: string;
+  readonly level: Level;
+  readonly uptimeMs: number | null;
+  /** The state of its data, in words. */
+  readonly data: string;
+  /** The partitions of which it is the first replica. */
+  readonly primary: number;
+  readonly cpuPercent: number | null;
+  readonly memoryBytes: number | null;
+  readonly dataBytes: number | null;
+  readonly freeBytes: number | null;
+}
+
+/** One second of the whole cluster. Counts are per second. */
+export interface Point {
+  /** Seconds since 1970. */
+  readonly at: number;
+  readonly commits: number;
+  readonly reads: number;
+  readonly aborts: number;
+  readonly errors: number;
+  readonly commitP50: number | null;
+  readonly commitP99: number | null;
+  readonly flushP50: number | null;
+  readonly flushP99: number | null;
+  readonly cpuPercent: Readonly<Record<string, number>>;
+}
+
+export interface Operation {
+  readonly what: string;
+  readonly done: number;
+  readonly total: number | null;
+  readonly unit: string;
+  readonly leftMs: number | null;
+}
+
+export interface Transactions {
+  readonly inFlight: number;
+  readonly locks: number;
+  readonly inDoubt: number;
+  readonly blocked: number;
+  readonly waiting: readonly { readonly transaction: string; readonly waitedMs: number; readonly waitsFor: string }[];
+  readonly contended: readonly {
+    readonly key: string;
+    readonly waits: number;
+    readonly conflicts: number;
+    readonly transaction: string;
+  }[];
+  readonly slowest: readonly { readonly transaction: string; readonly tookMs: number; readonly answer: string }[];
+}
+
+export interface Overview {
+  readonly availability: Availability;
+  readonly nodes: readonly NodeRow[];
+  readonly events: readonly { readonly atMs: number; readonly what: string }[];
+  readonly operations: readonly Operation[];
+  readonly transactions: Transactions;
+  readonly tuning: readonly {
+    readonly title: string;
+    readonly meaning: string;
+    readonly learnedFrom: string;
+    readonly nodes: readonly { node: string; value: string; bounds: string; observed: string }[];
+  }[];
+}
+
+/** Why something cannot be shown. */
+export interface Problem {
+  readonly error: string;
+  /** How to log in, if the request needs a login. */
+  readonly login?: 'token' | 'link';
+}
+
+export interface QueueRow {
+  readonly name: string;
+  readonly depth: number;
+  readonly running: number;
+  readonly delayed: number;
+  readonly deadLetters: number;
+  readonly oldestAgeMs: number | null;
+  readonly workers: number;
+  readonly paused: boolean;
+}
+
+export interface BranchRow {
+  readonly participant: string;
+  readonly branch: string;
+  readonly ageMs: number;
+  readonly state: string;
+  readonly reason: string;
+}
+
+/** The state of the features that are built on keys. It is read less often than the nodes' status. */
+export interface Features {
+  readonly atMs: number;
+  readonly queues: readonly QueueRow[] | Problem;
+  readonly branches: readonly BranchRow[] | Problem;
+}
+
+/** One line of the live stream. */
+export interface Update {
+  readonly cluster: string;
+  readonly atMs: number;
+  readonly attention: readonly AttentionItem[];
+  readonly overview: Overview | Problem;
+  /** New and corrected points. The first update has all. */
+  readonly points: readonly Point[];
+  /** Present in the first update, and when it has been read again. */
+  readonly features?: Features | undefined;
+}
+
+export interface KeyPage {
+  readonly rows: readonly { readonly key: string; readonly value: string }[];
+  readonly cursor: string | null;
+}
+
+export interface KeyHistory {
+  /** Null if the key is absent. */
+  readonly value: string | null;
+  readonly expiresAtMs: number | null;
+  /** Newest first, starting with the current version. The value of a deletion is null. */
+  readonly versions: readonly { readonly version: number; readonly atMs: number; readonly value: string | null }[];
+  /** Why the list ends. */
+  readonly end: string;
+}
+
+export interface QueueDetails {
+  readonly queue: QueueRow;
+  readonly deadLetters: readonly {
+    readonly id: string;
+    readonly attempts: number;
+    readonly failedAtMs: number | null;
+    readonly error: string;
+    readonly message: string;
+    readonly retry: string;
+  }[];
+}
+
+export interface TraceView {
+  readonly summary: string;
+  /** How long the client waited; null if it has no response yet. */
+  readonly tookMs: number | null;
+  readonly notes: readonly string[];
+  readonly steps: readonly {
+    readonly atMs: number;
+    readonly section: string;
+    readonly node: string;
+    readonly peers: string;
+    readonly what: string;
+  }[];
+}
+
+export interface ManualSection {
+  readonly title: string;
+  readonly markdown: string;
+}

@@ -1,0 +1,55 @@
+/** Turns stored keys, values and errors into text of bounded length. The page never interprets that text. */
+import { inspect } from 'node:util';
+import { formatKey } from '../cli/data/keys.ts';
+import { escapeControls, escapeControlsInLines } from '../cli/output/escape-controls.ts';
+import { decodeKey, type Key } from '../keys/keys.ts';
+import type { Problem } from './model.ts';
+
+const lineCharactersMax = 300;
+const valueCharactersMax = 20_000;
+
+export function clip(text: string, charactersMax = lineCharactersMax): string {
+  return text.length <= charactersMax ? text : `${text.slice(0, charactersMax)}…`;
+}
+
+/** A tuple of one string is the same key as that string. */
+export function keyText(key: Key): string {
+  return formatKey(Array.isArray(key) && key.length === 1 && typeof key[0] === 'string' ? key[0] : key);
+}
+
+export function encodedKeyText(encoded: string): string {
+  try {
+    return keyText(decodeKey(encoded));
+  } catch {
+    return `system key ${Buffer.from(encoded, 'latin1').toString('hex')}`;
+  }
+}
+
+export function valueLine(value: unknown): string {
+  const options = { depth: 3, maxArrayLength: 20, maxStringLength: 200, breakLength: Infinity, compact: true };
+  return clip(escapeControls(inspect(value, options)));
+}
+
+export function valueText(value: unknown): string {
+  const options = { depth: 20, maxArrayLength: 1_000, maxStringLength: valueCharactersMax, breakLength: 72 };
+  return clip(escapeControlsInLines(inspect(value, options)), valueCharactersMax);
+}
+
+/** Quotes a user's text for a POSIX shell. */
+export function shellWord(text: string): string {
+  return /^[\w.:@/-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
+}
+
+/** A `dtp` command whose arguments are a user's text, which must not be taken for an option either. */
+export function commandWith(command: string, ...words: string[]): string {
+  const separator = words.some((word) => word.startsWith('-')) ? ['--'] : [];
+  return ['npx dtp', command, ...separator, ...words.map(shellWord)].join(' ');
+}
+
+export function problemOf(error: unknown): Problem {
+  return { error: clip(escapeControls(error instanceof Error ? error.message : String(error)), 1_000) };
+}
+
+export function plural(count: number, noun: string, nouns = `${noun}s`): string {
+  return `${count.toLocaleString('en-US')} ${count === 1 ? noun : nouns}`;
+}

@@ -1,0 +1,133 @@
+/** What the dashboard derives from the nodes' reports. */
+import { readFileSync } from 'node:fs';
+import { describe, expect, it } from 'vitest';
+import { clusterAttention } from '../../../client/dashboard/attention.ts';
+import { Charts } from '../../../client/dashboard/charts.ts';
+import { Operations } from '../../../client/dashboard/operations.ts';
+import { ReplicaGroups } from '../../../client/dashboard/replicas.ts';
+import { readManual } from '../../../dist/client/dashboard/manual.js';
+
+const ids = ['n1', 'n2', 'n3', 'n4'];
+/** Four partitions, each on three consecutive nodes. */
+const groups = new ReplicaGroups({ partitions: 4, replicationFactor: 3 }, (partition) =>
+  [0, 1, 2].map((at) => ids[(partition + at) % 4]),
+);
+const down = { reachable: false, reason: 'connection refused' };
+
+function attentionTo(changes: Record<string, object>, inDoubtForMs = 0) {
+  const peers = ids.map((id) => ({ id, up: changes[id] !== down }));
+  const nodes = ids.map((id) => ({
+    id,
+    ...(changes[id] === down ? down : { reachable: true, peers, ...changes[id] }),
+  }));
+  return clusterAttention({ nodes, groups, inDoubtForMs }).map(
+    ({ level, title, meaning }) => `${level}: ${title}. ${meaning}`,
+  );
+}
+
+describe('attention', () => {
+  const full = { disk: { state: 'failing', part: 'journal', problem: 'ENOSPC', refusal: 'full' } };
+  const blocked = {
+    count: 1,
+    first: [{ transaction: 'n4:1:2', protocol: '2pc', waitsFor: ['n4'], sinceMs: 1, keys: 1 }],
+  };
+
+  it.each([
+    [{}, []],
+    [
+      { n2: down },
+      [/^critical: n2 is down. Reads and writes continue.*One more failure can make 3 of 4 partitions unavailable/],
+    ],
+    [{ n1: down, n2: down }, [/^critical: n1, n2 are down. Writes fail in 2 of 4 partitions/]],
+    [{ n1: down, n2: down, n3: down, n4: down }, [/No node answers/]],
+    [
+      { n1: down, n2: full },
+      [/n1 is down. Writes fail in 2 of 4/, /^critical: The disk of n2 rejects writes. Writes fail in 2 of 4/],
+    ],
+    [{ n1: { activity: { freeBytes: 2 ** 20 } } }, [/^warning: n1 has only 1.0 MiB/]],
+    [{ n3: { doubtful: { partitions: 1 } } }, [/^warning: n3 is resyncing. Reads and writes continue/]],
+    [
+      { n2: down, n3: { doubtful: { partitions: 1 } } },
+      [/n2 is down. Calls fail in up to 2 of 4/, /^critical: n3 is resyncing/],
+    ],
+    [{ n2: { reachable: false, reason: 'no answer' } }, [/^warning: The dashboard gets no answer from n2/]],
+    [{ n1: { peers: [{ id: 'n2', up: false }] } }, [/^warning: Running nodes are not connected/]],
+    [{ n4: down, n1: { transactions: { blocked } } }, [/n4 is down/, /^critical: Transactions are blocked/]],
+    [{ n1: { port: { isExposed: true, tls: null } } }, [/^warning: TLS needs attention/]],
+  ])('for %j', (changes, expected) => {
+    expect(attentionTo(changes)).toEqual(expected.map((pattern) => expect.stringMatching(pattern)));
+  });
+
+  it('ignores a brief recovery', () => {
+    expect([attentionTo({}, 1_000), attentionTo({}, 3_000)]).toEqual([[], [expect.stringContaining('in doubt')]]);
+  });
+
+  it('links only to sections that the manual has', async () => {
+    const links = readFileSync(new URL('../../../client/dashboard/attention.ts', import.meta.url), 'utf8').match(
+      /[\w-]+\.md#[\w-]+/g,
+    );
+    expect(links.length).toBeGreaterThan(10);
+    for (const link of links)
+      expect([link, (await readManual(link))?.markdown]).toEqual([link, expect.stringMatching(/\S/)]);
+    for (const link of ['../README.md#limits', 'limits.md#none', 'none.md#none'])
+      expect(await readManual(link)).toBeNull();
+  });
+});
+
+describe('the charts', () => {
+  const sample = (atMs: number, fields: object) => ({
+    ...{
+      atMs,
+      durationMs: 1_000,
+      commits: 0,
+      aborts: 0,
+      reads: 0,
+      errors: 0,
+      cpuMs: 0,
+      commitLatency: [],
+      flushLatency: [],
+    },
+    ...fields,
+  });
+
+  it('add up nodes whose clocks differ, and take quantiles over all their commits', () => {
+    const charts = new Charts();
+    charts.add(
+      'n1',
+      { wallMs: 100_600, samples: [sample(100_400, { commits: 98, cpuMs: 250, commitLatency: [98] })] },
+      100_600,
+    );
+    charts.add(
+      'n2',
+      { wallMs: 160_600, samples: [sample(160_100, { commits: 2, commitLatency: [0, 0, 0, 2] })] },
+      100_600,
+    );
+    expect(charts.takeChanges(101_000)).toEqual([]);
+    expect(charts.takeChanges(102_000)).toMatchObject([
+      { at: 100, commits: 100, commitP50: 0.05, commitP99: 0.75, cpuPercent: { n1: 25, n2: 0 } },
+    ]);
+    expect([charts.takeChanges(103_000), charts.all.length]).toEqual([[], 1]);
+    charts.takeChanges(401_000);
+    expect(charts.all).toEqual([]);
+  });
+
+  it('spread the sample of an idle node over its seconds', () => {
+    const charts = new Charts();
+    charts.add('n1', { wallMs: 1e9, samples: [sample(1e9, { durationMs: 1e8, reads: 1e5 })] }, 1e9);
+    expect(charts.takeChanges(1e9).map(({ reads }) => reads)).toEqual(Array(299).fill(1));
+  });
+});
+
+it('estimates the time that operations have left', () => {
+  const operations = new Operations();
+  const at = (nowMs: number, done: number, partitions: number) =>
+    operations.update(
+      [{ id: 'n1', progress: [{ what: 'copying', done, total: 100, unit: 'bytes' }], doubtful: { partitions } }],
+      nowMs,
+    );
+  expect(at(0, 10, 64).map(({ leftMs }) => leftMs)).toEqual([null, null]);
+  expect(at(2_000, 20, 48)).toMatchObject([
+    { done: 20, leftMs: 16_000 },
+    { what: 'n1: resyncing', done: 16, total: 64, leftMs: 6_000 },
+  ]);
+});
