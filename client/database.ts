@@ -192,7 +192,7 @@ export class Database {
     return expire(this, key, expiry, options);
   }
 
-  /** `tx.add` on one key, with its result. Concurrent calls do not conflict, unless the key's space has a schema or an index. */
+  /** `tx.add` on one key, with its result. Concurrent calls do not conflict, unless the key has an index, or a schema that is more than a range. */
   add<N extends number | bigint>(key: NumericKey<N>, delta: N, options?: AddOptions<Widened<N>>): Promise<OperationResult<Widened<N>>> {
     return add(this, key, delta as number | bigint, options) as Promise<OperationResult<Widened<N>>>;
   }

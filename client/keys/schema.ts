@@ -4,6 +4,7 @@ import { inspect } from '../inspect.ts';
 import { DtpError } from '../wire/errors.ts';
 import { decodeValue, encodeValue } from '../wire/values/values.ts';
 import type { Key } from './keys.ts';
+import { rangeOf, type NumberRange } from './schema-range.ts';
 
 interface Issue {
   readonly message: string;
@@ -38,6 +39,8 @@ type Source = 'input' | 'stored';
 type Result = Checked<unknown> | Promise<unknown>;
 
 export class Validator {
+  /** Set if the schema is known to accept exactly these numbers. */
+  readonly range: NumberRange | undefined;
   readonly #name: string;
   readonly #schema: Schema;
   readonly #migrate: Migrate | undefined;
@@ -48,6 +51,8 @@ export class Validator {
     this.#schema = schema;
     if (typeof schema?.['~standard']?.validate !== 'function')
       throw this.#unusable('follows no Standard Schema; use one from zod, valibot or arktype');
+    // A migration is for stored values outside the schema, which bounds alone would build on.
+    this.range = migrate === undefined ? rangeOf(schema) : undefined;
   }
 
   /**

@@ -10,7 +10,7 @@
  * one node after another, until there is an answer or no time left.
  */
 import type { Obstacle } from '../connection/call.ts';
-import { isOfFirstRelease, refuseNewFeatures } from '../connection/first-release.ts';
+import { isOfFirstRelease, notSupported, refuseNewFeatures } from '../connection/first-release.ts';
 import { bodyOf, keysOf, type Order } from './footprint.ts';
 import type { Answer, Exchange, Peer, Request } from '../connection/peer.ts';
 import { Reservation } from './reservation.ts';
@@ -119,6 +119,7 @@ export class Commit implements Exchange {
     const size = this.#body.length + (this.#order.operations === null ? 0 : estimatedBytes(this.#order.operations));
     try {
       if (isOfFirstRelease(peer)) refuseNewFeatures(peer, this.#order);
+      if ((peer.session?.peer.level ?? 0) < (this.#order.level ?? 0)) throw notSupported(peer, 'this operation');
       const compose = (request: number, number: number): Message => this.#compose(peer, request, number);
       const { members, replicationFactor } = this.#router.view;
       // Callers that one node has answered together go on to all others, a few to each.

@@ -13,7 +13,7 @@ import type { KeyRange } from '../wire/placement/key-range.ts';
 import { limits } from '../wire/limits.ts';
 import type { Cache } from './cache.ts';
 import {
-  type Body, type Operations, type Value, type Version, operationKinds, operationStride, type OperationKind,
+  type Body, type Operations, type Value, type Version, levelOfExpiryOperations, operationKinds, operationStride, type OperationKind,
 } from '../wire/messages/transaction.ts';
 
 export interface Write {
@@ -90,6 +90,8 @@ export interface Order {
   readonly partitions: number[];
   /** The answer is to include the results of the operations. */
   readonly wantsResults?: boolean;
+  /** The lowest feature level of a node that can coordinate it. */
+  readonly level?: number;
 }
 
 /** What an entry has before anybody waits: shared, never written to. */
@@ -292,6 +294,12 @@ export function* keysOf({ reads, writes, operations }: Order): Generator<Encoded
 /** The order of a lone write, as a whole transaction. */
 export function orderOfWrite(key: EncodedKey, partition: number, value: Value): Order {
   return { reads: [], writes: [key, value], operations: null, ranges: noRanges, partitions: [partition] };
+}
+
+/** The order of a lone `expire` or `replace`. */
+export function orderOfExpiry(key: EncodedKey, partition: number, kind: OperationKind, operand: Value): Order {
+  const operations = [operationKinds.indexOf(kind), key, operand, null, null];
+  return { reads: [], writes: [], operations, ranges: noRanges, partitions: [partition], level: levelOfExpiryOperations };
 }
 
 function byPartitionAndKey(a: Entry, b: Entry): number {

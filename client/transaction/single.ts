@@ -3,7 +3,7 @@ import { reportWrite } from './self-conflict.ts';
 import { Call, type Obstacle } from '../connection/call.ts';
 import { Commit, pauseMs, type Committer } from './commit.ts';
 import { expiring, valueExpiryNames, type ValueExpiry } from '../keys/expiring.ts';
-import { orderOfWrite, type Order } from './footprint.ts';
+import { orderOfExpiry, orderOfWrite, type Order } from './footprint.ts';
 import { inspect } from '../inspect.ts';
 import { encodeKey, type EncodedKey, type Key } from '../keys/keys.ts';
 import { operationOptionNames, protocolOf, refuseUnknown, type OperationOptions, type WriteOptions } from '../options.ts';
@@ -12,9 +12,9 @@ import type { Router } from '../connection/routing.ts';
 import { encodeFor, withKey } from '../keys/stored.ts';
 import type { Timer } from '../wire/environment.ts';
 import { fieldsOf } from '../wire/messages/fields.ts';
-import { Tag, type Aborted } from '../wire/messages/messages.ts';
+import { AbortReason, Tag, type Aborted } from '../wire/messages/messages.ts';
 import type { Value, Version } from '../wire/messages/transaction.ts';
-import type { DtpError } from '../wire/errors.ts';
+import { DtpError } from '../wire/errors.ts';
 
 /** A linearizable read of one key. */
 export class GetCall<R> extends Call<R> implements Reader<Located> {
@@ -103,13 +103,15 @@ export class WriteCall extends Call<Written> implements Committer {
   #commit: Commit | null = null;
   #pause: Timer | null = null;
 
-  constructor(router: Router, key: Key, value: Value, options: WriteOptions | undefined) {
+  /** With `operation`, the value is its operand. If the coordinator cannot apply it, the call rejects with `operand-unsupported`. */
+  constructor(router: Router, key: Key, value: Value, options: WriteOptions | undefined, operation?: 'expire' | 'replace') {
     super(router, options);
     const encoded = encodeKey(key);
     this.#key = key;
     this.#encoded = encoded;
     this.#value = value;
-    this.#order = orderOfWrite(encoded, router.partitionOf(encoded), value);
+    const partition = router.partitionOf(encoded);
+    this.#order = operation === undefined ? orderOfWrite(encoded, partition, value) : orderOfExpiry(encoded, partition, operation, value);
     this.#protocol = protocolOf(options?.protocol, router.settings.protocol);
     reportWrite(encoded);
   }
@@ -144,13 +146,15 @@ export class WriteCall extends Call<Written> implements Committer {
   }
 
   committed(version: Version, isLast: boolean): void {
-    if (isLast) this.router.cache.learn(this.#encoded, version, this.#value);
+    if (isLast && this.#order.operations === null) this.router.cache.learn(this.#encoded, version, this.#value);
     this.succeed({ version, transaction: this.#commit?.name as string });
   }
 
   aborted(answer: Aborted): void {
-    const { reason } = fieldsOf(answer);
+    const { reason, value } = fieldsOf(answer);
     this.#commit = null;
+    if (reason === AbortReason.operand)
+      return this.commitFails(new DtpError('operand-unsupported', 'The operation cannot be applied.', { isAbsent: value === null }));
     this.#pause = this.router.later(pauseMs(this, reason, this.#attempts), () => this.start());
   }
 

@@ -376,10 +376,13 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
       const bound = reason === AbortReason.boundMin ? 'min' : 'max';
       return this.#failOverValue(
         value,
-        (found) =>
-          new BoundCrossed(`The operation on ${inspect(this.#contendedKey)} would take it past its ${bound}; it is ${inspect(found)}.`, {
+        (found) => {
+          this.#transaction.blameSchema(key, found);
+          this.#active.blameSchema(key, found);
+          return new BoundCrossed(`The operation on ${inspect(this.#contendedKey)} would take it past its ${bound}; it is ${inspect(found)}.`, {
             key: this.#contendedKey, value: found as number | bigint | undefined, bound,
-          }),
+          });
+        },
       );
     }
     if (reason === AbortReason.operand) {

@@ -7,10 +7,10 @@
 import type { Attempt } from './attempt.ts';
 import { expiring, expiryNames, type Expiry } from '../keys/expiring.ts';
 import { rejectBy } from '../failure.ts';
-import { noWaiters, type Entry, type Footprint, type Waiter } from './footprint.ts';
+import { noWaiters, type Entry, type Footprint, type Operate, type Waiter } from './footprint.ts';
 import { inspect } from '../inspect.ts';
 import { decodeKey, type Key } from '../keys/keys.ts';
-import { resultOf, valueAfter } from './operation-result.ts';
+import { boundedBy, resultOf, valueAfter } from './operation-result.ts';
 import { refuseUnknown } from '../options.ts';
 import type { AttemptLists } from '../ranges/attempt-lists.ts';
 import type { Row, RowOptions, Rows } from '../ranges/rows.ts';
@@ -76,6 +76,8 @@ export class Transaction {
   #calls = 0;
   /** Keys with a schema and a pending operation. */
   #unvalidated: Map<Entry, Key> | null = null;
+  /** By encoded key: the operations, as they were before the range of the key's schema was added to their bounds. */
+  #bounded: Map<string, { readonly key: Key; readonly change: Operate }> | null = null;
   /** Keys of which a number is on its way. */
   readonly #drawing = new Set<Key>();
   /** Keys to be asked for in the next microtask, so that reads begun together travel together. */
@@ -175,7 +177,7 @@ export class Transaction {
    * outside the bounds, nothing of the transaction is written and it rejects with BoundCrossed; if the value there is
    * not of the same kind as `delta`, with `operand-unsupported`. An expiry counts only if the key was absent.
    *
-   * In a space with a schema, `add`, `min` and `max` read the key to validate the result, so they can conflict like any read.
+   * If the key's schema says more than a range of numbers, `add`, `min` and `max` read the key to validate the result, and can conflict.
    */
   add<N extends number | bigint>(key: NumericKey<N>, delta: N, bounds?: Bounds<N> & Expiry): void {
     this.#operate('add', key, delta, bounds);
@@ -381,11 +383,29 @@ export class Transaction {
     (this.#unvalidated ??= new Map()).set(entry, key);
   }
 
-  /** Nodes know no schemas. The read makes sure that the commit starts from the value that was validated here. */
+  /** Throws `value-invalid` if the bound that an operation crossed from this value was that of the key's schema. @internal */
+  blameSchema(encoded: string | null, found: unknown): void {
+    const { key, change } = this.#bounded?.get(encoded ?? '') ?? {};
+    if (key === undefined || change === undefined) return;
+    const result = resultOf(found === undefined ? undefined : { value: found }, { ...change, operations: change.operations.slice(-1) });
+    if (result !== undefined) spaceOf(key)?.validator?.checkResult(key, result);
+  }
+
+  /**
+   * Nodes know no schemas, but they enforce bounds. Any other schema needs a read, which makes sure that the commit starts from the value
+   * that was validated here.
+   */
   async #validateOperations(tx: Transaction): Promise<void> {
     const operated = [...(this.#unvalidated ?? [])];
     this.#unvalidated = null;
     await Promise.all(operated.map(async ([entry, key]) => {
+      const change = entry.change as Operate;
+      const bounded = boundedBy(spaceOf(key)?.validator?.range, change);
+      if (bounded !== undefined) {
+        (this.#bounded ??= new Map()).set(entry.key, { key, change });
+        entry.change = bounded;
+        return;
+      }
       const result = resultOf(await tx.committedEntry(key), entry.change);
       if (result !== undefined) spaceOf(key)?.validator?.checkResult(key, result);
     }));

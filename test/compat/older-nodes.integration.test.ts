@@ -1,6 +1,7 @@
 /** Indexes and results of operations on nodes of 0.2.0, which know nothing of either. */
 import path from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import { z } from 'zod';
 import { LocalCluster } from '../../bench/cluster.ts';
 import { connect, space } from '../../client/index.ts';
 import { untilWhole } from '../cluster/harness.ts';
@@ -23,5 +24,17 @@ it('indexes and everyday calls work on nodes of 0.2.0', async () => {
   expect(await db.add('n', 3)).toMatchObject({ value: 5, exact: false, expiresAt: expect.any(Date) });
   expect(await db.expire('n', null)).toBe(true);
   expect(await db.entry('n')).toEqual({ value: 5, version: expect.any(Number) });
+  const expireAt = new Date('2100-01-01');
+  expect([await db.expire('n', { expireAt }), await db.expire('absent', { expireAt })]).toEqual([true, false]);
+  const { version } = await db.set('n', 6, { keepExpiry: true });
+  expect(await db.entry('n')).toEqual({ value: 6, version, expiresAt: expireAt });
+  expect([await db.setIfAbsent('n', 1), await db.deleteIfVersion('n', version - 1)]).toEqual([undefined, false]);
+  const stock = space('stock', z.int().min(0));
+  expect(await db.add(stock(1), 1)).toMatchObject({ value: 1 });
+  await expect(db.add(stock(1), -2)).rejects.toMatchObject({ code: 'value-invalid' });
+  expect((await db.page(user, { limit: 1 })).rows).toHaveLength(1);
+  const follower = db.follow(user);
+  expect((await follower.next()).value).toMatchObject({ type: 'rows', rows: [{ key: ['user', 1] }] });
+  await follower.close();
   expect([await db.has('n'), await db.deleteIfPresent('n'), await db.has('n')]).toEqual([true, true, false]);
 });

@@ -1,12 +1,16 @@
-/** Writes of one key that need a transaction: those with a condition, a kept expiry or an index. */
+/** Writes of one key that depend on what is stored: those with a condition or an index, and those that keep the value or the expiry. */
 import { expiring, renewalOf, valueExpiryNames, type Expiry } from '../../keys/expiring.ts';
 import type { Key } from '../../keys/keys.ts';
 import { encodeFor } from '../../keys/stored.ts';
 import { checkOperationOptions, flagOf, invalid, operationOptionNames, refuseUnknown } from '../../options.ts';
 import type { TransactionOptions, WriteOptions } from '../../options.ts';
-import type { SetOptions, Written } from '../../transaction/single.ts';
+import { routerOf } from '../../router-of.ts';
+import { WriteCall, type SetOptions, type Written } from '../../transaction/single.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
+import { DtpError } from '../../wire/errors.ts';
+import type { Value } from '../../wire/messages/transaction.ts';
 import type { Handle } from '../handle.ts';
+import { isIndexed } from '../indexes/maintenance.ts';
 import { keepExpiry, renew } from './expiry.ts';
 
 /** The version that the key must have: a number, `'absent'`, `'present'`, or `'any'` for no condition. */
@@ -30,10 +34,14 @@ export async function setIf(
   const keeps = flagOf('keepExpiry', options.keepExpiry);
   // Encoded once, because the caller may change the object before a retry.
   const bytes = expiring(key, encodeFor(key, value), options);
-  return writeIf(db, condition, key, options, (tx) => {
-    tx.writeValue(key, bytes);
-    if (keeps) keepExpiry(tx, key);
-  });
+  const inTransaction = (calls: WriteOptions): Promise<Written | undefined> =>
+    writeIf(db, condition, key, calls, (tx) => {
+      tx.writeValue(key, bytes);
+      if (keeps) keepExpiry(tx, key);
+    });
+  return keeps && condition === 'any'
+    ? onNode(db, 'replace', key, bytes, options, inTransaction)
+    : inTransaction(options);
 }
 
 export async function deleteIf(
@@ -68,7 +76,35 @@ export async function expire(
 ): Promise<boolean> {
   checkOperationOptions(options);
   const renewal = renewalOf(key, expiry);
-  return db.transaction((tx) => renew(tx, key, renewal), untilDeadline(options));
+  const inTransaction = (calls: WriteOptions): Promise<boolean> =>
+    db.transaction((tx) => renew(tx, key, renewal), untilDeadline(calls));
+  return Boolean(await onNode(db, 'expire', key, renewal, options, inTransaction));
+}
+
+/**
+ * Has the coordinator apply the operation, so that the stored value is not transferred. Resolves to undefined if it needs a value and
+ * the key is absent. `inTransaction` serves index entries, which are computed from the value, and nodes of 0.2.0. It also words the
+ * error for a value that has no room for an expiry.
+ */
+async function onNode<R>(
+  db: Handle,
+  operation: 'expire' | 'replace',
+  key: Key,
+  operand: Value,
+  options: WriteOptions,
+  inTransaction: (options: WriteOptions) => Promise<R>,
+): Promise<R | Written | undefined> {
+  if (isIndexed(key)) return inTransaction(options);
+  const { timeoutMs, signal, protocol } = options;
+  const call = new WriteCall(routerOf(db), key, operand, { timeoutMs, signal, protocol }, operation);
+  try {
+    return await call.begin();
+  } catch (error) {
+    if (!(error instanceof DtpError) || (error.code !== 'not-supported' && error.code !== 'operand-unsupported'))
+      throw error;
+    if (error.details['isAbsent'] === true) return undefined;
+    return inTransaction({ ...options, timeoutMs: Math.max(1, Math.ceil(call.deadlineAtMs - call.router.nowMs())) });
+  }
 }
 
 function checkVersion(version: unknown): number {

@@ -44,11 +44,13 @@ export type Body = [
 
 /**
  * Atomic operations, flat: kind, key, operand, min, max. The operand and bounds are encoded values; null means no
- * bound.
+ * bound. `expire` gives the stored value the operand's expiry, and `replace` gives the operand the stored value's.
  */
 export type Operations = (number | Key | Value)[];
-export const operationKinds = ['add', 'min', 'max'] as const;
+export const operationKinds = ['add', 'min', 'max', 'expire', 'replace'] as const;
 export type OperationKind = (typeof operationKinds)[number];
+/** A coordinator of a lower feature level does not know `expire` and `replace`. */
+export const levelOfExpiryOperations = 3;
 /** Fields per operation in `Operations`. */
 export const operationStride = 5;
 

@@ -1,12 +1,13 @@
 /**
  * Server-side operations: `add`, `min`, `max` applied by the coordinator to the value of the moment, so that a counter or a
  * transfer is one call and never a retry. An absent key counts as zero (add) or as the operand (min, max).
+ * `expire` and `replace` change only the expiry or only the value, and do not decode it.
  */
 import { DtpError } from '../../../client/wire/errors.ts';
-import { dueMsOf, expiryBytes, ExpiryKind, hasExpiry, withExpiry, withoutExpiry } from '../../../client/wire/values/expiry.ts';
+import { dueMsOf, expiryBytes, ExpiryKind, hasExpiry, withExpiry, withExpiryOf, withoutExpiry } from '../../../client/wire/values/expiry.ts';
 import { limits } from '../../../client/wire/limits.ts';
 import { AbortReason } from '../../../client/wire/messages/messages.ts';
-import { operationStride, type Key, type Operations, type Value, type Version } from '../../../client/wire/messages/transaction.ts';
+import { operationKinds, operationStride, type Key, type Operations, type Value, type Version } from '../../../client/wire/messages/transaction.ts';
 import { encodeBody } from '../../../client/wire/messages/codec.ts';
 import { encodeValue, decodeValue } from '../../../client/wire/values/values.ts';
 import type { ParsedBody } from '../body.ts';
@@ -37,6 +38,11 @@ export function operationKeys(operations: Operations): Key[] {
   return [...keys];
 }
 
+/** Whether one of the operations is a `replace`. Its caller is told the version, as that of a `set` is. */
+export function replacesValue(operations: Operations): boolean {
+  return operations.some((field, i) => i % operationStride === 0 && operationKinds[field as number] === 'replace');
+}
+
 /** Applies operations one after another to the entries that `entryOf` finds. Several on one key build on each other. */
 export function applyOperations(operations: Operations, entryOf: (key: Key) => { version: Version; value: Value }): Applied {
   const reads = new Map<Key, Version>();
@@ -50,6 +56,15 @@ export function applyOperations(operations: Operations, entryOf: (key: Key) => {
     }
     const present = writes.get(key) ?? null;
     const clash = (reason: Clash['reason']): Applied => ({ reads, writes, clash: { reason, key, value: present, version: entry.version } });
+    const stored = present === entry.value ? entry : null;
+    if (operationKinds[kind] === 'expire' || operationKinds[kind] === 'replace') {
+      const value = operationKinds[kind] === 'expire'
+        ? present && withExpiryOf(operandBytes, present)
+        : operandBytes && expiringLike(present ?? operandBytes, stored, withoutExpiry(operandBytes));
+      if (value === null || value.length > limits.valueBytesMax) return clash(AbortReason.operand);
+      writes.set(key, value);
+      continue;
+    }
     const current = numeric(present);
     const operand = numeric(operandBytes);
     const min = numeric(minBytes);
@@ -62,7 +77,7 @@ export function applyOperations(operations: Operations, entryOf: (key: Key) => {
     if (typeof result === 'number' && !Number.isFinite(result)) return clash(AbortReason.operand);
     if (min !== null && result < min) return clash(AbortReason.boundMin);
     if (max !== null && result > max) return clash(AbortReason.boundMax);
-    const encoded = orNull(() => expiringLike(present ?? operandBytes, present === entry.value ? entry : null, encodeValue(result)));
+    const encoded = orNull(() => expiringLike(present ?? operandBytes, stored, encodeValue(result)));
     if (encoded === null || encoded.length > limits.valueBytesMax) return clash(AbortReason.operand); // a bigint larger than values may be
     writes.set(key, encoded);
   }

@@ -1,5 +1,5 @@
 /**
- * Commits with atomic operations (`add`, `min`, `max`). The operations are applied to the current values when the
+ * Commits with atomic operations (operations.ts). The operations are applied to the current values when the
  * commit reaches the head of the queue, and the results are committed as ordinary writes.
  */
 import { AbortReason } from '../../../client/wire/messages/messages.ts';
@@ -12,7 +12,7 @@ import { localEntries } from '../reads/local-entries.ts';
 import type { ReadEntry, Reads } from '../reads/quorum-reads.ts';
 import type { Batches, MemberBody } from './batches.ts';
 import type { CommitAnswers } from './commit-answers.ts';
-import { applyOperations, bodyWith, operationKeys, type Applied, type Clash } from './operations.ts';
+import { applyOperations, bodyWith, operationKeys, replacesValue, type Applied, type Clash } from './operations.ts';
 import { absent, bodyBytesMax, tooLarge, type CommitSteps, type PendingCommit } from './pending-commit.ts';
 
 export interface ServerSideOperationsOptions {
@@ -80,7 +80,8 @@ export class ServerSideOperations {
   #start(commit: PendingCommit, applied: Applied): void {
     const { topology, answers, steps } = this.#options;
     if (applied.clash !== null) return this.#confirmClash(commit, applied.clash);
-    const operands = [...applied.writes.keys()];
+    // Nothing in the batch may follow a replaced value: the key must hold it at the commit's version.
+    const operands = replacesValue(commit.operations ?? []) ? [] : [...applied.writes.keys()];
     const bytes = bodyWith(commit.body, applied, topology.partitionOf);
     if (typeof bytes === 'string') return steps.lost(commit, { reason: AbortReason.stale, key: bytes });
     // The stored value may be far larger than the operand, and too large for any message.

@@ -1,7 +1,8 @@
 /** Results of operations, conditional writes, expiry changes, pages, follow and changing schemas. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
-import { space } from '../../../client/index.ts';
+import { Peer } from '../../../client/connection/peer.ts';
+import { limits, space } from '../../../client/index.ts';
 import { simulate } from '../../../node/testing/index.ts';
 
 const run = (fn, options = {}) => simulate(options, fn);
@@ -104,6 +105,94 @@ describe('single calls', () => {
       await sleep(20_000);
       expect(await db.getMany(['renewed', 'removed'])).toEqual([undefined, 1]);
       await expect(db.expire('removed', {})).rejects.toMatchObject({ code: 'invalid-argument' });
+    });
+  });
+
+  it('change an expiry on the node, as an ordinary write for watches and history', async () => {
+    await run(async ({ db }) => {
+      const text = 'x'.repeat(10_000);
+      const { version } = await db.set(['page', 1], text);
+      const asked = vi.spyOn(Peer.prototype, 'ask');
+      onTestFinished(() => asked.mockRestore());
+      expect(await db.expire(['page', 1], { expireInMs: 60_000 })).toBe(true);
+      expect(await db.expire(['page', 2], { expireInMs: 60_000 })).toBe(false);
+      const replaced = await db.set(['page', 1], 'short', { keepExpiry: true });
+      expect(asked.mock.calls.map(([, { kind, size }]) => [kind, size < 200])).toEqual(Array(3).fill(['commit', true]));
+      const changes = [];
+      for await (const batch of db.watch(['page'], { from: version })) if (changes.push(...batch.changes) === 2) break;
+      const { expiresAt } = await db.entry(['page', 1]);
+      expect(expiresAt).toBeInstanceOf(Date);
+      expect(changes).toMatchObject([
+        { value: text, expiresAt },
+        { value: 'short', expiresAt, version: replaced.version },
+      ]);
+      expect(await db.list(['page'], { at: version }).toArray()).toEqual([{ key: ['page', 1], value: text, version }]);
+    });
+  });
+
+  it('lose no concurrent change of the value or the expiry, and do not conflict', async () => {
+    await run(async ({ db }) => {
+      await db.set('n', 0);
+      const expireAt = new Date('2100-01-01');
+      await Promise.all(upTo(30).map((i) => (i % 3 === 0 ? db.expire('n', { expireAt }) : db.add('n', 1))));
+      expect(await db.entry('n')).toMatchObject({ value: 20, expiresAt: expireAt });
+      const written = await Promise.all(upTo(10).map((i) => db.set('n', i, { keepExpiry: true })));
+      expect(new Set(written.map(({ version }) => version)).size).toBe(10);
+      expect([(await db.entry('n')).expiresAt, db.stats.retries]).toEqual([expireAt, 0]);
+    });
+  });
+
+  it('refuse an expiry for which the value has no room', async () => {
+    await run(async ({ db }) => {
+      const large = new Uint8Array(limits.valueBytesMax - 9);
+      await db.set('large', large);
+      await db.set('small', 1, { expireInMs: 60_000 });
+      const tooLarge = { code: 'value-too-large' };
+      await expect(db.expire('large', { expireInMs: 1_000 })).rejects.toMatchObject(tooLarge);
+      await expect(db.set('small', large, { keepExpiry: true })).rejects.toMatchObject(tooLarge);
+    });
+  });
+});
+
+describe('an operation on a key with a schema', () => {
+  it('does not conflict if the schema is a range, and stops at its end', async () => {
+    await run(async ({ db, cluster }) => {
+      const stock = space('stock', z.number().int().positive().default(1));
+      const other = await cluster.connect();
+      await db.set(stock(1), 21);
+      const sales = await Promise.allSettled(upTo(24).map((i) => (i % 2 ? db : other).add(stock(1), -1)));
+      const refusals = sales.flatMap(({ reason }) => reason?.code ?? []);
+      expect([refusals, await db.get(stock(1))]).toEqual([Array(4).fill('value-invalid'), 1]);
+      expect(db.stats.retries + other.stats.retries).toBe(0);
+    });
+  });
+
+  it('succeeds exactly if the schema accepts the result', async () => {
+    const numbers = [
+      -(2 ** 31) - 1,
+      -1,
+      -Number.MIN_VALUE,
+      0,
+      Number.MIN_VALUE,
+      0.5,
+      1 - 2 ** -53,
+      1,
+      3,
+      2 ** 32,
+      2 ** 53,
+    ];
+    const schemas = [
+      ...[z.number(), z.int(), z.int32(), z.uint32().optional(), z.number().gt(0).lt(1), z.number().min(1).min(-1)],
+      ...[z.number().gt(-1).negative(), z.number().multipleOf(3), z.number().refine((n) => n !== 1)],
+      ...[z.number().optional().refine(Boolean), z.bigint().positive().lt(3n)],
+    ];
+    await run(async ({ db }) => {
+      for (const [name, schema] of schemas.entries()) {
+        const counter = space(`counter${name}`, schema);
+        const deltas = [...numbers, 0n, 1n, 2n, 3n];
+        const added = deltas.map((delta, i) => db.add(counter(i), delta).then(Boolean, ({ code }) => code));
+        expect(await Promise.all(added)).toEqual(deltas.map((n) => schema.safeParse(n).success || 'value-invalid'));
+      }
     });
   });
 });

@@ -35,7 +35,7 @@ describe('operations', () => {
     expect(apply([operation(kind, 'a', operand)], { a: present })).toEqual({ reads: { a: 5 }, writes: { a: result }, clash: null });
   });
 
-  it.each(operationKinds)('%s takes an absent key for nothing, and a deleted one for the same', (kind) => {
+  it.each(['add', 'min', 'max'] as const)('%s takes an absent key for nothing, and a deleted one for the same', (kind) => {
     expect(apply([operation(kind, 'a', -7)])).toEqual({ reads: { a: 0 }, writes: { a: -7 }, clash: null });
     expect(apply([operation(kind, 'a', 7n)], { a: undefined })).toEqual({ reads: { a: 0 }, writes: { a: 7n }, clash: null });
   });
