@@ -8,7 +8,7 @@ import { whole, wholes } from '../options.ts';
 import { writeFiles } from '../report/files.ts';
 import { spreadOf } from '../report/spread.ts';
 import { milliseconds, number, table } from '../report/table.ts';
-import { describeMachine, machine } from '../usage.ts';
+import { describeMachine, machine, processorMs } from '../usage.ts';
 import { Bank } from './bank.ts';
 import { contendersOf, type Contender } from './contenders.ts';
 import { SqlServers, type SqlPorts } from './sql-servers.ts';
@@ -24,9 +24,15 @@ interface Options {
 
 const say = (line: string): void => void process.stdout.write(`${line}\n`);
 
-/** Includes the background cleanup of the turn's own transactions, except for its last batch. */
-async function rateOf(contender: Contender, callers: number, turnMs: number): Promise<number> {
-  const startMs = performance.now();
+interface Turn {
+  readonly rate: number;
+  /** Per transaction, of this process and all servers. */
+  readonly processorUs: number;
+}
+
+/** The rate includes the background cleanup of the turn's own transactions, except for its last batch. */
+async function turnOf(contender: Contender, callers: number, turnMs: number): Promise<Turn> {
+  const [usedMs, startMs] = [processorMs(process.pid), performance.now()];
   let done = 0;
   const call = async (account: number): Promise<void> => {
     for (; performance.now() < startMs + turnMs; done++) await contender.run(account);
@@ -34,24 +40,28 @@ async function rateOf(contender: Contender, callers: number, turnMs: number): Pr
   await Promise.all(Array.from({ length: callers }, (_, account) => call(account)));
   const rate = (1_000 * done) / (performance.now() - startMs);
   await sleep(contender.against === undefined ? 0 : 250);
-  return rate;
+  return { rate, processorUs: (1_000 * (processorMs(process.pid) - usedMs)) / done };
 }
 
 async function compare(contenders: readonly Contender[], callers: number, options: Options): Promise<object> {
   const rates = new Map(contenders.map(({ name }) => [name, [] as number[]]));
+  const costs = new Map(contenders.map(({ name }) => [name, [] as number[]]));
   for (let round = 0; round < options.rounds; round++) {
-    for (const contender of round % 2 === 0 ? contenders : contenders.toReversed())
-      rates.get(contender.name)?.push(await rateOf(contender, callers, options.turnMs));
+    for (const contender of round % 2 === 0 ? contenders : contenders.toReversed()) {
+      const { rate, processorUs } = await turnOf(contender, callers, options.turnMs);
+      rates.get(contender.name)?.push(rate);
+      costs.get(contender.name)?.push(processorUs);
+    }
   }
   const rows = contenders.map(({ name, against }) => {
     const own = rates.get(name) ?? [];
     const others = rates.get(against ?? '');
     const ratio = others && spreadOf(own.map((rate, round) => rate / (others[round] as number)));
     const text = ratio ? `${ratio.median.toFixed(2)} (${ratio.lower.toFixed(2)} to ${ratio.upper.toFixed(2)})` : '';
-    return [name, number(spreadOf(own).median), text];
+    return [name, number(spreadOf(own).median), text, number(spreadOf(costs.get(name) ?? []).median)];
   });
-  say(`\n${table([[`${callers} callers`, 'transactions/s', 'ratio (quartiles)'], ...rows])}`);
-  return { callers, rates: Object.fromEntries(rates) };
+  say(`\n${table([[`${callers} callers`, 'transactions/s', 'ratio (quartiles)', 'processor µs'], ...rows])}`);
+  return { callers, rates: Object.fromEntries(rates), processorUs: Object.fromEntries(costs) };
 }
 
 /** Only the background recovery of the surviving client acts, with default settings. */
@@ -80,7 +90,7 @@ async function measure(options: Options): Promise<void> {
     await bank.create(Math.max(1_000, callersMax));
     say(`On ${describeMachine(here)}: three nodes; ${servers.versions.join('; ')}`);
     const contenders = await contendersOf(bank, embedded);
-    for (const contender of contenders) await rateOf(contender, callersMax, 3 * options.turnMs);
+    for (const contender of contenders) await turnOf(contender, callersMax, 3 * options.turnMs);
     const comparisons = [];
     for (const callers of options.callers) comparisons.push(await compare(contenders, callers, options));
     const deaths = [];

@@ -30,6 +30,23 @@ describe('a joined transaction', () => {
     });
   });
 
+  it('needs one commit under load, and deletes the records that it opened in advance', async () => {
+    await simulate({}, async ({ db, cluster, sleep }) => {
+      const database = cluster.database('billing');
+      const billing = database.participant(db);
+      const run = (options) => db.transaction(async (tx) => (await tx.join(billing)).add('n', 1), options);
+      await run();
+      expect(statesOf(await db.participants.list()).filter((state) => state === 'running')).toEqual([]);
+      for (let i = 0; i < 20; i++) await run();
+      // Without spares it takes two attempts each, besides those of the cleanup.
+      expect(db.stats.attempts).toBeLessThan(35);
+      // A record with an earlier deadline would be aborted under this transaction.
+      await db.transaction((tx) => tx.join(billing).then(() => sleep(30_000)), { timeoutMs: 60_000 });
+      await sleep(1_000);
+      expect([database.get('n'), db.stats.retries, await db.count(records)]).toEqual([21, 0, 0]);
+    });
+  });
+
   it('rolls back when the function throws or a bound is crossed, and runs again after a conflict', async () => {
     await simulate({}, async ({ db, cluster, sleep }) => {
       const database = cluster.database('billing');

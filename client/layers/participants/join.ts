@@ -30,6 +30,7 @@ function beginJoint(attempt: Attempt<Transaction>): Map<string, JoinedBranch> {
   attempt.beforeCommit('prepare', async (tx) => {
     for (const branch of branches.values()) branch.endWork();
     await Promise.all([...branches.values()].map((branch) => branch.prepare(tx)));
+    for (const branch of branches.values()) branch.openSpare(tx);
   });
   joined.set(attempt, branches);
   return branches;

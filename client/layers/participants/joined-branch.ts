@@ -9,11 +9,13 @@ import { missingAwait, participantError, usedTooLate } from './participant.ts';
 import type { Branch, BranchContext, Decision, Ending, Participant } from './participant.ts';
 import type { BranchRecord } from './records.ts';
 import { confirmIdentity, register, type Registration } from './registry.ts';
+import { spareMs, type Spare } from './spares.ts';
 import { within } from './within.ts';
 
 interface Begun {
   readonly name: string;
   readonly timeline: string;
+  readonly identity: string | undefined;
   readonly branch: Branch;
   /** Resolves to the version of the open record. */
   readonly opened: Promise<number>;
@@ -34,12 +36,17 @@ export class JoinedBranch {
   #preparing: Promise<unknown> | null = null;
   /** The attempt's commit includes the decision for this branch. */
   #isInCommit = false;
+  /** The time to the deadline when the branch began. Later transactions probably have as much. */
+  readonly #timeoutMs: number;
+  /** The attempt's commit opens this record for a later branch. */
+  #spare: Omit<Spare, 'version'> | null = null;
 
   constructor(db: Handle, attempt: Attempt<Transaction>, participant: Participant, hasOtherBranches: () => boolean) {
     this.participant = participant;
     this.#db = db;
     this.#router = routerOf(db);
     this.#attempt = attempt;
+    this.#timeoutMs = attempt.remainingMs;
     this.#registration = register(db, participant);
     attempt.afterOutcome((outcome) => this.#conclude(outcome));
     this.#beginning = this.#begin(hasOtherBranches);
@@ -71,27 +78,48 @@ export class JoinedBranch {
     this.#isInCommit = true;
   }
 
+  /** Call it after all branches are prepared, so that a spare never takes the room of a decision. */
+  openSpare(tx: Transaction): void {
+    if (this.#begun === null || !this.#isInCommit || !this.#registration.spares.areWanted) return;
+    const { timeline, identity } = this.#begun;
+    const name = newBranchName(this.participant.name, timeline, this.#router.environment);
+    const timeoutMs = Math.ceil(this.#timeoutMs) + spareMs;
+    try {
+      tx.set(this.#registration.records.keyOf(name), { state: 'open', timeoutMs, identity } satisfies BranchRecord);
+    } catch {
+      return; // The transaction is at its size limit, or the attempt has ended.
+    }
+    this.#spare = { name, timeline, identity, deadlineAtMs: this.#router.nowMs() + timeoutMs };
+  }
+
   #retry(problem: string): void {
     this.#attempt.retry(participantError('conflict', this.participant.name, problem, 'Try again.'));
   }
 
   async #begin(hasOtherBranches: () => boolean): Promise<Begun> {
     const { participant } = this;
-    const { records } = this.#registration;
+    const { records, spares, cleanup } = this.#registration;
     const { signal } = this.#attempt;
     const timeline = await records.knownTimeline();
     if (signal.aborted) throw usedTooLate(participant.name);
-    const name = newBranchName(participant.name, timeline, this.#router.environment);
-    const branch = await participant.begin(name, this.#context(hasOtherBranches));
+    const spare = spares.take(timeline, this.#attempt.remainingMs);
+    const name = spare?.name ?? newBranchName(participant.name, timeline, this.#router.environment);
+    let branch: Branch | undefined;
     try {
+      branch = await participant.begin(name, this.#context(hasOtherBranches));
       const identity = await participant.identity?.();
       confirmIdentity(this.#db, participant, identity);
+      if (spare !== undefined && spare.identity !== identity) this.#retry('its pool leads to another database now.');
       if (signal.aborted) throw usedTooLate(participant.name);
-      const opened = records.open(name, identity, Math.max(1, Math.floor(this.#attempt.remainingMs)));
+      const opened =
+        spare === undefined
+          ? records.open(name, identity, Math.max(1, Math.floor(this.#attempt.remainingMs)))
+          : Promise.resolve(spare.version);
       opened.catch(ignore);
-      return (this.#begun = { name, timeline, branch, opened });
+      return (this.#begun = { name, timeline, identity, branch, opened });
     } catch (error) {
-      await branch.release();
+      if (spare !== undefined) cleanup.add(name, 'rollback');
+      await branch?.release();
       throw error;
     }
   }
@@ -114,7 +142,9 @@ export class JoinedBranch {
     // A `begin` that is still running sees the aborted signal and releases its own branch.
     if (this.#begun === null) return;
     const { name, branch, opened } = this.#begun;
-    const { cleanup, recovery } = this.#registration;
+    const { cleanup, recovery, spares } = this.#registration;
+    if (outcome.kind === 'committed' && this.#spare !== null)
+      spares.add({ ...this.#spare, version: outcome.version as number });
     if (outcome.kind === 'unknown') {
       // The commit may still happen. Only the record can decide.
       await this.#release(branch);

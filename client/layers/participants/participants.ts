@@ -60,6 +60,7 @@ export class Participants {
   async recover(...participants: Participant[]): Promise<RecoveryReport> {
     const chosen = this.#chosen(participants);
     // Branches that this client has just finished must not be reported as open.
+    for (const { spares } of registrationsOf(this.#db)) spares.discard();
     await Promise.allSettled(registrationsOf(this.#db).map(({ cleanup }) => cleanup.flush()));
     const finished: FinishedBranch[] = [];
     const failures: BranchReport['failures'] = [];

@@ -5,6 +5,7 @@ import { Cleanup } from './cleanup.ts';
 import { checkParticipant, participantError, type Participant } from './participant.ts';
 import { Records } from './records.ts';
 import { Recovery } from './recovery.ts';
+import { Spares } from './spares.ts';
 
 /** Records that are not deleted within this time are left to the next recovery. */
 const closingMs = 1_000;
@@ -14,12 +15,14 @@ export class Registration {
   identity: string | undefined;
   readonly records: Records;
   readonly cleanup: Cleanup;
+  readonly spares: Spares;
   readonly recovery: Recovery;
 
   constructor(db: Handle, participant: Participant) {
     this.participant = participant;
     this.records = new Records(db, participant.name);
     this.cleanup = new Cleanup(routerOf(db), this.records, () => this.participant);
+    this.spares = new Spares(routerOf(db), this.cleanup);
     this.recovery = new Recovery(routerOf(db), this.records, this.cleanup, () => this.participant);
   }
 }
@@ -59,6 +62,7 @@ export function confirmIdentity(db: Handle, participant: Participant, identity: 
 
 /** Runs `close` once the records of finished branches are deleted, and at once if there are none. */
 export function closeAfterCleanup(db: Handle, close: () => Promise<void>): Promise<void> {
+  for (const { spares } of registrationsOf(db)) spares.discard();
   const busy = registrationsOf(db).filter(({ cleanup }) => !cleanup.isIdle);
   if (busy.length === 0 || routerOf(db).closed) return close();
   return new Promise<void>((resolve) => {
