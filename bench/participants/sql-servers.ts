@@ -1,4 +1,7 @@
-/** A private PostgreSQL and a private MariaDB on free ports, with default durability, for benchmarks and tests. */
+/**
+ * A private PostgreSQL and a private MariaDB on free ports, with default durability, for benchmarks and tests.
+ * If DTP_CLUSTER_MYSQLD is the path of MySQL's `mysqld`, that server takes the place of MariaDB.
+ */
 import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { createConnection, createPool, type Pool, type PoolOptions } from 'mysql2/promise';
@@ -12,6 +15,8 @@ export interface SqlPorts {
   readonly postgres: number;
   readonly mariadb: number;
 }
+
+export const mysqld = process.env['DTP_CLUSTER_MYSQLD'] || undefined;
 
 const host = '127.0.0.1';
 const debianFolders = [
@@ -56,7 +61,7 @@ export class SqlServers {
   }
 
   get versions(): string[] {
-    return [versionOf(program('postgres')), versionOf(program('mariadbd'))];
+    return [versionOf(program('postgres')), versionOf(mysqld ?? program('mariadbd'))];
   }
 
   /** SIGKILL to all its processes. PostgreSQL's backends have process groups of their own. */
@@ -100,11 +105,17 @@ export class SqlServers {
     const cwd = this.#servers.makeDirectory('mariadb', true);
     const common = ['--no-defaults', `--datadir=${path.join(cwd, 'data')}`, '--innodb-log-file-size=32M'];
     const setUp = ['--auth-root-authentication-method=normal', '--skip-test-db', '--skip-name-resolve'];
-    runOnce(program('mariadb-install-db'), [...common, ...setUp], { cwd, unprivileged: true });
+    if (mysqld === undefined)
+      runOnce(program('mariadb-install-db'), [...common, ...setUp], { cwd, unprivileged: true });
+    else runOnce(mysqld, [...common, '--initialize-insecure'], { cwd, unprivileged: true });
     const port = this.ports.mariadb;
     const socket = `--socket=${path.join(cwd, 'socket')}`;
-    const args = [...common, `--port=${port}`, `--bind-address=${host}`, socket, '--skip-name-resolve'];
-    await this.#servers.start([{ id: 'mariadb', port, program: program('mariadbd'), args, unprivileged: true }]);
+    const args = [...common, `--port=${port}`, `--bind-address=${host}`, socket];
+    // MySQL creates only root@localhost, which needs name resolution.
+    args.push(mysqld === undefined ? '--skip-name-resolve' : '--mysqlx=OFF');
+    await this.#servers.start([
+      { id: 'mariadb', port, program: mysqld ?? program('mariadbd'), args, unprivileged: true },
+    ]);
     await untilServes(() => this.#execute('mariadb', 'CREATE DATABASE IF NOT EXISTS shop'));
   }
 

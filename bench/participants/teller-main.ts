@@ -1,10 +1,15 @@
 /** The process that teller.ts starts. */
 import { once } from 'node:events';
 import { writeSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
-import { connect, DtpError, type Participant } from '../../client/index.ts';
+import type * as Client from '../../client/index.ts';
+import type { Participant } from '../../client/index.ts';
 import { Bank } from './bank.ts';
 import type { Step, TellerOptions } from './teller.ts';
+
+// The CommonJS bundle loads in a fraction of the time, and tests start dozens of tellers.
+const { connect, DtpError } = createRequire(import.meta.url)('dtp-cluster') as typeof Client;
 
 const options = JSON.parse(process.argv[2] as string) as TellerOptions;
 process.on('disconnect', () => process.exit(1));

@@ -45,7 +45,8 @@ export class Teller {
     const program = new URL('./teller-main.js', import.meta.url);
     this.#child = fork(program, [JSON.stringify(options)], {
       stdio: ['ignore', 'pipe', 'inherit', 'ipc'],
-      execArgv: [],
+      // A teller ends before optimized code would repay its compilation.
+      execArgv: ['--no-opt'],
     });
     this.ended = once(this.#child, 'close').then(([code, signal]) => (signal ?? code) as string | number);
     this.reached = new Promise((resolve, reject) => {

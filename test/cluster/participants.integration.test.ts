@@ -1,8 +1,10 @@
 /** Money moves between three real nodes, PostgreSQL and MariaDB, while each of them and the client get SIGKILL at every step. */
+import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Bank } from '../../bench/participants/bank.ts';
 import { SqlServers } from '../../bench/participants/sql-servers.ts';
 import { steps, Teller } from '../../bench/participants/teller.ts';
+import { spawnNode } from '../../client/cli/local/node-process.ts';
 import { connect, featurePrefix } from '../../client/index.ts';
 import { effort } from '../effort.ts';
 import { eventually, useClusters } from './harness.ts';
@@ -17,7 +19,10 @@ let bank;
 beforeAll(async () => {
   servers = await SqlServers.start();
   await servers.allowPreparedTransactions();
-  cluster = await makeCluster();
+  // A killed node closes its connections, so frequent heartbeats would only cost processor time.
+  cluster = await makeCluster({ config: { partitions: 16, timing: { heartbeatIntervalMs: 1_000 } } });
+  const program = path.join(import.meta.dirname, 'unoptimized-node.mjs');
+  for (const node of cluster.nodes) node.spawn = (options, onLine) => spawnNode({ ...options, program }, onLine);
   await cluster.start();
   bank = new Bank(await connect({ nodes: cluster.urls, timeoutMs: 60_000, connectTimeoutMs: 60_000 }), servers.ports);
   await bank.create(4);
@@ -29,12 +34,12 @@ afterAll(async () => {
 });
 
 /** An unprepared branch holds nothing once its client is gone. Its record stays until the transaction's deadline. */
-async function recover(isSettled = ({ state, prepared }) => state === 'running' && !prepared) {
+async function recover(isSettled = ({ state, prepared }) => state === 'running' && !prepared, pauseMs = 300) {
   await eventually('all branches are finished', async () => {
     const { open, failures } = await bank.db.participants.recover(bank.billing, bank.stock);
     expect(open.filter(({ state }) => state === 'damaged' || state.startsWith('other'))).toEqual([]);
     if (failures.length === 0 && open.every(isSettled)) return true;
-    return new Promise((resolve) => setTimeout(resolve, 300, false));
+    return new Promise((resolve) => setTimeout(resolve, pauseMs, false));
   });
 }
 
@@ -99,7 +104,7 @@ describe.each(steps.map((step, index) => [step, index]))('at the step "%s"', (st
 });
 
 it('no record or marker is left', async () => {
-  await recover(() => false);
+  await recover(() => false, 2_000);
   expect(acknowledged.length).toBeGreaterThan(steps.length);
   expect(await bank.db.count({ startsWith: featurePrefix('participant') })).toBe(0);
   const markers = "SELECT branch FROM dtp_branches WHERE branch LIKE 'dtp%'";

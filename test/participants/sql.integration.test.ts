@@ -10,7 +10,7 @@ import { drizzle as drizzlePostgres } from 'drizzle-orm/node-postgres';
 import { integer, pgTable, text } from 'drizzle-orm/pg-core';
 import { Kysely, MysqlDialect, PostgresDialect } from 'kysely';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { mariadbPool, postgresPool, SqlServers } from '../../bench/participants/sql-servers.ts';
+import { mariadbPool, mysqld, postgresPool, SqlServers } from '../../bench/participants/sql-servers.ts';
 import { connect, open } from '../../client/index.ts';
 import { http, postgresStore, tccService } from '../../client/participants/http.ts';
 import { mysql } from '../../client/participants/mysql.ts';
@@ -223,6 +223,10 @@ describe.each(Object.entries(kinds))('%s', (name, kind) => {
     await kind.pool.query(`GRANT INSERT ON counters TO ${user}`);
     const write = (options) =>
       run(participantOf(name, options, { user: 'clerk' }), (sql) => sql.query(insert('clerk')));
+    if (name === 'mariadb' && mysqld !== undefined) {
+      await expect(write()).rejects.toThrow('GRANT XA_RECOVER_ADMIN');
+      await kind.pool.query(`GRANT XA_RECOVER_ADMIN ON *.* TO ${user}`);
+    }
     await expect(write({ table: 'elsewhere' })).rejects.toThrow('CREATE TABLE IF NOT EXISTS');
     await expect(write()).rejects.toThrow('grant the user SELECT, INSERT and DELETE');
     await kind.pool.query(`GRANT SELECT, INSERT, DELETE ON dtp_branches TO ${user}`);
@@ -274,7 +278,7 @@ describe('dtp participants', () => {
   let cluster;
 
   beforeAll(async () => {
-    cluster = await makeCluster({ nodes: 1 });
+    cluster = await makeCluster({ nodes: 1, config: { partitions: 16 } });
     await cluster.start();
     const resolve = (name) => JSON.stringify(createRequire(import.meta.url).resolve(name));
     const address = (port) => `host: '127.0.0.1', port: ${port}`;
@@ -362,7 +366,7 @@ describe('dtp participants', () => {
     await strand('restored', true);
     // Restoring keys must not delete the decisions, or the last recovery would roll the branches back.
     expect((await cluster.dtp('restore-keys', backup, '--prefix', '[]', '--overwrite', '--delete-new')).code).toBe(0);
-    const successor = await makeCluster({ nodes: 1 });
+    const successor = await makeCluster({ nodes: 1, config: { partitions: 16 } });
     await successor.start();
     expect((await successor.dtp('restore-cluster', backup)).code).toBe(0);
     const states = ['other-timeline', 'other-timeline'];
