@@ -55,6 +55,7 @@ import type { VersionedView } from './wire/placement/full-view-codec.ts';
 import type { FullView } from './wire/placement/full-view.ts';
 import { sameInAllCopies } from './wire/same-class.ts';
 import type { Expiry } from './keys/expiring.ts';
+import { first } from './layers/calls/first.ts';
 import { Follower, type FollowOptions } from './layers/calls/follow.ts';
 import { page, type PageOptions, type RowPage } from './layers/calls/page.ts';
 import { add, type AddOptions, type OperationResult, type Widened } from './layers/calls/results.ts';
@@ -225,6 +226,13 @@ export class Database {
   list<T = unknown>(selector: Selector, options?: ListOptions): Listing<Row<T>>;
   list(selector: Selector, options?: ListOptions): Listing {
     return new Listing(this.#router, selector, options);
+  }
+
+  /** The first row that `list` would give, or `undefined`. The cheapest way to find a row by a unique index. */
+  first<V, S extends Parts = Parts>(selector: TypedSelector<V, S>, options?: OperationOptions): Promise<Row<V, TypedKey<V, V, S>> | undefined>;
+  first<T = unknown>(selector: Selector, options?: OperationOptions): Promise<Row<T> | undefined>;
+  first(selector: Selector, options?: OperationOptions): Promise<Row | undefined> {
+    return first(this, selector, options);
   }
 
   /** One page of a list, with cursors for the next and the previous page. */

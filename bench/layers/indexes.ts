@@ -1,5 +1,8 @@
 /** Writes with one unique index against plain writes, and lookups against `get` as the table grows. */
-import { space, type Database } from '../../client/index.ts';
+import { space, type Database, type Transaction } from '../../client/index.ts';
+import { encodeKey } from '../../client/keys/keys.ts';
+import { spaceOf, type SpaceDefinition } from '../../client/keys/space.ts';
+import { entryValue } from '../../client/layers/indexes/entries.ts';
 import { compare, type TurnOptions } from './turns.ts';
 
 interface User {
@@ -12,8 +15,17 @@ const plain = space<User>('plain');
 const indexed = space<User>('indexed', { by, unique: ['email'] });
 const table = space<User>('table', { by, unique: ['email'] });
 const userOf = (id: number): User => ({ email: `user${id}@example.com`, name: 'x'.repeat(64) });
-const rowsPerTransaction = 400;
+const rowsPerTransaction = 500;
 const loaders = 4;
+
+/** Writes what `tx.set(table(id), …)` would, without its reads, so that a million rows load faster. */
+function insert(tx: Transaction, id: number): void {
+  const [key, user] = [table(id), userOf(id)];
+  const row = encodeKey(key);
+  tx.set([...key], user);
+  for (const index of (spaceOf(key) as SpaceDefinition).indexes)
+    for (const entry of index.entriesOf(row, user).values()) tx.writeValue(entry.key, entryValue(row, null));
+}
 
 export async function measureIndexes(
   db: Database,
@@ -28,12 +40,14 @@ export async function measureIndexes(
   ];
   say(await compare('set of a new row', writes, options));
 
-  let loaded = 0;
+  // The first write marks the index as built.
+  await db.set(table(0), userOf(0));
+  let loaded = 1;
   for (const rows of options.rows.toSorted((a, b) => a - b)) {
     const load = async (): Promise<void> => {
       while (loaded < rows) {
         const ids = Array.from({ length: Math.min(rowsPerTransaction, rows - loaded) }, () => loaded++);
-        await db.transaction((tx) => ids.forEach((id) => tx.set(table(id), userOf(id))));
+        await db.transaction((tx) => ids.forEach((id) => insert(tx, id)));
       }
     };
     await Promise.all(Array.from({ length: loaders }, load));
@@ -41,14 +55,16 @@ export async function measureIndexes(
     const get = async (): Promise<void> => {
       if ((await db.get(table(anyId()))) === undefined) throw new Error('a row is missing');
     };
-    const lookUp = async (): Promise<void> => {
+    const lookUp = async (method: 'first' | 'list'): Promise<void> => {
       const id = anyId();
-      const [row] = await db.list(table.by.email(userOf(id).email)).toArray();
+      const lookup = table.by.email(userOf(id).email);
+      const row = method === 'first' ? await db.first(lookup) : (await db.list(lookup).toArray())[0];
       if (row?.key[1] !== id) throw new Error(`the lookup of row ${id} failed`);
     };
     const reads = [
       { name: 'get', pids, call: get },
-      { name: 'lookup', pids, call: lookUp },
+      { name: 'lookup with first', pids, call: () => lookUp('first') },
+      { name: 'lookup with list', pids, call: () => lookUp('list') },
     ];
     say(await compare(`${rows} rows`, reads, options));
   }

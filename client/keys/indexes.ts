@@ -91,7 +91,7 @@ export class Index {
   }
 
   /** The encoded keys of the entries that a lookup selects. */
-  spanOf(args: readonly unknown[]): { from: EncodedKey; to: EncodedKey } {
+  spanOf(args: readonly unknown[]): { from: EncodedKey; to: EncodedKey; isOfOneValue: boolean } {
     const hasBounds = isPlainObject(args.at(-1));
     const parts = hasBounds ? args.slice(0, -1) : args;
     const bounds = (hasBounds ? args.at(-1) : {}) as IndexBounds;
@@ -114,7 +114,8 @@ export class Index {
       lower.push(stem);
       upper.push(`${stem}\xff`);
     }
-    return { from: lower.sort().at(-1) as EncodedKey, to: upper.sort()[0] as EncodedKey };
+    const isOfOneValue = this.isUnique && !hasBounds && parts.length > 0;
+    return { from: lower.sort().at(-1) as EncodedKey, to: upper.sort()[0] as EncodedKey, isOfOneValue };
   }
 
   #keyOf(given: readonly unknown[], row?: EncodedKey): KeyPart[] {

@@ -122,6 +122,8 @@ export interface LookupDefinition {
   readonly index: Index;
   readonly from: EncodedKey;
   readonly to: EncodedKey;
+  /** The index is unique, and `from` is the key of the entry for exactly the given parts. */
+  readonly isOfOneValue: boolean;
 }
 
 /** The metadata attached to every key of a space. */

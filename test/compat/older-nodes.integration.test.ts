@@ -18,6 +18,7 @@ it('indexes and everyday calls work on nodes of 0.2.0', async () => {
   await db.set(user(1), { email: 'a' });
   await expect(db.set(user(2), { email: 'a' })).rejects.toMatchObject({ code: 'unique-violation' });
   expect(await db.list(user.by.email('a')).toArray()).toMatchObject([{ key: ['user', 1] }]);
+  expect(await db.first(user.by.email('a'))).toMatchObject({ key: ['user', 1] });
   expect(await db.reindex(user)).toEqual({ rows: 1, added: 0, removed: 0 });
 
   await db.add('n', 2, { expireInMs: 3_600_000 });

@@ -66,6 +66,7 @@ it.each(Array.from({ length: seedCount }, (_, i) => i + 1))('indexes equal rows,
     expect(successes).toBeGreaterThan(10);
     expect(new Set(emails.map(({ value }) => value.email)).size).toBe(emails.length);
     expect(await db.list(user.by.email()).toArray()).toEqual(emails);
+    for (const row of emails) expect(await db.first(user.by.email(row.value.email))).toEqual(row);
     expect(await db.list(user.by.tag()).toArray()).toEqual(tagged);
     expect(await db.count({ startsWith: featurePrefix('index', 'user') })).toBe(emails.length + tagged.length + 2);
   });

@@ -68,6 +68,26 @@ describe('an index', () => {
     });
   });
 
+  it('gives `first` the first row of `list`, also if the value is a prefix or its entry is stale', async () => {
+    await run(async ({ db }) => {
+      const seat = space('seat', { by: { place: (s) => s.place }, unique: ['place'] });
+      const places = ['a', ['a', 1], ['b', 2], ['b', 1], 'stale', 'deleted'];
+      for (const [id, place] of places.entries()) await db.set(seat(id), { place }, { expireInMs: 60_000 });
+      await db.set(['seat', 4], { place: 'moved' });
+      await db.delete(['seat', 5]);
+      const found = [];
+      for (const parts of [['a'], ['a', 1], ['b'], ['stale'], ['deleted'], ['absent'], [], ['a', { after: 0 }]]) {
+        const row = await db.first(seat.by.place(...parts));
+        expect(row).toEqual((await db.list(seat.by.place(...parts)).toArray())[0]);
+        found.push(row?.key[1]);
+      }
+      expect(found).toEqual([0, 1, 3, undefined, undefined, undefined, 0, 1]);
+      expect((await db.first(seat)).key).toEqual(['seat', 0]);
+      const later = space('seat', { by: { later: (s) => s.place }, unique: ['later'] });
+      await expect(db.first(later.by.later('a'))).rejects.toMatchObject({ code: 'index-not-built' });
+    });
+  });
+
   it('refuses duplicates, also under races, and lets rows swap their values', async () => {
     await run(async ({ db, cluster }) => {
       const clients = await Promise.all([1, 2, 3, 4].map(() => cluster.connect()));
