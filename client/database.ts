@@ -193,7 +193,7 @@ export class Database {
     return expire(this, key, expiry, options);
   }
 
-  /** `tx.add` on one key, with its result. Concurrent calls do not conflict, unless the key has an index, or a schema that is more than a range. */
+  /** `tx.add` on one key, with its result. Concurrent calls do not conflict, unless an index or a schema needs the value. */
   add<N extends number | bigint>(key: NumericKey<N>, delta: N, options?: AddOptions<Widened<N>>): Promise<OperationResult<Widened<N>>> {
     return add(this, key, delta as number | bigint, options) as Promise<OperationResult<Widened<N>>>;
   }
@@ -229,7 +229,7 @@ export class Database {
   }
 
   /** The first row that `list` would give, or `undefined`. The cheapest way to find a row by a unique index. */
-  first<V, S extends Parts = Parts>(selector: TypedSelector<V, S>, options?: OperationOptions): Promise<Row<V, TypedKey<V, V, S>> | undefined>;
+  first<V, S extends Parts>(selector: TypedSelector<V, S>, options?: OperationOptions): Promise<Row<V, TypedKey<V, V, S>> | undefined>;
   first<T = unknown>(selector: Selector, options?: OperationOptions): Promise<Row<T> | undefined>;
   first(selector: Selector, options?: OperationOptions): Promise<Row | undefined> {
     return first(this, selector, options);

@@ -379,9 +379,8 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
         (found) => {
           this.#transaction.blameSchema(key, found);
           this.#active.blameSchema(key, found);
-          return new BoundCrossed(`The operation on ${inspect(this.#contendedKey)} would take it past its ${bound}; it is ${inspect(found)}.`, {
-            key: this.#contendedKey, value: found as number | bigint | undefined, bound,
-          });
+          const message = `The operation on ${inspect(this.#contendedKey)} would take it past its ${bound}; it is ${inspect(found)}.`;
+          return new BoundCrossed(message, { key: this.#contendedKey, value: found as number | bigint | undefined, bound });
         },
       );
     }

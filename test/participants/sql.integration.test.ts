@@ -223,10 +223,9 @@ describe.each(Object.entries(kinds))('%s', (name, kind) => {
     await kind.pool.query(`GRANT INSERT ON counters TO ${user}`);
     const write = (options) =>
       run(participantOf(name, options, { user: 'clerk' }), (sql) => sql.query(insert('clerk')));
-    if (name === 'mariadb' && mysqld !== undefined) {
-      await expect(write()).rejects.toThrow('GRANT XA_RECOVER_ADMIN');
-      await kind.pool.query(`GRANT XA_RECOVER_ADMIN ON *.* TO ${user}`);
-    }
+    const isMysql = name === 'mariadb' && mysqld !== undefined;
+    await expect(write()).rejects.toThrow(isMysql ? 'GRANT XA_RECOVER_ADMIN' : 'grant the user');
+    if (isMysql) await kind.pool.query(`GRANT XA_RECOVER_ADMIN ON *.* TO ${user}`);
     await expect(write({ table: 'elsewhere' })).rejects.toThrow('CREATE TABLE IF NOT EXISTS');
     await expect(write()).rejects.toThrow('grant the user SELECT, INSERT and DELETE');
     await kind.pool.query(`GRANT SELECT, INSERT, DELETE ON dtp_branches TO ${user}`);

@@ -3,7 +3,6 @@
  * needs no commit of its own before it is prepared. To recovery, a spare is a branch that has not been prepared.
  */
 import type { Router } from '../../connection/routing.ts';
-import type { Timer } from '../../wire/environment.ts';
 import type { Cleanup } from './cleanup.ts';
 
 /** A spare's deadline is this much later than that of the transaction that opened it. An unused one is deleted before this time. */
@@ -24,7 +23,7 @@ export class Spares {
   readonly #cleanup: Cleanup;
   /** The oldest first. */
   #spares: (Spare & { readonly addedAtMs: number })[] = [];
-  #timer: Timer | null = null;
+  #isWatching = false;
   #lastAskedAtMs = -Infinity;
   #isBusy = false;
 
@@ -67,8 +66,10 @@ export class Spares {
   }
 
   #watch(): void {
-    this.#timer ??= this.#router.later(spareMs / 4, () => {
-      this.#timer = null;
+    if (this.#isWatching) return;
+    this.#isWatching = true;
+    this.#router.later(spareMs / 4, () => {
+      this.#isWatching = false;
       this.discard(spareMs / 2);
       if (this.#spares.length > 0) this.#watch();
     });

@@ -4,10 +4,14 @@
  * `expire` and `replace` change only the expiry or only the value, and do not decode it.
  */
 import { DtpError } from '../../../client/wire/errors.ts';
-import { dueMsOf, expiryBytes, ExpiryKind, hasExpiry, withExpiry, withExpiryOf, withoutExpiry } from '../../../client/wire/values/expiry.ts';
+import {
+  dueMsOf, expiryBytes, ExpiryKind, hasExpiry, withExpiry, withExpiryOf, withoutExpiry,
+} from '../../../client/wire/values/expiry.ts';
 import { limits } from '../../../client/wire/limits.ts';
 import { AbortReason } from '../../../client/wire/messages/messages.ts';
-import { operationKinds, operationStride, type Key, type Operations, type Value, type Version } from '../../../client/wire/messages/transaction.ts';
+import {
+  operationKinds, operationStride, type Key, type Operations, type Value, type Version,
+} from '../../../client/wire/messages/transaction.ts';
 import { encodeBody } from '../../../client/wire/messages/codec.ts';
 import { encodeValue, decodeValue } from '../../../client/wire/values/values.ts';
 import type { ParsedBody } from '../body.ts';
