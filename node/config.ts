@@ -212,6 +212,8 @@ export interface Sizes {
   readonly rowsPerQuestion: number;
   readonly rowsPerAnswer: number;
   readonly keysPerQuestion: number;
+  /** Of keys that came in blocks and wait for the index. */
+  readonly unindexedBytesMax?: number;
   /** Transactions that travel together. */
   readonly partsPerBatch: number;
 }

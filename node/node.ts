@@ -86,7 +86,7 @@ export class Node {
     this.#clock = new HybridClock(runtime.clock);
     const { cluster, partitions } = config.view;
     const owner = { cluster, node: id, partitions, placement: placementInWords(config.view) };
-    const options = { ...config.store, digestDepth: config.sizes?.digestDepth };
+    const options = { ...config.store, digestDepth: config.sizes?.digestDepth, unindexedBytesMax: config.sizes?.unindexedBytesMax };
     this.#store = new Store(runtime, options, owner, (key) => partitionOf(key, partitions));
     this.#trace = new TraceRecorder(id, runtime.clock);
     const { connectionsMax = Number.POSITIVE_INFINITY, log } = runtime;
@@ -141,6 +141,7 @@ export class Node {
     this.#clients.close('the node is stopping');
     this.#parts?.peers.stop();
     this.#parts?.expiry.stop();
+    this.#parts?.pacer.stop();
     this.#runtime.log.info({}, 'stopping');
     // What was sent leaves at the end of this turn.
     this.#runtime.defer(() => this.#store.close(done, goesOn));

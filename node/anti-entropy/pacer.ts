@@ -63,6 +63,7 @@ export class Pacer {
   /** There was no foreground work in the last period. At first that is not known. */
   #isAlone = false;
   #isRunning = false;
+  #isStopped = false;
 
   constructor(options: PacerOptions) {
     const now = options.nowMs();
@@ -125,6 +126,11 @@ export class Pacer {
     return true;
   }
 
+  /** The store is about to close, so nothing that waits is run. */
+  stop(): void {
+    this.#isStopped = true;
+  }
+
   /** To be called every now and then. */
   tick(): void {
     const now = this.#options.nowMs();
@@ -133,7 +139,7 @@ export class Pacer {
   }
 
   #run(): void {
-    if (this.#isRunning) return;
+    if (this.#isRunning || this.#isStopped) return;
     this.#isRunning = true;
     this.#fill();
     while (this.#waitMs <= 0) {

@@ -19,6 +19,8 @@ export interface StoreOptions {
   readonly checkpointSliceKeys: number;
   /** Keys whose version is remembered without asking the table. */
   readonly headCacheEntries: number;
+  /** The memory for keys that came in blocks and are not indexed yet. Defaults to `overlayBytesMax`. */
+  readonly unindexedBytesMax?: number | undefined;
   /** Levels of the tree of digests, the same on all nodes for ever; as the number of partitions asks for, unless told. */
   readonly digestDepth?: number | undefined;
 }

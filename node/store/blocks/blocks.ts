@@ -15,11 +15,11 @@ import type { TableWithPendingRows } from './pending-rows.ts';
 export const levelOfBlocks = 3;
 
 export interface BlocksOptions extends Omit<IntakeParts, 'index'> {
-  readonly options: Pick<StoreOptions, 'overlayBytesMax' | 'checkpointSliceKeys'>;
+  readonly options: Pick<StoreOptions, 'overlayBytesMax' | 'checkpointSliceKeys' | 'unindexedBytesMax'>;
   readonly format: Pick<DirectoryFormat, 'level'>;
   readonly pendingRows: TableWithPendingRows;
   readonly tableWriter: Pick<TableWriter, 'write'>;
-  readonly install: (...row: Install) => void;
+  readonly install: (...row: Install) => boolean;
   readonly isOpen: () => boolean;
   /** False while the overlay is full or the table must not change. */
   readonly mayWrite: () => boolean;
@@ -43,7 +43,7 @@ export class Blocks {
     this.marks = options.marks;
     this.#index = new DeferredIndex({
       ...options,
-      bytesMax: options.options.overlayBytesMax,
+      bytesMax: options.options.unindexedBytesMax ?? options.options.overlayBytesMax,
       rowsPerStep: options.options.checkpointSliceKeys,
       write: (puts, done) => options.tableWriter.write(puts, done),
       onWritten: () => this.tick(),
@@ -79,9 +79,10 @@ export class Blocks {
 
   /**
    * The rows are readable at once. When `done` is called, those of new keys and any change of `marks` are durable; the
-   * others become so with the next checkpoint. The block's bytes must not change.
+   * others become so with the next checkpoint. The block's bytes must not change. Returns how many rows were newer
+   * than what the store had.
    */
-  take(block: CheckedBlock, done: () => void): void {
+  take(block: CheckedBlock, done: () => void): number {
     const { format, marks, pendingRows, tableWriter, install } = this.#options;
     invariant(
       format.level >= levelOfBlocks && this.#isReady,
@@ -95,10 +96,11 @@ export class Blocks {
       done();
       this.tick();
     });
-    for (const row of others) install(...row);
+    const installed = others.filter((row) => install(...row));
     this.counters.rowsWritten += rows.length;
     this.counters.rowsInstalled += others.length;
     this.#index.goOn();
+    return rows.length + installed.length;
   }
 
   /** Makes a change of `marks` durable without a block. */
