@@ -31,7 +31,7 @@ const worldlyMembers = { Date: ['now'], Math: ['random'], AbortSignal: ['timeout
 const worldlyProperties = Object.entries(worldlyMembers)
   .flatMap(([object, properties]) => properties.map((property) => ({ object, property, message: `It is global; ${handedIn}.` })));
 /** Node's modules that compute and do nothing else. */
-const harmlessModules = ['assert', 'assert/strict', 'async_hooks', 'buffer', 'util', 'zlib'];
+const harmlessModules = ['assert', 'assert/strict', 'async_hooks', 'buffer', 'diagnostics_channel', 'util', 'zlib'];
 const worldlyModules = [
   ...builtinModules.filter((name) => !harmlessModules.includes(name)).map((name) => `^${name}$`),
   `^node:(?!(${harmlessModules.join('|')})$)`, '^(ws|lmdb|pino|pino-pretty|bufferutil)($|/)',

@@ -23,6 +23,7 @@ const entries = {
   'adapters-keyv': 'client/adapters/keyv',
   'adapters-express-session': 'client/adapters/express-session',
   'adapters-express-rate-limit': 'client/adapters/express-rate-limit',
+  'adapters-opentelemetry': 'client/adapters/opentelemetry',
   'adapters-unstorage': 'client/adapters/unstorage',
   'adapters-langgraph': 'client/adapters/langgraph',
 };

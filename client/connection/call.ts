@@ -7,6 +7,7 @@
  */
 import { rejectBy } from '../failure.ts';
 import { checkOperationOptions, invalid, timeoutMsOf, type OperationOptions } from '../options.ts';
+import { callChannel, CallTrace, type CallSubject } from './call-trace.ts';
 import { errorOf } from './retry.ts';
 import type { Router } from './routing.ts';
 import { follow, unfollow, type Abortable } from './signals.ts';
@@ -29,6 +30,8 @@ export abstract class Call<R> implements Abortable {
   readonly timeoutMs: number;
   readonly deadlineAtMs: number;
   readonly promise: Promise<R>;
+  /** Null unless the diagnostics channel had subscribers when the call began. */
+  trace: CallTrace | null = null;
   #resolve!: (value: R | PromiseLike<R>) => void;
   readonly #signal: AbortSignal | undefined;
   #settled = false;
@@ -62,12 +65,24 @@ export abstract class Call<R> implements Abortable {
     return '';
   }
 
+  /** Null for calls that are not published on the diagnostics channel, such as administrative ones. */
+  protected get traceSubject(): CallSubject | null {
+    return null;
+  }
+
   get settled(): boolean {
     return this.#settled;
   }
 
   /** Throws what is wrong from the start: closed, cancelled, or locked out. */
   begin(): Promise<R> {
+    const subject = callChannel.hasSubscribers ? this.traceSubject : null;
+    if (subject === null) return this.#begin();
+    this.trace = new CallTrace(this.router, subject);
+    return this.trace.run(() => this.#begin());
+  }
+
+  #begin(): Promise<R> {
     if (this.router.closed) throw this.#errorFor('closed', undefined);
     if (this.#signal?.aborted === true) throw this.#errorFor('cancelled', this.#signal.reason);
     if (this.#isLockedOut) throw this.#lockedOut();
@@ -153,6 +168,7 @@ export abstract class Call<R> implements Abortable {
     this.#settled = true;
     if (this.#signal !== undefined) unfollow(this.#signal, this);
     this.router.leave(this);
+    this.trace?.finish(this.details());
     this.release();
     return true;
   }

@@ -164,6 +164,10 @@ export class Router {
     });
   }
 
+  addressOf(node: string): string | undefined {
+    return this.#connections.addressOf(node);
+  }
+
   /** Each member's state in words, for messages. */
   describeNodes(): string {
     const stateOf = (peer: Peer): string => {

@@ -2,6 +2,7 @@
  * One range request, sent to one node after another until it is answered. It is read-only, so a retry is always safe.
  */
 import { Call, type Obstacle } from '../connection/call.ts';
+import type { CallSubject } from '../connection/call-trace.ts';
 import { isOfFirstRelease, notSupported } from '../connection/first-release.ts';
 import type { OperationOptions } from '../options.ts';
 import type { Answer, Exchange, Peer, Request } from '../connection/peer.ts';
@@ -69,6 +70,10 @@ export class PageCall extends Call<Page> implements Exchange {
     return {};
   }
 
+  protected override get traceSubject(): CallSubject | null {
+    return this.#question.isWatch ? null : { operation: 'list' };
+  }
+
   protected release(): void {
     this.#timer?.cancel();
     this.#request?.drop();
@@ -89,6 +94,7 @@ export class PageCall extends Call<Page> implements Exchange {
     if (replaced !== null) return this.fail(replaced);
     const deadlineMs = (): number =>
       Math.max(1, Math.floor(Math.min(attemptMs, nodesShare * (this.deadlineAtMs - router.nowMs()))));
+    this.trace?.sent(this, 'read', peer.id);
     try {
       const kind = isWatch ? 'other' : 'question';
       this.#request = peer.ask(this, {
@@ -107,12 +113,14 @@ export class PageCall extends Call<Page> implements Exchange {
   }
 
   answered(answer: Answer): void {
+    this.trace?.answered(this, answer);
     if (answer[0] === Tag.ranged) return this.succeed(fieldsOf(answer));
     if (answer[0] === Tag.failed) return this.#failed(answer);
     this.fail(new DtpError('bad-message', `Node ${this.#peer?.id} sent an answer that does not match the request.`));
   }
 
   lost(): void {
+    this.trace?.answered(this, null);
     this.#later();
   }
 

@@ -10,6 +10,7 @@
  * one node after another, until there is an answer or no time left.
  */
 import type { Obstacle } from '../connection/call.ts';
+import type { CallTrace } from '../connection/call-trace.ts';
 import { isOfFirstRelease, notSupported, refuseNewFeatures } from '../connection/first-release.ts';
 import { bodyOf, keysOf, type Order } from './footprint.ts';
 import type { Answer, Exchange, Peer, Request } from '../connection/peer.ts';
@@ -28,6 +29,7 @@ import { resultsIn, type Results } from '../wire/messages/results.ts';
 /** For whom it is committed. One of these is called, once, unless the commit is abandoned first. */
 export interface Committer {
   readonly deadlineAtMs: number;
+  readonly trace?: CallTrace | null;
   /** `isLast`: what it wrote is what was left at that version, and not what another transaction with the same version wrote after it. */
   committed(version: Version, isLast: boolean, results?: Results): void;
   /** `reservation` is the one that came with the abort, if one did. */
@@ -116,6 +118,7 @@ export class Commit implements Exchange {
     if (this.obstacle === 'unreachable') this.obstacle = null;
     this.#stage = 'waiting';
     this.#peer = peer;
+    this.#committer.trace?.sent(this, 'commit', peer.id);
     const size = this.#body.length + (this.#order.operations === null ? 0 : estimatedBytes(this.#order.operations));
     try {
       if (isOfFirstRelease(peer)) refuseNewFeatures(peer, this.#order);
@@ -159,12 +162,15 @@ export class Commit implements Exchange {
       1, Math.floor(remainingMs - Math.min(answerMarginMs, Math.max(remainingMs / 8, Math.min(answerMarginMsMin, remainingMs / 2)))),
     );
     const { operations } = this.#order;
-    const message: Message =
+    let message: Message =
       [Tag.commit, request, deadlineMs, number, this.#epoch, this.#protocol, lease, this.#wantsReservation, this.#body, operations];
+    const waitsAfterMs = this.#committer.trace?.slowMs;
+    if (waitsAfterMs !== undefined) message = addNames(message, { waitsAfterMs });
     return this.#order.wantsResults === true ? addNames(message, { results: true }) : message;
   }
 
   lost(): void {
+    this.#committer.trace?.answered(this, null);
     this.#timer?.cancel();
     this.#peer = null;
     if (this.inFlight) this.#resolve();
@@ -173,6 +179,7 @@ export class Commit implements Exchange {
 
   answered(answer: Answer): void {
     const peer = this.#peer as Peer;
+    this.#committer.trace?.answered(this, answer);
     this.#timer?.cancel();
     this.#peer = null;
     if (this.#stage === 'resolving' && (answer[0] === Tag.committed || answer[0] === Tag.aborted)) this.#router.stats.resolved++;
@@ -221,6 +228,7 @@ export class Commit implements Exchange {
     const peer = nodes[this.#resolvesSent++ % nodes.length];
     if (peer === undefined) return this.#later(() => this.#resolve());
     this.#peer = peer;
+    this.#committer.trace?.sent(this, 'resolve', peer.id);
     const deadlineMs = Math.max(1, Math.ceil(Math.min(resolveAttemptMs, this.#committer.deadlineAtMs - this.#router.nowMs())));
     const { partitions } = this.#order;
     const compose = (request: number): Message => {

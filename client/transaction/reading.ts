@@ -6,6 +6,7 @@
  * anew each time it starts: it keeps those that go where its first key goes, and leaves the others to a further reading.
  */
 import type { Obstacle } from '../connection/call.ts';
+import type { CallTrace } from '../connection/call-trace.ts';
 import { isOfFirstRelease, refuseFamilies } from '../connection/first-release.ts';
 import type { Exchange, Peer, Request } from '../connection/peer.ts';
 import { backoffMs, errorOf, remedyFor } from '../connection/retry.ts';
@@ -23,6 +24,7 @@ export interface Located {
 /** For whom it is read. */
 export interface Reader<L extends Located> {
   readonly deadlineAtMs: number;
+  readonly trace?: CallTrace | null;
   /** One more reading is under way; it ends with one call of the others, unless it is abandoned first. */
   readingBegins(reading: Reading<L>): void;
   /** Flat, as the reading's keys: version, value, ... */
@@ -73,6 +75,7 @@ export class Reading<L extends Located> implements Exchange {
 
   answered(answer: Parameters<Exchange['answered']>[0]): void {
     const peer = this.#peer;
+    this.#reader.trace?.answered(this, answer);
     this.#peer = null;
     if (answer[0] === Tag.values) {
       const [, , versionsAndValues] = answer;
@@ -107,6 +110,7 @@ export class Reading<L extends Located> implements Exchange {
   }
 
   lost(): void {
+    this.#reader.trace?.answered(this, null);
     this.#peer = null;
     this.#send(null);
   }
@@ -125,6 +129,7 @@ export class Reading<L extends Located> implements Exchange {
     if (this.obstacle === 'unreachable') this.obstacle = null;
     const others = this.#part(peer, avoid);
     this.#peer = peer;
+    this.#reader.trace?.sent(this, 'read', peer.id);
     try {
       if (isOfFirstRelease(peer)) refuseFamilies(peer, this.#items.map(({ key }) => key));
       this.#request = peer.ask(this, { kind: 'read', size: this.#items.length, compose: (request) => this.#compose(request) });

@@ -1,6 +1,7 @@
 /** Calls on a single key: a linearizable read and a blind write. */
 import { reportWrite } from './self-conflict.ts';
 import { Call, type Obstacle } from '../connection/call.ts';
+import type { CallSubject } from '../connection/call-trace.ts';
 import { Commit, pauseMs, type Committer } from './commit.ts';
 import { expiring, valueExpiryNames, type ValueExpiry } from '../keys/expiring.ts';
 import { orderOfExpiry, orderOfWrite, type Order } from './footprint.ts';
@@ -49,6 +50,10 @@ export class GetCall<R> extends Call<R> implements Reader<Located> {
 
   protected override get subject(): string {
     return `Key ${inspect(this.#key)}: `;
+  }
+
+  protected override get traceSubject(): CallSubject {
+    return { operation: 'get', key: this.#key };
   }
 
   protected release(): void {
@@ -138,6 +143,10 @@ export class WriteCall extends Call<Written> implements Committer {
 
   protected override get subject(): string {
     return `Key ${inspect(this.#key)}: `;
+  }
+
+  protected override get traceSubject(): CallSubject {
+    return { operation: this.#value === null ? 'delete' : 'set', key: this.#key };
   }
 
   protected release(): void {

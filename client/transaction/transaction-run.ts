@@ -12,6 +12,7 @@ import { types } from 'node:util';
 import { isAnyWatched, runWatched, reportWrite, unwatch, type Watched } from './self-conflict.ts';
 import { Attempt, type AttemptOwner, type Outcome } from './attempt.ts';
 import { Call, type Obstacle } from '../connection/call.ts';
+import type { CallSubject } from '../connection/call-trace.ts';
 import { Commit, pauseMs, type Committer } from './commit.ts';
 import type { Reservation } from './reservation.ts';
 import { keepStack } from '../failure.ts';
@@ -76,7 +77,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
   readonly #run: (tx: Tx) => R | PromiseLike<R>;
   readonly #create: TransactionSetup<Tx>['create'];
   /** The context (AsyncLocalStorage) of who called: what has the function run again is a message, and those arrive in another one. */
-  readonly #caller = new AsyncResource('DTP_TRANSACTION');
+  #caller!: AsyncResource;
   readonly #maxAttempts: number;
   readonly #protocol: number | null;
   readonly #numbers: DrawnNumbers;
@@ -119,7 +120,13 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
   }
 
   protected start(): void {
+    // Captured here, so that it includes the context that subscribers of the diagnostics channel have entered.
+    this.#caller = new AsyncResource('DTP_TRANSACTION');
     this.#attempt(null);
+  }
+
+  protected override get traceSubject(): CallSubject {
+    return { operation: 'transaction' };
   }
 
   protected get inFlight(): boolean {
