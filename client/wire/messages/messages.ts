@@ -7,6 +7,7 @@
  */
 import { limits } from '../limits.ts';
 import { accessMessages } from './access-messages.ts';
+import { blockMessages } from './block-messages.ts';
 import { EventKind } from './events.ts';
 import {
   anything, atLeastMinusOne, atMost, bool, bytes, check, deadlineMs, epoch, finite, flat, key, keys, map, message, name, oneOf, orNull,
@@ -321,6 +322,7 @@ const operatorMessages = {
 
 export const declarations = {
   ...sessionMessages, ...accessMessages, ...commitMessages, ...bundleMessages, ...resyncMessages, ...clusterMessages, ...readMessages,
+  ...blockMessages,
   ...rangeMessages, ...antiEntropyMessages, ...collectionMessages, ...clientMessages, ...operatorMessages,
 };
 type Declarations = typeof declarations;

@@ -1,0 +1,2 @@
+/** Between nodes, from feature level 3 on: copies of whole partitions in blocks (../blocks/block.ts). */
+export const blockMessages = {};
