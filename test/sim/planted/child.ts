@@ -5,6 +5,8 @@ export interface Order {
   /** Null: none. */
   readonly bug: string | null;
   readonly run: HuntRun;
+  /** Allows as many events as an ordinary run has. */
+  readonly isUnlimited?: boolean;
 }
 
 export interface Result {
@@ -14,16 +16,16 @@ export interface Result {
   readonly seconds: number;
 }
 
-/** A tenth of the ordinary limit. A run that reaches it counts neither as caught nor as good. */
+/** A tenth of the ordinary limit. A run that reaches it may only be large. */
 const stepsMax = 500_000;
 
 Object.assign(globalThis, { plantedBug: process.argv[2] });
 const { failuresOf } = await import('./hunt-run.ts');
 let before = 0;
 
-async function make({ bug, run }: Order): Promise<void> {
+async function make({ bug, run, isUnlimited }: Order): Promise<void> {
   Object.assign(globalThis, { plantedBug: bug });
-  const [first] = await failuresOf(run, { stepsMax });
+  const [first] = await failuresOf(run, isUnlimited === true ? {} : { stepsMax });
   const { user, system } = process.cpuUsage();
   const result: Result = { symptom: first?.slice(0, 600) ?? null, seconds: (user + system - before) / 1e6 };
   before = user + system;

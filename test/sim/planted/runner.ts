@@ -11,7 +11,7 @@ import type { Tree } from './tree.ts';
 const execArgv = ['--max-semi-space-size=64'];
 
 /** A run takes seconds. One that takes this long will not end. */
-const runMsMax = 180_000;
+const runMsMax = 900_000;
 
 export class Runner {
   readonly #tree: Tree;

@@ -66,7 +66,14 @@ function nextRun({ bug, tried }: Hunt, search: Search, known: ReadonlyMap<string
   }
   if (cached !== undefined && attempt % 6 === 5) return { ...cached, variant: number };
   for (let seed = search.from; ; seed++) {
-    const run = smallRun({ seed, releases, workload, faults, brief: needsHealing ? undefined : true });
+    // Brief runs have no readers of ranges and no healing, and a bug may need either without being marked.
+    const run = smallRun({
+      seed,
+      releases,
+      workload,
+      faults,
+      brief: needsHealing || seed % 3 === 0 ? undefined : true,
+    });
     if (!tried.has(keyOf(run))) return run;
   }
 }
@@ -116,13 +123,18 @@ export async function hunt(
   const attempt = async (runner: Runner, each: Hunt, run: HuntRun): Promise<void> => {
     const { name } = each.bug;
     const before = runner.seconds;
-    const symptom = await runner.run({ bug: name, run });
+    const withoutBug = (): Promise<string | null> =>
+      getOrAdd(verdicts, keyOf(run), () => runner.run({ bug: null, run }));
+    let symptom = await runner.run({ bug: name, run });
+    // If the run is short without the bug, the bug keeps the cluster busy, and the run fails at one of its ordinary limits.
+    const isProlonged = symptom?.startsWith('livelock') === true && (await withoutBug()) === null;
+    if (isProlonged) symptom = await runner.run({ bug: name, run, isUnlimited: true });
     each.tried.add(keyOf(run));
     each.seconds += runner.seconds - before;
     const cached = known.get(name);
     if (cached !== undefined && keyOf(cached.run) === keyOf(run)) known.set(name, { ...cached, caught: false });
     if (symptom === null || symptom.startsWith('livelock')) return;
-    const genuine = await getOrAdd(verdicts, keyOf(run), () => runner.run({ bug: null, run }));
+    const genuine = await withoutBug();
     if (genuine !== null) return genuine.startsWith('livelock') ? undefined : listener.failsWithoutBug(run, genuine);
     each.caught = { run, symptom };
     known.set(name, { caught: true, run });
