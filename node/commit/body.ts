@@ -5,7 +5,7 @@
  * to look inside asks here; the bytes themselves are the memo's key, so coordinator, participant and ledger of one
  * node share one parse, and the memo lives no longer than the bytes do.
  */
-import { decodeBody } from '../../client/wire/messages/codec.ts';
+import { decodeBody, encodeBody } from '../../client/wire/messages/codec.ts';
 import type { KeyRange } from '../../client/wire/placement/key-range.ts';
 import { Tag } from '../../client/wire/messages/messages.ts';
 import type { Body, Key, Value, Version } from '../../client/wire/messages/transaction.ts';
@@ -31,6 +31,20 @@ export interface ParsedBody {
   readonly ranges: readonly ListedRange[];
   /** Not 0 if it deletes what has run out by then. */
   readonly dueMs: number;
+  /** Of an ordered batch, for each write the index in `others` of the member that made it. Otherwise empty. */
+  readonly writeOffsets: readonly number[];
+}
+
+/** The members of an ordered batch commit at consecutive versions, from the decision on (coordinator/batches.ts). */
+export const isOrdered = ({ writeOffsets }: ParsedBody): boolean => writeOffsets.length > 0;
+
+export function versionOfWrite(body: ParsedBody, write: number, decision: Version): Version {
+  return isOrdered(body) ? decision + (body.writeOffsets[write] as number) : decision;
+}
+
+/** The version of the last member. */
+export function lastVersion(body: ParsedBody, decision: Version): Version {
+  return isOrdered(body) ? decision + body.others.length - 1 : decision;
 }
 
 const memo = Symbol('what these bytes hold');
@@ -43,6 +57,13 @@ interface Remembering extends Uint8Array {
 /** Throws BadFrame if the bytes are no transaction body. */
 export function parseBody(bytes: Uint8Array, partitionOf: (key: Key) => number): ParsedBody {
   return ((bytes as Remembering)[memo] ??= parse(decodeBody(bytes), partitionOf));
+}
+
+/** Encodes a body that this node has put together, so that it need not decode the bytes again. */
+export function encodeParsed(body: Body, partitionOf: (key: Key) => number): Uint8Array {
+  const bytes: Remembering = encodeBody(body);
+  bytes[memo] = parse(body, partitionOf);
+  return bytes;
 }
 
 /** The bytes are kept for long and will hardly be looked into: every collection of garbage would copy what they hold. */
@@ -63,7 +84,8 @@ export function bodyOf(message: SessionMessage): Uint8Array | null {
   }
 }
 
-function parse([reads, writes, others = none, listed, dueMs = 0]: Body, partitionOf: (key: Key) => number): ParsedBody {
+function parse(body: Body, partitionOf: (key: Key) => number): ParsedBody {
+  const [reads, writes, others = none, listed, dueMs = 0, writeOffsets = none] = body;
   const readKeys = column<Key>(reads, 0);
   const writeKeys = column<Key>(writes, 0);
   const writePartitions = writeKeys.map(partitionOf);
@@ -73,7 +95,7 @@ function parse([reads, writes, others = none, listed, dueMs = 0]: Body, partitio
   const ofKeys = writePartitions.concat(readPartitions);
   return {
     readKeys, readVersions: column<Version>(reads, 1), readPartitions, writeKeys, writeValues: column<Value>(writes, 1), writePartitions,
-    partitions: distinct(ranges.length === 0 ? ofKeys : ofKeys.concat(partitionsIn(ranges))), others, ranges, dueMs,
+    partitions: distinct(ranges.length === 0 ? ofKeys : ofKeys.concat(partitionsIn(ranges))), others, ranges, dueMs, writeOffsets,
   };
 }
 

@@ -13,7 +13,7 @@ import {
   type Version,
 } from '../../client/wire/messages/transaction.ts';
 import { compareBallots } from '../commit/ballot.ts';
-import type { ParsedBody } from '../commit/body.ts';
+import { versionOfWrite, type ParsedBody } from '../commit/body.ts';
 import type { TxnRecord } from '../commit/replica/record.ts';
 import type { Survivor } from './survivor.ts';
 
@@ -52,9 +52,10 @@ export function settleTransactions(survivors: readonly Survivor[], policy: InDou
     [writes.get(key), ...survivors.map(({ data }) => data.store.entry(key))].reduce((best, each) =>
       (each?.version ?? 0) > (best?.version ?? 0) ? each : best,
     );
-  const apply = ({ writeKeys, writeValues }: ParsedBody, version: Decision): void => {
-    for (const [i, key] of writeKeys.entries()) {
-      if (version > (writes.get(key)?.version ?? 0)) writes.set(key, { version, value: writeValues[i] as Value });
+  const apply = (body: ParsedBody, decision: Decision): void => {
+    for (const [i, key] of body.writeKeys.entries()) {
+      const version = versionOfWrite(body, i, decision);
+      if (version > (writes.get(key)?.version ?? 0)) writes.set(key, { version, value: body.writeValues[i] as Value });
     }
   };
   const open: Transaction[] = [];
@@ -69,8 +70,8 @@ export function settleTransactions(survivors: readonly Survivor[], policy: InDou
     const version =
       appliedAt(transaction, newest) ?? (policy === 'commit' && fits(transaction, newest) ? timestamp : null);
     if (version !== null) apply(body, version);
-    if (body.writeKeys.length > 0)
-      inDoubt.push({ transaction: name, keys: body.writeKeys, outcome: version === null ? 'abort' : 'commit' });
+    const keys = [...new Set(body.writeKeys)];
+    if (keys.length > 0) inDoubt.push({ transaction: name, keys, outcome: version === null ? 'abort' : 'commit' });
   }
   return { writes, inDoubt };
 }
@@ -115,8 +116,10 @@ function knownOutcome({ records }: Transaction, survivors: readonly Survivor[]):
 function appliedAt({ body, timestamp }: Transaction, newest: (key: Key) => Write | undefined): Version | null {
   for (const [i, key] of body.writeKeys.entries()) {
     const found = newest(key);
-    if (found !== undefined && found.version >= timestamp && isSameValue(found.value, body.writeValues[i] as Value))
-      return found.version;
+    // Of the writes of a key in an ordered batch, anti-entropy brings only the last.
+    if (found === undefined || body.writeKeys.includes(key, i + 1)) continue;
+    const decision = found.version - versionOfWrite(body, i, 0);
+    if (decision >= timestamp && isSameValue(found.value, body.writeValues[i] as Value)) return decision;
   }
   return null;
 }

@@ -4,23 +4,27 @@
  * Commits are taken from the records that nodes append to their journals. Clients do not learn every outcome, nor what
  * an atomic operation or an expiry wrote, and a partition with one replica produces no messages.
  */
+import { isDeepStrictEqual } from 'node:util';
 import { fieldsOf } from '../../client/wire/messages/fields.ts';
 import { wallMsOf } from '../../client/wire/instants.ts';
 import { Tag, type Commit } from '../../client/wire/messages/messages.ts';
-import { ABORT } from '../../client/wire/messages/transaction.ts';
+import { ABORT, type Value } from '../../client/wire/messages/transaction.ts';
 import { Kind, type JournalRecord } from '../../node/store/records.ts';
-import { Commits, contentOf, type Seen } from '../../node/testing/checker/commits.ts';
-import { checkReadings, type Reading } from './checker/instants.ts';
+import { Commits, contentOf, membersOf, type Seen, type Write } from '../../node/testing/checker/commits.ts';
+import { checkReadings, writeInWords, type Reading } from './checker/instants.ts';
 import { checkTimestamps } from './checker/timestamps.ts';
 import type { Observed, Rule } from '../../node/testing/monitor/rule.ts';
 import type { PlanOfPast } from './plan/past.ts';
 import { machineIds } from '../../node/testing/plan/shape.ts';
 import { recordsIn } from './story/journal.ts';
+import * as words from './story/parts.ts';
 import type { Findings } from './workloads/findings.ts';
 import type { World } from '../../node/testing/world/world.ts';
 
 /** Limits the report, because one lost version affects every later list. */
 const examplesMax = 5;
+
+const bytesOf = (value: Value): Buffer | null => value && Buffer.from(value);
 
 export class Chronicle implements Rule {
   readonly plan: PlanOfPast;
@@ -30,6 +34,8 @@ export class Chronicle implements Rule {
   leadMs = 0;
   readonly #world: World;
   readonly #confirmed: Seen[] = [];
+  /** The sets and deletes that were acknowledged, with the version that the client was told. */
+  readonly #acknowledged: Omit<Write, 'commit'>[] = [];
   /** By voter and transaction. */
   readonly #bodies = new Map<string, Uint8Array>();
   /** The clock of each transaction's slowest voter. */
@@ -77,13 +83,29 @@ export class Chronicle implements Rule {
     if (asked === undefined) return;
     const { number, body } = fieldsOf(asked);
     if (version === 0) this.#confirmed.push({ name: `request ${request} of ${to} to ${process}`, ...contentOf(body) });
-    else this.#acknowledgedMs.set(`${from} ${number} ${version}`, atMs);
+    if (version === 0) return;
+    this.#acknowledgedMs.set(`${from} ${number} ${version}`, atMs);
+    for (const [key, value] of contentOf(body).writes) this.#acknowledged.push({ key, version, value });
   }
 
   /** Precondition: everything is decided. */
   check(): Findings {
-    const failures = [...checkTimestamps(this.commits, this.#confirmed), ...checkReadings(this.commits, this.readings)];
+    const failures = [
+      ...checkTimestamps(this.commits, this.#confirmed),
+      ...checkReadings(this.commits, this.readings),
+      ...this.#checkAcknowledged(),
+    ];
     return { failures: failures.slice(0, examplesMax), observations: this.readings.length };
+  }
+
+  /** At the version that its client was told, a key holds what that client wrote. */
+  #checkAcknowledged(): string[] {
+    return this.#acknowledged.flatMap(({ key, version, value }) => {
+      const write = this.commits.writeAt(key, version);
+      if (write?.version !== version || isDeepStrictEqual(bytesOf(write.value), bytesOf(value))) return [];
+      const what = `${words.key(key)}=${words.value(value)} was acknowledged at ${words.version(version)}`;
+      return [`shared-version: ${what}, which is the version of ${writeInWords(write)}`];
+    });
   }
 
   #journalled(replica: string, record: JournalRecord): void {
@@ -101,10 +123,13 @@ export class Chronicle implements Rule {
     const [version, body] = [record[4], record[5] ?? this.#bodies.get(`${replica} ${name}`)];
     if (version === ABORT || body === undefined) return;
     const content = contentOf(body);
-    const toldMs = [number, ...content.others].map(
-      (part) => this.#acknowledgedMs.get(`${node} ${part} ${version}`) ?? this.nowMs,
+    const isOrdered = content.writeOffsets.length > 0;
+    const toldMs = [...content.others, number].map(
+      (part, i) => this.#acknowledgedMs.get(`${node} ${part} ${isOrdered ? version + i : version}`) ?? this.nowMs,
     );
     this.#committed.add(name);
-    this.commits.add({ name, version, voterClockMs, decidedMs: Math.min(...toldMs), ...content });
+    (isOrdered ? membersOf(content) : [content]).forEach((member, i) => {
+      this.commits.add({ name, version: version + i, voterClockMs, decidedMs: Math.min(...toldMs), ...member });
+    });
   }
 }

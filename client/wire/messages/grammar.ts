@@ -2,6 +2,7 @@
 import { limits } from '../limits.ts';
 import { atMost, bound, flat, key, map, partitionBound, uint, value, type Check } from './field-types.ts';
 import { declarations, firstTagOfVersion2, tagNames } from './messages.ts';
+import type { Body } from './transaction.ts';
 
 const checksByTag: Record<number, readonly Check[]> = {};
 for (const { tag, fields } of Object.values(declarations)) checksByTag[tag] = fields.map(([, check]) => check);
@@ -9,6 +10,7 @@ for (const { tag, fields } of Object.values(declarations)) checksByTag[tag] = fi
 const isReads = flat(key, uint);
 const isWrites = flat(key, value);
 const isRanges = atMost(limits.transactionRangesMax, bound, bound, partitionBound, partitionBound, uint);
+const isOffsets = flat(uint);
 const isNumbers = atMost(limits.transactionKeysMax, uint);
 
 /**
@@ -33,15 +35,21 @@ export function faultOf(message: unknown, version = 2): string | null {
   return null;
 }
 
+function hasValidOffsets([, writes, others = [], , , offsets = []]: Body): boolean {
+  if (!isOffsets(offsets) || offsets.length !== writes.length / 2) return false;
+  return offsets.every((offset, i) => offset < others.length && offset >= (offsets[i - 1] ?? 0));
+}
+
 /** Returns what is wrong with a decoded transaction body, or null. Checks shapes and limits, but not key placement. */
 export function bodyFaultOf(body: unknown): string | null {
-  if (!Array.isArray(body) || body.length < 2 || body.length > 5)
+  if (!Array.isArray(body) || body.length < 2 || body.length > 6)
     return 'a transaction body that is not [reads, writes]';
   if (!isReads(body[0])) return 'a transaction body with bad reads';
   if (!isWrites(body[1])) return 'a transaction body with bad writes';
   if (body.length > 2 && !isNumbers(body[2])) return 'the body of a batch with bad numbers';
   if (body.length > 3 && !isRanges(body[3])) return 'a transaction body with bad ranges';
   if (body.length > 4 && !uint(body[4])) return 'a transaction body with a bad time of expiry';
+  if (body.length > 5 && !hasValidOffsets(body as Body)) return 'the body of an ordered batch with bad offsets';
   const fields = (body[0] as unknown[]).length + (body[1] as unknown[]).length;
   if (fields / 2 > 2 * limits.transactionKeysMax) return 'a transaction body with too many keys';
   return null;

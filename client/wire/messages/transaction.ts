@@ -32,7 +32,9 @@ export interface TxnId {
  * - `others`: only in a batch between nodes. The numbers of the transactions of the same coordinator incarnation that
  * commit under this one's ID.
  * - `ranges`: from, to, first, end (key-range.ts) and read timestamp of each listed range.
- * - `dueMs`: the transaction deletes keys that have expired by this time.
+ * - `dueMs`: the transaction deletes keys that have expired by this time; 0 for none.
+ * - `writeOffsets`: only in an ordered batch, whose members commit at consecutive versions. The member `others[i]`
+ * commits at the decision plus i. For each write, that i. Writes are in that order, and may repeat a key.
  */
 export type Body = [
   reads: (Key | Version)[],
@@ -40,6 +42,7 @@ export type Body = [
   others?: number[],
   ranges?: (Key | number)[],
   dueMs?: number,
+  writeOffsets?: number[],
 ];
 
 /**

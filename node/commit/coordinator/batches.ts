@@ -16,18 +16,23 @@
  *
  * Operations (`add`, `min`, `max`) may follow one another on the same key within a batch: each is applied to what the one before it
  * leaves, and only the last result is written. So a hot key bears as many of them as a batch holds, and not one for each commit.
- * What reads by itself waits for them. A set or delete may follow them too, but nothing follows it on its key: its caller is told
- * the version, at which the key must hold what that caller wrote.
+ * What reads by itself waits for them.
+ *
+ * The caller of a set or delete is told a version, at which the key must hold what that caller wrote. So a batch in which a set or
+ * delete shares its key with another write becomes an *ordered batch*: all writes travel, and the members commit at consecutive versions
+ * from the decision on. Its number is a new one, because the outcome under that number must be the decision itself, whichever member
+ * has the highest number. Below feature level 3, nothing follows a set or delete on its key.
  *
  * Nothing waits where nothing is under way. The more often batches are aborted, the smaller they get, and the other way round.
  */
-import { encodeBody } from '../../../client/wire/messages/codec.ts';
 import { EventKind } from '../../../client/wire/messages/events.ts';
 import { limits } from '../../../client/wire/limits.ts';
 import { AbortReason } from '../../../client/wire/messages/messages.ts';
-import { ABORT, type Key, type Value, type Version } from '../../../client/wire/messages/transaction.ts';
+import { ABORT, type Body, type Key, type Value, type Version } from '../../../client/wire/messages/transaction.ts';
+import { hasExpiry } from '../../../client/wire/values/expiry.ts';
 import type { Group, Topology } from '../../membership/topology.ts';
-import { parseBody, type ParsedBody } from '../body.ts';
+import { encodeParsed, isOrdered, parseBody, type ParsedBody } from '../body.ts';
+import { outcomeOfMember } from '../replica/record.ts';
 import type { TraceRecorder } from '../trace-recorder.ts';
 import type { HybridClock } from '../clock.ts';
 import type { Coordinator } from './coordinator.ts';
@@ -36,7 +41,7 @@ import { moved, type Refusal, type CoordinationRequest } from './coordination.ts
 import type { Rounds } from './rounds.ts';
 
 export interface MemberBody extends ParsedBody {
-  /** The keys whose values come from operations. Others may follow it on these alone. */
+  /** The keys whose values come from operations. */
   readonly operands?: readonly Key[];
 }
 
@@ -65,6 +70,15 @@ export interface BatchesOptions {
   /** Has all leave together; without it each group goes by itself. It may come and go with the view. */
   readonly rounds?: Pick<Rounds, 'count' | 'join' | 'began'> | undefined;
   readonly trace?: TraceRecorder;
+}
+
+export const levelOfOrderedBatches = 3;
+
+export interface Ordering {
+  /** Once true, it stays true. */
+  isAllowed(): boolean;
+  /** An unused transaction number above those of all members. */
+  takeNumber(): number;
 }
 
 /** Batches of one group and protocol that are under way at once. */
@@ -98,21 +112,25 @@ interface Batch {
   readonly newValues: Map<Key, Value>;
   /** Of these, the keys that were set or deleted. */
   readonly assigned: Set<Key>;
+  /** One of those keys is written more than once. */
+  needsOrder: boolean;
   /** To be run when the batch is decided. */
   readonly waiters: (() => void)[];
 }
 
 const emptyBatch = (): Batch => ({
-  members: [], bytes: 0, keys: 0, read: new Map(), newValues: new Map(), assigned: new Set(), waiters: [],
+  members: [], bytes: 0, keys: 0, read: new Map(), newValues: new Map(), assigned: new Set(), needsOrder: false, waiters: [],
 });
 
 export class Batches {
   readonly #options: BatchesOptions;
+  readonly #ordering: Ordering | undefined;
   readonly #streams = new Map<Group, Map<number, BatchStream>>();
   readonly counters = { batches: 0, batched: 0, abortedTogether: 0 };
 
-  constructor(options: BatchesOptions) {
+  constructor(options: BatchesOptions, ordering?: Ordering) {
     this.#options = options;
+    this.#ordering = ordering;
   }
 
   /**
@@ -138,6 +156,7 @@ export class Batches {
       return false;
     }
     readKeys.forEach((key, i) => open.read.set(key, readVersions[i] as Version));
+    open.needsOrder ||= sharesKeyWithSet(member.body, open);
     open.members.push(member);
     open.bytes += member.bytes.length;
     open.keys += member.body.readKeys.length + member.body.writeKeys.length;
@@ -191,9 +210,20 @@ export class Batches {
    * changes it. Its version is yet to come.
    */
   uncommittedValue(key: Key, protocolNumber: number): ReadEntry | undefined {
-    const { topology } = this.#options;
-    const value = this.#streams.get(topology.groupOf(topology.partitionOf(key)))?.get(protocolNumber)?.open.newValues.get(key);
+    const value = this.#openBatchOf(key, protocolNumber)?.newValues.get(key);
     return value === undefined ? undefined : { version: 0, value };
+  }
+
+  /** Does the uncommitted value have an expiry that a set gave it? */
+  isSetToExpire(key: Key, protocolNumber: number): boolean {
+    const open = this.#openBatchOf(key, protocolNumber);
+    const value = open?.assigned.has(key) === true ? open.newValues.get(key) : null;
+    return value != null && hasExpiry(value);
+  }
+
+  #openBatchOf(key: Key, protocolNumber: number): Batch | undefined {
+    const { topology } = this.#options;
+    return this.#streams.get(topology.groupOf(topology.partitionOf(key)))?.get(protocolNumber)?.open;
   }
 
   /**
@@ -204,7 +234,8 @@ export class Batches {
     const { topology } = this.#options;
     for (const key of keys) {
       for (const [protocolNumber, { open, departed }] of this.#streams.get(topology.groupOf(topology.partitionOf(key))) ?? []) {
-        if ((protocolNumber !== follows || open.assigned.has(key)) && waitFor(open, key, action)) return true;
+        const mayFollow = protocolNumber === follows && (!open.assigned.has(key) || this.#ordering?.isAllowed() === true);
+        if (!mayFollow && waitFor(open, key, action)) return true;
         for (const batch of departed) if (waitFor(batch, key, action)) return true;
       }
     }
@@ -253,8 +284,7 @@ export class Batches {
       for (const member of members) member.onOutcome(ABORT, moved);
       return over();
     }
-    const { number, protocolNumber, protocol, bytes, body, deadlineAtMs } =
-      members.length === 1 ? first : this.#merge(members, (batch as Batch).read, (batch as Batch).newValues.size > 0);
+    const { number, protocolNumber, protocol, bytes, body, deadlineAtMs } = members.length === 1 ? first : this.#merge(batch as Batch);
     coordinator.start({
       number, protocolNumber, protocol, bytes, body, deadlineAtMs, timestamp: clock.next(),
       onOutcome: (decision, refusal) => {
@@ -263,9 +293,10 @@ export class Batches {
         if (stream !== null && refusal.reason !== 'moved' && (members.length > 1 || (stream.membersMax === 1 && decision !== ABORT))) {
           this.#learn(stream, decision === ABORT);
         }
-        for (const member of members) {
-          member.onOutcome(decision, decision === ABORT && members.length > 1 ? refusalOf(member, refusal) : refusal);
-        }
+        members.forEach((member, i) => {
+          const outcome = outcomeOfMember(decision, isOrdered(body) ? i : 0);
+          member.onOutcome(outcome, decision === ABORT && members.length > 1 ? refusalOf(member, refusal) : refusal);
+        });
         over();
       },
       onApplying: () => {
@@ -287,26 +318,53 @@ export class Batches {
     stream.membersMax = isAborted ? Math.max(1, stream.membersMax >> 1) : Math.min(this.#partsMax, stream.membersMax + 1);
   }
 
-  #merge(members: readonly BatchMember[], reads: ReadonlyMap<Key, Version>, someFollow: boolean): BatchMember {
+  #merge({ members, read, newValues, needsOrder }: Batch): BatchMember {
     const { topology, trace, incarnation } = this.#options;
     const leader = members.reduce((highest, member) => (member.number > highest.number ? member : highest));
-    const others = members.filter((member) => member !== leader);
+    const ownNumber = needsOrder && this.#ordering?.isAllowed() === true ? this.#ordering.takeNumber() : null;
+    const number = ownNumber ?? leader.number;
+    const others = members.map((member) => member.number).filter((other) => other !== number);
     this.counters.batches++;
     this.counters.batched += members.length;
     const writes = new Map<Key, Value>();
     for (const { body: { writeKeys, writeValues } } of members)
       for (let i = 0; i < writeKeys.length; i++) writes.set(writeKeys[i] as Key, writeValues[i] as Value);
-    if (someFollow) {
+    if (newValues.size > 0) {
       for (const { body: { writeKeys, writeValues }, onOverwritten } of members)
         if (writeKeys.some((key, i) => writes.get(key) !== writeValues[i])) onOverwritten?.();
     }
-    for (const { number } of others) trace?.note(EventKind.batched, topology.self, incarnation, number, 0, null, leader.number);
-    const bytes = encodeBody([[...reads].flat(), [...writes].flat(), others.map(({ number }) => number)]);
+    for (const other of others) trace?.note(EventKind.batched, topology.self, incarnation, other, 0, null, number);
+    const body: Body = ownNumber === null ? [flat(read), flat(writes), others] : orderedBodyOf(members, flat(read), others);
+    const bytes = encodeParsed(body, topology.partitionOf);
     return {
-      ...leader, bytes, body: parseBody(bytes, topology.partitionOf),
+      ...leader, number, bytes, body: parseBody(bytes, topology.partitionOf),
       deadlineAtMs: Math.max(...members.map(({ deadlineAtMs }) => deadlineAtMs)),
     };
   }
+}
+
+/** `[...map].flat()` is many times slower. */
+function flat<K, V>(map: ReadonlyMap<K, V>): (K | V)[] {
+  const pairs: (K | V)[] = [];
+  map.forEach((value, key) => pairs.push(key, value));
+  return pairs;
+}
+
+function orderedBodyOf(members: readonly BatchMember[], reads: Body[0], numbers: number[]): Body {
+  const writes: Body[1] = [];
+  const offsets: number[] = [];
+  members.forEach(({ body: { writeKeys, writeValues } }, offset) => {
+    for (let i = 0; i < writeKeys.length; i++) {
+      writes.push(writeKeys[i] as Key, writeValues[i] as Value);
+      offsets.push(offset);
+    }
+  });
+  return [reads, writes, numbers, [], 0, offsets];
+}
+
+/** Would a key of the batch be written twice, at least once by a set or delete? */
+function sharesKeyWithSet({ writeKeys, operands }: MemberBody, { newValues, assigned }: Batch): boolean {
+  return writeKeys.some((key) => assigned.has(key) || (newValues.has(key) && operands?.includes(key) !== true));
 }
 
 function waitFor({ newValues, waiters }: Batch, key: Key, action: () => void): boolean {

@@ -20,7 +20,7 @@ import type { Client } from '../client.ts';
 import { localEntries } from '../reads/local-entries.ts';
 import { freshValues } from '../reads/answer-values.ts';
 import type { ReadEntry } from '../reads/quorum-reads.ts';
-import { Batches } from './batches.ts';
+import { Batches, levelOfOrderedBatches } from './batches.ts';
 import { CommitAdmission } from './commit-admission.ts';
 import { CommitAnswers } from './commit-answers.ts';
 import { CommitTrace } from './commit-trace.ts';
@@ -57,7 +57,10 @@ export class Commits {
 
   constructor(options: CommitsOptions) {
     const trace = new CommitTrace(options);
-    const batches = new Batches(options);
+    const batches = new Batches(options, {
+      isAllowed: () => options.store.format.level >= levelOfOrderedBatches,
+      takeNumber: () => this.#numbers.takeNext(),
+    });
     const answers = new CommitAnswers({ trace, blocked: options.blocked, leave: (commit) => this.#leave(commit) });
     const steps: CommitSteps = {
       enterQueue: (commit) => this.#enterQueue(commit),
@@ -248,7 +251,7 @@ export class Commits {
   /** It is first in line. It waits for locks of others on this replica; then all replicas are asked. */
   #run(commit: PendingCommit): void {
     if (!this.#pending.has(commit) || commit.answered || !commit.client.open) return this.#leave(commit);
-    if (this.#waitForLock(commit) || this.#waitForBatch(commit, commit.mayFollow ? commit.protocolNumber : null)) return;
+    if (this.#waitForLock(commit) || this.#waitForBatch(commit, this.#followsUnder(commit))) return;
     if (this.#rangeTurns.wait(commit, this.#runAgain)) return this.#congestion.leave(commit);
     this.#rangeTurns.take(commit);
     const staleKey = this.#staleKeyOf(commit) ?? this.#changedKeyIn(commit);
@@ -263,6 +266,14 @@ export class Commits {
     commit.state = 'running';
     if (commit.operations === null) this.#start(commit);
     else this.#operations.run(commit, commit.operations);
+  }
+
+  /** The protocol of the open batch whose writes it may follow, or null. */
+  #followsUnder({ mayFollow, operations, place, protocolNumber }: PendingCommit): number | null {
+    if (!mayFollow) return null;
+    // An operation treats an expired value as absent, and only a committed value can be checked for that.
+    const mustWait = operations !== null && place.keys.some((key) => this.#batches.isSetToExpire(key, protocolNumber));
+    return mustWait ? null : protocolNumber;
   }
 
   readonly #runAgain = (commit: PendingCommit): void => this.#run(commit);

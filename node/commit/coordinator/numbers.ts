@@ -46,6 +46,11 @@ export class Numbers<Holder> {
     return { first: range.next, count: rangeSize };
   }
 
+  /** Uses a number above all that were granted, for a transaction of no session. */
+  takeNext(): number {
+    return this.#next++;
+  }
+
   /** Uses a number. False if it was never granted to this holder, or is void or used. Those below that it skips are void. */
   take(holder: Holder, number: number): boolean {
     const ranges = this.#ranges.get(holder) ?? [];

@@ -30,6 +30,7 @@ import type { Store } from '../../store/store.ts';
 import type { TraceRecorder } from '../trace-recorder.ts';
 import type { Client } from '../client.ts';
 import type { Ledger } from '../replica/ledger.ts';
+import { offsetOf } from '../replica/record.ts';
 import { highestAccepted, isQuorum, type Witness } from '../protocols/protocol.ts';
 import { protocols } from '../protocols/registry.ts';
 import type { Recovery } from './recovery.ts';
@@ -54,6 +55,8 @@ export interface OperatorDecisionOptions {
 
 interface Resolution {
   readonly id: TxnId;
+  /** Of the version of the transaction that the operator named, if that is a member of an ordered batch. */
+  readonly offset: number;
   readonly wish: 'commit' | 'abort';
   readonly client: Client;
   readonly request: number;
@@ -84,8 +87,10 @@ export class OperatorDecision {
     const { nowMs, ledger } = this.#options;
     const named = { node, incarnation, number };
     // A part of a batch ends as the batch does.
-    const id = ledger.find(named)?.id ?? named;
+    const record = ledger.find(named);
+    const id = record?.id ?? named;
     const resolution: Resolution = {
+      offset: record === undefined ? 0 : offsetOf(record, number),
       id, wish: commit ? 'commit' : 'abort', client, request, deadlineAtMs: nowMs() + Math.min(deadlineMs, limits.deadlineMsMax),
       groups: [], phase: 'promising', round: 0, highestRoundSeen: 0, roundUntilMs: 0, asked: [], heard: new Map(), acceptedBy: new Set(), proposal: UNDECIDED, body: null,
     };
@@ -255,7 +260,7 @@ export class OperatorDecision {
     for (const member of topology.present.view.members) if (member.id !== topology.self) this.#tell(member.id, settlement);
     // To ourselves: the recovery that waits here spreads it.
     outbox.send(topology.self, [Tag.decide, node, incarnation, number, proposal, body]);
-    client.send(proposal === ABORT ? [Tag.aborted, request, AbortReason.superseded, null, null, 0, null] : [Tag.committed, request, proposal, false]);
+    client.send(proposal === ABORT ? [Tag.aborted, request, AbortReason.superseded, null, null, 0, null] : [Tag.committed, request, proposal + resolution.offset, false]);
   }
 
   #tell(peer: string, { id, decision, atMs, node }: HeuristicOutcome): void {

@@ -24,7 +24,7 @@
  * have said so: then no group can ever vote for it, and under every protocol it is aborted.
  */
 import { EventKind } from '../../../client/wire/messages/events.ts';
-import { fieldsOf } from '../../../client/wire/messages/fields.ts';
+import { fieldsOf, namesOf } from '../../../client/wire/messages/fields.ts';
 import {
   Tag, Vote, type Accepted, type Batched, type Decide, type Finished, type Forgot, type Promised, type Rejected,
 } from '../../../client/wire/messages/messages.ts';
@@ -40,6 +40,7 @@ import { parseBody } from '../body.ts';
 import type { TraceRecorder } from '../trace-recorder.ts';
 import { protocols } from '../protocols/registry.ts';
 import type { Ledger } from '../replica/ledger.ts';
+import { outcomeOfMember } from '../replica/record.ts';
 import { highestAccepted, isQuorum, type CommitProtocol } from '../protocols/protocol.ts';
 
 export interface RecoveryOptions {
@@ -176,13 +177,15 @@ export class Recovery {
    * It ends as the batch does that it is part of. Those who have no vote of the batch may have promised never to have one, so
    * nobody decides on it alone.
    */
-  onBatched([, node, incarnation, number, batch, epoch, protocolNumber, partitions]: Batched): void {
+  onBatched(message: Batched): void {
+    const [, node, incarnation, number, batch, epoch, protocolNumber, partitions] = message;
+    const { offset } = namesOf(message);
     const attempt = this.#attempts.get(`${node}:${incarnation}:${number}`);
     if (attempt === undefined || !this.#options.topology.knows(epoch)) return;
     this.#attempts.delete(formatTxnId(attempt.id));
     this.#options.trace?.note(EventKind.batched, node, incarnation, number, 0, null, batch);
     this.start({ id: { node, incarnation, number: batch }, epoch, protocolNumber, partitions }, 'a part of it is asked for', (decision) =>
-      attempt.listeners.forEach((listener) => listener(decision)),
+      attempt.listeners.forEach((listener) => listener(outcomeOfMember(decision, typeof offset === 'number' ? offset : 0))),
     );
   }
 

@@ -6,6 +6,7 @@ import type { Views } from '../../membership/topology.ts';
 import type { BlockedView } from './blocked.ts';
 import type { Client } from '../client.ts';
 import type { Ledger } from '../replica/ledger.ts';
+import { outcomeOf } from '../replica/record.ts';
 import type { Recovery } from './recovery.ts';
 
 /**
@@ -54,7 +55,8 @@ export class Resolver {
   onResolve(client: Client, [, request, deadlineMs, node, incarnation, number, epoch, partitions]: Resolve): void {
     const { topology, ledger, recovery, nowMs } = this.#options;
     const id = { node, incarnation, number };
-    const known = ledger.find(id)?.outcome ?? UNDECIDED;
+    const record = ledger.find(id);
+    const known = record === undefined ? UNDECIDED : outcomeOf(record, number);
     if (known !== UNDECIDED) return answer(client, request, known);
     if (!topology.knows(epoch)) {
       return client.send([Tag.failed, request, 'wrong-view', `the node’s view has epoch ${topology.present.epoch}, not ${epoch}`]);

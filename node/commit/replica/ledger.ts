@@ -18,7 +18,7 @@ import type { Views } from '../../membership/topology.ts';
 import { invariant } from '../../invariant.ts';
 import { Kind, type JournalRecord } from '../../store/records.ts';
 import type { JournalOwner } from '../../store/store.ts';
-import { dropParse, parseBody, type ParsedBody } from '../body.ts';
+import { dropParse, isOrdered, lastVersion, parseBody, versionOfWrite, type ParsedBody } from '../body.ts';
 import type { HybridClock } from '../clock.ts';
 import { CoordinatorHistories, type CoordinatorHistory } from './coordinator-histories.ts';
 import type { LedgerOptions, LedgerStore, Objection } from './ledger-types.ts';
@@ -263,6 +263,7 @@ export class Ledger implements JournalOwner {
     const id = { node, incarnation, number };
     const txn = this.#recordOf(id);
     if (txn === null) return; // a finished transaction: all it did here is in the table
+    if (record[0] === Kind.outcome) txn.isOrdered ||= readOutcome(record).isOrdered;
     const next = transitions[txn.state][kind];
     if (next === null) {
       if (record[0] !== Kind.outcome) return;
@@ -290,8 +291,9 @@ export class Ledger implements JournalOwner {
 
   #prepare(txn: TxnRecord, ownVote: OwnVote): void {
     vote(txn, ownVote);
-    this.#clock.observe(ownVote.timestamp);
     const body = this.parse(ownVote.body);
+    this.#clock.observe(lastVersion(body, ownVote.timestamp));
+    txn.isOrdered = isOrdered(body);
     this.#indexMembers(txn, body.others);
     this.#lock(txn, body);
   }
@@ -353,6 +355,7 @@ export class Ledger implements JournalOwner {
     txn.outcome = decision;
     if (body === null) return;
     const parsed = this.parse(body);
+    txn.isOrdered = isOrdered(parsed);
     this.#indexMembers(txn, parsed.others);
     if (decision !== ABORT) this.#install(txn.id, parsed, decision);
     if (txn.timestamp !== 0) this.#unlock(txn, parsed);
@@ -361,19 +364,21 @@ export class Ledger implements JournalOwner {
 
   #install(id: TxnId, body: ParsedBody, timestamp: number): void {
     const origin = body.dueMs === 0 ? 'commit' : 'expiry';
-    this.#clock.observe(timestamp);
+    const last = lastVersion(body, timestamp);
+    this.#clock.observe(last);
     for (let i = 0; i < body.writeKeys.length; i++) {
       const partition = body.writePartitions[i] as number;
       if (this.#topology.keeps(partition)) {
-        this.#store.install(partition, body.writeKeys[i] as Key, timestamp, body.writeValues[i] as Uint8Array | null, origin);
+        const version = versionOfWrite(body, i, timestamp);
+        this.#store.install(partition, body.writeKeys[i] as Key, version, body.writeValues[i] as Uint8Array | null, origin);
       }
     }
-    for (const partition of body.readPartitions) if (this.#topology.keeps(partition)) this.raiseReadWatermark(partition, timestamp);
+    for (const partition of body.readPartitions) if (this.#topology.keeps(partition)) this.raiseReadWatermark(partition, last);
     for (const { first, end } of body.ranges) this.readWatermarks.raiseBetween(first, end, timestamp);
     const [home] = body.partitions;
     if (home === undefined || !this.#topology.keeps(home)) return;
     this.#retained.add(id, timestamp, this.#nowMs());
-    for (const number of body.others) this.#retained.add({ ...id, number }, timestamp, this.#nowMs());
+    if (body.others.length > 0) this.#retained.addMembers(id, body.others, timestamp, Number(isOrdered(body)), this.#nowMs());
   }
 
   #applyMarks(node: string, incarnation: number, watermark: number, exceptions: readonly number[]): void {

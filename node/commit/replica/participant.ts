@@ -5,6 +5,7 @@
  * disk. That order (persist, then send) is the whole of a replica's honesty, and `#afterwards` is its one place.
  */
 import { EventKind } from '../../../client/wire/messages/events.ts';
+import { addNames } from '../../../client/wire/messages/fields.ts';
 import {
   Vote, Tag, type Accept, type Decide, type Marks, type Message, type Prepare, type Recover, type VoteMessage,
 } from '../../../client/wire/messages/messages.ts';
@@ -19,6 +20,7 @@ import type { TraceRecorder } from '../trace-recorder.ts';
 import type { HybridClock } from '../clock.ts';
 import type { VoteGate, DataLosses } from '../../membership/vote-gate.ts';
 import type { Ledger } from './ledger.ts';
+import { offsetOf, outcomeOf } from './record.ts';
 import { protocols } from '../protocols/registry.ts';
 
 /** What a participant does with its store. */
@@ -231,7 +233,7 @@ export class Participant {
     const record = this.#ledger.find(id);
     if (record !== undefined && record.outcome !== UNDECIDED) {
       this.#outbox.send(from, [
-        Tag.decide, id.node, id.incarnation, id.number, record.outcome, record.id.number === id.number ? record.body : null,
+        Tag.decide, id.node, id.incarnation, id.number, outcomeOf(record, id.number), record.id.number === id.number ? record.body : null,
       ]);
       return true;
     }
@@ -244,10 +246,11 @@ export class Participant {
   #answerBatched(from: string, { node, incarnation, number }: TxnId): boolean {
     const record = this.#ledger.find({ node, incarnation, number });
     if (record === undefined || record.id.number === number || record.body === null) return false;
-    this.#outbox.send(from, [
+    const answer: Message = [
       Tag.batched, node, incarnation, number, record.id.number, record.epoch, record.protocol,
       [...this.#ledger.parse(record.body).partitions],
-    ]);
+    ];
+    this.#outbox.send(from, record.isOrdered ? addNames(answer, { offset: offsetOf(record, number) }) : answer);
     return true;
   }
 

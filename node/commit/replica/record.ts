@@ -9,7 +9,7 @@
  * (records that outlive their segment are written again at the journal's head), so meeting again what is already
  * known is legal and changes nothing.
  */
-import { UNDECIDED, type Decision, type TxnId } from '../../../client/wire/messages/transaction.ts';
+import { ABORT, UNDECIDED, type Decision, type TxnId } from '../../../client/wire/messages/transaction.ts';
 import { Kind, type AcceptedRecord, type JournalRecord, type Outcome, type Prepared, type PromisedRecord } from '../../store/records.ts';
 import { compareBallots, noBallot, type Ballot } from '../ballot.ts';
 
@@ -31,6 +31,8 @@ export interface TxnRecord {
   outcome: Decision;
   /** Of a batch, the numbers of the other transactions that it is: they have no record but this one. */
   others: readonly number[];
+  /** The members commit at consecutive versions, in the order of `others`. */
+  isOrdered: boolean;
   /** The journal segment that holds the oldest of what this record was made of. */
   segment: number;
   /** Monotonic milliseconds at which we first met it. */
@@ -62,8 +64,8 @@ export function readAccepted([, , , , round, proposer, decision]: AcceptedRecord
   return { ballot: { round, proposer }, decision };
 }
 
-export function readOutcome([, , , , decision, body, others = []]: Outcome) {
-  return { decision, body, others };
+export function readOutcome([, , , , decision, body, others = [], isOrdered]: Outcome) {
+  return { decision, body, others, isOrdered: isOrdered === 1 };
 }
 
 export function isAboutTransaction(record: JournalRecord): record is TransactionRecord {
@@ -80,8 +82,22 @@ export const transitions: Readonly<Record<TxnState, Readonly<Record<TxnEvent, Tx
 export function newRecord(id: TxnId, segment: number, sinceMs: number): TxnRecord {
   return {
     id, state: 'witnessed', epoch: 0, protocol: 0, timestamp: 0, body: null,
-    promised: noBallot, accepted: null, outcome: UNDECIDED, others: [], segment, sinceMs,
+    promised: noBallot, accepted: null, outcome: UNDECIDED, others: [], isOrdered: false, segment, sinceMs,
   };
+}
+
+/** How far the version of the transaction with this number is above the decision of its record. */
+export function offsetOf({ others, isOrdered }: TxnRecord, number: number): number {
+  return isOrdered ? Math.max(0, others.indexOf(number)) : 0;
+}
+
+/** The outcome of the transaction with this number, which may be a member of the record's batch. */
+export function outcomeOf(txn: TxnRecord, number: number): Decision {
+  return outcomeOfMember(txn.outcome, offsetOf(txn, number));
+}
+
+export function outcomeOfMember(ofBatch: Decision, offset: number): Decision {
+  return ofBatch > ABORT ? ofBatch + offset : ofBatch;
 }
 
 /** From now on this replica takes part in no ballot below this one. */
@@ -102,9 +118,11 @@ export function vote(txn: TxnRecord, { epoch, protocol, timestamp, body }: OwnVo
 }
 
 /** What the journal must say to bring this record back. A decided one's data is in the table by the time its segment goes. */
-export function journalOf({ id, timestamp, epoch, protocol, body, promised, accepted, outcome, others }: TxnRecord): JournalRecord[] {
+export function journalOf(txn: TxnRecord): JournalRecord[] {
+  const { id, timestamp, epoch, protocol, body, promised, accepted, outcome, others, isOrdered } = txn;
   const name = [id.node, id.incarnation, id.number] as const;
   if (outcome !== UNDECIDED) {
+    if (isOrdered) return [[Kind.outcome, ...name, outcome, null, [...others], 1]];
     return [others.length === 0 ? [Kind.outcome, ...name, outcome, null] : [Kind.outcome, ...name, outcome, null, [...others]]];
   }
   const records: JournalRecord[] = [];

@@ -36,15 +36,24 @@ export class RetainedOutcomes {
   }
 
   add(id: TxnId, timestamp: number, nowMs: number): void {
-    const history = this.#historyOf(`${id.node}:${id.incarnation}`);
-    const index = Math.floor(id.number / numbersPerChunk);
+    this.#addTo(this.#historyOf(`${id.node}:${id.incarnation}`), id, id.number, timestamp, nowMs);
+  }
+
+  /** Adds the other members of a batch. Each commits `step` after the one before it. */
+  addMembers(batch: TxnId, numbers: readonly number[], timestamp: number, step: number, nowMs: number): void {
+    const history = this.#historyOf(`${batch.node}:${batch.incarnation}`);
+    numbers.forEach((number, i) => this.#addTo(history, batch, number, timestamp + i * step, nowMs));
+  }
+
+  #addTo(history: RetainedHistory, id: TxnId, number: number, timestamp: number, nowMs: number): void {
+    const index = Math.floor(number / numbersPerChunk);
     let chunk = history.chunks.get(index);
     if (chunk === undefined) {
       history.chunks.set(index, (chunk = { timestamps: new Float64Array(numbersPerChunk), touchedAtMs: nowMs, dirty: true }));
     }
-    const known = chunk.timestamps[id.number % numbersPerChunk] as number;
+    const known = chunk.timestamps[number % numbersPerChunk] as number;
     invariant(known === 0 || known === timestamp, 'an outcome that is changed', id, known, timestamp);
-    chunk.timestamps[id.number % numbersPerChunk] = timestamp;
+    chunk.timestamps[number % numbersPerChunk] = timestamp;
     chunk.touchedAtMs = nowMs;
     chunk.dirty = true;
   }

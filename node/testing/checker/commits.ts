@@ -31,15 +31,20 @@ export interface Write {
   readonly commit: Commit;
 }
 
-export function contentOf(
-  body: Uint8Array,
-): Pick<Commit, 'reads' | 'ranges' | 'writes' | 'isExpiry'> & { others: readonly number[] } {
-  const [reads, writes, others = [], ranges = [], dueMs] = decodeBody(body);
+export interface Content extends Pick<Commit, 'reads' | 'ranges' | 'writes' | 'isExpiry'> {
+  readonly others: readonly number[];
+  /** Of an ordered batch, how far the version of each write is above the decision. Otherwise empty. */
+  readonly writeOffsets: readonly number[];
+}
+
+export function contentOf(body: Uint8Array): Content {
+  const [reads, writes, others = [], ranges = [], dueMs = 0, writeOffsets = []] = decodeBody(body);
   return {
     reads: [...each<[Key, Version]>(reads, 2)],
     writes: [...each<[Key, Value]>(writes, 2)],
     others,
-    isExpiry: dueMs !== undefined,
+    writeOffsets,
+    isExpiry: dueMs > 0,
     ranges: [...each<[Key, Key, number, number, Version]>(ranges, 5)].map(([from, to, first, end, at]) => ({
       from,
       to,
@@ -48,6 +53,18 @@ export function contentOf(
       at,
     })),
   };
+}
+
+/** The members of an ordered batch, in order. A read must still be current at the member that writes its key, or else at the last. */
+export function membersOf(batch: Content): Content[] {
+  const { reads, writes, others, writeOffsets } = batch;
+  const readerOf = (key: Key): number =>
+    writeOffsets[writes.findIndex(([written]) => written === key)] ?? others.length - 1;
+  return others.map((_, offset) => ({
+    ...batch,
+    reads: reads.filter(([key]) => readerOf(key) === offset),
+    writes: writes.filter((_write, i) => writeOffsets[i] === offset),
+  }));
 }
 
 export class Commits {

@@ -27,6 +27,8 @@ export interface Transaction {
   ranges: readonly KeyRange[];
   /** Of a batch, the names of its members besides the one whose name it has. */
   others: readonly string[];
+  /** Of an ordered batch, how far the version of each write is above the decision. Otherwise empty. */
+  writeOffsets: readonly number[];
   decision: Decision;
   /** Who has proposed a decision. */
   readonly proposers: Set<string>;
@@ -35,6 +37,10 @@ export interface Transaction {
 }
 
 export const keysOf = ({ reads, writes }: Transaction): Key[] => [...reads.map(([key]) => key), ...writes];
+
+/** The keys that a committed transaction wrote, each with its version. An ordered batch may have several versions of a key. */
+export const versionsOf = ({ writes, writeOffsets, decision }: Transaction): (readonly [Key, Version])[] =>
+  writes.map((key, i) => [key, decision + (writeOffsets[i] ?? 0)]);
 
 /** Does a node ask a replica about keys? */
 export function asksReplica(message: Message): message is MessageOf<typeof Tag.peek | typeof Tag.confirm | typeof Tag.confirmAt> {
@@ -81,8 +87,8 @@ export class History {
   readonly #connections = new WeakMap<Question, number | undefined>();
   /** What the present message answers. */
   answered: Question | null = null;
-  /** Transactions that delete the key. */
-  readonly #deletions = new Map<Key, Transaction[]>();
+  /** Transactions that delete the key, each with the distance of the deletion's version from its decision. */
+  readonly #deletions = new Map<Key, (readonly [Transaction, offset: number])[]>();
   /** The newest version of each key that was said to be committed. */
   readonly committed = new Map<Key, Version>();
   /** The latest timestamp up to which tombstones of a partition may have been collected. */
@@ -108,8 +114,8 @@ export class History {
     const name = formatTxnId(id);
     return getOrAdd(this.#transactions, name, () => {
       const transaction: Transaction = {
-        name, sinceMs: this.nowMs, epoch: 1, reads: [], writes: [], ranges: [], others: [], decision: UNDECIDED, proposers: new Set(),
-        votes: new Map(),
+        name, sinceMs: this.nowMs, epoch: 1, reads: [], writes: [], ranges: [], others: [], writeOffsets: [], decision: UNDECIDED,
+        proposers: new Set(), votes: new Map(),
       };
       this.undecided.add(transaction);
       return transaction;
@@ -132,14 +138,18 @@ export class History {
    */
   mayBeDeleted(key: Key, since: Version): boolean {
     if (this.views.hasHadSingles) return true;
-    return (this.#deletions.get(key) ?? []).some(({ decision }) => decision === UNDECIDED || decision >= since);
+    return this.#deletedAt(key).some((version) => version === UNDECIDED || version >= since);
   }
 
   /** And may its tombstone be gone? */
   mayBeCollected(key: Key, since: Version): boolean {
     if (this.views.hasHadSingles) return true;
     const collected = this.#collected.get(this.placement.partitionOf(key)) ?? 0;
-    return (this.#deletions.get(key) ?? []).some(({ decision }) => decision === UNDECIDED || (decision >= since && decision <= collected));
+    return this.#deletedAt(key).some((version) => version === UNDECIDED || (version >= since && version <= collected));
+  }
+
+  #deletedAt(key: Key): Decision[] {
+    return (this.#deletions.get(key) ?? []).map(([{ decision }, offset]) => (decision > ABORT ? decision + offset : decision));
   }
 
   /** The question of that number, if it is still to be answered. */
@@ -259,15 +269,16 @@ export class History {
   #learnBody(id: TxnId, bytes: Uint8Array): void {
     const transaction = this.transaction(id);
     if (transaction.writes.length + transaction.reads.length > 0) return;
-    const { reads, writes, ranges, others } = contentOf(bytes);
+    const { reads, writes, ranges, others, writeOffsets } = contentOf(bytes);
     transaction.others = others.map((number) => formatTxnId({ node: id.node, incarnation: id.incarnation, number }));
     for (const other of transaction.others) this.#batches.set(other, transaction);
     transaction.reads = reads;
     transaction.ranges = ranges;
     transaction.writes = writes.map(([key]) => key);
-    for (const [key, value] of writes) {
-      if (value === null) getOrAdd(this.#deletions, key, () => []).push(transaction);
-    }
+    transaction.writeOffsets = writeOffsets;
+    writes.forEach(([key, value], i) => {
+      if (value === null) getOrAdd(this.#deletions, key, () => []).push([transaction, writeOffsets[i] ?? 0]);
+    });
   }
 
   #learnDecision(id: TxnId, decision: Decision): void {
@@ -276,7 +287,7 @@ export class History {
     transaction.decision = decision;
     this.undecided.delete(transaction);
     if (decision === ABORT) return;
-    for (const key of transaction.writes) this.committed.set(key, Math.max(decision, this.committed.get(key) ?? 0));
+    for (const [key, version] of versionsOf(transaction)) this.committed.set(key, Math.max(version, this.committed.get(key) ?? 0));
     for (const tell of this.onCommitted) tell(transaction);
   }
 }

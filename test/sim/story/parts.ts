@@ -52,12 +52,12 @@ export function decision(decided: Decision): string {
 
 export function body(bytes: Uint8Array | null): string {
   if (bytes === null) return '';
-  const [reads, writes, , ranges = [], dueMs] = decodeBody(bytes);
+  const [reads, writes, , ranges = [], dueMs = 0] = decodeBody(bytes);
   const seen = pairs(reads).map(([name, at]) => `${key(name as Key)}@${version(at as number)}`);
   const written = pairs(writes).map(([name, to]) => `${key(name as Key)}=${value(to as Value)}`);
   const listed = [...each<[Key, Key, number, number, number]>(ranges, 5)].map(([from, to, first, end, at]) => (
     `${range({ from, to, first, end })}@${version(at)}`));
-  const parts = Object.entries({ read: seen, list: listed, [dueMs === undefined ? 'write' : 'expire']: written });
+  const parts = Object.entries({ read: seen, list: listed, [dueMs === 0 ? 'write' : 'expire']: written });
   return `{${parts.filter(([, { length }]) => length > 0).map(([verb, what]) => `${verb} ${what.join(', ')}`).join('; ')}}`;
 }
 

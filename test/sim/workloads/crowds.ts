@@ -2,7 +2,7 @@
  * Crowds: small transactions that no workload knows of and that a client begins all at once, so that their coordinator has many of them travel
  * together. Workloads have few keys, on which transactions queue instead, and of a hundred of theirs about one is in a batch.
  *
- * A crowd keeps to the keys of a tag, which lie in one partition: keys of its members' own, and one that all of them, of other crowds too, look at, add to and delete. Some add
+ * A crowd keeps to the keys of a tag, which lie in one partition: keys of its members' own, and one that all of them, of other crowds too, look at, add to, set and delete. Some add
  * to that of another tag as well, which may lie in another group. Now and then somebody asks for what became of one that is long over. Nobody judges the values; nodes are held to
  * their words.
  */
@@ -48,10 +48,11 @@ function look({ tags: [tag] }: Gathering, own: string, from: Promise<void> | nul
 }
 
 /** What a member may do. */
-const deeds: readonly ((gathering: Gathering, own: string) => Deed)[] = [
+const deeds: readonly ((gathering: Gathering, own: string, place: number) => Deed)[] = [
   (_gathering, own) => ({ reads: [], writes: [own], act: (tx) => tx.set(own, 1) }),
   ({ tags: [tag] }) => ({ reads: [], writes: [hotKey(tag)], act: (tx) => tx.add(hotKey(tag), 1) }),
   ({ tags: [tag] }) => ({ reads: [], writes: [hotKey(tag)], act: (tx) => tx.delete(hotKey(tag)) }),
+  ({ tags: [tag] }, _own, place) => ({ reads: [], writes: [hotKey(tag)], act: (tx) => tx.set(hotKey(tag), 1_000 * place) }),
   ({ tags }) => ({ reads: [], writes: tags.map(hotKey), act: (tx) => tags.forEach((tag) => tx.add(hotKey(tag), 1)) }),
   (gathering, own) => look(gathering, own, null, null),
   (gathering, own) => look(gathering, own, null, gathering.end),
@@ -83,7 +84,7 @@ export function crowd(client: Client, size: number, lastsMs: number): () => Prom
     const tags = [random.below(tagCount), random.below(tagCount)] as const;
     const gathering = { tags, half: client.sleep(lastsMs / 2), end: client.sleep(lastsMs) };
     const likely = random.pick(deeds);
-    await Promise.all(Array.from({ length: size }, (_, i) => join((random.chance(0.5) ? likely : random.pick(deeds))(gathering, `crowd{${tags[0]}} ${name} ${i}`))));
+    await Promise.all(Array.from({ length: size }, (_, i) => join((random.chance(0.5) ? likely : random.pick(deeds))(gathering, `crowd{${tags[0]}} ${name} ${i}`, i))));
     if (committed.length > 0 && random.chance(askChance)) await client.askLate(random.pick(committed));
   };
 }

@@ -2,9 +2,12 @@
  * A member of a batch is decided with the batch, even if its outcome is requested by its own ID. This holds as long as
  * no replica both votes for the batch and takes part in a ballot on the member alone: then either a majority of some
  * group has not voted for the batch, or the node that recovers the member learns of the batch.
+ *
+ * Whoever reports the commit of a member, to a node or to a client that queries it, reports that member's version.
  */
 import { fieldsOf } from '../../../../client/wire/messages/fields.ts';
 import { Tag, Vote } from '../../../../client/wire/messages/messages.ts';
+import { ABORT, formatTxnId, type Decision } from '../../../../client/wire/messages/transaction.ts';
 import { getOrAdd } from '../get-or-add.ts';
 import type { History } from '../history.ts';
 import type { Findings, Observed, Rule } from '../rule.ts';
@@ -14,14 +17,30 @@ export class BatchesStayWhole implements Rule {
   readonly #history: History;
   /** By transaction, the nodes that have promised or accepted in one of its ballots. */
   readonly #acceptors = new Map<string, Set<string>>();
+  /** The transaction that a client queries, by queried process, connection and request. */
+  readonly #queries = new Map<string, string>();
 
   constructor(findings: Findings, history: History) {
     this.#findings = findings;
     this.#history = history;
   }
 
-  sent({ atMs, from, message }: Observed): void {
-    if (message[0] === Tag.promise || message[0] === Tag.accepted) {
+  received({ process, connection, message }: Observed): void {
+    if (message[0] !== Tag.resolve && message[0] !== Tag.commit) return;
+    const query = `${process} ${connection} ${fieldsOf(message).request}`;
+    if (message[0] === Tag.resolve) this.#queries.set(query, formatTxnId(fieldsOf(message)));
+    else this.#queries.delete(query);
+  }
+
+  sent({ atMs, from, process, connection, message }: Observed): void {
+    if (message[0] === Tag.decide) {
+      this.#checkVersion(from, formatTxnId(fieldsOf(message)), fieldsOf(message).decision);
+    } else if (message[0] === Tag.finished) {
+      this.#checkVersion(from, formatTxnId(fieldsOf(message)), fieldsOf(message).outcome);
+    } else if (message[0] === Tag.committed) {
+      const name = this.#queries.get(`${process} ${connection} ${fieldsOf(message).request}`);
+      if (name !== undefined) this.#checkVersion(from, name, fieldsOf(message).version);
+    } else if (message[0] === Tag.promise || message[0] === Tag.accepted) {
       const { name } = this.#history.transaction(fieldsOf(message));
       this.#findings.check(() => this.#checkBallot(atMs, from, name));
       this.#findings.learn(() => void getOrAdd(this.#acceptors, name, () => new Set()).add(from));
@@ -38,6 +57,18 @@ export class BatchesStayWhole implements Rule {
         }
       });
     }
+  }
+
+  #checkVersion(from: string, name: string, reported: Decision): void {
+    const batch = this.#history.batchOf(name);
+    if (batch === undefined || reported <= ABORT) return;
+    this.#findings.check(() => {
+      const version = batch.decision + (batch.writeOffsets.length > 0 ? batch.others.indexOf(name) : 0);
+      if (batch.decision <= ABORT || reported === version) return;
+      this.#findings.violation(
+        `${from} reports version ${reported} for ${name}, which has ${version} in ${batch.name}`,
+      );
+    });
   }
 
   #checkBallot(atMs: number, from: string, name: string): void {

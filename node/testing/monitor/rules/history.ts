@@ -8,7 +8,7 @@ import { RangeFlag, type Cell } from '../../../../client/wire/messages/range-mes
 import { unpackRows } from '../../../../client/wire/messages/packed-rows.ts';
 import type { Key, Version } from '../../../../client/wire/messages/transaction.ts';
 import { getOrAdd } from '../get-or-add.ts';
-import type { History, Transaction } from '../history.ts';
+import { versionsOf, type History, type Transaction } from '../history.ts';
 import { keyInWords } from '../in-words.ts';
 import { Pledges } from '../pledges.ts';
 import type { Findings, Observed, Rule } from '../rule.ts';
@@ -19,15 +19,18 @@ export class HistoryIsKept implements Rule {
   readonly #history: History;
   readonly #pledges: Pledges;
   /** By key, the transactions that wrote it and when each commit was first announced. */
-  readonly #commits = new Map<Key, { readonly transaction: Transaction; readonly atMs: number }[]>();
+  readonly #commits = new Map<
+    Key,
+    { readonly transaction: Transaction; readonly version: Version; readonly atMs: number }[]
+  >();
 
   constructor(findings: Findings, history: History) {
     this.#findings = findings;
     this.#history = history;
     this.#pledges = new Pledges(findings, history);
     history.onCommitted.push((transaction) => {
-      for (const key of transaction.writes)
-        getOrAdd(this.#commits, key, () => []).push({ transaction, atMs: history.nowMs });
+      for (const [key, version] of versionsOf(transaction))
+        getOrAdd(this.#commits, key, () => []).push({ transaction, version, atMs: history.nowMs });
     });
   }
 
@@ -80,8 +83,8 @@ export class HistoryIsKept implements Rule {
     const missed = this.#commits
       .get(key)
       ?.find(
-        ({ transaction: { decision, votes, epoch } }) =>
-          decision > at && (votes.get(node)?.atMs ?? Infinity) < askedMs && this.#history.isReplica(node, key, epoch),
+        ({ version, transaction: { votes, epoch } }) =>
+          version > at && (votes.get(node)?.atMs ?? Infinity) < askedMs && this.#history.isReplica(node, key, epoch),
       );
     if (missed === undefined || !partitions.includes(this.#history.placement.partitionOf(key))) return;
     const { name, decision, sinceMs } = missed.transaction;
@@ -93,8 +96,7 @@ export class HistoryIsKept implements Rule {
 
   #owed(node: string, key: Key, above: Version, { at, upTo, partitions, scan }: ScanAnswer): Version[] {
     const { placement, views } = this.#history;
-    const commits =
-      this.#commits.get(key)?.filter(({ transaction: { decision } }) => decision > above && decision <= upTo) ?? [];
+    const commits = this.#commits.get(key)?.filter(({ version }) => version > above && version <= upTo) ?? [];
     if (commits.length === 0 || !partitions.includes(placement.partitionOf(key))) return [];
     const came = views
       .switchesOf(placement.partitionOf(key))
@@ -106,6 +108,6 @@ export class HistoryIsKept implements Rule {
         const hasVoted = vote !== undefined && vote.atMs > sinceMs && vote.timestamp <= at;
         return atMs < sinceMs || (hasVoted && this.#history.isReplica(node, key, epoch));
       })
-      .map(({ transaction }) => transaction.decision);
+      .map(({ version }) => version);
   }
 }

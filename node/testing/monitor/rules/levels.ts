@@ -28,6 +28,7 @@ interface Session {
 
 /** The level that introduces system keys and the messages after `raised`. */
 const reservedSince = 2;
+const orderedBatchesSince = 3;
 const firstReservedKey = String.fromCharCode(0xff);
 
 /** Responses that need no disk write, each with its request. */
@@ -129,11 +130,16 @@ export class LevelsAreKept implements Rule {
     // These came with protocol version 2 and leave nothing on disk.
     if (message[0] === Tag.stopping || message[0] === Tag.farewell || message[0] === Tag.gather) return 1;
     if (message[0] >= firstTagOfLevel3) return 3;
+    if (this.#carriesOrderedBatch(message)) return orderedBatchesSince;
     if (message[0] > Tag.raised) return reservedSince;
     const names = (message as readonly unknown[]).some(
       (field) => isReserved(field) || (Array.isArray(field) && field.some(isReserved)),
     );
     return names || this.#isAboutReserved(message) ? reservedSince : 1;
+  }
+
+  #carriesOrderedBatch(message: Message): boolean {
+    return message[0] === Tag.prepare && this.#history.transaction(fieldsOf(message)).writeOffsets.length > 0;
   }
 
   #isAboutReserved(message: Message): boolean {

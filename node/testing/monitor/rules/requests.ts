@@ -69,11 +69,12 @@ export class RequestsAreKept implements Rule {
 
   #faultsIn(process: string, message: Prepare): string[] {
     const { number: first, body } = fieldsOf(message);
-    const [flatReads, flatWrites, others = []] = decodeBody(body);
+    const [flatReads, flatWrites, others = [], , , writeOffsets] = decodeBody(body);
     const reads = versionsIn(flatReads);
     const writes = keysOf(flatWrites);
     const requests = new Map<number, Request>();
-    for (const number of [first, ...others]) {
+    // No client has the number of an ordered batch.
+    for (const number of writeOffsets === undefined ? [first, ...others] : others) {
       const request = this.#requests.get(`${process}:${number}`);
       if (request === undefined) return [];
       requests.set(number, request);

@@ -24,7 +24,7 @@ import { each } from '../../../../client/wire/messages/flat.ts';
 import { Tag, Vote } from '../../../../client/wire/messages/messages.ts';
 import { ABORT, UNDECIDED, type Key, type Value, type Version } from '../../../../client/wire/messages/transaction.ts';
 import { getOrAdd } from '../get-or-add.ts';
-import type { History, Question, Transaction } from '../history.ts';
+import { versionsOf, type History, type Question, type Transaction } from '../history.ts';
 import { keyInWords } from '../in-words.ts';
 import type { Findings, Observed, Rule } from '../rule.ts';
 
@@ -232,10 +232,12 @@ export class VersionsOnlyRise implements Rule {
     this.#findings.learn(() => raise(told, key, version));
   }
 
-  #learnCommit(replica: string, { decision, epoch, writes, votes }: Transaction, as: 'voted' | 'applied'): void {
+  #learnCommit(replica: string, transaction: Transaction, as: 'voted' | 'applied'): void {
+    const { decision, epoch, votes } = transaction;
     if (decision === UNDECIDED || decision === ABORT || !votes.has(replica)) return;
     const versions = this.#replica(replica)[as];
-    for (const key of writes) if (this.#history.isReplica(replica, key, epoch)) raise(versions, key, decision);
+    for (const [key, version] of versionsOf(transaction))
+      if (this.#history.isReplica(replica, key, epoch)) raise(versions, key, version);
   }
 
   #needed(node: string, key: Key, as: 'voted' | 'applied'): Version {

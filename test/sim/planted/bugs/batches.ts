@@ -59,7 +59,7 @@ export const batchBugs: readonly PlantedBug[] = [
       + 'is told that it was aborted.',
     patches: [{
       module: ledger,
-      find: 'for (const $number of $body.others) this.$retained.add($part, $timestamp, this.$nowMs());', replace: '',
+      find: 'if ($body.others.length > 0) this.$retained.addMembers($id, $body.others, $timestamp, $step, this.$nowMs());', replace: '',
     }],
   },
   {
@@ -118,6 +118,18 @@ export const batchBugs: readonly PlantedBug[] = [
     faults: needs.contention,
     wrong: 'An operation that follows others in a batch is applied to the committed value, not to what they leave.',
     patches: [{ module: operations, find: '$batches.uncommittedValue($key, $protocol) ?? $committed', replace: '$committed' }],
+  },
+  {
+    name: 'sets-share-a-version',
+    faults: needs.contention,
+    wrong: 'Sets of one key follow each other in an ordinary batch, so all their callers are told the version of the last one.',
+    patches: [{ module: batches, find: '$open.needsOrder ||= $sharesKey;', replace: '' }],
+  },
+  {
+    name: 'member-reported-at-the-decision',
+    faults: needs.recovery,
+    wrong: 'A replica that is asked for a member of an ordered batch reports the version of the first member.',
+    patches: [{ module: record, find: '$isOrdered ? Math.max(0, $others.indexOf($number)) : 0', replace: '0' }],
   },
   {
     name: 'last-of-two-reads-counts',
