@@ -33,7 +33,7 @@ import { isPlacedAs, readFacts, type StoreLabel } from './meta.ts';
 import { openParts, putsOfOpening, restoreOwner, type Opened, type OpeningOptions } from './opening.ts';
 import type { NoticeRows } from './notice-rows.ts';
 import type { OwnIdentity } from './identity/own-identity.ts';
-import type { JournalRecord, ViewRecord } from './records.ts';
+import { Kind, type JournalRecord, type ViewRecord } from './records.ts';
 import type { Row } from './rows.ts';
 import { unwritten } from './store-error.ts';
 import type { StoredPlacement } from './identity/stored-placement.ts';
@@ -190,7 +190,8 @@ export class Store {
 
   /** Queues a record for the journal. */
   append(record: JournalRecord): void {
-    this.#checkpoints.appended();
+    // An idle watch causes a ceiling every second. Those can stay in the journal until its segment is full.
+    if (record[0] !== Kind.ceiling) this.#checkpoints.appended();
     this.#journal.append(record);
   }
 

@@ -15,7 +15,19 @@ const bytesPerUnitMax = 3;
 /** Large enough for any key; grows for longer strings. */
 let bytes = Buffer.allocUnsafeSlow(4_096);
 
+/** A node hashes the same key several times in a row. */
+let lastText = '';
+let lastHash = hashOf(lastText);
+
 export function xxh32(text: string): number {
+  if (text !== lastText) {
+    lastHash = hashOf(text);
+    lastText = text;
+  }
+  return lastHash;
+}
+
+function hashOf(text: string): number {
   const length = stage(text);
   let at = 0;
   let hash = p5;

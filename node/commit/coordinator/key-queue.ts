@@ -107,10 +107,13 @@ export class KeyQueue {
 
   /** Somebody has left these keys, or may have. */
   #wake(keys: readonly Key[]): void {
+    let isAwaited = false;
     for (const key of keys) {
       const line = this.#lines.get(key) as KeyLine;
-      if (line.using === 0 && line.waiting.length === 0) this.#lines.delete(key);
+      if (line.waiting.length > 0) isAwaited = true;
+      else if (line.using === 0) this.#lines.delete(key);
     }
+    if (!isAwaited) return;
     const ready = this.#ready ?? [];
     this.#giveTurns(keys, ready);
     // Whoever gets the turn may leave at once, and so may the next: told one within the other, a long queue would exhaust the stack.
@@ -190,7 +193,8 @@ function removeFrom({ waiting }: KeyLine, entrant: Entrant): number {
 }
 
 /** A place for reads and writes; a key that is both is exclusive. */
-export function placeFor(readKeys: Iterable<Key>, writeKeys: Iterable<Key>, onTurn: () => void): Place {
+export function placeFor(readKeys: readonly Key[], writeKeys: readonly Key[], onTurn: () => void): Place {
+  if (readKeys.length === 0 && writeKeys.length === 1) return { keys: writeKeys, exclusive: [true], onTurn };
   const modes = new Map<Key, boolean>();
   for (const key of readKeys) modes.set(key, false);
   for (const key of writeKeys) modes.set(key, true);

@@ -22,7 +22,7 @@ import type { ReadEntry, ReadFailure, Reads } from './quorum-reads.ts';
 export interface ClientReadsOptions {
   readonly topology: Topology;
   readonly store: Pick<Store, 'entry' | 'syncState' | 'versions'>;
-  readonly reads: Pick<Reads, 'get' | 'pendingCount'>;
+  readonly reads: Pick<Reads, 'get' | 'getAlone' | 'pendingCount'>;
   readonly blocked: Pick<BlockedView, 'inTheWayOf'>;
   readonly expiry?: Expirer;
   readonly nowMs: () => number;
@@ -59,6 +59,8 @@ export class ClientReads {
 
   #get(client: Client, request: number, keys: readonly Key[], deadlineAtMs: number, deletesDue: boolean): void {
     const { reads, blocked } = this.#options;
+    const own = reads.getAlone(keys);
+    if (own !== null && !own.some(runsOut)) return client.send([Tag.values, request, firstThatFit(own)]);
     reads.get(
       keys,
       deadlineAtMs,

@@ -21,6 +21,7 @@ import type { Outbox } from '../../membership/outbox.ts';
 import type { Topology } from '../../membership/topology.ts';
 import type { Store } from '../../store/store.ts';
 import { countAnswer, isComplete, isContradictory, newKeyState, takeAnswer, type KeyState } from './key-state.ts';
+import { localEntries } from './local-entries.ts';
 import type { Ledger } from '../replica/ledger.ts';
 import type { ConfirmRound, GetRound, ReadEntry, ReadFailure, ReadRequest, Round } from './read-rounds.ts';
 
@@ -82,6 +83,15 @@ export class Reads {
         over = true;
       });
     }
+  }
+
+  /** What `get` would give, if this node is the only replica of all keys and none is locked. Otherwise null. */
+  getAlone(keys: readonly Key[]): ReadEntry[] | null {
+    const { topology, ledger } = this.#options;
+    for (const key of keys) {
+      if (topology.groupOf(topology.partitionOf(key)).members.length > 1 || ledger.locks.holderOf(key, false) !== null) return null;
+    }
+    return localEntries(keys, this.#options);
   }
 
   #getRound(
