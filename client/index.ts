@@ -49,6 +49,7 @@ export type { EnqueueOptions } from './layers/queue/enqueue.ts';
 export type { Job } from './layers/queue/job.ts';
 export type { Publish, RelayedMessage, RelayOptions } from './layers/queue/relay.ts';
 export type { ScheduleOptions } from './layers/queue/schedules.ts';
+export type { EnqueueEvent, JobEvent } from './layers/queue/tracing.ts';
 export type { StopOptions, Worker, WorkOptions } from './layers/queue/worker.ts';
 export { saga, type Saga, type SagaOptions, type SagaStep, type StepContext } from './layers/saga/saga.ts';
 export type { SagaResultOptions, UnfinishedSaga } from './layers/saga/results.ts';

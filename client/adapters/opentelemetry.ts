@@ -2,10 +2,12 @@
  * Turns the client's diagnostics channels into OpenTelemetry spans. It is an entry of its own, so that nothing else in
  * the package imports `@opentelemetry/api`.
  */
-import { tracingChannel } from 'node:diagnostics_channel';
+import { channel, tracingChannel } from 'node:diagnostics_channel';
 import { inspect } from 'node:util';
 import {
   context,
+  propagation,
+  ROOT_CONTEXT,
   SpanKind,
   SpanStatusCode,
   trace,
@@ -14,14 +16,14 @@ import {
   type Tracer,
   type TracerProvider,
 } from '@opentelemetry/api';
-import { DtpError, type CallEvent, type CallWait } from '../index.ts';
+import { DtpError, type CallEvent, type CallWait, type EnqueueEvent, type JobEvent } from '../index.ts';
 
 export interface InstrumentOptions {
   /** By default the global provider, which may be registered later. */
   tracerProvider?: TracerProvider | undefined;
   /** Calls that take at least this long get child spans that show where they waited; by default 25. */
   slowMs?: number | undefined;
-  /** Records keys and error messages, which may contain keys; by default false, because keys may be personal data. */
+  /** Records keys, job IDs and error messages, which may contain keys; by default false, because keys may be personal data. */
   keys?: boolean | undefined;
   /** Omits calls that are made outside any span, such as the bookkeeping of workers; by default false. */
   requireParentSpan?: boolean | undefined;
@@ -45,7 +47,7 @@ export function instrument(options: InstrumentOptions = {}): () => void {
   if (!Number.isFinite(slowMs) || slowMs < 0) throw invalid('slowMs', 'expected a number of milliseconds, 0 or more');
   if (typeof keys !== 'boolean') throw invalid('keys', 'expected true or false');
   const settings = { tracer: tracerProvider.getTracer(system), slowMs, keys, requireParentSpan };
-  const stops = [traceCalls(settings)];
+  const stops = [traceCalls(settings), injectIntoMessages(), traceJobs(settings)];
   return () => stops.forEach((stop) => stop());
 }
 
@@ -55,7 +57,7 @@ function invalid(argument: string, problem: string): DtpError {
 
 /** `start` returns the function to call when that operation ends, or undefined to ignore the operation. */
 function follow<E extends object>(name: string, start: (event: E) => (() => void) | undefined): () => void {
-  const channel = tracingChannel<unknown, E>(name);
+  const events = tracingChannel<unknown, E>(name);
   const endings = new WeakMap<E, (() => void) | undefined>();
   const finish = (event: E): void => {
     endings.get(event)?.();
@@ -69,8 +71,8 @@ function follow<E extends object>(name: string, start: (event: E) => (() => void
     asyncEnd() {},
     error() {},
   };
-  channel.subscribe(subscribers);
-  return () => channel.unsubscribe(subscribers);
+  events.subscribe(subscribers);
+  return () => events.unsubscribe(subscribers);
 }
 
 function traceCalls(settings: Settings): () => void {
@@ -101,6 +103,35 @@ function traceCalls(settings: Settings): () => void {
       if ('error' in call) recordError(span, call.error, settings);
       if (durationMs >= slowMs) addWaits(tracer, span, startTime, waits);
       span.end(startTime + durationMs);
+    };
+  });
+}
+
+/** There is no span for the enqueue itself: it happens in every attempt, and takes effect with its transaction's span. */
+function injectIntoMessages(): () => void {
+  const enqueues = channel('dtp-cluster:enqueue');
+  const inject = (event: unknown): void => propagation.inject(context.active(), (event as EnqueueEvent).traceContext);
+  enqueues.subscribe(inject);
+  return () => void enqueues.unsubscribe(inject);
+}
+
+function traceJobs(settings: Settings): () => void {
+  return follow<JobEvent>('dtp-cluster:job', (job) => {
+    const producer = propagation.extract(ROOT_CONTEXT, job.traceContext ?? {});
+    const attributes = {
+      'messaging.system': system,
+      'messaging.operation.name': 'process',
+      'messaging.operation.type': 'process',
+      'messaging.destination.name': job.queue,
+      'dtp.attempt': job.attempt,
+      // An ID that the application chose may be personal data.
+      ...(settings.keys && { 'messaging.message.id': job.id }),
+    };
+    const span = settings.tracer.startSpan(`process ${job.queue}`, { kind: SpanKind.CONSUMER, attributes }, producer);
+    job.wrap = (run) => context.with(trace.setSpan(producer, span), run);
+    return () => {
+      if ('error' in job) recordError(span, job.error, settings);
+      span.end();
     };
   });
 }

@@ -1,4 +1,5 @@
 /** Completes jobs: one transaction checks the claim, deletes the message, and commits the handler's writes. */
+import { AsyncResource } from 'node:async_hooks';
 import type { TransactionOptions } from '../../options.ts';
 import { DtpError, TransactionOutcomeUnknown } from '../../wire/errors.ts';
 import type { Transaction } from '../transaction.ts';
@@ -25,6 +26,8 @@ export class Completions {
   readonly #isCurrent: (claim: Claim) => boolean;
   readonly #abandoned = new WeakSet<Claim>();
   readonly #pending: Pending[] = [];
+  /** Each batch starts the next one, so otherwise all of them would join the trace of the job that started the first. */
+  readonly #flushAsWorker = AsyncResource.bind(() => this.#flush());
   #batchesInFlight = 0;
 
   constructor(consumer: Consumer, isCurrent: (claim: Claim) => boolean) {
@@ -40,7 +43,7 @@ export class Completions {
   /** Jobs without writes that end at about the same time share a transaction. */
   withoutEffects(claim: Claim): Promise<void> {
     if (claim.envelope.orderBy !== undefined) return this.withEffects(claim, () => {});
-    if (this.#pending.length === 0) this.#consumer.router.environment.defer(() => this.#flush());
+    if (this.#pending.length === 0) this.#consumer.router.environment.defer(this.#flushAsWorker);
     return new Promise((resolve) => void this.#pending.push({ claim, resolve }));
   }
 

@@ -7,6 +7,7 @@ import { clockOf } from './clock.ts';
 import { checkName, checkQueue, checkRange, encodeMessage, type Queue } from './queue.ts';
 import { idOf, nextLane, nextSerial, positionAt, QueueKeys, timeMax } from './rows.ts';
 import type { Chain, Envelope, Settings } from './rows.ts';
+import { captureTrace } from './tracing.ts';
 
 export interface EnqueueOptions {
   /** Deliver no earlier than this long from now. */
@@ -45,7 +46,12 @@ export function enqueue(
   options: EnqueueOptions = {},
 ): string {
   checkQueue(queue);
-  const envelope = { serial: nextSerial(router), body: encodeMessage(queue, message), ...fieldsOf(options) };
+  const envelope = {
+    serial: nextSerial(router),
+    body: encodeMessage(queue, message),
+    ...fieldsOf(options),
+    ...captureTrace(queue.name),
+  };
   addMessage(tx, router, new QueueKeys(queue), envelope, delayMsOf(options));
   return idOf(envelope);
 }

@@ -10,6 +10,7 @@ import type { Failures } from './failures.ts';
 import { leaseLost } from './lease.ts';
 import { decodeMessage, type Queue } from './queue.ts';
 import { attemptsOf, idOf, timeOf } from './rows.ts';
+import { jobChannel, traceJob } from './tracing.ts';
 
 export interface Job<Message = unknown> {
   /** The same in every attempt. Pass it to other systems as an idempotency key. */
@@ -141,7 +142,10 @@ export class JobRun<Message> {
   async #handle(): Promise<void> {
     const { queue, handler, onHandled } = this.#context;
     try {
-      await handler(new DeliveredJob(this, decodeMessage(queue, this.claim.envelope.body)));
+      const { body, trace: traceContext } = this.claim.envelope;
+      const job = new DeliveredJob(this, decodeMessage(queue, body));
+      if (!jobChannel.hasSubscribers) await handler(job);
+      else await traceJob({ queue: queue.name, id: job.id, attempt: job.attempt, traceContext }, () => handler(job));
     } catch (error) {
       await this.#completion?.catch(() => {});
       throw error;

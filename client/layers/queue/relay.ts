@@ -20,6 +20,8 @@ import { graceMsOf, limitOf, type StopOptions, type Worker } from './worker.ts';
 export interface RelayedMessage<Message = unknown> {
   /** The same in every delivery, so that the broker or its consumers can drop repetitions. */
   readonly id: string;
+  /** Present if the producer was traced. Pass the fields to the broker as headers. */
+  readonly traceContext?: Envelope['trace'];
   readonly message: Message;
   readonly orderBy: string | undefined;
 }
@@ -265,6 +267,7 @@ export class Relay<Message> implements Worker {
   async #publishInTime(envelopes: readonly Envelope[]): Promise<void> {
     const messages = envelopes.map((envelope) => ({
       id: idOf(envelope),
+      ...(envelope.trace && { traceContext: envelope.trace }),
       message: decodeMessage(this.#queue, envelope.body),
       orderBy: envelope.orderBy,
     }));

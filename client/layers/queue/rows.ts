@@ -7,6 +7,7 @@ import type { Selector } from '../../ranges/selector.ts';
 import { xxh32 } from '../../wire/placement/xxh32.ts';
 import type { Handle } from '../handle.ts';
 import type { QueueName } from './queue.ts';
+import type { TraceContext } from './tracing.ts';
 
 type Parts = readonly KeyPart[];
 
@@ -52,6 +53,8 @@ export interface Envelope {
   readonly failures?: number;
   readonly lostLeases?: number;
   readonly errors?: readonly AttemptError[];
+  /** The producer's trace context. */
+  readonly trace?: TraceContext;
 }
 
 export interface LaneHead {
