@@ -20,7 +20,7 @@ beforeAll(async () => {
   servers = await SqlServers.start();
   await servers.allowPreparedTransactions();
   // A killed node closes its connections, so frequent heartbeats would only cost processor time.
-  cluster = await makeCluster({ config: { partitions: 16, timing: { heartbeatIntervalMs: 1_000 } } });
+  cluster = await makeCluster({ config: { partitions: 16, timing: { heartbeatIntervalMs: 330 } } });
   const program = path.join(import.meta.dirname, 'unoptimized-node.mjs');
   for (const node of cluster.nodes) node.spawn = (options, onLine) => spawnNode({ ...options, program }, onLine);
   await cluster.start();
