@@ -15,6 +15,7 @@ const efforts = {
   'deaths in a founding': [4, 60],
   'protocols in rounds': [2, 4],
   'backups under faults': [2, 100],
+  'indexes under faults': [3, 60],
   'hostile clients': [1, 50],
   'clients that meet under faults': [3, 60],
   'transactions at once': [100, 400],

@@ -2,12 +2,12 @@
 import { expect, it } from 'vitest';
 import { DtpError, featurePrefix, space } from '../../../client/index.ts';
 import { simulate } from '../../../node/testing/index.ts';
+import { seedsFor } from '../../effort.ts';
 
 const by = { email: (u) => u.email, tag: (u) => new Set(u.tags) };
 const user = space('user', { by, unique: ['email'] });
-const seedCount = Number(process.env.DTP_INDEX_SEEDS ?? 3);
 
-it.each(Array.from({ length: seedCount }, (_, i) => i + 1))('indexes equal rows, seed %i', async (seed) => {
+it.each(seedsFor('indexes under faults').map((seed) => seed + 1))('indexes equal rows, seed %i', async (seed) => {
   await simulate({ seed }, async ({ db, cluster, random, sleep }) => {
     const anyUser = () => user(random.below(8));
     const anyValue = () => ({
