@@ -71,6 +71,8 @@ export interface Settings {
   readonly find?: () => Promise<readonly string[]>;
   /** Set by `open` for a directory or memory. */
   readonly embedded?: Attachment;
+  /** Set by the dashboard, whose sessions need few heartbeats. */
+  readonly isQuiet?: boolean;
   readonly cluster: string | null;
   readonly login?: Login | undefined;
   readonly connectTimeoutMs: number;

@@ -8,6 +8,8 @@
 import { encodeView, type VersionedView } from '../client/wire/placement/full-view-codec.ts';
 import { whyRemoved } from '../client/wire/placement/full-view.ts';
 import { namesInHello } from '../client/wire/transport/handshake-codec.ts';
+import { quietHeartbeatIntervalMs } from '../client/wire/transport/liveness.ts';
+import { fieldsOf } from '../client/wire/messages/fields.ts';
 import { Tag, type Hello } from '../client/wire/messages/messages.ts';
 import { partitionOf } from '../client/wire/placement/placement.ts';
 import { protocolNumber } from '../client/wire/messages/protocols.ts';
@@ -298,7 +300,10 @@ export class Node {
     const mayRest = (): boolean => accepted.peer.nodeId !== null && this.#part.peers.contacts.isDistant(accepted.peer.nodeId);
     const options = { ...sessionDefaults, heartbeatIntervalMs, frames: this.#part.peers.frames, mayRest };
     const judge = (hello: Hello) => {
-      toldView = namesInHello(hello).view;
+      const { view, quiet } = namesInHello(hello);
+      toldView = view;
+      // The session reads its options when it opens.
+      if (quiet === true && fieldsOf(hello).nodeId === null) options.heartbeatIntervalMs = quietHeartbeatIntervalMs;
       // Simulated connections have no way to be judged by.
       const objection = connection.channel && transportRefusal(this.#config, connection.channel, hello);
       if (objection) return objection;

@@ -19,6 +19,8 @@ import { releaseOf } from '../wire/release.ts';
 import { Session, type SessionEnd } from '../wire/transport/session.ts';
 import { validateView } from '../wire/placement/view-check.ts';
 import { isSameList, type View } from '../wire/placement/view.ts';
+import { withNames } from '../wire/transport/handshake-codec.ts';
+import { quietHeartbeatIntervalMs } from '../wire/transport/liveness.ts';
 
 /** While no node is connected, the seed addresses are retried at this interval. */
 const seekIntervalMs = 1_000;
@@ -60,7 +62,11 @@ export class Connections {
   constructor(settings: Settings, environment: Environment, timers: CallTimers, handlers: ConnectionHandlers) {
     this.#settings = settings;
     this.#background = environment.background ?? environment;
-    this.#linkOptions = { ...linkDefaults, login: settings.login };
+    this.#linkOptions = {
+      ...linkDefaults,
+      login: settings.login,
+      ...(settings.isQuiet === true && { heartbeatIntervalMs: quietHeartbeatIntervalMs }),
+    };
     this.#timers = timers;
     this.#handlers = handlers;
     this.#cluster = settings.cluster;
@@ -148,7 +154,9 @@ export class Connections {
   }
 
   #hello(expectedNode: string | null, version: number): Hello {
-    return [Tag.hello, version, this.#cluster, null, null, 0, 0, 0, 0, expectedNode, releaseOf(this.#background).level];
+    const { level } = releaseOf(this.#background);
+    const hello: Hello = [Tag.hello, version, this.#cluster, null, null, 0, 0, 0, 0, expectedNode, level];
+    return withNames(hello, { quiet: this.#settings.isQuiet });
   }
 
   #dial(url: string, peer: Peer | null): void {

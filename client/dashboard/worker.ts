@@ -1,6 +1,9 @@
 /** The thread that runs a node's dashboard. It has one client for each token in use, and no rights of its own. */
 import { parentPort, workerData, type MessagePort } from 'node:worker_threads';
-import { connect, type Database } from '../index.ts';
+import { environmentOf } from '../connection/connect-defaults.ts';
+import { Router } from '../connection/routing.ts';
+import { Database } from '../index.ts';
+import { settingsOf } from '../options.ts';
 import { Api } from './api.ts';
 import { problemOf } from './text.ts';
 import type { FromWorker, ToWorker, WorkerSettings } from './worker-messages.ts';
@@ -24,7 +27,10 @@ const subscriptions = new Map<number, () => void>();
 function open(token: string): Login {
   if (logins.size >= loginsMax) throw new Error(`${loginsMax} logins use this dashboard already. Use another node.`);
   const options = { ...(workerData as WorkerSettings), token: token || undefined, cacheBytes: 0, timeoutMs: 5_000 };
-  const login = { opened: connect(options).then((db) => ({ db, api: new Api(db) })), users: 0 };
+  const connected = Router.open({ ...settingsOf(options), isQuiet: true }, environmentOf(options)).then(
+    (router) => new Database(router),
+  );
+  const login = { opened: connected.then((db) => ({ db, api: new Api(db) })), users: 0 };
   logins.set(token, login);
   login.opened.catch(() => close(token, login));
   return login;

@@ -70,10 +70,23 @@ export class Status {
 
   /** The dashboard sends `cursors`, and gets the recent activity too. */
   answer(cursors: unknown): Record<string, unknown> {
-    return cursors === undefined ? this.report : { ...this.report, activity: activityOf(this.#options, cursors) };
+    return cursors === undefined ? this.report : { ...this.#summary, activity: activityOf(this.#options, cursors) };
   }
 
   get report(): Record<string, unknown> {
+    const { store, peers } = this.#options;
+    return {
+      ...this.#summary,
+      messages: peers.sent,
+      frames: peers.frames,
+      /** Equal on nodes that replicate the same partitions and hold the same versions. */
+      digest: Buffer.from(store.digest()).toString('hex'),
+      store: store.stats,
+    };
+  }
+
+  /** Omits what is long or costly, and of no use to the dashboard. */
+  get #summary(): Record<string, unknown> {
     const { topology, store, clients, levels, timeline, peers, exchange, collection, scrub, nowMs, startedAtMs } =
       this.#options;
     const { dataBytes } = store;
@@ -106,8 +119,6 @@ export class Status {
       ...(access !== undefined && { access }),
       peers: peers.status,
       ...peers.counters,
-      messages: peers.sent,
-      frames: peers.frames,
       lag: { ...exchange.lag, ...exchange.counters, peers: exchange.agreements },
       tombstones: {
         kept: store.versions.tombstones.keptTotal,
@@ -116,9 +127,6 @@ export class Status {
       },
       ...(store.past.isKept && { history: this.#history }),
       scrub: { ...scrub.counters },
-      /** Equal on nodes that replicate the same partitions and hold the same versions. */
-      digest: Buffer.from(store.digest()).toString('hex'),
-      store: store.stats,
       ...(dataBytes !== undefined && { dataBytes }),
       disk: { ...store.diskHealth.status, refusal: store.admission.refusal },
     };

@@ -36,12 +36,14 @@ export interface HelloNames {
   readonly knocks?: unknown;
   /** From a client: the claimed identity (login.ts) and a nonce. */
   readonly login?: unknown;
+  /** From a client that only observes: `true` asks for heartbeats at `quietHeartbeatIntervalMs`. */
+  readonly quiet?: unknown;
   /** From a node; also sent in its welcome (node/membership/cluster-identity.ts). */
   readonly clusterIdentity?: unknown;
 }
 
-export function withNames(hello: Hello, { view, url, knocks, login, clusterIdentity }: HelloNames): Hello {
-  const named = Object.entries({ view, url, knocks, login, clusterIdentity }).filter(
+export function withNames(hello: Hello, { view, url, knocks, login, quiet, clusterIdentity }: HelloNames): Hello {
+  const named = Object.entries({ view, url, knocks, login, quiet, clusterIdentity }).filter(
     ([, value]) => value !== undefined,
   );
   return named.length === 0 ? hello : addNames(hello, Object.fromEntries(named));

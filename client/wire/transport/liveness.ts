@@ -26,6 +26,9 @@ export interface LivenessOptions {
 
 export const livenessDefaults: LivenessOptions = { heartbeatIntervalMs: 150, acceptablePauseMs: 500, deviationFloorMs: 50, windowSize: 64 };
 
+/** For the dashboard, whose own polls detect failures. At the usual interval, heartbeats would be most of its cost. */
+export const quietHeartbeatIntervalMs = 3_000;
+
 export class Liveness {
   readonly #options: LivenessOptions;
   readonly #intervals: Float64Array;

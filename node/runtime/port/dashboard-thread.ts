@@ -54,7 +54,7 @@ export class DashboardThread implements Backend {
   }
 
   #start(): Worker {
-    // An empty environment, because a client would log in with the DTP_* variables of the node's process.
+    // The thread needs none of the secrets that the environment may hold.
     const options = { workerData: this.#settings, env: {}, resourceLimits, stderr: true };
     const worker = new Worker(new URL('../../../client/dashboard/worker.js', import.meta.url), options);
     // Warnings would break the node's JSON log.
