@@ -11,7 +11,7 @@ import { integer, pgTable, text } from 'drizzle-orm/pg-core';
 import { Kysely, MysqlDialect, PostgresDialect } from 'kysely';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { mariadbPool, mysqld, postgresPool, SqlServers } from '../../bench/participants/sql-servers.ts';
-import { connect, open } from '../../client/index.ts';
+import { connect, open, queue } from '../../client/index.ts';
 import { http, postgresStore, tccService } from '../../client/participants/http.ts';
 import { mysql } from '../../client/participants/mysql.ts';
 import { postgres } from '../../client/participants/postgres.ts';
@@ -131,6 +131,40 @@ describe.each(Object.entries(kinds))('%s', (name, kind) => {
       await expect(run(kind.participant, nesting)).rejects.toThrow('would start or end a transaction');
     }
     expect([await valueOf(name, 'orm'), await valueOf(name, 'nested')]).toEqual([2, undefined]);
+  });
+
+  it('commits once with the completion of a job, after one attempt failed and another lost its claim', async () => {
+    const jobs = queue(name);
+    const id = 'job';
+    await kind.pool.query(insert(id));
+    const outcomes = [];
+    const handler = async (job) => {
+      const done = job.done(async (tx) => {
+        await (await tx.join(kind.participant)).query(increment(id));
+        tx.add([name, id], 1);
+        if (job.attempt === 1) throw new Error('not yet');
+        // The worker gives the job back while this transaction holds the row.
+        if (job.attempt === 2 && stopped === undefined) await (stopped = first.stop({ graceMs: 0 }));
+      });
+      outcomes.push(
+        await done.then(
+          () => 'committed',
+          (error) => error.code ?? error.message,
+        ),
+      );
+    };
+    let stopped;
+    const options = { backoffMs: 1, onError: () => {} };
+    const first = db.work(jobs, handler, options);
+    await db.enqueue(jobs, null);
+    await eventually('the first worker has lost the job', () => outcomes.length === 2);
+    const second = db.work(jobs, handler, options);
+    await eventually('the second worker has finished it', () => outcomes.length === 3);
+    await second.stop();
+    expect(outcomes).toEqual(['not yet', 'lease-lost', 'committed']);
+    expect([await valueOf(name, id), await db.get([name, id]), (await db.queues.status(jobs)).depth]).toEqual([
+      1, 1, 0,
+    ]);
   });
 
   it('runs again after a deadlock, even if the function catches the error', async () => {
