@@ -151,6 +151,7 @@ export class Lanes {
         heads.find((head) => head.priority === name.priority && head.lane === name.lane) ?? emptyHead;
       // A claim in this lane is still to come, and will pass all recent messages.
       if (from === 'floor' && floor < recent && this.#laneOf(name).next !== undefined) return [];
+      if (from === 'start' && floor === '') return [];
       const claimed = new Set(Object.values(claims).flat());
       const start = from === 'floor' ? lowest(recent, floor) : '';
       const pageSize = Math.min(1_000, 1 + [...claimed].filter((position) => position >= start).length);
