@@ -58,6 +58,8 @@ const injectionsMax = 200;
 /** Whatever its length, a run has as many faults as one of the usual length. */
 const durationMs = { least: 500, usual: 6_000, most: 8_000 } as const;
 const durationWithChangesMs = { least: 2_000, most: 4_000 } as const;
+/** Long enough for a lease to expire, and for another worker to finish the job. */
+const durationWithLeasesMs = { least: 3_000, most: 6_000 } as const;
 /** Of the runs in which nobody is of the first release. */
 const rangeWorkloadChance = 0.3;
 
@@ -98,7 +100,8 @@ function drawForKeys({ seed, workload, faults: classes, protocols: named, releas
   const drawn = hasChanges ? withChanges(ofChanges, founded) : founded;
   const conditions = (hasChanges ? drawBriskConditions : drawConditions)(random.fork('conditions'), machineIds(drawn));
   const shape = { ...withPatience(drawn, conditions), releases: drawReleases(ofReleases, drawn.nodes, mixture) };
-  const { least, most } = hasChanges ? durationWithChangesMs : durationMs;
+  const usual = Object.hasOwn(layerWorkloads, name) ? durationWithLeasesMs : durationMs;
+  const { least, most } = hasChanges ? durationWithChangesMs : usual;
   const lengthMs = Math.round(slownessOf(conditions) * least * (most / least) ** random.fork('duration').float());
   const clients = drawClients(random.fork('clients'), shape, lengthMs);
   const scene = {

@@ -25,6 +25,7 @@ export class Consumers {
   /** Short enough to expire within a run, and long enough for a renewal on the run's network. */
   readonly leaseMs: number;
   readonly #started = new WeakSet<Client>();
+  readonly #hung = new WeakSet<Client>();
   readonly #start: (client: Client, options: ConsumerOptions) => Worker;
 
   readonly #chronicle: Chronicle;
@@ -55,17 +56,20 @@ export class Consumers {
     while (!client.over() && this.#chronicle.nowMs < this.#activeAtMs + 3 * this.leaseMs) await client.sleep(50);
   }
 
-  /** Sometimes blocks the client's event loop for about as long as its lease, or longer. */
-  mayHang(client: Client, chance: number): void {
-    if (client.hasty && !client.over() && client.random.chance(chance))
-      runtimeOf(client).process.pause(this.leaseMs * client.random.between(0.7, 3));
+  /** May block the client's event loop, once, for about as long as its lease or longer. */
+  async mayHang(client: Client, chance: number): Promise<void> {
+    if (!client.hasty || client.over() || this.#hung.has(client) || !client.random.chance(chance)) return;
+    this.#hung.add(client);
+    runtimeOf(client).process.pause(this.leaseMs * client.random.between(0.7, 4));
+    // The pause begins when the current turn ends.
+    await client.sleep(1);
   }
 
   /** After the faults, one consumer must finish everything. */
   async drain(client: Client, left: () => Promise<number>): Promise<void> {
     const consumer = this.#start(client, { leaseMs: undisturbedMs, onError: (error) => this.#judge(client, error) });
     const pauseMs = 500;
-    for (let waitedMs = 0; (await patiently(left)) > 0; waitedMs += pauseMs) {
+    for (let waitedMs = 0; this.failures.length === 0 && (await patiently(left)) > 0; waitedMs += pauseMs) {
       if (waitedMs > undisturbedMs) return void this.failures.push(`queue-stuck: ${await left()} are never finished`);
       await client.sleep(pauseMs);
     }
@@ -90,6 +94,11 @@ export async function patiently<R>(read: () => Promise<R>): Promise<R> {
         throw error;
     }
   }
+}
+
+/** A new cluster takes a moment before it can list. Until then no consumer could work. */
+export async function untilListable({ db }: Client): Promise<void> {
+  await db.count([]);
 }
 
 export async function readAll<T>({ db }: Client, prefix: string): Promise<Map<unknown, T>> {

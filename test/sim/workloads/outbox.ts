@@ -1,7 +1,7 @@
 /** Transactions number their events by a counter. A broker that drops repeated ids must receive every number, in order. */
 import { queue } from '../../../client/index.ts';
 import { perform } from './attempt.ts';
-import { Consumers, Flaky, patiently } from './consumers.ts';
+import { Consumers, Flaky, patiently, untilListable } from './consumers.ts';
 import type { MakeWorkload } from './workload.ts';
 
 const events = queue<number>('events');
@@ -14,7 +14,7 @@ export const outbox: MakeWorkload = (random, _nowMs, chronicle) => {
       events,
       async (messages) => {
         consumers.noteActivity();
-        consumers.mayHang(client, 0.05);
+        await consumers.mayHang(client, 0.05);
         for (const { id, message } of messages) {
           if (client.hasty && client.random.chance(0.1))
             await client.sleep(client.random.exponential(options.leaseMs / 3));
@@ -29,7 +29,7 @@ export const outbox: MakeWorkload = (random, _nowMs, chronicle) => {
   let begun = 0;
 
   return {
-    setUp: () => Promise.resolve(),
+    setUp: untilListable,
     async act(client) {
       consumers.ensure(client);
       if (begun++ >= eventsMax) return client.sleep(20);

@@ -2,7 +2,7 @@
 import { PermanentError, queue, type Job } from '../../../client/index.ts';
 import type { Client } from '../../../node/testing/client.ts';
 import { perform } from './attempt.ts';
-import { Consumers, Flaky, patiently, readAll } from './consumers.ts';
+import { Consumers, Flaky, patiently, readAll, untilListable } from './consumers.ts';
 import type { MakeWorkload } from './workload.ts';
 
 interface Message {
@@ -13,10 +13,11 @@ interface Message {
 }
 
 const jobs = queue<Message>('jobs');
-const messagesMax = 150;
+const messagesMax = 100;
 
 export const queues: MakeWorkload = (random, _nowMs, chronicle) => {
   const attempts = new Map<number, Set<number>>();
+  const completing = new Set<number>();
   let count = 0;
   let observations = 0;
   const consumers = new Consumers(random, chronicle, (client, options) => {
@@ -37,14 +38,15 @@ export const queues: MakeWorkload = (random, _nowMs, chronicle) => {
     consumers.noteActivity();
     client.tell('handles', `message ${number}, attempt ${job.attempt}`);
     if (client.hasty && client.random.chance(0.3)) await client.sleep(client.random.exponential(consumers.leaseMs / 3));
-    // The handler of an earlier attempt may still be running, and must meet this one.
-    if (client.hasty && job.attempt > 1) await client.sleep(client.random.exponential(consumers.leaseMs));
+    // An earlier attempt that is still in `done` must fail, even though this one has not removed the message yet.
+    for (let waits = 0; client.hasty && completing.has(number) && waits < 16; waits++)
+      await client.sleep(consumers.leaseMs / 4);
     if (client.hasty && client.random.chance(0.1)) throw new Flaky();
     if (kind === 'doomed') throw new PermanentError('doomed');
     if (kind === 'plain') return;
     let meetsDeadline = client.hasty && client.random.chance(0.25);
     const write: Parameters<Job['done']>[0] = async (tx) => {
-      consumers.mayHang(client, 0.08);
+      await consumers.mayHang(client, 0.25);
       if (client.hasty && client.random.chance(0.3))
         await client.sleep(client.random.exponential(consumers.leaseMs / 3));
       tx.add(['effect', number], 1);
@@ -57,13 +59,14 @@ export const queues: MakeWorkload = (random, _nowMs, chronicle) => {
     };
     const isShort = client.hasty && client.random.chance(0.15);
     const timeoutMs = meetsDeadline ? consumers.leaseMs >> 1 : isShort ? 1 + client.random.below(60) : undefined;
-    await job.done(write, { timeoutMs });
+    completing.add(number);
+    await job.done(write, { timeoutMs }).finally(() => completing.delete(number));
     if (Math.max(...started) > job.attempt)
       failures.push(`stale-done: attempt ${job.attempt} of message ${number} committed`);
   }
 
   return {
-    setUp: () => Promise.resolve(),
+    setUp: untilListable,
     async act(client) {
       const { db, random: chance } = client;
       consumers.ensure(client);

@@ -2,7 +2,7 @@
 import { PermanentError, saga, type Saga, type StepContext } from '../../../client/index.ts';
 import type { Client } from '../../../node/testing/client.ts';
 import { perform } from './attempt.ts';
-import { Consumers, Flaky, patiently, readAll } from './consumers.ts';
+import { Consumers, Flaky, patiently, readAll, untilListable } from './consumers.ts';
 import type { MakeWorkload } from './workload.ts';
 
 interface Input {
@@ -11,7 +11,7 @@ interface Input {
 }
 
 const steps = [1, 10, 100];
-const sagasMax = 40;
+const sagasMax = 24;
 
 /** Each client runs its own copy of the steps, on its own clock. */
 function transfer(client: Client, consumers: Consumers): Saga<Input> {
@@ -22,7 +22,7 @@ function transfer(client: Client, consumers: Consumers): Saga<Input> {
     if (amount < 0 && step.attempt === 1 && client.random.chance(0.5)) throw new PermanentError();
     if (client.hasty && client.random.chance(0.15)) throw new Flaky();
     await step.done(async (tx) => {
-      consumers.mayHang(client, 0.03);
+      await consumers.mayHang(client, 0.1);
       const key = ['entries', step.sagaId];
       tx.set(key, [...((await tx.get<number[] | undefined>(key)) ?? []), amount]);
     });
@@ -51,7 +51,7 @@ export const sagas: MakeWorkload = (random, _nowMs, chronicle) => {
   let observations = 0;
 
   return {
-    setUp: () => Promise.resolve(),
+    setUp: untilListable,
     async act(client) {
       consumers.ensure(client);
       if (count >= sagasMax) return client.sleep(20);
