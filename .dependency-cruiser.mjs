@@ -93,6 +93,7 @@ const coordinator = [...replica, 'recovery', 'reads', 'coordinator', 'commit/cor
 // These components inspect all stages of a commit.
 room('reserved', '^node/reserved/', ...coordinator);
 room('ranges', '^node/ranges/', ...replica, 'recovery', 'reads', 'anti-entropy');
+room('backup', '^node/backup/', ...coordinator, 'reserved', 'ranges');
 room('expiry', '^node/expiry/', ...coordinator, 'reserved', 'anti-entropy');
 room('moves', '^node/moves/', ...coordinator, 'reserved', 'rejoin', 'anti-entropy');
 room('access', '^node/access/', ...coordinator, 'clients', 'reserved', 'moves');
@@ -112,6 +113,7 @@ const all = [
   ...coordinator,
   'ranges',
   'expiry',
+  'backup',
   'reserved',
   'moves',
   'admin',

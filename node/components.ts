@@ -57,6 +57,8 @@ export function componentsOf(
     closedTimestamps: parts.closedTimestamps,
     scanAnswers: parts.scanAnswers,
     scans: parts.scans,
+    blockAnswers: parts.blockAnswers,
+    backupReads: parts.backupReads,
     listeners: parts.listeners,
     watches: parts.watches,
     historyTransfer: parts.historyTransfer,

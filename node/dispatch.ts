@@ -115,6 +115,18 @@ const ofAntiEntropy = ({ exchange, collection }: Parts): PeerHandlers => ({
   [Tag.collect]: (from, message) => collection.onCollect(from, message),
 });
 
+const ofBackups = ({ backupReads, blockAnswers }: Parts): PeerHandlers => ({
+  [Tag.scanLeaves]: (from, message) => blockAnswers.onScanLeaves(from, message),
+  [Tag.scanRows]: (from, message) => blockAnswers.onScanRows(from, message),
+  [Tag.scannedBlock]: (from, message) => backupReads.onScanned(from, message),
+  [Tag.unscannedBlock]: (from, message) => backupReads.onUnscanned(from, message),
+});
+
+const ofBackupCommands = ({ backupReads }: Parts): ClientHandlers => ({
+  [Tag.backupLeaves]: (client, message) => backupReads.onRequest(client, message),
+  [Tag.backupRows]: (client, message) => backupReads.onRequest(client, message),
+});
+
 const ofAudits = ({ auditRelay }: Parts): PeerHandlers => ({
   [Tag.audit]: (from, message) => auditRelay.onQuestion(from, message),
   [Tag.auditKeys]: (from, message) => auditRelay.onQuestion(from, message),
@@ -204,8 +216,9 @@ export class Dispatch implements PeerListener {
       ...ofReads(parts),
       ...ofAntiEntropy(parts),
       ...ofAudits(parts),
+      ...ofBackups(parts),
     };
-    this.#fromClients = { ...ofClients(parts), ...ofOperators(parts, trace, restart) };
+    this.#fromClients = { ...ofClients(parts), ...ofBackupCommands(parts), ...ofOperators(parts, trace, restart) };
   }
 
   /** Why a well-formed message is invalid, or null if it is valid. `from` is null for a client. */

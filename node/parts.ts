@@ -5,6 +5,7 @@ import { releaseOf } from '../client/wire/release.ts';
 import type { Session, SessionMessage } from '../client/wire/transport/session.ts';
 import type { Member, View } from '../client/wire/placement/view.ts';
 import { accessOf, type AccessParts } from './access/parts.ts';
+import { backupPartsOf, type BackupParts } from './backup/parts.ts';
 import { Learner } from './moves/learner.ts';
 import { Leftovers } from './moves/leftovers.ts';
 import { Proposals } from './moves/proposals.ts';
@@ -93,7 +94,7 @@ export interface Surroundings {
   readonly giveWay: PlacementAgreementOptions['giveWay'];
 }
 
-export interface Parts extends RangeParts, AccessParts {
+export interface Parts extends RangeParts, AccessParts, BackupParts {
   readonly levels: Levels;
   readonly placement: PlacementAgreement;
   readonly notices: Notices;
@@ -177,7 +178,8 @@ export function assemble(given: Surroundings): Parts {
   const movers = moversOf(given, common, { ...basis, ...servants, ...rejoining });
   healers.exchange.takeErrandsFrom(rejoining.resync, movers.learner);
   const clientRanges = new ClientRanges({ ...common, ...basis, expiry: servants.expiry, timeline: reserved.timeline, pageRowsMax });
-  const parts = { clientRanges, ...basis, ...healers, ...servants, ...rejoining, ...reserved, ...movers };
+  const backups = backupPartsOf({ ...common, ...basis, ...reserved, pageRowsMax });
+  const parts = { clientRanges, ...backups, ...basis, ...healers, ...servants, ...rejoining, ...reserved, ...movers };
   return { ...parts, ...administrationOf(given, common, parts) };
 }
 

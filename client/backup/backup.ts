@@ -1,19 +1,36 @@
 /** A finished backup and the chain of backups that it depends on. */
 import { isDeepStrictEqual } from 'node:util';
-import type { Work } from '../wire/messages/work.ts';
+import type { Layout } from '../wire/blocks/leaves.ts';
 import { BackupFault, damaged } from './fault.ts';
 import { contentOf, type Folder } from './folder.ts';
-import { accessName, draftName, manifestName, readManifest, type Manifest } from './manifest.ts';
-import { addTo, allKeys, merge, noSums, sumsInWords, type Bounds, type Row } from './rows.ts';
+import { blockFilePattern } from './format2/block-file.ts';
+import { checkBlockFiles } from './format2/block-files.ts';
+import { Chain } from './format2/chain.ts';
+import { accessName, draftName, manifestName, readManifest, type Manifest, type OnProgress } from './manifest.ts';
+import {
+  addTo,
+  addUnordered,
+  allKeys,
+  detached,
+  merge,
+  noSums,
+  sumsInWords,
+  type Bounds,
+  type Row,
+  type Sums,
+} from './rows.ts';
 import { readSealed, readSegments, segmentPattern } from './segments.ts';
+import { Sorter } from './sorter.ts';
 
-export type OnProgress = (work: Work) => void;
+export const isRowFile = (name: string): boolean => segmentPattern.test(name) || blockFilePattern.test(name);
 
 export class Backup {
   readonly folder: Folder;
   readonly manifest: Manifest;
   /** The chain from the full backup to this one. */
   readonly chain: readonly Backup[];
+  /** The range of a backup in format 2 that was sorted last. */
+  #sorted: (Bounds & { readonly sorter: Sorter }) | null = null;
 
   static async open(folder: Folder): Promise<Backup> {
     const manifest = await readManifest(folder);
@@ -31,8 +48,12 @@ export class Backup {
     return this.manifest.id;
   }
 
-  /** The rows that the cluster held at the backup's read timestamp. */
-  async *rows(bounds: Bounds = allKeys): AsyncGenerator<readonly Row[]> {
+  /**
+   * The rows that the cluster held at the backup's read timestamp, in key order. In format 2, the first call for a
+   * range reads the whole backup and sorts the range.
+   */
+  async *rows(bounds: Bounds = allKeys, onProgress?: OnProgress): AsyncGenerator<readonly Row[]> {
+    if (this.manifest.format === 2) return yield* (await this.#sort(bounds, onProgress)).sorted();
     const [full = [], ...increments] = this.chain.map((backup) =>
       readSegments(backup, backup.manifest.written.files, bounds),
     );
@@ -43,6 +64,49 @@ export class Backup {
       yield batch.filter(({ value }) => value !== null);
   }
 
+  /** All rows, in the order of the files: key order in format 1, table order in format 2. */
+  async *storedRows(verifies = false): AsyncGenerator<readonly Row[]> {
+    if (this.manifest.format === 1) return yield* this.rows();
+    yield* (await Chain.open(this.chain, this.manifest.layout as Layout)).rows(verifies);
+  }
+
+  async #sort({ from, to }: Bounds, onProgress: OnProgress | undefined): Promise<Sorter> {
+    if (this.#sorted?.from === from && this.#sorted.to === to) return this.#sorted.sorter;
+    const sorter = this.newSorter();
+    let done = 0;
+    for await (const batch of this.storedRows()) {
+      await sorter.add(batch.filter(({ key }) => key >= from && key < to).map(detached));
+      onProgress?.({
+        what: 'sorting the backup',
+        done: (done += batch.length),
+        total: this.manifest.sums.keys,
+        unit: 'keys',
+      });
+    }
+    this.#sorted = { from, to, sorter };
+    return sorter;
+  }
+
+  newSorter(): Sorter {
+    return new Sorter(
+      () => this.folder.scratch(),
+      () => {
+        throw damaged(`${this.folder.path} has a key twice`);
+      },
+    );
+  }
+
+  /** Adds a row to sums that are to be compared with the manifest's. Format 1 needs the rows in key order. */
+  addTo(sums: Sums, row: Row): void {
+    (this.manifest.format === 1 ? addTo : addUnordered)(sums, row);
+  }
+
+  /** Checks the files that an incremental backup would rely on without reading them. In format 1 it reads them all. */
+  async checkAsBase(): Promise<void> {
+    if (this.manifest.format === 1) return;
+    for (const backup of this.chain) await checkBlockFiles(backup, backup.manifest.written.files);
+  }
+
   async access(): Promise<Uint8Array | null> {
     return this.manifest.access === 'included' ? readSealed(this, accessName) : null;
   }
@@ -51,8 +115,8 @@ export class Backup {
   async verify(onProgress?: OnProgress): Promise<void> {
     const [found, expected] = [noSums(), this.manifest.sums];
     await this.access();
-    for await (const batch of this.rows()) {
-      for (const row of batch) addTo(found, row);
+    for await (const batch of this.storedRows(true)) {
+      for (const row of batch) this.addTo(found, row);
       onProgress?.({ what: 'checking the backup', done: found.keys, total: expected.keys, unit: 'keys' });
     }
     if (isDeepStrictEqual(found, expected)) return;
@@ -83,7 +147,7 @@ async function whyNone(folder: Folder): Promise<BackupFault> {
       `${folder.path} is an unfinished backup. To resume it, repeat the dtp backup command that started it.`,
     );
   }
-  if (names.some((name) => segmentPattern.test(name))) return damaged(`${folder.path}/${manifestName} is missing`);
+  if (names.some(isRowFile)) return damaged(`${folder.path}/${manifestName} is missing`);
   const advice = names.includes('point.json')
     ? 'It is a recovery point of one node, for dtp restore'
     : 'Specify a directory written by dtp backup';

@@ -10,11 +10,13 @@ import { DtpError } from '../wire/errors.ts';
 import { dueMsOf, ExpiryKind, withExpiry, withoutExpiry } from '../wire/values/expiry.ts';
 import { keyBehind, keyRange } from '../wire/placement/key-range.ts';
 import { limits } from '../wire/limits.ts';
+import { levelOfBackupBlocks } from '../wire/messages/backup-messages.ts';
 import { unpackRows } from '../wire/messages/packed-rows.ts';
 import { RangeFlag } from '../wire/messages/range-messages.ts';
 import type { Key, Version } from '../wire/messages/transaction.ts';
 import { BatchCall, type Put } from './batch-call.ts';
 import { drawLine } from './new-timeline.ts';
+import { NodeCalls } from './node-calls.ts';
 import { allKeys, type Bounds, type Pair, type Row, type Rows } from './rows.ts';
 
 /** A snapshot, which stays readable until it is released. */
@@ -35,7 +37,10 @@ export interface HoldOptions {
   readonly isUrgent?: boolean;
 }
 
+const pollIntervalMs = 100;
+
 export class RawCluster {
+  readonly calls: NodeCalls;
   readonly #router: Router;
   readonly #options: OperationOptions;
 
@@ -43,6 +48,7 @@ export class RawCluster {
   constructor(router: Router, options: OperationOptions = {}) {
     this.#router = router;
     this.#options = options;
+    this.calls = new NodeCalls(router, options);
   }
 
   get name(): string {
@@ -115,6 +121,17 @@ export class RawCluster {
 
   async drawLine(): Promise<void> {
     return drawLine(this.#router, (await this.origin()).line, this.#options);
+  }
+
+  /** Whether the cluster's feature level allows block transfers. An older node would close the session. */
+  async hasBlocks(): Promise<boolean> {
+    const untilMs = this.#router.nowMs() + this.calls.timeoutMs;
+    for (;;) {
+      const nodes = (await statusOfMembers(this.#router, this.#options)).filter(({ reachable }) => reachable);
+      if (nodes.length > 0 || this.#router.nowMs() >= untilMs)
+        return nodes.some(({ level }) => (level?.cluster ?? 1) >= levelOfBackupBlocks);
+      await this.calls.pause(pollIntervalMs);
+    }
   }
 
   /** A cluster that has never had logins refuses requests for its users. */

@@ -1,19 +1,23 @@
 /** A backup's metadata. The manifest is written last, so a backup is complete if and only if it has one. */
 import { hash } from 'node:crypto';
+import type { Layout } from '../wire/blocks/leaves.ts';
+import type { Work } from '../wire/messages/work.ts';
 import { presentRelease } from '../wire/release.ts';
 import type { Key, Version } from '../wire/messages/transaction.ts';
 import { BackupFault, damaged } from './fault.ts';
 import type { Folder } from './folder.ts';
 import type { Sums } from './rows.ts';
 
-export const backupFormat = 1;
+/** Format 1 has rows in key order. Format 2 has blocks in table order, and needs feature level 3. */
+export const backupFormats = [1, 2] as const;
+export type BackupFormat = (typeof backupFormats)[number];
 export const manifestName = 'manifest.json';
 /** The draft manifest of a backup that is in progress or was interrupted. */
 export const draftName = 'unfinished.json';
 export const accessName = 'access';
 
 export interface Manifest {
-  readonly format: number;
+  readonly format: BackupFormat;
   readonly release: string;
   readonly id: string;
   readonly cluster: string;
@@ -30,8 +34,18 @@ export interface Manifest {
   readonly written: { values: number; deletions: number; files: number; bytes: number };
   /** Whether users and roles are included. */
   readonly access: 'included' | 'none' | 'not-allowed';
-  /** Only in a draft: all keys below this one have been copied. */
-  readonly next?: Key;
+  /** Only in format 2. */
+  readonly layout?: Layout;
+  /** Only in a draft: everything before this key (format 1) or leaf (format 2) has been copied. */
+  readonly next?: Key | number;
+}
+
+export type OnProgress = (work: Work) => void;
+
+export interface CopyOptions {
+  /** The size of a file before compression. */
+  readonly segmentBytes?: number;
+  readonly onProgress?: OnProgress;
 }
 
 /** The checksum scheme is the same in every format, so that a newer format can be distinguished from corruption. */
@@ -49,11 +63,11 @@ export async function readManifest(folder: Folder, name = manifestName): Promise
   const manifest = contentOf(bytes);
   if (manifest === null || !textOf(manifest).equals(bytes))
     throw damaged(`${folder.path}/${name} is damaged: its checksum is wrong`);
-  if (manifest.format === backupFormat) return manifest;
+  if (backupFormats.includes(manifest.format)) return manifest;
   throw new BackupFault(
     'refused',
     `${folder.path} was written by a later release, ${manifest.release}, in format ${manifest.format}; ` +
-      `this is ${presentRelease.version}, which reads format ${backupFormat}. Install ${manifest.release} or later.`,
+      `this is ${presentRelease.version}, which reads formats ${backupFormats.join(' and ')}. Install ${manifest.release} or later.`,
   );
 }
 

@@ -13,11 +13,12 @@ import { keyBehind } from '../wire/placement/key-range.ts';
 import type { Version } from '../wire/messages/transaction.ts';
 import { decodeValue, encodeValue } from '../wire/values/values.ts';
 import { xxh32 } from '../wire/placement/xxh32.ts';
-import type { Backup, OnProgress } from './backup.ts';
+import type { Backup } from './backup.ts';
 import type { RawSnapshot, RawCluster } from './cluster.ts';
 import { BackupFault } from './fault.ts';
+import type { OnProgress } from './manifest.ts';
 import { reconcile, type Comparison, type Tally } from './reconcile.ts';
-import { addTo, allKeys, join, keyOf, noSums, sumsInWords, type Pair, type Row } from './rows.ts';
+import { allKeys, join, keyOf, noSums, sumsInWords, type Pair, type Row } from './rows.ts';
 
 const markKey = encodeKey('dtp:restore-cluster');
 /** Two passes suffice unless keys expire during the restore. */
@@ -135,7 +136,8 @@ async function writeStripes(cluster: RawCluster, backup: Backup, options: Restor
     for (let stripe = 0; stripe < stripes; stripe++) {
       const isInStripe = ({ key }: Row): boolean =>
         Math.floor((stripes * xxh32(familyOf(key) ?? key)) / 2 ** 32) === stripe;
-      for await (const batch of backup.rows()) yield batch.filter(isInStripe).map((row) => [row, undefined]);
+      for await (const batch of backup.rows(allKeys, options.onProgress))
+        yield batch.filter(isInStripe).map((row) => [row, undefined]);
     }
   }
   const onProgress = (done: number): void => options.onProgress?.({ what: 'restoring', done, total, unit: 'keys' });
@@ -162,7 +164,7 @@ async function fill(
 ): Promise<Tally> {
   const sums = noSums();
   const onKey = (comparison: Comparison, pair: Pair): void => {
-    if (comparison === 'same' || comparison === 'expired') return addTo(sums, pair[1] ?? (pair[0] as Row));
+    if (comparison === 'same' || comparison === 'expired') return backup.addTo(sums, pair[1] ?? (pair[0] as Row));
     if (comparison === 'missing' && isOurs) return;
     throw new BackupFault(
       'refused',
@@ -176,7 +178,7 @@ async function fill(
     now: now.at,
     repairs: ['missing'],
     onKey,
-    onMalformed: ([row]) => row && addTo(sums, row),
+    onMalformed: ([row]) => row && backup.addTo(sums, row),
     onProgress,
   });
   if (tally.missing > 0 || isDeepStrictEqual(sums, backup.manifest.sums)) return tally;

@@ -91,14 +91,16 @@ export async function* merge(
   }
 }
 
+/** A copy that does not keep the file's bytes in memory. */
+export function detached({ key, version, value }: Row): Row {
+  return { key, version, value: value && Buffer.from(value) };
+}
+
 export function isSameValue({ value: a }: Row, { value: b }: Row): boolean {
   return a === null || b === null ? a === b : Buffer.compare(a, b) === 0;
 }
 
-/**
- * Totals and a checksum over keys and values in key order. Versions are excluded, so equal data has equal sums in any
- * cluster.
- */
+/** Totals and a checksum over keys and values. Versions are excluded, so equal data has equal sums in any cluster. */
 export interface Sums {
   keys: number;
   bytes: number;
@@ -109,11 +111,20 @@ export function noSums(): Sums {
   return { keys: 0, bytes: 0, crc32: 0 };
 }
 
+/** Format 1: one CRC over all rows, in key order. */
 export function addTo(sums: Sums, { key, value }: Row): void {
   if (value === null) return;
   sums.keys++;
   sums.bytes += key.length + value.length;
   sums.crc32 = crc32(value, crc32(key, sums.crc32));
+}
+
+/** Format 2: the sum of the rows' CRCs, which needs no order and allows subtraction. */
+export function addUnordered(sums: Sums, { key, value }: Row, sign: 1 | -1 = 1): void {
+  if (value === null) return;
+  sums.keys += sign;
+  sums.bytes += sign * (key.length + value.length);
+  sums.crc32 = (sums.crc32 + sign * crc32(value, crc32(key))) >>> 0;
 }
 
 export function sumsInWords({ keys, bytes, crc32: sum }: Sums): string {

@@ -85,10 +85,10 @@ export async function extendSeries(
   let taken: Backup;
   try {
     const last = isFull ? undefined : await pickBackup(folder);
-    taken = await takeBackup(cluster, working, {
-      ...options,
-      since: last && last.chain.length < fullEvery ? last : undefined,
-    });
+    const hasFormat = last?.manifest.format === (options.format ?? last?.manifest.format);
+    const since = last && last.chain.length < fullEvery && hasFormat ? last : undefined;
+    await since?.checkAsBase();
+    taken = await takeBackup(cluster, working, { ...options, since });
   } catch (error) {
     if (!isDamage(error)) throw error;
     onNote?.(`This will be a full backup, because ${error.message}`);

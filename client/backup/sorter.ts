@@ -10,12 +10,14 @@ interface Run extends Place {
 }
 
 const fanIn = 32;
+const batchRows = 1_000;
 const segmentBytes = 256 * 1_024;
 /** The approximate memory overhead of a row's objects. */
 const rowOverheadBytes = 200;
 
 export class Sorter {
-  readonly #folder: Folder;
+  readonly #scratch: () => Folder;
+  #folder: Folder | undefined;
   readonly #onDuplicate: (earlier: Row, later: Row) => never;
   readonly #memoryBytes: number;
   readonly #runs: Run[] = [];
@@ -23,9 +25,16 @@ export class Sorter {
   #rows: Row[] = [];
   #bytes = 0;
 
-  /** `onDuplicate` is called for a duplicate key, at the latest while `sorted` is read. */
-  constructor(scratch: Folder, onDuplicate: (earlier: Row, later: Row) => never, memoryBytes = 16 * 1_024 * 1_024) {
-    this.#folder = scratch;
+  /**
+   * `scratch` is called once, if the rows do not fit in memory. `onDuplicate` is called for a duplicate key, at the
+   * latest while `sorted` is read.
+   */
+  constructor(
+    scratch: () => Folder,
+    onDuplicate: (earlier: Row, later: Row) => never,
+    memoryBytes = 16 * 1_024 * 1_024,
+  ) {
+    this.#scratch = scratch;
     this.#onDuplicate = onDuplicate;
     this.#memoryBytes = memoryBytes;
   }
@@ -40,20 +49,30 @@ export class Sorter {
 
   /** May be read several times. */
   async *sorted(): AsyncGenerator<readonly Row[]> {
+    if (this.#runs.length === 0) {
+      const rows = this.#sortedInMemory();
+      for (let at = 0; at < rows.length; at += batchRows) yield rows.slice(at, at + batchRows);
+      return;
+    }
     if (this.#rows.length > 0) await this.#spill();
     yield* this.#merged(this.#runs);
   }
 
-  async #spill(): Promise<void> {
+  #sortedInMemory(): Row[] {
     const rows = this.#rows.sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0));
-    [this.#rows, this.#bytes] = [[], 0];
     const duplicate = rows.findIndex(({ key }, index) => key === rows[index + 1]?.key);
     if (duplicate >= 0) this.#onDuplicate(rows[duplicate] as Row, rows[duplicate + 1] as Row);
+    return rows;
+  }
+
+  async #spill(): Promise<void> {
+    const rows = this.#sortedInMemory();
+    [this.#rows, this.#bytes] = [[], 0];
     await this.#write([rows], 0);
     for (let level = 0; this.#runs.at(-fanIn)?.level === level; level++) {
       const runs = this.#runs.splice(-fanIn);
       await this.#write(this.#merged(runs), level + 1);
-      for (const { id } of runs) await this.#folder.remove(id);
+      for (const { id } of runs) await this.#folder?.remove(id);
     }
   }
 
@@ -66,6 +85,7 @@ export class Sorter {
 
   async #write(rows: Rows, level: number): Promise<void> {
     const id = `run-${this.#runsMade++}`;
+    this.#folder ??= this.#scratch();
     const place = { folder: this.#folder.folder(id), id };
     const writer = new SegmentWriter(place, segmentBytes);
     for await (const batch of rows) {

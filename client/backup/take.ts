@@ -6,43 +6,38 @@
  */
 import { DtpError } from '../wire/errors.ts';
 import { wallMsOf } from '../wire/instants.ts';
-import { endOfKeys, keyBehind } from '../wire/placement/key-range.ts';
 import { presentRelease } from '../wire/release.ts';
 import type { Version } from '../wire/messages/transaction.ts';
-import { Backup, checkOrigin, type OnProgress } from './backup.ts';
-import { changesSince } from './changes.ts';
+import { Backup, checkOrigin, isRowFile } from './backup.ts';
 import type { RawSnapshot, RawCluster } from './cluster.ts';
+import { copyKeys } from './copy-keys.ts';
 import { BackupFault } from './fault.ts';
 import { contentOf, type Folder } from './folder.ts';
+import { checkBlockFiles } from './format2/block-files.ts';
+import { copyLeaves } from './format2/copy-leaves.ts';
+import { SnapshotBlocks } from './format2/snapshot-blocks.ts';
 import {
   accessName,
-  backupFormat,
   draftName,
   manifestName,
   readManifest,
   writeManifest,
+  type BackupFormat,
+  type CopyOptions,
   type Manifest,
 } from './manifest.ts';
 import { unfinishedRestore } from './restore-cluster.ts';
-import { addTo, keyOf, noSums } from './rows.ts';
-import { readSealed, readSegments, segmentPattern, SegmentWriter, writeSealed } from './segments.ts';
+import { noSums } from './rows.ts';
+import { readSealed, readSegments, writeSealed } from './segments.ts';
 
-export interface TakeOptions {
+export interface TakeOptions extends CopyOptions {
   readonly since?: Backup | undefined;
   readonly at?: Version | undefined;
-  /** The size of a file before compression. */
-  readonly segmentBytes?: number;
-  readonly onProgress?: OnProgress;
+  /** Defaults to the base's format, or else to the newest that the cluster supports. */
+  readonly format?: BackupFormat | undefined;
   /** Receives notices for the operator that are not errors. */
   readonly onNote?: (note: string) => void;
 }
-
-const segmentBytesDefault = 2 * 1_024 * 1_024;
-/**
- * An incremental backup may read much and write nothing. It still saves its position after reading this many files'
- * worth.
- */
-const segmentsReadMax = 16;
 
 export async function takeBackup(cluster: RawCluster, folder: Folder, options: TakeOptions = {}): Promise<Backup> {
   const names = await contentOf(folder);
@@ -56,15 +51,14 @@ export async function takeBackup(cluster: RawCluster, folder: Folder, options: T
   const resumed = names.length > 0 ? await resume(cluster, folder, options) : null;
   const instant = resumed?.instant ?? (await cluster.hold({ at: options.at, isBackup: true }));
   try {
-    const manifest = await copy(
-      instant,
-      folder,
-      resumed?.draft ?? (await begin(cluster, instant, folder, options)),
-      options,
-    );
+    const draft = resumed?.draft ?? (await begin(cluster, instant, folder, options));
+    const [place, { since }] = [{ folder, id: draft.id }, options];
+    const manifest = await (draft.format === 1
+      ? copyKeys(instant, place, draft, since, options)
+      : copyLeaves(new SnapshotBlocks(cluster.calls, instant), place, draft, since?.chain ?? [], options));
     await writeManifest(folder, manifest);
     await folder.remove(draftName);
-    return new Backup(folder, manifest, options.since ?? null);
+    return new Backup(folder, manifest, since ?? null);
   } finally {
     instant.release();
   }
@@ -76,7 +70,7 @@ async function resume(
   folder: Folder,
   options: TakeOptions,
 ): Promise<{ instant: RawSnapshot; draft: Manifest } | null> {
-  const { since, at, onNote } = options;
+  const { since, at, format, onNote } = options;
   const startOver = (why: string): null => {
     onNote?.(`The unfinished backup in ${folder.path} starts over: ${why}.`);
     return null;
@@ -87,12 +81,16 @@ async function resume(
     checkOrigin(folder, draft, await cluster.origin(), 'Specify a new directory.');
     if (draft.since?.id !== since?.id || (at ?? draft.instant) !== draft.instant)
       return startOver('it was started with another --since or --at');
+    if ((format ?? draft.format) !== draft.format) return startOver('it was started in another format');
     instant = await cluster.hold({ at: draft.instant, line: draft.line, isBackup: true });
     // Verify the existing files: the interruption may have damaged them.
     const place = { folder, id: draft.id };
     if (draft.access === 'included') await readSealed(place, accessName);
-    for await (const batch of readSegments(place, draft.written.files)) void batch;
-    onNote?.(`The unfinished backup of ${draft.time} resumes after ${draft.sums.keys} keys.`);
+    const { files, values, deletions } = draft.written;
+    if (draft.format === 2) await checkBlockFiles(place, files);
+    else for await (const batch of readSegments(place, files)) void batch;
+    const done = draft.format === 2 ? values + deletions : draft.sums.keys;
+    onNote?.(`The unfinished backup of ${draft.time} resumes after ${done} keys.`);
     return { instant, draft };
   } catch (error) {
     instant?.release();
@@ -108,8 +106,9 @@ async function begin(
   cluster: RawCluster,
   instant: RawSnapshot,
   folder: Folder,
-  { since }: TakeOptions,
+  options: TakeOptions,
 ): Promise<Manifest> {
+  const { since } = options;
   const origin = { cluster: cluster.name, line: instant.line };
   if (since !== undefined) checkOrigin(since.folder, since.manifest, origin, 'Take a full backup, without --since.');
   if ((await unfinishedRestore(instant)) !== null) {
@@ -119,56 +118,37 @@ async function begin(
     );
   }
   const access = (await cluster.mayHaveUsers()) ? await cluster.readAccess() : 'none';
+  const format = await formatFor(cluster, options);
   const draft: Manifest = {
-    format: backupFormat,
+    format,
     release: presentRelease.version,
     id: cluster.newId(),
     ...origin,
     instant: instant.at,
     time: new Date(wallMsOf(instant.at)).toISOString(),
     since: since === undefined ? null : { id: since.id, path: folder.pathTo(since.folder) },
-    sums: noSums(),
+    // Format 2 adds only the changes to the base's sums.
+    sums: format === 2 && since !== undefined ? { ...since.manifest.sums } : noSums(),
     written: { values: 0, deletions: 0, files: 0, bytes: 0 },
     access: typeof access === 'string' ? access : 'included',
-    next: '',
+    ...(format === 1 ? { next: '' } : { layout: await new SnapshotBlocks(cluster.calls, instant).layout(), next: 0 }),
   };
-  for (const name of await folder.names())
-    if (segmentPattern.test(name) || name === accessName) await folder.remove(name);
+  for (const name of await folder.names()) if (isRowFile(name) || name === accessName) await folder.remove(name);
   await writeManifest(folder, draft);
   if (typeof access !== 'string') await writeSealed({ folder, id: draft.id }, accessName, access);
   return draft;
 }
 
-async function copy(
-  instant: RawSnapshot,
-  folder: Folder,
-  { next = '', ...manifest }: Manifest,
-  options: TakeOptions,
-): Promise<Manifest> {
-  const { since, segmentBytes = segmentBytesDefault, onProgress } = options;
-  const { id, sums, written } = manifest;
-  const writer = new SegmentWriter({ folder, id }, segmentBytes, written.files);
-  let flushedAtBytes = sums.bytes;
-  const flush = async (): Promise<void> => {
-    written.bytes += await writer.flush();
-    written.files = writer.files;
-    flushedAtBytes = sums.bytes;
-  };
-  for await (const pairs of changesSince(since, instant, { from: next, to: endOfKeys })) {
-    for (const pair of pairs) {
-      const [before, now] = pair;
-      if (now !== undefined) addTo(sums, now);
-      if (now?.version !== before?.version) {
-        writer.add(now ?? { key: keyOf(pair), version: instant.at, value: null });
-        written[now === undefined ? 'deletions' : 'values']++;
-      }
-      if (!writer.isFull && sums.bytes - flushedAtBytes < segmentsReadMax * segmentBytes) continue;
-      await flush();
-      await writeManifest(folder, { ...manifest, next: keyBehind(keyOf(pair)) });
-    }
-    const total = since === undefined ? null : Math.max(sums.keys, since.manifest.sums.keys);
-    onProgress?.({ what: 'backing up', done: sums.keys, total, unit: 'keys' });
+async function formatFor(cluster: RawCluster, { since, format }: TakeOptions): Promise<BackupFormat> {
+  if (since !== undefined) {
+    if (format === undefined || format === since.manifest.format) return since.manifest.format;
+    throw new BackupFault(
+      'refused',
+      `${since.folder.path} has format ${since.manifest.format}, and so must its incremental backups. Omit --format or --since.`,
+    );
   }
-  await flush();
-  return manifest;
+  if (format === 1) return 1;
+  if (await cluster.hasBlocks()) return 2;
+  if (format === undefined) return 1;
+  throw new BackupFault('refused', 'format 2 needs feature level 3. Finish the upgrade with dtp upgrade --finish.');
 }

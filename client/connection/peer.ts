@@ -20,11 +20,13 @@ import {
 } from '../wire/messages/messages.ts';
 import type { Value } from '../wire/messages/transaction.ts';
 import type { Message, Points, StatusIs, Values, ViewIs } from '../wire/messages/messages.ts';
+import type { BackupAnswer } from '../wire/messages/backup-messages.ts';
 import type { Ranged } from '../wire/messages/range-messages.ts';
 import type { Session, SessionMessage } from '../wire/transport/session.ts';
 import { TransientMap } from '../wire/transient.ts';
 
-export type Answer = Values | Ranged | Committed | Aborted | StatusIs | Explained | Points | Audited | AuditedKeys | ViewIs | Failed;
+export type Answer = Values | Ranged | Committed | Aborted | StatusIs | Explained | Points | Audited | AuditedKeys | ViewIs | Failed
+  | BackupAnswer;
 
 /** Who asks. Exactly one of the two is called, once, unless the question is dropped first. */
 export interface Exchange {
@@ -255,6 +257,7 @@ export class Peer {
     switch (message[0]) {
       case Tag.values:
       case Tag.ranged:
+      case Tag.backupBlock:
       case Tag.committed:
       case Tag.aborted:
       case Tag.statusIs:

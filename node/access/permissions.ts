@@ -62,6 +62,8 @@ export const permissions = {
   [Tag.commit]: commit,
   [Tag.range]: range,
   [Tag.watch]: range,
+  [Tag.backupLeaves]: backUp,
+  [Tag.backupRows]: backUp,
   // A lease belongs to one session (commit/coordinator/reservations.ts).
   [Tag.giveUp]: anyLogin,
   [Tag.resolve]: unless(hasTicket, admin('ask for the outcome of a transaction without its ticket')),
@@ -93,6 +95,10 @@ function readEach(message: Get | Read, { rights }: Principal): string | null {
   return lackOf('read', rights.mayRead, fieldsOf(message).keys);
 }
 
+function backUp(_message: unknown, { rights }: Principal): string | null {
+  return rights.operate && rights.mayRead('') ? null : 'back up: that needs operate, and read of []';
+}
+
 /** No encoded tuple sorts below this. */
 const beginningOfKeys = '\x01';
 
@@ -100,13 +106,13 @@ const beginningOfKeys = '\x01';
  * Any user may request a read timestamp without rows, for all keys or for none. The timestamp of a narrower range would
  * reveal when one of its keys changed.
  */
-function range(message: RangeMessage | Watch, { rights }: Principal, { partitions }: ClusterFacts): string | null {
+function range(message: RangeMessage | Watch, principal: Principal, { partitions }: ClusterFacts): string | null {
   const { from, to, first, end, flags } = fieldsOf(message);
-  if ((flags & RangeFlag.backup) !== 0 && !(rights.operate && rights.mayRead('')))
-    return 'back up: that needs operate, and read of []';
+  const denial = (flags & RangeFlag.backup) === 0 ? null : backUp(message, principal);
+  if (denial !== null) return denial;
   const isWhole = from === '' && to === endOfKeys && first === 0 && end >= partitions;
   const isInstant = message[0] === Tag.range && fieldsOf(message).limit === 0 && (isWhole || to <= beginningOfKeys);
-  return isInstant ? null : lackIn([{ from, to }], rights);
+  return isInstant ? null : lackIn([{ from, to }], principal.rights);
 }
 
 /**

@@ -24,10 +24,27 @@ const answerBytesMax = 2 * 1_024 * 1_024;
 const answerBytesAtFirst = answerBytesMax / 16;
 
 /** Requests that get one prompt and possibly large response. */
-const questionTags = [Tag.get, Tag.read, Tag.range, Tag.status, Tag.progressWanted, Tag.explain, Tag.recent] as const;
+const questionTags = [
+  Tag.get,
+  Tag.read,
+  Tag.range,
+  Tag.status,
+  Tag.progressWanted,
+  Tag.explain,
+  Tag.recent,
+  Tag.backupLeaves,
+  Tag.backupRows,
+] as const;
 type Question = Extract<SessionMessage, readonly [(typeof questionTags)[number], ...unknown[]]>;
 const questions: ReadonlySet<Tag> = new Set(questionTags);
-const answers: ReadonlySet<Tag> = new Set([Tag.values, Tag.ranged, Tag.statusIs, Tag.explained, Tag.failed]);
+const answers: ReadonlySet<Tag> = new Set([
+  Tag.values,
+  Tag.ranged,
+  Tag.statusIs,
+  Tag.explained,
+  Tag.backupBlock,
+  Tag.failed,
+]);
 
 export interface CallerOptions {
   readonly session: Pick<Session, 'send' | 'open' | 'queuedBytes' | 'version'>;

@@ -73,11 +73,11 @@ it('a backup taken during transfers and kills has the exact sum, and restores in
   const transfers = [1, 2].map(async () => {
     while (isBusy) await transfer(db, 100 * randomInt(200), 100 * randomInt(200), randomInt(150));
   });
-  await killWhen(cluster, ['backup', 'full'], () => existsSync(at('full/000002.rows')));
+  await killWhen(cluster, ['backup', 'full'], () => existsSync(at('full/000002.blocks')));
   await cluster.node('n1').kill();
   await cluster.start();
   const resumed = cluster.dtp('backup', 'full');
-  await eventually('it goes on', () => existsSync(at('full/000004.rows')));
+  await eventually('it goes on', () => existsSync(at('full/000004.blocks')));
   await cluster.node('n2').kill();
   expect(await resumed).toMatchObject(oneLine(0, 'resumes after [1-9]'));
   await cluster.start();
@@ -137,12 +137,12 @@ it('a full disk, a damaged file, an invalid file and a different cluster each gi
   rmSync(cluster.dataDirectory, { recursive: true });
   await cluster.start();
 
-  const sound = readFileSync(at('b/000001.rows'));
-  writeFileSync(at('b/000001.rows'), sound.with(999, sound[999]! ^ 4));
-  expect(await cluster.dtp('restore-cluster', 'b')).toMatchObject(oneLine(74, '000001.rows is damaged'));
-  rmSync(at('b/000001.rows'));
-  expect(await cluster.dtp('backup', '--verify', 'b')).toMatchObject(oneLine(74, '000001.rows is missing'));
-  writeFileSync(at('b/000001.rows'), sound);
+  const sound = readFileSync(at('b/000001.blocks'));
+  writeFileSync(at('b/000001.blocks'), sound.with(999, sound[999]! ^ 4));
+  expect(await cluster.dtp('restore-cluster', 'b')).toMatchObject(oneLine(74, '000001.blocks is damaged'));
+  rmSync(at('b/000001.blocks'));
+  expect(await cluster.dtp('backup', '--verify', 'b')).toMatchObject(oneLine(74, '000001.blocks is missing'));
+  writeFileSync(at('b/000001.blocks'), sound);
   expect(await cluster.dtp('restore-keys', 'b', '--prefix', 'k')).toMatchObject(oneLine(5, 'another cluster'));
   appendFileSync(at('all.jsonl'), '{"key":["k",3],"value":1}\n');
   expect(await cluster.dtp('import', 'all.jsonl')).toMatchObject(oneLine(65, 'line 501.*line 4'));

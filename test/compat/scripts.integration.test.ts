@@ -13,8 +13,9 @@ const text = readFileSync(new URL('16a9803/scripts.json', import.meta.url), 'utf
 const recorded = JSON.parse(text, withoutMessages) as Record<string, Answer[]>;
 
 /** Fields whose values are the same in every run. For all other fields, only the type is compared. */
+// A backup's `crc32` depends on its format. backups.integration.test.ts verifies that of format 1.
 const results = [
-  ...['key', 'value', 'found', 'expiresAt', 'count', 'deleted', 'keys', 'crc32', 'verified', 'action', 'to', 'types'],
+  ...['key', 'value', 'found', 'expiresAt', 'count', 'deleted', 'keys', 'verified', 'action', 'to', 'types'],
   ...['same', 'missing', 'different', 'extra', 'dryRun', 'restarted', 'roles', 'read', 'write', 'operate', 'admin'],
 ];
 

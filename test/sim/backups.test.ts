@@ -5,7 +5,7 @@ import { restoreCluster } from '../../client/backup/restore-cluster.ts';
 import { takeBackup } from '../../client/backup/take.ts';
 import { DtpError } from '../../client/index.ts';
 import { seedsFor } from '../effort.ts';
-import { MemoryDisk } from '../unit/backup/memory-folder.ts';
+import { MemoryDisk } from './memory-folder.ts';
 import { entriesIn, entriesOf, fill, inCluster, totalOf, transfer } from '../unit/backup/scene.ts';
 import type { Simulation } from '../../node/testing/index.ts';
 

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Option, type Command } from 'commander';
 import { DirectoryLocked, lockDirectory } from '../../../node/runtime/directory-lock.ts';
 import type { Folder } from '../../backup/folder.ts';
-import { draftName } from '../../backup/manifest.ts';
+import { backupFormats, draftName, type BackupFormat } from '../../backup/manifest.ts';
 import { checkSeries, extendSeries, namesInSeries, openBase, intactManifest, timeMsOf } from '../../backup/series.ts';
 import { takeBackup } from '../../backup/take.ts';
 import { DtpError } from '../../index.ts';
@@ -20,6 +20,7 @@ import { backupAsJson, backupInWords, inspectBackups } from './inspect.ts';
 interface BackupOptions extends ConnectionOptions {
   readonly since?: string;
   readonly at?: number;
+  readonly format?: BackupFormat;
   readonly every?: number;
   readonly keep?: number;
   readonly fullEvery?: number;
@@ -42,7 +43,7 @@ Examples:
 
 export function registerBackup(program: Command, terminal: Terminal): void {
   const seriesOptions = ['every', 'keep', 'fullEvery'];
-  const writeOptions = [...seriesOptions, 'since', 'at'];
+  const writeOptions = [...seriesOptions, 'since', 'at', 'format'];
   withBulkOptions(
     program
       .command('backup')
@@ -66,6 +67,7 @@ export function registerBackup(program: Command, terminal: Terminal): void {
         'make every nth backup of the series a full one (default: --keep, at most 24)',
         wholeNumber('--full-every'),
       )
+      .option('--format <number>', '1 for a backup that dtp 0.2.0 can read (default: the newest possible)', formatIn)
       .addOption(
         new Option('--verify', 'read and verify a backup or a series; needs no cluster').conflicts(writeOptions),
       )
@@ -90,6 +92,12 @@ export function registerBackup(program: Command, terminal: Terminal): void {
   });
 }
 
+function formatIn(text: string): BackupFormat {
+  const format = backupFormats.find((each) => String(each) === text);
+  if (format === undefined) throw new InputError(`--format takes ${backupFormats.join(' or ')}, not ${text}`, 'usage');
+  return format;
+}
+
 function note(text: string, { json }: BackupOptions, terminal: Terminal): void {
   terminal.note(json === true ? JSON.stringify({ note: text }) : text);
 }
@@ -106,15 +114,15 @@ async function checkInstant(folder: Folder, at: number): Promise<void> {
 }
 
 async function takeOne(folder: Folder, options: BackupOptions, terminal: Terminal): Promise<void> {
-  const { at, every, keep, fullEvery, json } = options;
+  const { at, format, every, keep, fullEvery, json } = options;
   if (at !== undefined) await checkInstant(folder, at);
   const since = options.since === undefined ? undefined : await openBase(new DiskFolder(options.since));
   const onNote = (text: string): void => note(text, options, terminal);
   const isSingle = (every ?? keep ?? fullEvery) === undefined;
   const { backup, removed } = await withCluster(options, terminal, async (cluster, onProgress) =>
     isSingle
-      ? { backup: await takeBackup(cluster, folder, { since, at, onProgress, onNote }), removed: [] }
-      : extendSeries(cluster, folder, { keep, fullEvery, onProgress, onNote }),
+      ? { backup: await takeBackup(cluster, folder, { since, at, format, onProgress, onNote }), removed: [] }
+      : extendSeries(cluster, folder, { keep, fullEvery, format, onProgress, onNote }),
   );
   if (json === true) return terminal.out(JSON.stringify({ ...backupAsJson(backup), removed }));
   terminal.out(backupInWords(backup));

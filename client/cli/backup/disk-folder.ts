@@ -1,10 +1,12 @@
 /** A `Folder` on the local file system, accessible only to its owner. */
+import { mkdtempSync, rmSync } from 'node:fs';
 import * as fs from 'node:fs/promises';
+import os from 'node:os';
 import path from 'node:path';
 import { lockFile, type FileLock } from '../../../node/runtime/file-lock.ts';
 import { syncDirectoryAsync } from '../../../node/runtime/sync-directory.ts';
 import { damaged } from '../../backup/fault.ts';
-import type { Folder } from '../../backup/folder.ts';
+import type { ByteRange, Folder } from '../../backup/folder.ts';
 import { InputError } from '../exit-codes.ts';
 
 const remedies: Record<string, string> = {
@@ -93,8 +95,13 @@ export class DiskFolder implements Folder {
     return (await reading(this.path, fs.readdir(this.path))) ?? [];
   }
 
-  read(name: string): Promise<Buffer | null> {
-    return reading(this.#pathOf(name), fs.readFile(this.#pathOf(name)));
+  read(name: string, range?: ByteRange): Promise<Buffer | null> {
+    const file = this.#pathOf(name);
+    return reading(file, range === undefined ? fs.readFile(file) : readRange(file, range));
+  }
+
+  scratch(): Folder {
+    return new DiskFolder(makeScratch('dtp-sort-'), false);
   }
 
   make(): Promise<void> {
@@ -127,6 +134,36 @@ export class DiskFolder implements Folder {
 
   #changing(change: () => Promise<void>): Promise<void> {
     return change().catch((error: unknown) => Promise.reject(fileFault(error, this.path, 'written')));
+  }
+}
+
+/** The directory is removed when the process exits. */
+export function makeScratch(prefix: string): string {
+  try {
+    const scratch = mkdtempSync(path.join(os.tmpdir(), prefix));
+    process.on('exit', () => rmSync(scratch, { recursive: true, force: true, maxRetries: 3 }));
+    for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
+      process.on(name, () => process.exit(128 + os.constants.signals[name]));
+    return scratch;
+  } catch (error) {
+    throw fileFault(error, `${os.tmpdir()} (TMPDIR)`, 'written');
+  }
+}
+
+async function readRange(file: string, { offset, length }: ByteRange): Promise<Buffer> {
+  const handle = await fs.open(file);
+  try {
+    // The length may come from a damaged file.
+    const bytes = Buffer.allocUnsafe(Math.max(0, Math.min(length, (await handle.stat()).size - offset)));
+    let filled = 0;
+    while (filled < bytes.length) {
+      const { bytesRead } = await handle.read(bytes, filled, bytes.length - filled, offset + filled);
+      if (bytesRead === 0) break;
+      filled += bytesRead;
+    }
+    return bytes.subarray(0, filled);
+  } finally {
+    await handle.close();
   }
 }
 

@@ -10,10 +10,11 @@ import { counted } from './bulk.ts';
 export function backupAsJson({
   folder,
   chain,
-  manifest: { cluster, instant, time, sums, written, access },
+  manifest: { format, cluster, instant, time, sums, written, access },
 }: Backup): object {
   return {
     backup: folder.path,
+    format,
     cluster,
     instant,
     time,

@@ -105,7 +105,7 @@ async function fromBackup(backup: Backup, job: Job): Promise<Tally> {
     checkOrigin(backup.folder, backup.manifest, await cluster.origin(), 'To use it anyway, add --other-cluster');
   // Read the whole range first, so that corruption is detected before any key is written.
   let done = 0;
-  for await (const { length } of backup.rows(bounds)) {
+  for await (const { length } of backup.rows(bounds, show)) {
     done += length;
     show({ what: 'checking the backup', done, total: null, unit: 'keys' });
   }

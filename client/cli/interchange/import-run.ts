@@ -1,6 +1,5 @@
 /** Runs an import: sorts the file into a scratch directory, compares it with the cluster, and only then writes. */
-import { createReadStream, mkdtempSync, rmSync, statSync } from 'node:fs';
-import os from 'node:os';
+import { createReadStream, statSync } from 'node:fs';
 import path from 'node:path';
 import type { RawCluster } from '../../backup/cluster.ts';
 import { reconcile, type ReconcileOptions, type Tally } from '../../backup/reconcile.ts';
@@ -8,7 +7,7 @@ import type { Pair, Row } from '../../backup/rows.ts';
 import { Sorter } from '../../backup/sorter.ts';
 import { decodeKey } from '../../keys/keys.ts';
 import { counted, partlyDone, withCluster } from '../backup/bulk.ts';
-import { DiskFolder, fileFault, writeAtomically } from '../backup/disk-folder.ts';
+import { DiskFolder, fileFault, makeScratch, writeAtomically } from '../backup/disk-folder.ts';
 import type { ConnectionOptions } from '../connection.ts';
 import { InputError } from '../exit-codes.ts';
 import { escapeControls } from '../output/escape-controls.ts';
@@ -91,19 +90,6 @@ export function runImport(source: string, options: ImportOptions, terminal: Term
   });
 }
 
-/** The directory is removed when the process exits. */
-function makeScratch(): string {
-  try {
-    const scratch = mkdtempSync(path.join(os.tmpdir(), 'dtp-import-'));
-    process.on('exit', () => rmSync(scratch, { recursive: true, force: true, maxRetries: 3 }));
-    for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
-      process.on(name, () => process.exit(128 + os.constants.signals[name]));
-    return scratch;
-  } catch (error) {
-    throw fileFault(error, `${os.tmpdir()} (TMPDIR)`, 'written');
-  }
-}
-
 /** A pipe can be read only once, so it is copied. */
 async function fileOf(source: string, scratch: string, { encoding }: ImportOptions, show: Show): Promise<TextFile> {
   const isPipe = source === '-' || statSync(source).isFIFO();
@@ -129,19 +115,22 @@ async function formatOf(file: TextFile, source: string, options: ImportOptions):
 }
 
 async function read(source: string, options: ImportOptions, show: Show): Promise<Content> {
-  const scratch = makeScratch();
+  const scratch = makeScratch('dtp-import-');
   const file = await fileOf(source, scratch, options, show);
   const format = await formatOf(file, source, options);
   const csv = format === 'csv' ? await CsvReader.open(file, options) : null;
-  const sorter = new Sorter(new DiskFolder(scratch, false), (earlier, later) => {
-    throw errorAt(
-      file,
-      later.version,
-      null,
-      `the key ${formatKey(decodeKey(later.key))} also occurs on line ${earlier.version}. ` +
-        'Remove one of the records, or form the key from more columns with --key A,B',
-    );
-  });
+  const sorter = new Sorter(
+    () => new DiskFolder(scratch, false),
+    (earlier, later) => {
+      throw errorAt(
+        file,
+        later.version,
+        null,
+        `the key ${formatKey(decodeKey(later.key))} also occurs on line ${earlier.version}. ` +
+          'Remove one of the records, or form the key from more columns with --key A,B',
+      );
+    },
+  );
   const keyChanges = new KeyChanges();
   const first: Row[] = [];
   let keys = 0;

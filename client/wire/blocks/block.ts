@@ -17,6 +17,7 @@ const lengthsBytes = 6;
 const placeBytes = 5;
 const rowHeaderBytes = 13;
 const dataPrefix = 0x64;
+const systemPrefix = 0xff;
 const tombstoneFlag = 1;
 /** Up to here a loop is faster than a call into Node. */
 const loopBytesMax = 40;
@@ -67,6 +68,10 @@ export class BlockReader {
   /** Makes a string at each call. */
   get key(): Key {
     return this.bytes.toString('latin1', this.start + lengthsBytes + placeBytes, this.#rowAt);
+  }
+
+  get isSystemKey(): boolean {
+    return this.bytes[this.start + lengthsBytes + placeBytes] === systemPrefix;
   }
 
   get flags(): number {

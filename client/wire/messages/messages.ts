@@ -8,6 +8,7 @@
 import { limits } from '../limits.ts';
 import { accessMessages } from './access-messages.ts';
 import { blockMessages } from './block-messages.ts';
+import { backupMessages } from './backup-messages.ts';
 import { EventKind } from './events.ts';
 import {
   anything, atLeastMinusOne, atMost, bool, bytes, check, deadlineMs, epoch, finite, flat, key, keys, map, message, name, oneOf, orNull,
@@ -321,6 +322,7 @@ const operatorMessages = {
 };
 
 export const declarations = {
+  ...backupMessages,
   ...sessionMessages, ...accessMessages, ...commitMessages, ...bundleMessages, ...resyncMessages, ...clusterMessages, ...readMessages,
   ...blockMessages,
   ...rangeMessages, ...antiEntropyMessages, ...collectionMessages, ...clientMessages, ...operatorMessages,

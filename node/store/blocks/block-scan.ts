@@ -13,6 +13,8 @@ import type { Entry } from '../types.ts';
 import type { Versions } from '../versions.ts';
 
 export interface ScanOptions {
+  /** Reads only this digest leaf. */
+  readonly leaf?: number;
   /** Continues behind this key. */
   readonly after?: Key | null;
   /** Omits versions up to this one. */
@@ -39,9 +41,10 @@ export function scanPartition(
   const { digests, newest } = source.versions;
   const { after = null, above = 0 } = options;
   const scan = new Scan(source, partition, into, options);
-  const firstLeaf = after === null ? 0 : digests.leafOf(slotOf(after));
-  const isWanted = (leaf: number): boolean => newest.inLeaf(partition, leaf) > above;
-  for (let leaf = firstLeaf; leaf < digests.leavesPerPartition; leaf++) {
+  const firstLeaf = after === null ? (options.leaf ?? 0) : digests.leafOf(slotOf(after));
+  const endLeaf = options.leaf === undefined ? digests.leavesPerPartition : options.leaf + 1;
+  const isWanted = (leaf: number): boolean => leaf < endLeaf && newest.inLeaf(partition, leaf) > above;
+  for (let leaf = firstLeaf; leaf < endLeaf; leaf++) {
     if (!isWanted(leaf)) continue;
     const from =
       leaf === firstLeaf && after !== null

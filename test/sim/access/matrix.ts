@@ -103,6 +103,8 @@ export const matrix: { readonly [Name in keyof typeof Tag]?: readonly Case[] } =
     ],
     ['a page of a backup', listing(everything, { flags: RangeFlag.backup }), ['archivist', 'admin']],
   ],
+  backupLeaves: just([Tag.backupLeaves, 0, 1_000, 'another', 1, 0, 0, new Uint8Array(16)], ['archivist', 'admin']),
+  backupRows: just([Tag.backupRows, 0, 1_000, 'another', 1, 0, null], ['archivist', 'admin']),
   watch: ofRanges(watching),
   resolve: [
     ['own number with its ticket', resolving(500, ({ ticket }) => ticket), all.filter((who) => who !== 'node')],

@@ -18,9 +18,9 @@ export interface PlanOfPast {
 export interface ReaderPlan {
   /**
    * A lister lists, a holder takes snapshots and a watcher watches. A scribe writes inside and outside families, to
-   * give the others more to read.
+   * give the others more to read. An archivist takes backups.
    */
-  readonly role: 'lister' | 'holder' | 'watcher' | 'scribe';
+  readonly role: 'lister' | 'holder' | 'watcher' | 'scribe' | 'archivist';
   readonly pauseMs: number;
 }
 
@@ -41,7 +41,12 @@ export function drawReaders(random: Random, lengthMs: number): ReaderPlan[] {
   const roles: ReaderPlan['role'][] = ['lister', ...(['watcher', 'scribe'] as const).filter(() => random.chance(0.5))];
   // A snapshot's hold lasts longer than most runs, and no history expires during it.
   if (random.chance(0.25)) roles.push('holder');
-  return roles.map((role) => ({ role, pauseMs: Math.ceil(lengthMs / random.pick([10, 20, 60])) }));
+  const readers = roles.map((role) => ({ role, pauseMs: Math.ceil(lengthMs / random.pick([10, 20, 60])) }));
+  // So does a backup's.
+  const hasBackups = random.chance(0.3);
+  return hasBackups
+    ? [...readers, { role: 'archivist', pauseMs: Math.ceil(lengthMs / random.pick([8, 20])) }]
+    : readers;
 }
 
 /**

@@ -1,6 +1,7 @@
 /** All planted bugs. */
 import type { PlantedBug } from './bug.ts';
 import { admittingBugs } from './bugs/admitting.ts';
+import { backupBugs } from './bugs/backups.ts';
 import { batchBugs } from './bugs/batches.ts';
 import { cachingBugs } from './bugs/caching.ts';
 import { collectingBugs } from './bugs/collecting.ts';
@@ -27,5 +28,5 @@ export const catalogue: readonly PlantedBug[] = [
   ...decidingBugs, ...votingBugs, ...rememberingBugs, ...storingBugs, ...healingBugs, ...forgettingBugs, ...collectingBugs, ...batchBugs,
   ...roundBugs, ...cachingBugs, ...stoppingBugs, ...tellingBugs, ...upgradingBugs,
   ...placingBugs, ...movingBugs, ...steeringBugs, ...listingBugs, ...keepingBugs, ...joiningBugs,
-  ...queueBugs,
+  ...queueBugs, ...backupBugs,
 ];

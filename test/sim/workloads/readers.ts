@@ -9,6 +9,7 @@ import type { Client } from '../../../node/testing/client.ts';
 import type { ReaderPlan } from '../plan/past.ts';
 import { hasFirstRelease } from '../../../node/testing/plan/releases.ts';
 import type { Random } from '../../../node/testing/world/random.ts';
+import { backUp } from './archivist.ts';
 import { ended } from './attempt.ts';
 import { RangeReader, withPrefix, type Feed, type Selection } from './ranges.ts';
 
@@ -95,7 +96,9 @@ const scribe: Reader =
     done();
   };
 
-export const readers: Readonly<Record<ReaderPlan['role'], Reader>> = { lister, holder, watcher, scribe };
+const archivist: Reader = (client, chronicle) => () => backUp(client, chronicle);
+
+export const readers: Readonly<Record<ReaderPlan['role'], Reader>> = { lister, holder, watcher, scribe, archivist };
 
 /**
  * Once all faults are repaired and all moves are complete, the current state and all history within the window must be
@@ -109,4 +112,6 @@ export async function readAfterwards(client: Client, chronicle: Chronicle): Prom
     .map(({ version }) => version);
   await Promise.all([undefined, ...past].map((at) => reader.list(withPrefix(chronicle, []), at)));
   await reader.askForFuture(withPrefix(chronicle, []));
+  // Tombstones may have been collected since the base of this one.
+  if (chronicle.plan.readers?.some(({ role }) => role === 'archivist') === true) await backUp(client, chronicle);
 }

@@ -9,12 +9,14 @@ import { Sorter } from '../../../client/backup/sorter.ts';
 import { takeBackup } from '../../../client/backup/take.ts';
 import { rowOf } from '../../../client/cli/interchange/entry.ts';
 import { encodeKey } from '../../../client/keys/keys.ts';
-import { MemoryDisk } from './memory-folder.ts';
+import { MemoryDisk } from '../../sim/memory-folder.ts';
 import { entriesIn, entriesOf, fill, inCluster } from './scene.ts';
 
-const small = { segmentBytes: 256 };
+const extensions = { 1: 'rows', 2: 'blocks' };
 
-describe('a backup', () => {
+describe.each([1, 2] as const)('a backup in format %i', (format) => {
+  const small = { segmentBytes: 256, format };
+
   it.each([10, 3_000])('that is incremental contains only the changes, with values of %i bytes', (bytes) =>
     inCluster(async ({ db, raw }) => {
       const disk = new MemoryDisk();
@@ -70,17 +72,19 @@ describe('a backup', () => {
         await db.delete(['k', 3_099]);
         await sleep(450_000);
       };
-      expect(await entriesIn((await takeBackup(raw, disk.folder('slow'))).rows())).toEqual(before);
+      expect(await entriesIn((await takeBackup(raw, disk.folder('slow'), { format })).rows())).toEqual(before);
       await sleep(120_000);
-      expect(await entriesIn((await takeBackup(raw, disk.folder('broken'), { onNote })).rows())).toEqual(
+      expect(await entriesIn((await takeBackup(raw, disk.folder('broken'), { onNote, format })).rows())).toEqual(
         await entriesOf(db),
       );
       expect(onNote).toHaveBeenCalledWith(expect.stringContaining('starts over'));
-      expect((await disk.folder('broken').names()).sort()).toEqual(['000001.rows', 'manifest.json']);
+      expect((await disk.folder('broken').names()).sort()).toEqual([`000001.${extensions[format]}`, 'manifest.json']);
     }));
 });
 
-describe('damage', () => {
+describe.each([1, 2] as const)('damage in format %i', (format) => {
+  const small = { segmentBytes: 320, format };
+  const [first, second] = [1, 2].map((number) => `00000${number}.${extensions[format]}`);
   const sound = new MemoryDisk();
   beforeAll(() =>
     inCluster(async ({ db, raw }) => {
@@ -116,20 +120,17 @@ describe('damage', () => {
     }
   });
 
-  it.each(['b/full/000002.rows', 'b/next/000001.rows'])(
-    'includes an intact file in the wrong place: %s',
-    async (other) => {
-      expect(await checkAfter(({ files }) => files.set('b/full/000001.rows', files.get(other)!))).toContain(
-        'or belongs to another backup',
-      );
-    },
-  );
+  it.each([`b/full/${second}`, `b/next/${first}`])('includes an intact file in the wrong place: %s', async (other) => {
+    expect(await checkAfter(({ files }) => files.set(`b/full/${first}`, files.get(other)!))).toContain(
+      'or belongs to another backup',
+    );
+  });
 
   it('is distinguished from a later release’s format, wrong checksums and a renamed base', async () => {
     const { manifest } = await Backup.open(sound.folder('b/next'));
     const saying = (change: object) => (disk: MemoryDisk) =>
       writeManifest(disk.folder('b/next'), { ...manifest, ...change });
-    expect(await checkAfter(saying({ format: 2, release: '9.0.0' }))).toContain('Install 9.0.0');
+    expect(await checkAfter(saying({ format: 3, release: '9.0.0' }))).toContain('Install 9.0.0');
     expect(await checkAfter(saying({ sums: { ...manifest.sums, crc32: 1 } }))).toContain('its manifest says');
     expect(await checkAfter((disk) => disk.folder('b').rename('full', 'monday'))).toBe('sound');
   });
@@ -163,7 +164,7 @@ describe('a backup series', () => {
     const since = await inCluster(async ({ db, raw }) => {
       await fill(db, 5);
       const { backup } = await extendSeries(raw, disk.folder('row'), {});
-      await backup.folder.remove('000001.rows');
+      await backup.folder.remove('000001.blocks');
       await disk.folder('row/unfinished').write('manifest.json', Buffer.from('damaged'));
       disk.onChange = (path) => (path.endsWith('manifest.json') ? Promise.reject(new Error('full')) : undefined);
       await expect(extendSeries(raw, disk.folder('row'), {})).rejects.toThrow('full');
@@ -276,7 +277,7 @@ describe('a restore', () => {
 
 it('rows are sorted through several levels of runs, and a duplicate key is detected', async () => {
   const sorter = new Sorter(
-    new MemoryDisk().folder('s'),
+    () => new MemoryDisk().folder('s'),
     (earlier, later) => {
       throw new Error(`lines ${earlier.version} and ${later.version}`);
     },

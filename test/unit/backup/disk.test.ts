@@ -12,7 +12,7 @@ import { DiskFolder, reading } from '../../../client/cli/backup/disk-folder.ts';
 import { inspectBackups } from '../../../client/cli/backup/inspect.ts';
 import { processTerminal } from '../../../client/cli/output/terminal.ts';
 import { DtpError } from '../../../client/index.ts';
-import { MemoryDisk } from './memory-folder.ts';
+import { MemoryDisk } from '../../sim/memory-folder.ts';
 import { fill, inCluster } from './scene.ts';
 
 const top = new DiskFolder(await fs.realpath(await fs.mkdtemp(path.join(os.tmpdir(), 'dtp-cluster-test-'))), false);
@@ -49,7 +49,7 @@ it('listing an incremental backup shows every timestamp that --at can choose', a
 
 it('a series written by a later release is refused, not reported as damaged', async () => {
   const { folder, manifest } = await pickBackup(top.folder('later'));
-  await writeManifest(folder, { ...manifest, format: 2 });
+  await writeManifest(folder, { ...manifest, format: 3 });
   await expect(inspectBackups(top.folder('later'), {}, { ...processTerminal(), out: vi.fn() })).rejects.toMatchObject({
     kind: 'refused',
   });

@@ -1,9 +1,10 @@
 /** An in-memory folder whose changes can be observed and made to fail. */
 import { posix } from 'node:path';
-import type { Folder } from '../../../client/backup/folder.ts';
+import type { Folder } from '../../client/backup/folder.ts';
 
 export class MemoryDisk {
   readonly files = new Map<string, Buffer>();
+  bytesRead = 0;
   /** Called before each change. */
   onChange: (path: string) => void | Promise<void> = () => {};
 
@@ -30,7 +31,12 @@ export class MemoryDisk {
       pathTo: (other) => posix.relative(path, other.path),
       target: async () => null,
       names: async () => [...new Set(below(path).map((file) => file.slice(path.length + 1).split('/')[0] as string))],
-      read: async (name) => files.get(`${path}/${name}`) ?? null,
+      read: async (name, range) => {
+        const bytes = files.get(`${path}/${name}`)?.subarray(range?.offset, range && range.offset + range.length);
+        this.bytesRead += bytes?.length ?? 0;
+        return bytes ?? null;
+      },
+      scratch: () => new MemoryDisk().folder('scratch'),
       write: async (name, bytes) => {
         await this.onChange(`${path}/${name}`);
         files.set(`${path}/${name}`, Buffer.from(bytes));

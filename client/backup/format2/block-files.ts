@@ -1,0 +1,149 @@
+/** The files of one backup in format 2, written in table order and read by leaf. */
+import { byLeaf, leafDigestBytes, type Layout } from '../../wire/blocks/leaves.ts';
+import type { Place } from '../segments.ts';
+import {
+  readBlock,
+  readDirectory,
+  writeBlockFile,
+  type Directory,
+  type LeafEntry,
+  type StoredBlock,
+} from './block-file.ts';
+
+/** An incremental backup reads one block of its base for each changed leaf. */
+const blocksPerFile = 64;
+
+export class BlockFileWriter {
+  /** The totals of the finished files. */
+  files: number;
+  bytes: number;
+  readonly #place: Place;
+  readonly #fileBytes: number;
+  #blocks: StoredBlock[] = [];
+  #leaves: LeafEntry[] = [];
+  #rows: Buffer[] = [];
+  #lastLeaf = 0;
+  #bytesInBlock = 0;
+  #bytesInFile = 0;
+
+  constructor(place: Place, fileBytes: number, { files, bytes }: { files: number; bytes: number }) {
+    this.#place = place;
+    this.#fileBytes = fileBytes;
+    this.files = files;
+    this.bytes = bytes;
+  }
+
+  /** How much of a file has accumulated. */
+  get filled(): number {
+    return this.#bytesInFile / this.#fileBytes;
+  }
+
+  add(leaf: number, rows: Buffer): void {
+    if (rows.length === 0) return;
+    // A few changed rows must not keep their whole answer in memory.
+    this.#rows.push(Buffer.from(rows));
+    this.#lastLeaf = leaf;
+    this.#bytesInFile += rows.length;
+    this.#bytesInBlock += rows.length;
+    if (this.#bytesInBlock >= this.#fileBytes / blocksPerFile) this.#endBlock();
+  }
+
+  endLeaf(leaf: number, digest: Buffer): void {
+    this.#leaves.push({ leaf, digest });
+  }
+
+  async flush(): Promise<void> {
+    this.#endBlock();
+    if (this.#blocks.length + this.#leaves.length === 0) return;
+    this.bytes += await writeBlockFile(this.#place, this.files, this.#blocks, this.#leaves);
+    this.files++;
+    [this.#blocks, this.#leaves, this.#bytesInFile] = [[], [], 0];
+  }
+
+  #endBlock(): void {
+    if (this.#rows.length > 0)
+      this.#blocks.push({ lastLeaf: this.#lastLeaf, rows: Buffer.concat(this.#rows.splice(0)) });
+    this.#bytesInBlock = 0;
+  }
+}
+
+/** Keeps one directory and one block in memory, so reading leaves in order reads each block once. */
+export class BlockFiles {
+  readonly #place: Place;
+  readonly #layout: Layout;
+  /** By file, the last leaf with rows in it or before it. */
+  readonly #lastLeaves: number[] = [];
+  readonly #isListed: Uint8Array;
+  #directory: { readonly file: number; readonly content: Directory } | null = null;
+  #block: { readonly file: number; readonly nth: number; readonly leaves: Map<number, Buffer> } | null = null;
+
+  /** Reads the directories, and writes the digests of their leaves into `digests`. */
+  static async open(place: Place, layout: Layout, files: number, digests: Buffer): Promise<BlockFiles> {
+    const opened = new BlockFiles(place, layout);
+    for (let file = 0; file < files; file++) {
+      const { blocks, leaves } = await opened.#directoryOf(file);
+      opened.#lastLeaves.push(blocks.at(-1)?.lastLeaf ?? opened.#lastLeaves.at(-1) ?? -1);
+      for (const { leaf, digest } of leaves) {
+        opened.#isListed[leaf] = 1;
+        digests.set(digest, leaf * leafDigestBytes);
+      }
+    }
+    return opened;
+  }
+
+  private constructor(place: Place, layout: Layout) {
+    this.#place = place;
+    this.#layout = layout;
+    this.#isListed = new Uint8Array(layout.partitions * layout.leavesPerPartition);
+  }
+
+  has(leaf: number): boolean {
+    return this.#isListed[leaf] === 1;
+  }
+
+  /** The first leaf from this one on that the backup changes; Infinity if there is none. */
+  nextLeaf(from: number): number {
+    const leaf = this.#isListed.indexOf(1, from);
+    return leaf < 0 ? Infinity : leaf;
+  }
+
+  async *rowsOf(leaf: number): AsyncGenerator<Buffer> {
+    for (let file = this.#firstFileOf(leaf); file < this.#lastLeaves.length; file++) {
+      const directory = await this.#directoryOf(file);
+      for (let nth = 0; nth < directory.blocks.length; nth++) {
+        const { lastLeaf } = directory.blocks[nth] as Directory['blocks'][number];
+        if (lastLeaf < leaf) continue;
+        if (this.#block?.file !== file || this.#block.nth !== nth) {
+          const block = await readBlock(this.#place, file, directory, nth);
+          this.#block = { file, nth, leaves: byLeaf(block, this.#layout.leavesPerPartition) };
+        }
+        const rows = this.#block.leaves.get(leaf);
+        if (rows !== undefined) yield rows;
+        if (lastLeaf > leaf) return;
+      }
+    }
+  }
+
+  #firstFileOf(leaf: number): number {
+    let [low, high] = [0, this.#lastLeaves.length];
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      if ((this.#lastLeaves[middle] as number) < leaf) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
+  async #directoryOf(file: number): Promise<Directory> {
+    if (this.#directory?.file !== file) this.#directory = { file, content: await readDirectory(this.#place, file) };
+    return this.#directory.content;
+  }
+}
+
+/** Checks the checksums of all parts, without looking at the rows. */
+export async function checkBlockFiles(place: Place, files: number): Promise<void> {
+  for (let file = 0; file < files; file++) {
+    const directory = await readDirectory(place, file);
+    for (const nth of directory.blocks.keys()) await readBlock(place, file, directory, nth);
+  }
+}

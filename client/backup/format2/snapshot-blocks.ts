@@ -1,0 +1,89 @@
+/** Reads a snapshot of the cluster in table order, one digest leaf after another. */
+import { byLeaf, digestAt, leafDigestBytes, nextDifference, type Layout } from '../../wire/blocks/leaves.ts';
+import { emptyBlock } from '../../wire/blocks/merge.ts';
+import type { BackupBlock } from '../../wire/messages/backup-messages.ts';
+import { fieldsOf } from '../../wire/messages/fields.ts';
+import { Tag } from '../../wire/messages/messages.ts';
+import type { Key, Version } from '../../wire/messages/transaction.ts';
+import type { NodeCalls } from '../node-calls.ts';
+
+export interface ChangedLeaf {
+  readonly leaf: number;
+  /** The digest that a majority has; null if there is none. */
+  readonly digest: Buffer | null;
+  /** One replica's recent rows, unchecked. */
+  readonly rows: Buffer;
+}
+
+const leavesPerRequest = { least: 64, most: 4_096 } as const;
+
+export class SnapshotBlocks {
+  readonly #calls: NodeCalls;
+  readonly #at: Version;
+  readonly #line: string;
+
+  /** The caller holds the snapshot. */
+  constructor(calls: NodeCalls, { at, line }: { at: Version; line: string }) {
+    this.#calls = calls;
+    this.#at = at;
+    this.#line = line;
+  }
+
+  async layout(): Promise<Layout> {
+    const { leavesPerPartition } = fieldsOf(await this.#askLeaves(0, 0, emptyBlock, 0));
+    return { partitions: this.#calls.router.view.partitions, leavesPerPartition };
+  }
+
+  /** The leaves from `first` on that may differ from the known digests, with their versions above `since`. */
+  async *changedLeaves(layout: Layout, known: Buffer, first: number, since: Version): AsyncGenerator<ChangedLeaf[]> {
+    const ask = (leaf: number, count: number): Promise<BackupBlock> | null => {
+      const digests = known.subarray(leaf * leafDigestBytes, (leaf + count) * leafDigestBytes);
+      if (digests.length === 0) return null;
+      const asked = this.#askLeaves(Math.floor(leaf / layout.leavesPerPartition), leaf, digests, since);
+      // The caller may stop before it awaits this answer.
+      asked.catch(() => {});
+      return asked;
+    };
+    for (let [start, asked] = [first, ask(first, leavesPerRequest.most)]; asked !== null;) {
+      const { digests, disputed, rows } = fieldsOf(await asked);
+      const count = digests.length / leafDigestBytes;
+      asked = ask(start + count, Math.min(leavesPerRequest.most, leavesPerRequest.least + 2 * count));
+      const [rowsOf, isDisputed] = [byLeaf(rows, layout.leavesPerPartition), new Set(disputed)];
+      const changed = new Set(disputed.filter((leaf) => leaf < start + count));
+      const before = known.subarray(start * leafDigestBytes);
+      for (let i = 0; (i = nextDifference(digests, before, i)) < count; i++) changed.add(start + i);
+      yield [...changed]
+        .sort((a, b) => a - b)
+        .map((leaf) => ({
+          leaf,
+          digest: isDisputed.has(leaf) ? null : digestAt(digests, leaf - start),
+          rows: rowsOf.get(leaf) ?? emptyBlock,
+        }));
+      start += count;
+    }
+  }
+
+  /** All values of the leaf, merged from the checked rows of a majority. */
+  async *wholeLeaf(layout: Layout, leaf: number): AsyncGenerator<Buffer> {
+    let after: Key | null = null;
+    do {
+      const position: Key | null = after;
+      const answer: BackupBlock = await this.#calls.askAny(
+        Math.floor(leaf / layout.leavesPerPartition),
+        (request, deadlineMs) => [Tag.backupRows, request, deadlineMs, this.#line, this.#at, leaf, position],
+        Tag.backupBlock,
+      );
+      const { rows, next } = fieldsOf(answer);
+      yield Buffer.from(rows.buffer, rows.byteOffset, rows.length);
+      after = next;
+    } while (after !== null);
+  }
+
+  #askLeaves(partition: number, leaf: number, digests: Buffer, since: Version): Promise<BackupBlock> {
+    return this.#calls.askAny(
+      partition,
+      (request, deadlineMs) => [Tag.backupLeaves, request, deadlineMs, this.#line, this.#at, since, leaf, digests],
+      Tag.backupBlock,
+    );
+  }
+}

@@ -1,0 +1,32 @@
+/** Combines the answers of a majority into one block of a backup. */
+import { slotOf } from '../../client/wire/blocks/hash.ts';
+import { leafDigestBytes, nextDifference } from '../../client/wire/blocks/leaves.ts';
+import { emptyBlock, filterBlock, mergeBlocks } from '../../client/wire/blocks/merge.ts';
+import type { Key } from '../../client/wire/messages/transaction.ts';
+import type { LeafBlock } from './leaf-reads.ts';
+
+/**
+ * The first answer has the rows. Where all digests are equal, a merge of the majority's rows would give just these.
+ * Any other leaf counts as unread.
+ */
+export function agreedLeaves(firstLeaf: number, answers: readonly LeafBlock[]): LeafBlock {
+  const source = answers[0] as LeafBlock;
+  const count = Math.min(...answers.map(({ digests }) => digests.length)) / leafDigestBytes;
+  const digests = source.digests.subarray(0, count * leafDigestBytes);
+  const unread = new Set(answers.flatMap((answer) => answer.unread));
+  for (const other of answers) {
+    if (Buffer.compare(digests, other.digests) === 0) continue;
+    for (let i = 0; (i = nextDifference(digests, other.digests, i)) < count; i++) unread.add(firstLeaf + i);
+  }
+  return { digests, unread: [...unread], rows: source.rows, next: null };
+}
+
+const compareInLeaf = (a: Key, b: Key): number => slotOf(a) - slotOf(b) || (a < b ? -1 : Number(a > b));
+
+/** The newest version of each key, without deleted keys, up to where the shortest answer ends. */
+export function mergedRows(answers: readonly LeafBlock[]): LeafBlock {
+  const [next = null] = answers.flatMap((answer) => answer.next ?? []).sort(compareInLeaf);
+  const merged = answers.reduce((all, { rows }) => mergeBlocks(all, rows), emptyBlock);
+  const rows = filterBlock(merged, (row) => !row.tombstone && (next === null || compareInLeaf(row.key, next) <= 0));
+  return { digests: emptyBlock, unread: [], rows, next };
+}

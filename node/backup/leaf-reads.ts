@@ -1,0 +1,172 @@
+/**
+ * Reads this replica's digest leaves as of a timestamp, without tombstones and system keys.
+ *
+ * `readLeaves` copies rows unchecked. It derives each digest from the stored one, so a damaged or hidden row shows when
+ * the receiver adds the rows up. `readRows` checks every row, as a list does.
+ */
+import { BlockReader, BlockWriter, DamagedBlock } from '../../client/wire/blocks/block.ts';
+import { checksumOf } from '../../client/wire/blocks/hash.ts';
+import { digestAt, LeafDigest, leafDigestBytes } from '../../client/wire/blocks/leaves.ts';
+import { BlockParts, emptyBlock } from '../../client/wire/blocks/merge.ts';
+import type { Key, Version } from '../../client/wire/messages/transaction.ts';
+import { isReserved } from '../../client/wire/placement/reserved-keys.ts';
+import { fanout } from '../store/digests.ts';
+import type { Store } from '../store/store.ts';
+
+export type LeafSource = Pick<Store, 'tree' | 'blocks' | 'past' | 'rows' | 'markOutOfSync'>;
+
+export interface LeavesWanted {
+  /** The first leaf, and the digests that the requester has from there on. */
+  readonly leaf: number;
+  readonly digests: Uint8Array;
+  readonly at: Version;
+  /** Only versions above this are returned, with tombstones unless it is 0. Null for no rows. */
+  readonly since: Version | null;
+  /** No further leaf is read once so many bytes were. */
+  readonly bytesMax: number;
+  /** A leaf is read in one turn of the event loop. A larger one is reported as unread. */
+  readonly leafBytesMax: number;
+}
+
+export interface LeafBlock {
+  readonly digests: Uint8Array;
+  readonly unread: number[];
+  readonly rows: Uint8Array;
+  readonly next: Key | null;
+}
+
+interface Leaf {
+  /** Null if the leaf is unread. */
+  readonly digest: Buffer | null;
+  readonly rows: Buffer;
+  readonly bytesRead: number;
+}
+
+const pieceBytes = 256 * 1_024;
+
+/**
+ * A leaf whose stored digest equals the requester's is not read. It has exactly those values now, and had them at the
+ * timestamp: a later change would have left a newer version or a tombstone.
+ */
+export function readLeaves(store: LeafSource, wanted: LeavesWanted): LeafBlock & { readonly bytesRead: number } {
+  const { tree } = store;
+  const digests = Buffer.from(wanted.digests);
+  // An incremental backup may be of an earlier time than its base.
+  const isLater = wanted.at >= (wanted.since ?? 0);
+  const unread: number[] = [];
+  const blocks: Buffer[] = [];
+  let branch = emptyBlock;
+  let [count, bytesRead, expectedBytes] = [0, 0, 0];
+  for (; count < digests.length / leafDigestBytes && bytesRead < wanted.bytesMax; count++) {
+    const number = wanted.leaf + count;
+    const [partition, index] = [Math.floor(number / tree.leavesPerPartition), number % tree.leavesPerPartition];
+    if (count === 0 || index % fanout === 0)
+      branch = tree.children(partition, tree.depth - 1, Math.floor(index / fanout));
+    const [from, to] = [(index % fanout) * leafDigestBytes, count * leafDigestBytes];
+    let same = 0;
+    while (same < leafDigestBytes && branch[from + same] === digests[to + same]) same++;
+    if (isLater && same === leafDigestBytes) continue;
+    const stored = digestAt(branch, index % fanout);
+    const leaf = readLeaf(store, wanted, { partition, index, stored, expectedBytes });
+    if (leaf.digest === null) unread.push(number);
+    else digests.set(leaf.digest, count * leafDigestBytes);
+    blocks.push(leaf.rows);
+    bytesRead += leaf.bytesRead;
+    expectedBytes = Math.min(pieceBytes, Math.ceil(1.5 * leaf.bytesRead));
+  }
+  return {
+    digests: digests.subarray(0, count * leafDigestBytes),
+    unread,
+    rows: Buffer.concat(blocks),
+    next: null,
+    bytesRead,
+  };
+}
+
+function readLeaf(
+  store: LeafSource,
+  wanted: LeavesWanted,
+  {
+    partition,
+    index,
+    stored,
+    expectedBytes,
+  }: { partition: number; index: number; stored: Buffer; expectedBytes: number },
+): Leaf {
+  const digest = new LeafDigest(stored);
+  const rows = new BlockParts();
+  const writer = new BlockWriter(expectedBytes);
+  let bytesRead = 0;
+  let after: Key | null = null;
+  try {
+    do {
+      after = store.blocks.scan(partition, writer, { leaf: index, after, bytesMax: pieceBytes });
+      bytesRead += writer.bytes;
+      if (bytesRead > wanted.leafBytesMax) return { digest: null, rows: emptyBlock, bytesRead };
+      rewind(store, wanted, new BlockReader(writer.take()), digest, rows);
+    } while (after !== null);
+  } catch (error) {
+    if (error instanceof DamagedBlock) return { digest: null, rows: emptyBlock, bytesRead };
+    throw error;
+  }
+  return { digest: digest.bytes, rows: rows.take(), bytesRead };
+}
+
+/** Takes the current rows back to the timestamp, corrects the digest for that, and collects the wanted rows. */
+function rewind(
+  store: LeafSource,
+  { at, since }: LeavesWanted,
+  row: BlockReader,
+  digest: LeafDigest,
+  rows: BlockParts,
+): void {
+  const isWanted = (version: Version, tombstone: boolean): boolean =>
+    since !== null && version > since && (since > 0 || !tombstone);
+  while (row.next()) {
+    const { version, tombstone, isSystemKey } = row;
+    if (tombstone || isSystemKey || version > at) digest.subtract(row);
+    if (isSystemKey) continue;
+    if (version <= at) {
+      if (isWanted(version, tombstone)) rows.keep(row);
+      continue;
+    }
+    const { partition, key } = row;
+    const then = store.past.history.entryAt(key, at, row);
+    if (then === undefined) continue;
+    if (then.value !== null)
+      digest.add({ key, version: then.version, checksum: checksumOf(key, then.version, then.value), tombstone: false });
+    if (isWanted(then.version, then.value === null)) rows.add(partition, key, then.version, then.value);
+  }
+}
+
+export interface RowsWanted {
+  readonly leaf: number;
+  readonly after: Key | null;
+  readonly at: Version;
+  readonly bytesMax: number;
+  readonly rowsMax: number;
+}
+
+/** Includes tombstones. Damage puts the partition out of sync, which the caller must check afterwards. */
+export function readRows(store: LeafSource, { leaf, after, at, bytesMax, rowsMax }: RowsWanted): LeafBlock {
+  const { leavesPerPartition } = store.tree;
+  const partition = Math.floor(leaf / leavesPerPartition);
+  const writer = new BlockWriter();
+  let next: Key | null = null;
+  let visited = 0;
+  for (const [key, row] of store.rows(partition, leaf % leavesPerPartition, after)) {
+    const entry = isReserved(key) ? undefined : store.past.history.entryAt(key, at, row);
+    if (entry !== undefined) writer.add(partition, key, entry.version, entry.value);
+    if (++visited < rowsMax && writer.bytes < bytesMax) continue;
+    next = key;
+    break;
+  }
+  const rows = writer.take();
+  try {
+    store.blocks.check(rows);
+  } catch (error) {
+    if (!(error instanceof DamagedBlock)) throw error;
+    store.markOutOfSync(partition, 'a row is not in the place of its key');
+  }
+  return { digests: emptyBlock, unread: [], rows, next };
+}
