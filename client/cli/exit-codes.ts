@@ -125,7 +125,7 @@ const ofBackups: Partial<Record<Ending, string>> = {
 
 /** What else a command tells by its exit code, or more exactly. */
 const ofCommands: Readonly<Record<string, Partial<Record<Ending, string>>>> = {
-  init: { refused: 'a configuration already exists' },
+  init: { refused: 'a configuration already exists, or generated files differ' },
   certs: { absent: 'list: a certificate is not valid, or expires within 30 days', refused: 'a file holds no certificate, or no key' },
   get: { absent: 'a key is absent', ...ofThePast },
   list: ofThePast, count: ofThePast, watch: ofThePast,

@@ -1,25 +1,22 @@
-/** `dtp init`: writes an initial configuration, adopting the folder's local cluster if there is one. */
+/** `dtp init`: writes an initial configuration, adopting the folder's local cluster if there is one, or deployment files. */
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { Option } from 'commander';
 import type { Command } from 'commander';
 import { ClusterFile, clusterFileName } from '../../config/cluster-file.ts';
 import { findClusterFile, localDirectoryName, projectFolder } from '../../config/find.ts';
-import { changedViewIn, stayingIn } from '../../config/known-members.ts';
+import type { TargetName } from '../deploy/deploy.ts';
+import type { DeployOptions } from '../deploy/target.ts';
+import { limits } from '../../wire/limits.ts';
 import { exitCodesHelp, InputError } from '../exit-codes.ts';
+import { configurationText, contentOf, type Content } from './configuration-text.ts';
 import { clusterNameFor, freePorts, keepOutOfGit, urlOf } from './local-cluster.ts';
 import { numberOfNodes } from './plan.ts';
 import type { Terminal } from '../output/terminal.ts';
 
-interface InitOptions {
-  readonly nodes?: number;
+interface InitOptions extends DeployOptions {
+  readonly for?: TargetName;
   readonly json?: boolean;
-}
-
-/** The content of a configuration file. */
-interface Content extends Record<string, unknown> {
-  readonly cluster: string;
-  readonly nodes: readonly { readonly id: string; readonly url: string }[];
 }
 
 interface Written {
@@ -32,20 +29,78 @@ interface Written {
 
 const description =
   `Write a commented ${clusterFileName} beside package.json. If dtp up has created a cluster for this folder, ` +
-  'the configuration adopts it and its data. No file is overwritten.';
+  'the configuration adopts it and its data. No file is overwritten.\n\n' +
+  'With --for, write the files that deploy a cluster, and a Prometheus configuration. A new cluster gets TLS and ' +
+  'required logins. Without --machines, --for systemd deploys the cluster of the existing configuration.';
+
+const examples = `
+Examples:
+  dtp init --for compose
+  dtp init --for systemd --machines 10.0.0.1,10.0.0.2,10.0.0.3 --nodes 6
+  dtp init --for kubernetes --namespace shop --image registry.example.com/dtp-cluster:1`;
+
+const matching =
+  (flag: string, pattern: RegExp, expected: string) =>
+  (text: string): string => {
+    if (pattern.test(text)) return text;
+    throw new InputError(`${flag} takes ${expected}, not "${text}"`, 'usage');
+  };
+
+const clusterName = matching('--cluster', /^[a-z0-9][a-z0-9-]{0,63}$/i, 'up to 64 letters, digits and hyphens');
+const namespaceName = matching('--namespace', /^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/, 'a lowercase DNS label');
+const imageName = matching('--image', /^\w[\w.:/-]*$/, 'an image name with an optional tag');
+const hostName = matching(
+  '--machines',
+  /^(\w[\w.-]*|\[[0-9a-f:.]+\])$/,
+  'hosts without scheme or port, IPv6 in brackets',
+);
+
+function portNumber(text: string): number {
+  if (/^[1-9]\d*$/.test(text) && Number(text) <= 65_535 - limits.membersMax) return Number(text);
+  throw new InputError(`--port takes a number from 1 to ${65_535 - limits.membersMax}, not "${text}"`, 'usage');
+}
+
+function machinesIn(text: string, earlier: readonly string[] = []): string[] {
+  const hosts = [
+    ...earlier,
+    ...text
+      .toLowerCase()
+      .trim()
+      .split(/[\s,;]+/)
+      .map(hostName),
+  ];
+  const twice = hosts.find((host, at) => hosts.indexOf(host) < at);
+  if (twice === undefined) return hosts;
+  throw new InputError(`--machines names ${twice} twice. For several nodes on each machine, pass --nodes.`, 'usage');
+}
 
 export function registerInit(program: Command, terminal: Terminal): void {
   program
     .command('init')
-    .summary('write an initial configuration file')
+    .summary('write an initial configuration, or deployment files')
     .description(description)
     .addOption(
       new Option('--nodes <number>', 'the number of nodes of a new cluster (default: 3)').argParser(numberOfNodes),
     )
+    .addOption(new Option('--for <target>', 'write deployment files').choices(['systemd', 'compose', 'kubernetes']))
+    .option('--out <folder>', 'with --for: where to write them (default: deploy/<target>)')
+    .option('--cluster <name>', 'with --for: the name of a new cluster (default: that of this project’s)', clusterName)
+    .option('--machines <hosts>', 'for systemd: the machines, over which the nodes are spread evenly', machinesIn)
+    .option('--port <number>', 'with --for: the first port on each machine (default: 7101)', portNumber)
+    .option('--namespace <name>', 'for kubernetes: the namespace (default: default)', namespaceName)
+    .option('--image <name>', 'for kubernetes: the image to build and run', imageName)
+    .option('--force', 'with --for: replace generated files that differ; never the configuration or certificates')
     .option('--json', 'print the result as JSON')
-    .addHelpText('after', exitCodesHelp('init', { isLocal: true }))
-    .action(async ({ nodes, json }: InitOptions) => {
-      const written = await init(nodes);
+    .addHelpText('after', `${exitCodesHelp('init', { isLocal: true })}\n${examples}`)
+    .action(async ({ for: target, json, ...options }: InitOptions) => {
+      if (target !== undefined) {
+        const { deploy, describeDeployed } = await import('../deploy/deploy.ts');
+        const deployed = await deploy(target, options);
+        return terminal.out(json === true ? JSON.stringify(deployed) : describeDeployed(deployed));
+      }
+      const stray = Object.keys(options).find((option) => option !== 'nodes');
+      if (stray !== undefined) throw new InputError(`--${stray} needs --for.`, 'usage');
+      const written = await init(options.nodes);
       terminal.out(json === true ? JSON.stringify(written) : describe(written));
     });
 }
@@ -82,71 +137,10 @@ async function init(nodes: number | undefined): Promise<Written> {
   };
 }
 
-/** Returns the file's content with the current members. */
-function contentOf(local: ClusterFile): Content {
-  const content = local.document.content as Content;
-  const view = changedViewIn(local.dataDirectory, local.cluster);
-  if (view === null) return content;
-  const nodes = stayingIn(view).map(({ id, url, weight, zone }) => ({
-    id,
-    url,
-    ...(weight !== 1 && { weight }),
-    ...(zone && { zone }),
-  }));
-  return { ...content, nodes, replicationFactor: view.replicationFactor };
-}
-
 async function newCluster(folder: string, nodes = 3): Promise<Content> {
   const ports = await freePorts(Array.from({ length: nodes }, () => undefined));
   return {
     cluster: clusterNameFor(folder),
     nodes: ports.map((port, index) => ({ id: `n${index + 1}`, url: urlOf(port) })),
   };
-}
-
-/**
- * Writes every setting, because existing data depends on some of them. The most commonly changed ones get a comment.
- */
-function configurationText({
-  cluster,
-  dataDirectory,
-  nodes,
-  replicationFactor = Math.min(3, nodes.length),
-  ...others
-}: Content): string {
-  const { log = { level: 'info' }, ...rest } = others;
-  return `// The cluster's configuration: all nodes, clients and commands read it. Comments and trailing commas are allowed.
-{
-  // Nodes and clients of another cluster are refused. Fixed once there is data.
-  "cluster": ${inLine(cluster)},
-
-  // Each node keeps its data in its own subdirectory. Relative to this file; ~ and variables such as $HOME are expanded.
-  "dataDirectory": ${inLine(dataDirectory)},
-
-  // Other nodes and clients connect to a node at its url. You can change it while the nodes are stopped.
-  // For several machines, give each this file, with their addresses in a private network, and start its node there:
-  // npx dtp node --id n1
-  "nodes": [
-${nodes.map((node) => `    ${inLine(node)},`).join('\n')}
-  ],
-
-  // The number of nodes that store each key. With three, any one may be down.
-  // Once there is data, this and the members are changed by commands: dtp change, dtp node --join, dtp drain.
-  "replicationFactor": ${inLine(replicationFactor)},
-
-  // "debug", "info", "warn" or "error".
-  "log": ${inLine(log)},
-${Object.entries(rest)
-  .map(([name, value]) => `\n  ${inLine(name)}: ${inLine(value)},\n`)
-  .join('')}}
-`;
-}
-
-/** Formats JSON on one line, with conventional spacing. */
-function inLine(value: unknown): string {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
-    ? `{ ${Object.entries(value)
-        .map(([name, inner]) => `${JSON.stringify(name)}: ${inLine(inner)}`)
-        .join(', ')} }`
-    : JSON.stringify(value);
 }

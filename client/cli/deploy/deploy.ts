@@ -1,0 +1,136 @@
+/**
+ * `dtp init --for`: writes the files that run a cluster under systemd, Compose or Kubernetes. All of them are derived
+ * from one configuration, so running the command again brings them up to date.
+ */
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import path from 'node:path';
+import { configOf } from '../../../node/config.ts';
+import { ClusterFile, clusterFileName } from '../../config/cluster-file.ts';
+import { findClusterFile, projectFolder } from '../../config/find.ts';
+import { InputError } from '../exit-codes.ts';
+import { compose } from './compose.ts';
+import { kubernetes } from './kubernetes.ts';
+import { createCluster } from './new-cluster.ts';
+import { prometheusFiles, scrapeFile, tokenFile } from './prometheus.ts';
+import { systemd } from './systemd.ts';
+import { relativePath, shellWord, type Deployment, type DeployOptions, type GeneratedFile } from './target.ts';
+
+const targets = { systemd, compose, kubernetes };
+export type TargetName = keyof typeof targets;
+
+/** The options that apply to one target only. */
+const targetOf = { machines: 'systemd', namespace: 'kubernetes', image: 'kubernetes' };
+
+export interface Deployed {
+  readonly for: TargetName;
+  readonly folder: string;
+  readonly cluster: string;
+  /** The configuration that the files are derived from. */
+  readonly file: string;
+  /** True if this run has created the configuration and the certificates. */
+  readonly isNew: boolean;
+  readonly files: readonly string[];
+  readonly steps: readonly string[];
+  readonly warnings: readonly string[];
+}
+
+export async function deploy(name: TargetName, options: DeployOptions): Promise<Deployed> {
+  for (const [option, only] of Object.entries(targetOf)) {
+    if (option in options && only !== name) throw new InputError(`--${option} needs --for ${only}.`, 'usage');
+  }
+  const folder = path.resolve(options.out ?? defaultFolder(name));
+  const { file, isNew } = await configurationFor(name, folder, options);
+  const deployment = { folder, file, config: configOf(file), options };
+  const generated = targets[name].generate(deployment);
+  const files = [...generated.files, ...prometheusFiles(deployment, generated.discovery)];
+  write(folder, files, options);
+  const steps = [`cd ${shellWord(relativePath('', folder))}`, ...generated.steps, ...loginSteps(deployment)];
+  return {
+    for: name,
+    folder,
+    cluster: deployment.config.view.cluster,
+    file: path.resolve(file.file),
+    isNew,
+    files: files.map((each) => each.name),
+    steps: steps.filter((step) => step !== 'cd .'),
+    warnings: generated.warnings,
+  };
+}
+
+/** Inside the output folder of an earlier run, that folder. */
+function defaultFolder(name: TargetName): string {
+  const isInside = existsSync(clusterFileName) && existsSync(scrapeFile);
+  return isInside ? '.' : path.join(projectFolder(), 'deploy', name);
+}
+
+/**
+ * The folder's own configuration comes first. Otherwise systemd can run the project's cluster as it is; containers have
+ * other addresses and volumes, so they need a new one.
+ */
+async function configurationFor(
+  name: TargetName,
+  folder: string,
+  options: DeployOptions,
+): Promise<{ file: ClusterFile; isNew: boolean }> {
+  const own = path.join(folder, clusterFileName);
+  // Compose publishes its ports elsewhere, so `--port` is not part of its configuration.
+  const layout = ['cluster', 'nodes', 'machines', 'namespace', ...(name === 'compose' ? [] : ['port'])];
+  const given = layout.find((option) => option in options);
+  if (existsSync(own)) {
+    if (given === undefined) return { file: new ClusterFile(own), isNew: false };
+    const advice = 'Omit it to update the files of that cluster, or choose another folder with --out.';
+    throw new InputError(`--${given} is for a new cluster, but ${own} exists. ${advice}`, 'refused');
+  }
+  const found = findClusterFile();
+  const project = found && new ClusterFile(found.file);
+  if (project !== undefined) configOf(project);
+  if (name === 'systemd' && given === undefined && project !== undefined && found?.isLocal === false)
+    return { file: project, isNew: false };
+  await createCluster(own, targets[name], project, options);
+  return { file: new ClusterFile(own), isNew: true };
+}
+
+function loginSteps({ folder, file, config }: Deployment): string[] {
+  if (config.login !== 'required' || file.tls === undefined) return ['npx dtp status'];
+  const administrator = path.join(path.dirname(file.tls.authority), 'user.administrator.pem');
+  return [
+    `export DTP_TLS_CERTIFICATE=${shellWord(relativePath(folder, administrator))}`,
+    'npx dtp status',
+    `npx dtp user add prometheus > ${tokenFile}`,
+  ];
+}
+
+/** Writes all files or none. */
+function write(folder: string, files: readonly GeneratedFile[], { force }: DeployOptions): void {
+  const isUnchanged = ({ name, content }: GeneratedFile): boolean =>
+    !existsSync(path.join(folder, name)) || readFileSync(path.join(folder, name)).equals(Buffer.from(content));
+  const changed = files.filter((each) => !isUnchanged(each)).map(({ name }) => name);
+  if (changed.length > 0 && force !== true) {
+    const problem = `These files in ${folder} differ from what the configuration gives now: ${changed.join(', ')}.`;
+    throw new InputError(`${problem} None was written. To replace them, pass --force.`, 'refused');
+  }
+  const ignored = { name: '.gitignore', content: `${tokenFile}\n` };
+  const hasIgnoreFile = existsSync(path.join(folder, ignored.name));
+  for (const { name, content, isSecret } of hasIgnoreFile ? files : [ignored as GeneratedFile, ...files]) {
+    const file = path.join(folder, name);
+    mkdirSync(path.dirname(file), { recursive: true });
+    writeFileSync(file, content, { mode: isSecret === true ? 0o600 : 0o644 });
+  }
+}
+
+export function describeDeployed({ folder, cluster, file, isNew, files, steps, warnings }: Deployed): string {
+  const shown = (absolute: string): string => relativePath('', absolute);
+  const names = new Set(files.map((name) => name.replace(/^(machines\/).*/, '$1')));
+  const created = [
+    `${shown(file)} describes the new, empty cluster "${cluster}", with TLS and required logins.`,
+    `Its certificates are in ${shown(path.join(folder, 'certs'))}. Keep authority.key safe: it can issue any identity.`,
+  ];
+  return [
+    ...(isNew ? created : [`The files are for cluster "${cluster}" of ${shown(file)}.`]),
+    `Written to ${shown(folder)}: ${[...names].join(', ')}`,
+    '',
+    'To start the cluster:',
+    ...steps.map((step) => `  ${step}`),
+    ...(warnings.length > 0 ? ['', ...warnings.map((warning) => `Note: ${warning}`)] : []),
+  ].join('\n');
+}

@@ -1,0 +1,38 @@
+/** The container image of Compose and Kubernetes. It is built from this installation, so it has the same version. */
+import path from 'node:path';
+import { InputError } from '../exit-codes.ts';
+import { relativePath, type Deployment, type GeneratedFile } from './target.ts';
+
+/** The name of the build context that holds the installed package. */
+export const packageContext = 'dtp-cluster';
+/** The working directory, where every `dtp` command finds the configuration. */
+export const configFolder = '/etc/dtp';
+export const dataFolder = '/data';
+
+export const imageFiles: readonly GeneratedFile[] = [
+  {
+    name: 'Dockerfile',
+    content: `# The build context "${packageContext}" is the folder of the installed package.
+FROM node:22-bookworm-slim
+WORKDIR /opt/dtp-cluster
+COPY --from=${packageContext} package.json ./
+RUN npm pkg delete devDependencies overrides scripts && npm install --ignore-scripts --no-audit --no-fund
+COPY --from=${packageContext} dist ./dist
+RUN chmod -R a+rX dist package.json && chmod a+x dist/client/cli/main.js
+RUN ln -s /opt/dtp-cluster/dist/client/cli/main.js /usr/local/bin/dtp
+# Any user may run the node. It creates a private directory in here.
+RUN install -d -m 1777 ${dataFolder}
+WORKDIR ${configFolder}
+USER node
+ENTRYPOINT ["dtp"]
+`,
+  },
+  { name: '.dockerignore', content: '# Private keys must not reach the image builder.\n*\n' },
+];
+
+/** A file that the configuration names, relative to the output folder. It has the same name in the container. */
+export function nameInFolder({ folder, file }: Deployment, absolute: string): string {
+  const name = relativePath(folder, absolute);
+  if (!name.startsWith('../') && !path.isAbsolute(name)) return name;
+  throw new InputError(`${file.file}: containers need the files of "tls" inside ${folder}, but one is ${absolute}.`);
+}

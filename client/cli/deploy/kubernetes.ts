@@ -1,0 +1,239 @@
+/** Kubernetes: one StatefulSet whose pod names are the node IDs, with one pod per machine. */
+import path from 'node:path';
+import { clusterFileName } from '../../config/cluster-file.ts';
+import { presentRelease } from '../../wire/release.ts';
+import { withScheme } from '../../wire/transport/scheme.ts';
+import { InputError } from '../exit-codes.ts';
+import { configFolder, dataFolder, imageFiles, nameInFolder, packageContext } from './image.ts';
+import {
+  defaultPort,
+  packageFolder,
+  portOf,
+  relativePath,
+  shellWord,
+  yamlText,
+  type Deployment,
+  type Target,
+} from './target.ts';
+
+/** What the addresses in the configuration imply. */
+interface Naming {
+  readonly name: string;
+  readonly namespace: string;
+  /** The DNS name of the headless service. */
+  readonly domain: string;
+  readonly port: number;
+}
+
+/** A StatefulSet's name must leave room for a revision hash in a label of 63 characters. */
+const namePattern = /^[a-z]([a-z0-9-]{0,50}[a-z0-9])?$/;
+
+export const kubernetes: Target = {
+  dataDirectory: () => dataFolder,
+
+  nodes(cluster, count, { namespace = 'default', port = defaultPort }) {
+    const name = cluster.toLowerCase();
+    if (!namePattern.test(name)) {
+      const rule = 'start with a letter, end with a letter or digit, and have at most 52 characters';
+      throw new InputError(`On Kubernetes, the name "${cluster}" must ${rule}. Choose one with --cluster.`, 'usage');
+    }
+    // A short name would be looked up in the public DNS while its pod has no record.
+    return Array.from({ length: count }, (_, at) => ({
+      id: `${name}-${at}`,
+      url: `wss://${name}-${at}.${name}.${namespace}.svc.cluster.local:${port}`,
+    }));
+  },
+
+  generate(deployment) {
+    const { folder, file, config, options } = deployment;
+    const naming = namingOf(deployment);
+    const { name, namespace, domain, port } = naming;
+    const image = options.image ?? `dtp-cluster:${presentRelease.version}`;
+    const certificates = certificatesOf(deployment);
+    const kustomization = {
+      apiVersion: 'kustomize.config.k8s.io/v1beta1',
+      kind: 'Kustomization',
+      namespace,
+      resources: ['cluster.yaml'],
+      configMapGenerator: [{ name, files: [clusterFileName] }],
+      // The name stays, so that nodes reload renewed certificates without a restart.
+      ...(certificates.length > 0 && {
+        secretGenerator: [{ name: `${name}-tls`, files: certificates, options: { disableNameSuffixHash: true } }],
+      }),
+    };
+    const resources = [service(naming), budget(deployment, naming), statefulSet(deployment, naming, image)];
+    const comment = 'Written by dtp init --for kubernetes. Apply this folder with: kubectl apply -k .';
+    const context = shellWord(`${packageContext}=${relativePath(folder, packageFolder())}`);
+    const forwarded = file.nodes.map((_, at) => withScheme(`ws://127.0.0.1:${port + at}`, config.tls !== undefined));
+    return {
+      files: [
+        { name: 'kustomization.yaml', content: yamlText(comment, kustomization) },
+        { name: 'cluster.yaml', content: yamlText(comment, ...resources) },
+        ...imageFiles,
+      ],
+      steps: [
+        `docker build --build-context ${context} --tag ${image} .`,
+        ...(options.image === undefined ? [] : [`docker push ${image}`]),
+        'kubectl apply -k .',
+        `kubectl --namespace ${namespace} rollout status statefulset/${name}`,
+        ...file.nodes.map(({ id }, at) => `kubectl --namespace ${namespace} port-forward ${id} ${port + at}:${port} &`),
+        `export DTP_NODES=${forwarded.join()}`,
+      ],
+      warnings: [
+        `Each pod needs a machine of its own, so this cluster needs ${file.nodes.length}.`,
+        ...(options.image === undefined ? [`Load ${image} into those machines, or name a registry with --image.`] : []),
+      ],
+      discovery: { dns_sd_configs: [{ names: [`_dtp._tcp.${domain}`] }] },
+    };
+  },
+};
+
+function namingOf({ file }: Deployment): Naming {
+  const url = file.nodes[0]?.url ?? '';
+  const [, domain = '', name = '', namespace = ''] = /^ws:\/\/[^.]+\.(([^.]+)\.([^.]+)\.svc\.[^:]+):/.exec(url) ?? [];
+  const port = portOf(url);
+  const expected = new Set(file.nodes.map((_, at) => `${name}-${at} ws://${name}-${at}.${domain}:${port}`));
+  const stray = file.nodes.find((node) => !expected.has(`${node.id} ${node.url}`));
+  if (stray === undefined) return { name, namespace, domain, port };
+  const form = '"shop-0" at wss://shop-0.shop.default.svc.cluster.local:7101, numbered from 0';
+  throw new InputError(
+    `${file.file}: the nodes of a StatefulSet look like ${form}, but ${stray.id} is at ${stray.url}.`,
+  );
+}
+
+/** All pods share one template, and thus one Secret. It never contains the key of the CA or of a user. */
+function certificatesOf(deployment: Deployment): string[] {
+  const { file } = deployment;
+  const all = file.nodes.flatMap(({ id }) => file.tlsOf(id) ?? []);
+  const names = all.flatMap(({ authority, certificate, key }) => [authority, certificate, key]);
+  const inFolder = [...new Set(names)].map((each) => nameInFolder(deployment, each));
+  const stray = inFolder.find((name) => path.posix.dirname(name) !== 'certs');
+  if (stray === undefined) return inFolder;
+  throw new InputError(`${file.file}: the Secret is mounted at certs/, but "tls" names ${stray}.`);
+}
+
+const labelsOf = ({ name }: Naming): object => ({
+  'app.kubernetes.io/name': 'dtp-cluster',
+  'app.kubernetes.io/instance': name,
+});
+
+const metadataOf = (naming: Naming): object => ({ name: naming.name, labels: labelsOf(naming) });
+
+function service(naming: Naming): object {
+  return {
+    apiVersion: 'v1',
+    kind: 'Service',
+    metadata: metadataOf(naming),
+    spec: {
+      clusterIP: 'None',
+      // Nodes must find each other before any of them is ready.
+      publishNotReadyAddresses: true,
+      selector: labelsOf(naming),
+      ports: [{ name: 'dtp', port: naming.port }],
+    },
+  };
+}
+
+/** With fewer than three replicas any eviction stops writes, but a budget of 0 would block maintenance for ever. */
+function budget({ config }: Deployment, naming: Naming): object {
+  const maxUnavailable = Math.max(1, Math.floor((config.view.replicationFactor - 1) / 2));
+  return {
+    apiVersion: 'policy/v1',
+    kind: 'PodDisruptionBudget',
+    metadata: metadataOf(naming),
+    spec: { maxUnavailable, selector: { matchLabels: labelsOf(naming) } },
+  };
+}
+
+function statefulSet(deployment: Deployment, naming: Naming, image: string): object {
+  const { name } = naming;
+  const labelSelector = { matchLabels: labelsOf(naming) };
+  const secret = { name: 'certs', secret: { secretName: `${name}-tls`, defaultMode: 0o440 } };
+  const pod = {
+    terminationGracePeriodSeconds: 30,
+    automountServiceAccountToken: false,
+    enableServiceLinks: false,
+    securityContext: {
+      runAsNonRoot: true,
+      runAsUser: 1_000,
+      runAsGroup: 1_000,
+      fsGroup: 1_000,
+      fsGroupChangePolicy: 'OnRootMismatch',
+      seccompProfile: { type: 'RuntimeDefault' },
+    },
+    affinity: {
+      podAntiAffinity: {
+        requiredDuringSchedulingIgnoredDuringExecution: [{ topologyKey: 'kubernetes.io/hostname', labelSelector }],
+      },
+    },
+    topologySpreadConstraints: [
+      { maxSkew: 1, topologyKey: 'topology.kubernetes.io/zone', whenUnsatisfiable: 'ScheduleAnyway', labelSelector },
+    ],
+    containers: [container(deployment, naming, image)],
+    volumes: [{ name: 'config', configMap: { name } }, ...(deployment.config.tls ? [secret] : [])],
+  };
+  return {
+    apiVersion: 'apps/v1',
+    kind: 'StatefulSet',
+    metadata: metadataOf(naming),
+    spec: {
+      serviceName: name,
+      replicas: deployment.file.nodes.length,
+      // The bootstrap needs all nodes at once. Updates still replace one pod at a time.
+      podManagementPolicy: 'Parallel',
+      // Clients avoid a node that has just returned.
+      minReadySeconds: 5,
+      selector: labelSelector,
+      template: { metadata: { labels: labelsOf(naming) }, spec: pod },
+      volumeClaimTemplates: [
+        {
+          metadata: { name: 'data' },
+          spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '20Gi' } } },
+        },
+      ],
+    },
+  };
+}
+
+function container(deployment: Deployment, naming: Naming, image: string): object {
+  const probe = (urlPath: string, periodSeconds: number, failureThreshold: number): object => ({
+    httpGet: { path: urlPath, port: 'dtp' },
+    periodSeconds,
+    timeoutSeconds: Math.min(5, periodSeconds),
+    failureThreshold,
+  });
+  const certs = { name: 'certs', mountPath: `${configFolder}/certs`, readOnly: true };
+  return {
+    name: 'node',
+    image,
+    command: ['sh', '-c', startScript(deployment, naming)],
+    env: [{ name: 'POD', valueFrom: { fieldRef: { fieldPath: 'metadata.name' } } }],
+    ports: [{ name: 'dtp', containerPort: naming.port }],
+    // The port opens only after the journal has been replayed.
+    startupProbe: probe('/livez', 2, 900),
+    livenessProbe: probe('/livez', 10, 6),
+    readinessProbe: probe('/readyz', 2, 3),
+    terminationMessagePolicy: 'FallbackToLogsOnError',
+    // No processor limit: a throttled node looks like a failed one to its peers.
+    resources: { requests: { cpu: '1', memory: '1Gi' }, limits: { memory: '2Gi' } },
+    securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: ['ALL'] } },
+    volumeMounts: [
+      { name: 'data', mountPath: dataFolder },
+      { name: 'config', mountPath: `${configFolder}/${clusterFileName}`, subPath: clusterFileName, readOnly: true },
+      ...(deployment.config.tls ? [certs] : []),
+    ],
+  };
+}
+
+/** A pod that the configuration does not list joins the cluster, so that the StatefulSet can be scaled up. */
+function startScript({ file, config }: Deployment, { domain, port }: Naming): string {
+  const isTls = config.tls !== undefined;
+  const start = `exec dtp node --id "$POD" --listen :${port} --data-directory ${dataFolder} --json`;
+  const members = file.nodes.map(({ url }) => withScheme(url, isTls)).join();
+  const own = withScheme(`ws://$POD.${domain}:${port}`, isTls);
+  return `case "$POD" in
+  ${file.nodes.map(({ id }) => id).join('|')}) ${start} ;;
+  *) ${start} --url "${own}" --no-url-check --join ${members} ;;
+esac
+`;
+}

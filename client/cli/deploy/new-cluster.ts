@@ -1,0 +1,53 @@
+/** Creates the configuration and the certificates of a cluster that is about to be deployed. */
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
+import path from 'node:path';
+import { checkConfig } from '../../../node/config.ts';
+import type { ClusterFile } from '../../config/cluster-file.ts';
+import { projectFolder } from '../../config/find.ts';
+import { InputError } from '../exit-codes.ts';
+import { configurationText, contentOf, type Content } from '../local/configuration-text.ts';
+import { clusterNameFor } from '../local/local-cluster.ts';
+import { hostOf, type DeployOptions, type Target } from './target.ts';
+
+const certificateDays = 365;
+
+/** The new cluster has the name, size and settings of the project's cluster, if there is one, but none of its data. */
+export async function createCluster(
+  file: string,
+  target: Target,
+  project: ClusterFile | undefined,
+  options: DeployOptions,
+): Promise<void> {
+  const { nodes: present, replicationFactor, ...settings }: Partial<Content> = project ? contentOf(project) : {};
+  const cluster = options.cluster ?? settings.cluster ?? clusterNameFor(projectFolder());
+  const machines = options.machines?.length ?? 1;
+  const nodes = target.nodes(cluster, options.nodes ?? (machines > 1 ? machines : (present?.length ?? 3)), options);
+  const content = {
+    ...settings,
+    cluster,
+    dataDirectory: target.dataDirectory(cluster),
+    nodes,
+    // A development cluster of one node has one replica, which its larger deployment must not inherit.
+    replicationFactor: Math.min(nodes.length, Math.max(3, Number(replicationFactor ?? 0))),
+    tls: { certificate: 'certs/{id}.pem', key: 'certs/{id}.key', authority: 'certs/authority.pem' },
+    login: 'required',
+  };
+  const checked = checkConfig(content);
+  if ('faults' in checked)
+    throw new InputError(checked.faults.map((fault) => `${fault.path}: ${fault.message}`).join('\n'), 'usage');
+  // The configuration comes last, so that an interrupted run can be repeated.
+  mkdirSync(path.dirname(file), { recursive: true });
+  await createCertificates(path.join(path.dirname(file), 'certs'), content);
+  writeFileSync(file, configurationText(content), { flag: 'wx' });
+}
+
+async function createCertificates(directory: string, { cluster, nodes }: Content): Promise<void> {
+  // Loaded on demand: the X.509 library takes longer to load than the rest of the command takes to run.
+  const { CertificateFolder } = await import('../security/certificate-folder.ts');
+  const folder = new CertificateFolder(directory);
+  if (folder.authorities.length === 0) await folder.addAuthority(cluster);
+  for (const { id, url } of nodes)
+    await folder.issue({ cluster, kind: 'node', name: id }, [hostOf(url).replaceAll(/[[\]]/g, '')], certificateDays);
+  const administrator = { cluster, kind: 'user', name: 'administrator' } as const;
+  if (!existsSync(folder.fileOf(administrator))) await folder.issue(administrator, [], certificateDays);
+}

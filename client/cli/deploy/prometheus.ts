@@ -1,0 +1,26 @@
+/** A Prometheus configuration that scrapes the cluster and loads the alert rules. */
+import { readFileSync } from 'node:fs';
+import path from 'node:path';
+import { packageFolder, relativePath, yamlText, type Deployment, type GeneratedFile } from './target.ts';
+
+export const scrapeFile = 'prometheus.yaml';
+export const tokenFile = 'prometheus.token';
+const rulesFile = 'prometheus-alerts.yaml';
+
+export function prometheusFiles({ folder, file, config }: Deployment, discovery?: object): GeneratedFile[] {
+  const { cluster, members } = config.view;
+  const { tls } = file;
+  const job = {
+    job_name: `dtp-${cluster}`,
+    scrape_interval: '15s',
+    ...(tls && { scheme: 'https', tls_config: { ca_file: relativePath(folder, tls.authority) } }),
+    ...(config.login === 'required' && { authorization: { credentials_file: tokenFile } }),
+    ...(discovery ?? { static_configs: [{ targets: members.map(({ url }) => url.replace(/^wss?:\/\//, '')) }] }),
+  };
+  const comment = 'Written by dtp init --for. Use it as it is, or merge it into your Prometheus configuration.';
+  const content = { global: { evaluation_interval: '15s' }, rule_files: [rulesFile], scrape_configs: [job] };
+  return [
+    { name: scrapeFile, content: yamlText(comment, content) },
+    { name: rulesFile, content: readFileSync(path.join(packageFolder(), 'docs', rulesFile)) },
+  ];
+}

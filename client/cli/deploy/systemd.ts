@@ -1,0 +1,194 @@
+/** systemd: a folder for each machine, with a unit template, the configuration, its nodes' keys and an install script. */
+import { existsSync, readFileSync } from 'node:fs';
+import path from 'node:path';
+import { nodeExitCodes } from '../../../node/runtime/exit-codes.ts';
+import { clusterFileName } from '../../config/cluster-file.ts';
+import { zoneOf } from '../../wire/placement/placement.ts';
+import type { Member } from '../../wire/placement/view.ts';
+import { InputError } from '../exit-codes.ts';
+import { configurationText, type Content } from '../local/configuration-text.ts';
+import { defaultPort, hostOf, shellWord, type Deployment, type GeneratedFile, type Target } from './target.ts';
+
+const program = '/opt/dtp/node_modules/dtp-cluster/dist/client/cli/main.js';
+const stateFolder = (cluster: string): string => `/var/lib/dtp/${cluster}`;
+const configFolder = (cluster: string): string => `/etc/dtp/${cluster}`;
+const isLoopback = (host: string): boolean => /^(localhost|\[::1\]|127\.[\d.]+)$/.test(host);
+
+export const systemd: Target = {
+  dataDirectory: stateFolder,
+
+  /** Each machine is a zone, which keeps the replicas of a partition apart. */
+  nodes(_cluster, count, { machines = ['127.0.0.1'], port = defaultPort }) {
+    if (count % machines.length !== 0)
+      throw new InputError(`${count} nodes cannot be spread evenly over ${machines.length} machines.`, 'usage');
+    return Array.from({ length: count }, (_, at) => ({
+      id: `n${at + 1}`,
+      url: `wss://${machines[at % machines.length]}:${port + Math.floor(at / machines.length)}`,
+      zone: `machine-${(at % machines.length) + 1}`,
+    }));
+  },
+
+  generate(deployment) {
+    const { cluster, members } = deployment.config.view;
+    const machines = new Map<string, Member[]>();
+    for (const member of members)
+      machines.set(hostOf(member.url), [...(machines.get(hostOf(member.url)) ?? []), member]);
+    const installed = installedConfig(deployment);
+    const folderOf = (host: string): string => `machines/${host.replaceAll(/[[\]]/g, '').replaceAll(':', '_')}`;
+    const files = [...machines].flatMap(([host, own]) => {
+      const ids = own.map(({ id }) => id);
+      return [
+        { name: `dtp-${cluster}@.service`, content: unit(cluster, installed.dataDirectory) },
+        { name: 'install.sh', content: installScript(cluster, ids, installed.dataDirectory) },
+        { name: clusterFileName, content: installed.text },
+        ...(installed.copiesTls ? ids.flatMap((id, at) => certificatesOf(deployment, id).slice(at === 0 ? 0 : 1)) : []),
+      ].map((each) => ({ ...each, name: `${folderOf(host)}/${each.name}` }));
+    });
+    const install = (host: string): string =>
+      isLoopback(host)
+        ? `sudo sh ${folderOf(host)}/install.sh`
+        : `scp -r ${folderOf(host)}/. ${host}:dtp-${cluster} && ` +
+          `ssh -t ${host.replaceAll(/[[\]]/g, '')} 'sudo sh dtp-${cluster}/install.sh && rm -r dtp-${cluster}'`;
+    return {
+      files: [{ name: 'machines/.gitignore', content: '# These folders contain private keys.\n*\n' }, ...files],
+      steps: [
+        '# On each machine: sudo npm install --prefix /opt/dtp <archive or git URL of dtp-cluster>',
+        ...[...machines.keys()].map(install),
+      ],
+      warnings: [...placementWarnings(deployment, machines), ...dataWarnings(deployment, installed.dataDirectory)],
+    };
+  },
+};
+
+/** Absolute paths stay, because they describe the machines. Files at relative paths get the standard locations. */
+function installedConfig({ file, config }: Deployment): { text: string; dataDirectory: string; copiesTls: boolean } {
+  const content = file.document.content as Content;
+  const isAbsolute = (each: unknown): boolean => path.posix.isAbsolute(String(each));
+  const dataDirectory = isAbsolute(config.dataDirectory) ? config.dataDirectory : stateFolder(config.view.cluster);
+  const tls = content['tls'] as Record<string, string> | undefined;
+  const copiesTls = tls !== undefined && ![tls['certificate'], tls['key'], tls['authority']].every(isAbsolute);
+  const copied = { ...tls, certificate: 'certs/{id}.pem', key: 'certs/{id}.key', authority: 'certs/authority.pem' };
+  const text = configurationText({ ...content, dataDirectory, ...(copiesTls && { tls: copied }) });
+  return { text, dataDirectory, copiesTls };
+}
+
+/** The CA's certificate comes first. */
+function certificatesOf({ file }: Deployment, id: string): GeneratedFile[] {
+  const { authority = '', certificate = '', key = '' } = file.tlsOf(id) ?? {};
+  const sources = { 'authority.pem': authority, [`${id}.pem`]: certificate, [`${id}.key`]: key };
+  return Object.entries(sources).map(([name, source]) => {
+    if (!existsSync(source)) throw new InputError(`${source} does not exist. To create it: dtp certs`);
+    return { name: `certs/${name}`, content: readFileSync(source), isSecret: source === key };
+  });
+}
+
+function placementWarnings({ config }: Deployment, machines: ReadonlyMap<string, readonly Member[]>): string[] {
+  const { replicationFactor, members } = config.view;
+  if (machines.size < replicationFactor) {
+    const counts = `${replicationFactor} replicas on ${machines.size === 1 ? 'one machine' : `${machines.size} machines`}`;
+    return [`With ${counts}, the loss of a machine can stop the cluster. Give each replica a machine.`];
+  }
+  const shared = [...machines].filter(([, own]) => own.length > 1);
+  const hasEnoughZones = new Set(members.map(zoneOf)).size >= replicationFactor;
+  return shared
+    .filter(([, own]) => !hasEnoughZones || new Set(own.map(zoneOf)).size > 1)
+    .map(
+      ([host, own]) =>
+        `${own.map(({ id }) => id).join(' and ')} on ${host} can hold replicas of the same key. Give each machine's ` +
+        'nodes a "zone" of their own; in a cluster that has data, use dtp change --zone.',
+    );
+}
+
+function dataWarnings({ file, config }: Deployment, dataDirectory: string): string[] {
+  const isExposed = config.view.members.some(({ url }) => !isLoopback(hostOf(url))) && config.login !== 'required';
+  const move = `If nodes have data in "${config.dataDirectory}", stop each and move its folder to ${dataDirectory} before you install.`;
+  return [
+    ...(config.dataDirectory === dataDirectory ? [] : [move]),
+    ...(isExposed ? [`${file.file} does not require logins: anyone who reaches a node has all data (dtp certs).`] : []),
+  ];
+}
+
+function unit(cluster: string, dataDirectory: string): string {
+  const { usage, configuration, fatal, directory, disk } = nodeExitCodes;
+  const data = JSON.stringify(dataDirectory.replaceAll('%', '%%'));
+  return `# Written by dtp init --for systemd. Put your own changes into a drop-in: systemctl edit dtp-${cluster}@
+[Unit]
+Description=dtp-cluster node %i of ${cluster}
+Wants=network-online.target time-sync.target
+After=network-online.target time-sync.target
+RequiresMountsFor=${data}
+# At boot, the node's address or host name may take minutes to become available.
+StartLimitIntervalSec=0
+
+[Service]
+Type=exec
+User=dtp
+Group=dtp
+WorkingDirectory=${configFolder(cluster)}
+# May set NODE_ARGUMENTS, such as --join for a new member.
+EnvironmentFile=-${configFolder(cluster)}/%i.env
+ExecStart=/usr/bin/env node ${program} node --id %i --json $NODE_ARGUMENTS
+SyslogIdentifier=dtp-${cluster}-%i
+Restart=on-failure
+RestartSec=2
+# These need an operator: an invalid setting, a violated invariant, foreign or damaged data, a crash in the data table.
+RestartPreventExitStatus=${[usage, configuration, fatal, directory, disk].join(' ')} 134 135 139 SIGABRT SIGBUS SIGSEGV
+# The command passes SIGTERM on to the node, which hands over its work.
+KillMode=mixed
+TimeoutStopSec=30
+LimitNOFILE=65536
+NoNewPrivileges=yes
+ProtectSystem=strict
+ProtectHome=read-only
+ReadWritePaths=${data}
+PrivateTmp=yes
+PrivateDevices=yes
+
+[Install]
+WantedBy=multi-user.target
+`;
+}
+
+function installScript(cluster: string, ids: readonly string[], dataDirectory: string): string {
+  return `#!/bin/sh
+# Written by dtp init --for systemd. Installs and starts ${ids.join(' and ')} of cluster ${cluster}; run it as root.
+# Run it again to install renewed certificates or a changed configuration. It does not restart running nodes.
+# With --join <address of a member>, nodes without data join a running cluster.
+set -eu
+cd "$(dirname "$0")"
+DESTDIR=\${DESTDIR:-}
+config="$DESTDIR${configFolder(cluster)}"
+data="$DESTDIR"${shellWord(dataDirectory)}
+
+if [ $# -gt 0 ] && { [ $# -ne 2 ] || [ "$1" != --join ]; }; then
+  echo "usage: install.sh [--join wss://host:port]" >&2
+  exit 64
+fi
+if [ ! -f "$DESTDIR${program}" ]; then
+  echo "Install the package first: npm install --prefix /opt/dtp <archive or git URL of dtp-cluster>" >&2
+  exit 1
+fi
+id dtp >/dev/null 2>&1 || useradd --system --user-group --no-create-home --shell /usr/sbin/nologin dtp
+
+install -d -m 755 "$config" "$config/certs" "$DESTDIR/etc/systemd/system"
+install -m 644 ${clusterFileName} "$config"
+for file in certs/*; do
+  [ -f "$file" ] || continue
+  install -m 640 "$file" "$config/certs"
+  chown root:dtp "$config/$file"
+done
+[ -d "$data" ] || install -d -m 700 "$data"
+chown dtp:dtp "$data"
+for id in ${ids.join(' ')}; do
+  if [ -d "$data/$id" ]; then
+    chown -R dtp:dtp "$data/$id"
+  elif [ $# -eq 2 ]; then
+    echo "NODE_ARGUMENTS=--join $2" >"$config/$id.env"
+  fi
+done
+
+install -m 644 dtp-${cluster}@.service "$DESTDIR/etc/systemd/system"
+systemctl daemon-reload
+systemctl enable --now ${ids.map((id) => `dtp-${cluster}@${id}`).join(' ')}
+`;
+}

@@ -1,0 +1,78 @@
+/** What the targets of `dtp init --for` have in common. */
+import { createRequire } from 'node:module';
+import path from 'node:path';
+import { stringify } from 'yaml';
+import type { ClusterConfig } from '../../../node/config.ts';
+import type { ClusterFile } from '../../config/cluster-file.ts';
+
+export interface DeployOptions {
+  readonly out?: string;
+  readonly cluster?: string;
+  readonly nodes?: number;
+  readonly machines?: readonly string[];
+  readonly port?: number;
+  readonly namespace?: string;
+  readonly image?: string;
+  readonly force?: boolean;
+}
+
+export interface NodeEntry {
+  readonly id: string;
+  readonly url: string;
+  readonly zone?: string;
+}
+
+export interface Deployment {
+  /** The absolute path of the output folder. */
+  readonly folder: string;
+  readonly file: ClusterFile;
+  readonly config: ClusterConfig;
+  readonly options: DeployOptions;
+}
+
+export interface GeneratedFile {
+  /** Relative to the output folder, with forward slashes. */
+  readonly name: string;
+  readonly content: string | Uint8Array;
+  readonly isSecret?: boolean;
+}
+
+export interface Generated {
+  readonly files: readonly GeneratedFile[];
+  /** The commands that start the cluster, from the output folder. */
+  readonly steps: readonly string[];
+  readonly warnings: readonly string[];
+  /** How Prometheus finds the nodes, if not at the addresses in the configuration. */
+  readonly discovery?: object;
+}
+
+export interface Target {
+  /** The data directory of a new cluster. */
+  dataDirectory(cluster: string): string;
+  /** The members of a new cluster. */
+  nodes(cluster: string, count: number, options: DeployOptions): NodeEntry[];
+  /** @throws InputError if the configuration does not fit the target. */
+  generate(deployment: Deployment): Generated;
+}
+
+export const defaultPort = 7101;
+
+export const packageFolder = (): string =>
+  path.dirname(createRequire(import.meta.url).resolve('dtp-cluster/package.json'));
+
+export const hostOf = (url: string): string => new URL(url).hostname;
+
+/** Read from the text, because `URL` omits a default port. */
+export const portOf = (url: string): number => Number(url.slice(url.lastIndexOf(':') + 1));
+
+export const relativePath = (from: string, to: string): string =>
+  path.relative(from, to).replaceAll(path.sep, '/') || '.';
+
+export const shellWord = (text: string): string =>
+  /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
+
+/** Written as YAML 1.1, so that names such as `no` are quoted for the parsers that would read them as booleans. */
+export function yamlText(comment: string, ...documents: object[]): string {
+  const options = { version: '1.1', lineWidth: 0, aliasDuplicateObjects: false } as const;
+  return `${comment.replaceAll(/^/gm, '# ')}\n${documents.map((each) => stringify(each, options)).join('---\n')}`;
+}

@@ -1,0 +1,79 @@
+# Input for `promtool test rules`: each alert fires for its condition, and not for the look-alike beside it.
+rule_files: [../../../docs/prometheus-alerts.yaml]
+evaluation_interval: 1m
+tests:
+  - interval: 1m
+    input_series:
+      - { series: 'up{job="dtp-a", instance="1"}', values: '0x20' }
+      - { series: 'up{job="dtp-b", instance="2"}', values: '0x20' }
+      - { series: 'up{job="dtp-b", instance="3"}', values: '1x20' }
+      - { series: 'up{job="web", instance="4"}', values: '0x20' }
+      - { series: 'dtp_peer_up{cluster="a", node="n1", peer="n3"}', values: '0x20' }
+      - { series: 'dtp_peer_up{cluster="a", node="n2", peer="n3"}', values: '0x20' }
+      - { series: 'dtp_peer_up{cluster="a", node="n3", peer="n1"}', values: '0x20' }
+      - { series: 'dtp_peer_up{cluster="a", node="n2", peer="n1"}', values: '1x20' }
+      - { series: 'dtp_partitions{cluster="a", node="n1", replicas_up="minority"}', values: '0x20' }
+      - { series: 'dtp_partitions{cluster="a", node="n3", replicas_up="minority"}', values: '64x20' }
+      - { series: 'dtp_partitions{cluster="b", node="n1", replicas_up="minority"}', values: '64x20' }
+      - { series: 'dtp_replica_agreement_age_seconds{cluster="a", node="n1"}', values: '1000+60x20' }
+      - { series: 'dtp_replica_agreement_age_seconds{cluster="b", node="n1"}', values: '1000+60x20' }
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 20m
+        exp_samples:
+          - { value: 1, labels: 'ALERTS{alertstate="firing", alertname="DtpClusterUnreachable", severity="page", job="dtp-a"}' }
+          - { value: 1, labels: 'ALERTS{alertstate="firing", alertname="DtpScrapeFailing", severity="ticket", job="dtp-a", instance="1"}' }
+          - { value: 1, labels: 'ALERTS{alertstate="firing", alertname="DtpScrapeFailing", severity="ticket", job="dtp-b", instance="2"}' }
+          - { value: 1, labels: 'ALERTS{alertstate="firing", alertname="DtpNodeDown", severity="page", cluster="a", peer="n3"}' }
+          - { value: 1, labels: 'ALERTS{alertstate="firing", alertname="DtpNoMajority", severity="page", cluster="b"}' }
+          - { value: 1, labels: 'ALERTS{alertstate="firing", alertname="DtpReplicasLag", severity="ticket", cluster="b", node="n1"}' }
+
+  - interval: 1m
+    input_series:
+      - { series: 'dtp_disk_writable{cluster="bad"}', values: '0x90' }
+      - { series: 'dtp_disk_writable{cluster="good"}', values: '1x90' }
+      - { series: 'dtp_transactions{cluster="bad", state="blocked"}', values: '1x90' }
+      - { series: 'dtp_transactions{cluster="good", state="in_flight"}', values: '9x90' }
+      - { series: 'dtp_replica_contradictions_total{cluster="bad"}', values: '1x90' }
+      - { series: 'dtp_replica_contradictions_total{cluster="good"}', values: '0x90' }
+      - { series: 'process_start_time_seconds{cluster="bad", job="dtp"}', values: '0+60x90' }
+      - { series: 'process_start_time_seconds{cluster="good", job="dtp"}', values: '0x84 5100x5' }
+      - { series: 'dtp_damaged_rows_total{cluster="bad", job="dtp"}', values: '3x90' }
+      - { series: 'dtp_damaged_rows_total{cluster="good", job="dtp"}', values: '0x90' }
+      - { series: 'dtp_partitions_out_of_sync{cluster="bad"}', values: '5x90' }
+      - { series: 'dtp_partitions_out_of_sync{cluster="good"}', values: '0x84 5x5' }
+      - { series: 'dtp_replica_moves_pending{cluster="bad"}', values: '7x90' }
+      - { series: 'dtp_view_epoch{cluster="bad"}', values: '2x90' }
+      - { series: 'dtp_partitions_to_copy{cluster="bad"}', values: '7x90' }
+      - { series: 'dtp_replica_moves_pending{cluster="good", node="n1"}', values: '7x90' }
+      - { series: 'dtp_view_epoch{cluster="good", node="n1"}', values: '2x90' }
+      - { series: 'dtp_partitions_to_copy{cluster="good", node="n1"}', values: '0x90' }
+      - { series: 'dtp_partitions_to_copy{cluster="good", node="n4"}', values: '100-1x90' }
+      - { series: 'dtp_disk_free_bytes{cluster="bad"}', values: '100000000000-100000000x90' }
+      - { series: 'dtp_disk_free_bytes{cluster="good"}', values: '100000000000-1000000x90' }
+      - { series: 'dtp_commit_duration_seconds_bucket{cluster="bad", le="0.5"}', values: '0+90x90' }
+      - { series: 'dtp_commit_duration_seconds_bucket{cluster="bad", le="1"}', values: '0+100x90' }
+      - { series: 'dtp_commit_duration_seconds_bucket{cluster="bad", le="+Inf"}', values: '0+100x90' }
+      - { series: 'dtp_commit_duration_seconds_bucket{cluster="good", le="0.5"}', values: '0+999x90' }
+      - { series: 'dtp_commit_duration_seconds_bucket{cluster="good", le="+Inf"}', values: '0+1000x90' }
+      - { series: 'dtp_request_errors_total{cluster="bad", code="overloaded"}', values: '0+1x90' }
+      - { series: 'dtp_request_errors_total{cluster="good", code="not-allowed"}', values: '0+1x90' }
+      - { series: 'dtp_certificate_expiry_timestamp_seconds{cluster="bad"}', values: '1000000x90' }
+      - { series: 'dtp_certificate_expiry_timestamp_seconds{cluster="good"}', values: '2000000x90' }
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing", cluster="good"}
+        eval_time: 90m
+      - expr: count by (alertname) (ALERTS{alertstate="firing", cluster="bad"})
+        eval_time: 90m
+        exp_samples:
+          - { value: 1, labels: '{alertname="DtpDiskRejectsWrites"}' }
+          - { value: 1, labels: '{alertname="DtpTransactionsBlocked"}' }
+          - { value: 1, labels: '{alertname="DtpReplicasContradict"}' }
+          - { value: 1, labels: '{alertname="DtpNodeRestarting"}' }
+          - { value: 1, labels: '{alertname="DtpDataDamaged"}' }
+          - { value: 1, labels: '{alertname="DtpNodeOutOfSync"}' }
+          - { value: 1, labels: '{alertname="DtpMembershipChangeStuck"}' }
+          - { value: 1, labels: '{alertname="DtpDiskFilling"}' }
+          - { value: 1, labels: '{alertname="DtpCommitsSlow"}' }
+          - { value: 1, labels: '{alertname="DtpNodeOverloaded"}' }
+          - { value: 1, labels: '{alertname="DtpCertificateExpiring"}' }
