@@ -2,14 +2,11 @@
  * `node dist/test/mechanisms/main.js [rounds]`: what each load mechanism saves. Seven real nodes run each workload in turns with all
  * mechanisms and without one of them. Linux only, because processor time comes from /proc.
  */
-import { readFileSync, writeFileSync } from 'node:fs';
-import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { LocalCluster } from '../../bench/cluster.ts';
 import { processorMs } from '../../bench/usage.ts';
 import { connect } from '../../client/index.ts';
-import { Tree } from '../sim/planted/tree.ts';
 import { ablations } from './ablations.ts';
+import { startSwitchable } from './switchable-cluster.ts';
 
 const rounds = Number(process.argv[2] ?? 5);
 const callers = 64;
@@ -25,18 +22,7 @@ const workloads = [
   { name: 'transfers, 20 accounts', accounts: 20, without: ablations.map(({ name }) => name).slice(0, 4) },
 ];
 
-const tree = new Tree(ablations);
-process.once('exit', () => tree.remove());
-for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => process.exit(130));
-// The built entry point is a bundle, which would not load the patched modules.
-tree.compile('node/main.ts', readFileSync('node/main.ts', 'utf8'));
-const [switchFile, preload] = ['switch', 'switch.cjs'].map((name) => path.join(tree.directory, name));
-writeFileSync(
-  preload,
-  `process.on('SIGUSR2', () => (globalThis.plantedBug = require('fs').readFileSync(__dirname + '/switch', 'utf8')));`,
-);
-const program = path.join(tree.directory, 'node/main.js');
-const cluster = await LocalCluster.start({ size: 7, program, nodeFlags: ['--require', preload] });
+const { cluster, switchOff } = await startSwitchable(ablations, 7);
 const db = await connect({ nodes: cluster.urls });
 const counts = { calls: 0, attempts: 0 };
 let turns = 0;
@@ -71,8 +57,7 @@ async function totals(): Promise<Record<string, number>> {
 
 /** The costs per call. Each turn has new keys, so that nothing learned about keys carries over. */
 async function turn(accounts: number, without: string, forMs: number): Promise<Record<string, number>> {
-  writeFileSync(switchFile, without);
-  for (const { pid } of cluster.nodes) process.kill(pid, 'SIGUSR2');
+  switchOff(without);
   const space = turns++;
   let isOver = false;
   const work = Array.from({ length: callers }, async () => {

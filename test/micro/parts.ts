@@ -1,8 +1,10 @@
 /** The parts of the hot path that need nothing but a processor. */
+import { callChannel } from '../../client/connection/call-trace.ts';
 import { decodeFrame, encodeBody, encodeFrame } from '../../client/wire/messages/codec.ts';
 import { Tag, type Message } from '../../client/wire/messages/messages.ts';
 import { Placement } from '../../client/wire/placement/placement.ts';
 import type { View } from '../../client/wire/placement/view.ts';
+import { RequestCounters, RequestMeter } from '../../node/metrics/requests.ts';
 import { Digests } from '../../node/store/digests.ts';
 import { checksumOf, itemOf, slotOf } from '../../node/store/hash.ts';
 import { LockTable } from '../../node/commit/replica/locks.ts';
@@ -23,7 +25,13 @@ export function measureParts(): Micro[] {
   const placement = new Placement(view);
   const locks = new LockTable<number>();
   const digests = new Digests(view.partitions);
+  const meter = new RequestMeter(new RequestCounters(() => performance.now()));
   return [
+    timed('metrics: count and time a commit', (i) => {
+      meter.received([Tag.commit, i + 64, 1_000, i, 1, null, 0, false, body, null]);
+      meter.sent([Tag.committed, i, i, true]);
+    }),
+    timed('tracing: check for subscribers', () => callChannel.hasSubscribers),
     timed('codec: encode a prepare of two keys', (i) => encodeFrame([prepare(i)])),
     timed('codec: decode it', () => decodeFrame(one)),
     timed('codec: encode 64 of them in a frame', () => encodeFrame(many)),
