@@ -77,7 +77,7 @@ function* nodeItems(state: ClusterState): Generator<AttentionItem> {
           ? [run('If its machine is lost, see how to replace it', 'help replace')]
           : []),
       ],
-      manual: 'troubleshooting.md#a-disk-is-lost',
+      manual: 'runbook.md#a-disk-is-lost',
     };
   }
   for (const node of nodes) {
@@ -85,7 +85,7 @@ function* nodeItems(state: ClusterState): Generator<AttentionItem> {
     const { freeBytes = null } = node.activity ?? {};
     const disk = {
       commands: [{ purpose: `Check the free space, in the data directory of ${node.id}`, command: 'df -h .' }],
-      manual: 'troubleshooting.md#a-disk-rejects-writes',
+      manual: 'runbook.md#a-disk-rejects-writes',
     };
     if (fault !== null) {
       const effect = isRefusing(node)
@@ -111,7 +111,7 @@ function* nodeItems(state: ClusterState): Generator<AttentionItem> {
       meaning: `${effectOnCallers(state)} Do not stop another node until it is done.`,
       details: resyncing.flatMap(describeOutOfSync),
       commands: [run('Follow the doubtful column', 'status')],
-      manual: 'troubleshooting.md#a-disk-is-lost',
+      manual: 'runbook.md#a-node-is-out-of-sync',
     };
   }
 }
@@ -150,7 +150,7 @@ function* transactionItems({ nodes, inDoubtForMs }: ClusterState): Generator<Att
       meaning: 'Calls on their keys time out until the nodes that they wait for are back.',
       details: blocked,
       commands: first === undefined ? [] : [run('Show the trace of the oldest', `explain ${first.transaction}`)],
-      manual: 'troubleshooting.md#a-transaction-is-blocked',
+      manual: 'runbook.md#a-transaction-is-blocked',
     };
   } else if (inDoubtForMs >= inDoubtMsMin) {
     yield {
@@ -158,7 +158,7 @@ function* transactionItems({ nodes, inDoubtForMs }: ClusterState): Generator<Att
       title: 'Transactions are in doubt',
       meaning: 'Their keys stay locked until a majority of the replicas answers. They are then decided automatically.',
       commands: [run('List the latest transactions', 'explain --last')],
-      manual: 'troubleshooting.md#a-transaction-is-in-doubt',
+      manual: 'runbook.md#a-transaction-is-in-doubt',
     };
   }
 }

@@ -11,6 +11,7 @@ const read = (file: string): string => readFileSync(file, 'utf8');
 const { rules } = parse(read('docs/prometheus-alerts.yaml')).groups[0];
 const namesIn = (text: string): string[] => [...new Set(text.match(/\b(dtp|process)_[a-z_]+\b/g))];
 let scraped = '';
+let contentType: string | null;
 
 beforeAll(async () => {
   const cluster = await newCluster({ nodes: 2 });
@@ -20,7 +21,7 @@ beforeAll(async () => {
   await cluster.start();
   await eventually('n1 has sent messages to n2', async () => {
     const response = await fetch(`${cluster.node('n1').url.replace('ws', 'http')}/metrics`);
-    expect(response.headers.get('content-type')).toBe('text/plain; version=0.0.4; charset=utf-8');
+    contentType = response.headers.get('content-type');
     scraped = await response.text();
     return scraped.includes('dtp_peer_round_trip_seconds') && scraped.includes('dtp_messages_sent_total');
   });
@@ -28,6 +29,7 @@ beforeAll(async () => {
 });
 
 it('promtool finds no fault in the metrics of a real node', () => {
+  expect(contentType).toBe('text/plain; version=0.0.4; charset=utf-8');
   expect(runTool(['promtool', 'check', 'metrics'], { input: scraped })).toEqual({ code: 0, output: '' });
   expect(runTool(['promtool', 'check', 'metrics'], { input: scraped.replaceAll('_total', '') }).code).not.toBe(0);
 });
