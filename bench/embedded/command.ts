@@ -5,10 +5,12 @@ import { writeFiles } from '../report/files.ts';
 import { milliseconds, number, table } from '../report/table.ts';
 import { describeMachine, machine } from '../usage.ts';
 import {
+  measureIdle,
   measureMemoryOpen,
   measureRates,
   measureTakeovers,
   openContender,
+  settleMs,
   type Contender,
   type Rate,
   type Settings,
@@ -23,7 +25,8 @@ export function registerEmbedded(program: Command): void {
     .command('embedded')
     .description('open(directory) beside better-sqlite3 and lmdb: rates, time to open, memory, idle load, takeover')
     .option('--seconds <n>', 'length of each run', whole(1, 600), 1)
-    .option('--rounds <n>', 'runs of each store after one warm-up; also the number of takeovers', whole(1, 100), 3)
+    .option('--rounds <n>', 'runs of each store; also the number of takeovers', whole(1, 100), 3)
+    .option('--warm-up-seconds <n>', 'unmeasured load on each store before each workload', whole(1, 600), 3)
     .option('--callers <n,n>', 'concurrent callers', wholes(1, 10_000), [1, 64])
     .option('--keys <n>', 'keys of 100-byte values', whole(2, 10_000_000), 10_000)
     .option('--idle-seconds <n>', 'over which the idle load is measured', whole(1, 600), 20)
@@ -36,38 +39,32 @@ async function run(settings: Settings, out: string): Promise<void> {
   print(`On ${describeMachine(here)}.`);
   if (sqlite === null) print('SQLite is left out. To include it: npm install --no-save better-sqlite3@12');
   await using workers = new Workers();
-  const shared = workers.newDirectory();
-  await workers.start().call('open', 'dtp', shared);
-  const dtp = await openContender(workers, 'dtp-cluster', 'dtp', workers.newDirectory());
-  const contenders = [dtp, await openContender(workers, 'dtp-cluster, second process', 'dtp', shared)];
-  if (sqlite !== null)
-    contenders.push(await openContender(workers, `better-sqlite3 ${sqlite}`, 'sqlite', workers.newDirectory()));
-  contenders.push(await openContender(workers, 'lmdb', 'lmdb', workers.newDirectory()));
-
-  const idlePercents = await Promise.all(
-    contenders.map(({ worker }) => worker.call('idlePercent', settings.idleSeconds * 1_000)),
-  );
-  const rates = await measureRates(contenders, settings);
+  const contenders = await openContenders(workers, sqlite);
+  const unused = await openContenders(workers, sqlite);
+  const [rates, idle] = await Promise.all([
+    measureRates(contenders, settings),
+    Promise.all(unused.map((contender) => measureIdle(contender, settings))),
+  ]);
   print(rateTable(contenders, rates));
   const processes = await Promise.all(
     contenders.map(async ({ worker, ...figures }, i) => ({
       ...figures,
-      idlePercent: idlePercents[i] as number,
+      ...(idle[i] as (typeof idle)[number]),
       loadedMiB: await worker.call('residentMiB'),
     })),
   );
   print(
     table([
-      ['', 'first open', 'reopen', 'resident when open', 'after the runs', 'idle load'],
-      ...processes.map(({ title, firstOpenMs, reopenMs, openMiB, loadedMiB, idlePercent }) => [
+      ['', 'first open', 'reopen', 'resident when open', 'after the runs', `idle, first ${settleMs / 1_000} s`, 'idle'],
+      ...processes.map(({ title, firstOpenMs, reopenMs, openMiB, loadedMiB, settlingPercent, idlePercent }) => [
         title,
         ...[firstOpenMs, reopenMs].map(milliseconds),
         ...[openMiB, loadedMiB].map((mib) => `${number(mib)} MiB`),
-        `${idlePercent.toFixed(2)} %`,
+        ...[settlingPercent, idlePercent].map((percent) => `${percent.toFixed(2)} %`),
       ]),
     ]),
   );
-  const memoryOpenMs = await measureMemoryOpen(dtp);
+  const memoryOpenMs = await measureMemoryOpen(contenders[0] as Contender);
   print(`open(':memory:'), median: ${milliseconds(memoryOpenMs.median)}`);
   const takeoversMs = await measureTakeovers(workers, settings);
   print(`Longest call when the holder is killed: ${takeoversMs.map(milliseconds).join(', ')}`);
@@ -75,6 +72,18 @@ async function run(settings: Settings, out: string): Promise<void> {
   print(
     `Written: ${writeFiles(out, 'embedded', { format: 1, kind: 'embedded', machine: here, settings, results }, null).join(', ')}`,
   );
+}
+
+async function openContenders(workers: Workers, sqlite: string | null): Promise<Contender[]> {
+  const shared = workers.newDirectory();
+  await workers.start().call('open', 'dtp', shared);
+  const contenders = [
+    await openContender(workers, 'dtp-cluster', 'dtp', workers.newDirectory()),
+    await openContender(workers, 'dtp-cluster, second process', 'dtp', shared),
+  ];
+  if (sqlite !== null)
+    contenders.push(await openContender(workers, `better-sqlite3 ${sqlite}`, 'sqlite', workers.newDirectory()));
+  return [...contenders, await openContender(workers, 'lmdb', 'lmdb', workers.newDirectory())];
 }
 
 function rateTable(contenders: readonly Contender[], rates: readonly Rate[]): string {

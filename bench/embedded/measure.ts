@@ -10,6 +10,7 @@ export interface Settings {
   readonly rounds: number;
   readonly keys: number;
   readonly callers: readonly number[];
+  readonly warmUpSeconds: number;
   readonly idleSeconds: number;
 }
 
@@ -34,6 +35,8 @@ export interface Rate {
 const valueBytes = 100;
 const workloads: readonly WorkloadName[] = ['get', 'put', 'transfer'];
 const takeoverRunMs = 1_000;
+/** By then the first checkpoint is taken, and V8 has collected the garbage of loading. */
+export const settleMs = 15_000;
 
 export async function openContender(
   workers: Workers,
@@ -57,13 +60,15 @@ export async function measureRates(contenders: readonly Contender[], settings: S
   const rates: Rate[] = [];
   for (const workload of workloads) {
     for (const { worker } of contenders) await worker.call('prepare', workload, settings.keys, valueBytes);
+    // With many callers, V8 soonest sees enough calls to optimize the code.
+    for (const { worker } of contenders)
+      await worker.call('run', workload, Math.max(...settings.callers), settings.warmUpSeconds * 1_000);
     for (const callers of settings.callers) rates.push(...(await alternate(contenders, workload, callers, settings)));
     for (const contender of contenders) await verify(contender, workload);
   }
   return rates;
 }
 
-/** The first round is a warm-up. */
 async function alternate(
   contenders: readonly Contender[],
   workload: WorkloadName,
@@ -71,10 +76,10 @@ async function alternate(
   { rounds, seconds }: Settings,
 ): Promise<Rate[]> {
   const runs = [];
-  for (let round = 0; round <= rounds; round++) {
+  for (let round = 0; round < rounds; round++) {
     for (const { title, worker } of round % 2 === 0 ? contenders : contenders.toReversed()) {
       const run = await worker.call('run', workload, callers, seconds * 1_000);
-      if (round > 0) runs.push({ title, ...run });
+      runs.push({ title, ...run });
     }
   }
   const rates: Rate[] = [];
@@ -85,6 +90,12 @@ async function alternate(
     rates.push({ workload, callers, title, perSecond, processorMicroseconds });
   }
   return rates;
+}
+
+/** The share of a core that an unused store takes, in percent: while it settles after opening, and from then on. */
+export async function measureIdle({ worker }: Contender, { idleSeconds }: Settings) {
+  const settlingPercent = await worker.call('idlePercent', settleMs);
+  return { settlingPercent, idlePercent: await worker.call('idlePercent', idleSeconds * 1_000) };
 }
 
 export async function measureMemoryOpen({ worker }: Contender): Promise<Spread> {
