@@ -7,10 +7,14 @@ import { TransientSet } from '../wire/transient.ts';
 
 /** How often deadlines are checked. */
 const sweepIntervalMs = 25;
+/** While calls only wait, as watches do, and no deadline is near. A call that is locked out notices that this late. */
+const restingIntervalMs = 1_000;
 
 /** A call in progress. */
 export interface Watched {
   readonly deadlineAtMs: number;
+  /** The call is expected to wait for long. */
+  readonly isHeldOpen?: boolean;
   expire(): void;
   failIfLockedOut?(): void;
   closeDown(): void;
@@ -21,6 +25,8 @@ export class CallTimers {
   readonly #calls = new TransientSet<Watched>();
   readonly #timers = new TransientSet<Timer>();
   #sweeping = false;
+  /** The timer of the next sweep, if that is later than usual. */
+  #resting: Timer | null = null;
 
   constructor(environment: Environment) {
     this.#environment = environment;
@@ -29,6 +35,7 @@ export class CallTimers {
   /** Expires the call at its deadline, unless `leave` is called first. */
   enter(call: Watched): void {
     this.#calls.add(call);
+    this.#endRest();
     if (this.#sweeping) return;
     this.#sweeping = true;
     this.later(sweepIntervalMs, this.#sweep);
@@ -36,6 +43,15 @@ export class CallTimers {
 
   leave(call: Watched): void {
     this.#calls.delete(call);
+    // The timer would keep the process alive.
+    if (this.#calls.size === 0) this.#endRest();
+  }
+
+  #endRest(): void {
+    if (this.#resting === null) return;
+    this.#resting.cancel();
+    this.#resting = null;
+    this.#sweeping = false;
   }
 
   later(delayMs: number, action: () => void, environment = this.#environment): Timer {
@@ -61,11 +77,16 @@ export class CallTimers {
 
   readonly #sweep = (): void => {
     const nowMs = this.#environment.clock.monotonicMs();
+    this.#resting = null;
+    let restMs = restingIntervalMs;
     for (const call of this.#calls) {
       if (call.deadlineAtMs <= nowMs) call.expire();
       else call.failIfLockedOut?.();
+      restMs = Math.min(restMs, call.isHeldOpen === true ? call.deadlineAtMs - nowMs : 0);
     }
     this.#sweeping = this.#calls.size > 0;
-    if (this.#sweeping) this.later(sweepIntervalMs, this.#sweep);
+    if (!this.#sweeping) return;
+    const timer = this.later(Math.max(sweepIntervalMs, restMs), this.#sweep);
+    if (restMs > sweepIntervalMs) this.#resting = timer;
   };
 }

@@ -62,6 +62,10 @@ export class PageCall extends Call<Page> implements Exchange {
     return this.#obstacle;
   }
 
+  get isHeldOpen(): boolean {
+    return this.#question.isWatch && this.#obstacle === null;
+  }
+
   protected get inFlight(): boolean {
     return false;
   }

@@ -22,6 +22,7 @@ const questions = new WeakMap<Router, Map<string, OpenQuestion>>();
  * apply here.
  */
 export class SharedPage extends Call<Page | null> {
+  readonly isHeldOpen = true;
   protected readonly inFlight = false;
   protected readonly obstacle = null;
   readonly #question: OpenQuestion;
