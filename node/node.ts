@@ -367,7 +367,8 @@ export class Node {
   };
 
   #tick(): void {
-    this.#timer = this.#runtime.after(this.#config.timing.tickIntervalMs, () => this.#tick());
+    const next = [this.#config.timing.tickIntervalMs, () => this.#tick()] as const;
+    this.#timer = this.#runtime.tickAfter?.(...next) ?? this.#runtime.after(...next);
     this.#loopback.during(() => {
       const standstillMs = this.#standstill.lookAt(this.#nowMs());
       if (standstillMs > 0) {

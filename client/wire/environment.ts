@@ -7,6 +7,7 @@
  */
 import type { Channel } from './transport/channel.ts';
 import type { ErrorCode } from './errors.ts';
+import type { Message } from './messages/messages.ts';
 
 export interface Environment {
   readonly clock: Clock;
@@ -84,6 +85,11 @@ export interface Connection {
   /** Queues a frame; the buffer must not be changed afterwards. Ignored once the connection is closing. */
   send(frame: Uint8Array): void;
 
+  /** Of a connection within one thread, from `onOpen` on: a path for messages that needs no frames. */
+  readonly shortcut?: Shortcut | undefined;
+  /** Receives what the other end has sent by its shortcut, in order with the frames. */
+  onMessages?: ((messages: readonly Message[]) => void) | undefined;
+
   /** Bytes queued here that the network has not taken yet. `send` never blocks: whoever sends watches this. */
   readonly bufferedBytes: number;
 
@@ -92,4 +98,11 @@ export interface Connection {
 
   /** Closes at once; what is queued is lost. `onClose` follows. */
   abort(reason: string): void;
+}
+
+export interface Shortcut {
+  /** Both sides then share the messages, and must not change them. */
+  send(messages: readonly Message[]): void;
+  /** Used in place of the environment's `defer` to collect messages. */
+  readonly defer?: ((action: () => void) => void) | undefined;
 }

@@ -1,5 +1,6 @@
 /** The engine of `open(directory)`: the process that gets the directory's lock runs the node, and the others use its socket. */
 import { statSync } from 'node:fs';
+import { join } from 'node:path';
 import { readViewNote } from '../../client/config/view-note.ts';
 import { embeddedUrl, type Attachment, type AttachOptions } from '../../client/wire/embedded.ts';
 import type { Connection } from '../../client/wire/environment.ts';
@@ -7,18 +8,27 @@ import type { DtpError } from '../../client/wire/errors.ts';
 import { startTimer } from '../../client/wire/real-clock.ts';
 import type { DirectoryLock } from '../runtime/directory-lock.ts';
 import { RealDisk } from '../runtime/real-disk.ts';
-import type { Disk, Log, LogFile } from '../runtime/runtime.ts';
+import type { Log, LogFile, Put } from '../runtime/runtime.ts';
 import { clearStage, isInterrupted } from '../runtime/staging.ts';
 import { clusterMemberFailure, failure } from './failures.ts';
+import type { EmbeddedDisk } from './guarded-disk.ts';
 import { HostedNode } from './hosted-node.ts';
+import { InlineWrites } from './inline-writes.ts';
 import { checkFreeSpace, nodeDirectoryOf, prepareDirectory, readIdentity, segmentBytes } from './layout.ts';
 import { lockForApplication } from './precedence.ts';
 import { configFor, type Identity } from './settings.ts';
 import { dialDirectory, listenInDirectory } from './socket.ts';
 import { Supervisor, type Storage } from './supervisor.ts';
+import { lackOfRoomFor } from './table-room.ts';
 
 /** Each run begins a journal segment, and only a checkpoint removes them. Short programs that never call `close` take none. */
 const segmentsAtStartMax = 6;
+
+/**
+ * All calls wait while a takeover replays the journal. That holds the commits of up to one and a half checkpoint intervals, and takes
+ * about a quarter of the time that they took.
+ */
+const storeSettings = { journalSegmentBytes: segmentBytes, checkpointIntervalMs: 3_000 };
 
 /** The handles of a thread share one node. Other threads and other copies of this module use the socket. */
 const supervisors = new Map<string, Supervisor>();
@@ -81,8 +91,8 @@ class DirectoryStorage implements Storage {
       throw failure(location, 'damaged', 'a restore was interrupted', 'Run it again.');
     checkFreeSpace(location);
     clearStage(this.#directory);
-    const disk: Disk = new CheckedDisk(this.#directory, () => this.#checkNotReplaced());
-    const options = { location, disk, log, config: configFor(this.#identity, note?.url ?? embeddedUrl, segmentBytes) };
+    const disk = new CheckedDisk(this.#directory, () => this.#checkNotReplaced());
+    const options = { location, disk, log, config: configFor(this.#identity, note?.url ?? embeddedUrl, storeSettings) };
     const needsCheckpoint = disk.logs().length > segmentsAtStartMax;
     const node = await HostedNode.start(options);
     if (!needsCheckpoint) return node;
@@ -125,12 +135,18 @@ class DirectoryStorage implements Storage {
 }
 
 /** The journal opens, renames and removes its files by path. */
-class CheckedDisk extends RealDisk {
+class CheckedDisk extends RealDisk implements EmbeddedDisk {
+  readonly #tableFile: string;
   readonly #check: () => void;
 
   constructor(directory: string, check: () => void) {
-    super(directory);
+    super(directory, new InlineWrites());
+    this.#tableFile = join(directory, 'data', 'data.mdb');
     this.#check = check;
+  }
+
+  lackOfRoomFor(puts: readonly Put[]): Error | null {
+    return lackOfRoomFor(this.#tableFile, puts);
   }
 
   override openLog(name: string, sizeBytes: number): LogFile {

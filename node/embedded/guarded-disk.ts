@@ -2,7 +2,13 @@
  * The disk of an embedded node. It tracks open files and pending writes, so that they can be closed after the node has failed.
  * A node process leaves that to its exit.
  */
-import type { Disk, KeptCopy, LogFile, Table } from '../runtime/runtime.ts';
+import { runLater } from '../../client/wire/real-clock.ts';
+import type { Disk, KeptCopy, LogFile, Put, Table } from '../runtime/runtime.ts';
+
+export interface EmbeddedDisk extends Disk {
+  /** The error with which a write to the table fails without being tried; null if there is room for it. */
+  lackOfRoomFor?(puts: readonly Put[]): Error | null;
+}
 
 export interface DiskGuard {
   /** Runs a callback of the node, unless the node has stopped. Never throws. */
@@ -13,13 +19,13 @@ export interface DiskGuard {
 
 export class GuardedDisk implements Disk {
   readonly freeBytes?: () => number;
-  readonly #disk: Disk;
+  readonly #disk: EmbeddedDisk;
   readonly #guard: DiskGuard;
   readonly #logs = new Set<LogFile>();
   #closeTable: (() => Promise<void>) | null = null;
   readonly #pending = { journal: new Set<Promise<void>>(), table: new Set<Promise<void>>() };
 
-  constructor(disk: Disk, guard: DiskGuard) {
+  constructor(disk: EmbeddedDisk, guard: DiskGuard) {
     this.#disk = disk;
     this.#guard = guard;
     if (disk.freeBytes) this.freeBytes = disk.freeBytes.bind(disk);
@@ -81,7 +87,10 @@ export class GuardedDisk implements Disk {
       },
       get: (key) => table.get(key),
       range: (from, to, isReverse) => table.range(from, to, isReverse),
-      write: (puts, done) => this.#track('table', (end) => table.write(puts, end), done),
+      write: (puts, done) => {
+        const lack = this.#disk.lackOfRoomFor?.(puts) ?? null;
+        this.#track('table', (end) => (lack === null ? table.write(puts, end) : runLater(() => end(lack))), done);
+      },
       copy: (name, note, steps) => {
         const begun = (): void => this.#guard.enter(() => steps.begun());
         const written = (bytes: number, of: number): void => this.#guard.enter(() => steps.written?.(bytes, of));

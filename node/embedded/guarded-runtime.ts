@@ -7,10 +7,13 @@
 import type { Connection, Timer } from '../../client/wire/environment.ts';
 import { realEnvironment } from '../../client/wire/real-environment.ts';
 import { processUsage } from '../runtime/process-usage.ts';
-import type { Disk, Listener, Log, Runtime } from '../runtime/runtime.ts';
-import { GuardedDisk } from './guarded-disk.ts';
-import { IdleTimers } from './idle-timers.ts';
+import type { Listener, Log, Runtime } from '../runtime/runtime.ts';
+import { GuardedDisk, type EmbeddedDisk } from './guarded-disk.ts';
+import { IdleTicks } from './idle-ticks.ts';
 import { memoryConnections } from './memory-connection.ts';
+
+/** A commit is deferred twice on its way to the disk: to form a batch, and to form a journal block. */
+const deferralsPerEvent = 2;
 
 /** The node has called `fatal`. */
 export class NodeHalted extends Error {
@@ -29,7 +32,10 @@ export class GuardedRuntime implements Runtime {
   readonly processUsage = processUsage;
   readonly disk: GuardedDisk;
   readonly log: Log;
-  readonly #timers = new IdleTimers(this.#environment.background ?? this.#environment);
+  /** Its timers do not keep the process alive. */
+  readonly #background = this.#environment.background ?? this.#environment;
+  readonly #ticks = new IdleTicks(this.#background);
+  readonly #timers = new Set<Timer>();
   readonly #connections = new Set<Connection>();
   readonly #onFailure: (error: unknown) => void;
   #onConnection: ((connection: Connection) => void) | null = null;
@@ -38,11 +44,11 @@ export class GuardedRuntime implements Runtime {
   #isStopped = false;
 
   /** `onFailure` is called at most once, after the runtime has stopped. */
-  constructor(disk: Disk, log: Log, onFailure: (error: unknown) => void) {
+  constructor(disk: EmbeddedDisk, log: Log, onFailure: (error: unknown) => void) {
     this.log = log;
     this.#onFailure = onFailure;
     this.disk = new GuardedDisk(disk, {
-      enter: (action) => this.enter(action),
+      enter: (action) => this.#enterAndFinish(action),
       checkRunning: () => {
         if (this.#isStopped) throw new Error('the node has stopped');
       },
@@ -51,8 +57,18 @@ export class GuardedRuntime implements Runtime {
 
   /** Runs code of the node in response to an event. */
   enter(action: () => void): void {
-    this.#timers.wake();
+    this.#ticks.countEvent();
     this.#run(action);
+  }
+
+  /** For an event that no similar one follows in the same turn, so that nothing is gained by deferring its work. */
+  #enterAndFinish(action: () => void): void {
+    const wasScheduled = this.#isRunScheduled;
+    this.#isRunScheduled = true;
+    this.enter(action);
+    this.#runDeferred();
+    this.#isRunScheduled = wasScheduled;
+    this.#schedule();
   }
 
   /** Hands a connection of another process to the node. */
@@ -64,21 +80,15 @@ export class GuardedRuntime implements Runtime {
   connect(): Connection {
     const [clientEnd, nodeEnd] = memoryConnections();
     // One frame holds all that the client sent in a turn. So the node need not wait for the next turn to batch its work.
-    this.#accept(nodeEnd, (action) => {
-      const wasScheduled = this.#isRunScheduled;
-      this.#isRunScheduled = true;
-      this.enter(action);
-      this.#runDeferred();
-      this.#isRunScheduled = wasScheduled;
-      this.#schedule();
-    });
+    this.#accept(nodeEnd, (action) => this.#enterAndFinish(action));
     return clientEnd;
   }
 
   /** Cuts the node off. Its disk must be closed separately. */
   stop(): void {
     this.#isStopped = true;
-    this.#timers.cancelAll();
+    this.#ticks.cancel();
+    for (const timer of this.#timers) timer.cancel();
     for (const connection of this.#connections) connection.abort('the node has stopped');
   }
 
@@ -88,7 +98,21 @@ export class GuardedRuntime implements Runtime {
 
   after(delayMs: number, action: () => void): Timer {
     if (this.#isStopped) return { cancel() {} };
-    return this.#timers.after(delayMs, () => this.#run(action));
+    const timer = this.#background.after(delayMs, () => {
+      this.#timers.delete(timer);
+      this.#run(action);
+    });
+    this.#timers.add(timer);
+    return {
+      cancel: () => {
+        this.#timers.delete(timer);
+        timer.cancel();
+      },
+    };
+  }
+
+  tickAfter(delayMs: number, tick: () => void): Timer {
+    return this.#isStopped ? { cancel() {} } : this.#ticks.schedule(delayMs, () => this.#run(tick));
   }
 
   defer(action: () => void): void {
@@ -119,9 +143,10 @@ export class GuardedRuntime implements Runtime {
     this.#connections.add(connection);
     this.enter(() => onConnection(connection));
     // The node has assigned its callbacks by now.
-    const { onOpen, onFrame, onClose } = connection;
+    const { onOpen, onFrame, onMessages, onClose } = connection;
     connection.onOpen = () => enter(onOpen);
     connection.onFrame = (frame) => enter(() => onFrame(frame));
+    connection.onMessages = (messages) => enter(() => onMessages?.(messages));
     connection.onClose = (reason, code) => {
       this.#connections.delete(connection);
       enter(() => onClose(reason, code));
@@ -132,15 +157,18 @@ export class GuardedRuntime implements Runtime {
     if (this.#isRunScheduled || this.#deferred.length === 0) return;
     this.#isRunScheduled = true;
     this.#environment.defer(() => {
-      this.#isRunScheduled = false;
       this.#runDeferred();
+      this.#isRunScheduled = false;
+      this.#schedule();
     });
   }
 
   #runDeferred(): void {
-    const actions = this.#deferred;
-    this.#deferred = [];
-    for (const action of actions) this.#run(action);
+    for (let round = 0; round < deferralsPerEvent && this.#deferred.length > 0; round++) {
+      const actions = this.#deferred;
+      this.#deferred = [];
+      for (const action of actions) this.#run(action);
+    }
   }
 
   #run(action: () => void): void {

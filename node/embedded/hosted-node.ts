@@ -4,14 +4,15 @@ import type { Connection } from '../../client/wire/environment.ts';
 import type { DtpError } from '../../client/wire/errors.ts';
 import type { ClusterConfig } from '../config.ts';
 import { Node } from '../node.ts';
-import type { Disk, Log } from '../runtime/runtime.ts';
+import type { Log } from '../runtime/runtime.ts';
 import { hashing } from '../store/hash.ts';
 import { clusterMemberFailure, explain } from './failures.ts';
+import type { EmbeddedDisk } from './guarded-disk.ts';
 import { GuardedRuntime } from './guarded-runtime.ts';
 
 export interface HostOptions {
   readonly location: string;
-  readonly disk: Disk;
+  readonly disk: EmbeddedDisk;
   readonly config: ClusterConfig;
   readonly log: Log;
 }

@@ -13,6 +13,7 @@ import { checkRights, nearest } from '../runtime/rights.ts';
 import { syncDirectory } from '../runtime/sync-directory.ts';
 import { explain, failure, restoreAdvice } from './failures.ts';
 import { newIdentity, type Identity } from './settings.ts';
+import { freeBytesAt } from './table-room.ts';
 
 const identityFile = 'embedded.json';
 /** The default of a cluster, because the number cannot change when the database grows into one. */
@@ -58,10 +59,8 @@ export function prepareDirectory(location: string, mayCreate: boolean): Identity
 }
 
 export function checkFreeSpace(location: string): void {
-  const { blocks, bavail, bfree, bsize } = fs.statfsSync(nearest(location));
-  const freeBytes = (process.getuid?.() === 0 ? bfree : bavail) * bsize;
-  // Some file systems report no sizes at all.
-  if (blocks === 0 || freeBytes >= freeBytesMin) return;
+  const freeBytes = freeBytesAt(nearest(location));
+  if (freeBytes >= freeBytesMin) return;
   const what = `the disk is full (${freeBytes} bytes are free, and ${freeBytesMin} are needed)`;
   throw failure(location, 'full', what, 'Free some space.');
 }

@@ -1,7 +1,8 @@
 /** The two ends of a connection within one thread. Frames are delivered in a microtask, without a copy or a system call. */
-import type { Connection } from '../../client/wire/environment.ts';
+import type { Connection, Shortcut } from '../../client/wire/environment.ts';
 import { runLater } from '../../client/wire/real-clock.ts';
 import { localChannel, type Channel } from '../../client/wire/transport/channel.ts';
+import { runSoon } from './run-soon.ts';
 
 const channel: Channel = { ...localChannel, needsNoHeartbeats: true };
 
@@ -12,10 +13,16 @@ class MemoryConnection implements Connection {
   onOpen: Connection['onOpen'] = () => {};
   onFrame: Connection['onFrame'] = () => {};
   onClose: Connection['onClose'] = () => {};
+  onMessages: Connection['onMessages'];
+  readonly shortcut: Shortcut;
   readonly channel = channel;
   readonly bufferedBytes = 0;
   other: MemoryConnection = this;
   #state: 'opening' | 'open' | 'closing' | 'closed' = 'opening';
+
+  constructor(defer?: Shortcut['defer']) {
+    this.shortcut = { defer, send: (messages) => this.#deliver(() => this.other.onMessages?.(messages)) };
+  }
 
   open(): void {
     if (this.#state !== 'opening') return;
@@ -24,7 +31,7 @@ class MemoryConnection implements Connection {
   }
 
   send(frame: Uint8Array): void {
-    if (this.#state === 'opening' || this.#state === 'open') void resolved.then(() => this.other.#receive(frame));
+    this.#deliver(() => this.other.onFrame(frame));
   }
 
   close(reason: string): void {
@@ -40,9 +47,12 @@ class MemoryConnection implements Connection {
     this.close(reason);
   }
 
-  #receive(frame: Uint8Array): void {
-    this.open();
-    if (this.#state === 'open') this.onFrame(frame);
+  #deliver(receive: () => void): void {
+    if (this.#state !== 'opening' && this.#state !== 'open') return;
+    void resolved.then(() => {
+      this.other.open();
+      if (this.other.#state === 'open') receive();
+    });
   }
 
   #end(reason: string): void {
@@ -52,8 +62,8 @@ class MemoryConnection implements Connection {
   }
 }
 
-export function memoryConnections(): [Connection, Connection] {
-  const [first, second] = [new MemoryConnection(), new MemoryConnection()];
+export function memoryConnections(): [client: Connection, node: Connection] {
+  const [first, second] = [new MemoryConnection(runSoon), new MemoryConnection()];
   first.other = second;
   second.other = first;
   runLater(() => {

@@ -7,11 +7,11 @@ import { Supervisor } from './supervisor.ts';
 
 /** Fewer partitions make the start faster, and this database never grows into a cluster. */
 const partitions = 64;
-const segmentBytes = 256 * 1_024;
+const journalSegmentBytes = 256 * 1_024;
 
 export function attach(options: AttachOptions, disk = new MemoryDisk()): Promise<Attachment> {
   const { location } = options;
-  const config = configFor(newIdentity(partitions), embeddedUrl, segmentBytes);
+  const config = configFor(newIdentity(partitions), embeddedUrl, { journalSegmentBytes });
   const supervisor = new Supervisor({
     location,
     dial: () => Promise.resolve(null),

@@ -1,11 +1,12 @@
 /** A connection that is returned at once, while the node is still being found or started. */
-import type { Connection } from '../../client/wire/environment.ts';
+import type { Connection, Shortcut } from '../../client/wire/environment.ts';
 import type { Channel } from '../../client/wire/transport/channel.ts';
 
 export class PendingConnection implements Connection {
   onOpen: Connection['onOpen'] = () => {};
   onFrame: Connection['onFrame'] = () => {};
   onClose: Connection['onClose'] = () => {};
+  onMessages: Connection['onMessages'];
   /** Resolves after `onClose`. */
   readonly closed: Promise<void>;
   readonly #cancel = new AbortController();
@@ -24,6 +25,7 @@ export class PendingConnection implements Connection {
           this.#connection = connection;
           connection.onOpen = () => this.onOpen();
           connection.onFrame = (frame) => this.onFrame(frame);
+          connection.onMessages = (messages) => this.onMessages?.(messages);
           connection.onClose = onClose;
           if (signal.aborted) connection.abort(String(signal.reason));
         },
@@ -34,6 +36,10 @@ export class PendingConnection implements Connection {
 
   get channel(): Channel | undefined {
     return this.#connection?.channel;
+  }
+
+  get shortcut(): Shortcut | undefined {
+    return this.#connection?.shortcut;
   }
 
   get bufferedBytes(): number {

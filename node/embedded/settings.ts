@@ -18,12 +18,16 @@ export const newIdentity = (partitions: number): Identity => ({
 let defaults: ReturnType<typeof defaultSettings> | undefined;
 
 /** A cluster of one node at this address. */
-export function configFor({ cluster, partitions }: Identity, url: string, journalSegmentBytes?: number): ClusterConfig {
+export function configFor(
+  { cluster, partitions }: Identity,
+  url: string,
+  store: Partial<ClusterConfig['store']> = {},
+): ClusterConfig {
   defaults ??= defaultSettings();
   const members = [{ id: embeddedNodeId, url, weight: 1, zone: null }];
   return {
     ...defaults,
-    store: { ...defaults.store, ...(journalSegmentBytes !== undefined && { journalSegmentBytes }) },
+    store: { ...defaults.store, ...store },
     view: { epoch: 1, cluster, partitions, replicationFactor: 1, members },
     writtenView: null,
   };

@@ -12,6 +12,7 @@
  */
 import * as fs from 'node:fs';
 import { dirname } from 'node:path';
+import { clock, runLater } from '../../client/wire/real-clock.ts';
 import type { LogFile } from './runtime.ts';
 import { syncDirectoryAsync } from './sync-directory.ts';
 
@@ -24,6 +25,15 @@ const fillChunk = Buffer.alloc(4 * 1_024 * 1_024);
 /** IOV_MAX of Linux. More buffers than that would take several writes, each with a flush of its own. */
 const chunksMax = 1_024;
 
+/** Chooses the writes that the calling thread makes itself, without the thread pool. They are as durable as the others. */
+export interface InlinePolicy {
+  allows(bytes: number, nowMs: number): boolean;
+  /** An inline write has blocked the thread for this long. */
+  blocked(ms: number): void;
+  /** Called for every write. */
+  ended(nowMs: number): void;
+}
+
 type Done = (error?: Error) => void;
 interface Write {
   readonly position: number;
@@ -35,6 +45,9 @@ type State = 'filling' | 'idle' | 'writing' | 'closed';
 export class RealLogFile implements LogFile {
   readonly #path: string;
   readonly #onClosed: () => void;
+  readonly #inline: InlinePolicy | undefined;
+  /** A write that begins while the last one is reported had to wait for it: there is other work to overlap with. */
+  #isReporting = false;
   #state: State = 'filling';
   #closedIncarnations = false;
   #error: Error | null = null;
@@ -43,8 +56,9 @@ export class RealLogFile implements LogFile {
   #waiting: Write | null = null;
 
   /** `onClosed` is called once the file is closed and its last write has ended. */
-  constructor(path: string, sizeBytes: number, onClosed: () => void) {
+  constructor(path: string, sizeBytes: number, onClosed: () => void, inline?: InlinePolicy) {
     this.#path = path;
+    this.#inline = flushesByItself ? inline : undefined;
     this.#onClosed = onClosed;
     try {
       this.#descriptor = fs.openSync(path, openFlags, 0o644);
@@ -70,8 +84,23 @@ export class RealLogFile implements LogFile {
 
   #begin(write: Write): void {
     this.#state = 'writing';
-    if (this.#error === null) this.#step(write, write.position, write.chunks);
-    else setImmediate(() => this.#end(write, this.#error));
+    if (this.#error !== null) return runLater(() => this.#end(write, this.#error));
+    const block = write.chunks.length === 1 && !this.#isReporting ? write.chunks[0] : undefined;
+    if (block !== undefined && this.#inline?.allows(block.length, clock.monotonicMs()) === true) this.#writeInline(write, block);
+    else this.#step(write, write.position, write.chunks);
+  }
+
+  #writeInline(write: Write, block: Uint8Array): void {
+    const beganAtMs = clock.monotonicMs();
+    let written: number;
+    try {
+      written = fs.writeSync(this.#descriptor, block, 0, block.length, write.position);
+    } catch (error) {
+      return runLater(() => this.#end(write, error as Error));
+    }
+    this.#inline?.blocked(clock.monotonicMs() - beganAtMs);
+    if (written < block.length) this.#step(write, write.position + written, [block.subarray(written)]);
+    else runLater(() => this.#end(write, null));
   }
 
   /** The kernel may take fewer bytes than offered. */
@@ -87,8 +116,11 @@ export class RealLogFile implements LogFile {
 
   #end(write: Write, error: Error | null): void {
     this.#settle(error);
+    this.#inline?.ended(clock.monotonicMs());
+    this.#isReporting = true;
     if (error === null) write.done();
     else write.done(error);
+    this.#isReporting = false;
   }
 
   /** Fills up to `sizeBytes`: a new file from its start, one that a crash left short from where it ends. */

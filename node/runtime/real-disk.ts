@@ -7,7 +7,7 @@
 import * as fs from 'node:fs';
 import { dirname, join } from 'node:path';
 import { LmdbTable } from './lmdb-table.ts';
-import { RealLogFile } from './log-file.ts';
+import { RealLogFile, type InlinePolicy } from './log-file.ts';
 import { checkRights } from './rights.ts';
 import type { Disk, KeptCopy, LogFile, Table } from './runtime.ts';
 import { syncDirectory } from './sync-directory.ts';
@@ -17,12 +17,14 @@ export class RealDisk implements Disk {
   readonly #journal: string;
   readonly #data: string;
   readonly #copies: TableCopies;
+  readonly #inline: InlinePolicy | undefined;
   readonly #open = new Set<string>();
   #tableIsOpen = false;
 
   /** Makes the directory if need be. Throws `FileRefused`, or what the file system throws. */
-  constructor(directory: string) {
+  constructor(directory: string, inline?: InlinePolicy) {
     checkRights(directory);
+    this.#inline = inline;
     this.#journal = join(directory, 'journal');
     this.#data = join(directory, 'data');
     makeDirectory(this.#journal);
@@ -46,7 +48,7 @@ export class RealDisk implements Disk {
   openLog(name: string, sizeBytes: number): LogFile {
     this.#refuseOpen(name);
     this.#open.add(name);
-    return new RealLogFile(this.#path(name), sizeBytes, () => this.#open.delete(name));
+    return new RealLogFile(this.#path(name), sizeBytes, () => this.#open.delete(name), this.#inline);
   }
 
   renameLog(from: string, to: string): void {

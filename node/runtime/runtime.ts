@@ -5,7 +5,7 @@
  * `node/testing`, in which disks lose what was not flushed and networks break. No other file of `node/` may touch a
  * clock, a timer, the process, a socket or a file; `test/tidy.test.ts` sees to it.
  */
-import type { Connection, Environment } from '../../client/wire/environment.ts';
+import type { Connection, Environment, Timer } from '../../client/wire/environment.ts';
 import type { PortStatus } from '../../client/wire/messages/port-status.ts';
 import type { Channel } from '../../client/wire/transport/channel.ts';
 import type { Verifier } from '../../client/wire/auth/scram.ts';
@@ -25,6 +25,9 @@ export interface Runtime extends Environment {
 
   /** Absent in the simulator. */
   processUsage?(): ProcessUsage;
+
+  /** Used in place of `after` for the node's periodic tick, which the runtime may delay while the node is idle. */
+  tickAfter?(delayMs: number, tick: () => void): Timer;
 
   /** Accepts connections at this ws:// address. `done` gets an error if the address can't be had. */
   listen(url: string, onConnection: (connection: Connection) => void, done: (error?: Error) => void, port?: PortOptions): Listener;

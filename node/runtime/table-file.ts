@@ -39,12 +39,15 @@ export async function lackOfRoom(table: string): Promise<string | null> {
   try {
     const [{ size }, { bavail, bsize }] = await Promise.all([stat(table), statfs(dirname(table))]);
     if (bavail * bsize < commitBytesMax) return 'no space left on the disk';
-    const isAtLimit = size + commitBytesMax > numberIn('/proc/self/limits', /^Max file size +(\d+)/m);
+    const isAtLimit = size + commitBytesMax > fileSizeLimit();
     return isAtLimit ? 'the file has reached this process’s file size limit (ulimit -f)' : null;
   } catch {
     return null;
   }
 }
+
+/** In bytes; infinite if there is none, or it is unknown. */
+export const fileSizeLimit = (): number => numberIn('/proc/self/limits', /^Max file size +(\d+)/m);
 
 /** How many more bytes this process may map. */
 function addressSpaceLeft(): number {

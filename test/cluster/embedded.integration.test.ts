@@ -120,6 +120,13 @@ describe('the host process', () => {
     expect(await (await opened(directory)).get('runs')).toBe(9);
   });
 
+  it('gets no output when the table cannot grow', async () => {
+    const source = `const onLog = ({ details }) => details.part === 'table' && (console.log(details.problem), process.exit());
+      const db = await open(directory, { ...patient, onLog });
+      for (let i = 0; ; i++) await db.set(['big', i], new Uint8Array(200_000));`;
+    expect(await start(newPath(), source, '-f 8192').ended).toMatch(/^0 the file has reached .* limit \(ulimit -f\)$/);
+  });
+
   it('loads no native module for memory', async () => {
     const source = `await (await open(':memory:')).set('key', 1);
       console.log(process.report.getReport().sharedObjects.filter((file) => /lmdb|fs-native/.test(file)));`;

@@ -89,6 +89,11 @@ export function decodeFrame(bytes: Uint8Array, version?: number): Message[] {
   const messages = decodePlain(bytes, 'a frame');
   if (!Array.isArray(messages)) throw new BadFrame('a frame that is not an array of messages');
   if (messages.length > limits.frameMessagesMax) throw new BadFrame(`a frame of ${messages.length} messages, more than ${limits.frameMessagesMax}`);
+  return checkMessages(messages, version);
+}
+
+/** Returns the messages if each has the shape that its tag requires. @throws BadFrame */
+export function checkMessages(messages: readonly unknown[], version?: number): Message[] {
   for (let i = 0; i < messages.length; i++) {
     const fault = faultOf(messages[i], version);
     if (fault !== null) throw new BadFrame(fault);

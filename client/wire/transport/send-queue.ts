@@ -4,11 +4,15 @@ import { encodeFrame, encodeFrames } from '../messages/codec.ts';
 import type { Connection, Environment } from '../environment.ts';
 import { withoutNames } from '../messages/fields.ts';
 import { limits } from '../limits.ts';
-import type { Message } from '../messages/messages.ts';
+import { Tag, type Message } from '../messages/messages.ts';
+
+/** The frequent messages, which are not encoded within a thread. Others may hold objects that the receiver keeps or changes. */
+const shared: ReadonlySet<Tag> = new Set([Tag.get, Tag.read, Tag.values, Tag.commit, Tag.committed, Tag.grant]);
+const mayBeShared = ([tag]: Message): boolean => shared.has(tag);
 
 export interface SendQueueOptions {
   readonly environment: Pick<Environment, 'defer'>;
-  readonly connection: Pick<Connection, 'send'>;
+  readonly connection: Pick<Connection, 'send' | 'shortcut'>;
   /** Returns the session's protocol version. */
   readonly version: () => number;
   readonly counters?: { messagesSpared: number } | undefined;
@@ -32,7 +36,10 @@ export class SendQueue {
   flushAtEndOfTurn(): void {
     if (this.#isFlushDue || this.#messages.length === 0) return;
     this.#isFlushDue = true;
-    this.#options.environment.defer(this.flush);
+    const { connection, environment } = this.#options;
+    const defer = connection.shortcut?.defer;
+    if (defer === undefined) environment.defer(this.flush);
+    else defer(this.flush);
   }
 
   readonly flush = (): void => {
@@ -41,6 +48,8 @@ export class SendQueue {
     const isOneFrame =
       messages.length > 0 && messages.length <= limits.frameMessagesMax && this.bytes <= limits.frameBytesTarget;
     this.clear();
+    const { shortcut } = connection;
+    if (isOneFrame && shortcut !== undefined && messages.every(mayBeShared)) return shortcut.send(messages);
     if (isOneFrame && version() > 1) return connection.send(this.#encodeBundled(messages));
     const frames =
       version() === 1 ? encodeFrames(messages.map(withoutNames)) : encodeFrames(messages, this.#encodeBundled);

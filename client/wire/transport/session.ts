@@ -15,7 +15,7 @@
  */
 import { messageBundles } from '../messages/bundles.ts';
 import { localChannel, type Channel } from './channel.ts';
-import { decodeFrame, encodeFrame, estimatedBytes } from '../messages/codec.ts';
+import { checkMessages, decodeFrame, encodeFrame, estimatedBytes } from '../messages/codec.ts';
 import type { Connection, Environment, Timer } from '../environment.ts';
 import { DtpError, isErrorCode } from '../errors.ts';
 import type { ErrorCode } from '../errors.ts';
@@ -168,6 +168,7 @@ export class Session {
       this.#handshake.begin?.();
     };
     connection.onFrame = (frame) => this.#onFrame(frame);
+    connection.onMessages = (messages) => this.#onMessages(this.#decode(() => checkMessages(messages, this.#version)));
     connection.onClose = (reason, code) => this.#onClose(reason, code);
   }
 
@@ -293,12 +294,16 @@ export class Session {
     if (this.#state === 'closed') return;
     if (this.#options.frames !== undefined) this.#options.frames.received++;
     if (this.#state !== 'open' || this.#heartbeat === null) return this.#onGreeting(frame);
+    const messages = this.#decode(() => decodeFrame(frame, this.#version));
+    this.#onMessages(messages && messageBundles.unpack(messages));
+  }
+
+  #onMessages(messages: readonly Message[] | null): void {
+    if (messages === null || !this.open || this.#heartbeat === null) return;
     const nowMs = this.#environment.clock.monotonicMs();
     this.#heartbeat.heard(nowMs);
-    const messages = this.#decode((bytes) => decodeFrame(bytes, this.#version), frame);
-    if (messages === null) return;
     let answered = false;
-    for (const message of messageBundles.unpack(messages)) {
+    for (const message of messages) {
       switch (message[0]) {
         case Tag.ping:
           this.send([Tag.pong, fieldsOf(message).sentAtMs]);
@@ -338,15 +343,15 @@ export class Session {
   }
 
   #onGreeting(frame: Uint8Array): void {
-    const greeting = this.#decode((bytes) => decodeHandshake(bytes, releaseOf(this.#environment).protocolVersion, this.#isDialer), frame);
+    const greeting = this.#decode(() => decodeHandshake(frame, releaseOf(this.#environment).protocolVersion, this.#isDialer));
     if (greeting?.[0] === Tag.refuse) this.#refused(greeting);
     else if (greeting !== null) this.#handshake.heard(greeting, frame);
   }
 
   /** What the frame holds; null if it was bad, which ends the session. */
-  #decode<T>(decode: (frame: Uint8Array) => T, frame: Uint8Array): T | null {
+  #decode<T>(decode: () => T): T | null {
     try {
-      return decode(frame);
+      return decode();
     } catch (error) {
       if (!(error instanceof DtpError)) throw error;
       this.#refuse(refusal(error.code, error.message));

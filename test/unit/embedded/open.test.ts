@@ -69,6 +69,15 @@ describe("':memory:'", () => {
     await db.close();
   });
 
+  it('reads without waiting for the event loop, and yet lets it run', async () => {
+    const db = await opened(':memory:');
+    let [reads, turns] = [0, 0];
+    const count = () => ++turns < 200 && setImmediate(count);
+    count();
+    for (; turns < 200; reads++) await db.get('key');
+    expect(reads).toBeGreaterThan(turns);
+  });
+
   it('shares no bytes with its caller', async () => {
     const db = await opened(':memory:', { cacheBytes: 0 });
     const bytes = new Uint8Array([1, 2]);

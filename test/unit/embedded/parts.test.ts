@@ -1,12 +1,14 @@
-/** The table in memory, the idle timers and the socket. */
+/** The table in memory, the idle ticks, inline writes and the socket. */
 import { mkdirSync, readdirSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
 import fc from 'fast-check';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { IdleTimers } from '../../../node/embedded/idle-timers.ts';
+import { IdleTicks } from '../../../node/embedded/idle-ticks.ts';
+import { InlineWrites } from '../../../node/embedded/inline-writes.ts';
 import { MemoryTable } from '../../../node/embedded/memory-table.ts';
 import { socketAddress } from '../../../node/embedded/socket-address.ts';
 import { dialDirectory, listenInDirectory } from '../../../node/embedded/socket.ts';
+import { RealDisk } from '../../../node/runtime/real-disk.ts';
 import { MemoryRuntime } from '../store/memory-runtime.ts';
 import { newPath } from './helpers.ts';
 
@@ -39,13 +41,13 @@ it('every version of the table in memory equals a sorted map', () => {
   fc.assert(property, { seed: 1, numRuns: 40 });
 });
 
-it('timers fire rarely while the node is idle, and on time when it has work', () => {
+it('ticks are rare while the node is idle, and on time under load', () => {
   const runtime = new MemoryRuntime();
-  const timers = new IdleTimers(runtime);
+  const timers = new IdleTicks(runtime);
   let ticks = 0;
   const tick = () => {
     ticks++;
-    timers.after(50, tick);
+    timers.schedule(50, tick);
   };
   const ticksIn = (ms) => {
     ticks = 0;
@@ -54,10 +56,44 @@ it('timers fire rarely while the node is idle, and on time when it has work', ()
   };
   tick();
   expect([ticksIn(200), ticksIn(6_000)]).toEqual([4, 10]);
-  timers.wake();
+  timers.countEvent();
+  timers.countEvent();
+  expect(ticksIn(600), 'a single commit').toBe(1);
+  for (let i = 0; i < 4; i++) timers.countEvent();
   expect(ticksIn(200)).toBe(4);
-  timers.cancelAll();
+  timers.cancel();
   expect(ticksIn(6_000)).toBe(0);
+});
+
+describe('inline writes', () => {
+  /** Of 1,000 writes that take `ms` each. */
+  function inlineCount({ bytes = 512, ms = 0.3, pauseMs = 0.1 }) {
+    const policy = new InlineWrites();
+    let count = 0;
+    for (let i = 0, nowMs = 0; i < 1_000; i++, nowMs += pauseMs) {
+      if (policy.allows(bytes, nowMs)) {
+        count++;
+        policy.blocked(ms);
+      }
+      policy.ended((nowMs += ms));
+    }
+    return count;
+  }
+
+  it('are for small writes in a row on a fast disk', () => {
+    expect([{}, { bytes: 8_192 }, { pauseMs: 10 }, { ms: 10 }].map(inlineCount)).toEqual([999, 0, 0, 4]);
+  });
+
+  it('reach the file, and leave a write that had to wait to the pool', async () => {
+    const policy = { allows: () => true, blocked: vi.fn(), ended: vi.fn() };
+    const disk = new RealDisk(newPath(), policy);
+    const log = disk.openLog('log', 4);
+    await new Promise((done) => log.write(0, [Buffer.of(1)], done));
+    await new Promise((done) => log.write(1, [Buffer.of(2)], () => log.write(2, [Buffer.of(3)], done)));
+    log.close();
+    expect([...disk.readLog('log')]).toEqual([1, 2, 3, 0]);
+    expect(policy.blocked).toHaveBeenCalledTimes(process.platform === 'linux' ? 2 : 0);
+  });
 });
 
 describe('the socket', () => {
