@@ -1,7 +1,7 @@
 import type { Key } from '../../../client/wire/messages/transaction.ts';
 import type { Topology } from '../../membership/topology.ts';
 import type { Store } from '../../store/store.ts';
-import type { ReadEntry } from './quorum-reads.ts';
+import type { ReadEntry } from './read-rounds.ts';
 
 /** What this replica itself has of these keys; null unless it keeps all of them and is in sync, also once they are read. */
 export function localEntries(
