@@ -108,6 +108,8 @@ const ofAntiEntropy = ({ exchange, collection }: Parts): PeerHandlers => ({
   [Tag.listed]: (from, message) => exchange.onAnswer(from, message),
   [Tag.pull]: (from, message) => exchange.onQuestion(from, message),
   [Tag.pulled]: (from, message) => exchange.onAnswer(from, message),
+  [Tag.fetch]: (from, message) => exchange.onFetch(from, message),
+  [Tag.fetched]: (from, message) => exchange.onFetched(from, message),
   [Tag.repair]: (_from, message) => exchange.readRepair.onRepair(message),
   [Tag.cut]: (from, message) => collection.onCut(from, message),
   [Tag.bar]: (from, message) => collection.onBar(from, message),

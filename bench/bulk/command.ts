@@ -121,6 +121,11 @@ async function measure(options: Options): Promise<void> {
         ? costsOfEtcd(keys, names)
         : costsOfBuild(await buildOf(target, options), keys, names, flagsOf(options)));
       runs.push({ target, keys, costs });
+      say(
+        Object.entries(costs)
+          .map(([name, cost]) => `${name} ${milliseconds(cost.processorMs)}`)
+          .join(', '),
+      );
     }
   }
   if (runs.length > 0) say(`\n${costsTable(runs)}\n`);

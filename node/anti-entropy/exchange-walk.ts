@@ -51,6 +51,8 @@ export interface WalkOptions {
   readonly suspect: (partition: number, leaf: number) => void;
   /** The peer has another value of the same version. */
   readonly conflicting: (key: Key, version: Version) => void;
+  /** Blocks are filling the partition (block-copy.ts), so a later walk compares it. */
+  readonly isCopying: (partition: number) => boolean;
   readonly collectedOf: CollectedOf;
   readonly sizes?: ExchangeSizes | undefined;
 }
@@ -194,9 +196,13 @@ export class Walk {
   }
 
   #onDiffer([, request, compared]: Differ): void {
-    const { peer, ordinal, passed } = this.#options;
+    const { peer, ordinal, passed, isCopying } = this.#options;
     for (const [partition, isInSync, collected, children] of each<[number, boolean, number, Uint8Array]>(compared, 4)) {
       if (!this.#askedPartitions.delete(partition)) continue;
+      if (isCopying(partition)) {
+        this.differing++;
+        continue;
+      }
       if (children.length === 0) {
         passed(peer, partition, ordinal, collected);
         continue;

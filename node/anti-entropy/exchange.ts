@@ -9,13 +9,15 @@
  * This is the asking side: the conversation of the exchange that is under way. When the next one begins says exchange-schedule.ts, what is
  * answered exchange-answers.ts.
  */
-import { Tag } from '../../client/wire/messages/messages.ts';
+import { Tag, type MessageOf } from '../../client/wire/messages/messages.ts';
 import type { Key, Version } from '../../client/wire/messages/transaction.ts';
 import type { Work } from '../../client/wire/messages/work.ts';
 import type { Outbox } from '../membership/outbox.ts';
 import type { Topology } from '../membership/topology.ts';
 import type { Log } from '../runtime/runtime.ts';
 import type { Store } from '../store/store.ts';
+import { BlockCopy } from './block-copy.ts';
+import { BlockSource } from './block-source.ts';
 import type { TargetedSync, TargetedSyncSource } from './targeted-sync.ts';
 import { Answers, type AnswersOptions } from './exchange-answers.ts';
 import { answerTo, type Answer, type ExchangeSizes, type Question } from './exchange-messages.ts';
@@ -77,6 +79,8 @@ export class Exchange {
   readonly #schedule: ExchangeSchedule;
   readonly #answers: Answers;
   readonly #traffic: HealingTraffic;
+  readonly #blockCopy: BlockCopy;
+  readonly #blockSource: BlockSource;
   #current: Current | null = null;
   #sources: readonly TargetedSyncSource[] = [];
   #errandsAtMs = 0;
@@ -95,12 +99,20 @@ export class Exchange {
       underWay: () => (this.#current === null ? null : { peer: this.#current.progress.peer, gained: this.#current.walk.gained }),
     });
     this.readRepair = new ReadRepair({ ...options, traffic, isReplica: (node) => schedule.of(node) !== undefined });
+    this.#blockSource = new BlockSource({ ...options, traffic });
+    this.#blockCopy = new BlockCopy({
+      ...options, traffic,
+      onCopied: () => {
+        for (const progress of schedule.all) if (schedule.outOfSync(progress).length > 0) schedule.hurry(progress);
+      },
+    });
   }
 
   get counters(): Record<
     'exchanges' | 'keysPulled' | 'keysRepaired' | 'repairsSent' | 'sameVersionDiffers' | 'bytesSent' | 'bytesReceived', number
   > {
-    const { exchanges, keysPulled, sameVersionDiffers } = this.#counters;
+    const { exchanges, sameVersionDiffers } = this.#counters;
+    const keysPulled = this.#counters.keysPulled + this.#blockCopy.keysCopied;
     return { exchanges, keysPulled, ...this.readRepair.counters, sameVersionDiffers, ...this.#traffic.counters };
   }
 
@@ -120,7 +132,7 @@ export class Exchange {
 
   /** How far it is with a peer that has much for this node; null if none has. */
   get progress(): Work | null {
-    if (this.#current?.errand !== null || this.#current.walk.gained < keysWorthTelling) return null;
+    if (this.#current?.errand !== null || this.#current.walk.gained < keysWorthTelling) return this.#blockCopy.progress;
     return { what: 'catching up', ...this.#current.walk.progress, unit: 'partitions' };
   }
 
@@ -130,6 +142,8 @@ export class Exchange {
   }
 
   peerUp(peer: string): void {
+    this.#blockSource.peerUp(peer);
+    this.#blockCopy.peerUp(peer);
     this.#schedule.coordinatorUp(peer);
     const progress = this.#schedule.of(peer);
     if (progress === undefined) return;
@@ -163,11 +177,13 @@ export class Exchange {
   viewChanged(): void {
     const current = this.#current;
     this.#schedule.viewChanged();
+    this.#blockCopy.viewChanged();
     if (current?.partitions.some((partition) => !this.#options.topology.takesIn(partition)) === true) this.#interrupt(current);
   }
 
   tick(): void {
     const { nowMs, outbox, store } = this.#options;
+    this.#blockCopy.tick();
     const current = this.#current;
     if (current !== null) {
       // One that waits for room is silent itself, for days if the disk is full; each that was begun in its place would wait as well.
@@ -193,6 +209,18 @@ export class Exchange {
     this.#ask(current);
   }
 
+  onFetch(from: string, message: MessageOf<typeof Tag.fetch>): void {
+    this.#traffic.received(message);
+    this.#blockSource.onFetch(from, message);
+  }
+
+  onFetched(from: string, message: MessageOf<typeof Tag.fetched>): void {
+    this.#traffic.received(message);
+    this.#blockCopy.onFetched(from, message);
+  }
+
+  readonly #isCopying = (partition: number): boolean => this.#blockCopy.isCopying(partition);
+
   #beginNext(): void {
     if (this.#current !== null) return;
     const next = this.#schedule.next();
@@ -208,7 +236,7 @@ export class Exchange {
   #nextErrand(): TargetedSync | null {
     const { topology, nowMs } = this.#options;
     if (topology.full === null || nowMs() < this.#errandsAtMs) return null;
-    return this.#sources.reduce<TargetedSync | null>((found, source) => found ?? source.nextTargetedSync(), null);
+    return this.#sources.reduce<TargetedSync | null>((found, source) => found ?? source.nextTargetedSync(this.#isCopying), null);
   }
 
   #begin(progress: PeerProgress, errand: TargetedSync | null): void {
@@ -220,6 +248,7 @@ export class Exchange {
       ...this.#options, peer, ordinal: ++this.#counters.exchanges, shared, outOfSync: this.#schedule.outOfSync(progress),
       since: isFirst && missedSince > 0 ? missedSince : null,
       ...(errand !== null && { shared: [], outOfSync: errand.partitions, since: null }),
+      isCopying: this.#isCopying,
       conflicting: (key, version) => this.#conflicting(peer, key, version),
       passed: (from, partition, ordinal, collected) => {
         gone.push(partition);

@@ -11,5 +11,6 @@ export interface TargetedSync {
 }
 
 export interface TargetedSyncSource {
-  nextTargetedSync(): TargetedSync | null;
+  /** Partitions that blocks are still filling have to wait. */
+  nextTargetedSync(isCopying: (partition: number) => boolean): TargetedSync | null;
 }

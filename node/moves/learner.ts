@@ -46,10 +46,10 @@ export class Learner {
   }
 
   /** The source rotates among the replicas. */
-  nextTargetedSync(): TargetedSync | null {
+  nextTargetedSync(isCopying: (partition: number) => boolean): TargetedSync | null {
     const { topology, store, outbox, nowMs } = this.#options;
     if (store.ownIdentity.isBootstrapping) return null;
-    const { toCopy } = this;
+    const toCopy = this.toCopy.filter((partition) => !isCopying(partition));
     const sourcesOf = (partition: number): readonly string[] => topology.groupOf(partition).members;
     const sources = topology.active.filter(
       (id) => outbox.isUp(id) && toCopy.some((partition) => sourcesOf(partition).includes(id)),

@@ -40,10 +40,10 @@ type Ids = readonly string[];
 type Switch = Pick<Move, 'added' | 'removed'>;
 
 /**
- * How many partitions are copied or switched at once. Commits take the slow path while a new replica is out of sync.
+ * The most partitions that are compared or switched at once (slice-size.ts).
  */
 export function sliceOf(partitions: number): number {
-  return Math.ceil(partitions / 32);
+  return Math.ceil(partitions / 4);
 }
 
 /**

@@ -16,7 +16,7 @@ import type { Outbox } from '../membership/outbox.ts';
 import type { Topology } from '../membership/topology.ts';
 import type { OwnCommits } from '../reserved/own-commits.ts';
 import type { Store } from '../store/store.ts';
-import { nextView, sliceOf, type Report, type Reports } from './next-view.ts';
+import { nextView, type Report, type Reports } from './next-view.ts';
 import { SliceSize } from './slice-size.ts';
 import type { ViewAdoption } from './views.ts';
 
@@ -38,7 +38,7 @@ const silenceMsMax = 3 * reportIntervalMs;
  * Each view stalls every node for a few milliseconds, longer with more partitions. Under load, views are spaced this
  * far apart.
  */
-const pauseMsPerPartition = 2;
+const pauseMsPerPartition = 1 / 2;
 const pauseMsMax = 2_000;
 
 /** The nodes that may be the rebalance coordinator, in order of preference. */
@@ -117,6 +117,7 @@ export class RebalanceCoordinator {
       pacer,
       nowMs,
     } = this.#options;
+    if (full?.change === null) this.#sliceSize.reset();
     if (full === null || !this.#hasNewReports || this.#isWriting || !this.isThisNode || this.mayBeBehind) return;
     if (
       pacer.hasForegroundWork &&
@@ -124,7 +125,7 @@ export class RebalanceCoordinator {
     )
       return;
     this.#hasNewReports = false;
-    const slice = pacer.hasForegroundWork ? this.#sliceSize.at(nowMs(), full.partitions) : sliceOf(full.partitions);
+    const slice = this.#sliceSize.at(nowMs(), full.partitions);
     const { reports } = this;
     const next = nextView(full, this.#reportsFrom(full.epoch), slice, (id) => reports.has(id));
     if (next === null) return;

@@ -17,7 +17,7 @@ import type { ViewAdoption } from './views.ts';
 
 export interface ReporterOptions {
   readonly topology: Topology;
-  readonly store: Pick<Store, 'storeId' | 'ownIdentity' | 'syncState' | 'view' | 'whenDurable' | 'atRest'>;
+  readonly store: Pick<Store, 'storeId' | 'ownIdentity' | 'syncState' | 'view' | 'whenDurable' | 'atRest' | 'stats'>;
   readonly ledger: Pick<Ledger, 'undecided' | 'parse'>;
   readonly core: Pick<CommitCore, 'coordinator' | 'recovery'>;
   readonly views: Pick<ViewAdoption, 'oldestAskedFor'>;
@@ -33,6 +33,8 @@ export interface ReporterOptions {
 
 /** While more partitions are arriving, one checkpoint per interval covers all that have arrived. */
 const checkpointIntervalMs = 10_000;
+/** A checkpoint of less than this is not spread over time, even under load. */
+const briefCheckpointBytes = 2 * 1_024 * 1_024;
 /** A report scans all partitions and moves. Under load the rebalance coordinator's steps are further apart anyway. */
 const pauseMsPerPartition = 1 / 4;
 
@@ -138,10 +140,11 @@ export class Reporter {
     const moves = complete.flatMap((partition) => topology.unsettledMoveOf(partition) ?? []);
     this.#undurableSinceMs = null;
     this.#isCheckpointing = true;
+    const isHurried = !pacer.hasForegroundWork || store.stats.overlayBytes < briefCheckpointBytes;
     store.atRest((_rest, resume) => {
       this.#isCheckpointing = false;
       for (const { partition, epoch } of moves) this.#durable.set(partition, epoch);
       resume();
-    }, !pacer.hasForegroundWork);
+    }, isHurried);
   }
 }

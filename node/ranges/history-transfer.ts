@@ -14,12 +14,14 @@ import type { Key, Value, Version } from '../../client/wire/messages/transaction
 import type { Pacer } from '../anti-entropy/pacer.ts';
 import type { Outbox } from '../membership/outbox.ts';
 import type { Topology } from '../membership/topology.ts';
+import { slotOf } from '../store/hash.ts';
 import { bytesOfRow } from '../store/history/pages.ts';
+import type { Row } from '../store/rows.ts';
 import type { Entry, Store } from '../store/store.ts';
 
 export interface HistoryTransferOptions {
   readonly topology: Pick<Topology, 'partitionOf' | 'groupOf' | 'full'>;
-  readonly store: Pick<Store, 'past' | 'rows' | 'head' | 'versions'>;
+  readonly store: Pick<Store, 'past' | 'tree' | 'rows' | 'head' | 'versions'>;
   readonly outbox: Outbox;
   readonly pacer: Pick<Pacer, 'whenFree' | 'work' | 'hasForegroundWork'>;
   readonly pageRowsMax: number;
@@ -32,7 +34,7 @@ interface Job {
   readonly done: () => void;
   /** The timestamp from which both nodes have history. */
   floor: Version;
-  /** How far the local rows have been scanned, and the newest version among them. */
+  /** How far the local rows have been scanned, and an upper bound on their versions. */
   after: Key | null;
   isWalked: boolean;
   newest: Version;
@@ -48,16 +50,8 @@ interface SyncSource {
 }
 
 const partitionsPerQuestion = 64;
-/**
- * Limits under commit load. A source looks up each key in all its history runs, which are many and initially on disk.
- */
-const keysBesideOthers = 200;
-const answerMsBesideOthers = 8;
-/**
- * Clients wait for all replicas, so also while the source reads and sends the rows, and while a checkpoint writes them
- * here.
- */
-const costPerKeeping = 3;
+/** The limit under commit load. A source looks up each key in all its history runs, which are many and on disk. */
+const answerMsBesideOthers = 4;
 /** The `readableFrom` of a source that keeps no history yet. */
 const never = Number.MAX_SAFE_INTEGER;
 
@@ -92,8 +86,7 @@ export class HistoryTransfer {
       source.current.filter((job) => job.isWanted()).map(({ partition, floor }) => [partition, floor]),
     );
     // A move can yield to clients. After a data loss, the cluster is a replica short until the transfer is done.
-    if (this.#options.topology.full?.change)
-      this.#options.pacer.work(() => this.#keep(rows, floors), this.#weightOf(source));
+    if (this.#options.topology.full?.change) this.#options.pacer.work(() => this.#keep(rows, floors));
     else this.#keep(rows, floors);
     source.keys = source.keys.slice(2 * done);
     if (rows.length > 0 && rows.at(-3) === source.keys[0]) source.keys[1] = rows.at(-2) as Version;
@@ -108,12 +101,6 @@ export class HistoryTransfer {
 
   tick(): void {
     for (const [peer, source] of this.#sources) this.#goOn(peer, source);
-  }
-
-  /** The work is charged less while a dead member is being replaced or clients are waiting. */
-  #weightOf({ current }: SyncSource): number {
-    const isShort = this.#options.topology.full?.members.some(({ state }) => state === 'dead') === true;
-    return isShort || current.some((job) => this.#isAwaited(job)) ? 1 : costPerKeeping;
   }
 
   /** Clients wait for the transfer where there is no majority without this replica. */
@@ -157,12 +144,11 @@ export class HistoryTransfer {
   }
 
   #walk({ current, keys }: SyncSource): void {
-    const { store, pacer, pageRowsMax } = this.#options;
-    const keysMax = Math.min(pageRowsMax, pacer.hasForegroundWork ? keysBesideOthers : pageRowsMax);
+    const { store, pageRowsMax: keysMax } = this.#options;
     let rows = 0;
     for (const job of current) {
       const { partition } = job;
-      for (const [key, { version, tombstone }] of store.rows(partition, null, job.after)) {
+      for (const [key, { version, tombstone }] of this.#recentRows(job)) {
         if (keys.length >= 2 * keysMax || ++rows > limits.pageRowsMax) return;
         job.after = key;
         job.newest = Math.max(job.newest, version);
@@ -172,6 +158,18 @@ export class HistoryTransfer {
         keys.push(key, tombstone ? version + 1 : version);
       }
       job.isWalked = true;
+    }
+  }
+
+  /** The rows that remain to be read, in those leaves that may have a version above the floor. */
+  *#recentRows(job: Job): Generator<readonly [Key, Row]> {
+    const { store } = this.#options;
+    const { partition, after } = job;
+    const first = after === null ? 0 : store.tree.leafOf(slotOf(after));
+    for (let leaf = first; leaf < store.tree.leavesPerPartition; leaf++) {
+      const bound = store.versions.newest.inLeaf(partition, leaf);
+      if (bound > job.floor) yield* store.rows(partition, leaf, leaf === first ? after : null);
+      else job.newest = Math.max(job.newest, bound);
     }
   }
 
@@ -218,14 +216,13 @@ export class HistoryTransfer {
     const { store, pacer, pageRowsMax, nowMs } = this.#options;
     const { history } = store.past;
     const untilMs = pacer.hasForegroundWork ? nowMs() + answerMsBesideOthers : Number.POSITIVE_INFINITY;
-    const rowsMax = Math.min(pageRowsMax, pacer.hasForegroundWork ? keysBesideOthers : pageRowsMax);
     const rows: Rows = [];
     let bytes = 0;
     for (let at = 0; at < keys.length; at += 2) {
       const key = keys[at] as Key;
       for (const { version, value } of this.#versionsOf(key, keys[at + 1] as Version, from)) {
         const isLate = rows.length > 0 && nowMs() > untilMs;
-        if (isLate || rows.length >= 3 * rowsMax || bytes >= limits.pageBytesTarget) return { rows, done: at / 2 };
+        if (isLate || rows.length >= 3 * pageRowsMax || bytes >= limits.pageBytesTarget) return { rows, done: at / 2 };
         rows.push(key, version, value ?? (version > from && history.isExpiry(key, version) ? EXPIRED : null));
         bytes += bytesOfRow(key, value);
       }

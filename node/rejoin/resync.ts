@@ -132,9 +132,9 @@ export class Resync {
     return topology.isMine(partition) && (isUnlevel || !syncState.isInSync(partition));
   }
 
-  nextTargetedSync(): TargetedSync | null {
+  nextTargetedSync(isCopying: (partition: number) => boolean = () => false): TargetedSync | null {
     for (const [peer, outgoing] of this.#outgoing) {
-      const due = [...outgoing.partitions].filter(([, stage]) => stage.at === 'drained' && stage.isErrand);
+      const due = [...outgoing.partitions].filter(([partition, stage]) => stage.at === 'drained' && stage.isErrand && !isCopying(partition));
       if (due.length > 0) return { peer, partitions: due.map(([partition]) => partition), isUrgent: true, ended: () => this.tick() };
     }
     return null;

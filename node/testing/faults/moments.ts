@@ -11,13 +11,16 @@ export const moments = [
   'receive prepare', 'send prepare', 'send vote', 'receive vote', 'send accept', 'receive accept', 'send accepted', 'receive accepted', 'send decide', 'receive decide',
   'send decided', 'receive decided', 'send recover', 'receive recover', 'send promise', 'receive promise', 'send marks', 'receive marks', 'send finished', 'receive claims',
   'receive commit', 'send committed', 'send aborted', 'receive resolve', 'send claims', 'send pulled', 'receive pulled',
+  'send fetched', 'receive fetched',
 ] as const;
 
 /** These go to more than one node, so it makes a difference who gets them. */
 const spread = ['send prepare', 'send accept', 'send decide', 'send recover', 'send marks', 'send claims'] as const;
 
-/** A node has just adopted a view, or has asked for evidence, given it, or said that it has it. */
-export const momentsOfMoves = ['send notice', 'send vouch', 'receive vouch', 'send attested', 'receive attested', 'send report'] as const;
+/** A node has just adopted a view, has sent or got a block, or has asked for evidence, given it, or said that it has it. */
+export const momentsOfMoves = [
+  'send notice', 'send vouch', 'receive vouch', 'send attested', 'receive attested', 'send report', 'send fetched', 'receive fetched',
+] as const;
 
 const oneNode = (random: Random, { nodes }: Scene): string => random.pick(nodes);
 

@@ -12,8 +12,8 @@ class Bench {
   spent = 0;
   #alarm: { readonly atMs: number; readonly action: () => void } | null = null;
 
-  /** Lets time pass in ticks, with a vote in each that took so long; null: there is no foreground work. */
-  pass(ms: number, delayMs: number | null = null): void {
+  /** Lets time pass in ticks, with or without a vote in each. */
+  pass(ms: number, isBusy = false): void {
     for (const endsAtMs = this.nowMs + ms; this.nowMs < endsAtMs;) {
       const tickAtMs = this.nowMs + 50;
       for (let alarm = this.#alarm; alarm !== null && alarm.atMs < tickAtMs; alarm = this.#alarm) {
@@ -22,7 +22,7 @@ class Bench {
         alarm.action();
       }
       this.nowMs = Math.max(this.nowMs, tickAtMs);
-      if (delayMs !== null) this.pacer.felt(delayMs);
+      if (isBusy) this.pacer.felt();
       this.pacer.tick();
     }
   }
@@ -62,75 +62,57 @@ describe('the pacer', () => {
     expect(bench.spent).toBeLessThan(0.2 * maxBytesPerSecond);
   });
 
-  it('begins slowly, and is at its maximum soon if nobody is there', () => {
+  it('is at its maximum as soon as nobody is there, and at an eighth of it beside foreground work', () => {
     const bench = new Bench();
-    expect(bench.pacer.bytesPerSecond).toBe(256 * KiB);
-    bench.pass(600);
-    expect(bench.pacer.bytesPerSecond).toBe(maxBytesPerSecond);
+    const rates = [false, true, false].map((isBusy) => {
+      bench.pass(200, isBusy);
+      return bench.pacer.bytesPerSecond;
+    });
+    expect(rates).toEqual([maxBytesPerSecond, besideOthers, maxBytesPerSecond]);
   });
 
-  it('stays far below its maximum beside foreground work, yields when that gets slower, and never stops', () => {
+  it.each([[false, 20, 0], [true, 40, 120], [true, 60_000, 250]])('with foreground work %s, rests after a write of %i ms for %i', (isBusy, tookMs, restMs) => {
     const bench = new Bench();
-    bench.pass(5_000, 1);
-    expect(bench.pacer.bytesPerSecond).toBe(besideOthers);
-    bench.pass(1_000, 8);
-    expect(bench.pacer.bytesPerSecond).toBe(256 * KiB);
-    const before = bench.spent;
+    bench.pass(1_000, isBusy);
+    let ranAtMs = 0;
+    bench.pacer.waited(tookMs);
+    bench.pacer.whenFree(() => (ranAtMs = bench.nowMs));
+    bench.pass(1_000, isBusy);
+    expect(ranAtMs).toBe(1_000 + restMs);
+  });
+
+  it('runs nothing once it is stopped', () => {
+    const bench = new Bench();
     bench.work();
-    bench.pass(4_000, 8);
-    expect(bench.spent - before).toBeGreaterThan(0.9 * 4 * 256 * KiB);
+    const before = bench.spent;
+    bench.pacer.stop();
+    bench.pass(1_000);
+    expect(bench.spent).toBe(before);
   });
 
-  it('goes faster again step by step when that is felt no more, and at once when nobody is there', () => {
+  it.each([[false, 1], [true, 1 / 8]])('takes of the event loop, with foreground work %s, a share of %d', (isBusy, share) => {
     const bench = new Bench();
-    bench.pass(2_000, 1);
-    bench.pass(3_000, 20);
-    bench.pass(1_000, 1);
-    expect(bench.pacer.bytesPerSecond).toBeGreaterThan(0.4 * besideOthers);
-    expect(bench.pacer.bytesPerSecond).toBeLessThan(0.8 * besideOthers);
-    bench.pass(5_000, 1);
-    expect(bench.pacer.bytesPerSecond).toBe(besideOthers);
-    bench.pass(3_000, 20);
-    bench.pass(700);
-    expect(bench.pacer.bytesPerSecond).toBe(maxBytesPerSecond);
-  });
-
-  it('takes for normal what work has taken for a minute, and the noise of a disk for nothing', () => {
-    const bench = new Bench();
-    bench.pass(5_000, 1);
-    bench.pass(5_000, 2.5);
-    expect(bench.pacer.bytesPerSecond).toBe(besideOthers);
-    bench.pass(10_000, 30);
-    expect(bench.pacer.bytesPerSecond).toBe(256 * KiB);
-    bench.pass(70_000, 30);
-    expect(bench.pacer.bytesPerSecond).toBe(besideOthers);
-  });
-
-  it.each([[null, 1], [1, 1 / 8], [50, 1 / 8]])('takes of the event loop, beside votes that take %s ms, a share of %d', (delayMs, share) => {
-    const bench = new Bench();
-    bench.pass(5_000, 1);
-    bench.pass(5_000, delayMs);
+    bench.pass(5_000, isBusy);
     const beganAtMs = bench.nowMs;
     const [bytes, pieceMs] = [100, 2];
     bench.work(bytes, pieceMs);
-    for (let passed = 0; passed < 100; passed++) bench.pass(50, delayMs);
+    for (let passed = 0; passed < 100; passed++) bench.pass(50, isBusy);
     const busyMs = (bench.spent / bytes) * pieceMs;
     expect(busyMs / (bench.nowMs - beganAtMs)).toBeGreaterThan(0.8 * share);
     expect(busyMs / (bench.nowMs - beganAtMs)).toBeLessThan(1.1 * share);
   });
 
-  it.each([[100, 1], [25, 4]])('counts %i ms that could not wait %i times, and has the rest wait for it', (tookMs, weight) => {
+  it('counts work that could not wait, and has the rest wait for it', () => {
     const bench = new Bench();
-    bench.pass(5_000, 1);
+    bench.pass(5_000, true);
     let ran = false;
     bench.pacer.work(() => {
-      bench.nowMs += tookMs;
+      bench.nowMs += 100;
       bench.pacer.whenFree(() => (ran = true));
-    }, weight);
-    bench.nowMs += 100 - tookMs;
-    bench.pass(600, 1);
+    });
+    bench.pass(600, true);
     expect(ran).toBe(false);
-    bench.pass(200, 1);
+    bench.pass(200, true);
     expect(ran).toBe(true);
   });
 
@@ -146,11 +128,11 @@ describe('the pacer', () => {
 
   it('makes pieces smaller when there is less to spend', () => {
     const pacer = new Pacer({ nowMs: () => 0, after: () => ({ cancel: () => {} }), bytesPerSecondMax: 1_024 * maxBytesPerSecond });
-    expect(pacer.pieceBytes).toBe(8 * KiB);
+    expect([pacer.pieceBytes, pacer.blockBytes]).toEqual([128 * KiB, 256 * KiB]);
     const bench = new Bench();
     bench.pass(5_000);
     expect(bench.pacer.pieceBytes).toBe(33_554);
-    bench.pass(5_000, 50);
-    expect(bench.pacer.pieceBytes).toBe(8 * KiB);
+    bench.pass(5_000, true);
+    expect([bench.pacer.pieceBytes, bench.pacer.blockBytes]).toEqual([8 * KiB, 32 * KiB]);
   });
 });

@@ -55,18 +55,18 @@ describe('the rebalance coordinator', () => {
     expect([groupIn(waiting), groupIn(over), over.gone.map(({ id }) => id)]).toEqual(['abd', 'abc', ['d']]);
   });
 
-  it('has new replicas syncing in at most 1/32 of the partitions', () => {
+  it('has new replicas syncing in at most a quarter of the partitions', () => {
     const all = new Set(Array(256).keys());
-    expect(end(towards(founded('abc', 256), 'abd'), { d: { outOfSync: all, unsettled: all } }).moves).toHaveLength(8);
+    expect(end(towards(founded('abc', 256), 'abd'), { d: { outOfSync: all, unsettled: all } }).moves).toHaveLength(64);
   });
 
   it.each([
-    [0, 32],
-    [4, 60],
-    [5, 32],
-  ])('with %i of a slice of 32 lagging, has switched %i of 1,024 partitions', (lagging, switched) => {
-    const copied = new Set(Array.from({ length: lagging === 0 ? 32 : 1_024 }, (_, partition) => partition));
-    const late = new Set([...copied].filter((partition) => partition < lagging || partition >= 32));
+    [0, 256],
+    [32, 480],
+    [33, 256],
+  ])('with %i of a slice of 256 lagging, has switched %i of 1,024 partitions', (lagging, switched) => {
+    const copied = new Set(Array.from({ length: lagging === 0 ? 256 : 1_024 }, (_, partition) => partition));
+    const late = new Set([...copied].filter((partition) => partition < lagging || partition >= 256));
     const waiting = end(towards(founded('abc', 1_024), 'abd'), { d: { copied, outOfSync: late, unsettled: late } });
     expect(groupsIn(waiting).filter((group) => group.includes('d'))).toHaveLength(switched);
   });

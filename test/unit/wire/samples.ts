@@ -58,6 +58,8 @@ export const samples: { readonly [K in Tag]: MessageOf<K> } = {
   [Tag.listed]: [Tag.listed, 1, [timestamp, bytes, bytes, null, bytes, null], [key, timestamp, null], [highKey, 1, 2 ** 32 - 1], key],
   [Tag.pull]: [Tag.pull, 1, [key], 8_192],
   [Tag.pulled]: [Tag.pulled, 1, [key, timestamp, null, highKey, 1, bytes]],
+  [Tag.fetch]: [Tag.fetch, 1, [0, 65_535], key, 262_144],
+  [Tag.fetched]: [Tag.fetched, 1, bytes, 2, [65_535]],
   [Tag.repair]: [Tag.repair, [key, timestamp, null, highKey, 1, bytes]],
   [Tag.cut]: [Tag.cut, timestamp, [0, 3]],
   [Tag.bar]: [Tag.bar, timestamp, [0, 3]],
