@@ -1,4 +1,9 @@
-/** Deletes a range in batches. Each batch lists current data, so the call needs no history however long it runs. */
+/**
+ * Deletes a range in batches. Each page lists current data, so the call needs no history however long it runs.
+ *
+ * Nodes store keys in the order of their hashes. So the keys of many pages are sorted in that order first: a batch then
+ * involves few partitions and one replica group, and a checkpoint rewrites few pages of the table.
+ */
 import { decodeParts } from '../keys/key-parts.ts';
 import { encodeKey, type EncodedKey } from '../keys/keys.ts';
 import { inSpace } from '../keys/space.ts';
@@ -7,7 +12,9 @@ import type { Router } from '../connection/routing.ts';
 import type { Transaction } from '../transaction/transaction.ts';
 import { DtpError } from '../wire/errors.ts';
 import { endOfKeys } from '../wire/placement/key-range.ts';
-import { unpackRows } from '../wire/messages/packed-rows.ts';
+import { limits } from '../wire/limits.ts';
+import { inTableOrder } from '../wire/placement/table-order.ts';
+import { RowReader } from '../wire/messages/packed-rows.ts';
 import { RangeFlag } from '../wire/messages/range-messages.ts';
 import { warnOfFamilies } from './families-warning.ts';
 import { present } from './instant.ts';
@@ -39,6 +46,11 @@ const optionNames: Record<keyof DeleteAllOptions, true> = {
 };
 /** Kept small, because a transaction that needs one key of a batch waits for the whole batch. */
 const stepKeysMax = 500;
+const batchesAtOnce = 4;
+/** The keys that are sorted together. The first windows are small, so that the deletion starts at once. */
+const windowGrowth = 8;
+const windowBytesMax = 32 * 1_024 * 1_024;
+const keyOverheadBytes = 64;
 
 export async function deleteAll(
   router: Router,
@@ -58,21 +70,42 @@ export async function deleteAll(
   }
   const pager = new Pager(router, asking(router, each), { range, gap, moment: present, flags: RangeFlag.keysOnly });
   let deleted = 0;
-  while (!pager.isDone) {
-    pager.moment = present;
-    const { rows } = await pager.next(Math.ceil(stepKeysMax / (1 + (space?.indexes.length ?? 0))));
-    const keys = unpackRows(rows)
-      .filter((_, i): _ is EncodedKey => i % 3 === 0)
-      .map((key) => inSpace(space, decodeParts(key)));
-    if (keys.length === 0) continue;
-    await inHalves(keys, async (some) => {
-      await run((tx) => some.forEach((key) => tx.delete(key)), each);
-      deleted += some.length;
-      onProgress?.(deleted);
-    });
+  const batchKeys = Math.ceil(stepKeysMax / (1 + (space?.indexes.length ?? 0)));
+  const deleteSome = async (keys: readonly EncodedKey[]): Promise<void> => {
+    await run((tx) => keys.forEach((key) => tx.delete(inSpace(space, decodeParts(key)))), each);
+    deleted += keys.length;
+    onProgress?.(deleted);
+  };
+  for (let keysMax = stepKeysMax; !pager.isDone; keysMax *= windowGrowth) {
+    const keys = inTableOrder(await nextKeys(pager, keysMax), router.view.partitions, (key) => key);
+    await inBatches(keys, batchKeys, (batch) => inHalves(batch, deleteSome));
   }
   await warnOfFamilies(router, selection, { timeoutMs: each.timeoutMs, signal: each.signal, wasEmpty: deleted === 0 });
   return deleted;
+}
+
+async function nextKeys(pager: Pager, keysMax: number): Promise<EncodedKey[]> {
+  const keys: EncodedKey[] = [];
+  for (let bytes = 0; !pager.isDone && keys.length < keysMax && bytes < windowBytesMax;) {
+    pager.moment = present;
+    const { rows } = await pager.next(Math.min(limits.pageRowsMax, keysMax - keys.length));
+    for (const row = new RowReader(rows); row.hasRow; row.advance()) {
+      keys.push(row.key as EncodedKey);
+      bytes += keyOverheadBytes + row.key.length;
+    }
+  }
+  return keys;
+}
+
+/** After a failure no batch starts, and those under way end before the call rejects. */
+async function inBatches<T>(items: readonly T[], size: number, step: (batch: T[]) => Promise<void>): Promise<void> {
+  const errors: unknown[] = [];
+  let next = 0;
+  const work = async (): Promise<void> => {
+    while (next < items.length && errors.length === 0) await step(items.slice(next, (next += size)));
+  };
+  await Promise.all(Array.from({ length: batchesAtOnce }, () => work().catch((error: unknown) => errors.push(error))));
+  if (errors.length > 0) throw errors[0];
 }
 
 interface CheckedOptions extends Pick<DeleteAllOptions, 'onProgress'> {

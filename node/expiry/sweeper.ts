@@ -8,9 +8,11 @@
  *
  * A pass runs at full speed while it can stay on schedule. A larger backlog yields to client requests, as anti-entropy
  * does, because reading an expired key deletes it anyway. The pass still deletes as many keys as get an expiry
- * meanwhile, so that the backlog cannot grow without bound.
+ * meanwhile, so that the backlog cannot grow without bound. It takes a backlog in windows, each in table order, so that a
+ * commit involves few partitions and a checkpoint few pages.
  */
 import { limits } from '../../client/wire/limits.ts';
+import { inTableOrder } from '../../client/wire/placement/table-order.ts';
 import type { Pacer } from '../anti-entropy/pacer.ts';
 import type { HybridClock } from '../commit/clock.ts';
 import type { Ledger } from '../commit/replica/ledger.ts';
@@ -27,7 +29,7 @@ export interface SweeperOptions {
   readonly clock: Pick<HybridClock, 'wallMs'>;
   readonly outbox: Pick<Outbox, 'isUp'>;
   readonly expiry: Pick<Expiry, 'delete'>;
-  readonly pacer: Pick<Pacer, 'hasForegroundWork' | 'whenFree' | 'spent'>;
+  readonly pacer: Pick<Pacer, 'hasForegroundWork' | 'whenFree' | 'spent' | 'waited'>;
   readonly nowMs: () => number;
 }
 
@@ -54,7 +56,9 @@ const onTimeMs = 5_000;
 const keysBesideOthers = 50;
 /** Clients delayed by a fast pass send nothing for a moment, but are still there. */
 const quietMs = 2_000;
-/** By default 250 to 4,000 keys per second. In a large table each deletion writes a page. */
+/** Reading and sorting a window costs about a microsecond per entry. */
+const windowEntries = { alone: 32_768, besideOthers: 4_096 } as const;
+/** By default at most 4,000 keys per second. In a large table each deletion writes a page. */
 const pacedBytesPerKey = 1_024;
 const creditMax = 2 * limits.transactionKeysMax;
 
@@ -67,6 +71,8 @@ export class Sweeper {
    * so the late pass checks them again first.
    */
   #suspects: readonly Due[] = [];
+  /** What is left of the prompt pass's window, in reverse table order, and the queue position where it began. */
+  #window = { places: [] as string[], from: '' };
   /** No other pass had touched those keys. */
   #isLateInCharge = false;
   /** Keys that got an expiry, minus those deleted. It accumulates only while there is a backlog. */
@@ -107,12 +113,16 @@ export class Sweeper {
     const isPaced = givesWay && this.#credit < dues.length;
     if (!isPaced) this.#credit = Math.max(0, this.#credit - dues.length);
     pass.nextAtMs = Number.POSITIVE_INFINITY;
+    const beganAtMs = nowMs();
     this.#delete(dues, (ending) => {
       const goOn = (): void => {
         pass.nextAtMs = ending === 'deleted' || (ending === 'lost' && pass === this.#prompt) ? 0 : nowMs() + restMs;
         this.#step(pass);
       };
-      if (isPaced) pacer.spent(pacedBytesPerKey * dues.length);
+      if (isPaced) {
+        pacer.spent(pacedBytesPerKey * dues.length);
+        pacer.waited(nowMs() - beganAtMs);
+      }
       if (!isPaced || !pacer.whenFree(goOn)) goOn();
     });
   }
@@ -175,10 +185,14 @@ export class Sweeper {
     const dues: Due[] = [];
     const passedMax = this.#hasCallers ? passedBesideOthers : passedPerStep;
     let [places, keysMax] = [0, 1];
-    for (const place of queue.places(pass.from, byMs)) {
-      if (dues.length >= keysMax || ++places > dues.length + passedMax || (isLate && place >= this.#prompt.from))
-        return dues;
-      pass.from = `${place}\0`;
+    if (!isLate && this.#window.places.length === 0) this.#takeWindow();
+    const window = this.#window.places;
+    const isInWindow = !isLate && window.length > 0;
+    const promptFrom = window.length > 0 ? this.#window.from : this.#prompt.from;
+    for (const place of isInWindow ? fromEnd(window) : queue.places(pass.from, byMs)) {
+      if (dues.length >= keysMax || ++places > dues.length + passedMax || (isLate && place >= promptFrom)) return dues;
+      if (isInWindow) window.pop();
+      else pass.from = `${place}\0`;
       const isOurs =
         isLate ||
         topology.coordinatorsOf(topology.partitionOf(keyAt(place))).find((id) => outbox.isUp(id)) === topology.self;
@@ -196,6 +210,19 @@ export class Sweeper {
     return dues;
   }
 
+  /** Moves the prompt pass beyond entries that are long overdue, and keeps them. */
+  #takeWindow(): void {
+    const { store, clock, topology } = this.#options;
+    const entriesMax = windowEntries[this.#hasCallers ? 'besideOthers' : 'alone'];
+    const { from } = this.#prompt;
+    const places: string[] = [];
+    for (const place of store.past.due.places(from, Math.max(0, clock.wallMs - onTimeMs)))
+      if (places.push(place) >= entriesMax) break;
+    if (places.length === 0) return;
+    this.#prompt.from = `${places.at(-1) as string}\0`;
+    this.#window = { places: inTableOrder(places, topology.view.partitions, keyAt).reverse(), from };
+  }
+
   #stillFree(dues: readonly Due[]): Due[] {
     return dues.filter((due) => this.#options.store.past.due.holds(due) && this.#isFree(due));
   }
@@ -207,4 +234,9 @@ export class Sweeper {
     if (!topology.isMine(partition) || members.filter((member) => outbox.isUp(member)).length < majority) return false;
     return (ledger.locks.holderOf(key, true) ?? ledger.rangeLocks.holderOf(key, partition)) === null;
   }
+}
+
+/** The caller pops each item that it takes. */
+function* fromEnd<T>(items: readonly T[]): Generator<T> {
+  while (items.length > 0) yield items.at(-1) as T;
 }

@@ -10,18 +10,22 @@ export interface LeftoversOptions {
   readonly topology: Topology;
   readonly store: Pick<Store, 'tree' | 'versions' | 'full' | 'syncState'>;
   readonly ledger: Pick<Ledger, 'histories' | 'enterDurably'>;
-  readonly pacer: Pick<Pacer, 'hasForegroundWork'>;
+  readonly pacer: Pick<Pacer, 'hasForegroundWork' | 'whenFree' | 'spent'>;
+  readonly after: (delayMs: number, action: () => void) => unknown;
 }
 
 /** A few milliseconds of work; under load about one, because all nodes that gave up partitions start at once. */
-const rowsPerTick = 500;
-const rowsPerTickBesideOthers = 50;
+const rowsPerStep = 500;
+const rowsPerStepBesideOthers = 100;
+/** Rows go in table order, but each also rewrites a part of a page of the key index. */
+const pacedBytesPerRow = 1_024;
 const everyIncarnation = Number.MAX_SAFE_INTEGER;
 
 export class Leftovers {
   readonly #options: LeftoversOptions;
   /** The partitions whose rows are being deleted, each with the key after which to continue. */
   #toDelete = new Map<number, Key | null>();
+  #isDue = false;
 
   constructor(options: LeftoversOptions) {
     this.#options = options;
@@ -53,14 +57,25 @@ export class Leftovers {
 
   tick(): void {
     const { store, pacer } = this.#options;
-    let rowsLeft = pacer.hasForegroundWork ? rowsPerTickBesideOthers : rowsPerTick;
-    for (const [partition, after] of this.#toDelete) {
-      if (rowsLeft <= 0 || store.full) return;
+    if (this.#isDue || this.#toDelete.size === 0 || store.full) return;
+    this.#isDue = true;
+    if (!pacer.whenFree(() => this.#step())) this.#isDue = false;
+  }
+
+  #step(): void {
+    const { store, pacer, after } = this.#options;
+    const rowsMax = pacer.hasForegroundWork ? rowsPerStepBesideOthers : rowsPerStep;
+    let rows = 0;
+    this.#isDue = false;
+    for (const [partition, last] of this.#toDelete) {
+      if (rows >= rowsMax || store.full) break;
       if (store.syncState.damaged.has(partition)) continue;
-      const keys = store.versions.discard(partition, after, rowsLeft);
-      rowsLeft -= Math.max(1, keys.length);
+      const keys = store.versions.discard(partition, last, rowsMax - rows);
+      rows += Math.max(1, keys.length);
       if (keys.length === 0) this.#toDelete.delete(partition);
       else this.#toDelete.set(partition, keys.at(-1) ?? null);
     }
+    pacer.spent(pacedBytesPerRow * rows);
+    if (rows >= rowsMax) after(0, () => this.tick());
   }
 }

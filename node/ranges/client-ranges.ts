@@ -20,7 +20,8 @@ import type { Topology } from '../membership/topology.ts';
 import type { Due } from '../store/history/due-queue.ts';
 import type { Page } from '../store/history/page.ts';
 import type { Horizon } from './horizon.ts';
-import { goneInWords, type ScanFailed, type Scans } from './scans.ts';
+import { goneInWords, type ScanFailed, type Scans, type ScanWanted } from './scans.ts';
+import { readFilled } from './sparse-pages.ts';
 import type { Watches } from './watches.ts';
 
 export interface ClientRangesOptions {
@@ -77,8 +78,11 @@ export class ClientRanges {
     const givesWay = has(RangeFlag.bulk) && pacer.hasForegroundWork;
     const limit = Math.min(rowsWanted, pageRowsMax, givesWay ? bulk.rowsMax : pageRowsMax);
     const respond = this.#responder(client, request, has(RangeFlag.countOnly));
+    // After a deletion of expired keys, filling the page would only find more of them, and pass all deleted ones again.
+    let fills = !givesWay;
+    const scan = (wanted: ScanWanted): void => (fills ? readFilled(scans, nowMs, wanted) : scans.read(wanted));
     const read = (deletesDue: boolean): void =>
-      scans.read({
+      scan({
         range,
         at: at === NEWEST ? this.#options.timeline.startedAt : at,
         since: null,
@@ -89,6 +93,7 @@ export class ClientRanges {
         isNewest: at === NEWEST,
         deadlineAtMs,
         done: (page) => {
+          fills = false;
           if (deletesDue && expiry.deletes(duesIn(page.rows, wallMs), deadlineAtMs, read, failed)) return;
           if (has(RangeFlag.hold)) horizon.hold(page.upTo, has(RangeFlag.backup));
           if (givesWay) after(Math.min(bulk.restMsMax, bulk.restFactor * (nowMs() - beganMs)), () => respond(page));

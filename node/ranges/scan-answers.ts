@@ -35,6 +35,7 @@ export interface ScanAnswersOptions {
   readonly closedTimestamps: Pick<ClosedTimestamps, 'raise' | 'whenDurable'>;
   readonly gate: Pick<VoteGate, 'toldBy' | 'isOpenTo'>;
   readonly malformedKeys?: Pick<MalformedKeys, 'omitFrom'>;
+  readonly pageRowsMax?: number;
   readonly outbox: Outbox;
   readonly nowMs: () => number;
   readonly during: (work: () => void) => void;
@@ -89,6 +90,7 @@ export class ScanAnswers {
       since,
       resume,
       limit,
+      skippedMax: this.#options.pageRowsMax,
       blockedBehind: Number.POSITIVE_INFINITY,
       unsure: this.#outOfSyncIn(range),
       isReverse: (flags & RangeFlag.reverse) !== 0,

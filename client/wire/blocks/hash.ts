@@ -12,9 +12,7 @@
  */
 import xxhash, { type XXHashAPI } from 'xxhash-wasm';
 import type { Key } from '../messages/transaction.ts';
-import { familyOf } from '../placement/families.ts';
 import { limits } from '../limits.ts';
-import { xxh32 } from '../placement/xxh32.ts';
 
 let { h32Raw, h64Raw } = {} as XXHashAPI;
 
@@ -25,13 +23,7 @@ let { h32Raw, h64Raw } = {} as XXHashAPI;
 export const hashing = xxhash().then((api) => void ({ h32Raw, h64Raw } = api));
 await hashing;
 
-/** How many slots a partition has. */
-export const slots = 65_536;
-
-/** The slot of its partition that a key lies in. The top bits: partitions are cut by the low ones of the same hash. */
-export function slotOf(key: Key): number {
-  return xxh32(familyOf(key) ?? key) >>> 16;
-}
+export { slotOf, slots } from '../placement/table-order.ts';
 
 /** Bytes behind the key in the scratch: version (float64), checksum (uint32), tombstone (uint8). */
 const tailBytes = 13;

@@ -13,6 +13,8 @@ export interface PageWanted {
   readonly since: Version | null;
   readonly resume: Key | null;
   readonly limit: number;
+  /** How many tombstones, keys of other partitions and later keys a page of rows may skip beyond its limit. */
+  readonly skippedMax?: number | undefined;
   readonly isReverse: boolean;
   readonly withValues: boolean;
 }

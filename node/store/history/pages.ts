@@ -14,8 +14,6 @@ export interface Source {
   readonly versions: Pick<Versions, 'entryFound'>;
 }
 
-/** How many tombstones, keys of other partitions and later keys a page may skip beyond its limit. */
-const keysPassedMax = 1_000;
 const changesPassedMax = 5_000;
 
 export function bytesOfRow(key: Key, cell: Cell): number {
@@ -33,12 +31,12 @@ function rowsAt(
   wanted: PageWanted,
   isMine: (partition: number) => boolean,
 ): Page {
-  const { range, at, limit, isReverse, withValues } = wanted;
+  const { range, at, limit, isReverse, withValues, skippedMax = limits.pageRowsMax } = wanted;
   const rows: Rows = [];
   let [live, passed, bytes, last] = [0, 0, 0, ''];
   for (const { key, partition, row } of index.keys(range, isReverse)) {
     if (key === last) continue;
-    const isFull = live >= limit || passed++ >= limit + keysPassedMax || bytes >= limits.pageBytesTarget;
+    const isFull = live >= limit || passed++ >= limit + skippedMax || bytes >= limits.pageBytesTarget;
     if (isFull) return { rows, upTo: at, next: isReverse ? last : key };
     last = key;
     const head =

@@ -1,5 +1,7 @@
 import { expect, it } from 'vitest';
 import { ExpiryKind, withExpiry } from '../../../client/wire/values/expiry.ts';
+import { partitionOf as hashedPartitionOf } from '../../../client/wire/placement/placement.ts';
+import { slotOf } from '../../../client/wire/placement/table-order.ts';
 import { Sweeper, type SweeperOptions } from '../../../node/expiry/sweeper.ts';
 import type { Due } from '../../../node/store/history/due-queue.ts';
 import { openStore, partitionOf } from '../store/helpers.ts';
@@ -20,8 +22,14 @@ function replica(self: string, keys: number, hasForegroundWork = false) {
   write(0, keys, 1);
   const [members, free, clock] = [['n1', 'n2', 'n3'], { holderOf: () => null }, { wallMs: 0 }];
   const paced: (() => void)[] = [];
-  const pacer = { hasForegroundWork, spent: () => {}, whenFree: (action: () => void) => paced.push(action) > 0 };
+  const pacer = {
+    hasForegroundWork,
+    spent: () => {},
+    waited: () => {},
+    whenFree: (action: () => void) => paced.push(action) > 0,
+  };
   let taken = 0;
+  const order: string[] = [];
   const sweeper = new Sweeper({
     store,
     clock,
@@ -31,6 +39,7 @@ function replica(self: string, keys: number, hasForegroundWork = false) {
     outbox: { isUp: () => true },
     topology: {
       self,
+      view: { partitions: 4 },
       partitionOf,
       coordinatorsOf: () => members,
       groupOf: () => ({ members, majority: 2 }),
@@ -40,6 +49,7 @@ function replica(self: string, keys: number, hasForegroundWork = false) {
       delete: (dues: Due[], _deadlineMs: number, done: (ending: string) => void) => {
         for (const { key } of dues) store.install(partitionOf(key), key, ++version, null);
         taken += dues.length;
+        order.push(...dues.map(({ key }) => key));
         done('deleted');
       },
     },
@@ -49,7 +59,7 @@ function replica(self: string, keys: number, hasForegroundWork = false) {
     sweeper.tick();
     return taken;
   };
-  return { takenBy, write, paced, pacer };
+  return { takenBy, write, paced, pacer, order };
 }
 
 it('the late pass immediately deletes the few keys that a prompt pass has left', () => {
@@ -93,4 +103,11 @@ it('scans only a few keys at a time under client load', () => {
   const [alone, busy] = [replica('n2', 602), replica('n2', 602, true)];
   for (const { write } of [alone, busy]) write(0, 600, null);
   expect([alone.takenBy(2_001), [2_001, 2_002, 2_003, 2_004].map(busy.takenBy)]).toEqual([2, [0, 0, 0, 2]]);
+});
+
+it('deletes a backlog in table order', () => {
+  const { takenBy, order } = replica('n1', 2_000);
+  expect(takenBy(9_000)).toBe(2_000);
+  const places = order.map((key) => hashedPartitionOf(key, 4) * 65_536 + slotOf(key));
+  expect(places).toEqual(places.toSorted((a, b) => a - b));
 });
