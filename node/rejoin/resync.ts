@@ -134,7 +134,7 @@ export class Resync {
 
   nextTargetedSync(isCopying: (partition: number) => boolean = () => false): TargetedSync | null {
     for (const [peer, outgoing] of this.#outgoing) {
-      const due = [...outgoing.partitions].filter(([partition, stage]) => stage.at === 'drained' && stage.isErrand && !isCopying(partition));
+      const due = [...outgoing.partitions].filter(([each, stage]) => stage.at === 'drained' && stage.isErrand && !isCopying(each));
       if (due.length > 0) return { peer, partitions: due.map(([partition]) => partition), isUrgent: true, ended: () => this.tick() };
     }
     return null;

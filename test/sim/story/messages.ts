@@ -94,7 +94,8 @@ const healing: Says = {
   [Tag.listed]: ({ request, news, others }) => `#${request} ${entries(news)}; ${listed(others)}`,
   [Tag.pull]: (fields) => `#${fields.request} ${keys(fields.keys)}`,
   [Tag.pulled]: (fields) => `#${fields.request} ${entries(fields.entries)}`,
-  [Tag.fetch]: ({ request, partitions, after }) => `#${request} partitions ${partitions.join(' ')}${after === null ? '' : ` after ${key(after)}`}`,
+  [Tag.fetch]: ({ request, partitions, after }) => (
+    `#${request} partitions ${partitions.join(' ')}${after === null ? '' : ` after ${key(after)}`}`),
   [Tag.fetched]: ({ request, block, finished, declined }) => (
     `#${request} ${block.length} bytes, ${finished} finished${declined.length === 0 ? '' : `, declined ${declined.join(' ')}`}`),
   [Tag.repair]: (fields) => entries(fields.entries),

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { Tag } from '../../../client/wire/messages/messages.ts';
-import type { Recall, Recalled } from '../../../client/wire/messages/range-messages.ts';
+import type { Recall } from '../../../client/wire/messages/range-messages.ts';
 import { HistoryTransfer, type HistoryTransferOptions } from '../../../node/ranges/history-transfer.ts';
 import { openStore, partitionOf } from '../store/helpers.ts';
 
