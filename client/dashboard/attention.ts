@@ -77,7 +77,7 @@ function* nodeItems(state: ClusterState): Generator<AttentionItem> {
           ? [run('If its machine is lost, see how to replace it', 'help replace')]
           : []),
       ],
-      manual: 'runbook.md#a-disk-is-lost',
+      manual: isTotal ? 'runbook.md#no-node-responds' : 'runbook.md#a-node-is-down',
     };
   }
   for (const node of nodes) {
@@ -100,7 +100,13 @@ function* nodeItems(state: ClusterState): Generator<AttentionItem> {
       };
     } else if (freeBytes !== null && freeBytes < freeBytesMin) {
       const title = `${node.id} has only ${size(freeBytes)} of disk space left`;
-      yield { level: 'warning', title, meaning: 'The node stops voting when its disk is full.', ...disk };
+      yield {
+        level: 'warning',
+        title,
+        meaning: 'The node stops voting when its disk is full.',
+        ...disk,
+        manual: 'runbook.md#a-disk-is-filling-up',
+      };
     }
   }
   const resyncing = nodes.filter(({ doubtful }) => doubtful);
@@ -169,15 +175,15 @@ const notices: readonly (Omit<AttentionItem, 'level'> & { find: (nodes: readonly
     find: describeChange,
     title: 'A membership change is in progress',
     meaning: 'Reads and writes continue while partitions move. No other change can start until it ends.',
-    commands: [run('Follow it', 'change')],
-    manual: 'members.md#plans-and-progress',
+    commands: [run('Show what it waits for', 'status')],
+    manual: 'runbook.md#a-membership-change-is-stuck',
   },
   {
     find: describePorts,
     title: 'TLS needs attention',
     meaning: 'Traffic without TLS can be read and changed. A node with an expired certificate accepts no connections.',
     commands: [run('List the certificates', 'certs list')],
-    manual: 'tls.md#renewing-certificates',
+    manual: 'runbook.md#a-certificate-expires',
   },
   {
     find: describeLogins,
@@ -194,7 +200,8 @@ const notices: readonly (Omit<AttentionItem, 'level'> & { find: (nodes: readonly
     manual: 'upgrading.md#feature-levels',
   },
   {
-    find: describeDifferences,
+    // Every file differs during a change, and is updated after it.
+    find: (nodes) => (describeChange(nodes).length > 0 ? [] : describeDifferences(nodes)),
     title: 'A configuration file is out of date',
     meaning: 'Callers are not affected.',
     commands: [run('Update the file', 'change --write-config')],
@@ -223,11 +230,22 @@ export function clusterAttention(state: ClusterState): AttentionItem[] {
 }
 
 export function* featureAttention({ queues, branches }: Features): Generator<AttentionItem> {
-  const stuck = 'error' in branches ? [] : branches;
-  if (stuck.length > 0) {
+  const open = 'error' in branches ? [] : branches;
+  const damaged = open.filter(({ state }) => state === 'damaged').length;
+  if (damaged > 0) {
     yield {
-      level: stuck.some(({ state }) => state === 'damaged') ? 'critical' : 'warning',
-      title: `${plural(stuck.length, 'branch', 'branches')} in other databases ${stuck.length === 1 ? 'is' : 'are'} in doubt`,
+      level: 'critical',
+      title: `${plural(damaged, 'branch', 'branches')} in other databases ended against the decision`,
+      meaning:
+        'The cluster and the other database disagree. Correct the data by hand, then delete the record with --forget.',
+      commands: [run('List the branches', 'participants')],
+      manual: 'participants.md#branches-that-need-an-operator',
+    };
+  }
+  if (open.length > damaged) {
+    yield {
+      level: 'warning',
+      title: `In doubt: ${plural(open.length - damaged, 'branch', 'branches')} in other databases`,
       meaning: 'A prepared branch keeps its rows locked in the other database until it is recovered.',
       commands: [
         run(

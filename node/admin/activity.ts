@@ -14,7 +14,6 @@ import { EventKind } from '../../client/wire/messages/events.ts';
 import { AbortReason, Tag } from '../../client/wire/messages/messages.ts';
 import { formatTxnId, type Key } from '../../client/wire/messages/transaction.ts';
 import type { Commits } from '../commit/coordinator/commits.ts';
-import type { PendingCommit } from '../commit/coordinator/pending-commit.ts';
 import type { TraceRecorder } from '../commit/trace-recorder.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import type { Series } from '../metrics/series.ts';
@@ -30,7 +29,7 @@ export interface ActivityOptions {
   readonly topology: { readonly self: string };
   readonly incarnation: number;
   readonly trace: Pick<TraceRecorder, 'visitBackwards'>;
-  readonly commits: Pick<Commits, 'pendingCount'> & { readonly pending?: Iterable<PendingCommit> };
+  readonly commits: Pick<Commits, 'pending'>;
   readonly series: Pick<Series, 'since'>;
 }
 
@@ -73,7 +72,7 @@ class Scan {
   }
 
   run(): Pick<Activity, 'slowest' | 'contended' | 'waiting'> {
-    for (const { number, state, answered } of this.#options.commits.pending ?? []) {
+    for (const { number, state, answered } of this.#options.commits.pending) {
       // A running commit holds its locks even after its client has given up.
       if (answered && state !== 'running') continue;
       this.#unanswered.set(number, { transaction: this.#idOf(number), waitedMs: 0, state, key: null, holder: null });

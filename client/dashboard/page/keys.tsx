@@ -36,7 +36,7 @@ export function Keys(): VNode {
             <Table name="rows" head={['Key', 'Value']}>
               {rows.map(({ key, value }) => (
                 <tr key={key}>
-                  <td>
+                  <td class="clipped">
                     <LinkButton onClick={() => setShown(key)}>
                       <code>{key}</code>
                     </LinkButton>

@@ -32,7 +32,10 @@ async function* linesOf(response: Response): AsyncGenerator<string> {
 
 function merged(live: Live, update: Update): Live {
   const oldest = update.atMs / 1_000 - chartSeconds;
-  const points = new Map([...live.points, ...update.points].map((point) => [point.at, point]));
+  const points = new Map(live.points.map((point) => [point.at, point]));
+  // A restarted node has forgotten its samples, so a point from fewer nodes replaces none.
+  const nodesIn = (point?: Point): number => Object.keys(point?.cpuPercent ?? {}).length;
+  for (const point of update.points) if (nodesIn(point) >= nodesIn(points.get(point.at))) points.set(point.at, point);
   return {
     update,
     points: [...points.values()].filter(({ at }) => at > oldest).sort((a, b) => a.at - b.at),

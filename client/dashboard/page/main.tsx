@@ -123,10 +123,12 @@ function Page({ linkProblem }: { linkProblem: Problem | null }): VNode {
       {figures && <Nodes overview={figures} />}
       {figures && <Charts points={points} atMs={atMs} overview={figures} />}
       <div class="columns">
-        {figures && <Transactions figures={figures.transactions} />}
+        <div>
+          {figures && <Transactions figures={figures.transactions} />}
+          <Queues features={features} />
+          <Participants features={features} />
+        </div>
         <Keys />
-        <Queues features={features} />
-        <Participants features={features} />
       </div>
       {figures && <Tuning rows={figures.tuning} />}
     </main>

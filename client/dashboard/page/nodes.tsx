@@ -16,7 +16,7 @@ export function Nodes({ overview: { availability, nodes } }: { overview: Overvie
               <i class={`swatch color-${index % 8}`} />
               {node.id}
               <small>
-                {[node.url.replace(/^wss?:\/\//, ''), node.zone && `zone ${node.zone}`, node.version]
+                {[node.url.replace(/^wss?:\/\/|\.invalid$/g, ''), node.zone && `zone ${node.zone}`, node.version]
                   .filter(Boolean)
                   .join(' · ')}
               </small>

@@ -155,7 +155,7 @@ function Steps({ summary, tookMs, notes, steps }: TraceView): VNode {
                 </td>
                 <td>
                   {what}
-                  {index === longest && <small>the longest wait: {milliseconds(waitMs)}</small>}
+                  {index === longest && <small>after the longest wait: {milliseconds(waitMs)}</small>}
                 </td>
               </tr>
             </>

@@ -39,6 +39,7 @@ import type { Coordinator } from './coordinator.ts';
 import type { ReadEntry } from '../reads/quorum-reads.ts';
 import { moved, type Refusal, type CoordinationRequest } from './coordination.ts';
 import type { Rounds } from './rounds.ts';
+import type { TunedValue } from '../../../client/wire/messages/tuning.ts';
 
 export interface MemberBody extends ParsedBody {
   /** The keys whose values come from operations. */
@@ -131,6 +132,13 @@ export class Batches {
   constructor(options: BatchesOptions, ordering?: Ordering) {
     this.#options = options;
     this.#ordering = ordering;
+  }
+
+  /** The smallest limit of any replica group. */
+  get tuning(): TunedValue {
+    const sizes = [...this.#streams.values()].flatMap((streams) => [...streams.values()].map(({ membersMax }) => membersMax));
+    const max = this.#partsMax;
+    return { name: 'batch-size', value: Math.min(max, ...sizes), min: 1, max, observed: this.counters.abortedTogether };
   }
 
   /**

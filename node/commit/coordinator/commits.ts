@@ -36,6 +36,7 @@ import { ReadOnlyCommits } from './read-only-commits.ts';
 import { RecentWrites } from './recent-writes.ts';
 import { Reservations } from './reservations.ts';
 import { ServerSideOperations } from './server-side-operations.ts';
+import type { TunedValue } from '../../../client/wire/messages/tuning.ts';
 
 export class Commits {
   readonly #options: CommitsOptions;
@@ -88,6 +89,15 @@ export class Commits {
 
   get counters(): Readonly<Record<string, number>> {
     return { requests: this.#requests, ...this.#reservations.counters };
+  }
+
+  get tuning(): TunedValue[] {
+    return [this.#batches.tuning, this.#congestion.tuning];
+  }
+
+  /** In order of arrival. */
+  get pending(): Iterable<PendingCommit> {
+    return this.#pending;
   }
 
   get pendingCount(): number {

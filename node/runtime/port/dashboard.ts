@@ -1,8 +1,10 @@
 /** Serves the dashboard on a node's port. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Problem } from '../../../client/dashboard/model.ts';
 import { Site } from '../../../client/dashboard/site.ts';
 import type { WorkerSettings } from '../../../client/dashboard/worker-messages.ts';
 import type { LoginMode } from '../../../client/wire/auth/access-record.ts';
+import type { Channel } from '../../../client/wire/transport/channel.ts';
 import type { Log, WebAnswer } from '../runtime.ts';
 import { DashboardThread } from './dashboard-thread.ts';
 import type { ListenAddress } from './listen-address.ts';
@@ -16,6 +18,7 @@ export interface DashboardOptions extends Omit<WorkerSettings, 'nodes'> {
 }
 
 export interface DashboardConnection {
+  readonly channel: Channel;
   /** Why the node would not accept this request's channel and token; null if it would. */
   denial(): WebAnswer | null;
   /** Lifts the limits of a connection that has not logged in. */
@@ -40,14 +43,16 @@ export class NodeDashboard {
       isOwnHost: this.#isOwnHost,
       authorize: () => {
         const denial = connection.denial();
-        if (denial === null) connection.admit();
-        return (
-          denial && {
-            status: denial.status,
-            body: { error: denial.text, ...(denial.status !== 503 && { login: 'token' }) },
-          }
-        );
+        if (denial !== null) return { status: denial.status, body: problemOf(denial, connection.channel) };
+        connection.admit();
+        return null;
       },
     });
   }
+}
+
+/** The page asks for a token only where it can send one safely. */
+function problemOf({ status, text }: WebAnswer, { isTls, isLoopback }: Channel): Problem {
+  if (status === 401 && (isTls || isLoopback)) return { error: text, login: 'token' };
+  return { error: status === 503 ? text : `${text}; or run: npx dtp dashboard` };
 }

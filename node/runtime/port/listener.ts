@@ -103,6 +103,7 @@ function webServer(
     // The dashboard logs in to the other nodes as the user, which it cannot do with a browser's certificate.
     const login = { channel: channelOf(stream.socket, null), authorization: request.headers.authorization };
     dashboard.handle(request, response, {
+      channel: login.channel,
       denial: () => port.denial?.(login) ?? null,
       admit() {
         admit?.();

@@ -126,24 +126,18 @@ it('shows the load, the contended keys, and the trace of a slow transaction', as
 });
 
 it('shows a transaction that waits for frozen replicas', async () => {
-  const [{ transaction }] = await db.recent(1);
-  const others = cluster.nodes.filter(({ id }) => !transaction.startsWith(`${id}:`));
-  // The serving node must keep running.
-  const observer = await newPage(browser, faults);
-  await observer.goto(cluster.nodes.find((node) => !others.includes(node)).url.replace('ws', 'http'));
-  await logIn(observer, tokens.operator);
-  await waitForText('.attention', 'Nothing needs attention', observer);
+  // With one replica group, n1 coordinates.
+  const others = cluster.nodes.slice(1);
   for (const node of others) node.pause();
   const write = db.set('counter', 0, { timeoutMs: 60_000 });
   try {
-    await waitForText('.attention', 'Writes fail in all partitions', observer);
-    await eventually('it shows', async () => (await observer.locator('.waiting, .tiles .warning').count()) > 0);
-    await screenshot(observer, 'frozen');
+    await waitForText('.attention', 'Writes fail in all partitions');
+    await waitForText('.waiting', /n1:\d+:\d+\s*the votes of its replicas/);
+    await screenshot(page, 'frozen');
   } finally {
     for (const node of others) node.resume();
   }
   await expect(write).resolves.toBeDefined();
-  await observer.close();
   await waitForText('.attention', 'Nothing needs attention');
 });
 
@@ -167,7 +161,9 @@ it('shows dead letters and participants in doubt', async () => {
   );
   await eventually('the page has read both', async () => {
     await page.getByLabel('Refresh Queues').click();
-    return /1 branch in other databases is in doubt[^]*Queue mails has 1 dead letter/.test(await textOf('.attention'));
+    return /1 branch in other databases ended against the decision[^]*Queue mails has 1 dead letter/.test(
+      await textOf('.attention'),
+    );
   });
   expect(await textOf('.branches')).toMatch(/billing[^]*damaged/);
   await page.locator('.queues').getByRole('button', { name: 'mails' }).click();

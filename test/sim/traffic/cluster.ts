@@ -14,7 +14,8 @@ import { TrafficTally } from './tally.ts';
  * Simulated work takes no time, so on a fast network the calls would swamp the background traffic. These delays model
  * busy processors: with them, a put takes about as long as on three real nodes with 256 callers.
  */
-const busyMachines: Pick<WorldOptions, 'network' | 'disk'> = {
+const busyMachines: Omit<WorldOptions, 'traceLength'> = {
+  seed: 'traffic',
   network: { latency: { baseMs: 0.5, jitterMs: 1, tailChance: 0, tailMs: 0 }, turnMs: 1 },
   disk: { flush: { baseMs: 2, jitterMs: 1, tailChance: 0, tailMs: 0 } },
 };
@@ -45,15 +46,26 @@ export const calls = {
 export type CallName = keyof typeof calls;
 
 export class CountedCluster {
-  readonly world = new World({ seed: 'traffic', traceLength: 50, ...busyMachines });
+  readonly world: World;
   readonly nodes = new Map<string, Node>();
   readonly clients: Database[] = [];
 
-  static async start(nodes: number, clients: number): Promise<CountedCluster> {
+  readonly #starts = new Map<string, () => void>();
+
+  private constructor(machines: typeof busyMachines) {
+    this.world = new World({ traceLength: 50, ...machines });
+  }
+
+  static async start(
+    nodes: number,
+    clients: number,
+    machines = busyMachines,
+    journalSegmentBytes = 1_024 * 1_024,
+  ): Promise<CountedCluster> {
     await hashing;
-    const cluster = new CountedCluster();
+    const cluster = new CountedCluster(machines);
     const { world } = cluster;
-    await cluster.#found(nodeIds(nodes));
+    await cluster.#found(nodeIds(nodes), journalSegmentBytes);
     for (let i = 1; i <= clients; i++) {
       const runtime = world.addHost(`client${i}`, { usesPromises: true }).boot();
       cluster.clients.push(
@@ -63,24 +75,33 @@ export class CountedCluster {
     return cluster;
   }
 
-  async #found(ids: readonly string[]): Promise<void> {
+  /** Starts a node that has ended. */
+  restart(id: string): void {
+    this.#starts.get(id)?.();
+  }
+
+  async #found(ids: readonly string[], journalSegmentBytes: number): Promise<void> {
     const nodes = ids.map((id) => ({ id, url: urlOf(id) }));
     const checked = checkConfig({ cluster: 'counted', replicationFactor: Math.min(3, ids.length), nodes });
     if ('faults' in checked) throw new Error(JSON.stringify(checked.faults));
     // Both are preallocated, and here all nodes share one process.
     const config = {
       ...checked.config,
-      store: { ...checked.config.store, journalSegmentBytes: 1_024 * 1_024, headCacheEntries: 1_000 },
+      store: { ...checked.config.store, journalSegmentBytes, headCacheEntries: 1_000 },
     };
     this.world.onExit = ({ name }, { reason }) => {
       throw new Error(`${name} has ended: ${reason}`);
     };
     // Each node connects to those that sort after it, so those start first.
     for (const id of [...ids].sort().reverse()) {
-      this.world.addHost(id).start((runtime) => {
-        const node = new Node(runtime, config, id);
-        node.start((error) => (error === undefined ? this.nodes.set(id, node) : runtime.fatal(error.message, {})));
-      });
+      const host = this.world.addHost(id);
+      this.#starts.set(id, () =>
+        host.start((runtime) => {
+          const node = new Node(runtime, config, id);
+          node.start((error) => (error === undefined ? this.nodes.set(id, node) : runtime.fatal(error.message, {})));
+        }),
+      );
+      this.restart(id);
       await this.world.runFor(startsMs / ids.length);
     }
     await this.world.runFor(1_000);

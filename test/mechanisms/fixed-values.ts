@@ -1,0 +1,31 @@
+/** Patches that each hold one self-tuned value at what a node starts with. */
+import type { Patch, PlantedBug } from '../sim/planted/bug.ts';
+
+const folder = 'node/commit/coordinator';
+const patches: Record<string, Patch[]> = {
+  'failure-detection': [
+    { module: 'client/wire/transport/liveness.ts', in: 'heartbeat', find: 'this.$learn($interval);', replace: '' },
+  ],
+  'vote-wait': [
+    { module: `${folder}/vote-timeout.ts`, find: 'this.$majorityMs += $change;', replace: '' },
+    { module: `${folder}/vote-timeout.ts`, find: 'this.$stall.ms * 2 ** $halvings', replace: '0' },
+  ],
+  'batch-size': [
+    { module: `${folder}/batches.ts`, find: '$stream.$membersMax = $isAborted ? $less : $more;', replace: '' },
+  ],
+  'round-wait': [{ module: `${folder}/rounds.ts`, find: 'this.$usualMs += $change / 8;', replace: '' }],
+  'send-window': [
+    {
+      module: `${folder}/congestion-window.ts`,
+      in: 'leave',
+      find: "if ($commit.state !== 'waiting') this.$learn($load);",
+      replace: '',
+    },
+  ],
+};
+
+export const fixedValues: PlantedBug[] = Object.entries(patches).map(([name, each]) => ({
+  name,
+  wrong: `Fixed ${name}.`,
+  patches: each,
+}));
