@@ -1,5 +1,5 @@
 /** `dtp-cluster/participants/mysql`: MySQL or MariaDB as a participant, by XA transactions. */
-import type { Pool as CallbackPool } from 'mysql2';
+import type { Connection as CallbackConnection, Pool as CallbackPool } from 'mysql2';
 import type { Pool, PoolConnection, RowDataPacket } from 'mysql2/promise';
 import { messageOf, participantError, type Decision, type Participant } from '../layers/participants/participant.ts';
 import { DtpError } from '../wire/errors.ts';
@@ -120,14 +120,12 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
     const { isolation } = this.#driver.settings;
     const seconds = Math.max(1, Math.round(lockTimeoutMs / 1_000));
     this.#hasOwnLockTimeout = true;
-    await this.#connection.query(
+    await this.#send(
       `SET @dtp_lock_timeout = @@innodb_lock_wait_timeout, SESSION innodb_lock_wait_timeout = ${seconds}`,
     );
-    if (isolation !== undefined) await this.#connection.query(`SET TRANSACTION ISOLATION LEVEL ${isolation}`);
-    await this.#connection.query(`XA START ${literal(branch)}`);
-    await this.#onMarkers(() =>
-      this.#connection.query(`INSERT INTO ${this.#driver.table} VALUES (${literal(branch)})`),
-    );
+    if (isolation !== undefined) await this.#send(`SET TRANSACTION ISOLATION LEVEL ${isolation}`);
+    await this.#send(`XA START ${literal(branch)}`);
+    await this.#onMarkers(() => this.#send(`INSERT INTO ${this.#driver.table} VALUES (${literal(branch)})`));
   }
 
   handle(guard: Guard): JoinedMysql {
@@ -135,19 +133,19 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
   }
 
   async prepare(branch: string): Promise<void> {
-    await this.#connection.query(`XA END ${literal(branch)}`);
-    await this.#connection.query(`XA PREPARE ${literal(branch)}`);
+    await this.#send(`XA END ${literal(branch)}`);
+    await this.#send(`XA PREPARE ${literal(branch)}`);
   }
 
   async abort(branch: string): Promise<void> {
     // After a deadlock the branch is already marked for rollback, and XA END fails.
-    await this.#connection.query(`XA END ${literal(branch)}`).catch(() => {});
-    await this.#connection.query(`XA ROLLBACK ${literal(branch)}`);
+    await this.#send(`XA END ${literal(branch)}`).catch(() => {});
+    await this.#send(`XA ROLLBACK ${literal(branch)}`);
   }
 
   async finish(branch: string, decision: Decision): Promise<boolean> {
     try {
-      await this.#connection.query(`XA ${decision.toUpperCase()} ${literal(branch)}`);
+      await this.#send(`XA ${decision.toUpperCase()} ${literal(branch)}`);
       return true;
     } catch (error) {
       if (errnoOf(error) === errors.unknownXid || errnoOf(error) === errors.xaRolledBack) return false;
@@ -183,7 +181,7 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
     if (this.#isReturned) return;
     this.#isReturned = true;
     if (!this.#hasOwnLockTimeout) return this.#connection.release();
-    this.#connection.query('SET SESSION innodb_lock_wait_timeout = @dtp_lock_timeout').then(
+    this.#send('SET SESSION innodb_lock_wait_timeout = @dtp_lock_timeout').then(
       () => this.#connection.release(),
       () => this.#connection.destroy(),
     );
@@ -213,6 +211,12 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
       await this.#connection.query(`INSERT INTO ${this.#driver.table} VALUES (${identity})`);
     await this.#connection.query("DO RELEASE_LOCK('dtp-cluster set-up')");
     return (await this.#readIdentity()) as string;
+  }
+
+  /** For the statements of every branch. The promise interface of mysql2 would capture a stack trace for each. */
+  #send(sql: string): Promise<void> {
+    const connection = this.#connection.connection as unknown as CallbackConnection;
+    return new Promise((resolve, reject) => connection.query(sql, (error) => (error ? reject(error) : resolve())));
   }
 
   /** Arrays of text, whatever row format and type conversion the application has configured for its pool. */
