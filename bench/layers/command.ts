@@ -4,7 +4,7 @@ import { connect } from '../../client/index.ts';
 import { exitOnSignals, LocalCluster } from '../cluster.ts';
 import { whole, wholes } from '../options.ts';
 import { describeMachine, machine } from '../usage.ts';
-import { measureIndexes } from './indexes.ts';
+import { measureLookups, measureWrites } from './indexes.ts';
 import { measureRateLimit } from './rate-limit.ts';
 import type { TurnOptions } from './turns.ts';
 
@@ -20,8 +20,10 @@ async function measure(options: TurnOptions & { readonly rows: readonly number[]
   try {
     await using db = await connect({ nodes: cluster.urls, timeoutMs: 60_000 });
     const pids = cluster.nodes.map(({ pid }) => pid);
+    await measureWrites(db, pids, options, say);
+    // The limiter makes few commits. On fresh nodes it would measure code that is not optimized yet.
     await measureRateLimit(db, pids, options, say);
-    await measureIndexes(db, pids, options, say);
+    await measureLookups(db, pids, options, say);
   } finally {
     await cluster.stop();
   }

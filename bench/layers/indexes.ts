@@ -27,10 +27,10 @@ function insert(tx: Transaction, id: number): void {
     for (const entry of index.entriesOf(row, user).values()) tx.writeValue(entry.key, entryValue(row, null));
 }
 
-export async function measureIndexes(
+export async function measureWrites(
   db: Database,
   pids: readonly number[],
-  options: TurnOptions & { readonly rows: readonly number[] },
+  options: TurnOptions,
   say: (line: string) => void,
 ): Promise<void> {
   let next = 0;
@@ -39,7 +39,14 @@ export async function measureIndexes(
     { name: 'with a unique index', pids, call: () => db.set(indexed(++next), userOf(next)) },
   ];
   say(await compare('set of a new row', writes, options));
+}
 
+export async function measureLookups(
+  db: Database,
+  pids: readonly number[],
+  options: TurnOptions & { readonly rows: readonly number[] },
+  say: (line: string) => void,
+): Promise<void> {
   // The first write marks the index as built.
   await db.set(table(0), userOf(0));
   let loaded = 1;
