@@ -76,6 +76,8 @@ export class SqlServers {
     // PostgreSQL refuses to start while a dying backend is still attached to its shared memory.
     await untilServes(() => this.#servers.restart(server));
     await untilServes(() => this.#execute(server, 'SELECT 1'));
+    // MariaDB 10.11.19 has failed to start when a second crash made it replay the log of the first. This advances its checkpoint.
+    if (server === 'mariadb') await this.#execute(server, 'SET GLOBAL innodb_max_dirty_pages_pct = 0');
   }
 
   stop(): Promise<void> {

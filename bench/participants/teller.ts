@@ -59,6 +59,10 @@ export class Teller {
     });
   }
 
+  kill(): void {
+    this.#child.kill('SIGKILL');
+  }
+
   /** The teller continues, and exits after a later transfer has succeeded. */
   finish(): void {
     this.#child.send('finish');

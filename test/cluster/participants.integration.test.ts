@@ -1,6 +1,6 @@
 /** Money moves between three real nodes, PostgreSQL and MariaDB, while each of them and the client get SIGKILL at every step. */
 import path from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { Bank } from '../../bench/participants/bank.ts';
 import { SqlServers } from '../../bench/participants/sql-servers.ts';
 import { steps, Teller } from '../../bench/participants/teller.ts';
@@ -64,11 +64,15 @@ const aroundDecision = ['all prepared', 'decision sent', 'decided'];
 const serverSteps = [...new Set([...aroundDecision, ...steps])].slice(0, effort('steps at which servers are killed'));
 
 describe.each(steps.map((step, index) => [step, index]))('at the step "%s"', (step, index) => {
-  const start = (victim) =>
-    new Teller({
+  const start = (victim) => {
+    const teller = new Teller({
       ...{ nodes: cluster.urls, ports: servers.ports, name: `${victim}${index}` },
       ...{ step, dies: victim === 'client', others: 2 },
     });
+    // After a failure it would keep transferring.
+    onTestFinished(() => teller.kill());
+    return teller;
+  };
 
   it('the client is killed', async () => {
     const teller = start('client');
