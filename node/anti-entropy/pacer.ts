@@ -6,6 +6,7 @@
  * machine: a slow processor or disk makes longer rests. Bytes are only capped, to protect the network.
  */
 import type { Timer } from '../../client/wire/environment.ts';
+import type { TunedValue } from '../../client/wire/messages/tuning.ts';
 
 export interface PacerOptions {
   readonly nowMs: () => number;
@@ -58,8 +59,17 @@ export class Pacer {
 
   /** What may be spent now. */
   get bytesPerSecond(): number {
+    return this.#isAlone ? this.#options.bytesPerSecondMax : this.#bytesPerSecondBesideOthers;
+  }
+
+  get #bytesPerSecondBesideOthers(): number {
     const { bytesPerSecondMax: max } = this.#options;
-    return this.#isAlone ? max : Math.max(Math.min(bytesPerSecondMin, max), max * shareBesideOthers);
+    return Math.max(Math.min(bytesPerSecondMin, max), max * shareBesideOthers);
+  }
+
+  get tuning(): TunedValue {
+    const [min, max] = [this.#bytesPerSecondBesideOthers, this.#options.bytesPerSecondMax];
+    return { name: 'repair-rate', value: this.bytesPerSecond, min, max, observed: Number(!this.#isAlone) };
   }
 
   get hasForegroundWork(): boolean {

@@ -7,14 +7,14 @@ import { pathToFileURL } from 'node:url';
 import { Tree } from '../sim/planted/tree.ts';
 import { fixedValues } from './fixed-values.ts';
 
-const [seedCount = '3', ...chosen] = process.argv.slice(2);
+const [seedCount = '1', ...chosen] = process.argv.slice(2);
 const seeds = Array.from({ length: Number(seedCount) }, (_, index) => index + 1);
 const values = fixedValues.filter(({ name }) => chosen.length === 0 || chosen.includes(name));
 
 const tree = new Tree(values);
 process.once('exit', () => tree.remove());
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => process.exit(130));
-const { conditions, measure } = await import(
+const { conditions, workloads, measure } = await import(
   pathToFileURL(path.join(tree.directory, 'test/sim/traffic/tuning.js')).href
 );
 
@@ -31,7 +31,7 @@ async function meansOf(value: string, condition: string, isFixed: boolean): Prom
 
 for (const { name } of values) {
   console.log(`${name}: fixed → adapted, mean of ${seeds.length} seeds`);
-  for (const condition of Object.keys(conditions)) {
+  for (const condition of workloads[name].only ?? Object.keys(conditions)) {
     const [fixed, adapted] = [await meansOf(name, condition, true), await meansOf(name, condition, false)];
     const figures = Object.keys(fixed).map((each) => `${each} ${fixed[each].toFixed(1)} → ${adapted[each].toFixed(1)}`);
     console.log(`  ${condition.padEnd(22)} ${figures.join(', ')}`);

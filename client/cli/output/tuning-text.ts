@@ -19,7 +19,7 @@ export const tuningDescriptions: Record<TunedValue['name'], Description> = {
   'failure-detection': {
     title: 'Failure detection',
     meaning: 'The silence after which another node counts as down.',
-    learnedFrom: 'mean and deviation of the intervals between its heartbeats',
+    learnedFrom: 'the mean and deviation of the intervals between its heartbeats',
     value: ms,
     observed: (value) => `mean interval ${ms(value)}`,
   },
@@ -53,10 +53,11 @@ export const tuningDescriptions: Record<TunedValue['name'], Description> = {
   },
   'repair-rate': {
     title: 'Repair pacing',
-    meaning: 'The rate at which the node repairs and moves data.',
-    learnedFrom: 'the delay of votes',
+    meaning:
+      'The maximum rate of repairs and moves. A busy node also pauses them in proportion to the time that they take.',
+    learnedFrom: 'whether the node has voted in the last 100 ms',
     value: (value) => `${size(Math.round(value))}/s`,
-    observed: (value) => `votes take ${ms(value)}`,
+    observed: (value) => (value === 0 ? 'idle' : 'busy'),
   },
 };
 

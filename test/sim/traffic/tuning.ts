@@ -104,8 +104,11 @@ const total = ({ nodes }: CountedCluster, count: (status) => number): number =>
   [...nodes.values()].reduce((sum, { status }) => sum + count(status), 0);
 const peersOf = ({ nodes }: CountedCluster, id: string) => nodes.get(id).status['peers'] as { up: boolean }[];
 
-/** By the name of the value that each exercises. Lower figures are better. */
-export const workloads: Record<string, { nodes: number; run: (cluster: CountedCluster) => Promise<Figures> }> = {
+/** By the name of the value that each exercises. Lower figures are better. Expensive ones run `only` in some conditions. */
+export const workloads: Record<
+  string,
+  { nodes: number; only?: string[]; run: (cluster: CountedCluster) => Promise<Figures> }
+> = {
   'failure-detection': {
     nodes: 3,
     async run(cluster) {
@@ -134,6 +137,7 @@ export const workloads: Record<string, { nodes: number; run: (cluster: CountedCl
   // Batches abort when coordinators conflict, which single-coordinator mode prevents while all nodes are up.
   'batch-size': {
     nodes: 5,
+    only: ['slow disks', '20 ms links'],
     async run(cluster) {
       cluster.world.onExit = () => {};
       cluster.world.host('n3').crash();
@@ -144,8 +148,36 @@ export const workloads: Record<string, { nodes: number; run: (cluster: CountedCl
       };
     },
   },
-  'round-wait': { nodes: 12, run: (cluster) => latencyFor(cluster, 32, put(cluster), 1_000) },
+  'round-wait': {
+    nodes: 12,
+    only: ['some slow disks', '20 ms links'],
+    run: (cluster) => latencyFor(cluster, 32, put(cluster), 1_000),
+  },
   'send-window': { nodes: 3, run: (cluster) => latencyFor(cluster, 16, put(cluster, new Uint8Array(200_000)), 1_000) },
+  // Simulated work takes no processor time, and writes do not queue on a disk. So this shows only contention for the network.
+  'repair-rate': {
+    nodes: 3,
+    async run(cluster) {
+      const { world, nodes, clients } = cluster;
+      world.onExit = () => {};
+      world.host('n2').crash();
+      const missed = put(cluster, new Uint8Array(50_000));
+      await world.settle(Promise.all(Array.from({ length: 200 }, () => missed(clients[0]))));
+      await world.runFor(3_000);
+      const before = nodes.get('n2');
+      cluster.restart('n2');
+      await world.until(() => nodes.get('n2') !== before);
+      const startMs = world.nowMs;
+      const caughtUp = async (): Promise<void> => {
+        while (nodes.get('n2').status['lag'].lastAgreementMs === null && world.nowMs - startMs < 20_000)
+          await world.runFor(100);
+      };
+      const latency = latencyOf(
+        await load(cluster, 2, (db) => db.set(['small', world.nowMs], 1, options), caughtUp, 0),
+      );
+      return { ...latency, 'repair ms': world.nowMs - startMs };
+    },
+  },
 };
 
 export async function measure(value: string, condition: string, seed: number): Promise<Figures> {
