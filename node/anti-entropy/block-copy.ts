@@ -91,7 +91,7 @@ export class BlockCopy {
     if (run === null || this.keysCopied - run.keysBefore < keysWorthLogging) return null;
     const { toCopy, unindexed } = this.#options.store.blocks.marks;
     const total = run.partitions + toCopy.size;
-    if (toCopy.size > 0) return { what: 'copying', done: run.partitions, total, unit: 'partitions' };
+    if (toCopy.size > 0) return { what: 'catching up', done: run.partitions, total, unit: 'partitions' };
     return { what: 'indexing', done: Math.max(0, total - unindexed.size), total, unit: 'partitions' };
   }
 

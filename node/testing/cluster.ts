@@ -18,6 +18,7 @@ import type { Conditions } from './plan/conditions.ts';
 import { LevelWatch } from './level-watch.ts';
 import { allOf, releases, type ReleasesPlan } from './plan/releases.ts';
 import type { ClusterShape } from './plan/shape.ts';
+import { tableFaults } from './table-check.ts';
 import { Programs } from './programs.ts';
 import { Roster } from './roster.ts';
 import type { DiskImage } from './world/disk.ts';
@@ -169,6 +170,14 @@ export class SimCluster {
     return this.#memberAt(id).spoilt;
   }
 
+  /** No process may have the disk open. */
+  tableFaults(id: string, isClosed: boolean): string[] {
+    const { disk } = this.world.host(id);
+    if (this.spoilt(id) !== 'no' || disk.isSpoilt || disk.hasRotted) return [];
+    const faults = tableFaults(disk.table, this.config.view.partitions, isClosed);
+    return faults.slice(0, 1).map((fault) => `table-inconsistent: on the disk of ${id}, ${fault}`);
+  }
+
   /** Whoever runs there next finds an empty disk. Nobody may run there now. */
   wipe(id: string): void {
     this.world.host(id).disk.wipe();
@@ -245,6 +254,7 @@ export class SimCluster {
     const config = this.roster.configFor(id);
     // The first release can't be told a view, and nobody looks after the program of a former member.
     if (!this.ids.includes(id) || (config.toldView !== undefined && this.programs.levelOf(id) === 1)) this.programs.renew(id);
+    this.failures.push(...this.tableFaults(id, false));
     const process = this.world.host(id).start((runtime: SimRuntime) => {
       const node = this.#makeNode(runtime, config, id);
       node.onView = (view) => this.roster.adopted(id, view);

@@ -129,6 +129,7 @@ export function differencesOnDisk(cluster: SimCluster): string[] {
       }
     }
   }
+  differences.push(...cluster.ids.flatMap((id) => cluster.tableFaults(id, true)));
   return [...differences, ...cluster.ids.flatMap((id) => noticesMissedBy(cluster, id, reserved))];
 }
 

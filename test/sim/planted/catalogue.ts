@@ -5,6 +5,7 @@ import { backupBugs } from './bugs/backups.ts';
 import { batchBugs } from './bugs/batches.ts';
 import { cachingBugs } from './bugs/caching.ts';
 import { collectingBugs } from './bugs/collecting.ts';
+import { copyingBugs } from './bugs/copying.ts';
 import { decidingBugs } from './bugs/deciding.ts';
 import { forgettingBugs } from './bugs/forgetting.ts';
 import { healingBugs } from './bugs/healing.ts';
@@ -28,5 +29,6 @@ export const catalogue: readonly PlantedBug[] = [
   ...decidingBugs, ...votingBugs, ...rememberingBugs, ...storingBugs, ...healingBugs, ...forgettingBugs, ...collectingBugs, ...batchBugs,
   ...roundBugs, ...cachingBugs, ...stoppingBugs, ...tellingBugs, ...upgradingBugs,
   ...placingBugs, ...movingBugs, ...steeringBugs, ...listingBugs, ...keepingBugs, ...joiningBugs,
+  ...copyingBugs,
   ...queueBugs, ...backupBugs,
 ];

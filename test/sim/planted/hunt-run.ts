@@ -10,6 +10,7 @@ import { rangeWorkloads } from '../workloads/registry.ts';
 import { tryIndependence } from './independence.ts';
 import { tryJointBank, tryJointRestore } from './joint-bank.ts';
 import { tryJointSteps } from './joint-steps.ts';
+import { tryRefills } from './refills.ts';
 
 const trials = {
   independence: tryIndependence,
@@ -18,6 +19,7 @@ const trials = {
   jointBank: tryJointBank,
   jointRestore: tryJointRestore,
   jointSteps: tryJointSteps,
+  refills: tryRefills,
 };
 export type Trial = keyof typeof trials;
 
