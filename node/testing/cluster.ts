@@ -173,7 +173,7 @@ export class SimCluster {
   /** No process may have the disk open. */
   tableFaults(id: string, isClosed: boolean): string[] {
     const { disk } = this.world.host(id);
-    if (this.spoilt(id) !== 'no' || disk.isSpoilt || disk.hasRotted) return [];
+    if (this.spoilt(id) !== 'no' || disk.hasRotted) return [];
     const faults = tableFaults(disk.table, this.config.view.partitions, isClosed);
     return faults.slice(0, 1).map((fault) => `table-inconsistent: on the disk of ${id}, ${fault}`);
   }
