@@ -2,7 +2,6 @@
 import { space, type Database, type Transaction } from '../../client/index.ts';
 import { encodeKey } from '../../client/keys/keys.ts';
 import { spaceOf, type SpaceDefinition } from '../../client/keys/space.ts';
-import { entryValue } from '../../client/layers/indexes/entries.ts';
 import { compare, type TurnOptions } from './turns.ts';
 
 interface User {
@@ -24,7 +23,7 @@ function insert(tx: Transaction, id: number): void {
   const row = encodeKey(key);
   tx.set([...key], user);
   for (const index of (spaceOf(key) as SpaceDefinition).indexes)
-    for (const entry of index.entriesOf(row, user).values()) tx.writeValue(entry.key, entryValue(row, null));
+    for (const entry of index.entriesOf(row, user).values()) tx.set(entry.key, Buffer.from(row, 'latin1'));
 }
 
 export async function measureWrites(
