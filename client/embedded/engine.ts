@@ -16,11 +16,14 @@ export function loadEngine(kind: 'memory' | 'directory'): Engine {
   const origins = [import.meta.url as string | undefined, process.argv[1], path.join(process.cwd(), 'index.js')];
   let cause: unknown;
   for (const load of origins.filter(isLocalFile).map(createRequire)) {
+    let root: string | undefined;
     try {
-      const root = path.dirname(load.resolve(`${packageName}/package.json`));
+      root = path.dirname(load.resolve(`${packageName}/package.json`));
       return load(path.join(root, 'dist', 'embedded', `${kind}.cjs`)) as Engine;
     } catch (error) {
-      cause ??= error;
+      cause = root === undefined ? (cause ?? error) : error;
+      // A test runner's `require` may keep a module that failed to load, and return it half empty the next time.
+      if (root !== undefined) break;
     }
   }
   const advice = `Install ${packageName} and its dependencies where the program runs. A bundle does not contain the embedded node.`;

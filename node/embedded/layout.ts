@@ -99,7 +99,9 @@ function checkNoOtherNode(location: string): void {
   const node = [location, ...children].find(isOfCluster);
   if (node === undefined) return;
   const advice = "Start the cluster and open its addresses, as open('ws://host:port'), or choose another directory.";
-  throw failure(location, 'cluster-member', `${node} holds the data of a node of a cluster`, advice);
+  const otherwise =
+    node === nodeDirectoryOf(location) ? `, or of an embedded database without its ${identityFile}` : '';
+  throw failure(location, 'cluster-member', `${node} holds the data of a node of a cluster${otherwise}`, advice);
 }
 
 function notEmpty(location: string): never {

@@ -18,6 +18,7 @@ import { groupDown } from '../../membership/reachable.ts';
 import { changedKey } from '../../store/history/pages.ts';
 import type { Client } from '../client.ts';
 import { localEntries } from '../reads/local-entries.ts';
+import { damageOfOnlyNode } from '../reads/lone-damage.ts';
 import { freshValues } from '../reads/answer-values.ts';
 import type { ReadEntry } from '../reads/quorum-reads.ts';
 import { Batches, levelOfOrderedBatches } from './batches.ts';
@@ -382,7 +383,10 @@ export class Commits {
   #lost(commit: PendingCommit, { reason, key, holder = null }: Refusal, known: ReadEntry[] | null = null): void {
     const { reads, affinity, nowMs, turnLeaseMs } = this.#options;
     if (reason === 'moved') return this.#answers.failed(commit, 'wrong-view', 'a partition moved during the transaction');
-    if (typeof reason === 'string') return this.#answers.failed(commit, 'unavailable', inabilities[reason]);
+    if (typeof reason === 'string') {
+      const damage = reason === 'unsure' ? damageOfOnlyNode(this.#options) : null;
+      return this.#answers.failed(commit, 'unavailable', damage ?? inabilities[reason]);
+    }
     this.#congestion.leave(commit);
     const { keys } = commit.place;
     if (key !== null && holder !== null) affinity.met(key, keys, holder);

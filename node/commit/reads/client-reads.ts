@@ -17,6 +17,7 @@ import type { Store } from '../../store/store.ts';
 import type { BlockedView } from '../recovery/blocked.ts';
 import { firstThatFit } from './answer-values.ts';
 import { duesOf, type Expirer } from './expirer.ts';
+import { damageOfOnlyNode } from './lone-damage.ts';
 import type { ReadEntry, ReadFailure, Reads } from './quorum-reads.ts';
 
 export interface ClientReadsOptions {
@@ -70,7 +71,7 @@ export class ClientReads {
       },
       (why) => {
         const [code, words] = failures[why];
-        client.send([Tag.failed, request, code, (why === 'timeout' ? blocked.inTheWayOf(keys) : null) ?? words]);
+        client.send([Tag.failed, request, code, (why === 'timeout' ? blocked.inTheWayOf(keys) : damageOfOnlyNode(this.#options)) ?? words]);
       },
     );
   }
@@ -124,7 +125,7 @@ export class ClientReads {
 
   get #outOfSyncInWords(): string {
     const { topology, store } = this.#options;
-    return `${topology.self} is out of sync for that key (${store.syncState.status?.why}) and does not serve it until it has resynced from the other replicas, which must be up: see dtp status`;
+    return damageOfOnlyNode(this.#options) ?? `${topology.self} is out of sync for that key (${store.syncState.status?.why}) and does not serve it until it has resynced from the other replicas, which must be up: see dtp status`;
   }
 }
 

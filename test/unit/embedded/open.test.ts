@@ -108,6 +108,20 @@ describe('a directory', () => {
     expect(await (await opened(directory, { create: false })).get('key')).toBe('value');
   });
 
+  it('says what to do about a damaged row', async () => {
+    const directory = newPath();
+    const first = await opened(directory);
+    await first.set('key', 'a value to damage');
+    await first.close();
+    const file = path.join(directory, 'n1', 'data', 'data.mdb');
+    fs.writeFileSync(file, fs.readFileSync(file, 'latin1').replaceAll('to damage', 'to damagf'), 'latin1');
+    const db = await opened(directory, { timeoutMs: 500 });
+    await vi.waitFor(
+      () => expect(db.get('key')).rejects.toThrow(/only replica .* damaged .* Restore a backup/),
+      60_000,
+    );
+  });
+
   it('has one node for all handles of a process, until the last one closes', async () => {
     const directory = newPath();
     const [first, second] = await Promise.all([opened(directory), opened(directory)]);
