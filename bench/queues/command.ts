@@ -174,8 +174,9 @@ export function registerQueues(program: Command): void {
       const report = { format: 1, kind: 'queues', machine: machine(), options, results: {} as Record<string, unknown> };
       say(`On ${describeMachine(report.machine)}.`);
       for (const figure of options.figure) {
-        await using stage = new Stage();
-        const tables = await (figure === 'rates' ? measureRates : measureBacklog)(all, stage, options);
+        const stage = new Stage();
+        const measure = figure === 'rates' ? measureRates : measureBacklog;
+        const tables = await measure(all, stage, options).finally(() => stage[Symbol.asyncDispose]());
         for (const each of tables) say(`\n${table(each)}`);
         report.results[figure] = tables;
       }
