@@ -254,6 +254,18 @@ export class Transaction {
     this.#write(key, value);
   }
 
+  /**
+   * For layers: deletes a key of which the caller knows the version, without a round trip to read it. The commit validates the version like
+   * any read, so a further attempt must read the key instead. @internal
+   */
+  deleteVersion(key: Key, version: Version): void {
+    const entry = this.#reach(key);
+    entry.read = 'seen';
+    entry.version = version;
+    entry.value = unread;
+    this.#footprint.write(entry, null);
+  }
+
   /** For layers: asks the coordinator to send the results of operations with the outcome. @internal */
   wantResult(key: Key): void {
     if (this.#reach(key).change?.kind !== 'operate')
@@ -298,8 +310,8 @@ export class Transaction {
    * @internal
    */
   unheardKey(hasWaited: boolean): Key | undefined {
-    for (const { key, read } of this.#footprint.entries) {
-      if (read === 'asked' || (read === 'seen' && !hasWaited)) return this.#footprint.nameOf(key);
+    for (const { key, read, value } of this.#footprint.entries) {
+      if (read === 'asked' || (read === 'seen' && !hasWaited && value !== unread)) return this.#footprint.nameOf(key);
     }
     return this.#drawing.values().next().value;
   }
@@ -451,6 +463,9 @@ class PromisedRead<R> implements Waiter {
 }
 
 function nothing(): void {}
+
+/** Stands for the value of a key that `deleteVersion` did not read. */
+const unread = new Uint8Array(0);
 
 function takeWaiters(entry: Entry): readonly Waiter[] {
   const { waiters } = entry;

@@ -71,7 +71,7 @@ export class Queues {
     const controlRows = db.list(keys.control());
     const [control, depth, deadLetters, running] = await Promise.all([
       controlRows.toArray(),
-      db.count(keys.under('message')),
+      db.count(keys.messages()),
       db.count(keys.dead()),
       this.#countRunning(keys),
     ]);

@@ -2,9 +2,7 @@
  * Claims messages for a lease, and releases them. A claim writes only the lane's head. A release rewrites the messages, so the version
  * of a message is the fencing token of its claim.
  */
-import { encodeKey } from '../../keys/keys.ts';
 import { DtpError } from '../../wire/errors.ts';
-import { encodeValue } from '../../wire/values/values.ts';
 import type { Transaction } from '../transaction.ts';
 import type { Consumer } from './consumer.ts';
 import type { Lane } from './lanes.ts';
@@ -90,9 +88,6 @@ export async function claim(consumer: Consumer, lane: Lane, request: ClaimReques
   if (found.next !== undefined && found.claims.length === 0) lane.from = lowest(lane.from, found.next);
   lane.checkAtMs = Math.min(lane.checkAtMs ?? Infinity, consumer.router.nowMs() + found.waitMs);
   if (found.skipped !== undefined) lane.skipped = lowest(lane.skipped, found.skipped);
-  // This saves each completion a round trip. Its commit validates the version like any cached read.
-  for (const { position, version, envelope } of found.claims)
-    consumer.router.cache.learn(encodeKey(keys.message(lane, position)), version, encodeValue(envelope));
   return found.claims;
 }
 

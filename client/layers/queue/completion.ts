@@ -1,5 +1,6 @@
 /** Completes jobs: one transaction checks the claim, deletes the message, and commits the handler's writes. */
 import { AsyncResource } from 'node:async_hooks';
+import type { Key } from '../../keys/keys.ts';
 import type { TransactionOptions } from '../../options.ts';
 import { DtpError, TransactionOutcomeUnknown } from '../../wire/errors.ts';
 import type { Transaction } from '../transaction.ts';
@@ -52,15 +53,19 @@ export class Completions {
     const key = keys.message(claim, claim.position);
     let mayBeCommitted = wasSent;
     let result: R;
+    let runs = 0;
     const complete = async (tx: Transaction): Promise<R> => {
-      const version = (await tx.entry(key))?.version;
+      // The first run saves a round trip, and leaves the check to the commit.
+      const isPresumed = ++runs === 1 && !wasSent;
+      const version = isPresumed ? claim.version : (await tx.entry(key))?.version;
       if (version === undefined && mayBeCommitted) {
         // While the lease lasts, no other worker can have deleted the message.
         if (this.#isCurrent(claim) && (await tx.get(keys.control('lease', claim.lease))) !== undefined) return result;
         throw new TransactionOutcomeUnknown('The job’s message is gone, but this commit may not be what removed it.');
       }
       if (version !== claim.version) throw leaseLost('its message was released for another attempt');
-      tx.delete(key);
+      if (isPresumed) tx.deleteVersion(key, claim.version);
+      else tx.delete(key);
       retireId(tx, keys, claim.envelope);
       if (claim.envelope.orderBy !== undefined) await advanceChain(tx, router, keys, claim.envelope.orderBy);
       const returned = await effects(tx);
@@ -89,13 +94,16 @@ export class Completions {
 
   async #commitTogether(batch: readonly Pending[]): Promise<void> {
     const { db, keys } = this.#consumer;
-    const messages = batch.map(({ claim }) => keys.message(claim, claim.position));
+    const keyOf = (claim: Claim): Key => keys.message(claim, claim.position);
+    let runs = 0;
     this.#batchesInFlight++;
     try {
       await db.transaction(async (tx) => {
-        const entries = await Promise.all(messages.map((key) => tx.committedValue(key)));
-        if (batch.some(({ claim }, i) => entries[i]?.version !== claim.version)) throw leaseLost('a claim has ended');
-        for (const key of messages) tx.delete(key);
+        if (++runs > 1) {
+          const entries = await Promise.all(batch.map(({ claim }) => tx.entry(keyOf(claim))));
+          if (batch.some(({ claim }, i) => entries[i]?.version !== claim.version)) throw leaseLost('a claim has ended');
+        }
+        for (const { claim } of batch) tx.deleteVersion(keyOf(claim), claim.version);
         for (const { claim } of batch) retireId(tx, keys, claim.envelope);
       });
       for (const { resolve } of batch) resolve(undefined);

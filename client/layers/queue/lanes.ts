@@ -103,7 +103,7 @@ export class Lanes {
 
   async #watch(): Promise<void> {
     const { db, keys, router, signal } = this.#consumer;
-    const watch = db.watch(keys.under('message', 'lane'), { keysOnly: true, signal });
+    const watch = db.watch(keys.messages('lanes'), { keysOnly: true, signal });
     await watch.ready;
     this.#isWatching = true;
     await this.#probe('floor');

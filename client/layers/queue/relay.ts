@@ -187,12 +187,12 @@ export class Relay<Message> implements Worker {
   async #forward(isActive: () => boolean): Promise<void> {
     const { db, keys, router, clock } = this.#consumer;
     const backlog = new Backlog();
-    const list = db.list<Envelope>(keys.under('message'));
+    const list = db.list<Envelope>(keys.messages());
     const listed: Entry[] = [];
     for await (const row of list) listed.push(entryOf(row));
     clock.observe(list.at);
     backlog.add(listed);
-    const watch = db.watch<Envelope>(keys.under('message'), { from: list.at });
+    const watch = db.watch<Envelope>(keys.messages(), { from: list.at });
     const fetch = { isWaiting: false, failure: undefined as { error: unknown } | undefined };
     const fetchMore = async (): Promise<void> => {
       fetch.isWaiting = true;

@@ -82,6 +82,9 @@ export const idOf = ({ id, serial }: Envelope): string => id ?? serial;
 export const attemptsOf = ({ failures = 0, lostLeases = 0 }: Envelope): number => failures + lostLeases;
 export const shardOf = (text: string): number => xxh32(encodeKey([text])) % shards;
 
+/** Short, because the time that a node spends on a job grows with the length of its key. */
+const [messageMark, laneMark] = ['m', 'l'];
+
 export class QueueKeys {
   readonly name: string;
   readonly #feature: QueueName['feature'];
@@ -100,17 +103,22 @@ export class QueueKeys {
     return { startsWith: [this.family(...parts)] };
   }
 
+  /** All messages, or those in lanes. */
+  messages(where?: 'lanes'): Selector {
+    return where === undefined ? this.under(messageMark) : this.under(messageMark, laneMark);
+  }
+
   lane({ priority, lane }: LaneName): Parts {
-    return [this.family('message', 'lane', priority, lane)];
+    return [this.family(messageMark, laneMark, `${priority} ${lane}`)];
   }
 
   message({ priority, lane }: LaneName, position: string): Parts {
-    return [this.family('message', 'lane', priority, lane), position];
+    return [this.family(messageMark, laneMark, `${priority} ${lane}`), position];
   }
 
   /** A message behind the first of its ordering key. */
   chained(orderBy: string, number: number): Parts {
-    return [this.family('message', 'chained', shardOf(orderBy)), orderBy, number];
+    return [this.family(messageMark, 'chained', shardOf(orderBy)), orderBy, number];
   }
 
   chain(orderBy: string): Parts {
@@ -140,7 +148,10 @@ export class QueueKeys {
 }
 
 export function placeOf([family, position]: Parts): Place {
-  const [priority, lane] = (family as readonly PlainPart[]).slice(-2) as [number, number];
+  const [priority, lane] = ((family as readonly PlainPart[]).at(-1) as string).split(' ').map(Number) as [
+    number,
+    number,
+  ];
   return { priority, lane, position: position as string };
 }
 

@@ -18,7 +18,7 @@ export function scenario(fn, options = {}) {
 }
 
 /** Cheaper than `db.queues.status`, for conditions that are checked often. */
-export const isEmpty = async (db, queue) => (await db.count(new QueueKeys(queue).under('message'))) === 0;
+export const isEmpty = async (db, queue) => (await db.count(new QueueKeys(queue).messages())) === 0;
 
 export async function collect(iterator) {
   const items = [];
