@@ -59,6 +59,7 @@ export function componentsOf(
     scans: parts.scans,
     blockAnswers: parts.blockAnswers,
     backupReads: parts.backupReads,
+    loadRequests: parts.loadRequests,
     listeners: parts.listeners,
     watches: parts.watches,
     historyTransfer: parts.historyTransfer,

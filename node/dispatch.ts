@@ -124,9 +124,12 @@ const ofBackups = ({ backupReads, blockAnswers }: Parts): PeerHandlers => ({
   [Tag.unscannedBlock]: (from, message) => backupReads.onUnscanned(from, message),
 });
 
-const ofBackupCommands = ({ backupReads }: Parts): ClientHandlers => ({
+const ofBackupCommands = ({ backupReads, loadRequests }: Parts): ClientHandlers => ({
   [Tag.backupLeaves]: (client, message) => backupReads.onRequest(client, message),
   [Tag.backupRows]: (client, message) => backupReads.onRequest(client, message),
+  [Tag.setLoadMark]: (client, message) => loadRequests.onSetMark(client, message),
+  [Tag.loadBlock]: (client, message) => loadRequests.onBlock(client, message),
+  [Tag.inspectLoad]: (client, message) => loadRequests.onInspect(client, message),
 });
 
 const ofAudits = ({ auditRelay }: Parts): PeerHandlers => ({
@@ -255,7 +258,10 @@ export class Dispatch implements PeerListener {
   }
 
   ofClient(client: Caller, message: Message): void {
-    const refusal = refusalOf(message, this.#options.topology.partitionOf) ?? this.#parts.rangeGuard.refusalOf(message);
+    const refusal =
+      refusalOf(message, this.#options.topology.partitionOf) ??
+      this.#parts.rangeGuard.refusalOf(message) ??
+      this.#parts.loading.refusalOf(message);
     if (refusal === null) (this.#fromClients[message[0]] as Handler<Caller>)(client, message);
     else client.send(refusal);
   }

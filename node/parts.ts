@@ -178,7 +178,7 @@ export function assemble(given: Surroundings): Parts {
   const movers = moversOf(given, common, { ...basis, ...servants, ...rejoining });
   healers.exchange.takeErrandsFrom(rejoining.resync, movers.learner);
   const clientRanges = new ClientRanges({ ...common, ...basis, expiry: servants.expiry, timeline: reserved.timeline, pageRowsMax });
-  const backups = backupPartsOf({ ...common, ...basis, ...reserved, pageRowsMax });
+  const backups = backupPartsOf({ ...common, ...basis, ...reserved, ownCommits: new OwnCommits({ ...common, ...servants }), pageRowsMax });
   const parts = { clientRanges, ...backups, ...basis, ...healers, ...servants, ...rejoining, ...reserved, ...movers };
   return { ...parts, ...administrationOf(given, common, parts) };
 }

@@ -1,6 +1,8 @@
 /** The corresponding operations of etcd, through its JSON gateway. */
-import { rmSync } from 'node:fs';
+import { execFile } from 'node:child_process';
+import { existsSync, rmSync } from 'node:fs';
 import path from 'node:path';
+import { promisify } from 'node:util';
 import { freePorts } from '../free-ports.ts';
 import { Dataset } from '../healing/dataset.ts';
 import { EtcdSession } from '../targets/etcd-session.ts';
@@ -104,8 +106,44 @@ export class EtcdStage {
   }
 }
 
+async function etcdctl(...words: string[]): Promise<void> {
+  const program = findProgram('etcdctl');
+  if (program === null) throw new Error('etcdctl is not installed');
+  await promisify(execFile)(program, words, { env: { ...process.env, ETCDCTL_API: '3' } });
+}
+
+async function snapshotOf({ servers, members }: EtcdStage): Promise<string> {
+  const file = path.join(servers.directory, 'snapshot.db');
+  if (!existsSync(file)) await etcdctl('snapshot', 'save', file, `--endpoints=${(members[0] as Member).url}`);
+  return file;
+}
+
+/** Each member needs its own restored directory, and reads all of it when it starts. */
+async function restoreInto(target: EtcdStage, snapshot: string): Promise<void> {
+  const cluster = target.members.map(({ id, peerUrl }) => `${id}=${peerUrl}`).join();
+  for (const { id, peerUrl } of target.members) {
+    const flags = [`--name=${id}`, `--initial-cluster=${cluster}`, `--initial-advertise-peer-urls=${peerUrl}`];
+    await etcdctl('snapshot', 'restore', snapshot, `--data-dir=${path.join(target.servers.directory, id)}`, ...flags);
+  }
+  await target.servers.start(target.members.map((member) => target.definitionOf(member, 'new')));
+  for (const member of target.members)
+    await untilServes(() => target.call('kv/range', { key: base64('ready') }, member));
+}
+
 /** By the name of the operation of dtp-cluster that each corresponds to. */
 export const etcdOperations: Readonly<Record<string, (stage: EtcdStage) => Promise<Cost>>> = {
+  backup: (stage) => stage.measure(stage.keys, () => snapshotOf(stage)),
+
+  async restore(stage) {
+    const [snapshot, target] = [await snapshotOf(stage), new EtcdStage(stage.keys)];
+    try {
+      for (const id of ['r1', 'r2', 'r3']) await target.newMember(id);
+      return await target.measure(stage.keys, () => restoreInto(target, snapshot));
+    } finally {
+      await target.servers.stop();
+    }
+  },
+
   async refill(stage) {
     await stage.removeLast();
     return stage.measure(stage.keys, () => stage.add('e4'));

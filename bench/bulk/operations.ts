@@ -1,6 +1,7 @@
 /** The bulk operations of dtp-cluster. They run in this order on one filled cluster. */
 import { rmSync } from 'node:fs';
 import { keyOf } from '../workloads/values.ts';
+import { backup, increment, restore } from './backups.ts';
 import { timeoutMs, type Cost } from './cost.ts';
 import type { Stage } from './stage.ts';
 
@@ -8,6 +9,10 @@ import type { Stage } from './stage.ts';
 export const deletedShare = 1 / 4;
 
 export const operations = {
+  backup,
+  increment,
+  restore,
+
   async refill(stage: Stage): Promise<Cost> {
     const { cluster, dataset } = stage;
     await cluster.end('n3');

@@ -38,6 +38,7 @@ export interface HoldOptions {
 }
 
 const pollIntervalMs = 100;
+const bootstrapMs = 3_000;
 
 export class RawCluster {
   readonly calls: NodeCalls;
@@ -119,17 +120,28 @@ export class RawCluster {
     return new BatchCall(this.#router, puts, this.#options).begin();
   }
 
+  /** A recent timestamp at which the cluster had no keys; null if it has some. */
+  emptyAt(): Promise<Version | null> {
+    return this.during({}, async (now) => {
+      for await (const batch of now.rows(allKeys, { keysOnly: true })) if (batch.length > 0) return null;
+      return now.at;
+    });
+  }
+
   async drawLine(): Promise<void> {
     return drawLine(this.#router, (await this.origin()).line, this.#options);
   }
 
   /** Whether the cluster's feature level allows block transfers. An older node would close the session. */
   async hasBlocks(): Promise<boolean> {
-    const untilMs = this.#router.nowMs() + this.calls.timeoutMs;
+    const beganMs = this.#router.nowMs();
     for (;;) {
       const nodes = (await statusOfMembers(this.#router, this.#options)).filter(({ reachable }) => reachable);
-      if (nodes.length > 0 || this.#router.nowMs() >= untilMs)
-        return nodes.some(({ level }) => (level?.cluster ?? 1) >= levelOfBackupBlocks);
+      if (nodes.some(({ level }) => (level?.cluster ?? 1) >= levelOfBackupBlocks)) return true;
+      // A new cluster raises its level when all nodes have met.
+      const isNew = nodes.some((node) => node['founded'] === false || node.level?.risesInMs === 0);
+      const waitMs = nodes.length === 0 ? this.calls.timeoutMs : isNew ? bootstrapMs : 0;
+      if (this.#router.nowMs() - beganMs >= waitMs) return false;
       await this.calls.pause(pollIntervalMs);
     }
   }

@@ -19,6 +19,8 @@ export interface Place {
 const checksumBytes = 32;
 /** Length of the key (2), length of the value or -1 (4), version (8). */
 const headBytes = 14;
+/** Sorting into table order puts four bytes before each key. */
+const sortKeyBytesMax = limits.keyBytesMax + 4;
 const batchRowsMax = 1_000;
 
 export const segmentPattern = /^\d{6,}\.rows$/;
@@ -56,7 +58,7 @@ export class SegmentWriter {
   constructor(place: Place, bytesTarget: number, files = 0) {
     this.#place = place;
     this.#bytesTarget = bytesTarget;
-    this.#buffer = Buffer.allocUnsafe(bytesTarget + headBytes + limits.keyBytesMax + limits.valueBytesMax);
+    this.#buffer = Buffer.allocUnsafe(bytesTarget + headBytes + sortKeyBytesMax + limits.valueBytesMax);
     this.files = files;
   }
 

@@ -26,7 +26,7 @@ import {
   type CopyOptions,
   type Manifest,
 } from './manifest.ts';
-import { unfinishedRestore } from './restore-cluster.ts';
+import { unfinishedRestore } from './restore-by-transactions.ts';
 import { noSums } from './rows.ts';
 import { readSealed, readSegments, writeSealed } from './segments.ts';
 

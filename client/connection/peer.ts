@@ -258,6 +258,8 @@ export class Peer {
       case Tag.values:
       case Tag.ranged:
       case Tag.backupBlock:
+      case Tag.blockLoaded:
+      case Tag.loadState:
       case Tag.committed:
       case Tag.aborted:
       case Tag.statusIs:

@@ -83,6 +83,9 @@ export const permissions = {
 
   [Tag.settle]: admin('decide a transaction'),
   [Tag.drawLine]: admin('restore the cluster'),
+  [Tag.setLoadMark]: admin('load the cluster'),
+  [Tag.loadBlock]: admin('load the cluster'),
+  [Tag.inspectLoad]: admin('load the cluster'),
   [Tag.raiseLevel]: admin('finish an upgrade'),
   [Tag.propose]: unless(addsItself, admin('change the members')),
   [Tag.accessWanted]: admin('see users and roles'),

@@ -37,6 +37,7 @@ export interface StatusOptions extends ChangeStatusSources, ActivityOptions {
   readonly levels: Levels;
   readonly placement: PlacementAgreement;
   readonly timeline: ClusterTimeline;
+  readonly loading: { readonly status: object | null };
   readonly peers: Peers;
   readonly core: CommitCore;
   readonly commits: Commits;
@@ -114,6 +115,8 @@ export class Status {
       tuning: this.#tuning,
       /** Out-of-sync partitions, which this node does not serve until it has resynced them; null if there are none. */
       doubtful: store.syncState.status,
+      /** Not null while a bulk load has closed the cluster (backup/loading.ts). */
+      loading: this.#options.loading.status,
       clients: clients.size,
       ...(port !== undefined && { port }),
       ...(access !== undefined && { access }),

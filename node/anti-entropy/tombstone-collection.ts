@@ -134,10 +134,13 @@ export class TombstoneCollection {
     if (this.#round !== null) this.#round.partitions = this.#round.partitions.filter((partition) => this.#isSteady(partition));
   }
 
-  /** While an earlier group is needed, a write may be committed by votes that the present replicas know nothing of. */
+  /**
+   * While an earlier group is needed, a write may be committed by votes that the present replicas know nothing of. During a bulk load,
+   * rows of an earlier version are still to come.
+   */
   #isSteady(partition: number): boolean {
-    const { topology } = this.#options;
-    return topology.isMine(partition) && topology.movesOf(partition).length === 0;
+    const { topology, store } = this.#options;
+    return topology.isMine(partition) && topology.movesOf(partition).length === 0 && !store.syncState.isLoading;
   }
 
   /** Has collected tombstones of the partition taken away. */

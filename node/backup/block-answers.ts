@@ -133,6 +133,7 @@ export class BlockAnswers {
   #refusalOf({ epoch, knownLosses }: Question): Refusal | null {
     const { topology, store, gate } = this.#options;
     if (epoch !== topology.epoch) return this.#declined('it has a different view');
+    if (store.syncState.isLoading) return this.#declined('the cluster is being loaded');
     if (!store.past.isIndexed) return this.#declined('it is still indexing its keys');
     if (store.ownIdentity.isRewritten) return this.#declined('it was just restored');
     return gate.isOpenTo(knownLosses) ? null : this.#declined('it has just learned that a node lost its data');

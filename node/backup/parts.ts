@@ -1,12 +1,24 @@
-/** The components that serve backups. */
+/** The components that serve backups and bulk loads. */
 import { BackupReads, type BackupReadsOptions } from './backup-reads.ts';
 import { BlockAnswers, type BlockAnswersOptions } from './block-answers.ts';
+import { LoadRequests, type LoadRequestsOptions } from './load-requests.ts';
+import { Loading, type LoadingOptions } from './loading.ts';
 
 export interface BackupParts {
   readonly backupReads: BackupReads;
   readonly blockAnswers: BlockAnswers;
+  readonly loading: Loading;
+  readonly loadRequests: LoadRequests;
 }
 
-export function backupPartsOf(options: BackupReadsOptions & BlockAnswersOptions): BackupParts {
-  return { backupReads: new BackupReads(options), blockAnswers: new BlockAnswers(options) };
+export function backupPartsOf(
+  options: BackupReadsOptions & BlockAnswersOptions & LoadingOptions & Omit<LoadRequestsOptions, 'loading'>,
+): BackupParts {
+  const loading = new Loading(options);
+  return {
+    backupReads: new BackupReads(options),
+    blockAnswers: new BlockAnswers(options),
+    loading,
+    loadRequests: new LoadRequests({ ...options, loading }),
+  };
 }

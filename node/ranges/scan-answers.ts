@@ -27,7 +27,7 @@ export interface ScanAnswersOptions {
   readonly topology: Pick<Topology, 'self' | 'epoch' | 'isMine'>;
   readonly store: Source & {
     readonly past: { readonly families: FamilyCache };
-    readonly syncState: Pick<SyncState, 'isInSync' | 'count'>;
+    readonly syncState: Pick<SyncState, 'isInSync' | 'count' | 'isLoading'>;
     readonly ownIdentity: { readonly isRewritten: boolean };
   };
   readonly ledger: Pick<Ledger, 'locks' | 'undecided' | 'parse'>;
@@ -230,6 +230,7 @@ export class ScanAnswers {
   #reasonToDecline({ epoch, knownLosses }: Question): string | null {
     const { topology, store, gate } = this.#options;
     if (epoch !== topology.epoch) return 'it has a different view';
+    if (store.syncState.isLoading) return 'the cluster is being loaded';
     if (!store.past.isIndexed) return 'it is still indexing its keys';
     if (store.ownIdentity.isRewritten) return 'it was just restored';
     return gate.isOpenTo(knownLosses) ? null : 'it has just learned that a node lost its data';

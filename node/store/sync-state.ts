@@ -48,6 +48,8 @@ export class SyncState {
   readonly #arriving = new Set<number>();
   /** Of these, the ones that certainly have not been in sync yet: damage there makes this node forget nothing that it has said. */
   readonly #neverInSync = new Set<number>();
+  /** The loading mark is set: this node neither votes nor answers for client keys (backup/loading.ts). */
+  isLoading = false;
   /** Called for each partition that gets out of sync, also when it was already: what had been found out about it before does not count. */
   onOutOfSync: (partition: number) => void = () => {};
 

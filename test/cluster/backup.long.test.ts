@@ -3,6 +3,7 @@ import { execFile } from 'node:child_process';
 import { randomBytes, randomInt } from 'node:crypto';
 import { appendFileSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { afterEach, expect, it, onTestFinished } from 'vitest';
 import { Backup } from '../../client/backup/backup.ts';
@@ -68,7 +69,7 @@ const oneLine = (code: number, words: string): object => ({
 it('a backup taken during transfers and kills has the exact sum, and restores into a cluster of another shape', async () => {
   const { cluster, db, at } = await start({});
   // Accounts, with filler rows between them.
-  await fill(db, 20_000, (index) => (index % 100 === 0 ? 100 : randomBytes(450).toString('hex')));
+  await fill(db, 20_000, (index) => (index % 100 === 0 ? 100 : randomBytes(1_200).toString('base64')));
   let isBusy = true;
   const transfers = [1, 2].map(async () => {
     while (isBusy) await transfer(db, 100 * randomInt(200), 100 * randomInt(200), randomInt(150));
@@ -92,15 +93,58 @@ it('a backup taken during transfers and kills has the exact sum, and restores in
   expect(totalOf(await entriesIn((await Backup.open(new DiskFolder(at('full')))).rows()))).toBe(20_000);
 
   const other = await start({ nodes: 4, config: { cluster: 'other', partitions: 128 } });
-  await killWhen(
-    other.cluster,
-    ['restore-cluster', at('next')],
-    async () => (await other.db.get(['k', 1])) !== undefined,
-  );
+  const restore = ['restore-cluster', at('next'), '--bulk', '--timeout', '30000'];
+  const isClosed = async () => (await other.db.status()).some((node) => Boolean(node['loading']));
+  const hasRows = (bytes: number) => async () =>
+    (await other.db.status()).some(({ dataBytes = 0 }) => dataBytes > bytes);
+  // An application that was started too early finds all accounts or none.
+  const accounts = Array.from({ length: 200 }, (_, index) => ['k', 100 * index]);
+  const sums = new Set<number>();
+  isBusy = true;
+  const useBank = async (): Promise<void> => {
+    const sum = (await other.db.getMany<number | undefined>(accounts)).reduce((all, each = 0) => all + each, 0);
+    sums.add(sum);
+    await (sum === 0 ? delay(100) : transfer(other.db, 100 * randomInt(200), 100 * randomInt(200), randomInt(150)));
+  };
+  const early = (async () => {
+    while (isBusy)
+      await useBank().catch((error: DtpError) =>
+        error.retryable || !error.definite ? undefined : Promise.reject(error),
+      );
+  })();
+  await killWhen(other.cluster, restore, isClosed);
+  await killWhen(other.cluster, restore, hasRows(2e6));
+  for (const id of ['n1', 'n2', 'n3', 'n4']) await other.cluster.node(id).kill();
+  await other.cluster.start();
+  await eventually('the cluster is still closed', isClosed);
+  expect((await other.cluster.dtp('status')).stdout).toContain('closed to clients');
+  const last = other.cluster.dtp(...restore);
+  await eventually('more rows arrive', hasRows(15e6));
   await other.cluster.node('n2').kill();
-  expect(await other.cluster.dtp('restore-cluster', at('next'))).toMatchObject(done('of them were already present'));
+  expect(await last).toMatchObject(done('of them were already present'));
+  await eventually('the application sees the accounts', () => sums.has(20_000));
+  await other.cluster.start();
+  isBusy = false;
+  await early;
+  expect([...sums].filter((sum) => sum !== 0)).toEqual([20_000]);
   expect(totalOf(await entriesOf(other.db))).toBe(20_000);
+  await eventually('the replicas are identical', async () => (await other.db.verify()).identical);
 }, 600_000);
+
+it('a bulk import that is killed keeps the cluster closed, and resumes only with the same rows', async () => {
+  const { cluster, db, at } = await start({ nodes: 1 });
+  const lines = Array.from({ length: 30_000 }, (_, index) => `${index},${'x'.repeat(400)}\n`);
+  writeFileSync(at('a.csv'), `id,name\n${lines.join('')}`);
+  writeFileSync(at('b.csv'), `id,name\n${lines[0]}`);
+  const importing = (file: string): string[] => ['import', file, '--key', 'id', '--bulk'];
+  const isLoading = async () =>
+    (await db.status()).some((node) => (node['loading'] as { phase: string } | null)?.phase === 'loading');
+  await killWhen(cluster, importing('a.csv'), isLoading);
+  expect(await cluster.dtp(...importing('b.csv'))).toMatchObject(oneLine(5, 'with other rows'));
+  expect(await cluster.dtp(...importing('a.csv'))).toMatchObject(done('added'));
+  expect(await db.count([])).toBe(30_000);
+  expect(await cluster.dtp(...importing('a.csv'))).toMatchObject(oneLine(5, 'needs an empty cluster'));
+}, 300_000);
 
 it.each([32, 64, 128])('watches fail when their cluster is replaced by one with %i partitions', async (partitions) => {
   const { cluster, db } = await start({ nodes: 1, config: { partitions: 64 } });

@@ -114,7 +114,8 @@ class Run {
     this.#nemesis = new Nemesis(this.#cluster, injections);
     this.#chronicle = new Chronicle(this.#world, plan);
     if (plan.readers !== undefined) this.#chronicle.open(this.#cluster.rules);
-    const clients = plan.clients.map(({ number }) => clientName(number));
+    // Only an administrator may load a cluster.
+    const clients = workload === 'loads' ? [] : plan.clients.map(({ number }) => clientName(number));
     this.#tenants = shape.login === undefined ? null : new Tenants(this.#cluster, this.#random.fork('tenants'), clients);
     const make = workloads[workload];
     if (make === undefined) throw new RangeError(`unknown workload ${workload}; there are ${Object.keys(workloads).join(', ')}`);
@@ -236,6 +237,12 @@ class Run {
   }
 
   async #heal(fromMs: number): Promise<void> {
+    if (this.#workload.settle !== undefined) {
+      this.#cluster.over = false;
+      const options = { random: this.#random.fork('settler'), hasty: false };
+      this.#cluster.addClient('settler', options, async (client) => this.#workload.settle?.(client));
+      await this.#until(() => this.#cluster.clientsDone, healingMsMax, () => 'not-settled: unfinished work comes to no end');
+    }
     await this.#until(() => unhealed(this.#cluster) === null, healingMsMax, () => `not-healed: ${healingMsMax} ms after the faults, ${unhealed(this.#cluster)}`);
     this.#healedMs = this.#world.nowMs - fromMs;
     this.#cluster.over = false;

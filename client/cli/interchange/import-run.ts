@@ -15,6 +15,7 @@ import { formatKey } from '../data/keys.ts';
 import type { Show } from '../output/progress.ts';
 import type { Terminal } from '../output/terminal.ts';
 import { formatTypedJson } from '../data/typed-json.ts';
+import { importInBulk } from './bulk-import.ts';
 import { CsvReader, type CsvOptions } from './csv-read.ts';
 import { differsOnlyInOrder, entryOf } from './entry.ts';
 import { formatByName, type Format } from './format.ts';
@@ -26,6 +27,7 @@ export interface ImportOptions extends ConnectionOptions, CsvOptions, JsonReadOp
   readonly format?: Format;
   readonly encoding?: string;
   readonly dryRun?: boolean;
+  readonly bulk?: boolean;
   readonly overwrite?: boolean;
   readonly keepExisting?: boolean;
 }
@@ -65,7 +67,9 @@ export function runImport(source: string, options: ImportOptions, terminal: Term
     );
     const { name, keys, first, types, warnings } = content;
     for (const warning of warnings) terminal.note(json ? JSON.stringify({ warning }) : escapeControls(warning));
-    const { missing, different, same, expired, overtaken } = await write(cluster, content, options, show);
+    const onNote = (note: string): void => terminal.note(json ? JSON.stringify({ note }) : note);
+    const loaded = options.bulk === true ? await importInBulk(cluster, content, { dryRun, show, onNote }) : null;
+    const { missing, different, same, expired, overtaken } = loaded ?? (await write(cluster, content, options, show));
     if (dryRun) for (const row of first) terminal.out(formatTypedJson(entryOf(row)));
     if (json)
       return terminal.out(

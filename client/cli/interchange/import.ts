@@ -49,6 +49,7 @@ export function registerImport(program: Command, terminal: Terminal): void {
     .option('--dry-run', 'validate the file, show its first entries and count the changes')
     .option('--overwrite', 'replace existing values that differ from the file')
     .addOption(new Option('--keep-existing', 'keep existing values that differ from the file').conflicts('overwrite'))
+    .option('--bulk', 'load an empty cluster in blocks, and close it to other clients meanwhile; needs admin')
     .option('--encoding <name>', 'the encoding, if it is not Unicode, such as windows-1252')
     .option('--legacy-conversion', 'derive keys and values as dtp 0.2.0 did, even where that changes them');
   withBulkOptions(

@@ -71,6 +71,7 @@ export function stateOf(node: NodeStatus): ['red' | 'yellow' | 'green', string] 
 const remarks: readonly ((nodes: readonly NodeStatus[]) => string[])[] = [
   (nodes) => nodes.filter(({ reachable }) => !reachable).map(({ id, reason }) => `${id} does not answer: ${reason ?? 'no reason is known'}`),
   (nodes) => nodes.flatMap((node) => (diskFaultOf(node) === null ? [] : [`${node.id} ${isRefusing(node) ? 'does not vote' : 'continues as long as its memory and its journal have room'}: ${diskFaultOf(node)}`])),
+  describeLoading,
   describeGaps,
   describeChange,
   describeEpochs,
@@ -122,6 +123,14 @@ export function diskFaultOf(node: NodeStatus): string | null {
 /** Does it turn new work away? With a table alone that fails it has room for some more. */
 export function isRefusing(node: NodeStatus): boolean {
   return dig(node, ['disk', 'refusal']) !== null;
+}
+
+function describeLoading(nodes: readonly NodeStatus[]): string[] {
+  const node = nodes.find((each) => dig(each, ['loading', 'phase']) !== undefined);
+  if (node === undefined) return [];
+  const backup = dig(node, ['loading', 'backup']);
+  const what = typeof backup === 'string' ? `the restore of the backup of ${backup}` : 'a restore or a bulk import';
+  return [`The cluster is closed to clients until ${what} has finished. If that command was interrupted, run it again`];
 }
 
 /** All members of a cluster have one view, but for a moment. */

@@ -1,8 +1,8 @@
 /** The messages for backups and bulk loads (PROTOCOL.md, *Backups and bulk loads*). They need feature level 3. */
 import * as field from './field-types.ts';
 
-const { message, request, deadlineMs, epoch } = field;
-const { bytes, check, flat, key, name, orNull, text, uint } = field;
+const { message, request, deadlineMs, epoch, partitions } = field;
+const { bool, bytes, check, flat, key, name, orNull, text, uint } = field;
 
 export const levelOfBackupBlocks = 3;
 /** The most leaves that one message may name. */
@@ -20,6 +20,9 @@ const digests = [
   'digests',
   check<Uint8Array>((v) => v instanceof Uint8Array && v.length % 16 === 0 && v.length <= 16 * leavesPerMessageMax),
 ] as const;
+const markVersion = ['markVersion', uint] as const;
+/** See blocks/loading-mark.ts. */
+const mark = ['mark', bytes] as const;
 const after = ['after', orNull(key)] as const;
 const next = ['next', orNull(key)] as const;
 const rows = ['rows', bytes] as const;
@@ -45,6 +48,35 @@ export const backupMessages = {
   scannedBlock: message(170, request, digests, ['unread', flat(uint)], rows, next),
   /** Replaces `scannedBlock`. `code` is an error code. */
   unscannedBlock: message(171, request, ['code', text], ['why', text]),
+
+  /* Bulk loads, between client and node */
+  /** Replaces the version `seen` of the loading mark. The answer is `committed`, or `failed` with `conflict`. */
+  setLoadMark: message(172, request, ['seen', uint], mark),
+  /** Rows with the version of the load, for partitions of the receiver. It must have this version of the mark. */
+  loadBlock: message(173, request, markVersion, rows),
+  blockLoaded: message(174, request),
+  /** Requests `loadState`, and a comparison with these digests. `isDurable`: the answer waits for a checkpoint. */
+  inspectLoad: message(175, request, ['isDurable', bool], leaf, digests),
+  /**
+   * `partitions`: those in sync at the sender. `undecided`: its votes without an outcome. `newest`: a bound on the
+   * versions of client keys; `latest`: on all timestamps. Of the first `checked` leaves, those in `differing` differ.
+   */
+  loadState: message(
+    176,
+    request,
+    ['incarnation', text],
+    epoch,
+    markVersion,
+    mark,
+    leavesPerPartition,
+    partitions,
+    ['undecided', uint],
+    ['isIndexing', bool],
+    ['newest', uint],
+    ['latest', uint],
+    ['checked', uint],
+    ['differing', flat(uint)],
+  ),
 };
 
 type Declarations = typeof backupMessages;
@@ -56,5 +88,9 @@ export type ScanLeaves = Named<'scanLeaves'>;
 export type ScanRows = Named<'scanRows'>;
 export type ScannedBlock = Named<'scannedBlock'>;
 export type UnscannedBlock = Named<'unscannedBlock'>;
+export type SetLoadMark = Named<'setLoadMark'>;
+export type LoadBlock = Named<'loadBlock'>;
+export type InspectLoad = Named<'inspectLoad'>;
+export type LoadState = Named<'loadState'>;
 /** What a client may receive. */
-export type BackupAnswer = BackupBlock;
+export type BackupAnswer = BackupBlock | Named<'blockLoaded'> | LoadState;

@@ -10,6 +10,7 @@
  *
  * The least number of replicas is asked first; if one of them is slow or goes away, the others are asked too.
  */
+import { isReserved } from '../../../client/wire/placement/reserved-keys.ts';
 import { limits } from '../../../client/wire/limits.ts';
 import {
   Tag, type Confirm, type Confirmed, type Declined, type Message, type Peek, type Peeked,
@@ -256,6 +257,7 @@ export class Reads {
    */
   #isInSync(keys: readonly Key[]): boolean {
     const { topology, store } = this.#options;
+    if (store.syncState.isLoading && !keys.every(isReserved)) return false;
     return keys.every((key) => store.syncState.isInSync(topology.partitionOf(key)));
   }
 

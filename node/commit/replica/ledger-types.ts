@@ -11,7 +11,7 @@ import type { TxnRecord } from './record.ts';
 /** The part of the store that the transaction table uses. */
 export type LedgerStore = Pick<Store, 'append' | 'alongWithNext' | 'head' | 'install' | 'segment'> & {
   readonly ownIdentity: { readonly current: { readonly rebornAt: number } };
-  readonly syncState: Pick<SyncState, 'isInSync'>;
+  readonly syncState: Pick<SyncState, 'isInSync' | 'isLoading'>;
   readonly versions: Pick<Store['versions'], 'newerThan'> & {
     readonly tombstones: Pick<Store['versions']['tombstones'], 'collected'>;
   };

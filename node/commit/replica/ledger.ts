@@ -12,6 +12,7 @@
  * Transactions that a coordinator commits as one batch share one record. While it is undecided it is found under the number of each of
  * them, then until that is finished; it lives by the number of the batch, which is the highest of them.
  */
+import { isReserved } from '../../../client/wire/placement/reserved-keys.ts';
 import { Vote } from '../../../client/wire/messages/messages.ts';
 import { ABORT, UNDECIDED, type Decision, type Key, type TxnId } from '../../../client/wire/messages/transaction.ts';
 import type { Views } from '../../membership/topology.ts';
@@ -147,7 +148,8 @@ export class Ledger implements JournalOwner {
   }
 
   /** May this replica vote OK at all, on what the transaction touches here? */
-  isInSync({ partitions }: ParsedBody): boolean {
+  isInSync({ partitions, readKeys, writeKeys, ranges }: ParsedBody): boolean {
+    if (this.#store.syncState.isLoading && (ranges.length > 0 || !readKeys.concat(writeKeys).every(isReserved))) return false;
     return partitions.every((partition) => !this.#topology.present.isMine(partition) || this.#store.syncState.isInSync(partition));
   }
 

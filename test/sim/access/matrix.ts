@@ -132,6 +132,9 @@ export const matrix: { readonly [Name in keyof typeof Tag]?: readonly Case[] } =
   listPoints: just([Tag.listPoints, 0], operators),
   restart: just([Tag.restart, 0], operators),
   settle: just([Tag.settle, 0, 1_000, 'n1', 1, 1, false], admins),
+  setLoadMark: just([Tag.setLoadMark, 0, 0, Uint8Array.of()], admins),
+  loadBlock: just([Tag.loadBlock, 0, 0, Uint8Array.of()], admins),
+  inspectLoad: just([Tag.inspectLoad, 0, false, 0, Uint8Array.of()], admins),
   raiseLevel: just([Tag.raiseLevel, 0], admins),
   drawLine: just([Tag.drawLine, 0, 'another'], admins),
   propose: [

@@ -83,6 +83,8 @@ export function drawPlan(options: PlanOptions): Plan {
   const isOfRanges = options.workload === undefined && !hasFirstRelease(shape.releases) && random.chance(rangeWorkloadChance);
   const workload = isOfRanges ? random.pick(Object.keys(rangeWorkloads)) : plan.workload;
   const history = drawHistory(random.fork('history'), plan.conditions, workload);
+  // Other clients' keys would keep the cluster from ever being empty.
+  if (workload === 'loads') return { ...plan, shape: { ...shape, history }, passerByPauseMs: null, crowds: [] };
   return { ...plan, workload, shape: { ...shape, history }, readers: drawReaders(random.fork('readers'), lengthMs) };
 }
 
@@ -100,7 +102,7 @@ function drawForKeys({ seed, workload, faults: classes, protocols: named, releas
   const drawn = hasChanges ? withChanges(ofChanges, founded) : founded;
   const conditions = (hasChanges ? drawBriskConditions : drawConditions)(random.fork('conditions'), machineIds(drawn));
   const shape = { ...withPatience(drawn, conditions), releases: drawReleases(ofReleases, drawn.nodes, mixture) };
-  const usual = Object.hasOwn(layerWorkloads, name) ? durationWithLeasesMs : durationMs;
+  const usual = Object.hasOwn(layerWorkloads, name) && name !== 'loads' ? durationWithLeasesMs : durationMs;
   const { least, most } = hasChanges ? durationWithChangesMs : usual;
   const lengthMs = Math.round(slownessOf(conditions) * least * (most / least) ** random.fork('duration').float());
   const clients = drawClients(random.fork('clients'), shape, lengthMs);

@@ -12,6 +12,7 @@ import { healingBugs } from './bugs/healing.ts';
 import { joiningBugs } from './bugs/joining.ts';
 import { keepingBugs } from './bugs/keeping.ts';
 import { listingBugs } from './bugs/listing.ts';
+import { loadingBugs } from './bugs/loading.ts';
 import { movingBugs } from './bugs/moving.ts';
 import { placingBugs } from './bugs/placing.ts';
 import { queueBugs } from './bugs/queues.ts';
@@ -30,5 +31,5 @@ export const catalogue: readonly PlantedBug[] = [
   ...roundBugs, ...cachingBugs, ...stoppingBugs, ...tellingBugs, ...upgradingBugs,
   ...placingBugs, ...movingBugs, ...steeringBugs, ...listingBugs, ...keepingBugs, ...joiningBugs,
   ...copyingBugs,
-  ...queueBugs, ...backupBugs,
+  ...queueBugs, ...backupBugs, ...loadingBugs,
 ];

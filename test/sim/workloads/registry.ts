@@ -2,6 +2,7 @@ import { append } from './append.ts';
 import { bank } from './bank.ts';
 import { counter } from './counter.ts';
 import { expiry } from './expiry.ts';
+import { loads } from './loads.ts';
 import { multi } from './multi.ts';
 import { outbox } from './outbox.ts';
 import { phantoms } from './phantoms.ts';
@@ -17,8 +18,8 @@ import type { MakeWorkload } from './workload.ts';
 export const keyWorkloads = { append, bank, counter, multi, register, ring, skew, tokens };
 /** These need nodes and clients that are beyond the first release. */
 export const rangeWorkloads = { expiry, phantoms, watches };
-/** These test the client's layers. They need ranges too, and run only when they are named. */
-export const layerWorkloads = { outbox, queues, sagas };
+/** These test the client's layers and bulk loads. They need ranges too, and run only when they are named. */
+export const layerWorkloads = { outbox, queues, sagas, loads };
 
 export const workloads: Readonly<Record<string, MakeWorkload>> = {
   ...keyWorkloads,

@@ -14,6 +14,8 @@ export interface Workload {
   act(client: Client): Promise<void>;
   /** Keeps a client alive after its last operation, for work in the background. */
   linger?(client: Client): Promise<void>;
+  /** Finishes work that keeps the cluster from healing; run by one client as soon as the faults are over. */
+  settle?(client: Client): Promise<void>;
   /** Reads the last state; run by one client after all faults. */
   finish(client: Client): Promise<void>;
   check(): Findings;

@@ -2,7 +2,7 @@ import { beforeAll, describe, expect, it, vi } from 'vitest';
 import { Backup } from '../../../client/backup/backup.ts';
 import { writeManifest } from '../../../client/backup/manifest.ts';
 import { reconcile } from '../../../client/backup/reconcile.ts';
-import { restoreCluster } from '../../../client/backup/restore-cluster.ts';
+import { restoreByTransactions } from '../../../client/backup/restore-by-transactions.ts';
 import { allKeys, join } from '../../../client/backup/rows.ts';
 import { extendSeries, namesInSeries, openBase, pickBackup } from '../../../client/backup/series.ts';
 import { Sorter } from '../../../client/backup/sorter.ts';
@@ -189,7 +189,7 @@ describe('a backup series', () => {
   });
 });
 
-describe('a restore', () => {
+describe('a restore by transactions', () => {
   it('resumes after an interruption, and never mixes with other data', async () => {
     const disk = new MemoryDisk();
     const [other, backup] = await inCluster(async ({ db, raw }) => {
@@ -200,7 +200,7 @@ describe('a restore', () => {
     await inCluster(
       async ({ db, raw }) => {
         await db.set(['k', 0], 0);
-        await expect(restoreCluster(raw, backup)).rejects.toThrow('is not empty');
+        await expect(restoreByTransactions(raw, backup, {})).rejects.toThrow('is not empty');
         expect(await db.count([])).toBe(1);
         await db.delete(['k', 0]);
         const watch = db.watch([]);
@@ -211,15 +211,15 @@ describe('a restore', () => {
         const onProgress = ({ what }: { what: string }): void => {
           if (what === 'restoring') throw new Error('broken off');
         };
-        await expect(restoreCluster(raw, backup, { onProgress })).rejects.toThrow('broken off');
+        await expect(restoreByTransactions(raw, backup, { onProgress })).rejects.toThrow('broken off');
         expect(await heard).toMatchObject({ code: 'history-gone' });
-        await expect(restoreCluster(raw, other)).rejects.toThrow('partly restored from another backup');
+        await expect(restoreByTransactions(raw, other, {})).rejects.toThrow('partly restored from another backup');
         await expect(takeBackup(raw, disk.folder('b/half'))).rejects.toThrow('only partly restored');
         await db.set(['k', 7], 'mine');
-        await expect(restoreCluster(raw, backup)).rejects.toThrow(/another client wrote the key.*7/);
+        await expect(restoreByTransactions(raw, backup, {})).rejects.toThrow(/another client wrote the key.*7/);
         await db.delete(['k', 7]);
-        expect(await restoreCluster(raw, backup)).toEqual({ keys: 1_200, written: 201, expired: 0 });
-        expect(await restoreCluster(raw, backup)).toEqual({ keys: 1_200, written: 0, expired: 0 });
+        expect(await restoreByTransactions(raw, backup, {})).toEqual({ keys: 1_200, written: 201, expired: 0 });
+        expect(await restoreByTransactions(raw, backup, {})).toEqual({ keys: 1_200, written: 0, expired: 0 });
         expect(await entriesOf(db)).toEqual(await entriesIn(backup.rows()));
       },
       { seed: 2, nodes: 3 },
@@ -234,7 +234,7 @@ describe('a restore', () => {
       const steps: number[] = [];
       const onProgress = ({ what, done }: { what: string; done: number }): void =>
         void (what === 'restoring' && steps.push(done));
-      expect(await restoreCluster(raw, backup, { stripeKeys: 30, onProgress })).toEqual({
+      expect(await restoreByTransactions(raw, backup, { stripeKeys: 30, onProgress })).toEqual({
         keys: 90,
         written: 90,
         expired: 0,
@@ -251,7 +251,7 @@ describe('a restore', () => {
       const backup = await takeBackup(raw, new MemoryDisk().folder('b'));
       await db.deleteAll(['k']);
       await sleep(10_000);
-      expect(await restoreCluster(raw, backup)).toEqual({ keys: 1, written: 1, expired: 1 });
+      expect(await restoreByTransactions(raw, backup, {})).toEqual({ keys: 1, written: 1, expired: 1 });
       expect(await entriesOf(db)).toEqual([later]);
       await sleep(11_000);
       expect(await db.get(['k', 1])).toBeUndefined();

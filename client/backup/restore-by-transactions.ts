@@ -1,0 +1,171 @@
+/**
+ * Restores a backup with ordinary transactions that write only absent keys. Unlike a bulk load, this needs only a
+ * majority of each replica group, and no feature level.
+ *
+ * The only restore state is a marker key in the cluster, which identifies the backup. Each pass compares a snapshot of
+ * the cluster with the backup and writes the missing keys. A pass that finds nothing to write verifies the restore. It
+ * can therefore be resumed from any machine.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import { inspect } from '../inspect.ts';
+import { decodeKey, encodeKey } from '../keys/keys.ts';
+import { familyOf } from '../wire/placement/families.ts';
+import { keyBehind } from '../wire/placement/key-range.ts';
+import type { Version } from '../wire/messages/transaction.ts';
+import { decodeValue, encodeValue } from '../wire/values/values.ts';
+import { xxh32 } from '../wire/placement/xxh32.ts';
+import type { Backup } from './backup.ts';
+import type { RawSnapshot, RawCluster } from './cluster.ts';
+import { BackupFault } from './fault.ts';
+import { partlyLoaded } from './load/bulk-load.ts';
+import type { OnProgress } from './manifest.ts';
+import { reconcile, type Comparison, type Tally } from './reconcile.ts';
+import { allKeys, join, keyOf, noSums, sumsInWords, type Pair, type Row } from './rows.ts';
+
+const markKey = encodeKey('dtp:restore-cluster');
+/** Two passes suffice unless keys expire during the restore. */
+const passesMax = 5;
+const stripeKeysDefault = 1_000_000;
+/** The backup is read once per stripe. */
+const stripesMax = 16;
+
+interface Mark {
+  readonly id: string;
+  readonly time: string;
+  readonly version: Version;
+}
+
+export async function unfinishedRestore(instant: RawSnapshot): Promise<Mark | null> {
+  for await (const [row] of instant.rows({ from: markKey, to: keyBehind(markKey) })) {
+    if (row?.value != null) return { ...(decodeValue(row.value) as Mark), version: row.version };
+  }
+  return null;
+}
+
+export interface TransactionsOptions {
+  readonly stripeKeys?: number;
+  readonly onProgress?: OnProgress;
+}
+
+export interface Restored {
+  /** The number of keys now in the cluster. */
+  readonly keys: number;
+  /** How many of them this call wrote. */
+  readonly written: number;
+  /** Keys skipped because they have expired. */
+  readonly expired: number;
+  /** Keys skipped because they are not tuples; absent if there are none. */
+  readonly malformed?: number;
+}
+
+export async function restoreByTransactions(
+  cluster: RawCluster,
+  backup: Backup,
+  options: TransactionsOptions,
+): Promise<Restored> {
+  const mark = await claim(cluster, backup);
+  const isFresh = mark !== null && (await cluster.during({}, hasOnlyMark));
+  let written = isFresh ? await writeStripes(cluster, backup, options) : 0;
+  for (let pass = 0; pass < passesMax; pass++) {
+    const what = pass === 0 && mark !== null && !isFresh ? 'restoring' : 'comparing';
+    const onProgress = (done: number): void =>
+      options.onProgress?.({ what, done, total: backup.manifest.sums.keys, unit: 'keys' });
+    const { same, missing, overtaken, expired, malformed } = await cluster.during({ isUrgent: mark !== null }, (now) =>
+      fill(cluster, backup, now, mark !== null, onProgress),
+    );
+    written += missing - overtaken;
+    if (missing > 0) continue;
+    if (mark !== null) await cluster.commit([{ key: markKey, value: null, seen: mark.version }]);
+    return { keys: same, written, expired, ...(malformed !== undefined && { malformed }) };
+  }
+  throw new BackupFault(
+    'refused',
+    `another client keeps deleting keys of cluster "${cluster.name}". Stop it, and run this command again.`,
+  );
+}
+
+/**
+ * Writes or finds the marker. Returns null if the cluster has data but no marker: its restore may just have finished,
+ * so it is only compared.
+ */
+async function claim(cluster: RawCluster, backup: Backup): Promise<Mark | null> {
+  const { id, time } = backup.manifest;
+  if ((await cluster.emptyAt()) !== null) {
+    await cluster.drawLine();
+    await cluster.commit([{ key: markKey, value: encodeValue({ id, time }), seen: 0 }]);
+  }
+  const mark = await cluster.during({}, unfinishedRestore);
+  if (mark === null || mark.id === id) return mark;
+  throw partlyLoaded(cluster.name, mark.time);
+}
+
+async function hasOnlyMark(instant: RawSnapshot): Promise<boolean> {
+  for await (const batch of instant.rows(allKeys, { keysOnly: true }))
+    if (batch.some(({ key }) => key !== markKey)) return false;
+  return true;
+}
+
+/**
+ * Writes the backup one range of key hashes (a stripe) at a time, and resolves to the number of keys written. Tables
+ * are ordered by key hash (node/store/hash.ts), so writing a large backup in key order would dirty one page per key.
+ * Keys of one stripe share pages.
+ */
+async function writeStripes(cluster: RawCluster, backup: Backup, options: TransactionsOptions): Promise<number> {
+  const total = backup.manifest.sums.keys;
+  const stripes = Math.min(stripesMax, Math.ceil(total / (options.stripeKeys ?? stripeKeysDefault)));
+  async function* pairs(): AsyncGenerator<Pair[]> {
+    for (let stripe = 0; stripe < stripes; stripe++) {
+      const isInStripe = ({ key }: Row): boolean =>
+        Math.floor((stripes * xxh32(familyOf(key) ?? key)) / 2 ** 32) === stripe;
+      for await (const batch of backup.rows(allKeys, options.onProgress))
+        yield batch.filter(isInStripe).map((row) => [row, undefined]);
+    }
+  }
+  const onProgress = (done: number): void => options.onProgress?.({ what: 'restoring', done, total, unit: 'keys' });
+  const { missing, overtaken } = await reconcile(cluster, pairs(), {
+    now: (await cluster.origin()).at,
+    repairs: ['missing'],
+    onProgress,
+  });
+  return missing - overtaken;
+}
+
+async function* dataOf(instant: RawSnapshot): AsyncGenerator<Row[]> {
+  for await (const batch of instant.rows(allKeys)) yield batch.filter(({ key }) => key !== markKey);
+  // Release early, or the nodes would keep history for everything written from here on.
+  instant.release();
+}
+
+async function fill(
+  cluster: RawCluster,
+  backup: Backup,
+  now: RawSnapshot,
+  isOurs: boolean,
+  onProgress: (keys: number) => void,
+): Promise<Tally> {
+  const sums = noSums();
+  const onKey = (comparison: Comparison, pair: Pair): void => {
+    if (comparison === 'same' || comparison === 'expired') return backup.addTo(sums, pair[1] ?? (pair[0] as Row));
+    if (comparison === 'missing' && isOurs) return;
+    throw new BackupFault(
+      'refused',
+      isOurs
+        ? `another client wrote the key ${inspect(decodeKey(keyOf(pair)))} during the restore. ` +
+            'Stop that program, delete what it wrote, and run this command again.'
+        : `cluster "${cluster.name}" is not empty, and nothing was written. Start a new cluster, or restore keys with dtp restore-keys.`,
+    );
+  };
+  const tally = await reconcile(cluster, join(backup.rows(), dataOf(now)), {
+    now: now.at,
+    repairs: ['missing'],
+    onKey,
+    onMalformed: ([row]) => row && backup.addTo(sums, row),
+    onProgress,
+  });
+  if (tally.missing > 0 || isDeepStrictEqual(sums, backup.manifest.sums)) return tally;
+  throw new BackupFault(
+    'damaged',
+    `the cluster holds ${sumsInWords(sums)}, but the backup holds ${sumsInWords(backup.manifest.sums)}. ` +
+      'Do not use this cluster: restore into a new one.',
+  );
+}

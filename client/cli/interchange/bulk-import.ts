@@ -1,0 +1,48 @@
+/** `dtp import --bulk`: writes a validated file by a bulk load. */
+import type { RawCluster } from '../../backup/cluster.ts';
+import { bulkLoad, slowerBecause } from '../../backup/load/bulk-load.ts';
+import { contentOfRows } from '../../backup/load/contents.ts';
+import type { Tally } from '../../backup/reconcile.ts';
+import { Sorter } from '../../backup/sorter.ts';
+import { partlyDone } from '../backup/bulk.ts';
+import { DiskFolder, makeScratch } from '../backup/disk-folder.ts';
+import { InputError } from '../exit-codes.ts';
+import type { Show } from '../output/progress.ts';
+
+interface Options {
+  readonly dryRun: boolean;
+  readonly show: Show;
+  readonly onNote: (note: string) => void;
+}
+
+/** Resolves to null if the ordinary import is to run instead. */
+export async function importInBulk(
+  cluster: RawCluster,
+  { sorter, keys: total }: { readonly sorter: Sorter; readonly keys: number },
+  { dryRun, show, onNote }: Options,
+): Promise<Tally | null> {
+  const notEmpty = new InputError(
+    `--bulk needs an empty cluster, and "${cluster.name}" has keys; nothing was written. Run the command without --bulk.`,
+    'refused',
+  );
+  if (dryRun) {
+    if ((await cluster.emptyAt()) === null) throw notEmpty;
+    return null;
+  }
+  const byPlace = new Sorter(
+    () => new DiskFolder(makeScratch('dtp-import-'), false),
+    () => {
+      throw new Error('a duplicate key has passed the first sort');
+    },
+  );
+  const sorting = (done: number): void => show({ what: 'sorting', done, total, unit: 'keys' });
+  const content = await contentOfRows(sorter.sorted(), byPlace, cluster.calls.router.view.partitions, sorting);
+  const loaded = await bulkLoad(cluster, content, { what: 'importing', total, onProgress: show }).catch(partlyDone);
+  if (typeof loaded === 'object') {
+    const { keys, written, expired } = loaded;
+    return { missing: written, same: keys - written, different: 0, extra: 0, overtaken: 0, expired };
+  }
+  if (loaded === 'not-empty' || (await cluster.emptyAt()) === null) throw notEmpty;
+  onNote(`${slowerBecause[loaded]} To resume after an interruption, omit --bulk.`);
+  return null;
+}

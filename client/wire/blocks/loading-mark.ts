@@ -1,0 +1,32 @@
+/** The system key that closes a cluster for a bulk load (docs/how-backups-work.md). Its value is JSON. */
+import type { Value, Version } from '../messages/transaction.ts';
+import { reservedKey } from '../placement/reserved-keys.ts';
+
+export const loadingMarkKey = reservedKey('loading');
+
+export type LoadingMark =
+  /** `version`: that of the last load's rows, or 0. */
+  | { readonly phase: 'open'; readonly version: Version }
+  /** The cluster had no keys at `emptyAt`. No row has been sent, so any command may proceed or reopen it. */
+  | { readonly phase: 'closing'; readonly emptyAt: Version }
+  /** All rows get this version. `id` identifies them, and `time` is that of their backup, or null for an import. */
+  | { readonly phase: 'loading'; readonly version: Version; readonly id: string; readonly time: string | null };
+
+export const neverLoaded: LoadingMark = { phase: 'open', version: 0 };
+
+export function encodeMark(mark: LoadingMark): Uint8Array {
+  return Buffer.from(JSON.stringify(mark));
+}
+
+/** Null if the value is not a mark. */
+export function decodeMark(value: Value): LoadingMark | null {
+  if (value === null) return neverLoaded;
+  try {
+    const mark = JSON.parse(Buffer.from(value).toString()) as LoadingMark;
+    const timestamp = mark.phase === 'closing' ? mark.emptyAt : mark.version;
+    const isKnown = mark.phase === 'loading' ? typeof mark.id === 'string' : ['open', 'closing'].includes(mark.phase);
+    return isKnown && Number.isSafeInteger(timestamp) && timestamp >= 0 ? mark : null;
+  } catch {
+    return null;
+  }
+}

@@ -1,0 +1,72 @@
+/**
+ * This node's copy of the loading mark, and what follows from it.
+ *
+ * While the mark is set, the replica votes and answers only for system keys, and collects no tombstones: components
+ * read `syncState.isLoading`. Anti-entropy, resyncs and moves continue. They copy loaded rows like committed ones,
+ * which is safe because a load is never undone.
+ */
+import { decodeMark, loadingMarkKey, neverLoaded, type LoadingMark } from '../../client/wire/blocks/loading-mark.ts';
+import { Tag, type Message } from '../../client/wire/messages/messages.ts';
+import type { Value, Version } from '../../client/wire/messages/transaction.ts';
+import { invariant } from '../invariant.ts';
+import type { Topology } from '../membership/topology.ts';
+import type { ClosedTimestamps } from '../ranges/closed-timestamps.ts';
+import type { Notices } from '../reserved/notices.ts';
+import type { Store } from '../store/store.ts';
+
+export interface LoadingOptions {
+  readonly topology: Pick<Topology, 'view'>;
+  readonly store: Pick<Store, 'syncState' | 'past'>;
+  readonly notices: Pick<Notices, 'follow'>;
+  readonly closedTimestamps: Pick<ClosedTimestamps, 'raise'>;
+}
+
+const usesData: ReadonlySet<Tag> = new Set([
+  Tag.get,
+  Tag.read,
+  Tag.range,
+  Tag.watch,
+  Tag.commit,
+  Tag.backupLeaves,
+  Tag.backupRows,
+]);
+
+export class Loading {
+  mark: LoadingMark = neverLoaded;
+  /** The version of the mark's key. */
+  markVersion: Version = 0;
+  readonly #options: LoadingOptions;
+
+  constructor(options: LoadingOptions) {
+    this.#options = options;
+    options.notices.follow(loadingMarkKey, ({ version, value }) => this.#adopt(version, value));
+  }
+
+  /** For `dtp status`; null while the cluster is open. */
+  get status(): { readonly phase: string; readonly backup: string | null } | null {
+    const { mark } = this;
+    return mark.phase === 'open' ? null : { phase: mark.phase, backup: mark.phase === 'loading' ? mark.time : null };
+  }
+
+  /** The replicas would refuse the request too, but the client would not learn why. */
+  refusalOf(message: Message): Message | null {
+    if (this.mark.phase === 'open' || !usesData.has(message[0])) return null;
+    const why =
+      'the cluster is closed while dtp restore-cluster --bulk or dtp import --bulk loads it. ' +
+      'If that command was interrupted, run it again';
+    return [Tag.failed, message[1] as number, 'unavailable', why];
+  }
+
+  #adopt(version: Version, value: Value): void {
+    const { topology, store, closedTimestamps } = this.#options;
+    const mark = decodeMark(value);
+    invariant(mark !== null, 'the loading mark is malformed', version);
+    this.mark = mark;
+    this.markVersion = version;
+    store.syncState.isLoading = mark.phase !== 'open';
+    if (mark.phase === 'closing') return;
+    // The rows are in no change log, so a watch or a listed range from before them must fail.
+    store.past.history.raiseFloor(mark.version);
+    closedTimestamps.raise(0, topology.view.partitions, mark.version);
+  }
+}
