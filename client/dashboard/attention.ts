@@ -9,6 +9,7 @@ import { describePorts } from '../cli/output/port-text.ts';
 import {
   describeBlocked,
   describeGaps,
+  describeLoading,
   describeOutOfSync,
   diskFaultOf,
   isRefusing,
@@ -169,8 +170,18 @@ function* transactionItems({ nodes, inDoubtForMs }: ClusterState): Generator<Att
   }
 }
 
-/** Conditions that calls do not notice yet. Each is shown if `dtp status` has a warning about it. */
-const notices: readonly (Omit<AttentionItem, 'level'> & { find: (nodes: readonly NodeReport[]) => string[] })[] = [
+/** Each is shown if `dtp status` has a warning about it. The level is `warning` by default. */
+const notices: readonly (Omit<AttentionItem, 'level'> & {
+  level?: 'critical';
+  find: (nodes: readonly NodeReport[]) => string[];
+})[] = [
+  {
+    find: describeLoading,
+    level: 'critical',
+    title: 'A restore or bulk import has closed the cluster',
+    meaning: 'Clients can neither read nor write until it has finished.',
+    manual: 'backups.md#restoring-a-cluster',
+  },
   {
     find: describeChange,
     title: 'A membership change is in progress',
@@ -217,8 +228,8 @@ const notices: readonly (Omit<AttentionItem, 'level'> & { find: (nodes: readonly
 
 export function clusterAttention(state: ClusterState): AttentionItem[] {
   const found = notices.map(({ find, ...item }) => ({
-    ...item,
     level: 'warning' as const,
+    ...item,
     details: find(state.nodes),
   }));
   return [

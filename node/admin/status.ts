@@ -47,6 +47,7 @@ export interface StatusOptions extends ChangeStatusSources, ActivityOptions {
   readonly reads: Reads;
   readonly blocked: BlockedView;
   readonly exchange: Exchange;
+  readonly pacer: { readonly tuning: TunedValue };
   readonly collection: TombstoneCollection;
   readonly scrub: Scrub;
   readonly recoveryPoints: { readonly progress: Work | null };
@@ -161,8 +162,14 @@ export class Status {
   }
 
   get #tuning(): TunedValue[] {
-    const { topology, peers, core, rounds } = this.#options;
-    return [...peers.tuning, core.coordinator.tuning, ...(goesByRounds(topology.view) ? [rounds.tuning] : [])];
+    const { topology, peers, core, commits, rounds, pacer } = this.#options;
+    return [
+      ...peers.tuning,
+      core.coordinator.tuning,
+      ...commits.tuning,
+      ...(goesByRounds(topology.view) ? [rounds.tuning] : []),
+      pacer.tuning,
+    ];
   }
 
   /** The progress of long-running work. */

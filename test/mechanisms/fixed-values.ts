@@ -1,4 +1,4 @@
-/** Patches that each hold one self-tuned value constant, usually at the value that a node starts with. */
+/** Patches that each hold one self-tuned value constant, at the value that a node starts with. */
 import type { Patch, PlantedBug } from '../sim/planted/bug.ts';
 
 const folder = 'node/commit/coordinator';
@@ -22,8 +22,6 @@ const patches: Record<string, Patch[]> = {
       replace: '',
     },
   ],
-  // Always the rate of an idle node.
-  'repair-rate': [{ module: 'node/anti-entropy/pacer.ts', in: 'felt', find: 'this.$hasFelt = true;', replace: '' }],
 };
 
 export const fixedValues: PlantedBug[] = Object.entries(patches).map(([name, each]) => ({

@@ -125,7 +125,7 @@ export function isRefusing(node: NodeStatus): boolean {
   return dig(node, ['disk', 'refusal']) !== null;
 }
 
-function describeLoading(nodes: readonly NodeStatus[]): string[] {
+export function describeLoading(nodes: readonly NodeStatus[]): string[] {
   const node = nodes.find((each) => dig(each, ['loading', 'phase']) !== undefined);
   if (node === undefined) return [];
   const backup = dig(node, ['loading', 'backup']);

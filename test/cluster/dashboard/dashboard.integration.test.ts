@@ -176,7 +176,7 @@ it('shows dead letters and participants in doubt', async () => {
 it('shows the same tuning as dtp status', async () => {
   const printed = await succeed(cluster, 'status', '--tuning', ...asAdministrator);
   const titles = await page.locator('.tuning h3').allInnerTexts();
-  expect(titles).toEqual(expect.arrayContaining(['Failure detection', 'Vote wait']));
+  expect(titles).toEqual(['Failure detection', 'Vote wait', 'Batch size', 'Send window', 'Repair pacing']);
   expect(printed.split('\n\n').map((section) => section.split('\n')[0])).toEqual(titles);
   expect(printed).toMatch(/^n3 +\d+ ms +at least 76\d ms +mean interval \d+ ms$/m);
 });

@@ -50,8 +50,6 @@ export class CountedCluster {
   readonly nodes = new Map<string, Node>();
   readonly clients: Database[] = [];
 
-  readonly #starts = new Map<string, () => void>();
-
   private constructor(machines: typeof busyMachines) {
     this.world = new World({ traceLength: 50, ...machines });
   }
@@ -75,11 +73,6 @@ export class CountedCluster {
     return cluster;
   }
 
-  /** Starts a node that has ended. */
-  restart(id: string): void {
-    this.#starts.get(id)?.();
-  }
-
   async #found(ids: readonly string[], journalSegmentBytes: number): Promise<void> {
     const nodes = ids.map((id) => ({ id, url: urlOf(id) }));
     const checked = checkConfig({ cluster: 'counted', replicationFactor: Math.min(3, ids.length), nodes });
@@ -94,14 +87,10 @@ export class CountedCluster {
     };
     // Each node connects to those that sort after it, so those start first.
     for (const id of [...ids].sort().reverse()) {
-      const host = this.world.addHost(id);
-      this.#starts.set(id, () =>
-        host.start((runtime) => {
-          const node = new Node(runtime, config, id);
-          node.start((error) => (error === undefined ? this.nodes.set(id, node) : runtime.fatal(error.message, {})));
-        }),
-      );
-      this.restart(id);
+      this.world.addHost(id).start((runtime) => {
+        const node = new Node(runtime, config, id);
+        node.start((error) => (error === undefined ? this.nodes.set(id, node) : runtime.fatal(error.message, {})));
+      });
       await this.world.runFor(startsMs / ids.length);
     }
     await this.world.runFor(1_000);

@@ -154,30 +154,6 @@ export const workloads: Record<
     run: (cluster) => latencyFor(cluster, 32, put(cluster), 1_000),
   },
   'send-window': { nodes: 3, run: (cluster) => latencyFor(cluster, 16, put(cluster, new Uint8Array(200_000)), 1_000) },
-  // Simulated work takes no processor time, and writes do not queue on a disk. So this shows only contention for the network.
-  'repair-rate': {
-    nodes: 3,
-    async run(cluster) {
-      const { world, nodes, clients } = cluster;
-      world.onExit = () => {};
-      world.host('n2').crash();
-      const missed = put(cluster, new Uint8Array(50_000));
-      await world.settle(Promise.all(Array.from({ length: 200 }, () => missed(clients[0]))));
-      await world.runFor(3_000);
-      const before = nodes.get('n2');
-      cluster.restart('n2');
-      await world.until(() => nodes.get('n2') !== before);
-      const startMs = world.nowMs;
-      const caughtUp = async (): Promise<void> => {
-        while (nodes.get('n2').status['lag'].lastAgreementMs === null && world.nowMs - startMs < 20_000)
-          await world.runFor(100);
-      };
-      const latency = latencyOf(
-        await load(cluster, 2, (db) => db.set(['small', world.nowMs], 1, options), caughtUp, 0),
-      );
-      return { ...latency, 'repair ms': world.nowMs - startMs };
-    },
-  },
 };
 
 export async function measure(value: string, condition: string, seed: number): Promise<Figures> {

@@ -53,6 +53,7 @@ describe('attention', () => {
     [{ n2: { reachable: false, reason: 'no answer' } }, [/^warning: The dashboard gets no answer from n2/]],
     [{ n1: { peers: [{ id: 'n2', up: false }] } }, [/^warning: Running nodes are not connected/]],
     [{ n4: down, n1: { transactions: { blocked } } }, [/n4 is down/, /^critical: Transactions are blocked/]],
+    [{ n1: { loading: { phase: 'loading' } } }, [/^critical: A restore or bulk import has closed the cluster/]],
     [{ n1: { port: { isExposed: true, tls: null } } }, [/^warning: TLS needs attention/]],
   ])('for %j', (changes, expected) => {
     expect(attentionTo(changes)).toEqual(expected.map((pattern) => expect.stringMatching(pattern)));
