@@ -11,6 +11,7 @@ import type { Outbox } from '../membership/outbox.ts';
 import type { Topology } from '../membership/topology.ts';
 import type { VoteGate } from '../membership/vote-gate.ts';
 import type { Log } from '../runtime/runtime.ts';
+import type { ChangeRecorder } from './change-recorder.ts';
 import type { HybridClock } from './clock.ts';
 import { Coordinator } from './coordinator/coordinator.ts';
 import { OperatorDecision } from './recovery/operator-decision.ts';
@@ -54,6 +55,8 @@ export interface CommitCoreOptions extends CommitTiming {
   readonly fatal: (reason: string, details: Record<string, unknown>) => never;
   /** Decides which coordinators may get a vote; by default all. */
   readonly gate?: Pick<VoteGate, 'toldBy' | 'isOpenTo'>;
+  /** Refuses votes for changes that the ledger would miss. */
+  readonly recorder?: Pick<ChangeRecorder, 'allows'>;
   /** Receives the time in ms that each vote took to become durable. */
   readonly pacer?: { felt(delayMs: number): void };
   /** Records events for transaction traces. No behaviour depends on it. */

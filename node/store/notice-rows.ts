@@ -59,6 +59,7 @@ export class NoticeRows {
   /** Applied during journal replay, before there was a listener. Their rows may be missing. */
   readonly #early: Notice[] = [];
   readonly #latest = new Map<Key, Notice>();
+  readonly #unwritten = new Map<Key, Notice>();
 
   constructor(table: Table, writer: Pick<TableWriter, 'write'>, format: Pick<DirectoryFormat, 'begin'>) {
     this.#table = table;
@@ -103,6 +104,14 @@ export class NoticeRows {
   keep(notice: Notice): void {
     this.#latest.set(notice.key, notice);
     const put: Put = bookkeepingPut(metaKey(`${prefix}${notice.key}`), encode(notice));
-    this.#writer.write([...this.#format.begin('notices'), put], () => {});
+    this.#unwritten.set(notice.key, notice);
+    this.#writer.write([...this.#format.begin('notices'), put], () => {
+      if (this.#unwritten.get(notice.key) === notice) this.#unwritten.delete(notice.key);
+    });
+  }
+
+  /** Whether the newest version that was stored is on disk. */
+  isDurable(key: Key): boolean {
+    return !this.#unwritten.has(key);
   }
 }

@@ -3,6 +3,7 @@
  * Digests are kept twice: of table plus overlay, which is what replicas compare, and of the table alone, which is what
  * lies in the table and what a restart begins with.
  */
+import { stamped } from '../../client/wire/ledger/pending.ts';
 import { EXPIRED } from '../../client/wire/messages/range-messages.ts';
 import type { Key, Value, Version } from '../../client/wire/messages/transaction.ts';
 import { invariant } from '../invariant.ts';
@@ -117,11 +118,12 @@ export class Versions {
     return row ?? this.rowInTable(partition, key);
   }
 
-  install(partition: number, key: Key, version: Version, value: Value, origin: Origin = 'copy'): boolean {
+  install(partition: number, key: Key, version: Version, written: Value, origin: Origin = 'copy'): boolean {
+    const value = stamped(key, version, written);
     const isNewer = this.#takeIfNewer(partition, key, version, value);
     if (origin === 'copy' || version <= this.tombstones.collected(partition)) return isNewer;
     const newest = isNewer ? version : this.head(key)?.version ?? 0;
-    this.listener?.committed(partition, key, version, origin === 'expiry' ? EXPIRED : value, newest);
+    this.listener?.committed(partition, key, version, origin === 'expiry' && value === null ? EXPIRED : value, newest);
     return isNewer;
   }
 

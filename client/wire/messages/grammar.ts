@@ -12,6 +12,8 @@ const isWrites = flat(key, value);
 const isRanges = atMost(limits.transactionRangesMax, bound, bound, partitionBound, partitionBound, uint);
 const isOffsets = flat(uint);
 const isNumbers = atMost(limits.transactionKeysMax, uint);
+/** A coordinator adds these for the ledger. */
+const recordWritesMax = 16;
 
 /**
  * Returns what is wrong with a decoded message, or null if it is well formed. From version 2 on, a map of extensions
@@ -51,6 +53,6 @@ export function bodyFaultOf(body: unknown): string | null {
   if (body.length > 4 && !uint(body[4])) return 'a transaction body with a bad time of expiry';
   if (body.length > 5 && !hasValidOffsets(body as Body)) return 'the body of an ordered batch with bad offsets';
   const fields = (body[0] as unknown[]).length + (body[1] as unknown[]).length;
-  if (fields / 2 > 2 * limits.transactionKeysMax) return 'a transaction body with too many keys';
+  if (fields / 2 > 2 * limits.transactionKeysMax + recordWritesMax) return 'a transaction body with too many keys';
   return null;
 }

@@ -33,6 +33,7 @@ import { hasExpiry } from '../../../client/wire/values/expiry.ts';
 import type { Group, Topology } from '../../membership/topology.ts';
 import { encodeParsed, isOrdered, parseBody, type ParsedBody } from '../body.ts';
 import { outcomeOfMember } from '../replica/record.ts';
+import type { ChangeRecorder } from '../change-recorder.ts';
 import type { TraceRecorder } from '../trace-recorder.ts';
 import type { HybridClock } from '../clock.ts';
 import type { Coordinator } from './coordinator.ts';
@@ -55,6 +56,8 @@ export interface BatchMember extends Omit<CoordinationRequest, 'timestamp'> {
   readonly epoch?: number;
   /** The precondition of `add` may not hold: it shares no batch. */
   readonly isAlone?: boolean;
+  /** It writes a key of the ledger. Its batch gets a record of the changes, and has no member that follows another. */
+  readonly isRecorded?: boolean;
 }
 
 export interface BatchesOptions {
@@ -71,6 +74,7 @@ export interface BatchesOptions {
   /** Has all leave together; without it each group goes by itself. It may come and go with the view. */
   readonly rounds?: Pick<Rounds, 'count' | 'join' | 'began'> | undefined;
   readonly trace?: TraceRecorder;
+  readonly recorder?: ChangeRecorder;
 }
 
 export const levelOfOrderedBatches = 3;
@@ -154,7 +158,7 @@ export class Batches {
       this.#send([member], null, null);
       return false;
     }
-    const stream = this.#streamOf(group, member.protocolNumber);
+    const stream = this.#streamOf(group, member.isRecorded === true ? ~member.protocolNumber : member.protocolNumber);
     const { open } = stream;
     const { readKeys, readVersions } = member.body;
     // Two versions of one key were read, by two members or by a client that names it twice: one is not current, and a check of the other
@@ -292,7 +296,8 @@ export class Batches {
       for (const member of members) member.onOutcome(ABORT, moved);
       return over();
     }
-    const { number, protocolNumber, protocol, bytes, body, deadlineAtMs } = members.length === 1 ? first : this.#merge(batch as Batch);
+    const { number, protocolNumber, protocol, bytes, body, deadlineAtMs } =
+      this.#withRecord(members.length === 1 ? first : this.#merge(batch as Batch));
     coordinator.start({
       number, protocolNumber, protocol, bytes, body, deadlineAtMs, timestamp: clock.next(),
       onOutcome: (decision, refusal) => {
@@ -318,6 +323,13 @@ export class Batches {
         over();
       },
     });
+  }
+
+  #withRecord(member: BatchMember): BatchMember {
+    const { recorder, topology } = this.#options;
+    if (member.isRecorded !== true || recorder === undefined) return member;
+    const bytes = recorder.withRecord(member.bytes, member.body);
+    return { ...member, bytes, body: parseBody(bytes, topology.partitionOf) };
   }
 
   /** Additive increase, multiplicative decrease, as of a window of TCP. */

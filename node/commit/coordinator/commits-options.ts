@@ -17,7 +17,7 @@ import type { ReadOnlyCommitsOptions } from './read-only-commits.ts';
 
 export interface CommitsOptions
   extends
-    Pick<BatchesOptions, 'partsPerBatch' | 'rounds'>,
+    Pick<BatchesOptions, 'partsPerBatch' | 'rounds' | 'recorder'>,
     Pick<CommitAdmissionOptions, 'isStaying'>,
     CongestionWindowOptions {
   readonly topology: Topology;

@@ -31,7 +31,7 @@ import { inabilities, moved, type Refusal } from './coordination.ts';
 import type { CommitLoad } from './single-coordinator.ts';
 import { KeyQueue, meet } from './key-queue.ts';
 import { Numbers } from './numbers.ts';
-import { isReadOnly, type CommitSteps, type PendingCommit } from './pending-commit.ts';
+import { bodyBytesMax, isReadOnly, tooLargeToRecord, type CommitSteps, type PendingCommit } from './pending-commit.ts';
 import { RangeReservations } from './range-reservations.ts';
 import { ReadOnlyCommits } from './read-only-commits.ts';
 import { RecentWrites } from './recent-writes.ts';
@@ -197,7 +197,10 @@ export class Commits {
       wantsResults: operations !== null && namesOf(message)['results'] === true,
       bytes, body, place, mayFollow: body.readKeys.length + body.ranges.length === 0 && this.#batches.takes(place.keys),
       isAlone: false, state: 'waiting', isFollowed: false, isOverwritten: false, answered: false, deletesDue: true,
+      isRecorded: place.keys.some((key, i) => place.exclusive[i] === true && this.#options.recorder?.covers(key) === true),
     };
+    // Each change of a recorded key needs a version of its own.
+    commit.mayFollow &&= !commit.isRecorded;
     this.#pending.add(commit);
     this.#trace.note(EventKind.requested, commit, 0, protocolNumber);
     const preferred = affinity.arrived(client, place.keys);
@@ -350,11 +353,14 @@ export class Commits {
 
   #start(commit: PendingCommit): void {
     const { clock, topology } = this.#options;
-    const { number, protocolNumber, protocol, bytes, body, isAlone, deadlineAtMs } = commit;
+    const { number, protocolNumber, protocol, bytes, body, isAlone, isRecorded, deadlineAtMs } = commit;
     if (topology.hasMoved(body.partitions, commit.epoch)) return this.#lost(commit, moved);
+    if (isRecorded && bytes.length + (this.#options.recorder?.extraBytes(body) ?? 0) > bodyBytesMax) {
+      return this.#answers.failed(commit, ...tooLargeToRecord);
+    }
     for (const version of body.readVersions) clock.observeClaim(version);
     const isFollowed = this.#batches.add({
-      number, epoch: commit.epoch, protocolNumber, protocol, bytes, body, isAlone, deadlineAtMs,
+      number, epoch: commit.epoch, protocolNumber, protocol, bytes, body, isAlone, isRecorded, deadlineAtMs,
       onOutcome: (decision, refusal) => {
         if (decision === ABORT) {
           this.#recent?.forget(commit.place.keys);

@@ -11,6 +11,10 @@ import type { ReadEntry } from '../reads/quorum-reads.ts';
 /** Of the largest transaction, with what MessagePack adds to its keys and values. */
 export const bodyBytesMax = limits.transactionBytesMax + 32 * limits.transactionKeysMax;
 export const tooLarge = ['transaction-too-large', 'the transaction exceeds the limit on keys or bytes'] as const;
+export const tooLargeToRecord = [
+  'transaction-too-large',
+  'the transaction exceeds the limit on bytes, towards which keys and values of the ledger count twice',
+] as const;
 
 export const absent: ReadEntry = { version: 0, value: null };
 
@@ -41,6 +45,8 @@ export interface PendingCommit {
   readonly operations: Operations | null;
   /** The client has asked for the results of the operations. */
   readonly wantsResults: boolean;
+  /** It writes a key of the ledger. */
+  readonly isRecorded: boolean;
   bytes: Uint8Array;
   body: ParsedBody;
   place: Place;

@@ -16,6 +16,7 @@ import { invariant } from '../../invariant.ts';
 import { Kind } from '../../store/records.ts';
 import type { Store } from '../../store/store.ts';
 import { compareBallots } from '../ballot.ts';
+import type { ChangeRecorder } from '../change-recorder.ts';
 import type { TraceRecorder } from '../trace-recorder.ts';
 import type { HybridClock } from '../clock.ts';
 import type { VoteGate, DataLosses } from '../../membership/vote-gate.ts';
@@ -43,6 +44,7 @@ export interface ParticipantOptions {
   readonly nowMs?: () => number;
   /** Which coordinators may have a vote; all, unless told. */
   readonly gate?: Pick<VoteGate, 'toldBy' | 'isOpenTo'>;
+  readonly recorder?: Pick<ChangeRecorder, 'allows'>;
   /** Where what happens is noted for whoever asks how a transaction went; nothing depends on it. */
   readonly trace?: TraceRecorder;
 }
@@ -56,6 +58,7 @@ export class Participant {
   readonly #during: (work: () => void) => void;
   readonly #defer: (action: () => void) => void;
   readonly #gate: ParticipantOptions['gate'];
+  readonly #recorder: ParticipantOptions['recorder'];
   readonly #trace: TraceRecorder | undefined;
   readonly #pacer: ParticipantOptions['pacer'];
   readonly #nowMs: () => number;
@@ -82,6 +85,7 @@ export class Participant {
     this.#during = during;
     this.#defer = defer;
     this.#gate = gate;
+    this.#recorder = options.recorder;
     this.#trace = trace;
     this.#pacer = pacer;
     this.#nowMs = nowMs;
@@ -114,6 +118,7 @@ export class Participant {
       if (this.#ledger.hasForgotten({ node, incarnation, number: other })) return this.#voteNo(from, id, Vote.unsure, 0);
     }
     if (parsed.dueMs > 0 && this.#clock.wallMs < parsed.dueMs) return this.#voteNo(from, id, Vote.superseded, 0);
+    if (this.#recorder?.allows(parsed) === false) return this.#voteNo(from, id, Vote.conflict, 0);
     const objection = this.#ledger.objection(parsed);
     if (objection?.vote === Vote.stale) return this.#voteNo(from, id, Vote.stale, objection.version, objection.key);
     if (objection !== null) return this.#voteNo(from, id, Vote.conflict, 0, objection.key, formatTxnId(objection.holder.id));

@@ -2,6 +2,7 @@
  * Checks that timestamp order is a valid serial order of the transactions; otherwise a historical snapshot would
  * contradict them. Also checks that the cluster expires only keys that are due.
  */
+import { isNewPending } from '../../../client/wire/ledger/pending.ts';
 import { dueMsOf } from '../../../client/wire/values/expiry.ts';
 import type { Version } from '../../../client/wire/messages/transaction.ts';
 import * as words from '../story/parts.ts';
@@ -59,7 +60,8 @@ function contradiction(commits: Commits, seen: Seen, at: Version): Write | undef
 }
 
 function checkExpiry(commits: Commits, { name, version, writes, voterClockMs }: Commit): string[] {
-  return writes.flatMap(([key]) => {
+  return writes.flatMap(([key, value]) => {
+    if (isNewPending(key, value)) return [];
     const before = commits.writeAt(key, version - 1);
     if (before !== undefined && (dueMsOf(before.value, before.version) ?? Infinity) <= voterClockMs) return [];
     const what = before === undefined ? words.key(key) : writeInWords(before);

@@ -195,7 +195,7 @@ describe('a transaction body', () => {
     }
     const tooManyOthers = Array.from({ length: limits.transactionKeysMax + 1 }, (_, i) => i);
     for (const bad of [1, null, [-1], [1.5], ['1'], [[1]], tooManyOthers]) expect(reasonOf(() => decodeBody(pack([[], [], bad])))).toMatch(/the body of a batch with bad numbers/);
-    const tooMany = Array.from({ length: 2 * limits.transactionKeysMax + 1 }, (_, i) => [`k${i}`, 0]).flat();
+    const tooMany = Array.from({ length: 2 * limits.transactionKeysMax + 16 + 1 }, (_, i) => [`k${i}`, 0]).flat();
     expect(reasonOf(() => decodeBody(pack([tooMany, []])))).toMatch(/too many keys/);
   });
 });

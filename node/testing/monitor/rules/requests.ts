@@ -3,6 +3,7 @@
  * their data and never see the requests. So every key that a client read or operates on must be in the transaction,
  * with the same version. Otherwise the transaction commits against a state that the client has not seen.
  */
+import { pendingRange } from '../../../../client/wire/ledger/pending.ts';
 import { decodeBody } from '../../../../client/wire/messages/codec.ts';
 import { fieldsOf } from '../../../../client/wire/messages/fields.ts';
 import { each } from '../../../../client/wire/messages/flat.ts';
@@ -89,7 +90,9 @@ export class RequestsAreKept implements Rule {
     });
     for (const key of writes) {
       const isAskedFor = [...requests.values()].some(({ changes }) => changes.has(key));
-      if (!isAskedFor) faults.push(`which writes key ${keyInWords(key)}, although no client requested that`);
+      // The coordinator adds the ledger's record. The workload `ledger` checks its contents.
+      if (!isAskedFor && !key.startsWith(pendingRange.from))
+        faults.push(`which writes key ${keyInWords(key)}, although no client requested that`);
     }
     return faults;
   }
