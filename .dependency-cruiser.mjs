@@ -21,18 +21,19 @@ room('client/config', '^client/config/', 'client/wire');
 // In order: code shared by all calls, the administrative calls, and the `Database` class that exposes them.
 room(
   'client',
-  '^client/(?!(database|index|deprecated)[.]ts$)((ranges|connection|transaction|keys)/)?[^/]+$',
+  '^client/(?!(database|index|deprecated|proof)[.]ts$)((ranges|connection|transaction|keys)/)?[^/]+$',
   'client/wire',
   'client/config',
 );
 room('router-of', '^client/router-of[.]ts$', 'client');
 room('client/admin', '^client/admin/', 'client/wire', 'client');
 room('client/backup', '^client/backup/', 'client/wire', 'client', 'client/admin');
+room('client/ledger', '^client/(ledger/|proof[.]ts$)', 'client/wire', 'client', 'client/admin', 'client/backup');
 // Features that are built on transaction hooks. The client core does not import them.
 room('client/layers', '^client/layers/', 'client/wire', 'client', 'router-of');
 // The drivers for other databases. Each is an entry of the package, which nothing else in the client imports.
 room('client/participants', '^client/participants/', 'client/wire', 'client', 'client/layers');
-const client = ['client/wire', 'client', 'client/admin', 'client/layers'];
+const client = ['client/wire', 'client', 'client/admin', 'client/layers', 'client/ledger'];
 room('client/database', '^client/database[.]ts$', ...client);
 room('client/embedded', '^client/embedded/', 'client/wire', 'client', 'client/database');
 room('client/index', '^client/(index|deprecated)[.]ts$', ...client, 'client/database', 'client/embedded');
@@ -95,6 +96,7 @@ room('reserved', '^node/reserved/', ...coordinator);
 room('ranges', '^node/ranges/', ...replica, 'recovery', 'reads', 'anti-entropy');
 room('backup', '^node/backup/', ...coordinator, 'reserved', 'ranges');
 room('expiry', '^node/expiry/', ...coordinator, 'reserved', 'anti-entropy');
+room('ledger', '^node/ledger/', ...coordinator, 'reserved', 'ranges');
 room('moves', '^node/moves/', ...coordinator, 'reserved', 'rejoin', 'anti-entropy');
 room('access', '^node/access/', ...coordinator, 'clients', 'reserved', 'moves');
 room(
@@ -113,6 +115,7 @@ const all = [
   ...coordinator,
   'ranges',
   'expiry',
+  'ledger',
   'backup',
   'reserved',
   'moves',

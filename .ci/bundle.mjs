@@ -17,6 +17,7 @@ const dist = path.join(root, 'dist');
 const entries = {
   index: 'client/index',
   testing: 'node/testing/index',
+  proof: 'client/proof',
   'participants-postgres': 'client/participants/postgres',
   'participants-mysql': 'client/participants/mysql',
   'participants-http': 'client/participants/http',

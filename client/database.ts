@@ -1,9 +1,7 @@
 /** The database as a program sees it: `connect`, and what can be done with what it resolves to. */
 import { placeHere } from './failure.ts';
 import type { Key } from './keys/keys.ts';
-import {
-  settingsOf, type ConnectOptions, type OperationOptions, type TransactionOptions, type WriteOptions,
-} from './options.ts';
+import { settingsOf, type ConnectOptions, type OperationOptions, type TransactionOptions, type WriteOptions } from './options.ts';
 import { environmentOf, withNodes } from './connection/connect-defaults.ts';
 import { Numbers } from './transaction/numbers.ts';
 import { deleteAll, type DeleteAllOptions } from './ranges/delete-all.ts';
@@ -25,15 +23,14 @@ import { restart } from './admin/restart.ts';
 import { OperatorDecisionCall, type Settled } from './admin/operator-decision.ts';
 import { heal, Verifier, type Verification, type VerifyOptions } from './admin/verify.ts';
 import { decodeOf } from './keys/stored.ts';
-import {
-  RestartAndWait, restartOrder, type RestartAndWaitOptions, type Restarted, type RestartOrder,
-} from './admin/restart-and-wait.ts';
+import { RestartAndWait, restartOrder, type RestartAndWaitOptions, type Restarted, type RestartOrder } from './admin/restart-and-wait.ts';
 import { statusOfMembers, type NodeStatus } from './admin/status.ts';
 import { GetCall, setCall, WriteCall, type SetOptions, type Written } from './transaction/single.ts';
 import { explainInquiry, recentInquiry, storyOf, summariesOf, type Story, type TransactionSummary } from './admin/trace.ts';
 import { parseTransaction } from './admin/transaction-name.ts';
 import { finishUpgrade, type Upgrade } from './admin/upgrade.ts';
 import { lookupOf, type InputOf, type NumericKey, type Parts, type TypedKey, type ValuesOf } from './keys/space.ts';
+import { Ledger } from './ledger/ledger.ts';
 import { Participants } from './layers/participants/participants.ts';
 import { closeAfterCleanup } from './layers/participants/registry.ts';
 import { Queues } from './layers/queue/admin.ts';
@@ -391,10 +388,7 @@ export class Database {
     return new Verifier(this.#router, options).run();
   }
 
-  /**
-   * Has all nodes that answer compare themselves with the others now rather than at their next time, and take what is newer there. Resolves when
-   * they have begun.
-   */
+  /** Makes all nodes that answer compare themselves with the others now, and take what is newer. Resolves when they have begun. */
   heal(options?: OperationOptions): Promise<void> {
     return heal(this.#router, options);
   }
@@ -461,6 +455,11 @@ export class Database {
   /** Resolves to the view when no change of members is under way any more, however long that takes. It may have been taken back. */
   waitForChange(options: WaitForChangeOptions = {}): Promise<FullView> {
     return waitForChange(this.#router, options, Math.max(this.#proposedAt, this.#router.epoch));
+  }
+
+  /** The permanent history of chosen keys, with proofs. */
+  get ledger(): Ledger {
+    return new Ledger(this.#router);
   }
 
   /** Users and roles. */

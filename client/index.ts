@@ -54,6 +54,9 @@ export type { StopOptions, Worker, WorkOptions } from './layers/queue/worker.ts'
 export { saga, type Saga, type SagaOptions, type SagaStep, type StepContext } from './layers/saga/saga.ts';
 export type { SagaResultOptions, UnfinishedSaga } from './layers/saga/results.ts';
 export type { SagaResult, StartSagaOptions } from './layers/saga/state.ts';
+export type { Ledger, LedgerVerifyOptions, ProveOptions, RedactOptions } from './ledger/ledger.ts';
+export type { LedgerProblem, LedgerVerification, Redaction } from './ledger/findings.ts';
+export { parseProof, verifyProof, type LedgerEntry, type Proof } from './ledger/proof.ts';
 export type { Story as Trace, TransactionSummary } from './admin/trace.ts';
 export type { TraceDecision, TraceEvent, TraceMessage, TraceVote, TraceEventKind } from './admin/trace-event.ts';
 export type { Transaction } from './layers/transaction.ts';

@@ -64,6 +64,7 @@ export function componentsOf(
     watches: parts.watches,
     historyTransfer: parts.historyTransfer,
     sweeper: parts.sweeper,
+    ledgerService: parts.ledgerService,
     auditRelay: parts.auditRelay,
     farewells: { tick: () => peers.sayFarewells(commits) },
     authorizer: parts.authorizer,

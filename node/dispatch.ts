@@ -6,6 +6,7 @@
 import { DtpError } from '../client/wire/errors.ts';
 import { viewKey } from '../client/wire/placement/full-view.ts';
 import { limits } from '../client/wire/limits.ts';
+import type { LedgerRequest } from '../client/wire/messages/ledger-messages.ts';
 import { Tag, type Message, type MessageOf } from '../client/wire/messages/messages.ts';
 import type { SessionMessage } from '../client/wire/transport/session.ts';
 import type { ClientTag } from './access/permissions.ts';
@@ -140,6 +141,24 @@ const ofAudits = ({ auditRelay }: Parts): PeerHandlers => ({
   [Tag.failed]: (from, message) => auditRelay.onAnswer(from, message),
 });
 
+const ofLedger = ({ ledgerService: { prefixes } }: Parts): PeerHandlers => ({
+  [Tag.ledgerProbe]: (from, [, version]) => prefixes.onProbe(from, version),
+  [Tag.ledgerReady]: (from, [, version]) => prefixes.onReady(from, version),
+});
+
+function ofLedgerClients({ ledgerService, authorizer }: Parts): ClientHandlers {
+  const handle = (client: Caller, message: LedgerRequest): void =>
+    ledgerService.onRequest(client, message, authorizer.nameOf(client));
+  return {
+    [Tag.ledgerSeal]: handle,
+    [Tag.ledgerHistory]: handle,
+    [Tag.ledgerProve]: handle,
+    [Tag.ledgerAdd]: handle,
+    [Tag.ledgerRedact]: handle,
+    [Tag.ledgerInspect]: handle,
+  };
+}
+
 const ofClients = ({ clientReads, clientRanges, commits, resolver }: Parts): ClientHandlers => ({
   [Tag.get]: (client, message) => clientReads.onGet(client, message),
   [Tag.read]: (client, message) => clientReads.onRead(client, message),
@@ -221,9 +240,15 @@ export class Dispatch implements PeerListener {
       ...ofReads(parts),
       ...ofAntiEntropy(parts),
       ...ofAudits(parts),
+      ...ofLedger(parts),
       ...ofBackups(parts),
     };
-    this.#fromClients = { ...ofClients(parts), ...ofBackupCommands(parts), ...ofOperators(parts, trace, restart) };
+    this.#fromClients = {
+      ...ofClients(parts),
+      ...ofLedgerClients(parts),
+      ...ofBackupCommands(parts),
+      ...ofOperators(parts, trace, restart),
+    };
   }
 
   /** Why a well-formed message is invalid, or null if it is valid. `from` is null for a client. */
@@ -261,6 +286,7 @@ export class Dispatch implements PeerListener {
     const refusal =
       refusalOf(message, this.#options.topology.partitionOf) ??
       this.#parts.rangeGuard.refusalOf(message) ??
+      this.#parts.ledgerService.refusalOf(message) ??
       this.#parts.loading.refusalOf(message);
     if (refusal === null) (this.#fromClients[message[0]] as Handler<Caller>)(client, message);
     else client.send(refusal);

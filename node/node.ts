@@ -143,6 +143,7 @@ export class Node {
     this.#clients.close('the node is stopping');
     this.#parts?.peers.stop();
     this.#parts?.expiry.stop();
+    this.#parts?.ledgerService.stop();
     this.#parts?.pacer.stop();
     this.#runtime.log.info({}, 'stopping');
     // What was sent leaves at the end of this turn.

@@ -31,6 +31,8 @@ import { PassedPartitions } from './anti-entropy/passed-partitions.ts';
 import { RecoveryPoints } from './admin/recovery-points.ts';
 import { Scrub } from './anti-entropy/scrub.ts';
 import { ResyncAnswers } from './rejoin/resync-answers.ts';
+import { Recorder } from './ledger/recorder.ts';
+import { LedgerService } from './ledger/service.ts';
 import { Expiry } from './expiry/expiry.ts';
 import { Sweeper } from './expiry/sweeper.ts';
 import { CommitWaits } from './metrics/commit-waits.ts';
@@ -116,6 +118,7 @@ export interface Parts extends RangeParts, AccessParts, BackupParts {
   readonly clientRanges: ClientRanges;
   readonly expiry: Expiry;
   readonly sweeper: Sweeper;
+  readonly ledgerService: LedgerService;
   readonly resolver: Resolver;
   readonly blocked: BlockedView;
   readonly closedIncarnations: ClosedIncarnations;
@@ -179,7 +182,11 @@ export function assemble(given: Surroundings): Parts {
   healers.exchange.takeErrandsFrom(rejoining.resync, movers.learner);
   const clientRanges = new ClientRanges({ ...common, ...basis, expiry: servants.expiry, timeline: reserved.timeline, pageRowsMax });
   const backups = backupPartsOf({ ...common, ...basis, ...reserved, ownCommits: new OwnCommits({ ...common, ...servants }), pageRowsMax });
-  const parts = { clientRanges, ...backups, ...basis, ...healers, ...servants, ...rejoining, ...reserved, ...movers };
+  const ledgerService = new LedgerService({
+    ...common, ...basis, ...servants, ...reserved, pageRowsMax, randomUint32: () => runtime.randomUint32(),
+    ownCommits: new OwnCommits({ topology, commits: servants.commits }),
+  });
+  const parts = { clientRanges, ledgerService, ...backups, ...basis, ...healers, ...servants, ...rejoining, ...reserved, ...movers };
   return { ...parts, ...administrationOf(given, common, parts) };
 }
 
@@ -189,6 +196,7 @@ function commonOf({ runtime, topology, store, ledger, clock, trace, loopback }: 
     topology, store, ledger, clock, trace, during, incarnation: store.incarnation, log: runtime.log, outbox: trace.listenTo(peers),
     nowMs: () => runtime.clock.monotonicMs(),
     defer: (action: () => void) => runtime.defer(action),
+    recorder: new Recorder({ topology, store, clock, incarnation: store.incarnation }),
     after: (delayMs: number, action: () => void) => runtime.after(delayMs, () => during(action)),
   };
 }

@@ -1,4 +1,5 @@
 /** Reads and writes a cluster's rows in encoded form. A backup stores the exact bytes and never decodes them. */
+import { ask } from '../admin/ledger-request.ts';
 import { Access } from '../admin/access.ts';
 import { statusOfMembers } from '../admin/status.ts';
 import type { OperationOptions } from '../options.ts';
@@ -9,6 +10,8 @@ import type { Router } from '../connection/routing.ts';
 import { DtpError } from '../wire/errors.ts';
 import { dueMsOf, ExpiryKind, withExpiry, withoutExpiry } from '../wire/values/expiry.ts';
 import { keyBehind, keyRange } from '../wire/placement/key-range.ts';
+import { prefixesKey } from '../wire/ledger/rows.ts';
+import { Tag } from '../wire/messages/messages.ts';
 import { limits } from '../wire/limits.ts';
 import { levelOfBackupBlocks } from '../wire/messages/backup-messages.ts';
 import { unpackRows } from '../wire/messages/packed-rows.ts';
@@ -144,6 +147,13 @@ export class RawCluster {
       if (this.#router.nowMs() - beganMs >= waitMs) return false;
       await this.calls.pause(pollIntervalMs);
     }
+  }
+
+  /** If the cluster has the rows of a ledger, makes the nodes record its prefixes. */
+  async resumeLedger(): Promise<void> {
+    const page = await this.#pager({ from: prefixesKey, to: keyBehind(prefixesKey) }, present, 0).next(1);
+    if (rowsIn(page).length > 0)
+      await ask(this.#router, (request) => [Tag.ledgerAdd, request, null, 0, ''], this.#options);
   }
 
   /** A cluster that has never had logins refuses requests for its users. */

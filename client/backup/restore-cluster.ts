@@ -24,6 +24,7 @@ export async function restoreCluster(
   const access = options.access === true ? await accessFor(cluster, backup) : null;
   await backup.verify(options.onProgress);
   const restored = await (options.bulk === true ? restoreInBulk : restoreByTransactions)(cluster, backup, options);
+  await cluster.resumeLedger();
   // Done last, because it may close this session.
   if (access !== null) await cluster.writeAccess(access);
   return restored;

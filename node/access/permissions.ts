@@ -69,6 +69,14 @@ export const permissions = {
   [Tag.resolve]: unless(hasTicket, admin('ask for the outcome of a transaction without its ticket')),
   [Tag.viewWanted]: anyLogin,
 
+  [Tag.ledgerSeal]: anyLogin,
+  [Tag.ledgerHistory]: (message, { rights }) => lackOf('read', rights.mayRead, [fieldsOf(message).key]),
+  [Tag.ledgerProve]: (message, { rights }) => lackOf('read', rights.mayRead, [fieldsOf(message).key]),
+  [Tag.ledgerInspect]: (_message, { rights }) =>
+    rights.mayRead('') ? null : 'verify the ledger: that needs read of []',
+  [Tag.ledgerAdd]: admin('add a prefix to the ledger'),
+  [Tag.ledgerRedact]: admin('redact the ledger'),
+
   [Tag.status]: seeStatus,
   [Tag.progressWanted]: seeStatus,
   [Tag.explain]: operate('read transaction traces'),

@@ -1,5 +1,6 @@
 /** A user's permissions: the union of its roles. `admin` includes all others. */
 import type { RoleRecord } from '../../client/wire/auth/access-record.ts';
+import { isLedgerKey, ledgerRange } from '../../client/wire/ledger/rows.ts';
 import type { Key } from '../../client/wire/messages/transaction.ts';
 
 /**
@@ -9,6 +10,9 @@ import type { Key } from '../../client/wire/messages/transaction.ts';
 export function isUnder(prefix: Key, key: Key): boolean {
   return key.startsWith(prefix) && key.charCodeAt(prefix.length) !== 0xff;
 }
+
+const coversAll = (prefixes: readonly Key[], others: readonly Key[]): boolean =>
+  others.every((other) => prefixes.some((prefix) => isUnder(prefix, other)));
 
 export class Rights {
   readonly admin: boolean;
@@ -23,21 +27,26 @@ export class Rights {
     this.#write = this.admin ? [''] : roles.flatMap(({ write }) => write);
   }
 
-  readonly mayRead = (key: Key): boolean => this.#read.some((prefix) => isUnder(prefix, key));
-  readonly mayWrite = (key: Key): boolean => this.#write.some((prefix) => isUnder(prefix, key));
+  /** The ledger's rows hold the values of any keys, so only a reader of all keys may read them. */
+  readonly mayRead = (key: Key): boolean =>
+    isLedgerKey(key) ? this.#read.includes('') : this.#read.some((prefix) => isUnder(prefix, key));
+  /** An administrator writes the ledger's rows in a restore. Otherwise nodes refuse that too (ledger/service.ts). */
+  readonly mayWrite = (key: Key): boolean =>
+    isLedgerKey(key) ? this.admin : this.#write.some((prefix) => isUnder(prefix, key));
 
   /**
    * The whole range must lie under one prefix. Filtering rows would give a wrong result, whose size and timing would
    * reveal the omitted rows.
    */
   mayReadRange({ from, to }: { readonly from: Key; readonly to: Key }): boolean {
+    if (from < ledgerRange.to && to > ledgerRange.from && !this.#read.includes('')) return false;
     return this.#read.some((prefix) => from >= prefix && to <= `${prefix}\xff`);
   }
 
   /** Whether these permissions include all of `former`. */
   includes(former: Rights): boolean {
     if ((former.admin && !this.admin) || (former.operate && !this.operate)) return false;
-    return former.#read.every(this.mayRead) && former.#write.every(this.mayWrite);
+    return coversAll(this.#read, former.#read) && coversAll(this.#write, former.#write);
   }
 }
 

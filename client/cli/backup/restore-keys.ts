@@ -8,6 +8,7 @@ import { pickBackup } from '../../backup/series.ts';
 import { DtpError } from '../../index.ts';
 import { decodeKey } from '../../keys/keys.ts';
 import { wallMsOf } from '../../wire/instants.ts';
+import { isLedgerKey } from '../../wire/ledger/rows.ts';
 import { isFeatureKey } from '../../wire/placement/feature-range.ts';
 import type { ConnectionOptions } from '../connection.ts';
 import { exitCodes, InputError } from '../exit-codes.ts';
@@ -131,7 +132,7 @@ function restoreRows(
     // Apply backpressure so that output does not pile up in memory. A dry run is useless once the reader has gone.
     if (dryRun && !(await isOutputTaken())) process.exit();
   };
-  const pairs = join(withoutDecisions(source.rows(bounds)), withoutDecisions(now.rows(bounds)));
+  const pairs = join(restorable(source.rows(bounds)), restorable(now.rows(bounds)));
   if (dryRun) return reconcile(cluster, pairs, { now: now.at, repairs: [], onKey, onProgress });
   // Print the exact version: on a second run, "2m" or the newest backup may be later than the mistake.
   const howToResume =
@@ -143,11 +144,14 @@ function restoreRows(
   );
 }
 
-/** Other databases depend on these records. Deleting or reverting one would roll back a branch of a committed transaction. */
-async function* withoutDecisions(batches: AsyncIterable<readonly Row[]>): AsyncGenerator<Row[]> {
+/**
+ * Omits the ledger, whose past must not change, and participants' decisions: deleting or reverting one would roll back a
+ * branch of a committed transaction.
+ */
+async function* restorable(batches: AsyncIterable<readonly Row[]>): AsyncGenerator<Row[]> {
   const isDecision = ({ key }: Row): boolean =>
     isFeatureKey(key) && (decodeKey(key)[0] as unknown[])[1] === 'participant';
-  for await (const batch of batches) yield batch.filter((row) => !isDecision(row));
+  for await (const batch of batches) yield batch.filter((row) => !isDecision(row) && !isLedgerKey(row.key));
 }
 
 function describeChange(action: string, pair: Pair, json: boolean): string {

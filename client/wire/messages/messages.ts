@@ -14,6 +14,7 @@ import {
   anything, atLeastMinusOne, atMost, bool, bytes, check, deadlineMs, epoch, finite, flat, key, keys, map, message, name, oneOf, orNull,
   partitionList, partitions, request, text, uint, value, type Check, type Declaration, type Declared, type Field,
 } from './field-types.ts';
+import { ledgerMessages } from './ledger-messages.ts';
 import { commitProtocols } from './protocols.ts';
 import { rangeMessages } from './range-messages.ts';
 
@@ -326,6 +327,7 @@ export const declarations = {
   ...sessionMessages, ...accessMessages, ...commitMessages, ...bundleMessages, ...resyncMessages, ...clusterMessages, ...readMessages,
   ...blockMessages,
   ...rangeMessages, ...antiEntropyMessages, ...collectionMessages, ...clientMessages, ...operatorMessages,
+  ...ledgerMessages,
 };
 type Declarations = typeof declarations;
 

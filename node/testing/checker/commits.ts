@@ -1,4 +1,5 @@
 /** Every commit of a run, by key and version: the reference for checking lists, snapshots and watches. */
+import { stamped } from '../../../client/wire/ledger/pending.ts';
 import { decodeBody } from '../../../client/wire/messages/codec.ts';
 import { each } from '../../../client/wire/messages/flat.ts';
 import type { KeyRange } from '../../../client/wire/placement/key-range.ts';
@@ -80,7 +81,9 @@ export class Commits {
   add(commit: Commit): void {
     const { version } = commit;
     this.all.push(commit);
-    for (const [key, value] of commit.writes) {
+    for (const [key, written] of commit.writes) {
+      // Replicas store the ledger's pending records with their version inside.
+      const value = stamped(key, version, written);
       const { writes } = getOrAdd(this.#byKey, key, () => ({
         partition: partitionOf(key, this.partitions),
         writes: [],

@@ -3,6 +3,7 @@
  * not derived from the product.
  */
 import type { Key, Prefix, RoleRights } from '../../../client/index.ts';
+import { encodeKey } from '../../../client/keys/keys.ts';
 import { ExpiryKind, withExpiry } from '../../../client/wire/values/expiry.ts';
 import { fieldsOf } from '../../../client/wire/messages/fields.ts';
 import { Tag, tagNames, type Message } from '../../../client/wire/messages/messages.ts';
@@ -144,6 +145,18 @@ export const matrix: { readonly [Name in keyof typeof Tag]?: readonly Case[] } =
     ['n4 in place of n3', proposing('n1', 'n2', 'n4', 'n4'), admins],
     ['another address', () => [Tag.propose, 0, { basis: 0, id: 'n3', url: 'ws://n4:7101' }], admins],
   ],
+  ledgerSeal: just([Tag.ledgerSeal, 0], all),
+  ledgerHistory: [
+    ['own key', () => [Tag.ledgerHistory, 0, encodeKey(own), 0], readers],
+    ['foreign key', () => [Tag.ledgerHistory, 0, encodeKey(foreign), 0], readersOfAll],
+  ],
+  ledgerProve: [
+    ['own key', () => [Tag.ledgerProve, 0, encodeKey(own), 1, null], readers],
+    ['foreign key', () => [Tag.ledgerProve, 0, encodeKey(foreign), 1, null], readersOfAll],
+  ],
+  ledgerInspect: just([Tag.ledgerInspect, 0, [encodeKey(own)]], readersOfAll),
+  ledgerAdd: just([Tag.ledgerAdd, 0, null, 0, ''], admins),
+  ledgerRedact: just([Tag.ledgerRedact, 0, encodeKey(own), 1, 'why'], admins),
   accessWanted: just([Tag.accessWanted, 0], admins),
   setAccess: just([Tag.setAccess, 0, 0, Uint8Array.of()], admins),
 };

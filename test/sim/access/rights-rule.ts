@@ -181,6 +181,10 @@ export class RightsAreKept implements Rule {
           'ticket' in namesOf(message) && own.some(({ first, count }) => number >= first && number < first + count)
         );
       }
+      case Tag.ledgerHistory:
+      case Tag.ledgerProve:
+        return may(roles, 'read', [fieldsOf(message).key]);
+      case Tag.ledgerSeal:
       case Tag.viewWanted:
         return true;
       default:

@@ -11,6 +11,7 @@ import { forgettingBugs } from './bugs/forgetting.ts';
 import { healingBugs } from './bugs/healing.ts';
 import { joiningBugs } from './bugs/joining.ts';
 import { keepingBugs } from './bugs/keeping.ts';
+import { ledgerBugs } from './bugs/ledger.ts';
 import { listingBugs } from './bugs/listing.ts';
 import { loadingBugs } from './bugs/loading.ts';
 import { movingBugs } from './bugs/moving.ts';
@@ -31,5 +32,5 @@ export const catalogue: readonly PlantedBug[] = [
   ...roundBugs, ...cachingBugs, ...stoppingBugs, ...tellingBugs, ...upgradingBugs,
   ...placingBugs, ...movingBugs, ...steeringBugs, ...listingBugs, ...keepingBugs, ...joiningBugs,
   ...copyingBugs,
-  ...queueBugs, ...backupBugs, ...loadingBugs,
+  ...queueBugs, ...ledgerBugs, ...backupBugs, ...loadingBugs,
 ];

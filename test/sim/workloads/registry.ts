@@ -3,6 +3,7 @@ import { bank } from './bank.ts';
 import { counter } from './counter.ts';
 import { expiry } from './expiry.ts';
 import { loads } from './loads.ts';
+import { ledger } from './ledger.ts';
 import { multi } from './multi.ts';
 import { outbox } from './outbox.ts';
 import { phantoms } from './phantoms.ts';
@@ -19,7 +20,7 @@ export const keyWorkloads = { append, bank, counter, multi, register, ring, skew
 /** These need nodes and clients that are beyond the first release. */
 export const rangeWorkloads = { expiry, phantoms, watches };
 /** These test the client's layers and bulk loads. They need ranges too, and run only when they are named. */
-export const layerWorkloads = { outbox, queues, sagas, loads };
+export const layerWorkloads = { ledger, outbox, queues, sagas, loads };
 
 export const workloads: Readonly<Record<string, MakeWorkload>> = {
   ...keyWorkloads,

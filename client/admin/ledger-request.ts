@@ -1,0 +1,63 @@
+/** Sends a ledger request to one node after another until it is answered. Every such request can be repeated safely. */
+import { NodeCall } from './node-call.ts';
+import { notSupported } from '../connection/first-release.ts';
+import type { Peer } from '../connection/peer.ts';
+import { backoffMs, pause } from '../connection/retry.ts';
+import type { Router } from '../connection/routing.ts';
+import { checkOperationOptions, timeoutMsOf, type OperationOptions } from '../options.ts';
+import { DtpError } from '../wire/errors.ts';
+import { headKey } from '../wire/ledger/rows.ts';
+import { fieldsOf, type Fields } from '../wire/messages/fields.ts';
+import { levelOfLedger, type LedgerAnswer, type LedgerRequest } from '../wire/messages/ledger-messages.ts';
+import { Tag } from '../wire/messages/messages.ts';
+
+export type Compose = (request: number) => LedgerRequest;
+
+/** A node that is cut off from the others must not use up the caller's time. */
+const attemptShare = 0.5;
+
+/** `change` says what the node is asked to do, for the error that says that its outcome is unknown. */
+export async function askNode(
+  router: Router,
+  peer: Peer,
+  compose: Compose,
+  options: OperationOptions,
+  change: string | null = null,
+): Promise<Fields<LedgerAnswer>> {
+  // An older node would close the session.
+  if (peer.session !== null && fieldsOf(peer.session.welcome).level < levelOfLedger)
+    throw notSupported(peer, 'the ledger');
+  return fieldsOf(
+    await new NodeCall<LedgerAnswer>(router, options, peer.id, compose, Tag.ledgerAnswer, change).begin(),
+  );
+}
+
+export async function ask(
+  router: Router,
+  compose: Compose,
+  options: OperationOptions = {},
+  change: string | null = null,
+): Promise<Fields<LedgerAnswer>> {
+  checkOperationOptions(options);
+  const timeoutMs = timeoutMsOf(options.timeoutMs, router.settings.timeoutMs);
+  const deadlineAtMs = router.nowMs() + timeoutMs;
+  let unknown: DtpError | undefined;
+  for (let failures = 0, moves = 0; ;) {
+    // The first of these seals in the background, so asking it avoids conflicts.
+    const live = router.liveNodes(router.partitionOf(headKey), '');
+    const peers = live.length > 0 ? live : router.members.map(({ peer }) => peer);
+    const leftMs = Math.min(deadlineAtMs - router.nowMs(), peers.length > 1 ? attemptShare * timeoutMs : timeoutMs);
+    const attempt = { signal: options.signal, timeoutMs: Math.max(1, Math.floor(leftMs)) };
+    try {
+      return await askNode(router, peers[moves % peers.length] as Peer, compose, attempt, change);
+    } catch (error) {
+      if (!(error instanceof DtpError)) throw error;
+      if (error.code === 'outcome-unknown') unknown = error;
+      else if (error.code === 'cancelled' || error.code === 'closed') throw unknown ?? error;
+      else if (!error.retryable) throw error;
+      if (error.code !== 'conflict' && error.code !== 'overloaded') moves++;
+      await pause(router.environment, backoffMs(router.environment, ++failures));
+      if (router.nowMs() >= deadlineAtMs) throw unknown ?? error;
+    }
+  }
+}

@@ -1,0 +1,157 @@
+/** `db.ledger`: the permanent, tamper-evident history of chosen keys. */
+import { RawCluster } from '../backup/cluster.ts';
+import type { Router } from '../connection/routing.ts';
+import { encodeKey, type Key } from '../keys/keys.ts';
+import { encodePrefix, type Prefix } from '../keys/prefix.ts';
+import type { TypedKey } from '../keys/space.ts';
+import { checkOperationOptions, invalid, type OperationOptions } from '../options.ts';
+import { DtpError } from '../wire/errors.ts';
+import { ByteReader } from '../wire/ledger/bytes.ts';
+import { readEntry } from '../wire/ledger/entry.ts';
+import { formatRoot, parseRoot, type Root } from '../wire/ledger/inclusion.ts';
+import { Tag } from '../wire/messages/messages.ts';
+import type { LedgerVerification } from './findings.ts';
+import { entryOf, parseProof, type LedgerEntry, type Proof } from './proof.ts';
+import { ask } from '../admin/ledger-request.ts';
+import { storedBlocks } from './stored-blocks.ts';
+import { verifyLedger } from './verify.ts';
+
+export interface ProveOptions extends OperationOptions {
+  /** The root that the proof must lead to; by default the current one. */
+  readonly root?: string | undefined;
+}
+
+export interface LedgerVerifyOptions extends OperationOptions {
+  /** An earlier root that was stored elsewhere. Without it, a ledger that was rewritten as a whole goes unnoticed. */
+  readonly since?: string | undefined;
+}
+
+export interface RedactOptions extends OperationOptions {
+  /** Stays in the ledger for good, so it must not repeat the value. */
+  readonly reason: string;
+}
+
+const reasonLengthMax = 1_000;
+
+/**
+ * `timeoutMs` applies to each request of a call. Calls reject with `invalid-argument` if the cluster has no ledger or the
+ * key is not under one of its prefixes, and with `not-supported` until an upgrade to 0.3.0 is finished.
+ */
+export class Ledger {
+  readonly #router: Router;
+
+  constructor(router: Router) {
+    this.#router = router;
+  }
+
+  /** Records the present values under the prefix and, for good, every later change. If it fails, call it again. */
+  async add(prefix: Prefix | string, options?: OperationOptions): Promise<void> {
+    const encoded = encodePrefix(prefix);
+    let [upTo, resume] = [0, ''];
+    do {
+      const next = await ask(
+        this.#router,
+        (request) => [Tag.ledgerAdd, request, encoded, upTo, resume],
+        options,
+        'add a prefix to the ledger',
+      );
+      [upTo, resume] = [next.number, Buffer.from(next.parts[0] ?? []).toString('latin1')];
+    } while (upTo > 0);
+  }
+
+  /** Every version of the key that was committed before the call, oldest first, including deletions and expiries. */
+  history<V>(key: TypedKey<V, unknown>, options?: OperationOptions): AsyncIterableIterator<LedgerEntry<V>>;
+  history<T = unknown>(key: Key, options?: OperationOptions): AsyncIterableIterator<LedgerEntry<T>>;
+  async *history(key: Key, options?: OperationOptions): AsyncIterableIterator<LedgerEntry> {
+    const encoded = encodeKey(key);
+    let [from, lastVersion] = [0, 0];
+    do {
+      const page = await ask(this.#router, (request) => [Tag.ledgerHistory, request, encoded, from], options);
+      for (const bytes of page.parts) {
+        const entry = readEntry(new ByteReader(bytes, 'an entry'));
+        // A version that was committed while its prefix was being added may have two entries.
+        if (entry.version !== lastVersion) yield entryOf(entry);
+        lastVersion = entry.version;
+      }
+      from = page.number;
+    } while (from > 0);
+  }
+
+  /** Resolves when everything that was committed before the call is in blocks. */
+  async seal(options?: OperationOptions): Promise<void> {
+    await this.root(options);
+  }
+
+  /** Seals, and resolves to a string of at most 80 characters that identifies the ledger up to now. */
+  async root(options?: OperationOptions): Promise<string> {
+    const { number: size, parts } = await ask(this.#router, (request) => [Tag.ledgerSeal, request], options);
+    return formatRoot({ size, hash: parts[0] as Uint8Array });
+  }
+
+  /** A proof that the key had this version. It verifies against one root: `options.root`, or else the current one. */
+  prove<V>(key: TypedKey<V, unknown>, version: number, options?: ProveOptions): Promise<Proof<V>>;
+  prove<T = unknown>(key: Key, version: number, options?: ProveOptions): Promise<Proof<T>>;
+  async prove(key: Key, version: number, { root, ...options }: ProveOptions = {}): Promise<Proof> {
+    const [encoded, wanted] = [encodeKey(key), rootIn('root', root)];
+    checkVersion(version);
+    const { parts } = await ask(
+      this.#router,
+      (request) => [Tag.ledgerProve, request, encoded, version, wanted?.size ?? null],
+      options,
+    );
+    const proof = parseProof(Buffer.from(parts[0] ?? []).toString('base64url'));
+    if (wanted === null || proof.root === formatRoot(wanted)) return { ...proof, key };
+    throw new DtpError('invalid-argument', `This ledger does not continue the root ${root}.`, {
+      advice: 'Check that the root is of this cluster, then run dtp ledger verify --since with it.',
+    });
+  }
+
+  /** Removes the value of an earlier version, keeps its hash, and records the redaction. Roots and proofs stay valid. */
+  async redact(key: Key, version: number, given: RedactOptions): Promise<void> {
+    const { reason, ...options } = { ...given };
+    const encoded = encodeKey(key);
+    checkVersion(version);
+    if (typeof reason !== 'string' || reason.trim() === '' || reason.length > reasonLengthMax)
+      throw invalid('reason', `a text of 1 to ${reasonLengthMax} characters`, reason);
+    await ask(
+      this.#router,
+      (request) => [Tag.ledgerRedact, request, encoded, version, reason],
+      options,
+      'redact a value',
+    );
+  }
+
+  /** Reads and checks the whole ledger, the present values under its prefixes, and every replica's copy of both. */
+  async verify({ since, ...options }: LedgerVerifyOptions = {}): Promise<LedgerVerification> {
+    const root = rootIn('since', since);
+    checkOperationOptions(options);
+    await this.seal(options).catch((error: unknown) => {
+      // A ledger that was removed or corrupted cannot be sealed. The verification reports that in detail.
+      if (!(error instanceof DtpError) || !['invalid-argument', 'bad-message'].includes(error.code)) throw error;
+    });
+    return verifyLedger(this.#router, root, options);
+  }
+
+  /** Seals, and yields all blocks in order, as docs/ledger-format.md describes them. */
+  async *blocks(options: OperationOptions = {}): AsyncIterableIterator<Uint8Array> {
+    await this.seal(options);
+    const snapshot = await new RawCluster(this.#router, options).hold({});
+    try {
+      for await (const { bytes } of storedBlocks(snapshot)) yield bytes;
+    } finally {
+      snapshot.release();
+    }
+  }
+}
+
+function rootIn(name: string, text: string | undefined): Root | null {
+  const root = parseRoot(text);
+  if (root === null && text !== undefined)
+    throw invalid(name, 'a root of the ledger: a number, a hyphen and 64 hexadecimal digits', text);
+  return root;
+}
+
+function checkVersion(version: number): void {
+  if (!Number.isSafeInteger(version) || version < 1)
+    throw invalid('version', 'a version, which is a positive whole number', version);
+}

@@ -1,0 +1,89 @@
+/** Ledger entries and proofs as applications see them. Nothing here needs a connection. */
+import { decodeKey, encodeKey, type Key } from '../keys/keys.ts';
+import { invalid } from '../options.ts';
+import { DtpError } from '../wire/errors.ts';
+import { EntryKind, isOfKey, type Entry } from '../wire/ledger/entry.ts';
+import { decodeInclusion, formatRoot, parseRoot, rootOf } from '../wire/ledger/inclusion.ts';
+import { isTupleKey } from '../wire/placement/tuple-keys.ts';
+import { dueMsOf, withoutExpiry } from '../wire/values/expiry.ts';
+import { decodeValue, encodeValue } from '../wire/values/values.ts';
+
+/** One committed version of a key. The optional fields are present only if they apply. */
+export interface LedgerEntry<T = unknown> {
+  readonly version: number;
+  /** Undefined if the key was deleted or the value is redacted. Schemas are not applied, because they change over time. */
+  readonly value: T | undefined;
+  readonly deleted?: true;
+  /** The deletion was an expiry. */
+  readonly expired?: true;
+  readonly redacted?: true;
+  readonly expiresAt?: Date;
+}
+
+export interface Proof<T = unknown> extends LedgerEntry<T> {
+  readonly key: Key;
+  /** The root that the proof leads to. Verify against a root that you have stored elsewhere, not against this one. */
+  readonly root: string;
+  /** The whole proof as base64url, for storing or sending it. `parseProof` restores the other fields. */
+  readonly encoded: string;
+}
+
+export function entryOf<T>({ kind, version, value }: Entry): LedgerEntry<T> {
+  if (value === null) return { version, value: undefined, redacted: true };
+  if (kind === EntryKind.deletion) return { version, value: undefined, deleted: true };
+  if (kind === EntryKind.expiry) return { version, value: undefined, deleted: true, expired: true };
+  const dueMs = dueMsOf(value, version);
+  return {
+    version,
+    value: decodeValue(withoutExpiry(value)) as T,
+    ...(dueMs !== null && { expiresAt: new Date(dueMs) }),
+  };
+}
+
+/** Reads a proof from its `encoded` form, without verifying it. Throws `invalid-argument` if the text is not a proof. */
+export function parseProof<T = unknown>(encoded: string): Proof<T> {
+  if (typeof encoded !== 'string') throw invalid('proof', 'a string', encoded);
+  const text = encoded.trim();
+  const bytes = Buffer.from(text, 'base64url');
+  try {
+    if (bytes.toString('base64url') === text) {
+      const inclusion = decodeInclusion(bytes);
+      const { entry } = inclusion;
+      if (isOfKey(entry) && isTupleKey(entry.key))
+        return { key: decodeKey(entry.key), ...entryOf<T>(entry), root: formatRoot(rootOf(inclusion)), encoded: text };
+    }
+  } catch (error) {
+    if (!(error instanceof DtpError)) throw error;
+  }
+  throw new DtpError('invalid-argument', 'The text is not a complete ledger proof.', {
+    advice: 'Pass the encoded field of a proof, or the output of dtp ledger prove.',
+  });
+}
+
+/**
+ * Whether the ledger with this root has the proof's key, version and value. It returns false, and never throws, for a
+ * proof or a root that is malformed or was altered.
+ */
+export function verifyProof(proof: Proof | string, root: string): boolean {
+  const trusted = parseRoot(root);
+  try {
+    const proven = parseProof(typeof proof === 'string' ? proof : proof.encoded);
+    return (
+      trusted !== null && proven.root === formatRoot(trusted) && (typeof proof === 'string' || agree(proof, proven))
+    );
+  } catch {
+    return false;
+  }
+}
+
+/** The caller will rely on the decoded fields, so they must say what the bytes say. */
+function agree(claimed: Proof, proven: Proof): boolean {
+  const fields = ['version', 'deleted', 'expired', 'redacted', 'root'] as const;
+  const timeOf = ({ expiresAt }: Proof): number | undefined => expiresAt && new Date(expiresAt).getTime();
+  return (
+    fields.every((field) => claimed[field] === proven[field]) &&
+    timeOf(claimed) === timeOf(proven) &&
+    encodeKey(claimed.key) === encodeKey(proven.key) &&
+    Buffer.compare(encodeValue(claimed.value), encodeValue(proven.value)) === 0
+  );
+}
