@@ -244,7 +244,9 @@ export class BlockCopy {
     const taken = new Set(requests.flatMap(({ partitions }) => partitions));
     const isFree = (partition: number): boolean => !taken.has(partition) && this.#serves(source, partition);
     const partitions = [...positions.keys()].filter(isFree).slice(0, 1);
-    const countMax = Math.min(partitionsPerRequest, sizes?.leavesPerQuestion ?? partitionsPerRequest);
+    // Near the end, some are left for the other sources.
+    const share = Math.ceil(toCopy.size / requestsMax);
+    const countMax = Math.min(share, partitionsPerRequest, sizes?.leavesPerQuestion ?? share);
     for (const partition of toCopy) {
       if (partitions.length >= countMax) break;
       if (partition > (partitions.at(-1) ?? -1) && !positions.has(partition) && isFree(partition))
