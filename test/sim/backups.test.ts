@@ -69,7 +69,7 @@ it.each(seedsFor('backups under faults'))('preserve the exact sum: seed %i', asy
   expect(increment.manifest.written.values).toBeGreaterThan(1);
   await inCluster(
     async (scene) => {
-      await beside([killer(scene)], () => restoreCluster(scene.raw, increment));
+      await beside([killer(scene)], () => restoreCluster(scene.raw, increment, { bulk: seed % 2 === 1 }));
       expect(await entriesOf(scene.db)).toEqual(await entriesIn(increment.rows()));
     },
     { seed: `restore ${seed}`, nodes: 3 + (seed % 2) },
