@@ -10,7 +10,7 @@ import { findProgram, Servers, untilServes, type ServerDefinition } from '../tar
 import { inParallel } from '../targets/session.ts';
 import { processorMs } from '../usage.ts';
 import { keyOf } from '../workloads/values.ts';
-import { valueBytes, type Cost } from './cost.ts';
+import { timeoutMs, valueBytes, type Cost } from './cost.ts';
 import { deletedShare } from './operations.ts';
 
 interface Member {
@@ -22,6 +22,8 @@ interface Member {
 
 /** etcd replays its log to a new member, instead of sending its database, unless the log is longer than 5,000 entries. */
 const entriesToOutgrowLog = 5_500;
+/** A change of members that was forwarded to a dead leader is never answered. */
+const membersCallMsMax = 5_000;
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
 
 export class EtcdStage {
@@ -54,7 +56,8 @@ export class EtcdStage {
   }
 
   async call<T>(method: string, body: object, { url } = this.members[0] as Member): Promise<T> {
-    const response = await fetch(`${url}/v3/${method}`, { method: 'POST', body: JSON.stringify(body) });
+    const signal = AbortSignal.timeout(method.startsWith('cluster/') ? membersCallMsMax : timeoutMs);
+    const response = await fetch(`${url}/v3/${method}`, { method: 'POST', body: JSON.stringify(body), signal });
     if (!response.ok) throw new Error(`etcd refused ${method}: ${await response.text()}`);
     return (await response.json()) as T;
   }
