@@ -180,7 +180,7 @@ room('simulator', '^node/testing/(?!index[.]ts$)', ...product);
 room('testing', '^node/testing/index[.]ts$', ...product, 'simulator');
 room('sim', '^test/sim/(?!planted/|.*[.]test[.]ts$)', ...product, 'simulator');
 room('planted', '^test/sim/planted/(?!.*[.]test[.]ts$)', ...product, 'simulator', 'sim', 'testing');
-room('released', '^test/compat/released[.]ts$');
+room('released', '^test/(compat/released|npm)[.]ts$');
 // Events that need exact timing are measured in a simulated cluster, through the public testing API.
 room(
   'bench',
@@ -196,7 +196,7 @@ room(
   'testing',
   'released',
 );
-room('test', '^test/(?!sim/|compat/released[.]ts$)|^test/sim/.*[.]test[.]ts$', ...Object.keys(rooms));
+room('test', '^test/(?!sim/|(compat/released|npm)[.]ts$)|^test/sim/.*[.]test[.]ts$', ...Object.keys(rooms));
 
 const own = '^([.]ci|client|node|bench|test)/';
 const downwards = Object.entries(rooms).map(([name, { files, imports }]) => ({
