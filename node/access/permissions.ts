@@ -7,6 +7,7 @@
 import { inspect } from 'node:util';
 import { unpack } from 'fdb-tuple';
 import { fieldsOf, namesOf } from '../../client/wire/messages/fields.ts';
+import { featureRange, isFeatureKey } from '../../client/wire/placement/feature-range.ts';
 import type { FullView } from '../../client/wire/placement/full-view.ts';
 import { endOfKeys, type KeyRange } from '../../client/wire/placement/key-range.ts';
 import {
@@ -180,7 +181,18 @@ function lackIn(ranges: readonly Pick<KeyRange, 'from' | 'to'>[], rights: Rights
 
 const shownCharactersMax = 200;
 
+/** Names the rows of a queue, saga, index or participant as `dtp role set` does. Their keys mean nothing to a user. */
+function featureInWords(key: Key): string | null {
+  if (!isFeatureKey(key)) return null;
+  const [feature, name] = key.slice(featureRange.from.length).split('\0');
+  if (feature?.startsWith('\x02') !== true || name?.startsWith('\x02') !== true) return null;
+  const right = Buffer.from(`${feature.slice(1)}:${name.slice(1)}`, 'latin1').toString();
+  return `the rows of ${inspect(right.slice(0, shownCharactersMax))} (dtp role set --feature)`;
+}
+
 function keyInWords(key: Key): string {
+  const feature = featureInWords(key);
+  if (feature !== null) return feature;
   const bytes = Buffer.from(key, 'latin1');
   try {
     return inspect(unpack(bytes), { breakLength: Infinity, compact: true }).slice(0, shownCharactersMax);

@@ -13,7 +13,6 @@ const text = readFileSync(new URL('16a9803/scripts.json', import.meta.url), 'utf
 const recorded = JSON.parse(text, withoutMessages) as Record<string, Answer[]>;
 
 /** Fields whose values are the same in every run. For all other fields, only the type is compared. */
-// A backup's `crc32` depends on its format. backups.integration.test.ts verifies that of format 1.
 const results = [
   ...['key', 'value', 'found', 'expiresAt', 'count', 'deleted', 'keys', 'verified', 'action', 'to', 'types'],
   ...['same', 'missing', 'different', 'extra', 'dryRun', 'restarted', 'roles', 'read', 'write', 'operate', 'admin'],
@@ -34,9 +33,19 @@ function fewestDifferences(old: Fields, lines: readonly Fields[]): string[] {
 
 const keysOf = ({ lines }: Answer) => lines.map((line) => line['key']).filter((key) => key !== undefined);
 
+/**
+ * A backup's `crc32` depends on its format, so this gives for each one the position of the first that equals it.
+ * backups.integration.test.ts verifies the values of format 1.
+ */
+function equalChecksums(answers: readonly Answer[]): number[] {
+  const checksums = answers.flatMap(({ lines }) => lines.flatMap((line) => line['crc32'] ?? []));
+  return checksums.map((checksum) => checksums.indexOf(checksum));
+}
+
 it.each(Object.entries(scripts))('%s', async (name, script) => {
   const answers = await transcriptOf(script);
   expect(answers).toHaveLength(recorded[name].length);
+  expect(equalChecksums(answers)).toEqual(equalChecksums(recorded[name]));
   for (const [i, old] of recorded[name].entries()) {
     const answer = answers[i];
     const { command } = answer;

@@ -5,8 +5,12 @@ import type { Source } from './sources.ts';
 const places = ['home', 'work', 'tmp', 'root', 'Users', 'usr', 'opt', 'mnt', 'srv'].join('|');
 const absolutePath = new RegExp(`(^|[\\s'"\`(=])(/(${places})/|[A-Z]:\\\\{1,2}\\w)`);
 
+/** The deployment files name standard places on the machines that they are written for. */
+const targetPath = new RegExp(`/(${['opt/dtp', 'usr/(local/)?s?bin/'].join('|')})`, 'g');
+
 export function pathFaults(source: Source): string[] {
-  return source.text.split('\n')
+  const text = source.path.startsWith('client/cli/deploy/') ? source.text.replace(targetPath, '') : source.text;
+  return text.split('\n')
     .flatMap((line, index) => (absolutePath.test(line) ? [`${source.path}:${index + 1}: an absolute path: ${line.trim().slice(0, 80)}`] : []));
 }
 
