@@ -138,7 +138,7 @@ function checkJoiningNode(view: FullView, { id, url }: JoiningNode): void {
   const known = view.members.find((member) => member.id === id && member.state !== 'dead');
   if (known !== undefined) {
     throw refusal(
-      `Node ${id} is a member already, at ${known.url}.`,
+      `Node ${id} is already a member, at ${known.url}.`,
       `Choose another id, or move it: dtp replace ${id} --with URL.`,
     );
   }

@@ -13,7 +13,7 @@ export class ClusterChoice {
   readonly #reported = new Map<string, string>();
 
   /** A node that reports no identity is accepted: it is new, or runs 0.2.0. After `switch` the other sessions must end. */
-  judge(url: string, welcome: Welcome): 'accept' | 'refuse' | 'switch' {
+  validate(url: string, welcome: Welcome): 'accept' | 'refuse' | 'switch' {
     const { clusterIdentity } = namesOf(welcome);
     this.forget(url);
     if (typeof clusterIdentity !== 'string' || clusterIdentity === '') return 'accept';

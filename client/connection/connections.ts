@@ -128,7 +128,7 @@ export class Connections {
     if (this.#refresh !== null || !peer?.session || entry === undefined || this.closed) return;
     const hello = this.#hello(peer.id, peer.session.version);
     this.#refresh = Session.dial(this.#background, entry.link.url, hello, entry.link.sessionOptions, {
-      judge: (welcome) => this.#judge(welcome, peer.id, entry.link.url),
+      judge: (welcome) => this.#validate(welcome, peer.id, entry.link.url),
       opened: (session) => {
         this.#learn(peer.id, fieldsOf(session.welcome).view);
         session.close('only the view was needed');
@@ -166,7 +166,7 @@ export class Connections {
         peer,
         (entry) =>
           new Link(this.#background, url, hello(entry), this.#linkOptions, {
-            judge: (welcome) => this.#judge(welcome, entry.peer?.id ?? null, url),
+            judge: (welcome) => this.#validate(welcome, entry.peer?.id ?? null, url),
             up: (_link, session) => this.#up(entry, session),
             received: (session, message) => {
               if (message[0] === Tag.view) return this.#follow(entry, session, fieldsOf(message).view);
@@ -180,7 +180,7 @@ export class Connections {
     );
   }
 
-  #judge(welcome: Welcome, expectedNode: string | null, url: string): Refuse | null {
+  #validate(welcome: Welcome, expectedNode: string | null, url: string): Refuse | null {
     const { clusterId, nodeId, view } = fieldsOf(welcome);
     if (this.#cluster !== null && clusterId !== this.#cluster) {
       return [Tag.refuse, 'wrong-cluster', `a node of cluster ${clusterId} answers, not of ${this.#cluster}`, 0];
@@ -190,7 +190,7 @@ export class Connections {
     }
     const checked = validateView(view);
     if (typeof checked === 'string') return [Tag.refuse, 'bad-message', checked, 0];
-    const verdict = this.#choice.judge(url, welcome);
+    const verdict = this.#choice.validate(url, welcome);
     if (verdict === 'switch') this.#leaveFormerCluster();
     if (verdict !== 'refuse') return null;
     return [

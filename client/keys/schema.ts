@@ -50,7 +50,7 @@ export class Validator {
     this.#name = name;
     this.#schema = schema;
     if (typeof schema?.['~standard']?.validate !== 'function')
-      throw this.#unusable('follows no Standard Schema; use one from zod, valibot or arktype');
+      throw this.#unusable('does not implement Standard Schema; use one from zod, valibot or arktype');
     // A migration is for stored values outside the schema, which bounds alone would build on.
     this.range = migrate === undefined ? rangeOf(schema) : undefined;
   }

@@ -157,7 +157,7 @@ export function space<Value, Name extends string = string>(
 ): Space<Value, Value, Name>;
 export function space(name: string, second?: object, third?: object): unknown {
   if (typeof name !== 'string') {
-    const message = `A space is named by a string, not ${inspect(name)}.`;
+    const message = `The name of a space must be a string, not ${inspect(name)}.`;
     throw new DtpError('invalid-argument', message, { argument: 'name', value: name });
   }
   const definition = isOptions(second)

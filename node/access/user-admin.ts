@@ -43,8 +43,8 @@ export class UserAdmin {
   onSet(client: Caller, [, request, seen, bytes]: SetAccess): void {
     const { authorizer, notices, reads, ownCommits, nowMs, log } = this.#options;
     const stale: Message = [Tag.failed, request, 'conflict', 'Users or roles were changed concurrently.'];
-    const objection = this.#objectionTo(bytes);
-    if (objection !== null) return client.send([Tag.failed, request, ...objection]);
+    const rejection = this.#rejectionOf(bytes);
+    if (rejection !== null) return client.send([Tag.failed, request, ...rejection]);
     if (seen !== authorizer.users.version) return client.send(stale);
     const by = authorizer.nameOf(client);
     // After an accepted data loss, the replicas may hold an older version than the one that all nodes enforce.
@@ -71,7 +71,7 @@ export class UserAdmin {
     reads.get([accessKey], nowMs() + readMsMax, ([entry]) => replace(entry as ReadEntry), fail);
   }
 
-  #objectionTo(bytes: Uint8Array): [ErrorCode, string] | null {
+  #rejectionOf(bytes: Uint8Array): [ErrorCode, string] | null {
     const {
       authorizer,
       levels: {

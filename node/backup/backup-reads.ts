@@ -81,7 +81,7 @@ export class BackupReads {
     const { topology, scans, nowMs } = this.#options;
     const { deadlineMs, at } = fieldsOf(request);
     const failed = (...failure: Failure): void => client.send([Tag.failed, request[1], ...failure]);
-    const objection = this.#objectionTo(request);
+    const objection = this.#rejectionOf(request);
     if (objection !== null) return failed(...objection);
     // A request without leaves asks only for the layout.
     if (leafCountOf(request) === 0)
@@ -126,7 +126,7 @@ export class BackupReads {
     }
   }
 
-  #objectionTo(request: Request): readonly [ErrorCode, string] | null {
+  #rejectionOf(request: Request): readonly [ErrorCode, string] | null {
     const { topology, store, levels, timeline } = this.#options;
     const { line, leaf } = fieldsOf(request);
     const leaves = topology.view.partitions * store.tree.leavesPerPartition;

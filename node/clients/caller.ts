@@ -84,10 +84,10 @@ export class Caller {
     else this.#options.handle(this, message);
   }
 
-  send(said: Message): void {
+  send(original: Message): void {
     const { session, meter, traced } = this.#options;
-    meter?.sent(said);
-    const message = session.version === 1 ? withPlainValues(said) : (traced?.withReport(said) ?? said);
+    meter?.sent(original);
+    const message = session.version === 1 ? withPlainValues(original) : (traced?.withReport(original) ?? original);
     const load = answers.has(message[0]) ? this.#asked.get(message[1] as number) : undefined;
     if (load === undefined) return session.send(message);
     const before = session.queuedBytes;

@@ -3,7 +3,7 @@
  * clients afterwards.
  */
 import type { LoginMode } from '../../client/wire/auth/access-record.ts';
-import { impostureOf, subjectInWords, type Channel } from '../../client/wire/transport/channel.ts';
+import { certificateMismatch, subjectInWords, type Channel } from '../../client/wire/transport/channel.ts';
 import { fieldsOf } from '../../client/wire/messages/fields.ts';
 import { namesInHello } from '../../client/wire/transport/handshake-codec.ts';
 import { refusal } from '../../client/wire/transport/handshake.ts';
@@ -32,8 +32,8 @@ export function transportRefusal(
         `this is cluster ${cluster}, and the certificate belongs to ${subjectInWords(certificate)}`,
       );
     }
-    const imposture = nodeId === null ? null : impostureOf(channel, cluster, nodeId);
-    return imposture === null ? null : refusal('wrong-node', imposture);
+    const mismatch = nodeId === null ? null : certificateMismatch(channel, cluster, nodeId);
+    return mismatch === null ? null : refusal('wrong-node', mismatch);
   }
   if (login !== 'required' && tls?.isRequired !== true) return null;
   // 0.1.0 would treat the newer codes as temporary failures.

@@ -95,9 +95,9 @@ export class ClusterIdentity {
   }
 
   /** Marks a refusal that would stop the peer, or discard its state, as coming from its own cluster. */
-  withProof(objection: Refuse, { clusterIdentity }: Candidate): Refuse {
-    const [, code, message, detail] = objection;
-    if (detail === 0 || clusterIdentity !== this.current) return objection;
+  withProof(rejection: Refuse, { clusterIdentity }: Candidate): Refuse {
+    const [, code, message, detail] = rejection;
+    if (detail === 0 || clusterIdentity !== this.current) return rejection;
     return [Tag.refuse, code, `${message} (cluster identity ${this.current})`, detail];
   }
 

@@ -92,7 +92,7 @@ export class Handshakes {
     const rejection =
       nodeId === null
         ? null
-        : this.#judgePeer(
+        : this.#validatePeer(
             hello,
             namesInHello(hello).view,
             () => this.#rejectionOfDialer(nodeId, hello) ?? this.#rejectionOf(nodeId, hello),
@@ -123,7 +123,7 @@ export class Handshakes {
     if (this.#options.levels.known > 1 && (view as { speaksLater?: unknown } | null)?.speaksLater === true) {
       return refusal('not-ready', 'both nodes now support a later protocol version');
     }
-    return this.#judgePeer(
+    return this.#validatePeer(
       welcome,
       view,
       () =>
@@ -134,7 +134,7 @@ export class Handshakes {
   }
 
   /** Checks the cluster identity first: the other refusals would harm a node of another cluster. */
-  #judgePeer(handshake: Hello | Welcome, peerView: unknown, otherRejection: () => Refuse | null): Refuse | null {
+  #validatePeer(handshake: Hello | Welcome, peerView: unknown, otherRejection: () => Refuse | null): Refuse | null {
     const { placement, histories, topology } = this.#options;
     const { clusterIdentity } = placement;
     const { protocolVersion, clusterId, nodeId, storeId, incarnation, rebornAt, nonce, position } = fieldsOf(handshake);

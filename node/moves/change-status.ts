@@ -69,10 +69,10 @@ function waitsOf({ members, change }: FullView, reports: Reports, outbox: Change
 /** Where the configuration differs from the view, on which it no longer has any effect. */
 export function differencesOf(configured: View | null, view: FullView): string[] {
   if (configured === null) return [];
-  const [said, actual] = [configured, { ...view, ...shapeOf(view) }].map(placementInWords);
+  const [inFile, actual] = [configured, { ...view, ...shapeOf(view) }].map(placementInWords);
   const addresses = configured.members.flatMap(({ id, url }) => {
     const member = view.members.find((each) => each.id === id);
     return member === undefined || member.url === url ? [] : [`it has ${id} at ${url}, the cluster at ${member.url}`];
   });
-  return [...(said === actual ? [] : [`it has ${said}, the cluster ${actual}`]), ...addresses];
+  return [...(inFile === actual ? [] : [`it has ${inFile}, the cluster ${actual}`]), ...addresses];
 }

@@ -41,10 +41,7 @@ export function embeddedConfig(identity: Identity, directory: string, args: Embe
   const url = args.url ?? readViewNote(directory)?.url ?? embeddedUrl;
   if (args.restore !== undefined) return configFor(identity, url);
   if (existsSync(path.join(directory, guardedFile))) {
-    end(
-      'configuration',
-      `${directory} was served with TLS or logins, and would be open to everybody now. Pass --config.`,
-    );
+    end('configuration', `${directory} was served with TLS or logins, and would now accept anyone. Pass --config.`);
   }
   if (url === embeddedUrl)
     end('usage', '--url is missing: the address at which to serve this database, as ws://host:port');

@@ -32,11 +32,11 @@ export class RangeGuard {
 
   /** The error response to the message, or null if it is allowed. */
   refusalOf(message: Message): Message | null {
-    const objection = this.#objectionTo(message);
-    return objection && [Tag.failed, message[1] as number, ...objection];
+    const rejection = this.#rejectionOf(message);
+    return rejection && [Tag.failed, message[1] as number, ...rejection];
   }
 
-  #objectionTo(message: Message): readonly [ErrorCode, string] | null {
+  #rejectionOf(message: Message): readonly [ErrorCode, string] | null {
     const {
       topology: {
         view: { partitions },

@@ -56,7 +56,7 @@ interface Round {
   readonly askedAtMs: number;
   /** The nodes that were queried in their current session. */
   readonly answers: Map<string, Answer | 'awaited' | 'declined'>;
-  objection: readonly [ErrorCode, string];
+  rejection: readonly [ErrorCode, string];
 }
 
 /** Closing the current time would conflict with prepares that are still in transit. */
@@ -133,7 +133,7 @@ export class Scans {
     const round = this.#rounds.get(request);
     if (round?.answers.get(from) !== 'awaited') return;
     round.answers.set(from, 'declined');
-    if (isLocked || round.objection === tooFew) round.objection = [isLocked ? 'deadline-exceeded' : 'unavailable', why];
+    if (isLocked || round.rejection === tooFew) round.rejection = [isLocked ? 'deadline-exceeded' : 'unavailable', why];
     this.#advance(round, true);
   }
 
@@ -156,7 +156,7 @@ export class Scans {
   tick(): void {
     const { nowMs, hedgeMs } = this.#options;
     for (const round of [...this.#rounds.values()]) {
-      const why = round.objection === tooFew ? 'no majority of replicas answered in time' : round.objection[1];
+      const why = round.rejection === tooFew ? 'no majority of replicas answered in time' : round.rejection[1];
       if (nowMs() >= round.wanted.deadlineAtMs) this.#fail(round, 'deadline-exceeded', why);
       else if (nowMs() - round.askedAtMs >= hedgeMs) this.#advance(round, true);
     }
@@ -174,7 +174,7 @@ export class Scans {
       isNewest,
       askedAtMs: nowMs(),
       answers: new Map(),
-      objection: tooFew,
+      rejection: tooFew,
     };
     this.#rounds.set(request, round);
     const members = cover(this.#options, wanted.range, ({ majority }) => majority);
@@ -232,7 +232,7 @@ export class Scans {
       (answer, partition) => typeof answer !== 'object' || !answer.gone.has(partition),
     );
     const { isNewest, since } = round.wanted;
-    if (mayReturn || (isNewest && since === null)) return this.#fail(round, ...round.objection);
+    if (mayReturn || (isNewest && since === null)) return this.#fail(round, ...round.rejection);
     this.#fail(
       round,
       'history-gone',

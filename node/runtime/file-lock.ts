@@ -38,7 +38,7 @@ export function lockFile(file: string): FileLock | null {
       if (conflicts.has(codeOf(error))) isTaken = false;
       else unsupported = `${file} cannot be locked (${(error as Error).message.split('\n')[0]})`;
     }
-    // The previous holder may have removed the file after it was opened here; a lock on that one excludes nobody.
+    // The previous holder may have removed the file after it was opened here; a lock on that one excludes no other process.
     if (isTaken && isSameFile(descriptor, file)) return heldLock(file, descriptor, unsupported);
     fs.closeSync(descriptor);
     if (!isTaken) return null;

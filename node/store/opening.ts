@@ -59,9 +59,9 @@ export function openParts(
   table: InventoriedTable,
   { runtime, options, label, partitionOf, diskHealth }: OpeningOptions,
   proposal: Replicas | null,
-  isViewTold: boolean,
+  isViewLearned: boolean,
 ): Opened {
-  const facts = readFacts(table, label, runtime, isViewTold);
+  const facts = readFacts(table, label, runtime, isViewLearned);
   table.check();
   const survey = surveyFor(runtime.disk, facts);
   const tableWriter = new TableWriter(runtime, table, diskHealth);
@@ -74,7 +74,7 @@ export function openParts(
   const isRewritten = facts !== null && (facts.isRewritten || facts.lost?.isFinal === true);
   const ownIdentity = new OwnIdentity(identity, { isBootstrapping, isRewritten }, syncState, tableWriter);
   const format = new DirectoryFormat({
-    found: atLevel(facts?.format ?? firstFormat, isViewTold ? levelOfChanges : 1),
+    found: atLevel(facts?.format ?? firstFormat, isViewLearned ? levelOfChanges : 1),
     label: (current) => labelPut(label, identity.storeId, current),
     table: tableWriter,
   });

@@ -95,8 +95,10 @@ export class Roster {
     const toldView = this.#newest;
     const isEmpty = world.host(id).disk.table.rows.length === 0;
     // In every other epoch, an initial member that lost its disk starts with only its old configuration file.
-    const isUntold = config.view.members.some((member) => member.id === id) && (toldView?.view.epoch ?? 1) % 2 === 1;
-    if (toldView !== null && isEmpty && !isUntold && !this.#isOutcast(id)) machine.config = this.#configBy(toldView);
+    const hasNoLearnedView =
+      config.view.members.some((member) => member.id === id) && (toldView?.view.epoch ?? 1) % 2 === 1;
+    if (toldView !== null && isEmpty && !hasNoLearnedView && !this.#isOutcast(id))
+      machine.config = this.#configBy(toldView);
     const { view } = machine.config;
     machine.knows = view;
     const members = view.members.map((member) => (member.id === id ? { ...member, url: machine.url } : member));

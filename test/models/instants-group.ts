@@ -179,8 +179,8 @@ export class Group {
     this.members = added === null ? stay : [...stay, added];
     this.epoch++;
     yield `the group is ${this.members.map((each) => this.nameOf(each)).join(', ')}`;
-    if (added !== null) yield* this.#resync(added, before, 'a newcomer takes over no history');
-    else for (const replica of stay) yield* this.#resync(replica, before, 'who stays takes over no history');
+    if (added !== null) yield* this.#resync(added, before, 'a new replica receives no history');
+    else for (const replica of stay) yield* this.#resync(replica, before, 'a remaining replica receives no history');
   }
 
   /** A replica loses its disk and restarts, empty or with the rows of a recovery point. */

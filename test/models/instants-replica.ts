@@ -4,16 +4,16 @@ export type InstantsMistake =
   | 'an answer raises no watermark'
   | 'an answer does not wait for what is undecided'
   | 'a single replica is asked'
-  | 'bars are forgotten in a restart'
-  | 'a bar does not raise the clock'
-  | 'answers of a former life count'
+  | 'closed timestamps are forgotten in a restart'
+  | 'a closed timestamp does not raise the clock'
+  | 'answers of an earlier incarnation count'
   | 'answers of an earlier view count'
   | 'a confirmation raises no watermark'
   | 'a late version is dropped'
   | 'old versions go while they are readable'
-  | 'a commit that healing brought first is no change'
+  | 'a commit that repair delivered first is no change'
   | 'the newest does not wait for locks'
-  | 'the newest is what the asker proposes'
+  | 'the newest is what the requester proposes'
   | 'the newest may be unreadable'
   | 'answers for different instants are merged'
   | 'a range is not locked'
@@ -25,13 +25,13 @@ export type InstantsMistake =
   | 'a late version is kept though it was collected'
   | 'a replaced version has no end'
   | 'history is trusted after a loss'
-  | 'a newcomer takes over no history'
-  | 'who stays takes over no history'
-  | 'a witness tells its history without its head'
-  | 'a witness leaves out the version at the oldest instant'
-  | 'a witness tells no tombstone for what it collected'
-  | 'a head that is taken over is no change'
-  | 'the oldest instant of a witness is ignored';
+  | 'a new replica receives no history'
+  | 'a remaining replica receives no history'
+  | 'a sync source sends its history without its head'
+  | 'a sync source omits the version at the oldest instant'
+  | 'a sync source sends no tombstone for what it collected'
+  | 'a transferred head is no change'
+  | 'the oldest instant of a sync source is ignored';
 
 export const keys = [0, 1] as const;
 
@@ -75,8 +75,8 @@ export class Replica {
   /** Closes the timestamp for a reader. The clock ceiling makes this durable. */
   bar(at: number): void {
     this.watermark = Math.max(this.watermark, at);
-    if (this.#mistake !== 'a bar does not raise the clock') this.observe(at);
-    if (this.#mistake !== 'bars are forgotten in a restart')
+    if (this.#mistake !== 'a closed timestamp does not raise the clock') this.observe(at);
+    if (this.#mistake !== 'closed timestamps are forgotten in a restart')
       this.#durableWatermark = Math.max(this.#durableWatermark, at);
   }
 
@@ -99,7 +99,7 @@ export class Replica {
 
   apply(row: Row): void {
     const until = this.versionOf(row.key);
-    if (row.version === until && this.#mistake === 'a commit that healing brought first is no change') return;
+    if (row.version === until && this.#mistake === 'a commit that repair delivered first is no change') return;
     if (row.version <= this.collected && this.#mistake !== 'a late version is kept though it was collected') return;
     if (row.version < until && this.#mistake === 'a late version is dropped') return;
     if (row.version < until) this.replaced.push({ ...row, until });
@@ -160,26 +160,25 @@ export class Replica {
    * As a sync source, returns the versions below the requester's head, newest first, down to the one visible at `from`.
    */
   #recall({ key, version: below }: Row, from: number): Row[] {
-    const isHeadless = this.#mistake === 'a witness tells its history without its head';
+    const isHeadless = this.#mistake === 'a sync source sends its history without its head';
     const later = this.#versionsFrom(key, from)
       .filter((row) => row.version > from && row.version < below && !(isHeadless && row === this.heads[key]))
       .sort((a, b) => b.version - a.version);
     const oldest = this.rowAt(key, from);
-    if (oldest !== undefined && this.#mistake === 'a witness leaves out the version at the oldest instant')
-      return later;
+    if (oldest !== undefined && this.#mistake === 'a sync source omits the version at the oldest instant') return later;
     if (oldest !== undefined) return [...later, oldest];
     // The requester may hold a version older than a tombstone that every replica has collected.
     const tombstone = { key, version: this.collected, isTombstone: true };
-    return this.#mistake === 'a witness tells no tombstone for what it collected' ? later : [...later, tombstone];
+    return this.#mistake === 'a sync source sends no tombstone for what it collected' ? later : [...later, tombstone];
   }
 
   /** Transfers a key's history from the sync source, after an exchange with it. */
   takeOver(source: Replica, key: number): void {
     const from = Math.max(this.readableFrom, source.readableFrom);
-    if (this.#mistake !== 'the oldest instant of a witness is ignored') this.readableFrom = from;
+    if (this.#mistake !== 'the oldest instant of a sync source is ignored') this.readableFrom = from;
     const head = this.heads[key];
     if (head === undefined || head.version <= from) return;
-    if (this.#mistake !== 'a head that is taken over is no change') this.changes.push(head);
+    if (this.#mistake !== 'a transferred head is no change') this.changes.push(head);
     let until = head.version;
     for (const row of source.#recall(head, from)) {
       this.replaced.push({ ...row, until });

@@ -158,7 +158,7 @@ class Schedule {
       if (group.epoch !== epoch && this.#mistake !== 'answers of an earlier view count') return null;
       if (
         group.losses !== losses &&
-        !(this.#mistake === 'answers of a former life count' && group.members.includes(replica))
+        !(this.#mistake === 'answers of an earlier incarnation count' && group.members.includes(replica))
       )
         return null;
       if (answer === null) return null;
@@ -188,7 +188,7 @@ class Schedule {
   *#newest(replica: Replica, range: readonly number[], proposed: number): Generator<null, number> {
     if (this.#mistake !== 'the newest does not wait for locks') yield* this.#awaitWriters(replica, range, Infinity);
     const changes = replica.changes.filter(
-      ({ key }) => range.includes(key) && this.#mistake !== 'the newest is what the asker proposes',
+      ({ key }) => range.includes(key) && this.#mistake !== 'the newest is what the requester proposes',
     );
     const oldest = this.#mistake === 'the newest may be unreadable' ? 0 : replica.readableFrom;
     const at = Math.max(proposed, oldest, ...changes.map(({ version }) => version));

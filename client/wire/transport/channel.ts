@@ -32,7 +32,7 @@ export const subjectInWords = ({ cluster, kind, name }: Subject): string => `${k
 /**
  * Returns why the peer's certificate does not match the node that it claims to be; null if it matches or there is none.
  */
-export function impostureOf({ certificate }: Channel, cluster: string | null, node: string): string | null {
+export function certificateMismatch({ certificate }: Channel, cluster: string | null, node: string): string | null {
   if (
     certificate === null ||
     (certificate.kind === 'node' && certificate.cluster === cluster && certificate.name === node)

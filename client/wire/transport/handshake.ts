@@ -5,7 +5,7 @@
  *     hello ──►  ◄── challenge   prove ──►   ◄── welcome         with one; this welcome is signed (scram.ts)
  */
 import type { Challenge } from '../messages/access-messages.ts';
-import { impostureOf, type Channel } from './channel.ts';
+import { certificateMismatch, type Channel } from './channel.ts';
 import type { Environment } from '../environment.ts';
 import type { ErrorCode } from '../errors.ts';
 import { fieldsOf, namesOf } from '../messages/fields.ts';
@@ -84,7 +84,7 @@ export class Dialing implements Handshake {
       return session.refuse(refusal('bad-message', `a ${tagNames.get(step[0])} in answer to a hello`));
     }
     const { clusterId, nodeId } = fieldsOf(step);
-    const mismatch = impostureOf(session.channel(), clusterId, nodeId);
+    const mismatch = certificateMismatch(session.channel(), clusterId, nodeId);
     if (mismatch !== null) return session.refuse(refusal('wrong-node', mismatch));
     if (step[0] === Tag.challenge) return this.#prove(step, Buffer.concat([sent as Uint8Array, frame]));
     const rejection = this.#checkSignature(step) ?? this.#options.judge(step);

@@ -62,8 +62,8 @@ export class CommitAdmission {
     if (store.ownIdentity.isBootstrapping) {
       return refused('unavailable', 'this node is new and has not yet been connected to all other nodes at once');
     }
-    const objection = objectionToEpoch(topology, epoch);
-    if (objection !== null) return refused(...objection);
+    const rejection = objectionToEpoch(topology, epoch);
+    if (rejection !== null) return refused(...rejection);
     // Other protocols can block on a lost coordinator, and a range that stays locked would stop all writes to it.
     const hasRanges = parseBody(body, topology.partitionOf).ranges.length > 0;
     const protocolNumber = namedProtocol ?? (hasRanges ? dtp : defaultProtocol);
@@ -73,10 +73,10 @@ export class CommitAdmission {
     if (protocol === undefined) return refused('unknown-protocol', `no commit protocol has number ${protocolNumber}`);
     if (underWay >= limits.coordinatorTransactionsMax)
       return refused('overloaded', 'too many transactions are in progress on this node');
-    return this.#judgeKeys(message, protocolNumber, protocol, onTurn);
+    return this.#validateKeys(message, protocolNumber, protocol, onTurn);
   }
 
-  #judgeKeys(
+  #validateKeys(
     message: Commit,
     protocolNumber: number,
     protocol: CommitProtocol,

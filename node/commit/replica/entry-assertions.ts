@@ -29,7 +29,7 @@ export function assertMayEnter(memory: ReplicaMemory, topology: Views, record: T
   const id = { node, incarnation, number };
   const known = memory.find(id);
   if (known === undefined) {
-    invariant(!memory.isFinished(id), 'something new about a finished transaction', id);
+    invariant(!memory.isFinished(id), 'a new entry for a finished transaction', id);
     invariant(
       kind === Kind.outcome || !memory.hasForgotten(id),
       'a vote or promise on what this node may have forgotten',
@@ -72,7 +72,7 @@ export function assertMayEnter(memory: ReplicaMemory, topology: Views, record: T
 function assertMayVote(known: TxnRecord | undefined, id: TxnId): void {
   if (known === undefined) return;
   invariant(known.state === 'witnessed', 'a second vote', id);
-  invariant(known.promised.round === 0, 'a vote after a promise to give none', id, known.promised.round);
+  invariant(known.promised.round === 0, 'a vote after a promise not to vote', id, known.promised.round);
 }
 
 /** A vote's timestamp must exceed all earlier reads and writes, or the commit would change history. */

@@ -36,7 +36,7 @@ export class Views {
   /** By partition, the oldest first. */
   readonly #switches = new Map<number, Switch[]>();
   /** By process, and by process and peer: the newest epoch that the process has sent. */
-  readonly #told = new Map<string, number>();
+  readonly #reported = new Map<string, number>();
 
   constructor(first: () => Placement) {
     const { members, replicationFactor } = first().view;
@@ -61,23 +61,24 @@ export class Views {
   }
 
   /** The newest epoch that the process has sent to this peer, or to any peer. */
-  toldBy(process: string, peer?: string): number {
-    return this.#told.get(peer === undefined ? process : `${process} ${peer}`) ?? 1;
+  announcedBy(process: string, peer?: string): number {
+    return this.#reported.get(peer === undefined ? process : `${process} ${peer}`) ?? 1;
   }
 
   sent({ atMs, from, to, process, message }: Observed): void {
     if (message[0] === Tag.hello && fieldsOf(message).nodeId === from) this.nodes.add(from);
-    const told = viewIn(message);
-    if (told === null) return;
-    const { epoch } = getOrAdd(this.#byVersion, told.version, () => this.#learn(told.bytes, atMs));
+    const reported = viewIn(message);
+    if (reported === null) return;
+    const { epoch } = getOrAdd(this.#byVersion, reported.version, () => this.#learn(reported.bytes, atMs));
     if (message[0] !== Tag.notice) return;
-    for (const name of [process, `${process} ${to}`]) this.#told.set(name, Math.max(epoch, this.#told.get(name) ?? 1));
+    for (const name of [process, `${process} ${to}`])
+      this.#reported.set(name, Math.max(epoch, this.#reported.get(name) ?? 1));
   }
 
   #learn(bytes: Uint8Array, atMs: number): FullView {
     const view = decodeView(bytes);
     if (typeof view === 'string') throw new Error(`a node sent ${view}`);
-    for (const tell of this.onView) tell(view);
+    for (const listener of this.onView) listener(view);
     this.#byEpoch.set(view.epoch, view);
     const known = this.newest?.epoch ?? 1;
     if (view.epoch <= known) return view;
@@ -93,7 +94,7 @@ export class Views {
       open.isSettled =
         view.moves.find(({ epoch, partition }) => epoch === open.epoch && partition === open.partition)?.isSettled ??
         true;
-      if (open.isSettled) for (const tell of this.onSettled) tell(open, view);
+      if (open.isSettled) for (const listener of this.onSettled) listener(open, view);
     }
     return view;
   }

@@ -208,7 +208,7 @@ describe('a change request', () => {
     [{ weights: { n1: 0 } }, 'the weight of n1: a number from 0.1 to 16'],
     [{ weights: { n1: 2 }, placement: 'chain' }, 'a chain needs equal weights'],
     [{ zones: { n1: '' } }, 'the zone of n1'],
-    [{ join: [node(1)] }, 'n1 is a member already'],
+    [{ join: [node(1)] }, 'n1 is already a member'],
     [{ join: [node(5), node(5)] }, 'each once'],
     [{ join: [{ id: 'n 5', url: 'ws://n5:1' }] }, 'letters, digits and hyphens'],
     [{ join: [{ id: 'n5', url: 'n5' }] }, 'ws://host:port'],

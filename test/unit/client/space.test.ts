@@ -52,8 +52,8 @@ describe('a space', () => {
   });
 
   it('refuses a name that is not a string, and an invalid schema', () => {
-    expect(() => space(5 as never)).toThrow('A space is named by a string, not 5');
-    expect(() => space('a', {} as never)).toThrow('follows no Standard Schema');
+    expect(() => space(5 as never)).toThrow('The name of a space must be a string, not 5');
+    expect(() => space('a', {} as never)).toThrow('does not implement Standard Schema');
   });
 });
 

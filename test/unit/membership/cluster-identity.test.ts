@@ -92,14 +92,14 @@ it('the identity outlasts timelines, and is the first timeline of a 0.2.0 direct
 it('a client follows the identity that most addresses report', () => {
   const welcome = nodeOf('n2', null, null).answerTo(nodeOf('n1', null));
   const choice = new ClusterChoice();
-  const judge = (url, clusterIdentity) => choice.judge(url, addNames(welcome, { clusterIdentity }));
+  const validate = (url, clusterIdentity) => choice.validate(url, addNames(welcome, { clusterIdentity }));
   expect([
-    judge('stray', theirs),
-    judge('a', ours),
-    judge('b', ours),
-    judge('stray', theirs),
-    judge('new', ''),
+    validate('stray', theirs),
+    validate('a', ours),
+    validate('b', ours),
+    validate('stray', theirs),
+    validate('new', ''),
   ]).toEqual(['accept', 'refuse', 'switch', 'refuse', 'accept']);
   for (const url of ['a', 'b', 'stray']) choice.forget(url);
-  expect(judge('a', 'restored')).toBe('switch');
+  expect(validate('a', 'restored')).toBe('switch');
 });

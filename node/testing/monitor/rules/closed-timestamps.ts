@@ -29,8 +29,8 @@ export class ClosedTimestampsHold implements Rule {
     if (message[0] !== Tag.prepare || this.#closed.size === 0) return;
     const { name, epoch, writes, votes } = this.#history.transaction(fieldsOf(message));
     const partitions = writes.filter((key) => this.#history.isReplica(to, key, epoch)).map(this.#partitionOf);
-    const closed = [to, process].flatMap((who) =>
-      partitions.map((partition) => this.#closed.get(who)?.get(partition) ?? 0),
+    const closed = [to, process].flatMap((owner) =>
+      partitions.map((partition) => this.#closed.get(owner)?.get(partition) ?? 0),
     );
     if (!votes.has(to)) this.#whenAsked.set(`${to} ${name}`, Math.max(0, ...closed));
   }
@@ -74,8 +74,8 @@ export class ClosedTimestampsHold implements Rule {
     if (clock < closedAt) this.#broken(`${node} knows no timestamp above ${clock}`, closedAt);
   }
 
-  #raise(who: string, partitions: readonly number[], at: Version): void {
-    const closed = getOrAdd(this.#closed, who, () => new Map<number, Version>());
+  #raise(owner: string, partitions: readonly number[], at: Version): void {
+    const closed = getOrAdd(this.#closed, owner, () => new Map<number, Version>());
     this.#findings.learn(() =>
       partitions.forEach((partition) => closed.set(partition, Math.max(at, closed.get(partition) ?? 0))),
     );

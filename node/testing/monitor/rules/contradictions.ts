@@ -104,7 +104,7 @@ export class NoContradictions implements Rule {
       this.#violation(
         from,
         fields,
-        `votes OK at ${vote}, and has said ${before.vote === 0 ? 'that it did not' : before.vote}`,
+        `votes OK at ${vote}, and has reported ${before.vote === 0 ? 'that it did not' : before.vote}`,
       );
     });
     this.#findings.learn(() => void (before.vote = vote));
@@ -161,7 +161,7 @@ export class NoContradictions implements Rule {
     const before = getOrAdd(this.#decisions, name, () => decision);
     // A coordinator whose decision differs from a manual one is not at fault: it detects the conflict and stops.
     if (before === decision || this.#decidedByOperator.has(name)) return;
-    const words = `says that it is decided, ${decisionInWords(decision)}, and it has been said to be ${decisionInWords(before)}`;
+    const words = `reports the decision, ${decisionInWords(decision)}, but it was reported as ${decisionInWords(before)}`;
     this.#violation(from, id, words);
   }
 

@@ -44,11 +44,11 @@ export class EpochsAreKept implements Rule {
       this.#requested.set(`${process} ${fieldsOf(message).number}`, fieldsOf(message).epoch);
     if (views.newest === null) return;
     if (message[0] === Tag.prepare)
-      this.#whenAsked.set(`${process} ${formatTxnId(fieldsOf(message))}`, views.toldBy(process));
+      this.#whenAsked.set(`${process} ${formatTxnId(fieldsOf(message))}`, views.announcedBy(process));
     if (message[0] === Tag.vouch)
-      this.#whenAsked.set(`${process} ${from} vouch ${fieldsOf(message).request}`, views.toldBy(process));
+      this.#whenAsked.set(`${process} ${from} vouch ${fieldsOf(message).request}`, views.announcedBy(process));
     if (!asksReplica(message)) return;
-    this.#whenAsked.set(`${process} ${from} ${fieldsOf(message).request}`, views.toldBy(process));
+    this.#whenAsked.set(`${process} ${from} ${fieldsOf(message).request}`, views.announcedBy(process));
   }
 
   sent(observed: Observed): void {
@@ -61,7 +61,7 @@ export class EpochsAreKept implements Rule {
       case Tag.confirmAt:
       case Tag.confirm: {
         const { epoch } = fieldsOf(message);
-        if (epoch > views.toldBy(process, to))
+        if (epoch > views.announcedBy(process, to))
           this.#broken(`${from} queries ${to} in epoch ${epoch} without having sent it that view`);
         if (message[0] === Tag.prepare) this.#checkBeginning(process, fieldsOf(message));
         return;
@@ -104,7 +104,7 @@ export class EpochsAreKept implements Rule {
       }
       case Tag.collect: {
         const moved = views
-          .at(views.toldBy(process, to))
+          .at(views.announcedBy(process, to))
           ?.moves.find(({ partition }) => fieldsOf(message).partitions.includes(partition));
         if (moved !== undefined)
           this.#broken(`${from} has tombstones of partition ${moved.partition} collected, which has just moved`);

@@ -241,7 +241,7 @@ export class DecisionsFollow implements Rule {
         ([ballot, by]) => `acceptances in ballot ${ballot} by ${[...by].join(', ')}`,
       );
       const evidence = [votesInWords(votes), ...acceptances].join('; ');
-      this.#violation(from, transaction, `says that it is decided, ${decisionInWords(decision)}, on ${evidence}`);
+      this.#violation(from, transaction, `reports the decision, ${decisionInWords(decision)}, on ${evidence}`);
     }
     outcomes.add(decision);
   }

@@ -42,13 +42,13 @@ export class StopsAreNotFelt implements Rule {
         this.#unanswered.get(`${to} ${from}`)?.delete(fieldsOf(message).request);
         return;
       case Tag.resolve:
-        this.#judge(from, message);
+        this.#check(from, message);
         return;
       default:
     }
   }
 
-  #judge(client: string, message: Extract<Message, readonly [typeof Tag.resolve, ...unknown[]]>): void {
+  #check(client: string, message: Extract<Message, readonly [typeof Tag.resolve, ...unknown[]]>): void {
     const { node, incarnation, number } = fieldsOf(message);
     const wasAnswered = ![...(this.#unanswered.get(`${client} ${node}`)?.values() ?? [])].includes(number);
     if (wasAnswered || !this.#isStoppingWell(node)) return;

@@ -58,14 +58,14 @@ export class HistoryIsKept implements Rule {
       upTo,
       next,
     } = answer;
-    const told = new Map<Key, Version[]>();
+    const reported = new Map<Key, Version[]>();
     for (const [key, version] of each<[Key, Version, Cell]>(unpackRows(rows), 3))
-      getOrAdd(told, key, () => []).push(version);
+      getOrAdd(reported, key, () => []).push(version);
     const isReverse = (flags & RangeFlag.reverse) !== 0;
     for (const key of this.#commits.keys()) {
       if (key < from || key >= to || (since === null && next !== null && isReverse === key < next)) continue;
       if (answer.scan.isNewest) this.#checkPresent(node, key, answer);
-      const versions = told.get(key) ?? [];
+      const versions = reported.get(key) ?? [];
       const above = since === null ? (versions[0] ?? 0) : since + Number(key < (resume ?? ''));
       const lacking = Math.max(
         0,

@@ -19,7 +19,7 @@ interface Session {
   /** The level that the peer's program supports. */
   readonly known: number;
   /** The level announced to the peer. */
-  told: number;
+  reported: number;
   /** The level that the peer announced, which was not on this node's disk at the time. */
   awaited: number;
   /** Requests that arrived after that announcement. */
@@ -114,14 +114,14 @@ export class LevelsAreKept implements Rule {
 
   #checkUse({ from, to, process, message, directory: { level } }: Observed, session: Session): void {
     if (message[0] === Tag.raised) {
-      session.told = Math.max(session.told, fieldsOf(message).level);
-      this.#findings.learn(() => this.#spoken.set(process, Math.max(session.told, this.#spoken.get(process) ?? 0)));
+      session.reported = Math.max(session.reported, fieldsOf(message).level);
+      this.#findings.learn(() => this.#spoken.set(process, Math.max(session.reported, this.#spoken.get(process) ?? 0)));
     }
     const used = message[0] === Tag.raised ? fieldsOf(message).level : this.#levelOf(message);
     if (used > level) this.#broken(`${from} uses a feature of level ${used}, with level ${level} on its disk`);
     if (used > session.known)
       this.#broken(`${from} sends a feature of level ${used} to ${to}, which supports level ${session.known}`);
-    if (used > session.told)
+    if (used > session.reported)
       this.#broken(`${from} sends a feature of level ${used} to ${to} without having announced that level`);
   }
 
@@ -157,7 +157,7 @@ export class LevelsAreKept implements Rule {
   }
 
   #begin(name: string, known: number): void {
-    this.#sessions.set(name, { known, told: 1, awaited: 1, late: new Set() });
+    this.#sessions.set(name, { known, reported: 1, awaited: 1, late: new Set() });
   }
 
   #broken(what: string): void {

@@ -52,7 +52,7 @@ export class NewReplicasHaveEvidence implements Rule {
     if (views.newest === null) return;
     switch (message[0]) {
       case Tag.vouch:
-        this.#questions.set(`${from} ${to} ${fieldsOf(message).request}`, views.toldBy(process, to));
+        this.#questions.set(`${from} ${to} ${fieldsOf(message).request}`, views.announcedBy(process, to));
         return;
       case Tag.attested: {
         const { request, partitions } = fieldsOf(message);
@@ -124,7 +124,7 @@ export class NewReplicasHaveEvidence implements Rule {
     { epoch, unsettled }: Fields<ReportMessage>,
   ): void {
     const { views } = this.#history;
-    if (views.toldBy(process) !== epoch) return;
+    if (views.announcedBy(process) !== epoch) return;
     for (const { partition, added, isSettled } of views.at(epoch)?.moves ?? []) {
       if (isSettled || added !== from || unsettled.includes(partition)) continue;
       if (((Buffer.from(doubtful, 'base64')[partition >> 3] ?? 0) & (1 << (partition & 7))) === 0) continue;

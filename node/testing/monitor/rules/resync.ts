@@ -29,12 +29,12 @@ export class ResyncIsComplete implements Rule {
   readonly #questions = new Map<string, { readonly atMs: number; readonly rebornAt: number }>();
   /** By node, the data losses of others that it knows durably; and by node and receiver, those that it has reported. */
   readonly #known = new Map<string, Map<string, number>>();
-  readonly #told = new Map<string, Map<string, number>>();
+  readonly #reported = new Map<string, Map<string, number>>();
   /**
    * By voter and transaction: a node whose data loss the voter knew of at the prepare, and the coordinator had not
    * reported.
    */
-  readonly #untold = new Map<string, string | null>();
+  readonly #unreported = new Map<string, string | null>();
 
   constructor(findings: Findings, history: History) {
     this.#findings = findings;
@@ -48,18 +48,18 @@ export class ResyncIsComplete implements Rule {
 
   received({ from, to, message }: Observed): void {
     if (message[0] === Tag.claims) {
-      const losses = getOrAdd(this.#told, `${from} ${to}`, () => new Map<string, number>());
+      const losses = getOrAdd(this.#reported, `${from} ${to}`, () => new Map<string, number>());
       for (const [node, , , rebornAt] of each<Claim>(fieldsOf(message).claims, 6)) losses.set(node, rebornAt);
     }
     if (message[0] !== Tag.prepare && message[0] !== Tag.scan) return;
-    const told = this.#told.get(`${from} ${to}`);
+    const reported = this.#reported.get(`${from} ${to}`);
     // No group that is still needed has votes of a former member, so no node reports its loss.
     const isGone = (node: string): boolean => this.#history.views.newest?.gone.some(({ id }) => id === node) === true;
-    const untold = [...(this.#known.get(to) ?? [])].find(
-      ([node, rebornAt]) => (told?.get(node) ?? 0) < rebornAt && !isGone(node),
+    const unreported = [...(this.#known.get(to) ?? [])].find(
+      ([node, rebornAt]) => (reported?.get(node) ?? 0) < rebornAt && !isGone(node),
     );
     const question = message[0] === Tag.scan ? `${from} ${fieldsOf(message).request}` : formatTxnId(fieldsOf(message));
-    this.#untold.set(`${to} ${question}`, untold?.[0] ?? null);
+    this.#unreported.set(`${to} ${question}`, unreported?.[0] ?? null);
   }
 
   sent({ atMs, from, to, message }: Observed): void {
@@ -124,19 +124,19 @@ export class ResyncIsComplete implements Rule {
       if (this.#history.isReplica(from, key, epoch))
         this.#speaksFor(from, this.#history.placement.partitionOf(key), 'votes on what it');
     }
-    const untold = this.#untold.get(`${from} ${name}`) ?? null;
-    if (untold === null) return;
-    const what = `${from} votes for ${name}, whose coordinator has not reported that ${untold} has lost its data, of which it knows`;
+    const unreported = this.#unreported.get(`${from} ${name}`) ?? null;
+    if (unreported === null) return;
+    const what = `${from} votes for ${name}, whose coordinator has not reported that ${unreported} has lost its data, of which it knows`;
     this.#findings.check(() => this.#findings.violation(what));
   }
 
   #checkScan(from: string, to: string, request: number): void {
     for (const partition of this.#history.scans.answer?.partitions ?? [])
       this.#speaksFor(from, partition, 'lists what it');
-    const untold = this.#untold.get(`${from} ${to} ${request}`) ?? null;
-    if (untold === null) return;
+    const unreported = this.#unreported.get(`${from} ${to} ${request}`) ?? null;
+    if (unreported === null) return;
     this.#findings.check(() =>
-      this.#findings.violation(`${from} lists for ${to}, which has not reported that ${untold} has lost its data`),
+      this.#findings.violation(`${from} lists for ${to}, which has not reported that ${unreported} has lost its data`),
     );
   }
 

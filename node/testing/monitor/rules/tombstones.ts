@@ -69,7 +69,7 @@ export class TombstonesAreSuperfluous implements Rule {
       case Tag.collect: {
         const { at, partitions } = fieldsOf(message);
         for (const partition of partitions)
-          this.#checkCollection(from, at, partition, this.#history.views.toldBy(process, to));
+          this.#checkCollection(from, at, partition, this.#history.views.announcedBy(process, to));
         return;
       }
       default:
@@ -92,9 +92,9 @@ export class TombstonesAreSuperfluous implements Rule {
 
   #checkCollection(from: string, at: number, partition: number, epoch: number): void {
     this.#findings.check(() => {
-      const told = this.#digests.get(`${partition} ${at}`);
+      const reported = this.#digests.get(`${partition} ${at}`);
       const others = this.#history.views.groupOf(partition, epoch).filter((member) => member !== from);
-      const digests = others.map((member) => told?.get(member));
+      const digests = others.map((member) => reported?.get(member));
       const [first] = digests;
       if (digests.every((digest) => digest !== undefined && first !== undefined && Buffer.compare(digest, first) === 0))
         return;

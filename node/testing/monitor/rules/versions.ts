@@ -32,9 +32,9 @@ import type { Findings, Observed, Rule } from '../rule.ts';
 type Versions = Map<Key, Version>;
 
 interface Replica {
-  /** The incarnation in which it reported the versions in `told`. */
+  /** The incarnation in which it reported the versions in `reported`. */
   incarnation: string;
-  told: Versions;
+  reported: Versions;
   /** The commits that it voted for, and those that it must resync before it answers again. */
   readonly voted: Versions;
   /** The subset that it reported as applied, which even reads that do not wait for locks must see. */
@@ -126,13 +126,13 @@ export class VersionsOnlyRise implements Rule {
       }
       case Tag.listed: {
         const { news, others } = fieldsOf(message);
-        for (const [key, version] of each<[Key, Version, Value]>(news, 3)) this.#learnTold(from, key, version);
-        for (const [key, version] of each<[Key, Version, number]>(others, 3)) this.#learnTold(from, key, version);
+        for (const [key, version] of each<[Key, Version, Value]>(news, 3)) this.#learnReported(from, key, version);
+        for (const [key, version] of each<[Key, Version, number]>(others, 3)) this.#learnReported(from, key, version);
         return;
       }
       case Tag.pulled:
         for (const [key, version] of each<[Key, Version, Value]>(fieldsOf(message).entries, 3))
-          this.#learnTold(from, key, version);
+          this.#learnReported(from, key, version);
         return;
       default:
         if (this.#history.answered !== null) this.#checkReply(from, this.#history.answered, message);
@@ -148,7 +148,7 @@ export class VersionsOnlyRise implements Rule {
       if (refusedEpoch !== 0) return;
       const versions = [...each<[Version, Value]>(versionsAndValues, 2)].map(([version]) => version);
       this.#checkAnswer(from, question, versions, 'tombstones');
-      versions.forEach((version, i) => this.#learnTold(from, question.keys[i] as Key, version));
+      versions.forEach((version, i) => this.#learnReported(from, question.keys[i] as Key, version));
     } else if (message[0] === Tag.values) {
       const entries = [...each<[Version, Value]>(fieldsOf(message).versionsAndValues, 2)];
       if (question.isLinearizable) return this.#checkLinearizable(from, question, entries);
@@ -160,7 +160,7 @@ export class VersionsOnlyRise implements Rule {
       );
       // For an absent key, a reader gets the timestamp up to which its absence is known, which need not be a version.
       entries.forEach(
-        ([version, value], i) => value === null || this.#learnTold(from, question.keys[i] as Key, version),
+        ([version, value], i) => value === null || this.#learnReported(from, question.keys[i] as Key, version),
       );
     }
   }
@@ -227,9 +227,9 @@ export class VersionsOnlyRise implements Rule {
     );
   }
 
-  #learnTold(from: string, key: Key, version: Version): void {
-    const { told } = this.#replica(from);
-    this.#findings.learn(() => raise(told, key, version));
+  #learnReported(from: string, key: Key, version: Version): void {
+    const { reported } = this.#replica(from);
+    this.#findings.learn(() => raise(reported, key, version));
   }
 
   #learnCommit(replica: string, transaction: Transaction, as: 'voted' | 'applied'): void {
@@ -242,16 +242,16 @@ export class VersionsOnlyRise implements Rule {
 
   #needed(node: string, key: Key, as: 'voted' | 'applied'): Version {
     const replica = this.#replica(node);
-    return Math.max(replica.told.get(key) ?? 0, replica[as].get(key) ?? 0);
+    return Math.max(replica.reported.get(key) ?? 0, replica[as].get(key) ?? 0);
   }
 
   /** The node's state in its current incarnation. */
   #replica(node: string): Replica {
     const incarnation = this.#history.incarnationOf(node)?.name ?? '';
     const replica = getOrAdd<string, Replica>(this.#replicas, node, () => {
-      return { incarnation, told: new Map(), voted: new Map(), applied: new Map() };
+      return { incarnation, reported: new Map(), voted: new Map(), applied: new Map() };
     });
-    if (replica.incarnation !== incarnation) Object.assign(replica, { incarnation, told: new Map() });
+    if (replica.incarnation !== incarnation) Object.assign(replica, { incarnation, reported: new Map() });
     return replica;
   }
 }

@@ -135,12 +135,12 @@ export const admittingBugs: readonly PlantedBug[] = [
     name: 'user-passes-for-node',
     trial: 'greetings',
     wrong: 'The certificate of a user with the same name as a node is accepted as that node’s.',
-    patches: [{ module: channel, in: 'impostureOf', find: "$certificate.kind === 'node'", replace: 'true' }],
+    patches: [{ module: channel, in: 'certificateMismatch', find: "$certificate.kind === 'node'", replace: 'true' }],
   },
   {
     name: 'node-speaks-for-another',
     trial: 'greetings',
     wrong: 'Any node’s certificate is accepted for every node.',
-    patches: [{ module: channel, in: 'impostureOf', find: '$certificate.name === $node', replace: 'true' }],
+    patches: [{ module: channel, in: 'certificateMismatch', find: '$certificate.name === $node', replace: 'true' }],
   },
 ];
