@@ -129,7 +129,13 @@ export function registerQueue(program: Command, terminal: Terminal, finish: (cod
   ] as const;
   for (const [action, state, description] of switches) {
     command(`${action} <queue>`, description).action(async (name: string, options: ConnectionOptions) => {
-      await withDatabase(options, (db) => db.queues[action](name));
+      const { depth, workers } = await withDatabase(options, async (db) => {
+        await db.queues[action](name);
+        return db.queues.status(name);
+      });
+      // A queue exists from its first use, so a mistyped name is no error.
+      if (depth + workers === 0)
+        terminal.note(escapeControls(`Queue ${name} has no messages or workers. Check the name.`));
       const json = machineReadable({ queue: name, paused: action === 'pause' });
       terminal.out(options.json === true ? json : escapeControls(`Queue ${name} is ${state}.`));
     });

@@ -187,7 +187,10 @@ describe('a queue', () => {
         await db.enqueue(jobs, 1, { id: 'x', orderBy: 'k', priority: 1 });
         await sleep(1_000);
         expect([seen, errors, (await db.queues.status(jobs)).depth]).toEqual([[1], [], 0]);
-        await expect(db.enqueue(queue('jobs2'), 1)).rejects.toMatchObject({ code: 'not-allowed' });
+        await expect(db.enqueue(queue('jobs2'), 1)).rejects.toMatchObject({
+          code: 'not-allowed',
+          message: expect.stringContaining("the rows of 'queue:jobs2'"),
+        });
         db.work(queue('other'), () => {}, { onError: (error) => errors.push(error.code) });
         await sleep(100);
         expect(errors).toContain('not-allowed');
