@@ -7,7 +7,7 @@ import { verifyLedger } from '../../../client/ledger/verify.ts';
 import { routerOf } from '../../../client/router-of.ts';
 import { headKey } from '../../../client/wire/ledger/rows.ts';
 import { Stage } from '../../sim/access/stage.ts';
-import { MemoryDisk } from '../backup/memory-folder.ts';
+import { MemoryDisk } from '../../sim/memory-folder.ts';
 import { inCluster } from '../backup/scene.ts';
 import { alice, all, textOf, upTo, valuesOf } from './helpers.ts';
 import { readLedger } from './second-verifier.ts';
