@@ -50,6 +50,7 @@ function edit(disk, forge) {
   // A node rebuilds an unreadable digest from its rows.
   const digests = [...disk.table.range(...digestBounds)].map(({ key }) => [key, Buffer.alloc(8)]);
   disk.table = disk.table.with([...forged, ...digests]);
+  disk.hasRotted = true;
 }
 
 const keysIn = (values, start) => [...values.keys()].filter((key) => key.startsWith(start));
