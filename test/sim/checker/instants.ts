@@ -25,6 +25,8 @@ export type Reading = { readonly who: string; readonly range: KeyRange; readonly
   /** An incomplete list was abandoned or failed after these rows. */
   (
     | { readonly kind: 'list'; readonly reverse: boolean; readonly rows: readonly Row[]; readonly isWhole: boolean }
+    /** Unlike a list, it must contain the rows of features. */
+    | { readonly kind: 'backup'; readonly rows: readonly Row[] }
     | { readonly kind: 'count'; readonly count: number }
     /** A request for the current state, started at `begunMs`, was given this read timestamp. */
     | { readonly kind: 'present'; readonly begunMs: number }
@@ -53,6 +55,8 @@ function faultOf(commits: Commits, reading: Reading): string | null {
       if (reading.reverse) expected.reverse();
       return difference(reading.rows, reading.isWhole ? expected : expected.slice(0, reading.rows.length));
     }
+    case 'backup':
+      return difference(reading.rows, commits.rowsAt(range, at));
     case 'count': {
       const { length } = commits.rowsAt(range, at).filter(isVisible);
       return length === reading.count ? null : `counts ${reading.count} keys of ${length}`;

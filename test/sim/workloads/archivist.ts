@@ -74,5 +74,5 @@ async function record(backup: Backup, chronicle: Chronicle): Promise<void> {
   const { range } = withPrefix(chronicle, []);
   const { instant: at, format } = backup.manifest;
   const who = `backup ${backup.folder.path} in format ${format}`;
-  chronicle.readings.push({ kind: 'list', who, range, at, reverse: false, rows, isWhole: true });
+  chronicle.readings.push({ kind: 'backup', who, range, at, rows });
 }
