@@ -8,6 +8,7 @@ import type { DeleteAllOptions } from '../ranges/delete-all.ts';
 import type { CountOptions, Listing, ListOptions } from '../ranges/list.ts';
 import type { Row } from '../ranges/rows.ts';
 import type { Selector } from '../ranges/selector.ts';
+import type { Snapshot } from '../ranges/snapshot.ts';
 import type { Watch, WatchOptions } from '../ranges/watch.ts';
 import type { SetOptions, Written } from '../transaction/single.ts';
 import type { Transaction, VersionedValue } from '../transaction/transaction.ts';
@@ -21,6 +22,7 @@ export interface Handle<Tx = Transaction> {
   transaction<R>(fn: (tx: Tx) => R | PromiseLike<R>, options?: TransactionOptions): Promise<R>;
   list<T = unknown>(selector: Selector, options?: ListOptions): Listing<Row<T>>;
   count(selector: Selector, options?: CountOptions): Promise<number>;
+  snapshot(): Promise<Snapshot>;
   deleteAll(selector: Selector, options?: DeleteAllOptions): Promise<number>;
   watch<T = unknown>(selector: Selector, options?: WatchOptions): Watch<T>;
 }

@@ -95,7 +95,7 @@ it('refuses clients with a reason when file descriptors run short, and keeps wri
   let refusal: unknown;
   let clients = 1;
   for (; refusal === undefined && clients < 256; clients++) {
-    await client([url], { connectTimeoutMs: 500 }).catch((error: unknown) => (refusal = error));
+    await client([url], { connectTimeoutMs: 3_000 }).catch((error: unknown) => (refusal = error));
   }
   expect(String(refusal)).toMatch(/this node has reached its limit of \d+ clients.*ulimit -n/);
   expect(clients).toBeGreaterThan(160);

@@ -1,4 +1,6 @@
 /** `db.queues`: the state of queues, their dead letters, and pausing. */
+import type { Selector } from '../../ranges/selector.ts';
+import { DtpError } from '../../wire/errors.ts';
 import { routerOf } from '../../router-of.ts';
 import { wallMsOf } from '../../wire/instants.ts';
 import { decodeValue } from '../../wire/values/values.ts';
@@ -71,8 +73,8 @@ export class Queues {
     const controlRows = db.list(keys.control());
     const [control, depth, deadLetters, running] = await Promise.all([
       controlRows.toArray(),
-      db.count(keys.messages()),
-      db.count(keys.dead()),
+      this.#count(keys.messages()),
+      this.#count(keys.dead()),
       this.#countRunning(keys),
     ]);
     const nowMs = wallMsOf(controlRows.at as number);
@@ -145,6 +147,21 @@ export class Queues {
     });
   }
 
+  /** Counting a long queue can outlast a short history window. A snapshot holds the history, at a cost to all writers. */
+  async #count(selector: Selector): Promise<number> {
+    try {
+      return await this.#db.count(selector);
+    } catch (error) {
+      if (!(error instanceof DtpError) || error.code !== 'history-gone') throw error;
+    }
+    const snapshot = await this.#db.snapshot();
+    try {
+      return await snapshot.count(selector);
+    } finally {
+      await snapshot.close();
+    }
+  }
+
   async #countRunning(keys: QueueKeys): Promise<number> {
     let running = 0;
     for (const head of await readHeads(this.#db, keys)) {
@@ -162,7 +179,7 @@ export class Queues {
     if (first === undefined) return { delayed: 0, dueSince: Infinity };
     const { runAt, dueAt = runAt, serial } = first.value;
     if (dueAt === undefined) return { delayed: 0, dueSince: timeOf(serial) };
-    const delayed = await this.#db.count({ prefix: keys.lane(name), start: keys.message(name, positionAt(nowMs + 1)) });
+    const delayed = await this.#count({ prefix: keys.lane(name), start: keys.message(name, positionAt(nowMs + 1)) });
     return { delayed, dueSince: dueAt <= nowMs ? Math.max(dueAt, timeOf(serial)) : Infinity };
   }
 }

@@ -2,11 +2,12 @@
 import type { Environment } from '../../../client/wire/environment.ts';
 import { Tag, type Hello } from '../../../client/wire/messages/messages.ts';
 import { realEnvironment } from '../../../client/wire/real-environment.ts';
+import { presentRelease } from '../../../client/wire/release.ts';
 import { Session, sessionDefaults } from '../../../client/wire/transport/session.ts';
 import { Authority, days, node, user, type Files } from '../../unit/tls/authority.ts';
 import { showing } from '../../unit/tls/dialing.ts';
 
-const helloOfN2: Hello = [Tag.hello, 2, 'test', 'n2', '0123456789abcdef', 1, 1, 1, 0, 'n1', 2];
+const helloOfN2: Hello = [Tag.hello, 2, 'test', 'n2', '0123456789abcdef', 1, 1, 1, 0, 'n1', presentRelease.level];
 
 function greet(environment: Environment, url: string): Promise<string> {
   return new Promise((resolve) =>
