@@ -23,6 +23,8 @@ const efforts = {
   'deaths of a coordinator': [1, 6],
   'steps at which servers are killed': [3, 10],
   'deaths of a queue worker': [2, 3],
+  'loads during graceful stops': [1, 2],
+  'runs of a recipe on a cluster': [1, 2],
   strangers: [150, 5_000],
   // Small cases that are tried in every event order.
   scopes: [17, 21],

@@ -1,6 +1,7 @@
 /** Graceful stops under load, as clients see them. */
 import { afterEach, describe, expect, it } from 'vitest';
 import { connect, type Database } from '../../client/index.ts';
+import { effort } from '../effort.ts';
 import { eventually, untilWhole, useClusters, type TestCluster } from './harness.ts';
 
 const makeCluster = useClusters();
@@ -57,21 +58,26 @@ async function underLoad(
 
 const pause = (ms: number): Promise<void> => new Promise((resume) => setTimeout(resume, ms));
 
+const callerCounts = [64, 8].slice(0, effort('loads during graceful stops'));
+
 describe('stopping nodes gracefully', () => {
-  it.each([8, 64])('one at a time, while %i callers write and read, gives every call its outcome', async (callers) => {
-    const { cluster, db } = await started(3);
-    const { calls, longestMs } = await underLoad(db, callers, async () => {
-      for (const node of cluster.nodes) {
-        await pause(200);
-        expect(await node.stop()).toEqual({ code: 0, signal: null });
-        await node.start();
-        await untilWhole(db);
-      }
-    });
-    expect(calls).toBeGreaterThan(100);
-    expect(longestMs).toBeLessThan(5_000);
-    expect(db.stats.lost).toBe(0);
-  });
+  it.each(callerCounts)(
+    'one at a time, while %i callers write and read, gives every call its outcome',
+    async (callers) => {
+      const { cluster, db } = await started(3);
+      const { calls, longestMs } = await underLoad(db, callers, async () => {
+        for (const node of cluster.nodes) {
+          await pause(200);
+          expect(await node.stop()).toEqual({ code: 0, signal: null });
+          await node.start();
+          await untilWhole(db);
+        }
+      });
+      expect(calls).toBeGreaterThan(100);
+      expect(longestMs).toBeLessThan(5_000);
+      expect(db.stats.lost).toBe(0);
+    },
+  );
 
   it('in a single-node cluster makes callers wait for the restart, without outcome queries', async () => {
     const {

@@ -6,6 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import ts from 'typescript';
 import { beforeAll, describe, expect, it } from 'vitest';
+import { effort } from '../effort.ts';
 import { useClusters } from './harness.ts';
 import type { TestCluster } from './harness.ts';
 
@@ -43,7 +44,7 @@ beforeAll(async () => {
 describe.each(['a directory', 'a cluster'])('on %s, the recipe', (where) => {
   it('of each chapter is found', () => expect(recipes.length).toBeGreaterThanOrEqual(14));
 
-  it.each(recipes)('$name prints what the manual says, also when it runs again', async ({ name, program, prints }) => {
+  it.each(recipes)('$name prints what the manual says', async ({ name, program, prints }) => {
     const file = path.join(cluster.directory, name.replace(/\.ts$/, '.mjs'));
     writeFileSync(file, ts.transpile(program, { target: ts.ScriptTarget.ES2022, module: ts.ModuleKind.ESNext }));
     expect(prints).not.toEqual([]);
@@ -55,7 +56,8 @@ describe.each(['a directory', 'a cluster'])('on %s, the recipe', (where) => {
       });
       return stdout.trimEnd().split('\n');
     };
-    expect(await run()).toEqual(prints);
-    expect(await run()).toEqual(prints);
+    // A recipe must also work on the data that it left.
+    const runs = where === 'a cluster' ? effort('runs of a recipe on a cluster') : 2;
+    for (let i = 0; i < runs; i++) expect(await run()).toEqual(prints);
   });
 });
