@@ -54,9 +54,9 @@ it('does not blame a node for what it goes on to send after a pause', () => {
 
 describe('the rule is broken', () => {
   it.each<[string, Message[], RegExp]>([
-    ['by an OK vote after a promise', [promise(1, 0), ok(5)], /votes OK at 5, and has said that it did not/],
-    ['by two OK votes', [ok(5), ok(6)], /votes OK at 6, and has said 5/],
-    ['by an OK vote after a refusal', [refusal, ok(5)], /votes OK at 5, and has said that it did not/],
+    ['by an OK vote after a promise', [promise(1, 0), ok(5)], /votes OK at 5, and has reported that it did not/],
+    ['by two OK votes', [ok(5), ok(6)], /votes OK at 6, and has reported 5/],
+    ['by an OK vote after a refusal', [refusal, ok(5)], /votes OK at 5, and has reported that it did not/],
     ['by a promise below another', [promise(2, 0), promise(1, 0)], /promises ballot 1.n3, and has promised 2.n3/],
     ['by the same promise twice', [promise(2, 0), promise(2, 0)], /promises ballot 2.n3, and has promised 2.n3/],
     ['by another timestamp told to a recoverer', [ok(5), promise(1, 4)], /reports to a recovery that it has voted OK at 4, but has reported that it has voted OK at 5/],
@@ -78,7 +78,7 @@ describe('the rule is broken', () => {
     says('n2', decide(5));
     says('n3', decide(6));
     says('n1', finished(5));
-    expect(stage.failures).toEqual([expect.stringMatching(/n3 says that it is decided, a commit at 6, and it has been said to be a commit at 5/)]);
+    expect(stage.failures).toEqual([expect.stringMatching(/n3 reports the decision, a commit at 6, but it was reported as a commit at 5/)]);
   });
 });
 

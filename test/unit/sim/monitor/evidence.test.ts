@@ -146,7 +146,7 @@ describe('the rule is broken', () => {
   it('by a fast commit before all have voted, at another timestamp, or after another proposal', () => {
     tells('n2', 'n1', ok(5));
     says('n1', decide(5));
-    expect(stage.failures.splice(0)).toEqual(['broken-word: of n1:1:7: n1 says that it is decided, a commit at 5, on an OK of n2 at 5']);
+    expect(stage.failures.splice(0)).toEqual(['broken-word: of n1:1:7: n1 reports the decision, a commit at 5, on an OK of n2 at 5']);
     tells('n3', 'n1', ok(6));
     says('n1', decide(6));
     expect(stage.failures.splice(0)).toHaveLength(1);
@@ -161,7 +161,7 @@ describe('the rule is broken', () => {
     tells('n3', 'n2', accept(1, 'n3', 5));
     says('n3', decide(5));
     says('n2', decide(5));
-    expect(stage.failures).toEqual([expect.stringMatching(/n3 says that it is decided, a commit at 5/), expect.stringMatching(/n2 says that it is decided/)]);
+    expect(stage.failures).toEqual([expect.stringMatching(/n3 reports the decision, a commit at 5/), expect.stringMatching(/n2 reports the decision/)]);
   });
 
   it('by an abort that a client is told on the word of too few, and not by one that enough know nothing of', () => {
