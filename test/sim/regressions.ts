@@ -15,4 +15,5 @@ export const regressions: readonly Regression[] = [
   { seed: 3695, story: 'The simulation took a recoverer that alone is the home group, and heard from nobody of which protocol a transaction is, for one that decides on nothing.' },
   { seed: 800290, story: 'A client had its turn at a key that a lost coordinator had locked, and used up a hundred attempts before anybody could take that for lost.' },
   { seed: 810028, story: 'Others asked for a damaged row again and again, and each time the mending of its partition began anew.' },
+  { seed: 77009, story: 'A 2PC coordinator took the version of a member of an ordered batch for a contradicting decision, and stopped.' },
 ];

@@ -30,7 +30,7 @@ import type { Store } from '../../store/store.ts';
 import type { TraceRecorder } from '../trace-recorder.ts';
 import type { Client } from '../client.ts';
 import type { Ledger } from '../replica/ledger.ts';
-import { offsetOf } from '../replica/record.ts';
+import { offsetOf, outcomeOf, outcomeOfMember } from '../replica/record.ts';
 import { highestAccepted, isQuorum, type Witness } from '../protocols/protocol.ts';
 import { protocols } from '../protocols/registry.ts';
 import type { Recovery } from './recovery.ts';
@@ -165,12 +165,14 @@ export class OperatorDecision {
     if (settlement !== undefined) return settlement.decision !== decision;
     if (id.node !== topology.self) return false;
     const record = ledger.find(id);
-    if (record?.accepted?.ballot.round !== 0 || record.accepted.decision === decision || record.body === null) return false;
-    if (!topology.knows(record.epoch)) return false;
+    if (record?.accepted?.ballot.round !== 0 || record.body === null) return false;
+    // The message may name a member of an ordered batch, whose version is above the batch's.
+    const own = outcomeOfMember(record.accepted.decision, offsetOf(record, number));
+    if (own === decision || !topology.knows(record.epoch)) return false;
     // Where our acceptance was all it took, it was decided; only an operator can have come to something else.
     const groups = topology.at(record.epoch).groupsOf(ledger.parse(record.body).partitions);
     const acceptors = protocols[record.protocol]?.acceptors(topology.self, groups) ?? [];
-    if (isQuorum(acceptors, (member) => member === topology.self)) this.#stop(id, record.accepted.decision, decision, `node ${from} says that it is ${inWords(decision)}, which only an operator can have decided`);
+    if (isQuorum(acceptors, (member) => member === topology.self)) this.#stop(id, own, decision, `node ${from} says that it is ${inWords(decision)}, which only an operator can have decided`);
     return false;
   }
 
@@ -274,9 +276,9 @@ export class OperatorDecision {
   #ownDecision(id: TxnId): Decision {
     const { topology, ledger, incarnation } = this.#options;
     const record = ledger.find(id);
-    if (record !== undefined && record.outcome !== UNDECIDED) return record.outcome;
+    if (record !== undefined && record.outcome !== UNDECIDED) return outcomeOf(record, id.number);
     if (id.node !== topology.self) return UNDECIDED;
-    if (record?.accepted?.ballot.round === 0) return record.accepted.decision;
+    if (record?.accepted?.ballot.round === 0) return outcomeOfMember(record.accepted.decision, offsetOf(record, id.number));
     // A commit is finished when all who voted know it, and then nobody is blocked: this one was aborted, in this very life.
     return record === undefined && id.incarnation === incarnation && ledger.isFinished(id) ? ledger.outcomeOfFinished(id) : UNDECIDED;
   }
