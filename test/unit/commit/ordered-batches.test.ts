@@ -1,10 +1,12 @@
 /** Ordered batches, whose members commit at consecutive versions, so that each set of a hot key has its own. */
 import { describe, expect, it } from 'vitest';
 import { decodeBody, encodeBody } from '../../../client/wire/messages/codec.ts';
+import { commitProtocols } from '../../../client/index.ts';
 import { Tag } from '../../../client/wire/messages/messages.ts';
 import { ABORT, operationKinds } from '../../../client/wire/messages/transaction.ts';
 import { ExpiryKind, withExpiry } from '../../../client/wire/values/expiry.ts';
 import { decodeValue, encodeValue } from '../../../client/wire/values/values.ts';
+import { OperatorDecision } from '../../../node/commit/recovery/operator-decision.ts';
 import { Topology } from '../../../node/membership/topology.ts';
 import { opened } from '../embedded/helpers.ts';
 import { valueOf } from './bodies.ts';
@@ -108,6 +110,23 @@ describe('a replica', () => {
     const values = [100, 101, 102].map((at) => store.past.history.entryAt(a, at).value);
     expect(values.map((value) => value && Buffer.from(value).toString())).toEqual(['one', null, 'three']);
     expect(ledger.readWatermark(topology.partitionOf(b))).toBe(102);
+  });
+
+  it('that coordinated the batch by 2PC stops only at a version that is not the member’s', () => {
+    const replica = Replica.open(topology);
+    raiseLevel(replica, 3);
+    const body = encodeBody([[], [a, valueOf('one'), a, null, a, valueOf('three')], members, [], 0, [0, 1, 2]]);
+    const prepare = [Tag.prepare, 'n1', 1, 9, 7, 100, commitProtocols.indexOf('2pc'), body];
+    replica.enter((participant) => participant.onPrepare('n1', prepare));
+    replica.enter((participant) => participant.onAccept('n1', [Tag.accept, 'n1', 1, 9, 0, 'n1', 100]));
+    replica.settle();
+    const fatal = (message) => {
+      throw new Error(message);
+    };
+    const decisions = new OperatorDecision({ topology, ledger: replica.ledger, fatal });
+    const hear = (version) => decisions.isAgainst('n3', [Tag.decide, 'n1', 1, members[2], version, null]);
+    expect(hear(102)).toBe(false);
+    expect(() => hear(100)).toThrow('is committed at 102 here');
   });
 
   it('reports the offset of a member while the batch is undecided', () => {
