@@ -37,7 +37,7 @@ const examples = `
 Examples:
   dtp init --for compose
   dtp init --for systemd --machines 10.0.0.1,10.0.0.2,10.0.0.3 --nodes 6
-  dtp init --for kubernetes --namespace shop --image registry.example.com/dtp-cluster:1`;
+  dtp init --for kubernetes --namespace shop --image example/dtp-cluster:1`;
 
 const matching =
   (flag: string, pattern: RegExp, expected: string) =>
