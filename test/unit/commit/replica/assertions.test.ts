@@ -47,7 +47,7 @@ const cases: Readonly<Record<string, Case>> = {
   'no vote follows a promise not to vote': {
     before: [[Kind.promised, ...id, 1, 'n3']],
     record: prepared(50),
-    fault: /a vote after a promise to give none: n2:1:5, 1/,
+    fault: /a vote after a promise not to vote: n2:1:5, 1/,
   },
   'a transaction gets only one vote': { before: [prepared(50)], record: prepared(50), fault: /a second vote: n2:1:5/ },
   'a promise is kept': {
@@ -84,7 +84,7 @@ describe('a replica stops on a violation of the invariant that', () => {
     replica.ledger.enterDurably([Kind.marks, 'n2', 1, 6, []]);
     replica.store.flush();
     replica.settle();
-    expect(() => replica.ledger.enter(prepared(50))).toThrow(/something new about a finished transaction: n2:1:5/);
+    expect(() => replica.ledger.enter(prepared(50))).toThrow(/a new entry for a finished transaction: n2:1:5/);
   });
 
   it('a locked key has no other holder', () => {
