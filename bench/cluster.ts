@@ -11,6 +11,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { nodeFlags } from '../client/index.ts';
+import { openDelayedLink } from './delayed-link.ts';
 import { freePorts } from './free-ports.ts';
 
 /** A node serves within a fraction of a second; on a busy machine with a long journal it may take some. */
@@ -26,6 +27,8 @@ export interface LocalClusterOptions {
   readonly nodeFlags?: readonly string[] | undefined;
   /** The compiled `node/main` of another release, in place of the present one. */
   readonly program?: string | undefined;
+  /** Delays each direction of every connection to the initial nodes by this long. */
+  readonly delayMs?: number | undefined;
   /** Leave the directory behind. */
   readonly keepDirectory?: boolean | undefined;
 }
@@ -63,6 +66,7 @@ export class LocalCluster {
   readonly #nodes: Managed[];
   readonly #configFile: string;
   readonly #onExit = (): void => this.#endNow();
+  readonly #closeLinks: (() => void)[] = [];
   #stopping = false;
   /** Told when a node ends that nobody asked to. */
   onFailure: (failure: Error) => void = () => {};
@@ -72,9 +76,14 @@ export class LocalCluster {
   /** Resolves when all nodes serve. */
   static async start(options: LocalClusterOptions = {}): Promise<LocalCluster> {
     const ids = Array.from({ length: options.size ?? 3 }, (_, index) => `n${index + 1}`);
-    const ports = await freePorts(ids.length);
-    const cluster = new LocalCluster(options, ids.map((id, index) => ({ id, url: `ws://127.0.0.1:${ports[index]}` })));
+    const { delayMs = 0 } = options;
+    const ports = await freePorts(2 * ids.length);
+    const links = ids.map((id, index) => ({ id, port: ports[2 * index] as number, hidden: ports[2 * index + 1] as number }));
+    const cluster = new LocalCluster(options, links.map(({ id, port, hidden }) => (
+      { id, url: `ws://127.0.0.1:${port}`, ...(delayMs > 0 && { listen: `127.0.0.1:${hidden}` }) }
+    )));
     try {
+      if (delayMs > 0) for (const { port, hidden } of links) cluster.#closeLinks.push(await openDelayedLink(port, hidden, delayMs));
       await Promise.all(ids.map((id) => cluster.start(id)));
       return cluster;
     } catch (error) {
@@ -184,6 +193,7 @@ export class LocalCluster {
     await Promise.race([Promise.all(running.map(({ ended }) => ended)), after(stopTimeoutMs)]);
     for (const { child, state } of this.#nodes) if (state !== 'down') child?.kill('SIGKILL');
     await Promise.all(running.map(({ ended }) => ended));
+    for (const close of this.#closeLinks) close();
     process.off('exit', this.#onExit);
     this.#removeDirectory();
   }

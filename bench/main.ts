@@ -18,6 +18,7 @@ import { registerParticipants } from './participants/command.ts';
 import { registerProtocols } from './protocols.ts';
 import { registerQueues } from './queues/command.ts';
 import { registerLists, registerWatches } from './ranges/command.ts';
+import { registerRelease } from './release/command.ts';
 import { registerRestarts } from './restarts/command.ts';
 import { registerSecurity } from './security/command.ts';
 import { registerTimeline } from './timeline/command.ts';
@@ -28,6 +29,7 @@ Without a command: figures. Each has options of its own:
   npm run bench -- --workload put --callers 1,64 --seconds 10
   npm run bench -- --target dtp,etcd,zookeeper --callers 64
   npm run bench -- compare old.json new.json
+  npm run bench -- release --row put,put-1
   npm run bench -- growth --nodes 3,7
   npm run bench -- healing --keys 100000
   npm run bench -- backup --keys 100000
@@ -49,6 +51,7 @@ Without a command: figures. Each has options of its own:
   npm run bench -- protocols --out bench-results`);
 registerFigures(program);
 registerCompare(program);
+registerRelease(program);
 registerGrowth(program);
 registerHealing(program);
 registerBackup(program);

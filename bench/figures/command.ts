@@ -64,8 +64,9 @@ function planOf(options: Options): Series[] {
 }
 
 function offers(name: TargetName, workload: WorkloadName): boolean {
-  const { serverSide, numbers } = definitionOf(workload);
-  return (!serverSide || targets[name].hasCounters) && (!numbers || targets[name].hasNumbering === true);
+  const { serverSide, numbers, ranges } = definitionOf(workload);
+  return (!serverSide || targets[name].hasCounters) && (!numbers || targets[name].hasNumbering === true)
+    && (!ranges || targets[name].hasRanges === true);
 }
 
 class Session {

@@ -49,7 +49,7 @@ export class Stand {
     return new Stand(target, await targets[target].start({ flags }), new Load({ clients, flags }));
   }
 
-  private constructor(target: TargetName, running: Running, load: Load) {
+  constructor(target: TargetName, running: Running, load: Load) {
     this.target = target;
     this.running = running;
     this.load = load;

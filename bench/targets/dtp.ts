@@ -1,10 +1,12 @@
 /** This cluster: three nodes, three replicas, every vote flushed. */
 import { readFileSync } from 'node:fs';
+import path from 'node:path';
 import { connect, limits, type CommitProtocol, type Database } from '../../client/index.ts';
+import { load } from '../../test/compat/released.ts';
 import { agreedAgain } from '../agreement.ts';
-import { LocalCluster } from '../cluster.ts';
-import { batches, entryBatches, inParallel, type Counters, type Entries, type Numbering, type Session } from './session.ts';
-import type { Address, Running, Target, TargetName } from './target.ts';
+import { LocalCluster, type LocalClusterOptions } from '../cluster.ts';
+import { batches, entryBatches, inParallel, type Counters, type Entries, type Numbering, type Ranges, type Session } from './session.ts';
+import type { Address, Running, Target } from './target.ts';
 
 const agreementTimeoutMs = 30_000;
 /** Of a bulk load: large enough to be quick, small enough that no node is held for long. */
@@ -18,18 +20,28 @@ export const dtp: Target = {
   promise: 'strictly serializable, flushed at a majority; every vote flushed',
   hasCounters: true,
   hasNumbering: true,
+  hasRanges: true,
   missing: () => null,
-  start: async ({ flags } = {}) => running('dtp', presentVersion(), await LocalCluster.start({ nodeFlags: flags })),
-  connect: async ({ urls, variant }: Address) => new DtpSession(await connect({ nodes: urls, protocol: variant as CommitProtocol | undefined })),
+  start: ({ flags } = {}) => startDtp({ nodeFlags: flags }),
+  connect: async ({ urls, variant, checkout }: Address) => {
+    const client = checkout === undefined
+      ? { connect }
+      : await load<{ connect: typeof connect }>({ directory: checkout }, 'client/index.js');
+    return new DtpSession(await client.connect({ nodes: urls, protocol: variant as CommitProtocol | undefined }));
+  },
 };
 
-function presentVersion(): string {
-  return (JSON.parse(readFileSync(new URL('../../../package.json', import.meta.url), 'utf8')) as { version: string }).version;
+/** Starts the nodes of the working tree, or of another built checkout. */
+export async function startDtp({ checkout, ...options }: LocalClusterOptions & Pick<Address, 'checkout'>): Promise<Running> {
+  const root = checkout ?? path.join(import.meta.dirname, '..', '..', '..');
+  const { version } = JSON.parse(readFileSync(path.join(root, 'package.json'), 'utf8')) as { version: string };
+  const cluster = await LocalCluster.start({ ...options, program: checkout && path.join(checkout, 'dist', 'node', 'main.js') });
+  return running({ target: 'dtp', checkout }, version, cluster);
 }
 
-export function running(target: TargetName, version: string, cluster: LocalCluster): Running {
+export function running(address: Omit<Address, 'urls'>, version: string, cluster: LocalCluster): Running {
   return {
-    address: { target, urls: cluster.urls },
+    address: { ...address, urls: cluster.urls },
     version,
     settings: { nodes: cluster.nodes.length, replicas: 3 },
     get processes() {
@@ -64,6 +76,20 @@ export class DtpSession implements Session {
       return attempts;
     },
     count: (counter) => this.#db.get<number>(counter),
+  };
+  readonly ranges: Ranges = {
+    range: async (start, end) => (await this.#db.list({ start, end }).toArray())
+      .map(({ value }) => bufferOf(value as Uint8Array) as Buffer),
+    watch: async (start, end, onValue) => {
+      await using now = await this.#db.snapshot();
+      const consume = async (): Promise<void> => {
+        for await (const { changes } of this.#db.watch({ start, end }, { from: now.at })) {
+          for (const { value } of changes) onValue(bufferOf(value as Uint8Array) as Buffer);
+        }
+      };
+      // Callers that wait for a delivery report a failed watch by timing out.
+      consume().catch(() => {});
+    },
   };
 
   constructor(db: Database) {

@@ -4,7 +4,7 @@
  */
 import { GrpcConnection } from './grpc.ts';
 import { bytesField, integerField, readFields } from './protobuf.ts';
-import { entryBatches, inParallel, type Entries, type Session } from './session.ts';
+import { entryBatches, inParallel, type Entries, type Ranges, type Session } from './session.ts';
 
 /** etcd's default limit of operations per transaction. */
 const operationsMax = 128;
@@ -42,6 +42,7 @@ function unchanged(key: string, found: Buffer | undefined): Buffer {
 
 export class EtcdSession implements Session {
   readonly counters = null;
+  readonly ranges: Ranges = this;
   readonly #urls: readonly string[];
   readonly #connections = new Map<string, GrpcConnection>();
   /** Calls go to the leader, because any other member would forward them to it. */

@@ -16,6 +16,7 @@ export const etcd: Target = {
   title: 'etcd',
   promise: 'strictly serializable, flushed at a majority',
   hasCounters: false,
+  hasRanges: true,
   missing: () => (findProgram('etcd') === null ? 'etcd is not installed; on Debian: apt-get install etcd-server' : null),
   start,
   connect: async ({ urls }: Address) => new EtcdSession(urls),

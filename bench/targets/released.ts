@@ -12,11 +12,12 @@ import type { Target } from './target.ts';
 export const released: Target = {
   ...dtp,
   name: 'released',
+  hasRanges: false,
   title: `dtp-cluster ${firstRelease}`,
   missing: () => whyMissing(firstRelease),
   start: async ({ flags } = {}) => {
     const program = path.join((await build()).directory, 'dist', 'node', 'main.js');
-    return running('released', firstRelease, await LocalCluster.start({ nodeFlags: flags, program }));
+    return running({ target: 'released' }, firstRelease, await LocalCluster.start({ nodeFlags: flags, program }));
   },
   connect: async ({ urls }) => {
     const client = await load<{ connect: typeof connect }>(await build(), 'client/index.js');

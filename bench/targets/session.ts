@@ -18,7 +18,21 @@ export interface Session {
   readonly counters: Counters | null;
   /** Where a transaction may choose a key by what it has read. */
   readonly numbering?: Numbering;
+  readonly ranges?: Ranges;
   close(): Promise<void>;
+}
+
+/** A range includes `from` and excludes `to`. */
+export interface Ranges {
+  /** The values in key order, read linearizably. */
+  range(from: string, to: string): Promise<Buffer[]>;
+  /** Resolves once the watch is certain to see every later put. The watch ends with the session. */
+  watch(from: string, to: string, onValue: (value: Buffer) => void): Promise<void>;
+}
+
+export function rangesOf({ ranges }: Pick<Session, 'ranges'>): Ranges {
+  if (ranges === undefined) throw new Error('this target cannot list or watch key ranges');
+  return ranges;
 }
 
 export interface Counters {

@@ -10,6 +10,8 @@ export interface Address {
   readonly urls: readonly string[];
   /** Where clients that must may keep files; it goes when the servers stop. */
   readonly directory?: string | undefined;
+  /** A built checkout whose client is used instead of the working tree's. */
+  readonly checkout?: string | undefined;
   /** Of targets that can do the same in several ways: which one. */
   readonly variant?: string | undefined;
 }
@@ -45,6 +47,8 @@ export interface Target {
   readonly hasCounters: boolean;
   /** Its sessions number records. */
   readonly hasNumbering?: true;
+  /** Its sessions can list and watch key ranges. */
+  readonly hasRanges?: boolean;
   /** What to install, in words for people; null if nothing is missing. */
   missing(): string | null;
   /** Resolves when it serves. `flags`: of Node.js, where it is one. */

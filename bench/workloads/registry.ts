@@ -4,6 +4,7 @@ import { MixWorkload } from './mix.ts';
 import { OrdersWorkload } from './orders.ts';
 import { ServerSideWorkload } from './server-side.ts';
 import { TransferWorkload } from './transfers.ts';
+import { WatchedWorkload } from './watched.ts';
 import type { Workload, WorkloadOptions } from './workload.ts';
 
 interface Definition {
@@ -17,11 +18,15 @@ interface Definition {
   readonly serverSide?: true;
   /** The target must number records. */
   readonly numbers?: true;
+  /** The target must list and watch key ranges. */
+  readonly ranges?: true;
 }
 
 const hotKeys = 10;
 const transfer = (options: WorkloadOptions): Workload => new TransferWorkload({ accounts: 2, readShare: 0 }, options);
 const mix = (readShare: number, inserts = false) => (options: WorkloadOptions): Workload => new MixWorkload({ readShare, inserts }, options);
+const scans = (options: WorkloadOptions): Workload => new MixWorkload({ readShare: 0.95, inserts: true, scanKeysMax: 100 }, options);
+const watched = (options: WorkloadOptions): Workload => new WatchedWorkload(options);
 const serverSide = (options: WorkloadOptions): Workload => new ServerSideWorkload(options);
 
 export const definitions = {
@@ -34,10 +39,12 @@ export const definitions = {
   'call': { meaning: 'W5: transfers as one call that the server applies', make: serverSide, serverSide: true },
   'hot-call': { meaning: `W6: the same on ${hotKeys} keys`, make: serverSide, keys: hotKeys, distribution: 'uniform', serverSide: true },
   'orders': { meaning: 'new records, numbered without gaps by a counter', make: (options) => new OrdersWorkload(options), numbers: true },
+  'watch': { meaning: 'blind writes, each finished when a watch has delivered it', make: watched, ranges: true },
   'ycsb-a': { meaning: 'half reads, half writes, popular keys', make: mix(0.5), distribution: 'zipf' },
   'ycsb-b': { meaning: '95 % reads, 5 % writes, popular keys', make: mix(0.95), distribution: 'zipf' },
   'ycsb-c': { meaning: 'reads of popular keys', make: mix(1), distribution: 'zipf' },
   'ycsb-d': { meaning: '95 % reads of the latest keys, 5 % new keys', make: mix(0.95, true), distribution: 'zipf' },
+  'ycsb-e': { meaning: '95 % scans of up to 100 keys, 5 % new keys', make: scans, distribution: 'zipf', ranges: true },
   'ycsb-f': { meaning: 'half reads, half transactions that read and write one key, popular keys', make: (options) => new TransferWorkload({ accounts: 1, readShare: 0.5 }, options), distribution: 'zipf' },
 } as const satisfies Record<string, Definition>;
 

@@ -42,7 +42,7 @@ export function released(commit = firstRelease): Promise<Release> {
 }
 
 /** A module of the release, by its path in that release's `dist`, which may differ from the current one. */
-export async function load<Module>({ directory }: Release, file: string): Promise<Module> {
+export async function load<Module>({ directory }: Pick<Release, 'directory'>, file: string): Promise<Module> {
   return (await import(pathToFileURL(path.join(directory, 'dist', file)).href)) as Module;
 }
 

@@ -1,5 +1,5 @@
 /** A database in memory that does what it says, or not. */
-import type { Counters, Numbering, Session } from '../../../bench/targets/session.ts';
+import type { Counters, Numbering, Ranges, Session } from '../../../bench/targets/session.ts';
 
 export interface Faults {
   /** Of acknowledged writes, the one with this number (from 1) has no effect. */
@@ -15,6 +15,7 @@ export class FakeSession implements Session {
   readonly integers = new Map<string, bigint>();
   readonly #faults: Faults;
   readonly #before = new Map<string, Buffer>();
+  readonly #watches: ((key: string, value: Buffer) => void)[] = [];
   #writes = 0;
 
   constructor(faults: Faults = {}) {
@@ -27,8 +28,15 @@ export class FakeSession implements Session {
   }
 
   put(key: string, value: Buffer): Promise<void> {
+    for (const deliver of this.#watches) deliver(key, value);
     return this.#write(() => void this.data.set(key, value));
   }
+
+  readonly ranges: Ranges = {
+    range: async (from, to) => [...this.data.keys()].filter((key) => key >= from && key < to).sort()
+      .map((key) => this.data.get(key) as Buffer),
+    watch: async (from, to, onValue) => void this.#watches.push((key, value) => key >= from && key < to && onValue(value)),
+  };
 
   async update(keys: readonly string[], change: (values: readonly (Buffer | null)[]) => readonly Buffer[]): Promise<number> {
     const source = this.#writes + 1 === this.#faults.overwrites ? this.#before : this.data;

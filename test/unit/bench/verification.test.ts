@@ -51,6 +51,16 @@ describe('verification', () => {
     expect((await faultsAfter('ycsb-d', { loses: 3 })).join()).toContain('holds nothing');
   });
 
+  it('ycsb-e: a scan that omits a key is caught', async () => {
+    const session = new FakeSession();
+    const workload = makeWorkload('ycsb-e', { keys: 20, valueBytes: 40, distribution: 'uniform', writer: 0 });
+    await workload.prepare(session);
+    const { range } = session.ranges;
+    session.ranges.range = async (from, to) => (await range(from, to)).slice(1);
+    for (let i = 0; i < callsOfOne; i++) await workload.call(session);
+    expect((await workload.verify(session, [workload.evidence()])).join()).toMatch(/a scan of keys \d+ to \d+ returned other keys/);
+  });
+
   it('get: a value that belongs to another key is caught', async () => {
     expect((await faultsAfter('get', {}, ({ data }) => void data.set('mix:000000003', stamped(40, 4, 0, 0)))).join()).toContain('key 3 holds');
   });

@@ -1,0 +1,87 @@
+/** `npm run bench -- release`: rate, tail latency and processor time of the working tree relative to a release. */
+import { existsSync } from 'node:fs';
+import path from 'node:path';
+import { Option, type Command } from 'commander';
+import { latestRelease, released, whyMissing } from '../../test/compat/released.ts';
+import { exitOnSignals } from '../cluster.ts';
+import { whole, words } from '../options.ts';
+import { programIn, say } from '../ranges/stage.ts';
+import { writeFiles } from '../report/files.ts';
+import { describeMachine, machine } from '../usage.ts';
+import { Pair, type PairOptions, type Side } from './measure.ts';
+import { rowNames, rows, type RowName } from './rows.ts';
+import { growthLine, tableHead, tableLine, type Compared } from './table.ts';
+
+interface Options extends PairOptions {
+  readonly row: readonly RowName[];
+  readonly against?: string;
+  readonly out: string;
+}
+
+/** Rows with the same cluster size and delay share one pair of clusters, and so its warm-up. */
+function groupsOf(names: readonly RowName[]): RowName[][] {
+  const groups = new Map<string, RowName[]>();
+  for (const name of rowNames.filter((each) => names.includes(each))) {
+    const shape = `${rows[name].nodes} ${rows[name].delayMs}`;
+    groups.set(shape, [...(groups.get(shape) ?? []), name]);
+  }
+  return [...groups.values()];
+}
+
+function whyUnusable(checkout: string | undefined): string | null {
+  if (checkout === undefined) return whyMissing(latestRelease);
+  return existsSync(programIn(checkout)) ? null : `${programIn(checkout)} does not exist; build that checkout first`;
+}
+
+async function measure(options: Options): Promise<number> {
+  exitOnSignals();
+  const problem = whyUnusable(options.against);
+  if (problem !== null) {
+    say(problem);
+    return 1;
+  }
+  const checkout = path.resolve(options.against ?? (await released(latestRelease)).directory);
+  const here = machine();
+  say(
+    `On ${describeMachine(here)}.\nEach cell: the working tree / ${options.against ?? latestRelease}.\n\n${tableHead}`,
+  );
+  const results: Compared[] = [];
+  for (const group of groupsOf(options.row)) {
+    await using pair = new Pair(options);
+    await pair.start(checkout, rows[group[0] as RowName]);
+    for (const row of group) {
+      const [present, former] = (await pair.measure(rows[row])) as [Side, Side];
+      results.push({ row, present, released: former });
+      say(tableLine({ row, present, released: former }));
+    }
+  }
+  const growth = growthLine(results);
+  if (growth !== null) say(`\n${growth}`);
+  const faults = results.flatMap((result) =>
+    (['present', 'released'] as const).flatMap((side) =>
+      result[side].faults.map((fault) => `${result.row}, ${side}: ${fault}`),
+    ),
+  );
+  if (faults.length > 0) say(`\nThe figures are invalid:\n${faults.slice(0, 20).join('\n')}`);
+  const report = { format: 1, kind: 'release', machine: here, settings: options, results };
+  say(`\nWritten: ${writeFiles(options.out, 'release', report, null).join(', ')}`);
+  return faults.length === 0 ? 0 : 1;
+}
+
+export function registerRelease(program: Command): void {
+  program
+    .command('release')
+    .description('rate, p99 and processor time of the working tree relative to the last release')
+    .addOption(
+      new Option('--row <list>', `any of ${rowNames.join(', ')}`).argParser(words(rowNames)).default(rowNames, 'all'),
+    )
+    .option('--against <directory>', `a built checkout to compare with, instead of ${latestRelease}`)
+    .option('--rounds <n>', 'number of rounds; each measures both builds', whole(1, 100), 5)
+    .option('--seconds <n>', 'length of each measurement', whole(1, 3_600), 2)
+    .option('--warm-seconds <n>', 'processor time that each build uses to warm up for a row', whole(0, 600), 5)
+    .option('--keys <n>', 'number of keys', whole(10, 100_000_000), 10_000)
+    .option('--out <directory>', 'output directory for release.json', 'bench-results')
+    .action(async (options: Options) => {
+      process.exitCode = await measure(options);
+    });
+}

@@ -1,0 +1,90 @@
+/** Measures rows on two clusters, one of the working tree and one of a release, that take turns under the same load. */
+import { Stand, type Measurement } from '../figures/measure.ts';
+import { warmCallers, warmUp } from '../figures/turns.ts';
+import { Load } from '../load/client.ts';
+import { startDtp } from '../targets/dtp.ts';
+import { processorMs } from '../usage.ts';
+import type { Row } from './rows.ts';
+
+export interface PairOptions {
+  readonly rounds: number;
+  readonly seconds: number;
+  readonly warmSeconds: number;
+  readonly keys: number;
+}
+
+export interface Side {
+  /** In round order. */
+  readonly turns: readonly Measurement[];
+  /**
+   * The nodes' processor time during all rounds, per call. It includes the other cluster's turns, because checkpoints
+   * and garbage collection go on in them.
+   */
+  readonly nodesUsPerCall: number;
+  readonly clientUsPerCall: number;
+  readonly faults: readonly string[];
+}
+
+/** Most JIT compilation happens during a cluster's first row. */
+const firstWarmUpFactor = 4;
+
+const usedMs = (processes: Readonly<Record<string, number>>): number =>
+  Object.values(processes).reduce((sum, pid) => sum + processorMs(pid), 0);
+const usage = ({ running, load }: Stand) => ({ nodesMs: usedMs(running.processes), clientMs: usedMs(load.processes) });
+
+export class Pair implements AsyncDisposable {
+  readonly #options: PairOptions;
+  /** The working tree, then the release. */
+  readonly #stands: Stand[] = [];
+  #isCold = true;
+
+  constructor(options: PairOptions) {
+    this.#options = options;
+  }
+
+  async start(release: string, { nodes, delayMs }: Row): Promise<void> {
+    for (const checkout of [undefined, release]) {
+      const running = await startDtp({ size: nodes, delayMs, checkout });
+      this.#stands.push(new Stand(checkout === undefined ? 'dtp' : 'released', running, new Load()));
+    }
+  }
+
+  async measure(row: Row): Promise<Side[]> {
+    const { rounds, seconds } = this.#options;
+    await Promise.all(this.#stands.map((stand) => this.#prepare(stand, row)));
+    this.#isCold = false;
+    const sides = this.#stands.map((stand) => ({ stand, before: usage(stand), turns: [] as Measurement[] }));
+    // No lead-in: its calls would use processor time without being counted.
+    const run = { callers: row.callers, warmUpMs: 0, measureMs: seconds * 1_000 };
+    for (let round = 0; round < rounds; round++) {
+      for (const { stand, turns } of round % 2 === 0 ? sides : sides.toReversed())
+        turns.push(await stand.measure(row.workload, round, run));
+    }
+    return Promise.all(
+      sides.map(async ({ stand, before, turns }) => {
+        const after = usage(stand);
+        const calls = turns.reduce((sum, { result }) => sum + result.calls, 0);
+        const errors = turns.flatMap(({ result }) => Object.entries(result.errors));
+        return {
+          turns,
+          nodesUsPerCall: ((after.nodesMs - before.nodesMs) * 1_000) / calls,
+          clientUsPerCall: ((after.clientMs - before.clientMs) * 1_000) / calls,
+          faults: [...errors.map(([code, count]) => `${count} calls failed: ${code}`), ...(await stand.load.verify())],
+        };
+      }),
+    );
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all(this.#stands.map((stand) => stand.tearDown()));
+  }
+
+  async #prepare(stand: Stand, { workload, callers, delayMs }: Row): Promise<void> {
+    const { keys, warmSeconds } = this.#options;
+    await stand.load.prepare(stand.running.address, workload, { keys, valueBytes: 100, distribution: 'uniform' });
+    // Delayed links leave the processors idle, so that a full warm-up would take minutes and change little.
+    const factor = this.#isCold && delayMs === 0 ? firstWarmUpFactor : 1;
+    const loads = [{ callers: delayMs === 0 ? callers : warmCallers }];
+    await warmUp(stand, { workload, loads }, factor * warmSeconds * 1_000);
+  }
+}
