@@ -5,6 +5,7 @@
  *   'g' partition (u16) branch (u16)     16 leaf digests of the partition's data rows, as they are in this very table
  *   't' partition (u16)                  its tombstones: up to when they were collected (float64), how many there are (u32)
  *   'h', 'k', 'e'                        the history, the index of keys, and the queue of what runs out (history/)
+ *   'r' number (u32)                     temporary: sorted keys that wait for the index (blocks/stored-runs.ts)
  *   'm' name                             the store's own few facts (meta.ts), and the account of all rows but the data (inventory.ts)
  *   'o' suffix (utf-8)                   the small state of whoever writes the journal
  *
@@ -22,7 +23,7 @@ import type { Put } from '../runtime/runtime.ts';
 import { checksumOf, checksumOfRow, slotOf, slots } from './hash.ts';
 import { CorruptValue, replaceNode, StoreError } from './store-error.ts';
 
-const prefix = { data: 0x64, due: 0x65, digest: 0x67, history: 0x68, index: 0x6b, meta: 0x6d, owner: 0x6f, tombstone: 0x74 } as const;
+const prefix = { data: 0x64, due: 0x65, digest: 0x67, history: 0x68, index: 0x6b, meta: 0x6d, owner: 0x6f, run: 0x72, tombstone: 0x74 } as const;
 
 const placeBytes = 5;
 
@@ -86,6 +87,12 @@ export function historyKey(run: number, row: number): Buffer {
   return bytes;
 }
 
+export function runKey(row: number): Buffer {
+  const bytes = Buffer.allocUnsafe(5);
+  bytes.writeUInt32BE(row, bytes.writeUInt8(prefix.run));
+  return bytes;
+}
+
 export function indexKey(key: Key): Buffer {
   return Buffer.from(`k${key}`, 'latin1');
 }
@@ -95,7 +102,7 @@ export function dueKey(place: string): Buffer {
 }
 
 /** The first bytes of rows whose number grows with the data, in order. */
-export const bulkKinds: readonly number[] = [prefix.data, prefix.due, prefix.history, prefix.index];
+export const bulkKinds: readonly number[] = [prefix.data, prefix.due, prefix.history, prefix.index, prefix.run];
 
 export function metaKey(name: string): Buffer {
   return Buffer.from(`m${name}`, 'latin1');
@@ -118,6 +125,7 @@ export function isMemory(tableKey: Buffer): boolean {
 export const dataBounds = [Buffer.from([prefix.data]), Buffer.from([prefix.data + 1])] as const;
 export const digestBounds = [Buffer.from([prefix.digest]), Buffer.from([prefix.digest + 1])] as const;
 export const tombstoneBounds = [Buffer.from([prefix.tombstone]), Buffer.from([prefix.tombstone + 1])] as const;
+export const runBounds = [Buffer.from([prefix.run]), Buffer.from([prefix.run + 1])] as const;
 export const ownerBounds = [Buffer.from([prefix.owner]), Buffer.from([prefix.owner + 1])] as const;
 
 const checksumBytes = 4;

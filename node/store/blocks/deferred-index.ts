@@ -1,9 +1,9 @@
 /**
  * Adds the rows of blocks to the key index and the expiry queue, after the rows themselves are written.
  *
- * Both are ordered differently from the data, so a block's entries would each rewrite a page of their own. They gather
- * in memory instead, and are written in order when the memory is used up or a caller waits. Until then the partition
- * has a durable mark, and lists leave it out. After a crash the marked partitions are read again.
+ * Both are ordered differently from the data, so a block's entries would each rewrite a page of their own. They are
+ * sorted instead, in memory and then in runs on disk, and written in one pass when a caller waits for them. Until then
+ * the partition has a durable mark, and lists leave it out. After a crash the marked partitions are read again.
  */
 import type { Key, Value, Version } from '../../../client/wire/messages/transaction.ts';
 import { isReserved } from '../../../client/wire/placement/reserved-keys.ts';
@@ -13,6 +13,7 @@ import type { Mvcc } from '../history/mvcc.ts';
 import type { Versions } from '../versions.ts';
 import type { BlockMarks } from './block-marks.ts';
 import { SortedRuns } from './sorted-runs.ts';
+import { StoredRuns } from './stored-runs.ts';
 
 /** Decides when background work may run. */
 export interface Pace {
@@ -22,7 +23,7 @@ export interface Pace {
 }
 
 export interface DeferredIndexOptions {
-  readonly versions: Pick<Versions, 'rows'>;
+  readonly versions: Pick<Versions, 'rows' | 'table'>;
   readonly past: Pick<Mvcc, 'index' | 'due'>;
   readonly marks: BlockMarks;
   readonly bytesMax: number;
@@ -33,28 +34,28 @@ export interface DeferredIndexOptions {
   readonly onWritten: () => void;
 }
 
-interface Entries {
-  readonly keys: SortedRuns;
-  readonly dues: SortedRuns;
-  readonly partitions: Set<number>;
-}
+type Kind = 'keys' | 'dues';
+/** Continues when the last batch is durable. No block is taken in meanwhile. */
+type Batches = Generator<Put[], Put[]>;
 
-const noEntries = (): Entries => ({ keys: new SortedRuns(), dues: new SortedRuns(), partitions: new Set() });
 /** Larger batches cost fewer flushes. */
 const idleStepFactor = 8;
 
 export class DeferredIndex {
   pace: Pace = { hasForegroundWork: false, whenFree: (action) => (action(), true) };
   readonly #options: DeferredIndexOptions;
-  #gathering = noEntries();
-  #writing: Entries | null = null;
-  /** The partitions that were marked at the start, each with the key behind which to continue reading. */
+  readonly #inMemory: Record<Kind, SortedRuns> = { keys: new SortedRuns(), dues: new SortedRuns() };
+  readonly #stored: Record<Kind, [first: number, end: number][]> = { keys: [], dues: [] };
+  readonly #runs: StoredRuns;
+  #writing: Batches | null = null;
+  /** The partitions whose keys were lost in a crash or with a run, each with the key behind which to continue reading. */
   readonly #toRead: Map<number, Key | null>;
   #isStepping = false;
   #isWanted: boolean;
 
   constructor(options: DeferredIndexOptions) {
     this.#options = options;
+    this.#runs = new StoredRuns(options.versions.table);
     this.#toRead = new Map([...options.marks.unindexed].map((partition) => [partition, null]));
     this.#isWanted = this.#toRead.size > 0;
   }
@@ -65,11 +66,8 @@ export class DeferredIndex {
 
   /** The caller writes the marks together with the row. */
   add(partition: number, key: Key, version: Version, value: Value): void {
-    const { keys, dues, partitions } = this.#gathering;
-    if (!partitions.has(partition)) {
-      partitions.add(partition);
-      this.#options.marks.unindexed.add(partition);
-    }
+    const { keys, dues } = this.#inMemory;
+    this.#options.marks.unindexed.add(partition);
     keys.add(key);
     const due = dueOf(key, version, value);
     if (due !== null) dues.add(placeOf(due));
@@ -91,40 +89,36 @@ export class DeferredIndex {
   }
 
   get #isFull(): boolean {
-    const { keys, dues } = this.#gathering;
+    const { keys, dues } = this.#inMemory;
     return keys.bytes + dues.bytes >= this.#options.bytesMax;
   }
 
+  get #rowsMax(): number {
+    return this.#options.rowsPerStep * (this.pace.hasForegroundWork ? 1 : idleStepFactor);
+  }
+
   #step(): void {
-    const { isOpen, rowsPerStep, write } = this.#options;
+    const { isOpen, write, onWritten } = this.#options;
     if (!isOpen()) return;
-    const rowsMax = rowsPerStep * (this.pace.hasForegroundWork ? 1 : idleStepFactor);
-    const ended = (): void => {
-      this.#isStepping = false;
-      this.goOn();
-    };
     if (this.#toRead.size > 0 && this.hasRoom) {
-      this.#read(rowsMax);
+      this.#read();
       // The next tick continues, so that one turn of the event loop does not read everything.
       this.#isStepping = false;
       return;
     }
-    if (this.#writing === null) [this.#writing, this.#gathering] = [this.#gathering, noEntries()];
-    const { index, due } = this.#options.past;
-    const keys = this.#writing.keys.take(rowsMax);
-    if (keys.length > 0) return write(index.putsOf(keys), ended);
-    const places = this.#writing.dues.take(rowsMax);
-    if (places.length === 0) return this.#endWriting(this.#writing, ended);
-    write(due.putsOf(places), () => {
-      due.stored(places);
-      ended();
+    this.#writing ??= this.#isWanted && this.#toRead.size === 0 ? this.#writeIndex() : this.#writeRuns();
+    const batch = this.#writing.next();
+    if (batch.done === true) this.#writing = null;
+    write(batch.value, () => {
+      this.#isStepping = false;
+      this.goOn();
+      if (batch.done === true) onWritten();
     });
   }
 
-  #read(rowsMax: number): void {
-    let rowsLeft = rowsMax;
+  #read(): void {
+    let rowsLeft = this.#rowsMax;
     for (const [partition, after] of this.#toRead) {
-      this.#gathering.partitions.add(partition);
       for (const [key, { version, value }] of this.#options.versions.rows(partition, null, after)) {
         if (!isReserved(key)) this.add(partition, key, version, value);
         if (--rowsLeft <= 0) return void this.#toRead.set(partition, key);
@@ -133,14 +127,38 @@ export class DeferredIndex {
     }
   }
 
-  #endWriting({ partitions }: Entries, ended: () => void): void {
-    const { marks, write, onWritten } = this.#options;
-    this.#writing = null;
-    for (const partition of partitions)
-      if (!this.#gathering.partitions.has(partition) && !this.#toRead.has(partition)) marks.unindexed.delete(partition);
-    write([marks.put()], () => {
-      ended();
-      onWritten();
-    });
+  /** Frees the memory. */
+  *#writeRuns(): Batches {
+    for (const kind of ['keys', 'dues'] as const) {
+      const first = this.#runs.end;
+      for (const texts of this.#inOrder(this.#inMemory[kind])) yield this.#runs.putsOf(texts);
+      if (this.#runs.end > first) this.#stored[kind].push([first, this.#runs.end]);
+      this.#inMemory[kind] = new SortedRuns();
+    }
+    return [this.#options.marks.put()];
+  }
+
+  *#writeIndex(): Batches {
+    const { past, marks, rowsPerStep } = this.#options;
+    for (const keys of this.#merged('keys')) yield past.index.putsOf(keys);
+    for (const places of this.#merged('dues')) {
+      yield past.due.putsOf(places);
+      past.due.stored(places);
+    }
+    if (this.#runs.hasDamage) for (const partition of marks.unindexed) this.#toRead.set(partition, null);
+    yield* this.#runs.clear(rowsPerStep);
+    if (this.#toRead.size === 0) marks.unindexed.clear();
+    return [marks.put()];
+  }
+
+  #merged(kind: Kind): Generator<string[]> {
+    const all = this.#inMemory[kind];
+    this.#inMemory[kind] = new SortedRuns();
+    for (const [first, end] of this.#stored[kind].splice(0)) all.addRun(this.#runs.read(first, end));
+    return this.#inOrder(all);
+  }
+
+  *#inOrder(runs: SortedRuns): Generator<string[]> {
+    for (let texts = runs.take(this.#rowsMax); texts.length > 0; texts = runs.take(this.#rowsMax)) yield texts;
   }
 }

@@ -156,16 +156,26 @@ describe('a block that is taken in', () => {
     expect([...store.past.due.places('', 2_000)].map(keyAt)).toEqual(['brief']);
   });
 
-  it('waits while the keys to index fill their memory', () => {
-    const { store, runtime } = open(undefined, { overlayBytesMax: 1_000 });
-    const rows = someRows(200);
-    const waiting: number[] = [];
-    for (let at = 0; at < rows.length; at += 10)
-      take(store, rows.slice(at, at + 10), () => waiting.push(stored(store).length - indexed(store).length));
-    runtime.settle();
-    expect(waiting).toHaveLength(20);
-    expect(Math.max(...waiting)).toBeLessThanOrEqual(40);
-  });
+  it.each(['nothing', 'a crash', 'a corrupt run', 'a missing run'])(
+    'is sorted on disk once its keys fill their memory, and indexed despite %s',
+    (mishap) => {
+      const options = { overlayBytesMax: 1_000, checkpointSliceKeys: 2 };
+      let opened = open(undefined, options);
+      const { table } = opened.runtime.store;
+      const runs = () => [...opened.runtime.store.table.keys()].filter((key) => key.startsWith('r'));
+      const rows = someRows(200).map(([key, version]): Row => [key, version, withExpiry(value, ExpiryKind.at, 1_000)]);
+      for (let at = 0; at < rows.length; at += 10) take(opened.store, rows.slice(at, at + 10));
+      opened.runtime.settle();
+      expect([stored(opened.store).length, indexed(opened.store), runs().length > 20]).toEqual([200, [], true]);
+      if (mishap === 'a crash') opened = open(opened.runtime.crash(0), options);
+      if (mishap === 'a corrupt run') table.set(runs()[0], Buffer.from('corrupt'));
+      if (mishap === 'a missing run') table.delete(runs().at(-1));
+      index(opened);
+      const keys = rows.map(([key]) => key).sort();
+      expect([indexed(opened.store), runs()]).toEqual([keys, []]);
+      expect([...opened.store.past.due.places('', 2_000)].map(keyAt)).toEqual(keys);
+    },
+  );
 
   it('is either wholly before a recovery point or after it', () => {
     for (let steps = 0; steps < 8; steps++) {
@@ -234,7 +244,9 @@ describe('a block that is taken in', () => {
 it('sorted runs return all strings in order, in bounded steps', () => {
   const runs = new SortedRuns();
   const texts = Array.from({ length: 10_000 }, (_, i) => String((i * 7_919) % 9_001));
-  for (const text of texts) runs.add(text);
+  for (const text of texts.slice(1_000)) runs.add(text);
+  const sorted = texts.slice(0, 1_000).sort();
+  runs.addRun(Array.from({ length: 100 }, (_, i) => sorted.slice(10 * i, 10 * i + 10)).values());
   const steps: string[][] = [];
   for (let step = runs.take(300); step.length > 0; step = runs.take(300)) steps.push(step);
   expect(steps.flat()).toEqual(texts.toSorted());
