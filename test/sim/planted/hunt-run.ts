@@ -7,10 +7,13 @@ import { drawHistory } from '../plan/past.ts';
 import { drawPlan, type Plan } from '../plan/plan.ts';
 import { runPlan, type Watching } from '../run.ts';
 import { rangeWorkloads } from '../workloads/registry.ts';
+import { tryBackups } from './blocks/backups.ts';
+import { tryLoads } from './blocks/loads.ts';
+import { tryRefills } from './blocks/refills.ts';
+import { trySnapshots } from './blocks/snapshots.ts';
 import { tryIndependence } from './independence.ts';
 import { tryJointBank, tryJointRestore } from './joint-bank.ts';
 import { tryJointSteps } from './joint-steps.ts';
-import { tryRefills } from './refills.ts';
 
 const trials = {
   independence: tryIndependence,
@@ -20,6 +23,9 @@ const trials = {
   jointRestore: tryJointRestore,
   jointSteps: tryJointSteps,
   refills: tryRefills,
+  snapshots: trySnapshots,
+  backups: tryBackups,
+  loads: tryLoads,
 };
 export type Trial = keyof typeof trials;
 

@@ -2,12 +2,13 @@
  * Refills of a wiped node under steady writes, with a crash just after a block was written. A copy lasts only some
  * milliseconds, so drawn runs seldom have a commit or a crash inside it.
  */
-import { SimCluster } from '../../../node/testing/cluster.ts';
-import { goodDay } from '../../../node/testing/plan/conditions.ts';
-import { Random } from '../../../node/testing/world/random.ts';
-import { World } from '../../../node/testing/world/world.ts';
+import { SimCluster } from '../../../../node/testing/cluster.ts';
+import { goodDay } from '../../../../node/testing/plan/conditions.ts';
+import { Random } from '../../../../node/testing/world/random.ts';
+import { World } from '../../../../node/testing/world/world.ts';
 
 const keys = Array.from({ length: 96 }, (_, i) => `key ${i}`);
+const deleted = ['deleted 1', 'deleted 2'];
 const writers = ['c1', 'c2', 'c3'];
 /** How long after its first block the node is killed in each refill. */
 const crashesAfterMs = [null, 0, 20, 0];
@@ -39,7 +40,10 @@ export async function tryRefills(seed: number): Promise<string[]> {
   for (const id of cluster.ids) cluster.start(id);
   for (const name of writers) {
     cluster.addClient(name, { random: new Random(`${seed} ${name}`), hasty: false }, async ({ db, random, sleep }) => {
-      if (name === writers[0]) await db.transaction((tx) => keys.forEach((key) => tx.set(key, 0)));
+      if (name === writers[0]) {
+        await db.transaction((tx) => [...keys, ...deleted].forEach((key) => tx.set(key, 0)));
+        await db.transaction((tx) => deleted.forEach((key) => tx.delete(key)));
+      }
       for (filled++; ; await sleep(15)) {
         // The outcome is unknown if the node that lost its disk was the coordinator.
         if (filled === writers.length) await db.set(random.pick(keys), 1, { timeoutMs: 200 }).catch(() => {});

@@ -8,22 +8,19 @@ const copy = 'client/backup/format2/copy-leaves.ts';
 export const backupBugs: readonly PlantedBug[] = [
   {
     name: 'backup-trusts-one-replica',
-    workload: 'watches',
-    faults: ['crash', 'partition'],
+    trial: 'backups',
     wrong: 'A backup takes the rows of one replica although the others report different digests.',
     patches: [{ module: 'node/backup/agreed-blocks.ts', find: '$unread.add($first + $i);', replace: '' }],
   },
   {
     name: 'backup-ignores-votes',
-    workload: 'watches',
-    faults: ['clog'],
+    trial: 'backups',
     wrong: 'A replica answers a backup without waiting for the writes that it has voted for.',
     patches: [{ module: answers, find: 'writersIn($ledger, $range, $at)', replace: 'writersIn($ledger, $range, 0)' }],
   },
   {
     name: 'backup-without-history',
-    workload: 'watches',
-    faults: [],
+    trial: 'backups',
     wrong: 'A backup leaves out a key that was changed after its timestamp, instead of taking the earlier version.',
     patches: [
       {
@@ -36,16 +33,13 @@ export const backupBugs: readonly PlantedBug[] = [
   },
   {
     name: 'increment-trusts-tombstones',
-    workload: 'watches',
-    faults: [],
-    needsHealing: true,
+    trial: 'backups',
     wrong: 'An incremental backup does not check the digest, so it misses a deletion whose tombstone was collected.',
     patches: [{ module: copy, find: '$changes.digest.bytes.equals($digest)', replace: 'true' }],
   },
   {
     name: 'backup-of-damaged-rows',
-    workload: 'watches',
-    faults: ['rot-table', 'rot-table-key'],
+    trial: 'backups',
     wrong: 'A backup stores the rows of a table without checking them.',
     patches: [{ module: copy, find: '!isIntact($rows, $layout)', replace: '!isIntact(emptyBlock, $layout)' }],
   },

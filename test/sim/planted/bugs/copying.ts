@@ -5,13 +5,6 @@ const blocks = 'node/store/blocks/blocks.ts';
 const intake = 'node/store/blocks/block-intake.ts';
 const index = 'node/store/blocks/deferred-index.ts';
 
-const refills = {
-  workload: 'watches',
-  faults: ['lost-disk', 'crash-at-message', 'crash-between-effects'],
-  needsHealing: true,
-};
-const moves = { workload: 'watches', faults: ['membership', 'crash-at-move', 'lost-at-move'], needsHealing: true };
-
 export const copyingBugs: readonly PlantedBug[] = [
   {
     name: 'pending-block-unseen',
@@ -42,11 +35,9 @@ export const copyingBugs: readonly PlantedBug[] = [
   },
   {
     name: 'block-keys-not-indexed',
-    ...moves,
+    trial: 'refills',
     wrong: 'The mark of a partition is cleared although its keys were not written to the index.',
-    patches: [
-      { module: index, find: 'if ($keys.length > 0) return $write($index.putsOf($keys), $ended);', replace: '' },
-    ],
+    patches: [{ module: index, find: '$past.index.putsOf($keys)', replace: '[]' }],
   },
   {
     name: 'block-overwrites-overlay',
@@ -62,13 +53,13 @@ export const copyingBugs: readonly PlantedBug[] = [
   },
   {
     name: 'block-tombstones-uncounted',
-    ...refills,
+    trial: 'refills',
     wrong: 'The tombstones of a block are not counted.',
     patches: [{ module: intake, find: 'if ($tombstone) this.$tombstones++;', replace: '' }],
   },
   {
     name: 'block-leaves-seem-old',
-    ...moves,
+    trial: 'snapshots',
     wrong: 'A block does not raise the newest version of its leaves, so the history transfer skips its keys.',
     patches: [
       { module: 'node/store/versions.ts', find: 'this.newest.raise($partition, $leaf, $rows.newest);', replace: '' },
@@ -76,8 +67,7 @@ export const copyingBugs: readonly PlantedBug[] = [
   },
   {
     name: 'filled-page-of-two-timestamps',
-    workload: 'watches',
-    faults: [],
+    trial: 'snapshots',
     wrong: 'The rest of a page behind deleted keys is read at a later timestamp.',
     patches: [{ module: 'node/ranges/sparse-pages.ts', find: 'isNewest: false', replace: 'isNewest: true' }],
   },
