@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import path from 'node:path';
 import { promisify } from 'node:util';
 import type { Cost } from './cost.ts';
-import { presentBuild, Stage } from './stage.ts';
+import { Stage } from './stage.ts';
 
 const changedKeys = 100;
 
@@ -39,11 +39,10 @@ export async function increment(stage: Stage): Promise<Cost> {
 /** Into a second cluster of three nodes. The first one idles meanwhile, and its time counts too. */
 export async function restore(stage: Stage): Promise<Cost> {
   const full = await existingFull(stage);
-  const flags = stage.build === presentBuild ? ['--bulk'] : [];
   const target = await Stage.start(stage.build, 0);
   try {
     await target.inSync();
-    return await target.measure(async () => (await dtp(target, 'restore-cluster', full, ...flags)).keys);
+    return await target.measure(async () => (await dtp(target, 'restore-cluster', full)).keys);
   } finally {
     await target.stop();
   }

@@ -1,4 +1,4 @@
-/** A join and a drain while callers run transfers as fast as they can. */
+/** A join, and in a small cluster also a drain, while callers run transfers as fast as they can. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect, type ChangeRequest } from '../../client/index.ts';
 import type { Release } from '../../test/compat/released.ts';
@@ -6,11 +6,16 @@ import { LocalCluster } from '../cluster.ts';
 import { Load } from '../load/client.ts';
 import { percentileMs } from '../load/histogram.ts';
 import { inWindow } from '../load/recorder.ts';
+import { Dataset } from '../healing/dataset.ts';
+import { DtpSession } from '../targets/dtp.ts';
 import { timeoutMs, valueBytes } from './cost.ts';
-import { nodeProgramOf } from './stage.ts';
+import { fillInBulk } from './fill.ts';
+import { nodeProgramOf, presentBuild } from './stage.ts';
 
 export interface ChangeOptions {
   readonly accounts: number;
+  /** Keys that the callers do not use. */
+  readonly otherKeys: number;
   readonly callers: number;
   /** The load before the join. The history that has to move grows with it. */
   readonly calmSeconds: number;
@@ -53,8 +58,10 @@ export async function measureChanges(
       await timed('before', () => delay(500 * options.calmSeconds));
       const join = [{ id: 'n4', url: await cluster.add('n4') }];
       await timed('join', () => change({ join }, () => cluster.start('n4')));
-      await timed('drain', () => change({ drain: ['n1'] }, () => Promise.resolve()));
+      if (options.otherKeys === 0) await timed('drain', () => change({ drain: ['n1'] }, () => Promise.resolve()));
     };
+    if (options.otherKeys > 0 && build === presentBuild) await fillInBulk(db, options.otherKeys);
+    else await new Dataset(new DtpSession(db), options.otherKeys, valueBytes).write();
     const workload = { keys: options.accounts, valueBytes, distribution: 'uniform' } as const;
     await load.prepare({ target: 'dtp', urls: cluster.urls }, 'transfer', workload);
     const running = load.run({ callers: options.callers, warmUpMs: 0, measureMs: null, slots: true });

@@ -11,6 +11,7 @@ import { describeMachine, machine } from '../usage.ts';
 import { measureChanges, type ChangeOptions, type Phase } from './changes.ts';
 import type { Cost, Costs } from './cost.ts';
 import { etcdOperations, EtcdStage } from './etcd.ts';
+import { fillInBulk } from './fill.ts';
 import { operations, type OperationName } from './operations.ts';
 import { presentBuild, Stage } from './stage.ts';
 
@@ -23,6 +24,7 @@ interface Options extends ChangeOptions {
   readonly target: readonly Target[];
   readonly figure: readonly (typeof figures)[number][];
   readonly keys: readonly number[];
+  readonly bulkLoad?: boolean;
   readonly releasedIn?: string;
   readonly profile?: string;
   readonly out: string;
@@ -35,6 +37,10 @@ interface Run {
 }
 
 const say = (line: string): void => void process.stdout.write(`${line}\n`);
+const sayCost = (name: string, cost: Cost): Cost => {
+  say(`  ${name}: ${milliseconds(cost.processorMs)} of processor time in ${number(cost.seconds)} s`);
+  return cost;
+};
 const flagsOf = ({ profile }: Options): string[] =>
   profile === undefined ? [] : ['--cpu-prof', `--cpu-prof-dir=${path.resolve(profile)}`];
 
@@ -51,7 +57,7 @@ async function costsOfEtcd(keys: number, names: readonly OperationName[]): Promi
     await stage.fill();
     for (const name of names) {
       const operation = etcdOperations[name];
-      if (operation !== undefined) costs[name] = await operation(stage);
+      if (operation !== undefined) costs[name] = sayCost(name, await operation(stage));
     }
     return costs;
   } finally {
@@ -63,12 +69,15 @@ async function costsOfBuild(
   build: Release,
   keys: number,
   names: readonly OperationName[],
-  flags: string[],
+  options: Options,
 ): Promise<Costs> {
-  const stage = await Stage.start(build, keys, flags);
+  const stage = await Stage.start(build, keys, flagsOf(options));
   try {
-    const costs: Costs = { load: await stage.measure(() => stage.dataset.write().then(() => keys)) };
-    for (const name of names) costs[name] = await operations[name](stage);
+    const isInBulk = options.bulkLoad === true && build === presentBuild;
+    const load = (): Promise<number> =>
+      (isInBulk ? fillInBulk(stage.db, keys) : stage.dataset.write()).then(() => keys);
+    const costs: Costs = { load: sayCost('load', await stage.measure(load)) };
+    for (const name of names) costs[name] = sayCost(name, await operations[name](stage));
     const { identical, nodes } = await stage.db.verify();
     if (!identical) throw new Error(`the replicas differ: ${JSON.stringify(nodes)}`);
     return costs;
@@ -119,13 +128,8 @@ async function measure(options: Options): Promise<void> {
       say(`${target} with ${number(keys)} keys ...`);
       const costs = await (target === 'etcd'
         ? costsOfEtcd(keys, names)
-        : costsOfBuild(await buildOf(target, options), keys, names, flagsOf(options)));
+        : costsOfBuild(await buildOf(target, options), keys, names, options));
       runs.push({ target, keys, costs });
-      say(
-        Object.entries(costs)
-          .map(([name, cost]) => `${name} ${milliseconds(cost.processorMs)}`)
-          .join(', '),
-      );
     }
   }
   if (runs.length > 0) say(`\n${costsTable(runs)}\n`);
@@ -149,7 +153,9 @@ export function registerBulk(program: Command): void {
       wholes(4, 100_000_000),
       [10_000, 1_000_000],
     )
+    .option('--bulk-load', 'fill the present build by a bulk load instead of transactions')
     .option('--accounts <n>', 'number of keys during the changes under load', whole(2, 100_000_000), 500)
+    .option('--other-keys <n>', 'number of unused keys during those changes; omits the drain', whole(0, 100_000_000), 0)
     .option('--callers <n>', 'number of concurrent callers during those changes', whole(1, 10_000), 32)
     .option('--calm-seconds <n>', 'duration of the load before those changes', whole(1, 3_600), 10)
     .option('--released-in <directory>', `a built checkout to use as the released target (default: ${latestRelease})`)

@@ -1,0 +1,37 @@
+/** Fills an empty cluster by a bulk load, with rows that are generated in table order. */
+import { RawCluster } from '../../client/backup/cluster.ts';
+import { bulkLoad } from '../../client/backup/load/bulk-load.ts';
+import type { Row } from '../../client/backup/rows.ts';
+import type { Database } from '../../client/index.ts';
+import { encodeKey } from '../../client/keys/keys.ts';
+import { routerOf } from '../../client/router-of.ts';
+import { partitionOf } from '../../client/wire/placement/placement.ts';
+import { slotOf, slots } from '../../client/wire/placement/table-order.ts';
+import { encodeValue } from '../../client/wire/values/values.ts';
+import { keyOf, stamped } from '../workloads/values.ts';
+import { valueBytes } from './cost.ts';
+
+const batchRows = 1_000;
+const rowKey = (index: number): string => encodeKey(keyOf('row', index));
+
+/** Each place has the partition and slot in its upper half, and the index, which orders the keys, in the lower. */
+function* rowsAt(places: BigUint64Array): Generator<Row[]> {
+  for (let from = 0; from < places.length; from += batchRows) {
+    yield Array.from(places.subarray(from, from + batchRows), (place) => {
+      const index = Number(BigInt.asUintN(32, place));
+      return { key: rowKey(index), version: 1, value: encodeValue(stamped(valueBytes, index, 0, 0)) };
+    });
+  }
+}
+
+export async function fillInBulk(db: Database, keys: number): Promise<void> {
+  const router = routerOf(db);
+  const places = new BigUint64Array(keys).map((_zero, index) => {
+    const key = rowKey(index);
+    return (BigInt(partitionOf(key, router.view.partitions) * slots + slotOf(key)) << 32n) | BigInt(index);
+  });
+  places.sort();
+  const content = { id: `${keys} rows`, time: null, prepare: () => Promise.resolve(() => rowsAt(places)) };
+  const loaded = await bulkLoad(new RawCluster(router, { timeoutMs: 60_000 }), content, { what: '', total: keys });
+  if (typeof loaded === 'string') throw new Error(`the bulk load did not start: ${loaded}`);
+}
