@@ -27,7 +27,7 @@ room(
 );
 room('router-of', '^client/router-of[.]ts$', 'client');
 room('client/admin', '^client/admin/', 'client/wire', 'client');
-room('client/backup', '^client/backup/', 'client/wire', 'client', 'client/admin');
+room('client/backup', '^client/backup/', 'client/wire', 'client', 'client/admin', 'client/layers');
 room('client/ledger', '^client/(ledger/|proof[.]ts$)', 'client/wire', 'client', 'client/admin', 'client/backup');
 // Features that are built on transaction hooks. The client core does not import them.
 room('client/layers', '^client/layers/', 'client/wire', 'client', 'router-of');
@@ -192,7 +192,9 @@ room(
   'client/index',
   'client',
   'client/admin',
+  'client/backup',
   'client/wire',
+  'router-of',
   'testing',
   'released',
 );

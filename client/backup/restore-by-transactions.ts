@@ -20,6 +20,7 @@ import { BackupFault } from './fault.ts';
 import { partlyLoaded } from './load/bulk-load.ts';
 import type { OnProgress } from './manifest.ts';
 import { reconcile, type Comparison, type Tally } from './reconcile.ts';
+import { rowsToRestore, type RowToRestore } from './rows-to-restore.ts';
 import { allKeys, join, keyOf, noSums, sumsInWords, type Pair, type Row } from './rows.ts';
 
 const markKey = encodeKey('dtp:restore-cluster');
@@ -117,7 +118,7 @@ async function writeStripes(cluster: RawCluster, backup: Backup, options: Transa
     for (let stripe = 0; stripe < stripes; stripe++) {
       const isInStripe = ({ key }: Row): boolean =>
         Math.floor((stripes * xxh32(familyOf(key) ?? key)) / 2 ** 32) === stripe;
-      for await (const batch of backup.rows(allKeys, options.onProgress))
+      for await (const batch of rowsToRestore(backup.rows(allKeys, options.onProgress)))
         yield batch.filter(isInStripe).map((row) => [row, undefined]);
     }
   }
@@ -144,8 +145,9 @@ async function fill(
   onProgress: (keys: number) => void,
 ): Promise<Tally> {
   const sums = noSums();
+  const count = (row: RowToRestore | undefined): void => row && backup.addTo(sums, row.original ?? row);
   const onKey = (comparison: Comparison, pair: Pair): void => {
-    if (comparison === 'same' || comparison === 'expired') return backup.addTo(sums, pair[1] ?? (pair[0] as Row));
+    if (comparison === 'same' || comparison === 'expired') return count(pair[0]);
     if (comparison === 'missing' && isOurs) return;
     throw new BackupFault(
       'refused',
@@ -155,11 +157,11 @@ async function fill(
         : `cluster "${cluster.name}" is not empty, and nothing was written. Start a new cluster, or restore keys with dtp restore-keys.`,
     );
   };
-  const tally = await reconcile(cluster, join(backup.rows(), dataOf(now)), {
+  const tally = await reconcile(cluster, join(rowsToRestore(backup.rows()), dataOf(now)), {
     now: now.at,
     repairs: ['missing'],
     onKey,
-    onMalformed: ([row]) => row && backup.addTo(sums, row),
+    onMalformed: ([row]) => count(row),
     onProgress,
   });
   if (tally.missing > 0 || isDeepStrictEqual(sums, backup.manifest.sums)) return tally;

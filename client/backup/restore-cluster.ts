@@ -1,4 +1,4 @@
-/** Restores a backup into an empty cluster: by a bulk load or by transactions. */
+/** Restores a backup into an empty cluster: by a bulk load if every node can take part, or else by transactions. */
 import type { Backup } from './backup.ts';
 import type { RawCluster } from './cluster.ts';
 import { BackupFault } from './fault.ts';
@@ -9,8 +9,6 @@ import { restoreByTransactions, type Restored, type TransactionsOptions } from '
 export interface RestoreOptions extends TransactionsOptions {
   /** Also restore users and roles. */
   readonly access?: boolean | undefined;
-  /** Use a bulk load if every node can take part. */
-  readonly bulk?: boolean | undefined;
   readonly blockBytes?: number;
   /** Receives notices for the operator that are not errors. */
   readonly onNote?: (note: string) => void;
@@ -23,14 +21,14 @@ export async function restoreCluster(
 ): Promise<Restored> {
   const access = options.access === true ? await accessFor(cluster, backup) : null;
   await backup.verify(options.onProgress);
-  const restored = await (options.bulk === true ? restoreInBulk : restoreByTransactions)(cluster, backup, options);
+  const restored = await restoreRows(cluster, backup, options);
   await cluster.resumeLedger();
   // Done last, because it may close this session.
   if (access !== null) await cluster.writeAccess(access);
   return restored;
 }
 
-async function restoreInBulk(cluster: RawCluster, backup: Backup, options: RestoreOptions): Promise<Restored> {
+async function restoreRows(cluster: RawCluster, backup: Backup, options: RestoreOptions): Promise<Restored> {
   const { onProgress, onNote, blockBytes } = options;
   const total = backup.manifest.sums.keys;
   const loaded = await bulkLoad(cluster, contentOfBackup(backup, onProgress), {

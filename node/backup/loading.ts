@@ -52,7 +52,7 @@ export class Loading {
   refusalOf(message: Message): Message | null {
     if (this.mark.phase === 'open' || !usesData.has(message[0])) return null;
     const why =
-      'the cluster is closed while dtp restore-cluster --bulk or dtp import --bulk loads it. ' +
+      'the cluster is closed while dtp restore-cluster or dtp import --bulk loads it. ' +
       'If that command was interrupted, run it again';
     return [Tag.failed, message[1] as number, 'unavailable', why];
   }

@@ -93,7 +93,7 @@ it('a backup taken during transfers and kills has the exact sum, and restores in
   expect(totalOf(await entriesIn((await Backup.open(new DiskFolder(at('full')))).rows()))).toBe(20_000);
 
   const other = await start({ nodes: 4, config: { cluster: 'other', partitions: 128 } });
-  const restore = ['restore-cluster', at('next'), '--bulk', '--timeout', '30000'];
+  const restore = ['restore-cluster', at('next'), '--timeout', '30000'];
   const isClosed = async () => (await other.db.status()).some((node) => Boolean(node['loading']));
   const hasRows = (bytes: number) => async () =>
     (await other.db.status()).some(({ dataBytes = 0 }) => dataBytes > bytes);

@@ -1,6 +1,7 @@
 /** Backups taken during transfers and node kills, interrupted, and then restored during more node kills. */
 import { expect, it } from 'vitest';
 import type { Backup } from '../../client/backup/backup.ts';
+import { restoreByTransactions } from '../../client/backup/restore-by-transactions.ts';
 import { restoreCluster } from '../../client/backup/restore-cluster.ts';
 import { takeBackup } from '../../client/backup/take.ts';
 import { DtpError } from '../../client/index.ts';
@@ -69,7 +70,9 @@ it.each(seedsFor('backups under faults'))('preserve the exact sum: seed %i', asy
   expect(increment.manifest.written.values).toBeGreaterThan(1);
   await inCluster(
     async (scene) => {
-      await beside([killer(scene)], () => restoreCluster(scene.raw, increment, { bulk: seed % 2 === 1 }));
+      await beside([killer(scene)], () =>
+        (seed % 2 === 1 ? restoreCluster : restoreByTransactions)(scene.raw, increment, {}),
+      );
       expect(await entriesOf(scene.db)).toEqual(await entriesIn(increment.rows()));
     },
     { seed: `restore ${seed}`, nodes: 3 + (seed % 2) },

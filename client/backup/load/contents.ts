@@ -3,6 +3,7 @@ import { checksumOf } from '../../wire/blocks/hash.ts';
 import { LeafDigest } from '../../wire/blocks/leaves.ts';
 import type { Backup } from '../backup.ts';
 import type { OnProgress } from '../manifest.ts';
+import { rowsToRestore } from '../rows-to-restore.ts';
 import type { Rows } from '../rows.ts';
 import type { Sorter } from '../sorter.ts';
 import type { LoadContent } from './bulk-load.ts';
@@ -18,8 +19,8 @@ export function contentOfBackup(backup: Backup, onProgress?: OnProgress): LoadCo
     time,
     prepare: async (partitions) =>
       layout?.partitions === partitions
-        ? () => backup.storedRows()
-        : inTableOrder(backup.storedRows(), partitions, backup.newSorter(), sorting),
+        ? () => rowsToRestore(backup.storedRows())
+        : inTableOrder(rowsToRestore(backup.storedRows()), partitions, backup.newSorter(), sorting),
   };
 }
 

@@ -25,33 +25,28 @@ export function registerRestoreCluster(program: Command, terminal: Terminal): vo
       .description('Restore a backup into a new, empty cluster.')
       .argument('<directory>', 'a backup, or a series (its newest backup is used)')
       .addOption(atOption('use the newest backup at or before this time'))
-      .option('--bulk', 'load blocks instead of writing transactions, and close the cluster to clients meanwhile')
       .option('--access', 'also restore users and roles, replacing the existing ones')
       .addHelpText('after', help),
-  ).action(
-    async (directory: string, options: ConnectionOptions & { at?: number; access?: boolean; bulk?: boolean }) => {
-      const { at, bulk, access = false, json = false } = options;
-      const backup = await pickBackup(new DiskFolder(directory), at);
-      const onNote = (note: string): void => terminal.note(json ? JSON.stringify({ note }) : note);
-      const restored = await withCluster(options, terminal, (cluster, onProgress) =>
-        restoreCluster(cluster, backup, { access, bulk, onProgress, onNote }).catch(partlyDone),
-      );
-      const { cluster, instant, time } = backup.manifest;
-      if (json)
-        return terminal.out(
-          JSON.stringify({ backup: backup.folder.path, cluster, instant, time, ...restored, access }),
-        );
-      const { keys, written, expired, malformed = 0 } = restored;
-      terminal.out(
-        `The cluster has the ${counted(keys, 'key')} of "${cluster}" as of ${time}; all keys and checksums were ` +
-          'verified.',
-      );
-      if (written < keys) terminal.out(`${keys - written} of them were already present.`);
-      if (expired > 0) terminal.out(`Skipped because they have expired: ${counted(expired, 'key')}.`);
-      if (malformed > 0) terminal.out(`Skipped because they are not valid tuples: ${counted(malformed, 'key')}.`);
-      if (access) terminal.out('Users and roles were restored from the backup.');
-      else if (backup.manifest.access === 'included')
-        terminal.out('To restore its users and roles, run the command again with --access.');
-    },
-  );
+  ).action(async (directory: string, options: ConnectionOptions & { at?: number; access?: boolean }) => {
+    const { at, access = false, json = false } = options;
+    const backup = await pickBackup(new DiskFolder(directory), at);
+    const onNote = (note: string): void => terminal.note(json ? JSON.stringify({ note }) : note);
+    const restored = await withCluster(options, terminal, (cluster, onProgress) =>
+      restoreCluster(cluster, backup, { access, onProgress, onNote }).catch(partlyDone),
+    );
+    const { cluster, instant, time } = backup.manifest;
+    if (json)
+      return terminal.out(JSON.stringify({ backup: backup.folder.path, cluster, instant, time, ...restored, access }));
+    const { keys, written, expired, malformed = 0 } = restored;
+    terminal.out(
+      `The cluster has the ${counted(keys, 'key')} of "${cluster}" as of ${time}; all keys and checksums were ` +
+        'verified.',
+    );
+    if (written < keys) terminal.out(`${keys - written} of them were already present.`);
+    if (expired > 0) terminal.out(`Skipped because they have expired: ${counted(expired, 'key')}.`);
+    if (malformed > 0) terminal.out(`Skipped because they are not valid tuples: ${counted(malformed, 'key')}.`);
+    if (access) terminal.out('Users and roles were restored from the backup.');
+    else if (backup.manifest.access === 'included')
+      terminal.out('To restore its users and roles, run the command again with --access.');
+  });
 }

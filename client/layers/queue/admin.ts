@@ -139,7 +139,7 @@ export class Queues {
       const envelope = await tx.get<Envelope | undefined>(key);
       if (envelope === undefined) return false;
       tx.delete(key);
-      const ofAttempts = ['failures', 'lostLeases', 'errors', 'dueAt', 'runAt', 'committed'];
+      const ofAttempts = ['failures', 'lostLeases', 'errors', 'dueAt', 'runAt', 'committed', 'restored'];
       const fresh = Object.fromEntries(Object.entries(envelope).filter(([field]) => !ofAttempts.includes(field)));
       if (action === 'retry') await admit(tx, routerOf(this.#db), keys, fresh as Envelope);
       else retireId(tx, keys, envelope);

@@ -47,6 +47,7 @@ interface Entry {
   readonly key: Key;
   readonly serial: string;
   readonly committed: number;
+  readonly restored: Envelope['restored'];
   readonly dueAt: number | undefined;
   readonly runAt: number | undefined;
   readonly orderBy: string | undefined;
@@ -66,11 +67,18 @@ const batchBytesMax = 1_024 * 1_024;
 const recheckMs = 60_000;
 
 function entryOf({ key, value, version }: Row<Envelope>): Entry {
-  const { serial, committed = version, dueAt, runAt, orderBy, body } = value;
-  return { key, serial, committed, dueAt, runAt, orderBy, bytes: body.length };
+  const { serial, committed = version, restored, dueAt, runAt, orderBy, body } = value;
+  return { key, serial, committed, restored, dueAt, runAt, orderBy, bytes: body.length };
 }
 
-const byCommit = (a: Entry, b: Entry): number => a.committed - b.committed || (a.serial < b.serial ? -1 : 1);
+/** Messages of an earlier cluster come first, whatever its clocks said. */
+function byCommit(a: Entry, b: Entry): number {
+  return (
+    (b.restored?.[0] ?? 0) - (a.restored?.[0] ?? 0) ||
+    (a.restored?.[1] ?? a.committed) - (b.restored?.[1] ?? b.committed) ||
+    (a.serial < b.serial ? -1 : 1)
+  );
+}
 
 function msUntilDue({ dueAt, runAt, committed }: Entry, clock: ClusterClock): number {
   if (dueAt !== undefined) return clock.msUntil(dueAt, committed);

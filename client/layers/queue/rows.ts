@@ -50,6 +50,8 @@ export interface Envelope {
   readonly scheduledFor?: number;
   /** The version of the original commit, if the message has moved since. */
   readonly committed?: number;
+  /** How often the message was restored from a backup, and the version of its commit in the first cluster. */
+  readonly restored?: readonly [times: number, committed: number];
   readonly failures?: number;
   readonly lostLeases?: number;
   readonly errors?: readonly AttemptError[];
@@ -84,6 +86,10 @@ export const shardOf = (text: string): number => xxh32(encodeKey([text])) % shar
 
 /** Short, because the time that a node spends on a job grows with the length of its key. */
 const [messageMark, laneMark] = ['m', 'l'];
+
+export function isMessageFamily(part: unknown): boolean {
+  return Array.isArray(part) && part[1] === 'queue' && part[3] === messageMark;
+}
 
 export class QueueKeys {
   readonly name: string;

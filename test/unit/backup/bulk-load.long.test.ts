@@ -1,7 +1,7 @@
 /** Restores by a bulk load. test/sim/workloads/loads.ts runs them under faults. */
 import { beforeAll, expect, it, vi } from 'vitest';
 import type { Backup } from '../../../client/backup/backup.ts';
-import * as restores from '../../../client/backup/restore-cluster.ts';
+import { restoreCluster } from '../../../client/backup/restore-cluster.ts';
 import { takeBackup } from '../../../client/backup/take.ts';
 import { MemoryDisk } from '../../sim/memory-folder.ts';
 import { entriesIn, entriesOf, fill, inCluster } from './scene.ts';
@@ -20,9 +20,6 @@ beforeAll(() =>
     backup = await takeBackup(raw, disk.folder('b/full'));
   }),
 );
-
-const restoreCluster: typeof restores.restoreCluster = (raw, source, options) =>
-  restores.restoreCluster(raw, source, { ...options, bulk: true });
 
 const halfway = (action: () => void) => {
   let isDone = false;
