@@ -23,7 +23,9 @@ import type { Put } from '../runtime/runtime.ts';
 import { checksumOf, checksumOfRow, slotOf, slots } from './hash.ts';
 import { CorruptValue, replaceNode, StoreError } from './store-error.ts';
 
-const prefix = { data: 0x64, due: 0x65, digest: 0x67, history: 0x68, index: 0x6b, meta: 0x6d, owner: 0x6f, run: 0x72, tombstone: 0x74 } as const;
+const prefix = {
+  data: 0x64, due: 0x65, digest: 0x67, history: 0x68, index: 0x6b, meta: 0x6d, owner: 0x6f, run: 0x72, tombstone: 0x74,
+} as const;
 
 const placeBytes = 5;
 
