@@ -30,6 +30,7 @@ import { explainInquiry, recentInquiry, storyOf, summariesOf, type Story, type T
 import { parseTransaction } from './admin/transaction-name.ts';
 import { finishUpgrade, type Upgrade } from './admin/upgrade.ts';
 import { lookupOf, type InputOf, type NumericKey, type Parts, type TypedKey, type ValuesOf } from './keys/space.ts';
+import { AuditLog } from './audit/audit-log.ts';
 import { Ledger } from './ledger/ledger.ts';
 import { Participants } from './layers/participants/participants.ts';
 import { closeAfterCleanup } from './layers/participants/registry.ts';
@@ -47,7 +48,7 @@ import type { SagaResult } from './layers/saga/state.ts';
 import { Transaction } from './layers/transaction.ts';
 import { entryOf, type VersionedValue } from './transaction/transaction.ts';
 import { TransactionRun, type TransactionSetup } from './transaction/transaction-run.ts';
-import type { Call } from './connection/call.ts';
+import { begin } from './connection/begin.ts';
 import type { VersionedView } from './wire/placement/full-view-codec.ts';
 import type { FullView } from './wire/placement/full-view.ts';
 import { sameInAllCopies } from './wire/same-class.ts';
@@ -462,6 +463,11 @@ export class Database {
     return new Ledger(this.#router);
   }
 
+  /** Logins, refusals, administrative actions and audited writes. */
+  get auditLog(): AuditLog {
+    return new AuditLog(this.#router);
+  }
+
   /** Users and roles. */
   get access(): Access {
     return new Access(this.#router);
@@ -485,15 +491,5 @@ export class Database {
   /** For `await using`. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
-  }
-}
-
-/** What is wrong with the arguments comes as a rejection, like everything else. */
-function begin<R>(make: () => Call<R>): Promise<R> {
-  try {
-    return make().begin();
-  } catch (error) {
-    placeHere(error, begin);
-    return Promise.reject(error as Error);
   }
 }

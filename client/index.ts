@@ -54,6 +54,11 @@ export type { StopOptions, Worker, WorkOptions } from './layers/queue/worker.ts'
 export { saga, type Saga, type SagaOptions, type SagaStep, type StepContext } from './layers/saga/saga.ts';
 export type { SagaResultOptions, UnfinishedSaga } from './layers/saga/results.ts';
 export type { SagaResult, StartSagaOptions } from './layers/saga/state.ts';
+export type { AuditOption } from './embedded/audit-option.ts';
+export type { AuditLog } from './audit/audit-log.ts';
+export type { AuditEntriesOptions, AuditEntry, AuditGap } from './audit/entries.ts';
+export type { AuditedNode, AuditProblem, AuditVerification, AuditVerifyOptions, FormerAuditLog } from './audit/verify.ts';
+export type { AuditOutcome, ChainHead } from './wire/audit/format.ts';
 export type { Ledger, LedgerVerifyOptions, ProveOptions, RedactOptions } from './ledger/ledger.ts';
 export type { LedgerProblem, LedgerVerification, Redaction } from './ledger/findings.ts';
 export { parseProof, verifyProof, type LedgerEntry, type Proof } from './ledger/proof.ts';

@@ -1,6 +1,9 @@
 /** The one order in which a node's components receive ticks, peer events and view changes. */
-import type { Parts } from './parts.ts';
+import type { AuditLog } from './audit/audit-log.ts';
+import type { Parts as Assembled } from './parts.ts';
 import type { Store } from './store/store.ts';
+
+export type Parts = Assembled & { readonly auditLog: AuditLog };
 
 export interface Component {
   tick?(): void;
@@ -69,6 +72,7 @@ export function componentsOf(
     farewells: { tick: () => peers.sayFarewells(commits) },
     authorizer: parts.authorizer,
     loginMonitor: parts.loginMonitor,
+    auditLog: parts.auditLog,
     store: { tick: () => store.flush() },
     watermarks: { peerUp: () => watermarks.peerUp(), tick: every(marksIntervalMs, () => watermarks.tick()) },
     notices: parts.notices,

@@ -12,6 +12,8 @@ import { cleanAddress } from '../client/config/address.ts';
 import { isTlsRequired } from '../client/config/cluster-file.ts';
 import type { Document, Path } from '../client/config/document.ts';
 import { ClusterFileError, dotted, faultLine } from '../client/config/fault.ts';
+import { encodePrefix } from '../client/keys/prefix.ts';
+import { auditBytes, auditPrefixesMax, type AuditSettings } from '../client/wire/audit/settings.ts';
 import { loginModes, type LoginMode } from '../client/wire/auth/access-record.ts';
 import type { VersionedView } from '../client/wire/placement/full-view-codec.ts';
 import { limits } from '../client/wire/limits.ts';
@@ -143,6 +145,23 @@ const upgrade = section({
   settleMs: whole(0, 31_536_000_000).default(86_400_000),
 });
 
+const prefix = z.unknown().transform((given, context) => {
+  try {
+    return encodePrefix(given as string);
+  } catch {
+    context.addIssue({ code: 'custom', message: `must be a key prefix, such as "account" or ["shop", "order"]; ${found(given)}` });
+    return z.NEVER;
+  }
+});
+
+/** `true` stands for the defaults, and `false` for no audit log. */
+const audit = z.preprocess((given) => (given === true ? {} : given === false ? null : given), section({
+  /** Of all files of a node's audit log. Each kind of entry has a fixed share, which it takes only when it needs it. */
+  bytesMax: whole(auditBytes.least, auditBytes.most).default(auditBytes.usual),
+  writes: z.array(prefix, must('a list of key prefixes'))
+    .max(auditPrefixesMax, `must have at most ${auditPrefixesMax} prefixes`).default([]),
+}).nullable());
+
 /** The port is that of `url` if none is given. */
 const listenAddress = z.string(must('an address to listen on')).superRefine((text, context) => {
   try {
@@ -186,6 +205,8 @@ const file = section({
   tls: tls.optional(),
   /** Whether clients must say who they are; `optional` is for the time between the other two. */
   login: oneOf(loginModes).default('none'),
+  /** On by default where clients log in. Without logins, no entry could name a user. */
+  audit: audit.optional(),
   timing: timing.prefault({}),
   store: store.prefault({}),
   history: history.prefault({}),
@@ -232,6 +253,8 @@ export interface ClusterConfig {
   /** The commit protocol of transactions that name none. */
   readonly protocol: CommitProtocolName;
   readonly login: LoginMode;
+  /** Null or absent for no audit log. */
+  readonly audit?: AuditSettings | null | undefined;
   /** Its files are the runtime's business. */
   readonly tls?: { readonly isRequired: boolean };
   readonly timing: Readonly<Timing>;
@@ -291,7 +314,9 @@ function check(content: unknown, isOfFile = false): { readonly config: ClusterCo
   const listen = new Map(values.nodes.flatMap((each) => (each.listen === undefined ? [] : [[each.id, each.listen]])));
   const secured = values.tls && { tls: { isRequired: isTlsRequired(login, byTls.includes(true)) } };
   const view = { epoch: 1, cluster, partitions, replicationFactor, members };
-  return { config: { ...secured, listen, view, dataDirectory, protocol, login, timing, store, history, healing, upgrade, log } };
+  const auditSettings = values.audit === undefined && login !== 'none' ? audit.parse(true) : values.audit;
+  const optional = { ...secured, ...(auditSettings && { audit: auditSettings }) };
+  return { config: { ...optional, listen, view, dataDirectory, protocol, login, timing, store, history, healing, upgrade, log } };
 }
 
 /** What must hold between values that are each well formed: pairs of (is it wrong, where, what is allowed). */

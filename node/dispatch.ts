@@ -13,11 +13,10 @@ import type { ClientTag } from './access/permissions.ts';
 import type { Caller } from './clients/caller.ts';
 import { bodyOf, parseBody } from './commit/body.ts';
 import type { TraceRecorder } from './commit/trace-recorder.ts';
-import { componentsOf, type Component } from './components.ts';
+import { componentsOf, type Component, type Parts } from './components.ts';
 import type { NodeIdentity } from './membership/identity.ts';
 import type { PeerListener } from './membership/peers.ts';
 import type { Topology } from './membership/topology.ts';
-import type { Parts } from './parts.ts';
 import { refusalOf } from './reserved/guard.ts';
 import type { Store } from './store/store.ts';
 import { namesOf } from '../client/wire/messages/fields.ts';
@@ -133,7 +132,8 @@ const ofBackupCommands = ({ backupReads, loadRequests }: Parts): ClientHandlers 
   [Tag.inspectLoad]: (client, message) => loadRequests.onInspect(client, message),
 });
 
-const ofAudits = ({ auditRelay }: Parts): PeerHandlers => ({
+const ofAudits = ({ auditRelay, auditLog }: Parts): PeerHandlers => ({
+  [Tag.chainHeads]: (from, message) => auditLog.heads.onHeads(from, message),
   [Tag.audit]: (from, message) => auditRelay.onQuestion(from, message),
   [Tag.auditKeys]: (from, message) => auditRelay.onQuestion(from, message),
   [Tag.audited]: (from, message) => auditRelay.onAnswer(from, message),
@@ -174,6 +174,7 @@ const ofOperators = (
     core: { operatorDecision },
     audits,
     auditRelay,
+    auditLog,
     recoveryPoints,
     status,
     levels,
@@ -205,6 +206,7 @@ const ofOperators = (
     client.send([Tag.explained, request, trace.recent(Math.min(count, limits.recentTransactionsMax))]),
   [Tag.audit]: (client, message) => auditRelay.ofClient(client, message),
   [Tag.auditKeys]: (client, message) => auditRelay.ofClient(client, message),
+  [Tag.auditLogWanted]: (client, message) => auditLog.onWanted(client, message),
   [Tag.heal]: (client, message) => audits.onHeal(client, message),
   [Tag.keepPoint]: (client, message) => recoveryPoints.onKeep(client, message),
   [Tag.removePoint]: (client, message) => recoveryPoints.onRemove(client, message),

@@ -14,10 +14,10 @@ import { Tag } from '../client/wire/messages/messages.ts';
 import type { Session, SessionMessage } from '../client/wire/transport/session.ts';
 import type { Caller } from './clients/caller.ts';
 import type { Clients } from './clients/clients.ts';
-import type { Parts } from './parts.ts';
+import type { Parts } from './components.ts';
 
 export interface HandoverOptions {
-  readonly parts: Pick<Parts, 'sweeper' | 'peers' | 'commits' | 'core' | 'reads' | 'resolver'>;
+  readonly parts: Pick<Parts, 'sweeper' | 'peers' | 'commits' | 'core' | 'reads' | 'resolver' | 'auditLog'>;
   readonly clients: Pick<Clients, 'sessions' | 'hasUnsent'>;
   readonly nowMs: () => number;
   /** Runs an action later, as an external event (see Loopback). */
@@ -48,6 +48,7 @@ export class Handover {
     options.parts.peers.takeLeave();
     options.parts.commits.endReservations();
     options.parts.sweeper.stop();
+    options.parts.auditLog.flushCounts();
     this.#poll();
   }
 
@@ -77,13 +78,14 @@ export class Handover {
     const {
       after,
       nowMs,
-      parts: { commits },
+      parts: { commits, auditLog },
     } = this.#options;
     const tookMs = nowMs() - this.#startedAtMs;
     const allConfirmed = ![...this.#unconfirmed].some(({ open }) => open);
     if (allConfirmed) this.#takesWork = false;
-    if (tookMs < msMax && (this.#takesWork || !allConfirmed || this.#isBusy))
+    if (tookMs < msMax && (this.#takesWork || !allConfirmed || !auditLog.drain() || this.#isBusy))
       return void after(pollMs, () => this.#poll());
+    auditLog.turnAway('the node is stopping');
     commits.turnAway('the node is stopping');
     this.interrupt()();
   }

@@ -20,6 +20,7 @@ import type { Timer } from '../client/wire/environment.ts';
 import type { Replicas, View } from '../client/wire/placement/view.ts';
 import { httpDenial } from './access/http-denial.ts';
 import type { Identity } from './access/users.ts';
+import type { AuditedSession } from './audit/audited-session.ts';
 import type { Caller } from './clients/caller.ts';
 import { Clients } from './clients/clients.ts';
 import { answerOver, transportRefusal } from './clients/transport-policy.ts';
@@ -34,7 +35,9 @@ import { Dispatch } from './dispatch.ts';
 import { Handover } from './handover.ts';
 import { answer } from './http/probes.ts';
 import { Readiness } from './http/readiness.ts';
-import { assemble, type Parts } from './parts.ts';
+import { assemble } from './parts.ts';
+import type { Parts } from './components.ts';
+import { AuditLog } from './audit/audit-log.ts';
 import type { Listener, Runtime, WebAnswer, WebRequest } from './runtime/runtime.ts';
 import { Standstill } from './standstill.ts';
 import { Kind, type ViewRecord } from './store/records.ts';
@@ -147,7 +150,11 @@ export class Node {
     this.#parts?.pacer.stop();
     this.#runtime.log.info({}, 'stopping');
     // What was sent leaves at the end of this turn.
-    this.#runtime.defer(() => this.#store.close(done, goesOn));
+    this.#runtime.defer(() => {
+      const closeStore = (): void => this.#store.close(done, goesOn);
+      if (this.#parts === null) closeStore();
+      else this.#parts.auditLog.close(closeStore, goesOn);
+    });
   }
 
   /** Others know a life of this node that it does not remember: it falls silent, and begins anew as what it is. */
@@ -249,7 +256,7 @@ export class Node {
     );
     this.#ledger.enterDurably([Kind.floor, this.#topology.self, storeId, incarnation, rebornAt, nonce]);
     const { timing, healing, upgrade, sizes, protocol } = this.#config;
-    this.#parts = assemble({
+    const parts = assemble({
       runtime: this.#runtime, timing, healing, upgrade, ...(sizes !== undefined && { sizes }), defaultProtocol: protocolNumber(protocol),
       topology: this.#topology, clock: this.#clock, store: this.#store, ledger: this.#ledger, loopback: this.#loopback, trace: this.#trace,
       clients: this.#clients, startedAtMs: this.#startedAtMs, history: this.#config.history, login: this.#config.login,
@@ -259,6 +266,11 @@ export class Node {
       refused: (by, above, why) => this.#lose(by, above, why),
       giveWay: (to, replicas) => this.#giveWay(to, replicas),
     });
+    const auditLog = new AuditLog({
+      ...parts, runtime: this.#runtime, settings: this.#config.audit ?? undefined, login: this.#config.login, topology: this.#topology,
+      store: this.#store, outbox: parts.peers, nowMs: this.#nowMs, during: (work) => this.#loopback.during(work),
+    });
+    this.#parts = { ...parts, auditLog };
     this.#dispatch = new Dispatch({
       parts: this.#parts, topology: this.#topology, store: this.#store, trace: this.#trace, tickIntervalMs: timing.tickIntervalMs,
       restart: () => this.onRestart(),
@@ -273,6 +285,10 @@ export class Node {
     const readiness = new Readiness({ nowMs: this.#nowMs, store: this.#store, agreements, isUp: (node) => peers.isUp(node) });
     const objection = (): string | null => (this.#handover === null ? readiness.objection : 'it is stopping');
     const scrape = (request: WebRequest): WebAnswer => this.#part.metrics.scrape(request, this.#config, objection() === null);
+    const audited = <A extends WebAnswer | null>(page: string, request: Pick<WebRequest, 'channel' | 'authorization'>, response: A): A => {
+      this.#part.auditLog.logins?.http(page, request, response);
+      return response;
+    };
     const url = this.#url;
     this.#listener = this.#runtime.listen(url, (connection) => this.#accept(connection), (error) => {
       if (error !== undefined) return ready(error);
@@ -285,8 +301,9 @@ export class Node {
       ready();
     }, {
       connectionsMax: this.#clients.connectionsMax,
-      answer: (request) => answer(request, objection, this.#config.login, scrape),
-      denial: (request) => httpDenial(request, this.#config, this.#part.logins),
+      answer: (request) => answer(request, objection, this.#config.login, () => audited('metrics', request, scrape(request))),
+      denial: (request) => audited('dashboard', request, httpDenial(request, this.#config, this.#part.logins)),
+      certificateRefused: (channel, message) => this.#part.auditLog.logins?.refused(channel, null, { code: 'tls-failed', message }),
     });
   }
 
@@ -298,11 +315,14 @@ export class Node {
     const { heartbeatIntervalMs } = this.#config.timing;
     let toldView: unknown;
     let identity: Identity | null = null;
+    let greeting: Hello | null = null;
+    let audited: AuditedSession | null = null;
     const mayRest = (): boolean => accepted.peer.nodeId !== null && this.#part.peers.contacts.isDistant(accepted.peer.nodeId);
     const options = { ...sessionDefaults, heartbeatIntervalMs, frames: this.#part.peers.frames, mayRest };
     const judge = (hello: Hello) => {
       const { view, quiet } = namesInHello(hello);
       toldView = view;
+      greeting = hello;
       // The session reads its options when it opens.
       if (quiet === true && fieldsOf(hello).nodeId === null) options.heartbeatIntervalMs = quietHeartbeatIntervalMs;
       // Simulated connections have no way to be judged by.
@@ -317,14 +337,22 @@ export class Node {
         this.#part.loginMonitor.opened(session, identity !== null);
         if (session.peer.role === 'node') return this.#part.peers.accepted(session, toldView);
         const after = (delayMs: number, action: () => void): Timer => this.#runtime.after(delayMs, () => this.#loopback.during(action));
-        const caller = this.#part.authorizer.opened({ session, handle: this.#answer, after }, identity);
+        audited = this.#part.auditLog.opened(session, greeting, identity, this.#handle);
+        const handle = (client: Caller, message: SessionMessage): void => this.#answer(client, message, audited);
+        const caller = this.#part.authorizer.opened({ session: audited ?? session, handle, after }, identity);
         this.#clients.opened(session, caller);
         this.#handover?.tell(session);
         this.#part.commits.clientOpened(caller);
         this.#part.singleCoordinator.clientOpened(session);
       }),
-      received: (session, message) => this.#loopback.during(() => this.#receive(session.peer.nodeId, session, message)),
-      closed: (session, end) => this.#loopback.during(() => this.#closed(session, end)),
+      received: (session, message) => this.#loopback.during(() => {
+        audited?.received(message);
+        this.#receive(session.peer.nodeId, session, message);
+      }),
+      closed: (session, end) => this.#loopback.during(() => {
+        if (!session.wasOpen) this.#part.auditLog.logins?.refused(session.channel, greeting, end);
+        this.#closed(session, end);
+      }),
     });
   }
 
@@ -363,8 +391,14 @@ export class Node {
   }
 
   /** What the client said may have waited for answers to what it said before. */
-  readonly #answer = (client: Caller, message: SessionMessage): void => {
-    if (!this.#stopping && this.#handover?.turnsAway(client, message) !== true) this.#dispatch?.ofClient(client, message);
+  #answer(client: Caller, message: SessionMessage, audited: AuditedSession | null): void {
+    if (this.#stopping || this.#handover?.turnsAway(client, message) === true) return;
+    if (audited === null) this.#handle(client, message);
+    else audited.admit(client, message);
+  }
+
+  readonly #handle = (client: Caller, message: SessionMessage): void => {
+    if (!this.#stopping) this.#dispatch?.ofClient(client, message);
   };
 
   #tick(): void {

@@ -40,6 +40,7 @@ export const commandModules: Record<string, () => Promise<Register>> = {
   explain: async () => (await import('./cluster/explain.ts')).registerExplain,
   user: async () => (await import('./security/user.ts')).registerUser,
   role: async () => (await import('./security/role.ts')).registerRole,
+  audit: async () => (await import('./security/audit.ts')).registerAudit,
 };
 
 /** Loads the modules that a command line needs. The general help and the suggestions for an unknown command need all. */

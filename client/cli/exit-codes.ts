@@ -155,6 +155,11 @@ const ofCommands: Readonly<Record<string, Partial<Record<Ending, string>>>> = {
     output: 'nothing was written because TMPDIR has no room for the sorted file; or done, but the result could not be printed',
   },
   drain: ofChanges, replace: ofChanges, change: ofChanges, 'abort-change': ofChanges,
+  audit: {
+    absent: 'entries may be absent, for example because a node does not answer',
+    refused: `${withCluster.refused}; or no node keeps an audit log`,
+    diverged: 'with --verify: a log was changed or damaged',
+  },
   saga: { absent: 'a saga is stuck' },
   explain: { absent: 'no trace of the transaction was found' },
 };

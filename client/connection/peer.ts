@@ -20,6 +20,7 @@ import {
 } from '../wire/messages/messages.ts';
 import type { Value } from '../wire/messages/transaction.ts';
 import type { Message, Points, StatusIs, Values, ViewIs } from '../wire/messages/messages.ts';
+import type { AuditLogPage } from '../wire/messages/audit-log-messages.ts';
 import type { BackupAnswer } from '../wire/messages/backup-messages.ts';
 import type { LedgerAnswer } from '../wire/messages/ledger-messages.ts';
 import type { Ranged } from '../wire/messages/range-messages.ts';
@@ -27,7 +28,7 @@ import type { Session, SessionMessage } from '../wire/transport/session.ts';
 import { TransientMap } from '../wire/transient.ts';
 
 export type Answer = Values | Ranged | Committed | Aborted | StatusIs | Explained | Points | Audited | AuditedKeys | ViewIs | Failed
-  | BackupAnswer | LedgerAnswer;
+  | BackupAnswer | LedgerAnswer | AuditLogPage;
 
 /** Who asks. Exactly one of the two is called, once, unless the question is dropped first. */
 export interface Exchange {
@@ -270,6 +271,7 @@ export class Peer {
       case Tag.auditedKeys:
       case Tag.viewIs:
       case Tag.ledgerAnswer:
+      case Tag.auditLogPage:
       case Tag.failed:
         this.#answered(message);
         break;

@@ -6,12 +6,15 @@ import { placeHere } from '../failure.ts';
 import { connectOptionNames, flagOf, invalid, refuseUnknown, settingsOf, type ConnectOptions } from '../options.ts';
 import { embeddedUrl, isEmbeddedUrl, type AttachOptions, type Attachment, type LogEvent } from '../wire/embedded.ts';
 import type { Environment } from '../wire/environment.ts';
+import { auditSettingsOf, type AuditOption } from './audit-option.ts';
 import { loadEngine } from './engine.ts';
 import { memoryLocation, parseLocation } from './location.ts';
 
 export interface OpenOptions extends Omit<ConnectOptions, 'nodes'> {
   /** Whether to create the database if the directory has none; by default true. */
   create?: boolean | undefined;
+  /** Turns the audit log of a directory or of `':memory:'` on or off. A directory keeps the setting. */
+  audit?: AuditOption | boolean | undefined;
   /** Receives the log of the node while it runs in this process. By default nothing is logged. */
   onLog?: ((event: LogEvent) => void) | undefined;
 }
@@ -19,6 +22,7 @@ export interface OpenOptions extends Omit<ConnectOptions, 'nodes'> {
 const optionNames = {
   ...Object.fromEntries(Object.entries(connectOptionNames).filter(([name]) => name !== 'nodes')),
   create: true,
+  audit: true,
   onLog: true,
 };
 
@@ -39,11 +43,12 @@ export async function open(location: string | URL | readonly string[], options: 
   try {
     const parsed = parseLocation(location);
     refuseUnknown(options, optionNames, 'the options of open');
-    const { create: createOption, onLog, ...connectOptions } = options;
+    const { create: createOption, audit: auditOption, onLog, ...connectOptions } = options;
     const create = flagOf('create', createOption ?? true);
+    const audit = auditSettingsOf(auditOption);
     if (onLog !== undefined && typeof onLog !== 'function') throw invalid('onLog', 'a function', onLog);
     if (typeof parsed !== 'string') return await connect({ ...connectOptions, nodes: parsed });
-    return await openEmbedded({ location: parsed, create, onLog }, connectOptions);
+    return await openEmbedded({ location: parsed, create, audit, onLog }, connectOptions);
   } catch (error) {
     placeHere(error, open);
     throw error;

@@ -1,4 +1,5 @@
 /** The interface between `open` and the embedded node. The node is loaded at run time, so that the client imports none of it. */
+import type { AuditSettings } from './audit/settings.ts';
 import type { Connection } from './environment.ts';
 import type { DtpError } from './errors.ts';
 
@@ -21,6 +22,8 @@ export interface AttachOptions {
   /** An absolute path, or `:memory:`. */
   readonly location: string;
   readonly create: boolean;
+  /** Null turns the audit log off. Without this, a directory keeps its settings. */
+  readonly audit?: AuditSettings | null | undefined;
   /** How long to wait for another process that holds the directory. */
   readonly timeoutMs: number;
   readonly onLog: ((event: LogEvent) => void) | undefined;

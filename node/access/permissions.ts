@@ -84,6 +84,7 @@ export const permissions = {
   [Tag.recent]: operate('read transaction traces'),
   [Tag.audit]: operate('compare replicas'),
   [Tag.auditKeys]: operate('compare replicas'),
+  [Tag.auditLogWanted]: operate('read the audit log'),
   [Tag.heal]: operate('repair replicas'),
   [Tag.keepPoint]: operate('create a recovery point'),
   [Tag.removePoint]: operate('remove a recovery point'),

@@ -10,6 +10,7 @@ import type { DirectoryLock } from '../runtime/directory-lock.ts';
 import { RealDisk } from '../runtime/real-disk.ts';
 import type { Log, LogFile, Put } from '../runtime/runtime.ts';
 import { clearStage, isInterrupted } from '../runtime/staging.ts';
+import { readAuditSettings, storeAuditSettings } from './audit-settings.ts';
 import { clusterMemberFailure, failure } from './failures.ts';
 import type { EmbeddedDisk } from './guarded-disk.ts';
 import { HostedNode } from './hosted-node.ts';
@@ -37,6 +38,7 @@ const haltedTables = new Map<string, DtpError>();
 
 export async function attach(options: AttachOptions): Promise<Attachment> {
   const storage = new DirectoryStorage(options.location, prepareDirectory(options.location, options.create));
+  if (options.audit !== undefined) await storeAuditSettings(nodeDirectoryOf(options.location), options.audit);
   const supervisor = supervisors.get(storage.id) ?? new Supervisor(storage, () => supervisors.delete(storage.id));
   supervisors.set(storage.id, supervisor);
   return supervisor.attach(options);
@@ -92,7 +94,8 @@ class DirectoryStorage implements Storage {
     checkFreeSpace(location);
     clearStage(this.#directory);
     const disk = new CheckedDisk(this.#directory, () => this.#checkNotReplaced());
-    const options = { location, disk, log, config: configFor(this.#identity, note?.url ?? embeddedUrl, storeSettings) };
+    const config = configFor(this.#identity, note?.url ?? embeddedUrl, storeSettings);
+    const options = { location, disk, log, config: { ...config, audit: readAuditSettings(this.#directory) } };
     const needsCheckpoint = disk.logs().length > segmentsAtStartMax;
     const node = await HostedNode.start(options);
     if (!needsCheckpoint) return node;

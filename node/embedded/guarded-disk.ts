@@ -3,7 +3,7 @@
  * A node process leaves that to its exit.
  */
 import { runLater } from '../../client/wire/real-clock.ts';
-import type { Disk, KeptCopy, LogFile, Put, Table } from '../runtime/runtime.ts';
+import type { Disk, KeptCopy, LogFile, LogFolder, Put, Table } from '../runtime/runtime.ts';
 
 export interface EmbeddedDisk extends Disk {
   /** The error with which a write to the table fails without being tried; null if there is room for it. */
@@ -19,6 +19,7 @@ export interface DiskGuard {
 
 export class GuardedDisk implements Disk {
   readonly freeBytes?: () => number;
+  readonly auditFiles: LogFolder | undefined;
   readonly #disk: EmbeddedDisk;
   readonly #guard: DiskGuard;
   readonly #logs = new Set<LogFile>();
@@ -29,6 +30,16 @@ export class GuardedDisk implements Disk {
     this.#disk = disk;
     this.#guard = guard;
     if (disk.freeBytes) this.freeBytes = disk.freeBytes.bind(disk);
+    const folder = disk.auditFiles;
+    this.auditFiles = folder && {
+      logs: () => folder.logs(),
+      readLog: (name) => folder.readLog(name),
+      openLog: (name, sizeBytes) => this.#openIn(folder, name, sizeBytes),
+      removeLog: (name) => {
+        guard.checkRunning();
+        folder.removeLog(name);
+      },
+    };
   }
 
   /** The operations that are in progress. */
@@ -54,8 +65,12 @@ export class GuardedDisk implements Disk {
   }
 
   openLog(name: string, sizeBytes: number): LogFile {
+    return this.#openIn(this.#disk, name, sizeBytes);
+  }
+
+  #openIn(folder: LogFolder, name: string, sizeBytes: number): LogFile {
     this.#guard.checkRunning();
-    const log = this.#disk.openLog(name, sizeBytes);
+    const log = folder.openLog(name, sizeBytes);
     this.#logs.add(log);
     return {
       write: (position, chunks, done) => this.#track('journal', (end) => log.write(position, chunks, end), done),

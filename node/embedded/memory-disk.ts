@@ -1,11 +1,23 @@
 /** The disk of `':memory:'`. It outlives its node, so that a node that has failed can recover from the journal. */
 import { runLater } from '../../client/wire/real-clock.ts';
-import { tableKeyBytesMax, type Disk, type KeptCopy, type LogFile, type Table } from '../runtime/runtime.ts';
+import {
+  tableKeyBytesMax,
+  type Disk,
+  type KeptCopy,
+  type LogFile,
+  type LogFolder,
+  type Table,
+} from '../runtime/runtime.ts';
 import { MemoryTable } from './memory-table.ts';
 
 export class MemoryDisk implements Disk {
   readonly #logs = new Map<string, Buffer>();
   #table = new MemoryTable();
+  #auditFiles: LogFolder | undefined;
+
+  get auditFiles(): LogFolder {
+    return (this.#auditFiles ??= new MemoryDisk());
+  }
 
   logs(): string[] {
     return [...this.#logs.keys()].sort();

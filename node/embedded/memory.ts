@@ -10,8 +10,8 @@ const partitions = 64;
 const journalSegmentBytes = 256 * 1_024;
 
 export function attach(options: AttachOptions, disk = new MemoryDisk()): Promise<Attachment> {
-  const { location } = options;
-  const config = configFor(newIdentity(partitions), embeddedUrl, { journalSegmentBytes });
+  const { location, audit } = options;
+  const config = { ...configFor(newIdentity(partitions), embeddedUrl, { journalSegmentBytes }), audit };
   const supervisor = new Supervisor({
     location,
     dial: () => Promise.resolve(null),

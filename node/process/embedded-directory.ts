@@ -5,6 +5,7 @@ import { readViewNote } from '../../client/config/view-note.ts';
 import { embeddedNodeId, embeddedUrl } from '../../client/wire/embedded.ts';
 import type { DtpError } from '../../client/wire/errors.ts';
 import type { ClusterConfig } from '../config.ts';
+import { readAuditSettings } from '../embedded/audit-settings.ts';
 import { nodeDirectoryOf, prepareDirectory, readIdentity } from '../embedded/layout.ts';
 import { configFor, type Identity } from '../embedded/settings.ts';
 import { listenInDirectory } from '../embedded/socket.ts';
@@ -45,7 +46,11 @@ export function embeddedConfig(identity: Identity, directory: string, args: Embe
   }
   if (url === embeddedUrl)
     end('usage', '--url is missing: the address at which to serve this database, as ws://host:port');
-  return configFor(identity, url);
+  const audit = orElse(
+    () => readAuditSettings(directory),
+    (error) => end('directory', (error as Error).message),
+  );
+  return { ...configFor(identity, url), audit };
 }
 
 /** Makes the node listen on the directory's socket too, for the applications that have opened the directory. */

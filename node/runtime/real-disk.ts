@@ -6,6 +6,7 @@
  */
 import * as fs from 'node:fs';
 import { dirname, join } from 'node:path';
+import { AuditFiles } from './audit-files.ts';
 import { LmdbTable } from './lmdb-table.ts';
 import { RealLogFile, type InlinePolicy } from './log-file.ts';
 import { checkRights } from './rights.ts';
@@ -14,6 +15,7 @@ import { syncDirectory } from './sync-directory.ts';
 import { TableCopies } from './table-copies.ts';
 
 export class RealDisk implements Disk {
+  readonly auditFiles: AuditFiles;
   readonly #journal: string;
   readonly #data: string;
   readonly #copies: TableCopies;
@@ -25,6 +27,7 @@ export class RealDisk implements Disk {
   constructor(directory: string, inline?: InlinePolicy) {
     checkRights(directory);
     this.#inline = inline;
+    this.auditFiles = new AuditFiles(directory);
     this.#journal = join(directory, 'journal');
     this.#data = join(directory, 'data');
     makeDirectory(this.#journal);

@@ -56,6 +56,8 @@ export interface PortOptions {
   answer(request: WebRequest): WebAnswer;
   /** Why a request for the dashboard's data lacks the TLS or the token that it needs; null if it does not. */
   denial?(request: Pick<WebRequest, 'channel' | 'authorization'>): WebAnswer | null;
+  /** A WebSocket was closed because of its certificate. The node never gets that connection. */
+  certificateRefused?(channel: Channel, why: string): void;
 }
 
 export interface WebRequest {
@@ -94,6 +96,8 @@ export interface Log {
  * at start, or hits memory-mapped pages); writing is not, and is durable when `done` is called without an error.
  */
 export interface Disk {
+  /** The files of the audit log. */
+  readonly auditFiles?: LogFolder | undefined;
   /** The names of the log files, sorted. */
   logs(): string[];
   /** A log file's whole content. */
@@ -112,6 +116,8 @@ export interface Disk {
   /** Removes a copy; it is gone, durably, when `done` comes without an error. */
   removeCopy(name: string, done: (error?: Error) => void): void;
 }
+
+export type LogFolder = Pick<Disk, 'logs' | 'readLog' | 'openLog' | 'removeLog'>;
 
 /** A copy of the table, with the text that was written beside it. */
 export interface KeptCopy {

@@ -93,7 +93,7 @@ export class SimCluster {
 
   constructor(world: World, shape: ClusterShape, { clocks, detours }: Conditions, makeNode: MakeNode = (...parts) => new Node(...parts)) {
     this.world = world;
-    this.config = { ...configOf(shape), login: shape.login ?? 'none' };
+    this.config = { ...configOf(shape), login: shape.login ?? 'none', audit: shape.audit };
     this.certificates = shape.login === undefined ? null : new Certificates(this.config.view.cluster, machineIds(shape));
     world.network.channelTo = this.certificates?.channelTo ?? null;
     this.roster = new Roster(this, nodeIds(shape.nodes), machineIds(shape).slice(shape.nodes));

@@ -7,6 +7,7 @@
  */
 import { limits } from '../limits.ts';
 import { accessMessages } from './access-messages.ts';
+import { auditLogMessages } from './audit-log-messages.ts';
 import { blockMessages } from './block-messages.ts';
 import { backupMessages } from './backup-messages.ts';
 import { EventKind } from './events.ts';
@@ -327,7 +328,7 @@ export const declarations = {
   ...sessionMessages, ...accessMessages, ...commitMessages, ...bundleMessages, ...resyncMessages, ...clusterMessages, ...readMessages,
   ...blockMessages,
   ...rangeMessages, ...antiEntropyMessages, ...collectionMessages, ...clientMessages, ...operatorMessages,
-  ...ledgerMessages,
+  ...ledgerMessages, ...auditLogMessages,
 };
 type Declarations = typeof declarations;
 

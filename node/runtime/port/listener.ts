@@ -124,6 +124,7 @@ function webServer(
       // An alert of TLS would not say what is wrong with it. The node never hears of this connection.
       opened.on('error', () => {}).send(encodeFrame([[Tag.refuse, 'tls-failed', certificate, 0]]));
       opened.close();
+      port.certificateRefused?.(channelOf(socket, null), certificate);
     });
   });
 }

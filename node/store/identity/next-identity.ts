@@ -35,6 +35,8 @@ export interface OpenedIdentity {
   readonly nonce: number;
   /** How far the journal had come, as a number that grows with it. */
   readonly openedAt: number;
+  /** Why the disk lacks data, in the incarnation that begins after the loss. */
+  readonly dataLost?: string;
 }
 
 export function nextIdentity(facts: Facts | null, randomUint32: () => number, openedAt: number): OpenedIdentity {
@@ -51,7 +53,8 @@ export function nextIdentity(facts: Facts | null, randomUint32: () => number, op
   const known = Math.max(facts.incarnation, facts.lost.above);
   const incarnation = known + 1 + randomUint32();
   invariant(incarnation > known, 'the new incarnation is not above all that are known');
-  return { storeId: newStoreId(randomUint32), incarnation, rebornAt: incarnation, nonce: randomUint32() || 1, openedAt };
+  const dataLost = facts.lost.why;
+  return { storeId: newStoreId(randomUint32), incarnation, rebornAt: incarnation, nonce: randomUint32() || 1, openedAt, dataLost };
 }
 
 /** What is left of the journal, and counts: nothing where data was lost, whatever there is. */

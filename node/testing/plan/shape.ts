@@ -1,4 +1,5 @@
 /** What a simulated cluster is made of: its size and its settings, drawn so that every bound is met in minutes instead of months. */
+import type { AuditSettings } from '../../../client/wire/audit/settings.ts';
 import type { Healing, HistorySettings, Sizes, StoreSettings, Timing } from '../../config.ts';
 import type { Random } from '../world/random.ts';
 import type { ReleasesPlan } from './releases.ts';
@@ -26,6 +27,8 @@ export interface ClusterShape {
   readonly releases?: ReleasesPlan;
   /** Nobody logs in, unless told. */
   readonly login?: 'optional' | 'required';
+  /** There is no audit log, unless told. */
+  readonly audit?: AuditSettings;
   /** The members stay as they are, unless told. */
   readonly changes?: ChangesPlan;
 }

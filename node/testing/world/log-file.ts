@@ -9,6 +9,9 @@ const sectorBytes = 512;
 /** A file grows by blocks of this size. */
 const blockBytes = 4_096;
 
+/** The files of the audit log are among the disk's logs, so they are wiped, copied and damaged with the journal. */
+export const auditFolder = 'audit/';
+
 type Done = (error?: Error) => void;
 interface Write {
   readonly position: number;
@@ -48,7 +51,7 @@ export class SimLogFile implements LogFile {
     if (this.#state === 'writing' || this.#waiting !== null) throw new Error(`${this.#name}: a write is under way already`);
     if (!this.#process.effect()) return;
     const write = { position, bytes: Buffer.concat(chunks), originals: chunks, done };
-    this.#disk.onLogWrite?.(write.bytes);
+    if (!this.#name.startsWith(auditFolder)) this.#disk.onLogWrite?.(write.bytes);
     if (this.#state === 'filling') this.#waiting = write;
     else this.#begin(write);
   }

@@ -1,7 +1,7 @@
 /** A simulated disk as one process uses it, until that process ends. */
-import type { Disk, KeptCopy, LogFile, Table } from '../../runtime/runtime.ts';
+import type { Disk, KeptCopy, LogFile, LogFolder, Table } from '../../runtime/runtime.ts';
 import type { SimDisk } from './disk.ts';
-import { SimLogFile } from './log-file.ts';
+import { auditFolder, SimLogFile } from './log-file.ts';
 import type { SimProcess } from './process.ts';
 import { SimTable } from './table.ts';
 
@@ -10,6 +10,12 @@ export class MountedDisk implements Disk {
   readonly #process: SimProcess;
   readonly #open = new Set<string>();
   #tableIsOpen = false;
+  readonly auditFiles: LogFolder = {
+    logs: () => this.#names.flatMap((name) => (name.startsWith(auditFolder) ? name.slice(auditFolder.length) : [])),
+    readLog: (name) => this.readLog(auditFolder + name),
+    openLog: (name, sizeBytes) => this.openLog(auditFolder + name, sizeBytes),
+    removeLog: (name) => this.removeLog(auditFolder + name),
+  };
 
   constructor(disk: SimDisk, process: SimProcess) {
     this.#disk = disk;
@@ -18,6 +24,10 @@ export class MountedDisk implements Disk {
   }
 
   logs(): string[] {
+    return this.#names.filter((name) => !name.startsWith(auditFolder));
+  }
+
+  get #names(): string[] {
     return [...this.#disk.logs.keys()].sort();
   }
 

@@ -1,0 +1,12 @@
+import { placeHere } from '../failure.ts';
+import type { Call } from './call.ts';
+
+/** Makes a call and begins it. An invalid argument rejects, like every other error. */
+export function begin<R>(make: () => Call<R>): Promise<R> {
+  try {
+    return make().begin();
+  } catch (error) {
+    placeHere(error, begin);
+    return Promise.reject(error as Error);
+  }
+}

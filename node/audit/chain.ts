@@ -1,0 +1,279 @@
+/**
+ * Appends entries to one hash chain, makes them durable in groups, and removes the oldest files.
+ *
+ * The next file is always allocated in advance, so a full disk does not lock out the operator who wants to make room.
+ * After a failed write, the same bytes are written to the same place again.
+ */
+import {
+  beforeFirst,
+  fingerprintDigits,
+  fingerprintsMax,
+  lineAfter,
+  rotateAction,
+} from '../../client/wire/audit/format.ts';
+import type { AuditEvent, ChainName, Link } from '../../client/wire/audit/format.ts';
+import type { LogFile, LogFolder, Runtime } from '../runtime/runtime.ts';
+import { ChainFiles, type LineCipher, type Position } from './chain-files.ts';
+
+export interface ChainOptions {
+  readonly runtime: Pick<Runtime, 'clock' | 'defer' | 'log' | 'randomUint32'>;
+  readonly folder: LogFolder;
+  /** The names in the folder at the start. */
+  readonly present: readonly string[];
+  readonly cipher: LineCipher | undefined;
+  readonly bytesMax: number;
+  /** Runs the end of a write as an external event of the node. */
+  readonly during: (work: () => void) => void;
+}
+
+type Done = (error?: Error) => void;
+type Line = Link & { readonly bytes: Buffer };
+
+const MiB = 1_024 * 1_024;
+const fileBytesMax = MiB;
+const filesMin = 8;
+/** With so much unwritten, requests that need an entry are refused. */
+const backlogBytes = 4 * MiB;
+/** Beyond this, entries are only counted. The entries of an admitted request always fit. */
+const queueBytesMax = 16 * MiB;
+const retryMs = 500;
+
+export class Chain {
+  readonly name: ChainName;
+  /** The previous run ended in the middle of a write. */
+  readonly wasTorn: boolean;
+  /** The last durable entry, and the fingerprints of the entries up to and including it. */
+  durable: Link;
+  fingerprints = '';
+  /** Why the last write failed; null if it succeeded. */
+  error: Error | null = null;
+  readonly #options: ChainOptions;
+  readonly #files: ChainFiles;
+  readonly #fileBytes: number;
+  #last: Link;
+  /** Where the first line of the queue belongs. */
+  #end: Position;
+  #handle: LogFile | null = null;
+  readonly #queue: Line[] = [];
+  #queuedBytes = 0;
+  #dropped = 0;
+  #waiting: { readonly number: number; readonly done: Done }[] = [];
+  #spare = 0;
+  #retryAtMs = 0;
+  #isWriting = false;
+  #isAllocating = false;
+  #isRotating = false;
+  #isFlushDue = false;
+  #isClosed = false;
+  #onClosed: (() => void) | null = null;
+
+  /** Throws what the file system throws. */
+  constructor(name: ChainName, options: ChainOptions) {
+    this.name = name;
+    this.#options = options;
+    this.#fileBytes = Math.min(fileBytesMax, Math.floor(options.bytesMax / filesMin));
+    this.#files = new ChainFiles(options.folder, options.present, name, options.cipher);
+    const { isTorn, ...end } = this.#files.findEnd();
+    this.wasTorn = isTorn;
+    this.#end = end;
+    this.durable = this.#last = this.#files.lastEntry(this.#files.sequences) ?? beforeFirst;
+  }
+
+  /** Empty until an entry is durable. */
+  get id(): string {
+    return this.durable.number === 0 ? '' : this.#files.id;
+  }
+
+  /** The sequence number of the file that is being written. */
+  get file(): number {
+    return this.#end.file;
+  }
+
+  get lastNumber(): number {
+    return this.#last.number;
+  }
+
+  get isBacklogged(): boolean {
+    return this.#queuedBytes >= backlogBytes;
+  }
+
+  /** The entry is written at the next tick, or earlier if somebody waits. Returns its size on the disk. */
+  append(event: AuditEvent): number {
+    if (this.#queuedBytes >= queueBytesMax) {
+      this.#dropped++;
+      return 0;
+    }
+    const { text, ...link } = lineAfter(this.#last, this.#options.runtime.clock.wallMs(), event);
+    const bytes = this.#files.encode(text);
+    this.#last = link;
+    this.#queue.push({ ...link, bytes });
+    this.#queuedBytes += bytes.length;
+    return bytes.length;
+  }
+
+  /** Calls back when all entries so far are durable, or a write has failed. That may be at once. */
+  whenDurable(done: Done): void {
+    if (this.error !== null) return done(this.error);
+    if (this.#queue.length === 0) return done();
+    this.#waiting.push({ number: this.#last.number, done });
+    if (this.#isFlushDue) return;
+    this.#isFlushDue = true;
+    this.#options.runtime.defer(() => {
+      this.#isFlushDue = false;
+      this.#options.during(() => this.#flush());
+    });
+  }
+
+  tick(): void {
+    if (this.#queue.length > 0 && this.#options.runtime.clock.monotonicMs() >= this.#retryAtMs) this.#flush();
+  }
+
+  /** Throws what the file system throws. */
+  page({ file, offset }: Position, sinceMs: number): ReturnType<ChainFiles['page']> {
+    const from = file === 0 ? { file: this.#files.fileAt(sinceMs), offset: 0 } : { file, offset };
+    if (file === this.#end.file && offset === this.#end.offset)
+      return { lines: Buffer.alloc(0), next: from, hasMore: false };
+    return this.#files.page(from, this.#isWriting || this.error !== null ? this.#end : null);
+  }
+
+  /** Writes what is queued, unless that fails, and closes the file. */
+  close(done: () => void): void {
+    this.#onClosed = done;
+    this.#flush();
+  }
+
+  #flush(): void {
+    if (this.#isWriting || this.#isClosed) return;
+    const [first] = this.#queue;
+    if (first === undefined) return this.#finishClosing();
+    if (this.#end.offset > 0 && this.#end.offset + first.bytes.length > this.#fileBytes) this.#leaveFile();
+    if (this.#isAllocating && this.#handle === null) return;
+    let [count, bytes] = [0, 0];
+    for (const line of this.#queue) {
+      if (count > 0 && this.#end.offset + bytes + line.bytes.length > this.#fileBytes) break;
+      [count, bytes] = [count + 1, bytes + line.bytes.length];
+    }
+    const chunk = Buffer.concat(this.#queue.slice(0, count).map((line) => line.bytes));
+    try {
+      this.#handle ??= this.#openFile();
+    } catch (error) {
+      return this.#failed(error as Error);
+    }
+    this.#isWriting = true;
+    this.#handle.write(this.#end.offset, [chunk], (error) =>
+      this.#options.during(() => {
+        this.#isWriting = false;
+        if (error === undefined) this.#written(count, bytes);
+        else this.#failed(error);
+      }),
+    );
+  }
+
+  #openFile(): LogFile {
+    const { folder, runtime } = this.#options;
+    const files = this.#files;
+    const digits = (): string => runtime.randomUint32().toString(16).padStart(8, '0');
+    files.id ||= digits() + digits();
+    // If somebody has shortened the file, the new entries would lie behind zeros, where no reader looks.
+    if (this.#end.offset > 0 && files.contentOf(this.#end.file).length < this.#end.offset) this.#leaveFile();
+    if (files.sequences.at(-1) !== this.#end.file) files.sequences.push(this.#end.file);
+    return folder.openLog(files.nameOf(this.#end.file), this.#fileBytes);
+  }
+
+  #leaveFile(): void {
+    this.#closeFile();
+    this.#end = { file: this.#end.file + 1, offset: 0 };
+  }
+
+  #closeFile(): void {
+    this.#handle?.close();
+    this.#handle = null;
+  }
+
+  #written(count: number, bytes: number): void {
+    const lines = this.#queue.splice(0, count);
+    const { number, hash } = lines.at(-1) as Line;
+    const added = lines.slice(-fingerprintsMax - 1).map((line) => line.hash.slice(0, fingerprintDigits));
+    this.fingerprints = (this.fingerprints + added.join('')).slice(-fingerprintDigits * (fingerprintsMax + 1));
+    this.durable = { number, hash };
+    this.#queuedBytes -= bytes;
+    this.#end = { file: this.#end.file, offset: this.#end.offset + bytes };
+    if (this.error !== null) this.#options.runtime.log.info({ chain: this.name }, 'the audit log can be written again');
+    this.error = null;
+    if (this.#dropped > 0 && !this.isBacklogged) {
+      this.append({ action: 'drop-entries', outcome: 'done', details: { count: this.#dropped } });
+      this.#dropped = 0;
+    }
+    const later = this.#waiting.findIndex((each) => each.number > number);
+    for (const { done } of this.#waiting.splice(0, later < 0 ? Infinity : later)) done();
+    if (this.#onClosed === null) this.#makeRoom();
+    if (this.#waiting.length > 0 || this.#onClosed !== null || this.#queuedBytes > this.#fileBytes) this.#flush();
+  }
+
+  #failed(error: NodeJS.ErrnoException): void {
+    const { log, clock } = this.#options.runtime;
+    if (error.code === 'ESTALE') {
+      log.error({ chain: this.name }, 'another program has changed a file of the audit log');
+      this.#leaveFile();
+      return this.#flush();
+    }
+    if (this.error === null) log.error({ chain: this.name, error: error.message }, 'the audit log cannot be written');
+    this.error = error;
+    this.#retryAtMs = clock.monotonicMs() + retryMs;
+    this.#closeFile();
+    for (const { done } of this.#waiting.splice(0)) done(error);
+    this.#finishClosing();
+  }
+
+  /** Files are removed only after the chain says so. That tells a rotation from a deletion. */
+  #makeRoom(): void {
+    if (this.#isRotating) return;
+    const files = this.#files;
+    const excess = files.sequences.length + 1 - Math.floor(this.#options.bytesMax / this.#fileBytes);
+    if (excess <= 0) return this.#allocateSpare();
+    let last: Link | null;
+    try {
+      last = files.lastEntry(files.sequences.slice(0, excess));
+    } catch (error) {
+      return this.#failed(error as Error);
+    }
+    if (last !== null) {
+      const details = { number: last.number, hash: last.hash };
+      if (this.append({ action: rotateAction, outcome: 'done', details }) === 0) return;
+    }
+    this.#isRotating = true;
+    this.whenDurable((error) => {
+      this.#isRotating = false;
+      if (error === undefined) files.removeOldest(excess);
+    });
+  }
+
+  #allocateSpare(): void {
+    const file = this.#end.file + 1;
+    if (this.#spare === file || this.#isAllocating) return;
+    let handle: LogFile;
+    try {
+      handle = this.#options.folder.openLog(this.#files.nameOf(file), this.#fileBytes);
+    } catch {
+      // The next write tries again.
+      return;
+    }
+    this.#isAllocating = true;
+    // A write ends only after the file is filled.
+    handle.write(0, [Buffer.alloc(1)], (error) =>
+      this.#options.during(() => {
+        handle.close();
+        this.#isAllocating = false;
+        if (error === undefined) this.#spare = file;
+        if (this.#waiting.length > 0 || this.#onClosed !== null) this.#flush();
+      }),
+    );
+  }
+
+  #finishClosing(): void {
+    if (this.#onClosed === null || this.#isAllocating) return;
+    this.#isClosed = true;
+    this.#closeFile();
+    this.#onClosed();
+  }
+}
