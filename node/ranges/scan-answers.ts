@@ -31,7 +31,7 @@ export interface ScanAnswersOptions {
     readonly ownIdentity: { readonly isRewritten: boolean };
   };
   readonly ledger: Pick<Ledger, 'locks' | 'undecided' | 'parse'>;
-  readonly clock: Pick<HybridClock, 'last'>;
+  readonly clock: Pick<HybridClock, 'last' | 'now'>;
   readonly closedTimestamps: Pick<ClosedTimestamps, 'raise' | 'whenDurable'>;
   readonly gate: Pick<VoteGate, 'toldBy' | 'isOpenTo'>;
   readonly malformedKeys?: Pick<MalformedKeys, 'omitFrom'>;
@@ -76,7 +76,7 @@ export class ScanAnswers {
     requester: string,
     [, request, epoch, waitMs, from, to, first, end, at, isNewest, since, resume, limit, flags]: Scan,
   ): void {
-    const { store, ledger, gate, nowMs } = this.#options;
+    const { store, ledger, gate, clock, nowMs } = this.#options;
     const range = { from, to, first, end };
     const question: Question = {
       requester,
@@ -101,7 +101,9 @@ export class ScanAnswers {
     if (!isNewest) return this.#closeTimestamp(question);
     // A lock holder may already be committed and acknowledged.
     this.#whenDecided(question, writersIn(ledger, range, Number.POSITIVE_INFINITY), () => {
-      question.at = newestIn(store, range, this.#readableFrom(this.#goneAt(range, at), at));
+      // If the requester's clock is a whole window behind, the oldest readable timestamp would be gone before the next page.
+      const least = at < store.past.history.horizon ? clock.now : at;
+      question.at = newestIn(store, range, this.#readableFrom(this.#goneAt(range, least), least));
       this.#closeTimestamp(question);
     });
   }
