@@ -91,6 +91,19 @@ describe('a commit whose coordinator is lost', () => {
     expect(resolve?.message.slice(3)).toEqual([first.id, 1, 1, 1, [cluster.placement.partitionOf(key)]]);
   });
 
+  it('is not sent again if it has operations, which would apply twice', async () => {
+    const cluster = new FakeCluster();
+    const [first] = replicas(cluster);
+    const db = await cluster.connect();
+    dieOnCommit(first, 'kill', true);
+    const adding = db.transaction((tx) => {
+      tx.set('k', 1);
+      tx.add('n', 1);
+    });
+    await cluster.world.settle(adding);
+    expect([cluster.received(Tag.commit).length, cluster.received(Tag.resolve).length]).toEqual([1, 1]);
+  });
+
   it('is sent again, under a new name, when it turns out to be aborted', async () => {
     const cluster = new FakeCluster();
     const [first, asked] = replicas(cluster);

@@ -27,17 +27,18 @@ function newReplica(view = {}) {
       () => true,
       () => done.push(peer),
     );
-  const answer = (): string | undefined => {
+  const answer = (readableFrom = 0): string | undefined => {
     const question = asked.shift();
-    if (question !== undefined) transfer.onRecalled(question.peer, [Tag.recalled, question.request, [0], [], 0]);
+    if (question !== undefined)
+      transfer.onRecalled(question.peer, [Tag.recalled, question.request, [readableFrom], [], 1]);
     return question?.peer;
   };
-  return { transfer, done, answer, paced };
+  return { store, transfer, done, answer, paced };
 }
 
 it('asks a partition’s sync sources one after another', () => {
   const { done, answer } = newReplica();
-  expect(Array.from({ length: 5 }, answer)).toEqual(['a', 'a', 'b', 'b', undefined]);
+  expect(Array.from({ length: 5 }, () => answer())).toEqual(['a', 'a', 'b', 'b', undefined]);
   expect(done).toEqual(['a', 'b']);
 });
 
@@ -45,7 +46,7 @@ it('continues with the next sync source if the current one disconnects', () => {
   const { transfer, done, answer } = newReplica();
   transfer.peerDown('a');
   transfer.tick();
-  expect(Array.from({ length: 4 }, answer)).toEqual(['a', 'b', 'b', undefined]);
+  expect(Array.from({ length: 4 }, () => answer())).toEqual(['a', 'b', 'b', undefined]);
   expect(done).toEqual(['b']);
 });
 
@@ -56,4 +57,13 @@ it.each([
   const { answer, paced } = newReplica({ full });
   answer();
   expect(paced).toHaveLength(count);
+});
+
+it('does not serve timestamps for which its sync source has no history', () => {
+  const { store, answer } = newReplica();
+  const key = Array.from({ length: 1_000 }, (_, i) => `k${i}`).find((each) => partitionOf(each) === 0);
+  store.install(0, key, 900, new Uint8Array([1]));
+  const floorBefore = store.past.history.readableFrom(0);
+  for (let i = 0; i < 10; i++) answer(500);
+  expect([floorBefore, store.past.history.readableFrom(0)]).toEqual([0, 500]);
 });

@@ -3,6 +3,7 @@ import { expect, it } from 'vitest';
 import { Tag, Vote, type Message } from '../../../../client/wire/messages/messages.ts';
 import { ABORT, type Decision, type Key } from '../../../../client/wire/messages/transaction.ts';
 import { protocolNumber } from '../../../../client/wire/messages/protocols.ts';
+import { journalOf } from '../../../../node/commit/replica/record.ts';
 import { Topology } from '../../../../node/membership/topology.ts';
 import { bodyOf } from '../bodies.ts';
 import { Replica } from '../replica.ts';
@@ -57,4 +58,20 @@ it.each([['committed', 120], ['aborted', ABORT]])('it tells that the part is %s 
   expect(answers(replica)).toEqual([[Tag.finished, 'n2', 1, part, decision]]);
   marks(replica, 20);
   expect(answers(replica)).toEqual([[Tag.finished, 'n2', 1, part, decision]]);
+});
+
+it('it votes NO on a batch after it has promised a recoverer that it has no vote for one of its members', () => {
+  const replica = Replica.open(topology);
+  answers(replica);
+  const prepare = [Tag.prepare, 'n2', 1, batch, 7, 100, dtp, bodyOf({}, { [a]: 'x' }, [part])];
+  const sent = [...replica.enter((participant) => participant.onPrepare('n2', prepare)), ...replica.settle()];
+  expect(sent.map(([, message]) => message.slice(0, 5))).toEqual([[Tag.vote, 'n2', 1, batch, Vote.superseded]]);
+});
+
+it('it still knows the members of a decided batch when only the rewritten journal records are left', () => {
+  const replica = replicaWithBatch();
+  decides(replica, 120);
+  const restarted = Replica.open(topology);
+  for (const record of journalOf(replica.ledger.find({ node: 'n2', incarnation: 1, number: batch }))) restarted.ledger.replay(record);
+  expect(answers(restarted)).toEqual([[Tag.decide, 'n2', 1, part, 120, null]]);
 });
