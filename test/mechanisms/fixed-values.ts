@@ -1,7 +1,8 @@
-/** Patches that each hold one self-tuned value constant, at the value that a node starts with. */
+/** Patches that each hold one self-tuned value constant, at the value that a node starts with or at its maximum. */
 import type { Patch, PlantedBug } from '../sim/planted/bug.ts';
 
 const folder = 'node/commit/coordinator';
+const pacer = 'node/anti-entropy/pacer.ts';
 const patches: Record<string, Patch[]> = {
   'failure-detection': [
     { module: 'client/wire/transport/liveness.ts', in: 'heartbeat', find: 'this.$learn($interval);', replace: '' },
@@ -22,6 +23,8 @@ const patches: Record<string, Patch[]> = {
       replace: '',
     },
   ],
+  'repair-rate': [{ module: pacer, find: 'this.$isAlone = !this.$hasFelt;', replace: 'this.$isAlone = false;' }],
+  'repair-rate-max': [{ module: pacer, find: 'this.$isAlone = !this.$hasFelt;', replace: 'this.$isAlone = true;' }],
 };
 
 export const fixedValues: PlantedBug[] = Object.entries(patches).map(([name, each]) => ({

@@ -2,7 +2,7 @@
 import { Database } from '../../../client/database.ts';
 import { settingsOf } from '../../../client/options.ts';
 import { Router } from '../../../client/connection/routing.ts';
-import { checkConfig } from '../../../node/config.ts';
+import { checkConfig, type Config } from '../../../node/config.ts';
 import { Node } from '../../../node/node.ts';
 import { hashing } from '../../../node/store/hash.ts';
 import { nodeIds, urlOf } from '../../../node/testing/plan/shape.ts';
@@ -49,6 +49,7 @@ export class CountedCluster {
   readonly world: World;
   readonly nodes = new Map<string, Node>();
   readonly clients: Database[] = [];
+  #config!: Config;
 
   private constructor(machines: typeof busyMachines) {
     this.world = new World({ traceLength: 50, ...machines });
@@ -78,7 +79,7 @@ export class CountedCluster {
     const checked = checkConfig({ cluster: 'counted', replicationFactor: Math.min(3, ids.length), nodes });
     if ('faults' in checked) throw new Error(JSON.stringify(checked.faults));
     // Both are preallocated, and here all nodes share one process.
-    const config = {
+    this.#config = {
       ...checked.config,
       store: { ...checked.config.store, journalSegmentBytes, headCacheEntries: 1_000 },
     };
@@ -87,13 +88,31 @@ export class CountedCluster {
     };
     // Each node connects to those that sort after it, so those start first.
     for (const id of [...ids].sort().reverse()) {
-      this.world.addHost(id).start((runtime) => {
-        const node = new Node(runtime, config, id);
-        node.start((error) => (error === undefined ? this.nodes.set(id, node) : runtime.fatal(error.message, {})));
-      });
+      this.world.addHost(id);
+      this.#start(id);
       await this.world.runFor(startsMs / ids.length);
     }
     await this.world.runFor(1_000);
+  }
+
+  #start(id: string): void {
+    this.world.host(id).start((runtime) => {
+      const node = new Node(runtime, this.#config, id);
+      // A node that learns that it has lost its data restarts.
+      node.onLost = () => runtime.process.crash();
+      node.start((error) => (error === undefined ? this.nodes.set(id, node) : runtime.fatal(error.message, {})));
+    });
+  }
+
+  /** Restarts a node with an empty disk, and resolves when it is in sync again. */
+  async refill(id: string): Promise<void> {
+    const { world, nodes } = this;
+    world.onExit = () => this.#start(id);
+    nodes.delete(id);
+    world.host(id).crash();
+    world.host(id).disk.wipe();
+    const isInSync = (status = nodes.get(id)?.status): boolean => status?.founded === true && status.doubtful === null;
+    while (!isInSync()) await world.runFor(20);
   }
 
   /** Runs callers in a closed loop. Counts traffic for `forMs` of virtual time, after a warm-up of half that. */

@@ -104,6 +104,21 @@ const total = ({ nodes }: CountedCluster, count: (status) => number): number =>
   [...nodes.values()].reduce((sum, { status }) => sum + count(status), 0);
 const peersOf = ({ nodes }: CountedCluster, id: string) => nodes.get(id).status['peers'] as { up: boolean }[];
 
+/** Writes 40 MB, and waits until the cluster is idle. */
+async function fill({ world, clients: [db] }: CountedCluster): Promise<void> {
+  const value = new Uint8Array(20_000);
+  for (let key = 0; key < 2_000;) {
+    await world.settle(Promise.all(Array.from({ length: 20 }, () => db.set(['filler', key++], value, options))));
+  }
+  await world.runFor(3_000);
+}
+
+async function refillSeconds(cluster: CountedCluster): Promise<number> {
+  const startMs = cluster.world.nowMs;
+  await cluster.refill('n3');
+  return (cluster.world.nowMs - startMs) / 1_000;
+}
+
 /** By the name of the value that each exercises. Lower figures are better. Expensive ones run `only` in some conditions. */
 export const workloads: Record<
   string,
@@ -154,6 +169,24 @@ export const workloads: Record<
     run: (cluster) => latencyFor(cluster, 32, put(cluster), 1_000),
   },
   'send-window': { nodes: 3, run: (cluster) => latencyFor(cluster, 16, put(cluster, new Uint8Array(200_000)), 1_000) },
+  'repair-rate': {
+    nodes: 3,
+    only: ['slow disks', 'some slow disks', '20 ms links'],
+    async run(cluster) {
+      await fill(cluster);
+      return { 'idle refill s': await refillSeconds(cluster) };
+    },
+  },
+  'repair-rate-max': {
+    nodes: 3,
+    only: ['slow disks', 'some slow disks', '20 ms links'],
+    async run(cluster) {
+      await fill(cluster);
+      let seconds = 0;
+      const latencies = await load(cluster, 4, put(cluster), async () => (seconds = await refillSeconds(cluster)));
+      return { ...latencyOf(latencies), 'refill s': seconds };
+    },
+  },
 };
 
 export async function measure(value: string, condition: string, seed: number): Promise<Figures> {
