@@ -4,6 +4,8 @@ import { defineConfig } from 'vitest/config';
 import { readParts } from './.ci/parts.mjs';
 
 const root = path.dirname(fileURLToPath(import.meta.url));
+/** test/sim/planted/failing-test.ts sets the variable, to run tests against a build with planted bugs. */
+const built = process.env['DTP_CLUSTER_BUILD'] ?? path.join(root, 'dist');
 
 const everywhere = {
   environment: 'node',
@@ -34,7 +36,7 @@ const asBuilt = {
     if (!isBuilt || importer === undefined || !source.startsWith('.')) return null;
     const module = path.relative(root, path.resolve(path.dirname(importer), source));
     if (!/^(client|node|bench|test\/sim)\/.*(?<!\.test)\.ts$/.test(module)) return null;
-    return { id: path.join(root, 'dist', module.replace(/\.ts$/, '.js')), external: true };
+    return { id: path.join(built, module.replace(/\.ts$/, '.js')), external: true };
   },
 };
 

@@ -79,7 +79,8 @@ export class Tree {
     for (const bug of bugs) {
       for (const [module, source] of plantedSources(bug)) getOrAdd(variants, module, () => new Map()).set(bug.name, source);
     }
-    this.directory = mkdtempSync(path.join(os.tmpdir(), 'dtp-cluster-planted-'));
+    // vitest loads modules unchanged only from a folder named dist.
+    this.directory = path.join(mkdtempSync(path.join(os.tmpdir(), 'dtp-cluster-planted-')), 'dist');
     for (const root of ['client', 'node', 'test/sim']) {
       const filter = (file: string): boolean => !file.endsWith('.map');
       cpSync(path.join(project, 'dist', root), path.join(this.directory, root), { recursive: true, filter });
@@ -90,7 +91,7 @@ export class Tree {
   }
 
   remove(): void {
-    rmSync(this.directory, { recursive: true, force: true });
+    rmSync(path.dirname(this.directory), { recursive: true, force: true });
   }
 
   compile(module: string, source: string): void {

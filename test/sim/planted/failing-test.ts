@@ -1,0 +1,51 @@
+/** Runs files of `npm test` against a build in which a planted bug is switched on. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { readFileSync, rmSync } from 'node:fs';
+import path from 'node:path';
+import { project } from './known-runs.ts';
+import type { Tree } from './tree.ts';
+
+interface Results {
+  readonly testResults: readonly {
+    readonly name: string;
+    readonly message: string;
+    readonly assertionResults: readonly { status: string; fullName: string; failureMessages: string[] }[];
+  }[];
+}
+
+export interface FailedTest {
+  readonly file: string;
+  readonly name: string;
+  readonly message: string;
+}
+
+/** The first test that fails, or null if all pass. Throws if a file does not load, because any bug would seem caught. */
+export async function firstFailingTest(tree: Tree, bug: string, files: readonly string[]): Promise<FailedTest | null> {
+  const output = path.join(tree.directory, `${bug}.json`);
+  const env = {
+    ...process.env,
+    npm_lifecycle_event: 'test',
+    DTP_CLUSTER_SUITE: 'quick',
+    DTP_CLUSTER_PARTS: undefined,
+    DTP_CLUSTER_BUILD: tree.directory,
+    NODE_EXTRA_CA_CERTS: undefined,
+    NODE_OPTIONS: `--import=data:text/javascript,globalThis.plantedBug='${bug}'`,
+  };
+  const vitest = path.join(project, 'node_modules/vitest/vitest.mjs');
+  const options = ['--bail=1', '--maxWorkers=1', '--reporter=json', `--outputFile=${output}`];
+  await once(
+    spawn(process.execPath, [vitest, 'run', ...options, ...files], { cwd: project, env, stdio: 'ignore' }),
+    'close',
+  );
+  const { testResults } = JSON.parse(readFileSync(output, 'utf8')) as Results;
+  rmSync(output);
+  if (testResults.length === 0) throw new Error(`there is no test in ${files.join(', ')}`);
+  for (const { name, message, assertionResults } of testResults) {
+    const file = path.relative(project, name);
+    const failed = assertionResults.find(({ status }) => status === 'failed');
+    if (failed !== undefined) return { file, name: failed.fullName, message: failed.failureMessages[0] ?? '' };
+    if (message !== '') throw new Error(`${file} does not run with the planted bug ${bug}: ${message}`);
+  }
+  return null;
+}
