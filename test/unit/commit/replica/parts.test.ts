@@ -60,7 +60,7 @@ it.each([['committed', 120], ['aborted', ABORT]])('it tells that the part is %s 
   expect(answers(replica)).toEqual([[Tag.finished, 'n2', 1, part, decision]]);
 });
 
-it('it votes NO on a batch after it has promised a recoverer that it has no vote for one of its members', () => {
+it('a replica votes NO on a batch after it has promised a recoverer that it has no vote for one of its members', () => {
   const replica = Replica.open(topology);
   answers(replica);
   const prepare = [Tag.prepare, 'n2', 1, batch, 7, 100, dtp, bodyOf({}, { [a]: 'x' }, [part])];
@@ -68,7 +68,7 @@ it('it votes NO on a batch after it has promised a recoverer that it has no vote
   expect(sent.map(([, message]) => message.slice(0, 5))).toEqual([[Tag.vote, 'n2', 1, batch, Vote.superseded]]);
 });
 
-it('it still knows the members of a decided batch when only the rewritten journal records are left', () => {
+it('a replica still knows the members of a decided batch when only the rewritten journal records are left', () => {
   const replica = replicaWithBatch();
   decides(replica, 120);
   const restarted = Replica.open(topology);
