@@ -1,6 +1,7 @@
 /** One run: builds the cluster of a plan, lets its clients and its faults meet, heals everything, and judges. */
 import { DtpError } from '../../client/wire/errors.ts';
 import { Tenants } from './access/tenants.ts';
+import { Auditor } from './audit/auditor.ts';
 import type { Outcome } from '../../node/testing/checker/history.ts';
 import { Chronicle } from './chronicle.ts';
 import { undisturbedMs, type Client, type ClientOptions } from '../../node/testing/client.ts';
@@ -97,6 +98,7 @@ class Run {
   readonly #chronicle: Chronicle;
   readonly #workload: Workload;
   readonly #tenants: Tenants | null;
+  readonly #auditor: Auditor | null;
   readonly #operations: Record<number, number> = {};
   readonly #failures: string[] = [];
   /** When the faults end, if the clients have not ended before. */
@@ -117,6 +119,7 @@ class Run {
     // Only an administrator may load a cluster.
     const clients = workload === 'loads' ? [] : plan.clients.map(({ number }) => clientName(number));
     this.#tenants = shape.login === undefined ? null : new Tenants(this.#cluster, this.#random.fork('tenants'), clients);
+    this.#auditor = shape.audit === undefined ? null : new Auditor(this.#cluster, injections);
     const make = workloads[workload];
     if (make === undefined) throw new RangeError(`unknown workload ${workload}; there are ${Object.keys(workloads).join(', ')}`);
     this.#workload = make(this.#random.fork('choices'), () => this.#world.nowMs, this.#chronicle);
@@ -188,6 +191,11 @@ class Run {
       const options = { random: this.#random.fork('administrator'), hasty: false };
       this.#cluster.addClient('administrator', options, (client) => this.#accompany(client, lookMs, () => tenants.administer(client)));
     }
+    const auditor = this.#auditor;
+    if (auditor !== null) {
+      const options = { random: this.#random.fork('auditor'), hasty: false, release: 'present' } as const;
+      this.#cluster.addClient('auditor', options, (client) => this.#accompany(client, durationMs / 3, () => auditor.look(client)));
+    }
     const { changes } = shape;
     for (let number = 1; changes !== undefined && number <= changes.operators; number++) {
       const name = `operator${number}`;
@@ -254,6 +262,11 @@ class Run {
       await this.#verify(client);
     });
     await this.#until(() => this.#cluster.clientsDone, farewellMsMax, () => 'reads-stuck: the last reads come to no end');
+    const auditor = this.#auditor;
+    if (auditor === null) return;
+    const options = { random: this.#random.fork('last auditor'), hasty: false, release: 'present' } as const;
+    this.#cluster.addClient('last-auditor', options, (client) => auditor.finish(client));
+    await this.#until(() => this.#cluster.clientsDone, healingMsMax, () => 'audit-stuck: the audit log cannot be read to its end');
   }
 
   /** What an operator does in the end. Damage that nobody has read so far is found now, and mended. */

@@ -14,6 +14,7 @@ import { losses } from '../../../node/testing/faults/losses.ts';
 import { rot } from '../../../node/testing/faults/rot.ts';
 import { Random } from '../../../node/testing/world/random.ts';
 import { keyWorkloads, layerWorkloads, rangeWorkloads, workloads } from '../workloads/registry.ts';
+import { withAudit } from './audit.ts';
 import { changesChance, drawBriskConditions, withChanges } from './changes.ts';
 import { clientName, drawClients, type ClientPlan } from './clients.ts';
 import { drawConditions, longLatencyMs, slownessOf, type Conditions } from '../../../node/testing/plan/conditions.ts';
@@ -51,6 +52,8 @@ export interface PlanOptions {
   /** Of which release nodes and clients are. */
   readonly releases?: Mixture | undefined;
   readonly nodes?: number | undefined;
+  /** Whether nodes keep an audit log. By default some runs do, unless `faults` are named. */
+  readonly audit?: boolean | undefined;
 }
 
 /** A run shall have a few injections of each class rather than a hail in which nothing is ever done. */
@@ -76,6 +79,10 @@ export function clashOf(protocols: readonly CommitProtocolName[], classes: Itera
 
 /** Throws RangeError with the valid ones for a workload or fault that there is not. Precondition: the protocols named bear the faults named. */
 export function drawPlan(options: PlanOptions): Plan {
+  return withAudit(drawUnaudited(options), options.audit ?? (options.faults === undefined ? undefined : false));
+}
+
+function drawUnaudited(options: PlanOptions): Plan {
   const needsRanges = Object.hasOwn({ ...rangeWorkloads, ...layerWorkloads }, options.workload ?? '');
   const plan = drawForKeys(needsRanges ? { ...options, releases: 'present' } : options);
   const { seed, shape, durationMs: lengthMs } = plan;

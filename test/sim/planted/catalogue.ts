@@ -1,6 +1,7 @@
 /** All planted bugs. */
 import type { PlantedBug } from './bug.ts';
 import { admittingBugs } from './bugs/admitting.ts';
+import { auditBugs } from './bugs/auditing.ts';
 import { backupBugs } from './bugs/backups.ts';
 import { batchBugs } from './bugs/batches.ts';
 import { cachingBugs } from './bugs/caching.ts';
@@ -32,5 +33,6 @@ export const catalogue: readonly PlantedBug[] = [
   ...roundBugs, ...cachingBugs, ...stoppingBugs, ...tellingBugs, ...upgradingBugs,
   ...placingBugs, ...movingBugs, ...steeringBugs, ...listingBugs, ...keepingBugs, ...joiningBugs,
   ...copyingBugs,
+  ...auditBugs,
   ...queueBugs, ...ledgerBugs, ...backupBugs, ...loadingBugs,
 ];

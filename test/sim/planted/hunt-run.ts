@@ -3,6 +3,7 @@ import type { Mixture } from '../../../node/testing/plan/releases.ts';
 import { Random } from '../../../node/testing/world/random.ts';
 import { tryGreetings } from '../access/greetings.ts';
 import { tryMatrix } from '../access/matrix.ts';
+import { tryAuditedCrashes, tryFlood, tryForgeries } from '../audit/trials.ts';
 import { drawHistory } from '../plan/past.ts';
 import { drawPlan, type Plan } from '../plan/plan.ts';
 import { runPlan, type Watching } from '../run.ts';
@@ -23,6 +24,9 @@ const trials = {
   jointRestore: tryJointRestore,
   jointSteps: tryJointSteps,
   refills: tryRefills,
+  auditForgeries: tryForgeries,
+  auditFlood: tryFlood,
+  auditedCrashes: tryAuditedCrashes,
   snapshots: trySnapshots,
   backups: tryBackups,
   loads: tryLoads,
@@ -47,7 +51,7 @@ export interface HuntRun {
 const tickIntervalMs = 30;
 
 export function planOf({ seed, variant, releases = 'present', workload, faults, nodes, brief }: HuntRun): Plan {
-  const drawn = drawPlan({ seed, releases, workload, faults, nodes });
+  const drawn = drawPlan({ seed, releases, workload, faults, nodes, audit: false });
   const shape = { ...drawn.shape, timing: { ...drawn.shape.timing, tickIntervalMs } };
   const needsReaders = brief !== true || Object.hasOwn(rangeWorkloads, drawn.workload);
   const plan = { ...drawn, shape, ...(!needsReaders && { readers: [] }) };
