@@ -83,7 +83,7 @@ export class Handover {
     const tookMs = nowMs() - this.#startedAtMs;
     const allConfirmed = ![...this.#unconfirmed].some(({ open }) => open);
     if (allConfirmed) this.#takesWork = false;
-    if (tookMs < msMax && (this.#takesWork || !allConfirmed || !auditLog.drain() || this.#isBusy))
+    if (tookMs < msMax && (this.#takesWork || !allConfirmed || this.#isBusy))
       return void after(pollMs, () => this.#poll());
     auditLog.turnAway('the node is stopping');
     commits.turnAway('the node is stopping');
@@ -100,9 +100,10 @@ export class Handover {
         core: { coordinator },
         reads,
         resolver,
+        auditLog,
       },
     } = this.#options;
-    if (peers.isNeeded) return true;
+    if (!auditLog.drain() || peers.isNeeded) return true;
     return (
       commits.hasUnanswered ||
       coordinator.isAwaited ||

@@ -33,21 +33,34 @@ export class ChainCheck {
   count = 0;
   /** The last entry that matches a recorded head, for each recorder. */
   readonly confirmed = new Map<string, number>();
-  readonly #sinceMs: number;
+  #sinceMs: number;
+  /** The last entry that is known to be older than the time of interest. */
+  #settled = 0;
   readonly #expected = new Map<number, Expectation[]>();
   /** The last entry that each rotation has removed. */
   readonly #rotated = new Map<number, string>();
   #last: Link = beforeFirst;
   #unreadable = 0;
+  /** The previous line, if its number was too low. */
+  #stray: Link | null = null;
   #jumps: Jump[] = [];
   #findings: Finding[] = [];
   #matched = 0;
   #rewritten: Finding | null = null;
 
-  /** Findings that precede an intact entry from before `sinceMs` are dropped. */
+  /**
+   * Entries from before `sinceMs` have no findings. A forger can change the times of entries, so those count only if no
+   * other node has recorded a head.
+   */
   constructor(heads: Iterable<RecordedHead>, sinceMs: number) {
     this.#sinceMs = sinceMs;
-    for (const { number, hash, before = '', by } of heads) {
+    let settledAtMs = -Infinity;
+    for (const { number, hash, before = '', by, atMs } of heads) {
+      if (Number.isFinite(atMs)) this.#sinceMs = -Infinity;
+      if (atMs < sinceMs) {
+        if (atMs >= settledAtMs) [this.#settled, settledAtMs] = [number, atMs];
+        continue;
+      }
       this.#expect(number, { digits: hash, by });
       for (let end = before.length, at = number - 1; end >= fingerprintDigits; end -= fingerprintDigits, at--)
         this.#expect(at, { digits: before.slice(end - fingerprintDigits, end), by });
@@ -57,11 +70,13 @@ export class ChainCheck {
   /** Returns the entry if its hash follows from the previous one. */
   add(line: string): StoredEntry | null {
     const entry = parseLine(line);
+    // A chain that starts again lower is still checked from there on.
+    if (this.#stray !== null && follows(this.#stray.hash, line)) this.#last = this.#stray;
+    this.#stray = null;
     const next = this.#last.number + 1;
     if (entry === null || entry.number < next) {
       if (this.#unreadable++ === 0) this.#find('altered', next);
-      // A chain that starts again lower is still checked from there on.
-      if (entry !== null) this.#last = entry;
+      this.#stray = entry;
       return null;
     }
     const { number } = entry;
@@ -69,7 +84,8 @@ export class ChainCheck {
     if (number === next && !isLinked && this.#findings.at(-1)?.entry !== next) this.#find('altered', number);
     if (number > next + this.#unreadable && this.#jumps.length < findingsMax)
       this.#jumps.push({ from: next, number, line });
-    if (isLinked && Date.parse(entry.time) < this.#sinceMs) [this.#findings, this.#jumps] = [[], []];
+    if (this.#sinceMs > -Infinity && Date.parse(entry.time) >= this.#sinceMs) this.#sinceMs = -Infinity;
+    if (isLinked && this.#sinceMs > -Infinity) [this.#findings, this.#jumps] = [[], []];
     if (isLinked && entry.action === rotateAction) this.#noteRotation(entry);
     if (number > next) this.#matched = number - 1;
     this.#compare(entry);
@@ -125,6 +141,6 @@ export class ChainCheck {
   }
 
   #find(kind: Finding['kind'], entry: number, last = entry): void {
-    if (this.#findings.length < findingsMax) this.#findings.push({ kind, entry, last, by: [] });
+    if (last > this.#settled && this.#findings.length < findingsMax) this.#findings.push({ kind, entry, last, by: [] });
   }
 }

@@ -122,7 +122,7 @@ class Verifier {
     }
     const isPresent = (head: ChainHead): boolean => chains.get(head.chain)?.page.id === head.id;
     for (const head of recorded) if (isPresent(head)) disks.add(head.disk);
-    const absent = recorded.filter((head) => !isPresent(head));
+    const absent = recorded.filter((head) => !isPresent(head) && head.atMs >= this.#sinceMs);
     const deleted = new Set(absent.filter(({ disk }) => disks.has(disk)).map((head) => head.id));
     this.noteFormer(
       absent.filter((head) => !deleted.has(head.id)),
@@ -148,7 +148,8 @@ class Verifier {
     return { id, reachable: true, recording, ...(reason !== undefined && { reason }), ...counts };
   }
 
-  noteFormer(heads: readonly RecordedHead[], cause: FormerAuditLog['cause']): void {
+  noteFormer(all: readonly RecordedHead[], cause: FormerAuditLog['cause']): void {
+    const heads = all.filter(({ atMs }) => atMs >= this.#sinceMs);
     const lengths = new Map<string, number>();
     for (const { id, number } of heads) lengths.set(id, Math.max(number, lengths.get(id) ?? 0));
     const entries = [...lengths.values()].reduce((sum, length) => sum + length, 0);
@@ -156,7 +157,6 @@ class Verifier {
   }
 
   #remember(head: RecordedHead): void {
-    if (head.atMs < this.#sinceMs) return;
     const known = this.recorded.get(head.node);
     if (known === undefined) this.recorded.set(head.node, [head]);
     else known.push(head);

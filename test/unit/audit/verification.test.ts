@@ -29,7 +29,7 @@ it('tells a rotation from the deletion of the oldest file', async () => {
 });
 
 it('raises no alarm for a torn write, a restored recovery point, a new disk or a removed node', async () => {
-  const audit = await AuditStage.open(256 * KiB, { nodes: 4 });
+  const audit = await AuditStage.open(256 * KiB, { nodes: 4, timing: { outcomeRetentionMs: 1_000 } });
   const { world, cluster, db, settle } = audit.stage;
   const { disk } = world.host('n2');
   const point = disk.image().table;
