@@ -8,7 +8,7 @@ import type { Listen } from '../../client/wire/messages/range-messages.ts';
 import type { Version } from '../../client/wire/messages/transaction.ts';
 import type { Outbox } from '../membership/outbox.ts';
 import { newestIn } from '../store/history/pages.ts';
-import type { Note } from '../store/history/recent.ts';
+import type { Note } from '../store/history/note.ts';
 import { firstWhere } from '../store/history/sorted.ts';
 import type { Store } from '../store/store.ts';
 

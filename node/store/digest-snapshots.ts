@@ -23,6 +23,10 @@ export class DigestSnapshots {
     this.#digests = digests;
   }
 
+  get isAnyKept(): boolean {
+    return this.#snapshots.size > 0;
+  }
+
   begin(partition: number, at: number): void {
     this.#snapshots.set(partition, { at, a: 0n, b: 0n });
   }
@@ -38,7 +42,6 @@ export class DigestSnapshots {
 
   /** The digest of the partition has changed by that much, for a version of this timestamp. */
   changed(partition: number, version: number, addedA: bigint, addedB: bigint): void {
-    if (this.#snapshots.size === 0) return;
     const snapshot = this.#snapshots.get(partition);
     if (snapshot === undefined || version <= snapshot.at) return;
     snapshot.a += addedA;

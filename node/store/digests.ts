@@ -82,9 +82,9 @@ export class Digests implements Tree {
   /** Adds an item to a leaf and takes another away; zero lanes for none. */
   change(partition: number, leaf: number, addA: bigint, addB: bigint, takeA: bigint, takeB: bigint): void {
     const at = (partition * this.leavesPerPartition + leaf) * 2;
-    // Typed array elements wrap modulo 2^64 by themselves.
-    this.#lanes[at] = (this.#lanes[at] as bigint) + addA - takeA;
-    this.#lanes[at + 1] = (this.#lanes[at + 1] as bigint) + addB - takeB;
+    // The elements would wrap by themselves, but with `asUintN` V8 computes in registers and allocates nothing.
+    this.#lanes[at] = BigInt.asUintN(64, (this.#lanes[at] as bigint) + addA - takeA);
+    this.#lanes[at + 1] = BigInt.asUintN(64, (this.#lanes[at + 1] as bigint) + addB - takeB);
     this.#roots[partition] = null;
   }
 

@@ -15,6 +15,8 @@ import type { Entry, Head } from './types.ts';
  * Never changed, so that whoever reads it may keep it.
  */
 export interface OverlayEntry extends Head, Entry {
+  /** The string that the generation's map holds. History refers to it too, so the copies that later writes bring die young. */
+  readonly key: Key;
   readonly partition: number;
   readonly slot: number;
   /** Its branch of leaf digests, counted over all partitions: what lies in one row of the table. */

@@ -118,7 +118,8 @@ export class Versions {
     return row ?? this.rowInTable(partition, key);
   }
 
-  install(partition: number, key: Key, version: Version, written: Value, origin: Origin = 'copy'): boolean {
+  install(partition: number, named: Key, version: Version, written: Value, origin: Origin = 'copy'): boolean {
+    const key = this.overlay.get(named)?.key ?? named;
     const value = stamped(key, version, written);
     const isNewer = this.#takeIfNewer(partition, key, version, value);
     if (origin === 'copy' || version <= this.tombstones.collected(partition)) return isNewer;
@@ -234,11 +235,12 @@ export class Versions {
     const baseIsTombstone = active?.baseIsTombstone ?? isTombstone(before);
     const { a: itemA, b: itemB } = version === 0 ? none : itemOf(key, version, checksum, tombstone);
 
-    this.overlay.set(key, { version, tombstone, checksum, value, partition, slot, branch: this.#branchOf(partition, leaf), itemA, itemB, baseA, baseB, baseIsTombstone });
+    const branch = this.#branchOf(partition, leaf);
+    this.overlay.set(key, { key, version, tombstone, checksum, value, partition, slot, branch, itemA, itemB, baseA, baseB, baseIsTombstone });
     this.digests.change(partition, leaf, itemA, itemB, wasA, wasB);
     this.newest.raise(partition, leaf, version);
-    this.snapshots.changed(partition, version, itemA - wasA, itemB - wasB);
-    if (this.#reading?.hasPassed(this.#branchOf(partition, leaf), slot, key)) this.#reading.add(leaf, itemA - wasA, itemB - wasB);
+    if (this.snapshots.isAnyKept) this.snapshots.changed(partition, version, itemA - wasA, itemB - wasB);
+    if (this.#reading?.hasPassed(branch, slot, key)) this.#reading.add(leaf, itemA - wasA, itemB - wasB);
     const more = Number(tombstone && version > 0) - Number(isTombstone(before));
     this.tombstones.count(partition, more);
     if (this.#recount?.partition === partition && Math.floor(leaf / fanout) < this.#recount.next) this.#recount.kept += more;

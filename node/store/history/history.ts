@@ -12,7 +12,8 @@ import { bookkeepingPut, bookkeepingValue, historyKey, metaKey } from '../rows.t
 import type { Entry, Step } from '../types.ts';
 import type { Versions } from '../versions.ts';
 import type { KeyBounds } from './change-log.ts';
-import { hashOf, Recent, type Note, type Notes } from './recent.ts';
+import { hashOf, type Note } from './note.ts';
+import { Recent, type Notes } from './recent.ts';
 import { Run, RunWriter, type RunFacts } from './run.ts';
 import { merged } from './sorted.ts';
 
@@ -191,13 +192,13 @@ export class History {
   freeze(): number {
     this.#frozen = this.#active;
     this.#active = new Recent();
-    return work.change * this.#frozen.changeCount + work.replaced * this.#frozen.replacedCount;
+    return work.change * this.#frozen.changes.length + work.replaced * this.#frozen.replaced.length;
   }
 
   /** Runs before the checkpoint's data rows, which overwrite the replaced versions. Calls `met` for each of those. */
   *write(workPerStep: number, met: (note: Note, value: Value) => void): Generator<Step> {
     const frozen = this.#frozen as Recent;
-    const writer = new RunWriter(this.#nextRun, frozen.replacedCount);
+    const writer = new RunWriter(this.#nextRun, frozen.replaced.length);
     let [done, bytes] = [0, 0];
     const step = (): Step => {
       const taken = { puts: writer.puts.splice(0), work: done };
@@ -205,18 +206,15 @@ export class History {
       return taken;
     };
     for (const note of frozen.changesAfter(0)) {
-      writer.add(0, note, note.value ? undefined : note.value);
+      writer.add(0, note, note.value);
       if ((done += work.change) >= workPerStep) yield step();
     }
-    for (const [hash, notes] of frozen.replaced()) {
-      for (let at = notes.length - 1; at >= 0; at--) {
-        const note = notes[at] as Note;
-        const value = this.#valueOf(note);
-        if (value === undefined) continue;
-        met(note, value);
-        writer.add(hash, note, value);
-        if ((done += work.replaced) >= workPerStep || writer.bytes - bytes >= stepBytesMax) yield step();
-      }
+    for (const note of frozen.replaced) {
+      const value = this.#valueOf(note);
+      if (value === undefined) continue;
+      met(note, value);
+      writer.add(hashOf(note.key), note, value);
+      if ((done += work.replaced) >= workPerStep || writer.bytes - bytes >= stepBytesMax) yield step();
     }
     const added = frozen.bytes === 0 ? [] : [this.#open(writer.end(frozen.latest))];
     this.#nextRun += added.length;

@@ -16,7 +16,7 @@ import { dueOf, DueQueue } from './due-queue.ts';
 import { FamilyCache } from './family-cache.ts';
 import { History } from './history.ts';
 import { KeyIndex } from './key-index.ts';
-import type { Note } from './recent.ts';
+import type { Note } from './note.ts';
 
 export const levelOfRanges = 2;
 

@@ -7,7 +7,7 @@ import type { Key, Value, Version } from '../../../client/wire/messages/transact
 import type { Versions } from '../versions.ts';
 import type { Page, PageWanted } from './page.ts';
 import type { Mvcc } from './mvcc.ts';
-import type { Note } from './recent.ts';
+import type { Note } from './note.ts';
 
 export interface Source {
   readonly past: Pick<Mvcc, 'history' | 'index' | 'isIndexed' | 'unindexed'>;

@@ -1,24 +1,17 @@
 /**
  * One checkpoint's history in the table: sorted notes, packed into immutable rows `h run (u32) row (u32)`.
  *
- * A note, little-endian: hash (u32), version, until (float64), partition, key length (u16), value length or a marker
- * (i32), key, value. After the last row comes the summary: the hash and version of each row's first note, then a Bloom
- * filter of the hashes. Rows are looked up by number, so a missing row is detected, as is a damaged one.
+ * After the last row comes the summary: the hash and version of each row's first note, then a Bloom filter of the
+ * hashes. Rows are looked up by number, so a missing row is detected, as is a damaged one.
  */
-import { EXPIRED } from '../../../client/wire/messages/range-messages.ts';
 import type { Key, Version } from '../../../client/wire/messages/transaction.ts';
 import type { Put, Table } from '../../runtime/runtime.ts';
 import { bookkeepingPut, historyKey, soundValue } from '../rows.ts';
-import type { Note, Notes } from './recent.ts';
+import { behind, hasKey, noteAt, pack, packedBytes, packedIn, versionAt, type Note, type Packed } from './note.ts';
+import type { Notes } from './recent.ts';
 import { firstWhere } from './sorted.ts';
 
 export type RunFacts = readonly [number: number, rows: number, bytes: number, latest: Version];
-
-/** A history transfer reads millions of notes, and Buffer's own readers are several times slower than a DataView. */
-interface Row {
-  readonly bytes: Buffer;
-  readonly fields: DataView;
-}
 
 interface Summary {
   readonly fences: DataView;
@@ -27,9 +20,7 @@ interface Summary {
 
 /** With its checksum, a row fits in one LMDB page. Larger rows make LMDB search its free list for contiguous pages. */
 const rowBytesTarget = 4_040;
-const headerBytes = 28;
 const fenceBytes = 12;
-const inPlaceOfValues = [null, EXPIRED, undefined] as const;
 /** Gives one false positive in two hundred lookups. */
 const filterBytesPerNote = 2;
 const probes = 3;
@@ -46,8 +37,10 @@ export class RunWriter {
   readonly #number: number;
   readonly #filter: Uint8Array;
   readonly #fences: Buffer[] = [];
-  #row = Buffer.allocUnsafe(rowBytesTarget);
+  #row = packedIn(Buffer.allocUnsafe(rowBytesTarget));
   #length = 0;
+  /** Changes come first, and their hash does not belong in the filter. */
+  #lastHash = 0;
 
   constructor(number: number, replacedCount: number) {
     this.#number = number;
@@ -55,19 +48,15 @@ export class RunWriter {
   }
 
   /** Add notes in the order defined by `Notes`. `hash` is 0 for a change. */
-  add(hash: number, { key, partition, version, until }: Note, value: Note['value']): void {
-    const bytes = headerBytes + key.length + (value ? value.length : 0);
+  add(hash: number, note: Note, value: Note['value']): void {
+    const bytes = packedBytes(note.key, value);
     if (this.#length + bytes > rowBytesTarget) this.#endRow();
-    if (bytes > this.#row.length) this.#row = Buffer.allocUnsafe(bytes);
-    const row = this.#row;
-    let at = row.writeUInt32LE(hash, this.#length);
-    at = row.writeDoubleLE(until, row.writeDoubleLE(version, at));
-    at = row.writeUInt16LE(key.length, row.writeUInt16LE(partition, at));
-    at = row.writeInt32LE(value ? value.length : -1 - inPlaceOfValues.indexOf(value), at);
-    for (let i = 0; i < key.length; i++) row[at++] = key.charCodeAt(i);
-    if (value) row.set(value, at);
+    if (bytes > this.#row.bytes.length) this.#row = packedIn(Buffer.allocUnsafe(bytes));
+    pack(this.#row, this.#length, hash, note, value);
     this.#length += bytes;
-    for (let probe = 0; hash !== 0 && probe < probes; probe++) {
+    if (hash === this.#lastHash) return;
+    this.#lastHash = hash;
+    for (let probe = 0; probe < probes; probe++) {
       const bit = bitOf(hash, probe, this.#filter);
       this.#filter[bit >>> 3] = (this.#filter[bit >>> 3] as number) | (1 << (bit & 7));
     }
@@ -81,8 +70,8 @@ export class RunWriter {
 
   #endRow(): void {
     if (this.#length === 0) return;
-    this.#put(this.#row.subarray(0, this.#length));
-    this.#fences.push(Buffer.from(this.#row.subarray(0, fenceBytes)));
+    this.#put(this.#row.bytes.subarray(0, this.#length));
+    this.#fences.push(Buffer.from(this.#row.bytes.subarray(0, fenceBytes)));
     this.#length = 0;
   }
 
@@ -102,7 +91,7 @@ export class Run implements Notes {
   readonly #damaged: (run: Run) => void;
   /** Loaded on the first read of this run. */
   #summary: Summary | null = null;
-  #last: { readonly at: number; readonly row: Row } | null = null;
+  #last: { readonly at: number; readonly row: Packed } | null = null;
 
   /** A corrupt row is reported to `damaged` and ends the current read. */
   constructor(facts: RunFacts, table: Pick<Table, 'get'>, damaged: (run: Run) => void) {
@@ -151,7 +140,7 @@ export class Run implements Notes {
     return this.#summary;
   }
 
-  #read(at: number): Row | null {
+  #read(at: number): Packed | null {
     if (this.#last?.at === at) return this.#last.row;
     const key = historyKey(this.number, at);
     const stored = this.#table.get(key);
@@ -160,7 +149,7 @@ export class Run implements Notes {
       this.#damaged(this);
       return null;
     }
-    const row = { bytes, fields: new DataView(bytes.buffer, bytes.byteOffset, bytes.length) };
+    const row = packedIn(bytes);
     if (bytes.length <= rowBytesTarget) this.#last = { at, row };
     return row;
   }
@@ -170,7 +159,7 @@ export class Run implements Notes {
 function isReached(fields: DataView, at: number, hash: number, timestamp: Version): boolean {
   const found = fields.getUint32(at, true);
   if (found !== hash) return found > hash;
-  const isLater = fields.getFloat64(at + 4, true) > timestamp;
+  const isLater = versionAt(fields, at) > timestamp;
   return hash === 0 ? isLater : !isLater;
 }
 
@@ -178,27 +167,4 @@ function seek(fields: DataView, hash: number, timestamp: Version): number {
   let at = 0;
   while (at < fields.byteLength && !isReached(fields, at, hash, timestamp)) at = behind(fields, at);
   return at;
-}
-
-function behind(fields: DataView, at: number): number {
-  return at + headerBytes + fields.getUint16(at + 22, true) + Math.max(0, fields.getInt32(at + 24, true));
-}
-
-function hasKey({ bytes, fields }: Row, at: number, key: Key): boolean {
-  if (fields.getUint16(at + 22, true) !== key.length) return false;
-  for (let i = 0; i < key.length; i++) if (bytes[at + headerBytes + i] !== key.charCodeAt(i)) return false;
-  return true;
-}
-
-/** Pass `key` if it is already known. */
-function noteAt({ bytes, fields }: Row, at: number, key: Key | null): Note {
-  const valueAt = at + headerBytes + fields.getUint16(at + 22, true);
-  const length = fields.getInt32(at + 24, true);
-  return {
-    key: key ?? bytes.toString('latin1', at + headerBytes, valueAt),
-    partition: fields.getUint16(at + 20, true),
-    version: fields.getFloat64(at + 4, true),
-    until: fields.getFloat64(at + 12, true),
-    value: length < 0 ? inPlaceOfValues[-1 - length] : bytes.subarray(valueAt, valueAt + length),
-  };
 }

@@ -1,15 +1,23 @@
 import { expect, it } from 'vitest';
 import { ChangeLog } from '../../../node/store/history/change-log.ts';
+import { markers, type Note } from '../../../node/store/history/note.ts';
 import { Random } from '../../../node/testing/world/random.ts';
 
 it.each([1, 2, 3])('returns a range’s changes in order, for any arrival order and repeated queries: %i', (seed) => {
   const random = new Random(`change log ${seed}`);
   const keyOf = (number: number): string => String(number).padStart(3, '0');
-  const all: { key: string; version: number }[] = [];
-  const log = new ChangeLog<(typeof all)[number]>();
+  const all: Note[] = [];
+  const log = new ChangeLog();
   for (let latest = 1; latest <= 300; latest++) {
     for (let count = random.chance(0.01) ? 400 : random.below(12); count > 0; count--) {
-      all.push({ key: keyOf(random.below(500)), version: random.chance(0.1) ? 1 + random.below(latest) : latest });
+      const version = random.chance(0.1) ? 1 + random.below(latest) : latest;
+      all.push({
+        key: keyOf(random.below(500)),
+        partition: random.below(65_536),
+        version,
+        until: 0,
+        value: markers[random.below(3)],
+      });
       log.add(all.at(-1)!);
     }
     all.sort((a, b) => a.version - b.version);

@@ -4,7 +4,7 @@ import type { KeyRange } from '../../../client/wire/placement/key-range.ts';
 import { partitionOf as placedIn } from '../../../client/wire/placement/placement.ts';
 import { slotOf } from '../../../node/store/hash.ts';
 import { hasChanged, newestIn, readPage } from '../../../node/store/history/pages.ts';
-import { hashOf } from '../../../node/store/history/recent.ts';
+import { hashOf } from '../../../node/store/history/note.ts';
 import { SortedStrings } from '../../../node/store/history/sorted.ts';
 import { Random } from '../../../node/testing/world/random.ts';
 import { closeStore, openStore, partitionOf, partitions, toValue, type Opened } from './helpers.ts';
