@@ -35,7 +35,7 @@ room('client/layers', '^client/layers/', 'client/wire', 'client', 'router-of');
 room('client/participants', '^client/participants/', 'client/wire', 'client', 'client/layers');
 const client = ['client/wire', 'client', 'client/admin', 'client/layers', 'client/ledger'];
 room('client/database', '^client/database[.]ts$', ...client);
-room('client/embedded', '^client/embedded/', 'client/wire', 'client', 'client/database');
+room('client/embedded', '^client/embedded/', 'client/wire', 'client/config', 'client', 'client/database');
 room('client/index', '^client/(index|deprecated)[.]ts$', ...client, 'client/database', 'client/embedded');
 // Adapters use only the public API.
 room('client/adapters', '^client/adapters/', 'client/index');
@@ -48,6 +48,8 @@ room(
   'claims',
   '^node/runtime/(directory-lock|file-lock|sync-directory|port/probe-address|port/listen-address|exit-codes)[.]ts$',
 );
+// Commands rewrite the keyrings of backups too.
+room('keyrings', '^node/encryption/keyring-file[.]ts$', 'client/wire', 'claims');
 room('invariant', '^node/invariant[.]ts$', 'client/wire');
 const ground = ['client/wire', 'invariant'];
 room(
@@ -129,8 +131,10 @@ const all = [
 ];
 room('node', '^node/(?!(config|invariant|main)[.]ts$)[^/]+$', ...all);
 room('salvage', '^node/salvage/', ...all);
-room('embedded', '^node/embedded/', ...logic, 'node', 'claims', 'client/config');
-room('main', '^node/(main[.]ts$|process/)', ...logic, 'node', 'embedded', 'admin', 'http', 'claims', 'client/config');
+room('encryption', '^node/encryption/(?!keyring-file[.]ts$)', ...storage, 'claims', 'keyrings');
+const hosting = [...logic, 'node', 'claims', 'client/config', 'keyrings', 'encryption'];
+room('embedded', '^node/embedded/', ...hosting);
+room('main', '^node/(main[.]ts$|process/)', ...hosting, 'embedded', 'admin', 'http');
 
 // Every command-line program uses this module, so that no output is lost.
 room('output', '^client/cli/output/output[.]ts$');
@@ -145,6 +149,7 @@ room(
   'client/config',
   'config',
   'claims',
+  'keyrings',
   'output',
   'router-of',
   'client/admin',

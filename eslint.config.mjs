@@ -16,9 +16,9 @@ const nodeGlobals = [
 const doors = [
   'client/participants/{http*,postgres*,mysql*}.ts', 'client/adapters/**', 'client/dashboard/**',
   'node/runtime/**', 'node/testing/**', 'node/main.ts', 'client/wire/{real-clock,real-environment,transport/websocket-connection}.ts',
-  'client/config/{cluster-file,find,growth-mark,login-variables,rescue-note,tls-options,view-note}.ts',
+  'client/config/{cluster-file,find,growth-mark,key-source,login-variables,rescue-note,tls-options,view-note}.ts',
   'client/wire/tls/**', 'client/cli/**', 'client/embedded/{engine,location}.ts', 'node/embedded/**',
-  'node/process/embedded-directory.ts',
+  'node/process/{embedded-directory,master-keys}.ts', 'node/encryption/**',
 ];
 const handedIn = 'it must come through the runtime or environment, or a failure does not replay from its seed';
 
@@ -37,7 +37,9 @@ const worldlyModules = [
   `^node:(?!(${harmlessModules.join('|')})$)`, '^(ws|lmdb|pino|pino-pretty|bufferutil)($|/)',
 ].join('|');
 
-const harmlessNames = ['hash', 'createHmac', 'scryptSync', 'timingSafeEqual', 'markAsUntransferable'];
+const harmlessNames = [
+  'hash', 'createHmac', 'scryptSync', 'hkdfSync', 'createCipheriv', 'createDecipheriv', 'timingSafeEqual', 'markAsUntransferable',
+];
 
 /** Where a value gets another name, under which nobody sees which of its members is used. */
 const renaming = ':matches(VariableDeclarator[id.type="Identifier"], Property, CallExpression)';

@@ -10,6 +10,7 @@ import { registerFloor } from './floor/command.ts';
 import { registerGrowth } from './growth/command.ts';
 import { registerHealing } from './healing/command.ts';
 import { registerIndexes } from './layers/command.ts';
+import { registerEncryption } from './encryption/command.ts';
 import { registerLedger } from './ledger/command.ts';
 import { registerMembers } from './members/command.ts';
 import { registerMicro } from './micro/command.ts';
@@ -41,6 +42,7 @@ Without a command: figures. Each has options of its own:
   npm run bench -- watches --figure expiry --expiring 100000
   npm run bench -- indexes --rows 10000
   npm run bench -- ledger
+  npm run bench -- encryption
   npm run bench -- security
   npm run bench -- participants
   npm run bench -- embedded
@@ -63,6 +65,7 @@ registerLists(program);
 registerWatches(program);
 registerIndexes(program);
 registerLedger(program);
+registerEncryption(program);
 registerSecurity(program);
 registerParticipants(program);
 registerEmbedded(program);

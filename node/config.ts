@@ -14,6 +14,7 @@ import type { Document, Path } from '../client/config/document.ts';
 import { ClusterFileError, dotted, faultLine } from '../client/config/fault.ts';
 import { encodePrefix } from '../client/keys/prefix.ts';
 import { auditBytes, auditPrefixesMax, type AuditSettings } from '../client/wire/audit/settings.ts';
+import { isKeySource, sourceExamples } from '../client/config/key-source.ts';
 import { loginModes, type LoginMode } from '../client/wire/auth/access-record.ts';
 import type { VersionedView } from '../client/wire/placement/full-view-codec.ts';
 import { limits } from '../client/wire/limits.ts';
@@ -187,6 +188,14 @@ const pemFile = z.string(must('the path of a PEM file')).min(1, must('the path o
 /** Relative to the file; `{id}` stands for the node's id. */
 const tls = section({ certificate: pemFile, key: pemFile, authority: pemFile, minVersion: oneOf(['TLSv1.2', 'TLSv1.3']).optional() });
 
+/** These messages never repeat what they found, because it may be a key. */
+const sourceRule = { error: `must say where the key comes from: ${sourceExamples}` };
+const encryption = z.custom<object>((input) => typeof input === 'object', { error: 'must be an object with "key"' }).pipe(section({
+  key: z.custom((source) => isKeySource(source), sourceRule),
+  /** Earlier master keys, for a node that was down while the key was replaced, and for old recovery points. */
+  former: z.custom((sources) => [sources].flat().every((source) => isKeySource(source)), sourceRule).optional(),
+}));
+
 const file = section({
   /** Lets an editor find a schema of this file; without effect. */
   $schema: z.string().optional(),
@@ -203,6 +212,7 @@ const file = section({
   protocol: oneOf(commitProtocols).default('dtp'),
   nodes: z.array(node, must('a list of nodes')).min(1, 'must name at least one node').max(limits.membersMax, `must name at most ${limits.membersMax} nodes`),
   tls: tls.optional(),
+  encryption: encryption.optional(),
   /** Whether clients must say who they are; `optional` is for the time between the other two. */
   login: oneOf(loginModes).default('none'),
   /** On by default where clients log in. Without logins, no entry could name a user. */
@@ -292,7 +302,7 @@ export function configOf({ file: name, document }: { readonly file: string; read
 
 /** Of a node without a file. */
 export function defaultSettings(): Omit<ClusterConfig, 'view'> {
-  return file.omit({ cluster: true, partitions: true, replicationFactor: true, nodes: true, tls: true }).parse({});
+  return file.omit({ cluster: true, partitions: true, replicationFactor: true, nodes: true, tls: true, encryption: true }).parse({});
 }
 
 /** The same for what the text stands for. */

@@ -181,6 +181,7 @@ const ofOperators = (
     timeline,
     proposals,
     userAdmin,
+    rekey,
   }: Parts,
   trace: TraceRecorder,
   restart: () => void,
@@ -189,6 +190,7 @@ const ofOperators = (
     client.send([Tag.statusIs, request, status.report]);
     restart();
   },
+  [Tag.rekey]: (client, [, request]) => rekey(client, request),
   [Tag.raiseLevel]: (client, [, request]) => levels.finish(() => client.send([Tag.statusIs, request, status.report])),
   [Tag.drawLine]: (client, [, request, seen]) =>
     timeline.startNew(seen, () => client.send([Tag.statusIs, request, status.report])),

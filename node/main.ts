@@ -31,9 +31,11 @@ import { validateView } from '../client/wire/placement/view-check.ts';
 import { configOf } from './config.ts';
 import type { ClusterConfig } from './config.ts';
 import { lockForNodeProcess } from './embedded/precedence.ts';
+import { checkKeys } from './encryption/directory-encryption.ts';
 import { Node } from './node.ts';
 import { dryRun } from './process/dry-run.ts';
 import { embeddedConfig, embeddedIdentity, withDirectorySocket } from './process/embedded-directory.ts';
+import { keysOf, openEncryption, type Keys } from './process/master-keys.ts';
 import { restoreFrom } from './process/restore-command.ts';
 import { lockDirectory, type DirectoryLock } from './runtime/directory-lock.ts';
 import { endProcess } from './runtime/ending.ts';
@@ -152,6 +154,19 @@ async function guardOf(file: ClusterFile | null, written: ClusterConfig | null, 
   }
 }
 
+/** Undefined without encryption. Ends the process, before it has touched the directory, unless the keys fit. */
+async function checkedKeys(file: ClusterFile | null, directory: string, id: string, args: Arguments): Promise<Keys | undefined> {
+  try {
+    const keys = await keysOf(file);
+    // A restore replaces the table, whose keyring may be what is damaged.
+    checkKeys(directory, keys?.masterKeys, { isTableReplaced: args.restore !== undefined });
+    return keys;
+  } catch (error) {
+    const [ending, words] = startFault(error, '', directory);
+    return end(ending, `${args.restore === undefined ? notStarted(id, args) : `node ${id} was not restored`}: ${words}`);
+  }
+}
+
 /** A parent that is just going hears nothing more. */
 function tellParent(message: object): void {
   process.send?.(message, undefined, undefined, () => {});
@@ -174,6 +189,8 @@ async function main(): Promise<void> {
   if (ofFile === null && readViewNote(directory)?.isGuarded === true) {
     end('configuration', `${notStarted(id, args)}: it ran with TLS or logins, and would now accept anyone. Pass its file with --config`);
   }
+  const keys = await checkedKeys(clusterFile, directory, id, args);
+  const masterKeys = keys?.masterKeys;
   const identity = embeddedIdentity(dataDirectory, id, args);
   const ownUrl = addressesOf(args, id).get(id);
   const written = ofFile ?? (identity && embeddedConfig(identity, directory, { ...args, url: ownUrl }));
@@ -182,14 +199,14 @@ async function main(): Promise<void> {
     const refuseAddress = (error: unknown): never => end('usage', `--listen: ${(error as Error).message}`);
     const text = args.listen ?? written?.listen?.get(id) ?? url;
     const listenAt = orElse(() => parseListenAddress(text, Number(new URL(url).port)), refuseAddress);
-    return { id, url, directory, guard, tls: clusterFile?.tls, listenAt, isEmbedded: identity !== null };
+    return { id, url, directory, guard, keys, tls: clusterFile?.tls, listenAt, isEmbedded: identity !== null };
   };
   if (args.vet) return vet(placeAt(addressOf('--url', args.url ?? '')));
 
   const mark = file !== undefined && written?.view.members.every((each) => each.id === id) === true ? new GrowthMark(file) : null;
   const joined = hasData(directory) ? [] : mark?.urls ?? [];
   const seeds = [...args.join.map((text) => addressOf('--join', text)), ...joined];
-  const given = { id, written, dataDirectory, addresses: addressesOf(args, id), seeds };
+  const given = { id, written, dataDirectory, addresses: addressesOf(args, id), seeds, masterKeys };
   const standing = await discoverCluster(environmentOf(guard), given, (line) => say(`${line}\n`, ['stderr']));
   if (joined.length > 0 && standing.newest === null) {
     end('directory', `node ${id} has no data, and none of the nodes that joined it responds: ${joined.join(', ')}. Start them first; or, `
@@ -204,7 +221,7 @@ async function main(): Promise<void> {
   }
   const stamp = new Date().toISOString().replaceAll(/[:.]/g, '-');
   const onProgress = (work: object): void => tellParent({ event: 'progress', work });
-  const others = { dataDirectory: path.resolve(dataDirectory), environment: environmentOf(guard) };
+  const others = { dataDirectory: path.resolve(dataDirectory), environment: environmentOf(guard), masterKeys };
   const how = { directory, config, id, url, acceptLoss, json, stamp, onProgress, ...others };
   process.exitCode = exitCodes[await restoreFrom(findPoint(directory, from), how)];
 }
@@ -244,6 +261,7 @@ interface Place {
   readonly directory: string;
   readonly listenAt: ListenAddress;
   readonly guard: Guard | undefined;
+  readonly keys: Keys | undefined;
   readonly tls: ConfiguredTls | undefined;
   /** Applications may have the directory open. */
   readonly isEmbedded: boolean;
@@ -288,7 +306,8 @@ async function serve(place: Place, config: ClusterConfig, json: boolean, mark: G
   if (lock.warning !== undefined) log.warn({ directory }, lock.warning);
   if (isInMemory(directory)) log.warn({ directory }, 'the data directory is in memory (tmpfs): it is gone when the machine is restarted');
   const dashboard = new NodeDashboard({ url, listenAt, tls, log, cluster: config.view.cluster, login: config.login });
-  const real = orElse(() => realRuntime({ directory, log, listenAt, guard, dashboard }), failToStart);
+  const encryption = await openEncryption(place, config, log).catch(failToStart);
+  const real = orElse(() => realRuntime({ directory, log, listenAt, guard, dashboard, encryption }), failToStart);
   const runtime = place.isEmbedded ? orElse(() => withDirectorySocket(real, directory, guard), failToStart) : real;
   const note = new ViewNoteWriter(directory, ({ message }) => log.warn({ error: message }, 'the view note cannot be written'));
   let toldView = config.toldView ?? null;

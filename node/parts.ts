@@ -28,6 +28,7 @@ import { Exchange } from './anti-entropy/exchange.ts';
 import { Bootstrap } from './rejoin/bootstrap.ts';
 import { Pacer } from './anti-entropy/pacer.ts';
 import { PassedPartitions } from './anti-entropy/passed-partitions.ts';
+import { rekeyHandler } from './admin/encryption.ts';
 import { RecoveryPoints } from './admin/recovery-points.ts';
 import { Scrub } from './anti-entropy/scrub.ts';
 import { ResyncAnswers } from './rejoin/resync-answers.ts';
@@ -129,6 +130,7 @@ export interface Parts extends RangeParts, AccessParts, BackupParts {
   readonly collection: TombstoneCollection;
   readonly scrub: Scrub;
   readonly recoveryPoints: RecoveryPoints;
+  readonly rekey: ReturnType<typeof rekeyHandler>;
   readonly audits: Audits;
   readonly auditRelay: AuditRelay;
   readonly status: Status;
@@ -331,7 +333,7 @@ function moversOf(
 /** What operators ask. */
 function administrationOf(
   { runtime, clients, startedAtMs, writtenView }: Surroundings, common: Common,
-  parts: Omit<Parts, 'status' | 'series' | 'metrics' | 'audits' | 'auditRelay' | 'recoveryPoints' | 'exchangeWithAll'>,
+  parts: Omit<Parts, 'status' | 'series' | 'metrics' | 'audits' | 'auditRelay' | 'recoveryPoints' | 'exchangeWithAll' | 'rekey'>,
 ) {
   const { topology, store, during } = common;
   const { peers, exchange, pacer } = parts;
@@ -347,5 +349,6 @@ function administrationOf(
     ...common, pacer, exchangeSoon: exchangeWithAll, status: () => status.report,
     after: (delayMs, action) => runtime.after(delayMs, action),
   });
-  return { exchangeWithAll, status, series, metrics, audits, auditRelay: new AuditRelay({ ...common, audits }), recoveryPoints };
+  const rekey = rekeyHandler(runtime, () => status.report);
+  return { exchangeWithAll, rekey, status, series, metrics, audits, auditRelay: new AuditRelay({ ...common, audits }), recoveryPoints };
 }

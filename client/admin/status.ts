@@ -1,6 +1,7 @@
 /** The status that each node reports. */
 import type { OperationOptions } from '../options.ts';
 import type { Router } from '../connection/routing.ts';
+import type { EncryptionStatus } from '../wire/encryption/options.ts';
 import type { AccessStatus } from '../wire/messages/access-messages.ts';
 import type { ChangeStatus } from '../wire/messages/change-status.ts';
 import { fieldsOf } from '../wire/messages/fields.ts';
@@ -37,6 +38,8 @@ export interface NodeStatus extends Member {
   readonly tuning?: readonly TunedValue[];
   /** Present if the cluster uses logins. */
   readonly access?: AccessStatus;
+  /** Present if the node encrypts its data. */
+  readonly encryption?: EncryptionStatus;
   /** The approximate size of the node's rows. */
   readonly dataBytes?: number;
   /** The node's state in membership changes. */

@@ -1,6 +1,8 @@
 /** Storage for backups: a directory for the CLI, memory in the simulation. It is created on the first write. */
 export interface Folder {
   readonly path: string;
+  /** Known once a file of the folder has been read or written. */
+  readonly isEncrypted?: boolean;
   /** Resolves a relative path with forward slashes. */
   folder(path: string): Folder;
   /** The inverse of `folder`. */

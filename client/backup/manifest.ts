@@ -49,7 +49,7 @@ export interface CopyOptions {
 }
 
 /** The checksum scheme is the same in every format, so that a newer format can be distinguished from corruption. */
-function textOf(manifest: object): Buffer {
+export function textOf(manifest: object): Buffer {
   return Buffer.from(`${JSON.stringify({ ...manifest, sha256: hash('sha256', JSON.stringify(manifest)) }, null, 2)}\n`);
 }
 
@@ -71,7 +71,7 @@ export async function readManifest(folder: Folder, name = manifestName): Promise
   );
 }
 
-function contentOf(bytes: Buffer): Manifest | null {
+export function contentOf(bytes: Buffer): Manifest | null {
   try {
     return JSON.parse(bytes.toString(), (name, value: unknown) =>
       name === 'sha256' ? undefined : value,

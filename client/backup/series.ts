@@ -14,7 +14,7 @@ import { draftName, manifestName, readManifest, type Manifest } from './manifest
 import { takeBackup, type TakeOptions } from './take.ts';
 
 const pattern = /^\d{6,}-(\d{4}-\d\d-\d\dT\d\d)-(\d\d)-(\d\d)Z$/;
-const unfinishedName = 'unfinished';
+export const unfinishedName = 'unfinished';
 const removedName = '.removed';
 const chainLengthDefault = 24;
 

@@ -37,6 +37,8 @@ export const commandModules: Record<string, () => Promise<Register>> = {
   upgrade: async () => (await import('./cluster/upgrade.ts')).registerUpgrade,
   'drain replace change abort-change': async () => (await import('./cluster/members.ts')).registerMembers,
   certs: async () => (await import('./security/certs.ts')).registerCerts,
+  keygen: async () => (await import('./security/keygen.ts')).registerKeygen,
+  rekey: async () => (await import('./security/rekey.ts')).registerRekey,
   explain: async () => (await import('./cluster/explain.ts')).registerExplain,
   user: async () => (await import('./security/user.ts')).registerUser,
   role: async () => (await import('./security/role.ts')).registerRole,

@@ -1,12 +1,17 @@
 /** What all commands that talk to a cluster share: which one, for how long, and in which form they answer. */
+import { existsSync } from 'node:fs';
+import path from 'node:path';
 import { Option } from 'commander';
 import type { Command } from 'commander';
+import { hasKeyring } from '../../node/encryption/keyring-file.ts';
 import { ClusterFile, clusterFileName } from '../config/cluster-file.ts';
 import { addressesBy, addressesIn, findCluster, findClusterFile, noConfiguration } from '../config/find.ts';
 import type { FoundCluster } from '../config/find.ts';
+import { encryptionByVariables } from '../config/key-source.ts';
 import { completeTls, type TlsOptions } from '../config/tls-options.ts';
 import { connect, DtpError, limits, open } from '../index.ts';
-import type { ConnectOptions, Database } from '../index.ts';
+import type { ConnectOptions, Database, EncryptionOptions } from '../index.ts';
+import { embeddedNodeId } from '../wire/embedded.ts';
 import { exitCodesHelp, InputError } from './exit-codes.ts';
 import { loginFor } from './security/passwords.ts';
 
@@ -83,12 +88,20 @@ export async function withDatabase<T>(options: ConnectionOptions, work: (db: Dat
   const credentials = { tls: tlsOf(options, found), ...await loginFor(options) };
   const db = data === undefined
     ? await connectTo(found, credentials, timeout)
-    : await open(data, { ...credentials, create, connectTimeoutMs: timeout, timeoutMs: timeout });
+    : await open(data, { ...credentials, create, encryption: encryptionOf(data), connectTimeoutMs: timeout, timeoutMs: timeout });
   try {
     return await work(db);
   } finally {
     await db.close();
   }
+}
+
+/** A command never converts a database in plain text: that would lock out its applications. */
+function encryptionOf(location: string): EncryptionOptions | undefined {
+  const directory = path.join(location, embeddedNodeId);
+  const isPlain = existsSync(directory) && !hasKeyring(directory) && !hasKeyring(path.join(directory, 'data'));
+  const settings = isPlain ? undefined : encryptionByVariables();
+  return settings && { key: settings.key, former: settings.former };
 }
 
 async function connectTo({ nodes, cluster, isLocal }: FoundCluster, credentials: ConnectOptions, timeoutMs: number): Promise<Database> {

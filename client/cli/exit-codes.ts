@@ -25,6 +25,8 @@ export const exitCodes = {
   input: 65,
   /** A fault of this program. */
   internal: 70,
+  /** An encryption key is missing, wrong or unusable. Nothing was changed. */
+  key: nodeExitCodes.directory,
   /** Standard output, or a file, did not take the whole result. What the command does to the cluster is done. */
   output: outputLostExitCode,
 } as const;
@@ -105,6 +107,7 @@ const withCluster: Partial<Record<Ending, string>> = {
   unknown: 'outcome unknown: read before you retry',
   refused: 'refused: wrong cluster or incompatible version',
   denied: 'the login failed, or the user lacks the right',
+  key: 'the encryption key of a directory or a backup is missing or wrong',
 };
 
 const ofChanges: Partial<Record<Ending, string>> = {
@@ -160,6 +163,8 @@ const ofCommands: Readonly<Record<string, Partial<Record<Ending, string>>>> = {
     refused: `${withCluster.refused}; or no node keeps an audit log`,
     diverged: 'with --verify: a log was changed or damaged',
   },
+  keygen: { refused: 'the file exists' },
+  rekey: { absent: 'a node or a file still needs another key', refused: `${withCluster.refused}; or nothing is encrypted` },
   saga: { absent: 'a saga is stuck' },
   explain: { absent: 'no trace of the transaction was found' },
 };
@@ -181,7 +186,7 @@ const endingsOfNodes: Readonly<Record<NodeEnding, string>> = {
   address: 'an address is in use, or does not belong to this machine',
   fatal: 'a node stopped itself, because an invariant was broken',
   directory: 'a data directory is in use, belongs to another node, can\'t be created, or has files that this user can\'t access;\n'
-    + '      or the node was removed or replaced',
+    + '      the encryption key is missing or wrong; or the node was removed or replaced',
   disk: 'a disk failed, or its data is damaged',
   restart: 'restart needed: on request, or because only a new process can continue; the data is intact',
 };

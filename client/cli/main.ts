@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs';
 import { Command, CommanderError } from 'commander';
 import { BackupFault } from '../backup/fault.ts';
 import { ClusterFileError } from '../config/fault.ts';
+import { KeyError } from '../wire/encryption/keyring.ts';
 import { DtpError } from '../wire/errors.ts';
 import { loadCommands } from './commands.ts';
 import { endingOf, exitCodes, InputError } from './exit-codes.ts';
@@ -34,7 +35,18 @@ interface Failure {
 
 const backupEndings: Record<BackupFault['kind'], Ending> = { absent: 'usage', damaged: 'output', refused: 'refused' };
 
+const keyReasons: readonly unknown[] = ['unusable-key', 'missing-key', 'wrong-key'];
+
+function keyFailure({ code, message }: KeyError): Failure {
+  if (code === 'corrupt-keyring') return { ending: 'output', code, message };
+  const advice = code === 'unusable-key' ? '' : ' Name its file in DTP_ENCRYPTION_KEY_FILE, or in DTP_FORMER_ENCRYPTION_KEY_FILE.';
+  return { ending: 'key', code, message: `${message}${advice}` };
+}
+
 function failureOf(error: unknown): Failure {
+  if (error instanceof KeyError) return keyFailure(error);
+  const reason = error instanceof DtpError ? error.details['reason'] : null;
+  if (keyReasons.includes(reason)) return { ending: 'key', code: String(reason), message: (error as Error).message };
   if (error instanceof DtpError) return { ending: endingOf(error.code), code: error.code, message: error.message, advice: error.advice };
   if (error instanceof InputError) return { ending: error.ending, code: error.ending, message: error.message };
   if (error instanceof BackupFault) return { ending: backupEndings[error.kind], code: `backup-${error.kind}`, message: error.message };

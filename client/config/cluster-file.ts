@@ -10,6 +10,7 @@ import { cleanAddress } from './address.ts';
 import { readDocument } from './document.ts';
 import type { Document, Path } from './document.ts';
 import { ClusterFileError, dotted, faultLine } from './fault.ts';
+import { isEncryptionOptions, sourceExamples, type EncryptionSettings } from './key-source.ts';
 import { expandPath } from './paths.ts';
 import { decodeText, fileBytesMax } from './text.ts';
 
@@ -101,6 +102,14 @@ export class ClusterFile {
     const { tls } = this;
     const own = (name: string): string => this.#tlsPath(name).replaceAll('{id}', id);
     return tls && { ...tls, certificate: own('certificate'), key: own('key') };
+  }
+
+  /** Undefined without encryption. @throws ClusterFileError */
+  get encryption(): EncryptionSettings | undefined {
+    const { encryption } = this.#content;
+    if (encryption === undefined) return undefined;
+    if (isEncryptionOptions(encryption)) return { ...encryption, directory: path.resolve(path.dirname(this.file)) };
+    throw this.#fault(['encryption'], `must have "key", and may have "former". Each is ${sourceExamples}`);
   }
 
   #tlsPath(name: string): string {

@@ -1,10 +1,12 @@
 /** `open`: one call for a database in a directory, in memory, or in a cluster. */
+import { encryptionOption } from '../config/key-source.ts';
 import { environmentOf, withNodes } from '../connection/connect-defaults.ts';
 import { Router } from '../connection/routing.ts';
 import { connect, Database } from '../database.ts';
 import { placeHere } from '../failure.ts';
 import { connectOptionNames, flagOf, invalid, refuseUnknown, settingsOf, type ConnectOptions } from '../options.ts';
 import { embeddedUrl, isEmbeddedUrl, type AttachOptions, type Attachment, type LogEvent } from '../wire/embedded.ts';
+import type { EncryptionOptions } from '../wire/encryption/options.ts';
 import type { Environment } from '../wire/environment.ts';
 import { auditSettingsOf, type AuditOption } from './audit-option.ts';
 import { loadEngine } from './engine.ts';
@@ -15,6 +17,8 @@ export interface OpenOptions extends Omit<ConnectOptions, 'nodes'> {
   create?: boolean | undefined;
   /** Turns the audit log of a directory or of `':memory:'` on or off. A directory keeps the setting. */
   audit?: AuditOption | boolean | undefined;
+  /** Encrypts the directory, also one that was in plain text until now. Every process that opens it needs the key. */
+  encryption?: EncryptionOptions | undefined;
   /** Receives the log of the node while it runs in this process. By default nothing is logged. */
   onLog?: ((event: LogEvent) => void) | undefined;
 }
@@ -22,6 +26,7 @@ export interface OpenOptions extends Omit<ConnectOptions, 'nodes'> {
 const optionNames = {
   ...Object.fromEntries(Object.entries(connectOptionNames).filter(([name]) => name !== 'nodes')),
   create: true,
+  encryption: true,
   audit: true,
   onLog: true,
 };
@@ -33,7 +38,7 @@ const optionNames = {
  * - `':memory:'`, a new, empty database that is discarded by `close`;
  * - addresses of nodes, as `'ws://a:7101,ws://b:7101'` or an array. This is the same as `connect`.
  *
- * @throws (rejects with) DtpError: `invalid-argument` if the location or an option cannot be used; `disk-full`; `disk-failed` for a
+ * @throws (rejects with) DtpError: `invalid-argument` for an unusable location, option or key; `disk-full`; `disk-failed` for a
  * read-only, failing or damaged disk; `unreachable` if the process that holds the directory does not respond; and as `connect` does.
  *
  * @example
@@ -43,12 +48,13 @@ export async function open(location: string | URL | readonly string[], options: 
   try {
     const parsed = parseLocation(location);
     refuseUnknown(options, optionNames, 'the options of open');
-    const { create: createOption, audit: auditOption, onLog, ...connectOptions } = options;
+    const { create: createOption, audit: auditOption, encryption: encryptionGiven, onLog, ...connectOptions } = options;
     const create = flagOf('create', createOption ?? true);
     const audit = auditSettingsOf(auditOption);
     if (onLog !== undefined && typeof onLog !== 'function') throw invalid('onLog', 'a function', onLog);
+    const encryption = encryptionOption(encryptionGiven, { isCluster: typeof parsed !== 'string' });
     if (typeof parsed !== 'string') return await connect({ ...connectOptions, nodes: parsed });
-    return await openEmbedded({ location: parsed, create, audit, onLog }, connectOptions);
+    return await openEmbedded({ location: parsed, create, audit, encryption, onLog }, connectOptions);
   } catch (error) {
     placeHere(error, open);
     throw error;

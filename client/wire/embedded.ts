@@ -1,5 +1,6 @@
 /** The interface between `open` and the embedded node. The node is loaded at run time, so that the client imports none of it. */
 import type { AuditSettings } from './audit/settings.ts';
+import type { EncryptionOptions } from './encryption/options.ts';
 import type { Connection } from './environment.ts';
 import type { DtpError } from './errors.ts';
 
@@ -22,6 +23,8 @@ export interface AttachOptions {
   /** An absolute path, or `:memory:`. */
   readonly location: string;
   readonly create: boolean;
+  /** With the directory from which relative paths start. */
+  readonly encryption?: (EncryptionOptions & { readonly directory: string }) | undefined;
   /** Null turns the audit log off. Without this, a directory keeps its settings. */
   readonly audit?: AuditSettings | null | undefined;
   /** How long to wait for another process that holds the directory. */

@@ -96,6 +96,7 @@ export const permissions = {
   [Tag.setLoadMark]: admin('load the cluster'),
   [Tag.loadBlock]: admin('load the cluster'),
   [Tag.inspectLoad]: admin('load the cluster'),
+  [Tag.rekey]: admin('replace the encryption key'),
   [Tag.raiseLevel]: admin('finish an upgrade'),
   [Tag.propose]: unless(addsItself, admin('change the members')),
   [Tag.accessWanted]: admin('see users and roles'),

@@ -7,6 +7,7 @@ import { placementInWords } from '../membership/topology.ts';
 import type { ClusterConfig } from '../config.ts';
 import type { Table } from '../runtime/runtime.ts';
 import type { Staging } from '../runtime/staging.ts';
+import { openTable } from '../store/encryption/encrypted-table.ts';
 import { markLost, type StoreLabel } from '../store/meta.ts';
 import { checkPoint } from '../store/checkpoint/recovery-point-check.ts';
 import { decodePoint, type Point } from '../store/checkpoint/recovery-point.ts';
@@ -96,7 +97,7 @@ type Done = (error: Error | null, restored?: Restored) => void;
 export function restore(staging: Staging, point: Point, place: Place, done: Done): void {
   const { config, id, acceptLoss, stamp, isOwnCluster, onProgress } = place;
   const { disk } = staging;
-  const table = disk.openTable();
+  const table = openTable(disk);
   let keys: number;
   let isFinal: boolean;
   try {

@@ -26,9 +26,10 @@ import type { ClusterTimeline } from '../reserved/cluster-timeline.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import type { Store } from '../store/store.ts';
 import { activityOf, type ActivityOptions } from './activity.ts';
+import { encryptionStatus } from './encryption.ts';
 
 export interface StatusOptions extends ChangeStatusSources, ActivityOptions {
-  readonly runtime: Pick<Runtime, 'portStatus' | 'clock' | 'disk'>;
+  readonly runtime: Pick<Runtime, 'portStatus' | 'clock' | 'disk' | 'encryption'>;
   readonly topology: Topology;
   readonly store: Store;
   readonly ledger: Ledger;
@@ -93,6 +94,7 @@ export class Status {
       this.#options;
     const { dataBytes } = store;
     const port = this.#options.runtime.portStatus?.();
+    const encryption = encryptionStatus(this.#options.runtime, store);
     const { status: access } = this.#options.loginMonitor;
     return {
       id: topology.self,
@@ -121,6 +123,7 @@ export class Status {
       clients: clients.size,
       ...(port !== undefined && { port }),
       ...(access !== undefined && { access }),
+      ...(encryption !== undefined && { encryption }),
       peers: peers.status,
       ...peers.counters,
       lag: { ...exchange.lag, ...exchange.counters, peers: exchange.agreements },

@@ -107,6 +107,7 @@ export const actions: { readonly [K in ClientTag]: Action<MessageOf<K>> } = {
   [Tag.setLoadMark]: change('bulk-load', ({ mark }) => loadDetails(mark)),
   [Tag.loadBlock]: transfer('load-rows'),
   [Tag.inspectLoad]: inspection('inspect-load'),
+  [Tag.rekey]: change('replace-key'),
   [Tag.raiseLevel]: change('finish-upgrade'),
   [Tag.propose]: change('change-members', ({ proposal }) => proposalDetails(proposal as UncheckedProposal)),
   [Tag.accessWanted]: transfer('read-users'),

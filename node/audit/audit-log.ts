@@ -67,7 +67,7 @@ export class AuditLog {
     const { storeId: disk, incarnation } = store.ownIdentity.current;
     const { bytesMax, writes } = settings ?? { bytesMax: auditBytes.usual, writes: [] };
     const folder = runtime.disk.auditFiles ?? absentFolder;
-    const common = { runtime, folder, present: folder.logs(), cipher: undefined, during };
+    const common = { runtime, folder, present: folder.logs(), cipher: runtime.encryption?.cipher, during };
     // A node without settings must not rotate an earlier log, whose limit it does not know.
     const limitOf = (name: ChainName): number =>
       shares[name] * (settings === undefined && name !== 'heads' ? auditBytes.most : bytesMax);

@@ -2,15 +2,18 @@
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { readViewNote } from '../../client/config/view-note.ts';
-import { embeddedUrl, type Attachment, type AttachOptions } from '../../client/wire/embedded.ts';
+import { embeddedNodeId, embeddedUrl, type Attachment, type AttachOptions } from '../../client/wire/embedded.ts';
+import type { Cipher } from '../../client/wire/encryption/cipher.ts';
 import type { Connection } from '../../client/wire/environment.ts';
 import type { DtpError } from '../../client/wire/errors.ts';
 import { startTimer } from '../../client/wire/real-clock.ts';
+import { labelOf } from '../membership/store-label.ts';
 import type { DirectoryLock } from '../runtime/directory-lock.ts';
 import { RealDisk } from '../runtime/real-disk.ts';
 import type { Log, LogFile, Put } from '../runtime/runtime.ts';
 import { clearStage, isInterrupted } from '../runtime/staging.ts';
 import { readAuditSettings, storeAuditSettings } from './audit-settings.ts';
+import { DirectoryKeys } from './directory-keys.ts';
 import { clusterMemberFailure, failure } from './failures.ts';
 import type { EmbeddedDisk } from './guarded-disk.ts';
 import { HostedNode } from './hosted-node.ts';
@@ -37,11 +40,22 @@ const supervisors = new Map<string, Supervisor>();
 const haltedTables = new Map<string, DtpError>();
 
 export async function attach(options: AttachOptions): Promise<Attachment> {
-  const storage = new DirectoryStorage(options.location, prepareDirectory(options.location, options.create));
+  const keys = await DirectoryKeys.fetch(options.location, options.encryption);
+  const storage = new DirectoryStorage(options.location, prepareDirectory(options.location, options.create), keys);
+  await keys.check({ mayFetch: false });
   if (options.audit !== undefined) await storeAuditSettings(nodeDirectoryOf(options.location), options.audit);
   const supervisor = supervisors.get(storage.id) ?? new Supervisor(storage, () => supervisors.delete(storage.id));
   supervisors.set(storage.id, supervisor);
-  return supervisor.attach(options);
+  const attachment = await supervisor.attach(options);
+  try {
+    // The directory may have been encrypted meanwhile.
+    await keys.check({ mayFetch: true });
+    keys.checkEncrypted();
+    return attachment;
+  } catch (error) {
+    await attachment.detach();
+    throw error;
+  }
 }
 
 class DirectoryStorage implements Storage {
@@ -50,8 +64,10 @@ class DirectoryStorage implements Storage {
   readonly id: string;
   readonly #directory: string;
   readonly #identity: Identity;
+  readonly #keys: DirectoryKeys;
 
-  constructor(location: string, identity: Identity) {
+  constructor(location: string, identity: Identity, keys: DirectoryKeys) {
+    this.#keys = keys;
     this.location = location;
     this.#directory = nodeDirectoryOf(location);
     this.#identity = identity;
@@ -65,13 +81,14 @@ class DirectoryStorage implements Storage {
       // `start` reports it.
       return null;
     }
-    return dialDirectory(this.#directory, signal);
+    return this.#keys.fit ? dialDirectory(this.#directory, signal) : null;
   }
 
   async start(log: Log): ReturnType<Storage['start']> {
     const halted = haltedTables.get(this.id);
     if (halted !== undefined) throw halted;
     this.#checkNotReplaced();
+    await this.#keys.check({ mayFetch: true });
     const lock = await lockForApplication(this.#directory);
     if (lock === null) return null;
     if (lock.warning !== undefined) log.warn({ directory: this.#directory }, lock.warning);
@@ -93,10 +110,18 @@ class DirectoryStorage implements Storage {
       throw failure(location, 'damaged', 'a restore was interrupted', 'Run it again.');
     checkFreeSpace(location);
     clearStage(this.#directory);
-    const disk = new CheckedDisk(this.#directory, () => this.#checkNotReplaced());
     const config = configFor(this.#identity, note?.url ?? embeddedUrl, storeSettings);
-    const options = { location, disk, log, config: { ...config, audit: readAuditSettings(this.#directory) } };
-    const needsCheckpoint = disk.logs().length > segmentsAtStartMax;
+    const guard = (): void => this.#checkNotReplaced();
+    const encryption = await this.#keys.open(labelOf(config.view, embeddedNodeId), log, guard);
+    const disk = new CheckedDisk(this.#directory, guard, encryption?.tableCipher);
+    const options = {
+      location,
+      disk,
+      log,
+      encryption,
+      config: { ...config, audit: readAuditSettings(this.#directory) },
+    };
+    const needsCheckpoint = disk.logs().length > segmentsAtStartMax || encryption?.wasConverted === true;
     const node = await HostedNode.start(options);
     if (!needsCheckpoint) return node;
     node.stop();
@@ -142,8 +167,8 @@ class CheckedDisk extends RealDisk implements EmbeddedDisk {
   readonly #tableFile: string;
   readonly #check: () => void;
 
-  constructor(directory: string, check: () => void) {
-    super(directory, new InlineWrites());
+  constructor(directory: string, check: () => void, cipher: Cipher | undefined) {
+    super(directory, new InlineWrites(), cipher);
     this.#tableFile = join(directory, 'data', 'data.mdb');
     this.#check = check;
   }

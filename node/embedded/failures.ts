@@ -1,5 +1,6 @@
 /** The errors of embedded mode: what happened, to which database, and what to do. */
 import { embeddedNodeId } from '../../client/wire/embedded.ts';
+import { KeyError } from '../../client/wire/encryption/keyring.ts';
 import { DtpError, type ErrorCode } from '../../client/wire/errors.ts';
 import type { Member } from '../../client/wire/placement/view.ts';
 
@@ -9,6 +10,10 @@ const codes = {
   permission: 'invalid-argument',
   'network-file-system': 'invalid-argument',
   'cluster-member': 'invalid-argument',
+  'unusable-key': 'invalid-argument',
+  'missing-key': 'invalid-argument',
+  'wrong-key': 'invalid-argument',
+  'not-encrypted': 'invalid-argument',
   'other-format': 'wrong-version',
   'read-only': 'disk-failed',
   damaged: 'disk-failed',
@@ -72,6 +77,7 @@ const explanations: Readonly<Record<string, Explanation>> = {
   'corrupt-journal': damaged,
   'corrupt-table': damaged,
   'corrupt-value': damaged,
+  'corrupt-keyring': damaged,
   TableHalted: halted,
   restart: halted,
   'write-failed': ['io-error', 'the disk refuses writes', 'Check the disk and its free space.'],
@@ -82,9 +88,17 @@ const explanations: Readonly<Record<string, Explanation>> = {
   'other-format': ['other-format', 'another version of dtp-cluster wrote this database', 'Upgrade dtp-cluster.'],
 };
 
+const keyAdvice = {
+  'unusable-key': 'Nothing was changed.',
+  'missing-key': 'Nothing was changed. Pass the option encryption to open, or set DTP_ENCRYPTION_KEY_FILE for dtp.',
+  'wrong-key': 'Nothing was changed. Use that key; if it was replaced since, pass it as encryption.former.',
+};
+
 /** The innermost cause that is known decides. No `instanceof Error`: under Jest, errors of Node.js come from another realm. */
 export function explain(location: string, error: unknown): DtpError {
   if (error instanceof DtpError && 'reason' in error.details) return error;
+  if (error instanceof KeyError && error.code !== 'corrupt-keyring')
+    return failure(location, error.code, error.message.slice(0, -1), keyAdvice[error.code], error);
   let found: Explanation = ['internal', 'the embedded node stopped after an internal error', 'Please report this bug.'];
   let detail = String(error);
   for (let cause = error; typeof cause === 'object' && cause !== null; cause = (cause as Error).cause) {

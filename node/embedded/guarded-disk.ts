@@ -18,6 +18,7 @@ export interface DiskGuard {
 }
 
 export class GuardedDisk implements Disk {
+  readonly cipher: Disk['cipher'];
   readonly freeBytes?: () => number;
   readonly auditFiles: LogFolder | undefined;
   readonly #disk: EmbeddedDisk;
@@ -29,6 +30,7 @@ export class GuardedDisk implements Disk {
   constructor(disk: EmbeddedDisk, guard: DiskGuard) {
     this.#disk = disk;
     this.#guard = guard;
+    this.cipher = disk.cipher;
     if (disk.freeBytes) this.freeBytes = disk.freeBytes.bind(disk);
     const folder = disk.auditFiles;
     this.auditFiles = folder && {

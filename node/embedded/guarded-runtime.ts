@@ -7,7 +7,7 @@
 import type { Connection, Timer } from '../../client/wire/environment.ts';
 import { realEnvironment } from '../../client/wire/real-environment.ts';
 import { processUsage } from '../runtime/process-usage.ts';
-import type { Listener, Log, Runtime } from '../runtime/runtime.ts';
+import type { Listener, Log, NodeEncryption, Runtime } from '../runtime/runtime.ts';
 import { GuardedDisk, type EmbeddedDisk } from './guarded-disk.ts';
 import { IdleTicks } from './idle-ticks.ts';
 import { memoryConnections } from './memory-connection.ts';
@@ -32,6 +32,7 @@ export class GuardedRuntime implements Runtime {
   readonly processUsage = processUsage;
   readonly disk: GuardedDisk;
   readonly log: Log;
+  readonly encryption: NodeEncryption | undefined;
   /** Its timers do not keep the process alive. */
   readonly #background = this.#environment.background ?? this.#environment;
   readonly #ticks = new IdleTicks(this.#background);
@@ -44,8 +45,13 @@ export class GuardedRuntime implements Runtime {
   #isStopped = false;
 
   /** `onFailure` is called at most once, after the runtime has stopped. */
-  constructor(disk: EmbeddedDisk, log: Log, onFailure: (error: unknown) => void) {
+  constructor(disk: EmbeddedDisk, log: Log, onFailure: (error: unknown) => void, encryption?: NodeEncryption) {
     this.log = log;
+    this.encryption = encryption && {
+      cipher: encryption.cipher,
+      status: () => encryption.status(),
+      rekey: (done) => encryption.rekey((error) => this.enter(() => done(error))),
+    };
     this.#onFailure = onFailure;
     this.disk = new GuardedDisk(disk, {
       enter: (action) => this.#enterAndFinish(action),

@@ -4,7 +4,7 @@ import type { Connection } from '../../client/wire/environment.ts';
 import type { DtpError } from '../../client/wire/errors.ts';
 import type { ClusterConfig } from '../config.ts';
 import { Node } from '../node.ts';
-import type { Log } from '../runtime/runtime.ts';
+import type { Log, NodeEncryption } from '../runtime/runtime.ts';
 import { hashing } from '../store/hash.ts';
 import { clusterMemberFailure, explain } from './failures.ts';
 import type { EmbeddedDisk } from './guarded-disk.ts';
@@ -15,6 +15,7 @@ export interface HostOptions {
   readonly disk: EmbeddedDisk;
   readonly config: ClusterConfig;
   readonly log: Log;
+  readonly encryption?: NodeEncryption | undefined;
 }
 
 export class HostedNode {
@@ -47,7 +48,7 @@ export class HostedNode {
 
   private constructor(options: HostOptions) {
     this.#options = options;
-    this.#runtime = new GuardedRuntime(options.disk, options.log, (error) => this.#fail(error));
+    this.#runtime = new GuardedRuntime(options.disk, options.log, (error) => this.#fail(error), options.encryption);
     this.stopping = new Promise((resolve) => (this.#onStopping = resolve));
     this.closed = new Promise((resolve) => (this.#onClosed = resolve));
   }

@@ -5,6 +5,7 @@
  */
 import { firstAddress, newestOf, notesOfMembers } from '../../client/config/known-members.ts';
 import { viewNotesIn } from '../../client/config/view-note.ts';
+import type { MasterKeys } from '../../client/wire/encryption/keyring.ts';
 import type { Environment } from '../../client/wire/environment.ts';
 import type { VersionedView } from '../../client/wire/placement/full-view-codec.ts';
 import { plainMember } from '../../client/wire/placement/full-view.ts';
@@ -15,6 +16,7 @@ import { isSameCluster, timelineOfDirectory, timelineOfStatus, type Lineage } fr
 
 /** The inputs that the process was started with. */
 export interface Given {
+  readonly masterKeys?: MasterKeys | undefined;
   readonly id: string;
   /** Null without a configuration file. */
   readonly written: ClusterConfig | null;
@@ -40,7 +42,7 @@ export async function discoverCluster(
   given: Given,
   warn: (line: string) => void,
 ): Promise<Discovery> {
-  const { id, written, dataDirectory, seeds } = given;
+  const { id, written, dataDirectory, seeds, masterKeys } = given;
   const cluster = written?.view.cluster ?? viewNotesIn(dataDirectory, undefined).get(id)?.view.cluster;
   const notes = cluster === undefined ? new Map<string, never>() : viewNotesIn(dataDirectory, cluster);
   const own = notes.get(id);
@@ -48,14 +50,14 @@ export async function discoverCluster(
   // Views of a former cluster of the same name must not reach a node that has data.
   let ownTimeline: Promise<Lineage | null> | undefined;
   const mayFollow = async (theirs: Lineage | null): Promise<boolean> => {
-    const ours = await (ownTimeline ??= timelineOfDirectory(`${dataDirectory}/${id}`));
+    const ours = await (ownTimeline ??= timelineOfDirectory(`${dataDirectory}/${id}`, masterKeys));
     return ours === null || (theirs !== null && isSameCluster(ours, theirs));
   };
   let noted = newestOf([own].filter((note) => note !== undefined && note.view.epoch > epochWritten));
   const ofMembers = notesOfMembers(notes);
   for (const [other, note] of notes) {
     const isNewer = ofMembers.includes(note) && note.view.epoch > (noted?.view.epoch ?? epochWritten);
-    if (isNewer && (await mayFollow(await timelineOfDirectory(`${dataDirectory}/${other}`)))) noted = note;
+    if (isNewer && (await mayFollow(await timelineOfDirectory(`${dataDirectory}/${other}`, masterKeys)))) noted = note;
   }
   // The file may name members that joined after the note was written.
   const known = [...(written?.view.members ?? []), ...(configBy(given, noted, own?.url)?.view.members ?? [])];

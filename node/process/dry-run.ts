@@ -1,12 +1,13 @@
 /** `--dry-run`: whether the node could start with its address and its data directory. */
 import type { ClusterConfig } from '../config.ts';
-import { placementInWords } from '../membership/topology.ts';
+import { peekWithKeys } from '../encryption/peek.ts';
+import { labelOf } from '../membership/store-label.ts';
 import { hasTable, machineProblem, type Problem, type Resources } from '../runtime/start-checks.ts';
-import { peekAtTable } from '../runtime/table-peek.ts';
 import { readFacts } from '../store/meta.ts';
+import type { Keys } from './master-keys.ts';
 import { end, startFault } from './start-faults.ts';
 
-type Place = Resources & { readonly id: string };
+type Place = Resources & { readonly id: string; readonly keys: Keys | undefined };
 
 /** Returns if the node can start. Otherwise ends the process with the exit code that the start would have. */
 export async function dryRun(place: Place, config: ClusterConfig): Promise<void> {
@@ -17,10 +18,10 @@ export async function dryRun(place: Place, config: ClusterConfig): Promise<void>
 }
 
 async function findProblem(place: Place, { view, toldView }: ClusterConfig): Promise<Problem | null> {
-  const { id, directory } = place;
+  const { id, directory, keys } = place;
   const problem = await machineProblem(place);
   if (problem !== null || !hasTable(directory)) return problem;
-  const label = { cluster: view.cluster, node: id, partitions: view.partitions, placement: placementInWords(view) };
-  await peekAtTable(directory, (table) => readFacts(table, label, {}, toldView !== undefined));
+  const label = labelOf(view, id);
+  await peekWithKeys(directory, keys?.masterKeys, (table) => readFacts(table, label, {}, toldView !== undefined));
   return null;
 }

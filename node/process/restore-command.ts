@@ -1,11 +1,14 @@
 /** `dtp restore`, run in the node's process: checks a recovery point and replaces the node's data with it. */
 import { hash } from 'node:crypto';
 import { writeViewNote } from '../../client/config/view-note.ts';
+import type { MasterKeys } from '../../client/wire/encryption/keyring.ts';
 import type { Environment } from '../../client/wire/environment.ts';
 import type { Work } from '../../client/wire/messages/work.ts';
 import { checkMajorities, MajorityLost } from '../admin/restore-majority.ts';
 import { isAlone, LossNotAccepted, pointFor, restore, type Restored } from '../admin/restore.ts';
 import type { ClusterConfig } from '../config.ts';
+import { convertTable } from '../encryption/convert-table.ts';
+import { ensureCipherIn, readKeyring } from '../encryption/keyring-file.ts';
 import { surveyMembers } from './restore-survey.ts';
 import { lockDirectory, lockName } from '../runtime/directory-lock.ts';
 import type { NodeEnding as Ending } from '../runtime/exit-codes.ts';
@@ -15,6 +18,7 @@ import { keepToOwner } from '../runtime/rights.ts';
 import { isInterrupted, keptPoints, readNote, Staging } from '../runtime/staging.ts';
 import { end, orElse, startFault } from './start-faults.ts';
 import { isSameCluster, type Lineage } from './stored-identity.ts';
+import { readFacts, type StoreLabel } from '../store/meta.ts';
 import { StoreError } from '../store/store-error.ts';
 
 export interface RestoreArguments {
@@ -23,6 +27,7 @@ export interface RestoreArguments {
   readonly dataDirectory: string;
   readonly environment: Environment;
   readonly config: ClusterConfig;
+  readonly masterKeys?: MasterKeys | undefined;
   readonly id: string;
   readonly url: string;
   readonly acceptLoss: boolean;
@@ -77,11 +82,12 @@ async function checkOthers({
   id,
   dataDirectory,
   environment,
+  masterKeys,
 }: RestoreArguments): Promise<Others> {
   // Two concurrent restores would each find the other node in sync. The lock is released when the process exits.
   while (!(await tryRestoreLock(dataDirectory)))
     await new Promise<void>((resume) => environment.after(lockRetryMs, resume));
-  const { conditions, timelines } = await surveyMembers(environment, view, dataDirectory, id);
+  const { conditions, timelines } = await surveyMembers(environment, view, dataDirectory, id, masterKeys);
   return { unchecked: checkMajorities(toldView?.view ?? view, id, conditions), timelines };
 }
 
@@ -94,13 +100,24 @@ function cautionAbout(unchecked: readonly string[]): string[] {
       ];
 }
 
+/** An encrypted node keeps no table in plain text, so an older recovery point is converted before it is put in place. */
+async function encryptStaged(staging: Staging, label: StoreLabel, masterKeys: MasterKeys): Promise<void> {
+  await convertTable(staging.tableDirectory, {
+    masterKeys,
+    hasJournal: false,
+    check: (table) => readFacts(table, label) !== null,
+  });
+  staging.useCipher(ensureCipherIn(staging.tableDirectory, masterKeys));
+}
+
 export async function restoreFrom(from: string, how: RestoreArguments): Promise<Ending> {
-  const { directory, config, id, acceptLoss, json } = how;
+  const { directory, config, id, acceptLoss, json, masterKeys } = how;
   const refuse = (error: unknown): never => {
     const [ending, words] = restoreFault(error, from, directory);
     return end(ending, `node ${id} was not restored: ${words}`);
   };
   const point = orElse(() => pointFor(config, id, readNote(from)), refuse);
+  orElse(() => readKeyring(from, masterKeys), refuse);
   if (isAlone(config, id) && !acceptLoss) refuse(new LossNotAccepted());
   orElse(() => keepToOwner(directory), refuse);
   const lock = await lockDirectory(directory).catch(refuse);
@@ -111,14 +128,16 @@ export async function restoreFrom(from: string, how: RestoreArguments): Promise<
   // The restored data must never be started without this view.
   if (config.toldView !== undefined) await writeViewNote(directory, { ...config.toldView, url: how.url }).catch(refuse);
   const staging = orElse(() => new Staging(directory, from), refuse);
+  const abandon = (error: unknown): never => {
+    if (!isInterrupted(directory)) staging.discard();
+    return refuse(error);
+  };
+  if (masterKeys !== undefined) await encryptStaged(staging, point, masterKeys).catch(abandon);
   const { keys, movedTo, isFinal } = await new Promise<Restored>((resolve, reject) => {
     restore(staging, point, { ...how, isOwnCluster }, (error, restored) =>
       restored === undefined ? reject(error) : resolve(restored),
     );
-  }).catch((error: unknown) => {
-    if (!isInterrupted(directory)) staging.discard();
-    return refuse(error);
-  });
+  }).catch(abandon);
   await lock.release();
   const { takenAt } = point;
   const { bytes } = staging;

@@ -2,12 +2,13 @@
  * Explains why a node cannot start: one line that says what, where and what to do, and an exit code for the kind of
  * fault.
  */
+import { KeyError } from '../../client/wire/encryption/keyring.ts';
 import { endProcess } from '../runtime/ending.ts';
 import { nodeExitCodes, type NodeEnding as Ending } from '../runtime/exit-codes.ts';
 import { say } from '../runtime/output.ts';
 import { explainRefusal, FileRefused } from '../runtime/rights.ts';
 import { TableDamaged } from '../runtime/runtime.ts';
-import { damagedTable } from '../store/store-error.ts';
+import { damagedTable, howToReplace } from '../store/store-error.ts';
 
 /**
  * Startup errors by `code` or name: the kind of exit, and a message with cause and remedy that replaces the system's.
@@ -55,6 +56,13 @@ const startFaults: Record<string, readonly [ending: Ending, words?: string]> = {
   'write-failed': ['disk'],
 };
 
+const keyAdvice: Record<KeyError['code'], string> = {
+  'unusable-key': 'Nothing was changed.',
+  'missing-key': 'Nothing was changed. Set "encryption" in the configuration, or DTP_ENCRYPTION_KEY_FILE.',
+  'wrong-key': 'Nothing was changed. Use that key; if it was replaced since, name it as "encryption.former".',
+  'corrupt-keyring': `Nothing was changed. ${howToReplace}`,
+};
+
 /** The meaning of these codes depends on the files' owner. */
 const refusals = new Set(['EACCES', 'EPERM', 'EROFS']);
 
@@ -67,6 +75,8 @@ export function end(ending: Ending, line: string): never {
 export function startFault(error: unknown, url: string, directory: string): readonly [Ending, string] {
   for (let cause = error; cause instanceof Error; cause = cause.cause) {
     if (cause instanceof TableDamaged) return ['disk', `${directory}: ${damagedTable(cause.message)}`];
+    if (cause instanceof KeyError)
+      return [cause.code === 'corrupt-keyring' ? 'disk' : 'directory', `${cause.message} ${keyAdvice[cause.code]}`];
     if (cause instanceof FileRefused) return ['directory', cause.message];
     const { code = cause.name, syscall = '', path: place = directory } = cause as NodeJS.ErrnoException;
     const [ending, words = cause.message] = startFaults[`${code} ${syscall}`] ?? startFaults[code] ?? [];

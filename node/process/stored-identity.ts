@@ -1,10 +1,11 @@
 /** Finds the cluster of a directory or a running node, for a process that has not opened its own store yet. */
-import { peekAtTable } from '../runtime/table-peek.ts';
+import type { MasterKeys } from '../../client/wire/encryption/keyring.ts';
+import { peekWithKeys } from '../encryption/peek.ts';
 import { timelineIn, type Timeline } from '../store/identity/stored-timeline.ts';
 
 /** Null if the directory has none, or cannot be read. The node that opens it reports what is wrong. */
-export function timelineOfDirectory(directory: string): Promise<Timeline | null> {
-  return peekAtTable(directory, timelineIn).catch(() => null);
+export function timelineOfDirectory(directory: string, masterKeys?: MasterKeys): Promise<Timeline | null> {
+  return peekWithKeys(directory, masterKeys, timelineIn).catch(() => null);
 }
 
 /** A 0.2.0 node reports only its timeline. */

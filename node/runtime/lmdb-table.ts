@@ -16,13 +16,13 @@
  */
 import { statSync } from 'node:fs';
 import { constants } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { open } from 'lmdb';
 import type { RootDatabase } from 'lmdb';
 import { beginPoolWork } from './ending.ts';
 import { TableDamaged, TableHalted, tableKeyBytesMax } from './runtime.ts';
 import type { CopySteps, Put, Table } from './runtime.ts';
-import type { TableCopies } from './table-copies.ts';
+import { copyKeyring, type TableCopies } from './table-copies.ts';
 import { checkTableFile, lackOfRoom } from './table-file.ts';
 
 /**
@@ -56,7 +56,7 @@ const keyEncoder = {
 
 /** `eventTurnBatching` opens a batch of its own for each turn, whose promise nobody else gets: when a commit fails it ends the process as an unhandled rejection. */
 const options = {
-  overlappingSync: false, encoding: 'binary', encoder, keyEncoder, noMemInit: true, eventTurnBatching: false, mapSize: mapSizeBytes,
+  overlappingSync: false, encoding: 'binary', encoder, keyEncoder, eventTurnBatching: false, mapSize: mapSizeBytes,
 } as const;
 
 /**
@@ -83,10 +83,13 @@ export class LmdbTable implements Table {
   /** Closes what may not be closed while it is copied. */
   #close: (() => void) | null = null;
 
-  /** Opens the table in this directory. Throws what `checkTableFile` and LMDB throw when it can't. */
-  constructor(directory: string, copies: TableCopies, onClosed: () => void) {
+  /**
+   * Opens the table in this directory. Throws what `checkTableFile` and LMDB throw when it can't. For an encrypted table LMDB must clear
+   * its new pages: otherwise their unused parts carry freed memory of this process to the disk, with values and keys in plain text.
+   */
+  constructor(directory: string, copies: TableCopies, onClosed: () => void, { isEncrypted = false } = {}) {
     checkTableFile(directory, mapSizeBytes);
-    this.#database = reading(() => open<Buffer, Buffer>({ path: directory, ...options }));
+    this.#database = reading(() => open<Buffer, Buffer>({ path: directory, ...options, noMemInit: !isEncrypted }));
     this.#file = join(directory, 'data.mdb');
     this.#copies = copies;
     this.#onClosed = onClosed;
@@ -176,6 +179,7 @@ export class LmdbTable implements Table {
   async #backup(into: string): Promise<void> {
     try {
       await this.#database.backup(into, !this.#hasLeaks);
+      copyKeyring(dirname(this.#file), into);
     } catch (error) {
       if (this.#hasLeaks || !String(error).includes('INCOMPATIBLE')) throw error;
       this.#hasLeaks = true;

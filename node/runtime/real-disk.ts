@@ -7,6 +7,7 @@
 import * as fs from 'node:fs';
 import { dirname, join } from 'node:path';
 import { AuditFiles } from './audit-files.ts';
+import type { Cipher } from '../../client/wire/encryption/cipher.ts';
 import { LmdbTable } from './lmdb-table.ts';
 import { RealLogFile, type InlinePolicy } from './log-file.ts';
 import { checkRights } from './rights.ts';
@@ -16,6 +17,7 @@ import { TableCopies } from './table-copies.ts';
 
 export class RealDisk implements Disk {
   readonly auditFiles: AuditFiles;
+  readonly cipher: Cipher | undefined;
   readonly #journal: string;
   readonly #data: string;
   readonly #copies: TableCopies;
@@ -24,8 +26,9 @@ export class RealDisk implements Disk {
   #tableIsOpen = false;
 
   /** Makes the directory if need be. Throws `FileRefused`, or what the file system throws. */
-  constructor(directory: string, inline?: InlinePolicy) {
+  constructor(directory: string, inline?: InlinePolicy, cipher?: Cipher) {
     checkRights(directory);
+    this.cipher = cipher;
     this.#inline = inline;
     this.auditFiles = new AuditFiles(directory);
     this.#journal = join(directory, 'journal');
@@ -71,7 +74,7 @@ export class RealDisk implements Disk {
     if (this.#tableIsOpen) throw new Error('the table is open already');
     const table = new LmdbTable(this.#data, this.#copies, () => {
       this.#tableIsOpen = false;
-    });
+    }, { isEncrypted: this.cipher !== undefined });
     this.#tableIsOpen = true;
     syncDirectory(this.#data);
     return table;

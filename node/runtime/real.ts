@@ -1,4 +1,5 @@
 /** The real runtime of a node: the system's clock and timers, WebSockets, a data directory, and a log. */
+import type { Cipher } from '../../client/wire/encryption/cipher.ts';
 import type { Environment } from '../../client/wire/environment.ts';
 import { RescueNote } from '../../client/config/rescue-note.ts';
 import { realEnvironment } from '../../client/wire/real-environment.ts';
@@ -14,7 +15,7 @@ import { connectionsMax } from './machine.ts';
 import { processUsage } from './process-usage.ts';
 import { RealDisk } from './real-disk.ts';
 import { restartCheck } from './restart-check.ts';
-import type { Listener, Runtime } from './runtime.ts';
+import type { Listener, NodeEncryption, Runtime } from './runtime.ts';
 
 export interface RealRuntimeOptions {
   /** The node's data directory, made if need be. Whoever calls holds its lock. */
@@ -24,6 +25,7 @@ export interface RealRuntimeOptions {
   listenAt?: ListenAddress | undefined;
   guard?: Guard | undefined;
   dashboard?: NodeDashboard | undefined;
+  encryption?: (NodeEncryption & { readonly tableCipher: Cipher }) | undefined;
 }
 
 /** In which a node dials with its certificate, if it has one. */
@@ -33,12 +35,13 @@ export function environmentOf(guard: Guard | undefined): Environment {
 }
 
 /** Throws what the file system throws if the directory can't be had. */
-export function realRuntime({ directory, log, listenAt, guard, dashboard }: RealRuntimeOptions): Runtime {
+export function realRuntime({ directory, log, listenAt, guard, dashboard, encryption }: RealRuntimeOptions): Runtime {
   const listeners = new Set<Listener>();
   const restartProblem = listenAt && restartCheck(listenAt.port, directory);
   return {
     ...environmentOf(guard),
-    disk: new RealDisk(directory),
+    disk: new RealDisk(directory, undefined, encryption?.tableCipher),
+    encryption,
     log,
     connectionsMax: connectionsMax(),
     rescue: new RescueNote(directory),

@@ -5,6 +5,8 @@
  * `node/testing`, in which disks lose what was not flushed and networks break. No other file of `node/` may touch a
  * clock, a timer, the process, a socket or a file; `test/tidy.test.ts` sees to it.
  */
+import type { Cipher } from '../../client/wire/encryption/cipher.ts';
+import type { EncryptionStatus } from '../../client/wire/encryption/options.ts';
 import type { Connection, Environment, Timer } from '../../client/wire/environment.ts';
 import type { PortStatus } from '../../client/wire/messages/port-status.ts';
 import type { Channel } from '../../client/wire/transport/channel.ts';
@@ -13,6 +15,9 @@ import type { Verifier } from '../../client/wire/auth/scram.ts';
 export interface Runtime extends Environment {
   readonly disk: Disk;
   readonly log: Log;
+
+  /** Present if the node encrypts its data. */
+  readonly encryption?: NodeEncryption | undefined;
 
   /** How many connections there can be at once, in and out, with what the disk needs left over. Without it there is no bound. */
   readonly connectionsMax?: number;
@@ -40,6 +45,14 @@ export interface Runtime extends Environment {
 
   /** Stops the node at once: an invariant is broken or the disk can't be trusted, and a wrong vote would be worse. */
   fatal(reason: string, details?: Record<string, unknown>): never;
+}
+
+export interface NodeEncryption {
+  /** For files beside the store. Its keys survive a restore. */
+  readonly cipher: Cipher;
+  status(): EncryptionStatus;
+  /** Fetches the master key again, and encrypts all data keys with it. */
+  rekey(done: (error?: Error) => void): void;
 }
 
 export interface ProcessUsage {
@@ -96,6 +109,8 @@ export interface Log {
  * at start, or hits memory-mapped pages); writing is not, and is durable when `done` is called without an error.
  */
 export interface Disk {
+  /** If present, the store encrypts its rows and journal blocks with it (store/encryption/). */
+  readonly cipher?: Cipher | undefined;
   /** The files of the audit log. */
   readonly auditFiles?: LogFolder | undefined;
   /** The names of the log files, sorted. */

@@ -6,9 +6,11 @@
  */
 import * as fs from 'node:fs';
 import { join, resolve, sep } from 'node:path';
+import type { Cipher } from '../../client/wire/encryption/cipher.ts';
 import { syncDirectory } from './sync-directory.ts';
 import { RealDisk } from './real-disk.ts';
 import type { Disk } from './runtime.ts';
+import { copyKeyring } from './table-copies.ts';
 
 const stage = '.restoring';
 const parts = ['journal', 'data'] as const;
@@ -44,7 +46,7 @@ export class Staging {
   readonly #directory: string;
   readonly #stage: string;
   /** The copy, as a disk with an empty journal. Nobody else uses it. */
-  readonly disk: Disk;
+  disk: Disk;
   readonly bytes: number;
 
   /** Copies the point; `directory` is the node's, and locked. Throws what the file system throws. */
@@ -59,7 +61,17 @@ export class Staging {
     fs.fsyncSync(descriptor);
     this.bytes = fs.fstatSync(descriptor).size;
     fs.closeSync(descriptor);
+    copyKeyring(point, this.tableDirectory);
     this.disk = new RealDisk(this.#stage);
+  }
+
+  get tableDirectory(): string {
+    return join(this.#stage, 'data');
+  }
+
+  /** For a copy that is encrypted. */
+  useCipher(cipher: Cipher): void {
+    this.disk = new RealDisk(this.#stage, undefined, cipher);
   }
 
   /** Puts the copy in place. Returns where the node's data is now, or null if it had none. */

@@ -8,6 +8,7 @@ import * as fs from 'node:fs';
 import { mkdir, open, rename, rm, stat, statfs } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { keyringName } from '../../client/wire/encryption/keyring.ts';
 import { syncDirectory } from './sync-directory.ts';
 import type { CopySteps, KeptCopy } from './runtime.ts';
 
@@ -24,6 +25,14 @@ const tellingIntervalMs = 250;
 interface Told {
   readonly begun: () => void;
   readonly tell: (bytes: number) => void;
+}
+
+export const isCopyUnderWay = (directory: string): boolean => fs.existsSync(join(directory, unfinished));
+
+/** A copy of an encrypted table needs the keyring that lies beside the original. */
+export function copyKeyring(from: string, to: string): void {
+  const keyring = join(from, keyringName);
+  if (fs.existsSync(keyring)) fs.writeFileSync(join(to, keyringName), fs.readFileSync(keyring), { flush: true, mode: 0o660 });
 }
 
 export class TableCopies {

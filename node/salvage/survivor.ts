@@ -3,6 +3,7 @@ import type { VersionedView } from '../../client/wire/placement/full-view-codec.
 import type { ClusterConfig } from '../config.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import { fanout } from '../store/digests.ts';
+import { openTable } from '../store/encryption/encrypted-table.ts';
 import { markLost, nodeIn } from '../store/meta.ts';
 import { StoreError } from '../store/store.ts';
 import { OfflineStore, type OfflineRuntime } from './offline-store.ts';
@@ -51,7 +52,7 @@ export async function openSurvivor(options: SurvivorOptions): Promise<Survivor |
 }
 
 async function nodeOf({ disk }: Runtime): Promise<string | null> {
-  const table = disk.openTable();
+  const table = openTable(disk);
   try {
     return nodeIn(table);
   } finally {

@@ -4,6 +4,7 @@
 import type { Environment } from '../../client/wire/environment.ts';
 import type { Replicas } from '../../client/wire/placement/view.ts';
 import type { Disk, Put, Table } from '../runtime/runtime.ts';
+import { openTable } from './encryption/encrypted-table.ts';
 import { formatFields, readFormat, type Format } from './identity/directory-format.ts';
 import type { Position } from './journal/block.ts';
 import { InventoriedTable } from './inventory.ts';
@@ -144,7 +145,7 @@ export function lostPut({ above, why, isFinal = false }: Lost): Put {
  * comes without an error.
  */
 export function markLost(disk: Disk, lost: Lost, done: (error?: Error) => void): void {
-  const table = new InventoriedTable(disk.openTable());
+  const table = new InventoriedTable(openTable(disk));
   table.write([lostPut(lost)], (error) => table.close(() => done(error)));
 }
 

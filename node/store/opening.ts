@@ -11,6 +11,7 @@ import { TableWithPendingRows } from './blocks/pending-rows.ts';
 import { Damage } from './damage.ts';
 import { atLevel, DirectoryFormat, firstFormat } from './identity/directory-format.ts';
 import type { DiskHealth } from './disk-health.ts';
+import { PlainJournal } from './encryption/plain-journal.ts';
 import { Mvcc } from './history/mvcc.ts';
 import type { InventoriedTable } from './inventory.ts';
 import { asNumber, type Survey } from './journal/survey.ts';
@@ -40,6 +41,7 @@ export interface Opened {
   /** Null for a new store. */
   readonly facts: Facts | null;
   readonly survey: Survey;
+  readonly plainJournal: PlainJournal | null;
   readonly ownIdentity: OwnIdentity;
   readonly format: DirectoryFormat;
   readonly placement: StoredPlacement;
@@ -115,6 +117,7 @@ export function openParts(
     table,
     facts,
     survey,
+    plainJournal: PlainJournal.find(table, tableWriter, runtime.disk, survey),
     ownIdentity,
     format,
     placement,

@@ -123,6 +123,16 @@ export function isMemory(tableKey: Buffer): boolean {
   return tableKey[0] === prefix.meta || tableKey[0] === prefix.owner;
 }
 
+/** Rows of the key index and of the expiry queue say nothing that their table keys do not. They are not encrypted. */
+export function holdsOnlyKey(tableKey: Buffer): boolean {
+  return tableKey[0] === prefix.index || tableKey[0] === prefix.due;
+}
+
+/** What is read in place of an encrypted row that fails authentication. No row of any kind has one byte. */
+export function unauthenticRow(): Buffer {
+  return Buffer.of(0xff);
+}
+
 /** Bounds of the data, of the digests, of what is kept about tombstones, and of the owner's state, for `Table.range`. */
 export const dataBounds = [Buffer.from([prefix.data]), Buffer.from([prefix.data + 1])] as const;
 export const digestBounds = [Buffer.from([prefix.digest]), Buffer.from([prefix.digest + 1])] as const;
@@ -215,7 +225,7 @@ export function decodeRow(key: Key, row: Buffer): Row {
 
 /** The row, or what is wrong with it. */
 function readRow(key: Key, row: Buffer): Row | string {
-  if (row.length < headerBytes) return `is cut to ${row.length} bytes`;
+  if (row.length < headerBytes) return row.equals(unauthenticRow()) ? 'fails authentication' : `is cut to ${row.length} bytes`;
   const flags = row[0] as number;
   if ((flags & ~knownFlags) !== 0) return `has flags ${flags}, which this version of the program does not know`;
   const tombstone = (flags & tombstoneFlag) !== 0;

@@ -25,6 +25,7 @@ import { Closing } from './closing.ts';
 import type { Tree } from './digests.ts';
 import type { DirectoryFormat } from './identity/directory-format.ts';
 import { DiskHealth } from './disk-health.ts';
+import { openTable } from './encryption/encrypted-table.ts';
 import type { Mvcc } from './history/mvcc.ts';
 import { InventoriedTable } from './inventory.ts';
 import { Journal } from './journal/journal.ts';
@@ -101,7 +102,7 @@ export class Store {
   }
 
   #reading<T>(read: (table: InventoriedTable) => T): T {
-    const table = (this.#table ??= new InventoriedTable(this.#runtime.disk.openTable()));
+    const table = (this.#table ??= new InventoriedTable(openTable(this.#runtime.disk)));
     try {
       return read(table);
     } catch (error) {
@@ -130,6 +131,7 @@ export class Store {
       this.#state = 'open';
       this.#opened.damage.opened();
       this.#checkpoints.begin();
+      this.#opened.plainJournal?.remove(this.#checkpoints);
       ready();
     }))));
   }
@@ -156,6 +158,11 @@ export class Store {
   /** Reserved keys, as every node keeps them. Once it is open. */
   get notices(): NoticeRows {
     return this.#opened.notices;
+  }
+
+  /** Whether the journal still has files from before the store was encrypted. Once it is open. */
+  get hasPlainJournal(): boolean {
+    return this.#opened.plainJournal?.isRemoved === false;
   }
 
   get past(): Mvcc {
@@ -211,6 +218,7 @@ export class Store {
     this.diskHealth.tick();
     this.#opened.tableWriter.tick();
     this.#opened.damage.tick();
+    this.#opened.plainJournal?.tick();
     this.#versions.absence.tick();
     this.past.tick();
     this.#blocks.tick();
@@ -353,12 +361,12 @@ export class Store {
     this.#counts.replayedRecords = replayJournal(disk, survey, (record, sequence) => {
       this.#replaying = sequence;
       this.#owner.replay(record);
-    });
+    }, opened.plainJournal !== null);
     this.#counts.replayedBytes = survey.segments.reduce((bytes, { end }) => bytes + end, 0);
     this.#replaying = null;
     if (opened.facts?.lost?.isFinal === true) this.#owner.lossAccepted?.();
     this.#counts.replayMs = clock.monotonicMs() - startedMs;
-    this.#beginJournal(survey);
+    this.#beginJournal(opened.plainJournal?.survey ?? survey);
     this.#blocks = new Blocks({
       ...opened, options: this.#options, partitionOf: this.#opening.partitionOf, install: (...row) => this.install(...row),
       isOpen: () => this.#state === 'open', mayWrite: () => !this.full && !this.#checkpoints.isHeld,

@@ -12,6 +12,7 @@ import { Certificates } from './certificates.ts';
 import type { Outcome } from './checker/history.ts';
 import { runClient, type Client, type ClientOptions } from './client.ts';
 import { factsOn } from './directory-facts.ts';
+import { SimEncryption } from './encryption.ts';
 import { GoodStops } from './good-stops.ts';
 import { machineIds, nodeIds, urlOf } from './plan/shape.ts';
 import type { Conditions } from './plan/conditions.ts';
@@ -22,6 +23,7 @@ import { tableFaults } from './table-check.ts';
 import { Programs } from './programs.ts';
 import { Roster } from './roster.ts';
 import type { DiskImage } from './world/disk.ts';
+import { decrypted } from './world/encrypted-image.ts';
 import type { Exit } from './world/process.ts';
 import type { SimRuntime } from './world/runtime.ts';
 import { monitorMessages } from './monitor/monitor.ts';
@@ -82,6 +84,7 @@ export class SimCluster {
   readonly rules: Rule[];
   readonly #releases: ReleasesPlan;
   readonly #makeNode: MakeNode;
+  readonly encryption: SimEncryption;
   readonly #members = new Map<string, Member>();
   readonly #workingClients = new Set<string>();
   /** Passes of their scrubs that don't count, as they began while there were faults. */
@@ -100,6 +103,7 @@ export class SimCluster {
     this.ids = this.roster.ids;
     this.#releases = shape.releases ?? allOf('present', shape.nodes);
     this.#makeNode = makeNode;
+    this.encryption = new SimEncryption(world, shape.encryption ?? {}, this.failures);
     world.onExit = (host, exit) => this.#onExit(host.name, exit);
     this.#goodStops = new GoodStops(this.nodes, this.ids.length, () => world.nowMs);
     this.rules = monitorMessages(world, this.config.view, this.failures, (node) => this.onlyStops && this.#goodStops.isUnderWay(node));
@@ -174,7 +178,7 @@ export class SimCluster {
   tableFaults(id: string, isClosed: boolean): string[] {
     const { disk } = this.world.host(id);
     if (this.spoilt(id) !== 'no' || disk.hasRotted) return [];
-    const faults = tableFaults(disk.table, this.config.view.partitions, isClosed);
+    const faults = tableFaults(decrypted(disk.table), this.config.view.partitions, isClosed);
     return faults.slice(0, 1).map((fault) => `table-inconsistent: on the disk of ${id}, ${fault}`);
   }
 
@@ -256,6 +260,15 @@ export class SimCluster {
     if (!this.ids.includes(id) || (config.toldView !== undefined && this.programs.levelOf(id) === 1)) this.programs.renew(id);
     this.failures.push(...this.tableFaults(id, false));
     const process = this.world.host(id).start((runtime: SimRuntime) => {
+      const failToStart = (error: unknown): never => {
+        if (error instanceof StoreError) runtime.fatal('the node could not start', { code: error.code, error });
+        throw error;
+      };
+      try {
+        this.encryption.prepare(id, runtime);
+      } catch (error) {
+        failToStart(error);
+      }
       const node = this.#makeNode(runtime, config, id);
       node.onView = (view) => this.roster.adopted(id, view);
       node.onRemoved = (why) => {
@@ -273,8 +286,7 @@ export class SimCluster {
           if (at.spoilt === 'surely') this.failures.push(`rot-unnoticed: ${id} serves, and a record of its journal that was durable has changed`);
         });
       } catch (error) {
-        if (error instanceof StoreError) runtime.fatal('the node could not start', { code: error.code, error });
-        throw error;
+        failToStart(error);
       }
     });
     this.programs.started(id, process);

@@ -2,6 +2,7 @@
 import type { Replicas } from '../../client/wire/placement/view.ts';
 import { bookkeepingValue, metaKey } from '../store/rows.ts';
 import type { SimDisk } from './world/disk.ts';
+import { plainRow } from './world/encrypted-image.ts';
 import type { Row, TableImage } from './world/table-image.ts';
 
 export interface DirectoryFacts {
@@ -38,7 +39,7 @@ function read(table: TableImage): DirectoryFacts {
 
 function readRow(table: TableImage, name: 'identity' | 'view' | 'doubts'): Partial<DirectoryFacts> {
   const key = metaKey(name);
-  const row = table.get(key);
+  const row = plainRow(table, key);
   if (row === undefined) return {};
   try {
     return JSON.parse(bookkeepingValue(key, row).toString()) as Partial<DirectoryFacts>;

@@ -14,6 +14,7 @@ import { decodeKey } from '../../client/keys/keys.ts';
 import { factsOn } from './directory-facts.ts';
 import type { LevelStatus } from '../membership/levels.ts';
 import type { SimCluster } from './cluster.ts';
+import { decrypted } from './world/encrypted-image.ts';
 
 /** Counts of a node's status that come to nothing when nothing is under way. */
 const countsThatEnd = ['inFlight', 'inDoubt', 'locks', 'undecided', 'reads', 'records', 'unacknowledged'];
@@ -33,6 +34,7 @@ interface Status {
   readonly tombstones: { readonly kept: number };
   readonly level: LevelStatus;
   readonly line: string | null;
+  readonly encryption?: { readonly plainText: readonly string[] };
   readonly store: { readonly sinceCheckpointMs: number | null; readonly lastCheckpointMs: number };
 }
 
@@ -45,7 +47,7 @@ export function unhealed(cluster: SimCluster): string | null {
   for (const id of cluster.ids) {
     const node = cluster.nodes.get(id);
     if (node === undefined) return `${id} is not up`;
-    const { transactions, doubtful, disk, tombstones, store, level, line } = node.status as unknown as Status;
+    const { transactions, doubtful, disk, tombstones, store, level, line, encryption } = node.status as unknown as Status;
     const unsettled = unsettledLevel(cluster, level);
     if (unsettled !== null) return `${id} ${unsettled}`;
     if (level.cluster >= levelOfLine && line === null) return `${id} has no timeline ID`;
@@ -53,6 +55,7 @@ export function unhealed(cluster: SimCluster): string | null {
     if (lines.size > 1) return `nodes have different timeline IDs: ${[...lines].join(', ')}`;
     if (disk.state !== 'sound') return `${id} reports its disk as ${disk.state}`;
     if (doubtful !== null) return `${id} is out of sync in ${doubtful.partitions} partitions: ${doubtful.why}`;
+    if (encryption?.plainText.includes('journal') === true) return `${id} still has its journal in plain text`;
     const unscrubbed = cluster.unscrubbed(id, node);
     if (unscrubbed !== null) return unscrubbed;
     for (const left of countsThatEnd) {
@@ -129,13 +132,13 @@ export function differencesOnDisk(cluster: SimCluster): string[] {
       }
     }
   }
-  differences.push(...cluster.ids.flatMap((id) => cluster.tableFaults(id, true)));
+  differences.push(...cluster.ids.flatMap((id) => [...cluster.tableFaults(id, true), ...cluster.encryption.faultsOn(id)]));
   return [...differences, ...cluster.ids.flatMap((id) => noticesMissedBy(cluster, id, reserved))];
 }
 
 /** Every node keeps the newest version of each reserved key, whoever has its replicas. */
 function noticesMissedBy(cluster: SimCluster, id: string, reserved: ReadonlyMap<Key, Version>): string[] {
-  const { table } = cluster.world.host(id).disk;
+  const table = decrypted(cluster.world.host(id).disk.table);
   const kept = new Map(noticesIn(table).map(({ key, version }) => [key, version])).set(viewKey, viewIn(table)?.[1] ?? 0);
   return [...reserved].filter(([key, version]) => kept.get(key) !== version).map(([key, version]) => (
     `notice-missed: ${id} knows ${JSON.stringify(key)} as of ${kept.get(key) ?? 0}, and it was written at ${version}`));
@@ -157,7 +160,7 @@ function isCollected(key: Key, { rows }: Copy, other: Copy): boolean {
 }
 
 function copyOf(cluster: SimCluster, id: string, partition: number): Copy {
-  const { table } = cluster.world.host(id).disk;
+  const table = decrypted(cluster.world.host(id).disk.table);
   const rows = new Map<Key, string>();
   for (const { key, value } of table.range(dataFrom(partition), dataTo(partition))) rows.set(keyOfDataKey(key), value.toString('hex'));
   return { id, rows, collected: new Tombstones(table, cluster.config.view.partitions).collected(partition) };

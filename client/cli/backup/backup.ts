@@ -2,17 +2,29 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Option, type Command } from 'commander';
 import { DirectoryLocked, lockDirectory } from '../../../node/runtime/directory-lock.ts';
+import type { RawCluster } from '../../backup/cluster.ts';
 import type { Folder } from '../../backup/folder.ts';
 import { backupFormats, draftName, type BackupFormat } from '../../backup/manifest.ts';
-import { checkSeries, extendSeries, namesInSeries, openBase, intactManifest, timeMsOf } from '../../backup/series.ts';
+import {
+  checkSeries,
+  extendSeries,
+  namesInSeries,
+  openBase,
+  intactManifest,
+  timeMsOf,
+  unfinishedName,
+} from '../../backup/series.ts';
 import { takeBackup } from '../../backup/take.ts';
+import { fetchMasterKeys } from '../../config/key-source.ts';
 import { DtpError } from '../../index.ts';
 import type { ConnectionOptions } from '../connection.ts';
 import { duration } from '../output/duration.ts';
 import { InputError } from '../exit-codes.ts';
 import { onEndOfShell } from '../parent.ts';
 import type { Terminal } from '../output/terminal.ts';
+import { encryptionFor } from '../security/encryption-settings.ts';
 import { atOption, intervalMs, wholeNumber } from './arguments.ts';
+import { backupFolder, checkNotEncrypted } from './backup-keys.ts';
 import { withBulkOptions, withCluster } from './bulk.ts';
 import { DiskFolder, fileFault } from './disk-folder.ts';
 import { backupAsJson, backupInWords, inspectBackups } from './inspect.ts';
@@ -24,6 +36,7 @@ interface BackupOptions extends ConnectionOptions {
   readonly every?: number;
   readonly keep?: number;
   readonly fullEvery?: number;
+  readonly unencrypted?: boolean;
   readonly verify?: boolean;
   readonly list?: boolean;
   readonly signal?: AbortSignal;
@@ -43,7 +56,7 @@ Examples:
 
 export function registerBackup(program: Command, terminal: Terminal): void {
   const seriesOptions = ['every', 'keep', 'fullEvery'];
-  const writeOptions = [...seriesOptions, 'since', 'at', 'format'];
+  const writeOptions = [...seriesOptions, 'since', 'at', 'format', 'unencrypted'];
   withBulkOptions(
     program
       .command('backup')
@@ -68,6 +81,7 @@ export function registerBackup(program: Command, terminal: Terminal): void {
         wholeNumber('--full-every'),
       )
       .option('--format <number>', '1 for a backup that dtp 0.2.0 can read (default: the newest possible)', formatIn)
+      .option('--unencrypted', 'write plain text, although the cluster is encrypted or a key is given')
       .addOption(
         new Option('--verify', 'read and verify a backup or a series; needs no cluster').conflicts(writeOptions),
       )
@@ -76,8 +90,12 @@ export function registerBackup(program: Command, terminal: Terminal): void {
       )
       .addHelpText('after', help),
   ).action(async (directory: string, options: BackupOptions) => {
+    if (options.verify === true || options.list === true)
+      return inspectBackups(backupFolder(directory, options), options, terminal);
+    const settings = options.unencrypted === true ? undefined : encryptionFor(options);
+    // An unusable key is reported before the directory is created.
+    if (settings !== undefined) await fetchMasterKeys(settings);
     const folder = new DiskFolder(directory);
-    if (options.verify === true || options.list === true) return inspectBackups(folder, options, terminal);
     await folder.make();
     // The lock is released when the process exits.
     const { warning } = await lockDirectory(folder.path).catch((error: unknown) => {
@@ -87,8 +105,8 @@ export function registerBackup(program: Command, terminal: Terminal): void {
     });
     if (warning !== undefined) note(warning, options, terminal);
     return options.every === undefined
-      ? takeOne(folder, options, terminal)
-      : keepTaking(folder, options.every, options, terminal);
+      ? takeOne(directory, options, terminal)
+      : keepTaking(directory, options.every, options, terminal);
   });
 }
 
@@ -113,17 +131,31 @@ async function checkInstant(folder: Folder, at: number): Promise<void> {
   );
 }
 
-async function takeOne(folder: Folder, options: BackupOptions, terminal: Terminal): Promise<void> {
-  const { at, format, every, keep, fullEvery, json } = options;
+const encrypts = (options: BackupOptions): boolean =>
+  options.unencrypted !== true && encryptionFor(options) !== undefined;
+
+async function checkEncryption(cluster: RawCluster, options: BackupOptions): Promise<void> {
+  if (options.unencrypted !== true && !encrypts(options)) await checkNotEncrypted(cluster);
+}
+
+/** The key is fetched for each backup, so a series that keeps running follows a change of keys. */
+async function takeOne(directory: string, options: BackupOptions, terminal: Terminal): Promise<void> {
+  const { at, format, every, keep, json } = options;
+  const folder = backupFolder(directory, options, encrypts(options));
   if (at !== undefined) await checkInstant(folder, at);
-  const since = options.since === undefined ? undefined : await openBase(new DiskFolder(options.since));
+  const since = options.since === undefined ? undefined : await openBase(backupFolder(options.since, options));
   const onNote = (text: string): void => note(text, options, terminal);
-  const isSingle = (every ?? keep ?? fullEvery) === undefined;
-  const { backup, removed } = await withCluster(options, terminal, async (cluster, onProgress) =>
-    isSingle
+  const isSingle = (every ?? keep ?? options.fullEvery) === undefined;
+  const last = (await namesInSeries(folder)).at(-1);
+  // A new chain lets the backups in plain text age out of a series.
+  const fullEvery = last === undefined || (await folder.folder(last).matchesNewBackups()) ? options.fullEvery : 1;
+  const { backup, removed } = await withCluster(options, terminal, async (cluster, onProgress) => {
+    await checkEncryption(cluster, options);
+    await (isSingle ? folder : folder.folder(unfinishedName)).discardMismatchedDraft();
+    return isSingle
       ? { backup: await takeBackup(cluster, folder, { since, at, format, onProgress, onNote }), removed: [] }
-      : extendSeries(cluster, folder, { keep, fullEvery, format, onProgress, onNote }),
-  );
+      : extendSeries(cluster, folder, { keep, fullEvery, format, onProgress, onNote });
+  });
   if (json === true) return terminal.out(JSON.stringify({ ...backupAsJson(backup), removed }));
   terminal.out(backupInWords(backup));
   if (backup.manifest.access === 'not-allowed')
@@ -135,7 +167,13 @@ async function takeOne(folder: Folder, options: BackupOptions, terminal: Termina
  * Retries transient errors, such as an unavailable cluster or a full disk. Errors that need an operator end the
  * command, so that the service shows as failed.
  */
-async function keepTaking(folder: Folder, everyMs: number, options: BackupOptions, terminal: Terminal): Promise<void> {
+async function keepTaking(
+  directory: string,
+  everyMs: number,
+  options: BackupOptions,
+  terminal: Terminal,
+): Promise<void> {
+  const folder = backupFolder(directory, options);
   const stop = new AbortController();
   const { signal } = stop;
   for (const name of ['SIGINT', 'SIGTERM'] as const) process.on(name, () => stop.abort());
@@ -145,19 +183,19 @@ async function keepTaking(folder: Folder, everyMs: number, options: BackupOption
   let waitMs = last === undefined ? 0 : Math.min(everyMs, timeMsOf(last) + everyMs - Date.now());
   if (waitMs > 0) {
     // Report configuration errors now, while the operator is still watching.
-    await withCluster({ ...options, signal }, terminal, (cluster) => checkSeries(cluster, folder)).catch(
-      (error: unknown) => {
-        if (!isTransient(error)) throw error;
-        note(error.message, options, terminal);
-      },
-    );
+    const check = (cluster: RawCluster): Promise<void> =>
+      checkEncryption(cluster, options).then(() => checkSeries(cluster, folder));
+    await withCluster({ ...options, signal }, terminal, check).catch((error: unknown) => {
+      if (!isTransient(error)) throw error;
+      note(error.message, options, terminal);
+    });
     note(`The next backup is due in ${duration(waitMs)}.`, options, terminal);
   }
   while (!signal.aborted) {
     try {
       await sleep(Math.max(0, waitMs), undefined, { signal });
       const nextAtMs = performance.now() + everyMs;
-      await takeOne(folder, { ...options, signal }, terminal);
+      await takeOne(directory, { ...options, signal }, terminal);
       waitMs = nextAtMs - performance.now();
     } catch (error) {
       if (signal.aborted) return;

@@ -15,6 +15,7 @@ export function backupAsJson({
   return {
     backup: folder.path,
     format,
+    encrypted: folder.isEncrypted === true,
     cluster,
     instant,
     time,
@@ -27,8 +28,9 @@ export function backupAsJson({
 
 export function backupInWords({ folder, manifest: { cluster, time, since, sums, written, access } }: Backup): string {
   const kind = since === null ? 'full' : `incremental, ${written.values} changed and ${written.deletions} deleted`;
+  const encrypted = folder.isEncrypted === true ? ', encrypted' : '';
   const content = `${counted(sums.keys, 'key')}${access === 'included' ? ' and the users' : ''}`;
-  return `${folder.path}: ${content} of "${cluster}" as of ${time}; ${kind}, ${size(written.bytes)}`;
+  return `${folder.path}: ${content} of "${cluster}" as of ${time}; ${kind}${encrypted}, ${size(written.bytes)}`;
 }
 
 /** Processes every backup of a series, even if some are damaged. */

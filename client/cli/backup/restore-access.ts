@@ -11,7 +11,7 @@ import type { AccessRecord } from '../../wire/auth/access-record.ts';
 import { withConnectionOptions, withDatabase, type ConnectionOptions } from '../connection.ts';
 import type { Terminal } from '../output/terminal.ts';
 import { atOption } from './arguments.ts';
-import { DiskFolder } from './disk-folder.ts';
+import { backupFolder } from './backup-keys.ts';
 
 interface Options extends ConnectionOptions, Pick<AccessSelection, 'overwrite' | 'deleteNew'> {
   readonly onlyUser?: string[];
@@ -71,7 +71,7 @@ async function restoreAccess(
   directory: string,
   options: Options,
 ): Promise<{ time: string; differences: AccessDifference[] }> {
-  const backup = await pickBackup(new DiskFolder(directory), options.at);
+  const backup = await pickBackup(backupFolder(directory, options), options.at);
   const { folder, manifest } = backup;
   const bytes = await backup.access();
   if (bytes === null) {

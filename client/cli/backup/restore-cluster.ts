@@ -6,7 +6,7 @@ import type { ConnectionOptions } from '../connection.ts';
 import type { Terminal } from '../output/terminal.ts';
 import { atOption } from './arguments.ts';
 import { counted, partlyDone, withBulkOptions, withCluster } from './bulk.ts';
-import { DiskFolder } from './disk-folder.ts';
+import { backupFolder } from './backup-keys.ts';
 
 const help = `
 The cluster must be running and empty. Its name, nodes and partition count may differ from the original's.
@@ -29,7 +29,7 @@ export function registerRestoreCluster(program: Command, terminal: Terminal): vo
       .addHelpText('after', help),
   ).action(async (directory: string, options: ConnectionOptions & { at?: number; access?: boolean }) => {
     const { at, access = false, json = false } = options;
-    const backup = await pickBackup(new DiskFolder(directory), at);
+    const backup = await pickBackup(backupFolder(directory, options), at);
     const onNote = (note: string): void => terminal.note(json ? JSON.stringify({ note }) : note);
     const restored = await withCluster(options, terminal, (cluster, onProgress) =>
       restoreCluster(cluster, backup, { access, onProgress, onNote }).catch(partlyDone),

@@ -21,7 +21,7 @@ import type { Terminal } from '../output/terminal.ts';
 import { formatTypedJson } from '../data/typed-json.ts';
 import { atOption, boundsOf } from './arguments.ts';
 import { counted, partlyDone, withBulkOptions, withCluster } from './bulk.ts';
-import { DiskFolder } from './disk-folder.ts';
+import { backupFolder } from './backup-keys.ts';
 
 interface Options extends ConnectionOptions, RangeOptions {
   readonly at?: number;
@@ -73,7 +73,7 @@ export function registerRestoreKeys(program: Command, terminal: Terminal, finish
       throw new InputError('specify the keys: --prefix KEY, --starts-with TEXT, or --prefix "[]" for all', 'usage');
     if ((directory ?? options.at) === undefined)
       throw new InputError('specify a backup, or a recent time: --at 2m', 'usage');
-    const backup = directory === undefined ? null : await pickBackup(new DiskFolder(directory), options.at);
+    const backup = directory === undefined ? null : await pickBackup(backupFolder(directory, options), options.at);
     const tally = await withCluster(options, terminal, (cluster, show) =>
       cluster.during({}, (now) => {
         const job = { cluster, now, bounds, options, terminal, show };

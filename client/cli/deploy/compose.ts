@@ -3,6 +3,7 @@ import { clusterFileName } from '../../config/cluster-file.ts';
 import { withScheme } from '../../wire/transport/scheme.ts';
 import { InputError } from '../exit-codes.ts';
 import { configFolder, dataFolder, imageFiles, nameInFolder, packageContext } from './image.ts';
+import { keyFilesOf } from './master-keys.ts';
 import {
   defaultPort,
   hostOf,
@@ -69,7 +70,7 @@ function service(deployment: Deployment, { id, url }: { id: string; url: string 
     security_opt: ['no-new-privileges:true'],
     ulimits: { nofile: 65_536 },
     ports: [`127.0.0.1:${hostPort}:${port}`],
-    volumes: [`${id}:${dataFolder}`, ...[...new Set([clusterFileName, ...own])].map(bind)],
+    volumes: [`${id}:${dataFolder}`, ...[...new Set([clusterFileName, ...own, ...keyFilesOf(deployment)])].map(bind)],
     healthcheck: { test: ['CMD', 'node', '-e', probe], interval: '10s', timeout: '5s', start_period: '30m' },
   };
 }

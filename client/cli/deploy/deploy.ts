@@ -10,6 +10,7 @@ import { findClusterFile, projectFolder } from '../../config/find.ts';
 import { InputError } from '../exit-codes.ts';
 import { compose } from './compose.ts';
 import { kubernetes } from './kubernetes.ts';
+import { keyWarnings } from './master-keys.ts';
 import { createCluster } from './new-cluster.ts';
 import { prometheusFiles, scrapeFile, tokenFile } from './prometheus.ts';
 import { systemd } from './systemd.ts';
@@ -53,7 +54,7 @@ export async function deploy(name: TargetName, options: DeployOptions): Promise<
     isNew,
     files: files.map((each) => each.name),
     steps: steps.filter((step) => step !== 'cd .'),
-    warnings: generated.warnings,
+    warnings: [...generated.warnings, ...keyWarnings(deployment)],
   };
 }
 
@@ -74,7 +75,7 @@ async function configurationFor(
 ): Promise<{ file: ClusterFile; isNew: boolean }> {
   const own = path.join(folder, clusterFileName);
   // Compose publishes its ports elsewhere, so `--port` is not part of its configuration.
-  const layout = ['cluster', 'nodes', 'machines', 'namespace', ...(name === 'compose' ? [] : ['port'])];
+  const layout = ['cluster', 'nodes', 'machines', 'namespace', 'encrypt', ...(name === 'compose' ? [] : ['port'])];
   const given = layout.find((option) => option in options);
   if (existsSync(own)) {
     if (given === undefined) return { file: new ClusterFile(own), isNew: false };

@@ -5,6 +5,7 @@ import { presentRelease } from '../../wire/release.ts';
 import { withScheme } from '../../wire/transport/scheme.ts';
 import { InputError } from '../exit-codes.ts';
 import { configFolder, dataFolder, imageFiles, nameInFolder, packageContext } from './image.ts';
+import { keyFilesOf } from './master-keys.ts';
 import {
   defaultPort,
   packageFolder,
@@ -108,7 +109,7 @@ function certificatesOf(deployment: Deployment): string[] {
   const names = all.flatMap(({ authority, certificate, key }) => [authority, certificate, key]);
   const inFolder = [...new Set(names)].map((each) => nameInFolder(deployment, each));
   const stray = inFolder.find((name) => path.posix.dirname(name) !== 'certs');
-  if (stray === undefined) return inFolder;
+  if (stray === undefined) return [...inFolder, ...keyFilesOf(deployment)];
   throw new InputError(`${file.file}: the Secret is mounted at certs/, but "tls" names ${stray}.`);
 }
 
@@ -170,7 +171,7 @@ function statefulSet(deployment: Deployment, naming: Naming, image: string): obj
       { maxSkew: 1, topologyKey: 'topology.kubernetes.io/zone', whenUnsatisfiable: 'ScheduleAnyway', labelSelector },
     ],
     containers: [container(deployment, naming, image)],
-    volumes: [{ name: 'config', configMap: { name } }, ...(deployment.config.tls ? [secret] : [])],
+    volumes: [{ name: 'config', configMap: { name } }, ...(certificatesOf(deployment).length > 0 ? [secret] : [])],
   };
   return {
     apiVersion: 'apps/v1',
@@ -220,7 +221,7 @@ function container(deployment: Deployment, naming: Naming, image: string): objec
     volumeMounts: [
       { name: 'data', mountPath: dataFolder },
       { name: 'config', mountPath: `${configFolder}/${clusterFileName}`, subPath: clusterFileName, readOnly: true },
-      ...(deployment.config.tls ? [certs] : []),
+      ...(certificatesOf(deployment).length > 0 ? [certs] : []),
     ],
   };
 }

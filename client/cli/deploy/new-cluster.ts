@@ -7,6 +7,8 @@ import { projectFolder } from '../../config/find.ts';
 import { InputError } from '../exit-codes.ts';
 import { configurationText, contentOf, type Content } from '../local/configuration-text.ts';
 import { clusterNameFor } from '../local/local-cluster.ts';
+import { createKeyFile } from '../security/keygen.ts';
+import { newKeyFile } from './master-keys.ts';
 import { hostOf, type DeployOptions, type Target } from './target.ts';
 
 const certificateDays = 365;
@@ -22,6 +24,8 @@ export async function createCluster(
   const cluster = options.cluster ?? settings.cluster ?? clusterNameFor(projectFolder());
   const machines = options.machines?.length ?? 1;
   const nodes = target.nodes(cluster, options.nodes ?? (machines > 1 ? machines : (present?.length ?? 3)), options);
+  // The new cluster never shares the key of the project's cluster.
+  const isEncrypted = options.encrypt === true || settings['encryption'] !== undefined;
   const content = {
     ...settings,
     cluster,
@@ -31,6 +35,7 @@ export async function createCluster(
     replicationFactor: Math.min(nodes.length, Math.max(3, Number(replicationFactor ?? 0))),
     tls: { certificate: 'certs/{id}.pem', key: 'certs/{id}.key', authority: 'certs/authority.pem' },
     login: 'required',
+    ...(isEncrypted && { encryption: { key: { file: newKeyFile } } }),
   };
   const checked = checkConfig(content);
   if ('faults' in checked)
@@ -38,6 +43,8 @@ export async function createCluster(
   // The configuration comes last, so that an interrupted run can be repeated.
   mkdirSync(path.dirname(file), { recursive: true });
   await createCertificates(path.join(path.dirname(file), 'certs'), content);
+  const keyFile = path.join(path.dirname(file), newKeyFile);
+  if (isEncrypted && !existsSync(keyFile)) createKeyFile(keyFile);
   writeFileSync(file, configurationText(content), { flag: 'wx' });
 }
 

@@ -7,6 +7,7 @@ import { zoneOf } from '../../wire/placement/placement.ts';
 import type { Member } from '../../wire/placement/view.ts';
 import { InputError } from '../exit-codes.ts';
 import { configurationText, type Content } from '../local/configuration-text.ts';
+import { keyFilesOf } from './master-keys.ts';
 import { defaultPort, hostOf, shellWord, type Deployment, type GeneratedFile, type Target } from './target.ts';
 
 const program = '/opt/dtp/node_modules/dtp-cluster/dist/client/cli/main.js';
@@ -34,6 +35,9 @@ export const systemd: Target = {
     for (const member of members)
       machines.set(hostOf(member.url), [...(machines.get(hostOf(member.url)) ?? []), member]);
     const installed = installedConfig(deployment);
+    const keys = keyFilesOf(deployment).map((name) => {
+      return { name, content: readFileSync(path.join(path.dirname(deployment.file.file), name)), isSecret: true };
+    });
     const folderOf = (host: string): string => `machines/${host.replaceAll(/[[\]]/g, '').replaceAll(':', '_')}`;
     const files = [...machines].flatMap(([host, own]) => {
       const ids = own.map(({ id }) => id);
@@ -42,6 +46,7 @@ export const systemd: Target = {
         { name: 'install.sh', content: installScript(cluster, ids, installed.dataDirectory) },
         { name: clusterFileName, content: installed.text },
         ...(installed.copiesTls ? ids.flatMap((id, at) => certificatesOf(deployment, id).slice(at === 0 ? 0 : 1)) : []),
+        ...keys,
       ].map((each) => ({ ...each, name: `${folderOf(host)}/${each.name}` }));
     });
     const install = (host: string): string =>

@@ -14,6 +14,7 @@ export interface DeployOptions {
   readonly namespace?: string;
   readonly image?: string;
   readonly force?: boolean;
+  readonly encrypt?: boolean;
 }
 
 export interface NodeEntry {

@@ -89,6 +89,7 @@ export function registerInit(program: Command, terminal: Terminal): void {
     .option('--port <number>', 'with --for: the first port on each machine (default: 7101)', portNumber)
     .option('--namespace <name>', 'for kubernetes: the namespace (default: default)', namespaceName)
     .option('--image <name>', 'for kubernetes: the image to build and run', imageName)
+    .option('--encrypt', 'with --for: create a master key, and encrypt the data of the new cluster')
     .option('--force', 'with --for: replace generated files that differ; never the configuration or certificates')
     .option('--json', 'print the result as JSON')
     .addHelpText('after', `${exitCodesHelp('init', { isLocal: true })}\n${examples}`)

@@ -7,6 +7,7 @@ import { rmdir } from 'node:fs/promises';
 import { lockDirectory } from '../../../node/runtime/directory-lock.ts';
 import { nodeExitCodes } from '../../../node/runtime/exit-codes.ts';
 import { ClusterFile } from '../../config/cluster-file.ts';
+import { encryptionByVariables } from '../../config/key-source.ts';
 import { hasData, readViewNote, writeViewNote } from '../../config/view-note.ts';
 import {
   connect,
@@ -159,6 +160,7 @@ export async function join(options: JoinOptions, directory: string, terminal: Te
       terminal.note(`node ${id} did not start, and nothing was changed: ${rejection}`);
       throw new NotStarted(nodeExitCodes.directory);
     }
+    await checkEncryption(db, config);
     await vetUrl(view);
     if (!view.members.some((member) => member.id === id)) return { join: [joining], replicas };
     await vet();
@@ -183,6 +185,19 @@ export const settingsWanted =
 async function refuseUnderTls(db: Database): Promise<void> {
   if ((await db.status({ timeoutMs: connectTimeoutMs })).some(({ port }) => port?.tls))
     throw new InputError(settingsWanted, 'usage');
+}
+
+/** A node without a key would store the data of an encrypted cluster in plain text. */
+async function checkEncryption(db: Database, config: string | undefined): Promise<void> {
+  const own = (config === undefined ? undefined : new ClusterFile(config).encryption) ?? encryptionByVariables();
+  if (own !== undefined) return;
+  const nodes = (await db.status({ timeoutMs: connectTimeoutMs })).filter(({ reachable }) => reachable);
+  if (nodes.length === 0 || nodes.some(({ encryption }) => encryption === undefined)) return;
+  throw new InputError(
+    'the cluster is encrypted, and this node has no key. Pass a configuration with "encryption" (--config), ' +
+      'or name a key file in DTP_ENCRYPTION_KEY_FILE.',
+    'key',
+  );
 }
 
 function whyCannotJoin({ id, url }: JoiningNode, view: FullView, directory: string): string | null {

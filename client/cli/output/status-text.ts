@@ -5,6 +5,7 @@ import { describeLogins } from './access-text.ts';
 import { describeChange, describeDifferences } from './change-text.ts';
 import { formatDate } from '../data/dates.ts';
 import { duration } from './duration.ts';
+import { describeEncryption, remarkOnEncryption } from './encryption-text.ts';
 import { describePorts } from './port-text.ts';
 import { describeHistory, remarkOnHistory } from './history-text.ts';
 import { table, widthOf, wrap, type Look } from './terminal.ts';
@@ -78,6 +79,7 @@ const remarks: readonly ((nodes: readonly NodeStatus[]) => string[])[] = [
   (nodes) => nodes.flatMap(describeOutOfSync),
   describeBlocked,
   describePorts,
+  remarkOnEncryption,
   describeLogins,
   (nodes) => describeUpgrade(upgradeIn(nodes)).map((line) => `${line}; see dtp upgrade`),
   describeDifferences,
@@ -93,7 +95,8 @@ export function describeStatus(nodes: readonly NodeStatus[], look: Look): string
   const lines = fits ? whole : rows([...nodeColumns, ...releaseColumns], nodes);
   if (answering.length > 0 && !fits) lines.push('', ...rows([idColumn, ...partitionColumns], answering));
   if (answering.length > 0) lines.push('', ...rows(transactionColumns, answering));
-  lines.push(...[...describePlacement(answering), ...describeHistory(answering)].flatMap((line) => ['', wrap(line, look.columns)]));
+  const facts = [describePlacement, describeHistory, describeEncryption].flatMap((describe) => describe(answering));
+  lines.push(...facts.flatMap((line) => ['', wrap(line, look.columns)]));
   const said = remarks.flatMap((remark) => remark(nodes));
   return said.length === 0 ? lines : [...lines, '', ...said.map((line) => look.paint('yellow', wrap(line, look.columns)))];
 }

@@ -1,7 +1,9 @@
 /** The steps of `dtp recover-majority`. Loaded only when it runs, because it opens stores. */
-import { existsSync } from 'node:fs';
+import { existsSync, mkdirSync } from 'node:fs';
 import path from 'node:path';
 import { configOf, defaultSettings, type ClusterConfig } from '../../../node/config.ts';
+import { ensureCipherIn } from '../../../node/encryption/keyring-file.ts';
+import { keysOf } from '../../../node/process/master-keys.ts';
 import { lockFile } from '../../../node/runtime/file-lock.ts';
 import * as files from '../../../node/runtime/recovery-files.ts';
 import { keepToOwner } from '../../../node/runtime/rights.ts';
@@ -14,6 +16,7 @@ import { ClusterFile, dataDirectoryDefault } from '../../config/cluster-file.ts'
 import { findClusterFile } from '../../config/find.ts';
 import { firstAddress, newestOf } from '../../config/known-members.ts';
 import { readViewNote, viewNotesIn, writeViewNote } from '../../config/view-note.ts';
+import type { MasterKeys } from '../../wire/encryption/keyring.ts';
 import { plainMember } from '../../wire/placement/full-view.ts';
 import { realEnvironment } from '../../wire/real-environment.ts';
 import { fileFault } from '../backup/disk-folder.ts';
@@ -34,6 +37,7 @@ interface Job {
   readonly options: RecoveryOptions;
   readonly file: ClusterFile | null;
   readonly dataDirectory: string;
+  readonly masterKeys: MasterKeys | undefined;
   readonly locks: Locks;
   readonly onReport: (report: LossReport) => void;
   readonly show: Show;
@@ -52,11 +56,12 @@ export async function recoverMajority(
   const dataDirectory = options.dataDirectory ?? file?.dataDirectory ?? dataDirectoryDefault;
   if (!existsSync(dataDirectory) && options.from === undefined)
     throw refuse(`${dataDirectory} does not exist. Specify the nodes' data with --data-directory or --from.`);
+  const masterKeys = (await keysOf(file))?.masterKeys;
   try {
     keepToOwner(dataDirectory);
     const lock = lockFile(path.join(dataDirectory, '.recover-majority.lock'));
     if (lock === null) throw refuse(`another dtp recover-majority is running in ${dataDirectory}.`);
-    const job = { options, file, dataDirectory, locks: new Locks(), onReport, show };
+    const job = { options, file, dataDirectory, masterKeys, locks: new Locks(), onReport, show };
     return await recover(job).finally(() => {
       files.removeTree(files.scratchOf(dataDirectory));
       lock.release({ remove: true });
@@ -85,10 +90,10 @@ async function recover(job: Job): Promise<Recovered | null> {
 }
 
 async function prepare(job: Job): Promise<files.SwitchPlan | null> {
-  const { options, dataDirectory, locks } = job;
+  const { options, dataDirectory, locks, masterKeys } = job;
   const config = configFor(job);
   files.removeTree(files.scratchOf(dataDirectory));
-  const { survivors, unusable } = await openSurvivors(config, dataDirectory, options.from ?? [], locks);
+  const { survivors, unusable } = await openSurvivors(config, dataDirectory, options.from ?? [], locks, masterKeys);
   try {
     if (survivors.every(({ keys }) => keys === 0)) {
       const damaged = unusable.map((each) => `${each.path}: ${each.why}. `).join('');
@@ -142,7 +147,7 @@ async function checkAllowed({ topology, isNeeded, clusters }: Assessment, config
 }
 
 async function stage(
-  { dataDirectory, locks, show }: Job,
+  { dataDirectory, locks, masterKeys, show }: Job,
   config: ClusterConfig,
   survivors: readonly Survivor[],
   { topology }: Assessment,
@@ -161,7 +166,11 @@ async function stage(
   clear();
   try {
     const { randomUint32 } = realEnvironment();
-    const runtimeOf = (id: string): ReturnType<typeof offlineRuntime> => offlineRuntime(stageOf(id));
+    const runtimeOf = (id: string): ReturnType<typeof offlineRuntime> => {
+      const table = path.join(stageOf(id), 'data');
+      mkdirSync(table, { recursive: true });
+      return offlineRuntime(stageOf(id), masterKeys && ensureCipherIn(table, masterKeys));
+    };
     const view = await rebuild({ survivors, topology, writes, config, runtimeOf, randomUint32, onProgress: show });
     for (const member of view?.view.members ?? []) {
       const url = firstAddress(member, readViewNote(directoryOf(member.id))?.url, member.url) as string;

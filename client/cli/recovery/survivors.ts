@@ -2,15 +2,20 @@
 import { existsSync, readdirSync, realpathSync } from 'node:fs';
 import path from 'node:path';
 import type { ClusterConfig } from '../../../node/config.ts';
+import { cipherIn, hasKeyring } from '../../../node/encryption/keyring-file.ts';
 import { helloIn } from '../../../node/process/ask-members.ts';
 import { DirectoryLocked, lockDirectory } from '../../../node/runtime/directory-lock.ts';
 import { RealDisk } from '../../../node/runtime/real-disk.ts';
 import { copyStore, isRecoveryPoint, scratchOf } from '../../../node/runtime/recovery-files.ts';
 import { TableDamaged } from '../../../node/runtime/runtime.ts';
+import { peekAtTable } from '../../../node/runtime/table-peek.ts';
 import type { OfflineRuntime } from '../../../node/salvage/offline-store.ts';
 import { openSurvivor, type Survivor } from '../../../node/salvage/survivor.ts';
+import { isEncrypted as hasEncryptedLabel } from '../../../node/store/encryption/encrypted-table.ts';
 import { StoreError } from '../../../node/store/store-error.ts';
 import { hasData, readViewNote } from '../../config/view-note.ts';
+import type { Cipher } from '../../wire/encryption/cipher.ts';
+import { KeyError, type MasterKeys } from '../../wire/encryption/keyring.ts';
 import { fieldsOf } from '../../wire/messages/fields.ts';
 import { realEnvironment } from '../../wire/real-environment.ts';
 import { Session, sessionDefaults } from '../../wire/transport/session.ts';
@@ -24,7 +29,7 @@ export interface Unusable {
 const ignore = (): void => {};
 
 /** A runtime for opening a store without running a node. */
-export function offlineRuntime(directory: string): OfflineRuntime {
+export function offlineRuntime(directory: string, cipher?: Cipher): OfflineRuntime {
   const fatal = (reason: string): never => {
     throw new TableDamaged(reason);
   };
@@ -33,7 +38,15 @@ export function offlineRuntime(directory: string): OfflineRuntime {
   const listen = (): never => fatal('an offline store does not listen');
   // A store on a failing disk retries for ever. Its timers must not keep the command from ending.
   const { after } = environment.background ?? environment;
-  return { ...environment, after, foreground: environment, disk: new RealDisk(directory), log, fatal, listen };
+  return {
+    ...environment,
+    after,
+    foreground: environment,
+    disk: new RealDisk(directory, undefined, cipher),
+    log,
+    fatal,
+    listen,
+  };
 }
 
 /** Holds each directory until the process ends. */
@@ -58,6 +71,7 @@ export async function openSurvivors(
   dataDirectory: string,
   further: readonly string[],
   locks: Locks,
+  masterKeys: MasterKeys | undefined,
 ): Promise<{ survivors: Survivor[]; unusable: Unusable[] }> {
   const inPlace = readdirSync(dataDirectory)
     .sort()
@@ -82,9 +96,11 @@ export async function openSurvivors(
     copyStore(directory, copy);
     const note = readViewNote(directory);
     try {
+      const table = path.join(directory, isRecoveryPoint(directory) ? '.' : 'data');
+      const isEncrypted = hasKeyring(table) && (await peekAtTable(copy, hasEncryptedLabel));
       const survivor = await openSurvivor({
         path: directory,
-        runtime: offlineRuntime(copy),
+        runtime: offlineRuntime(copy, isEncrypted ? cipherIn(table, masterKeys) : undefined),
         config,
         noted: note !== null && note.view.epoch > 1 ? note : null,
         isInPlace: inPlace.includes(directory),
@@ -97,7 +113,8 @@ export async function openSurvivors(
         });
     } catch (error) {
       const isDamage =
-        error instanceof TableDamaged || (error instanceof StoreError && error.code.startsWith('corrupt-'));
+        error instanceof TableDamaged ||
+        ((error instanceof StoreError || error instanceof KeyError) && error.code.startsWith('corrupt-'));
       if (isDamage) unusable.push({ path: directory, why: 'its table is damaged' });
       else if (error instanceof StoreError)
         throw new InputError(`${directory}: ${error.message}`, error.code === 'write-failed' ? 'output' : 'refused');

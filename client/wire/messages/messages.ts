@@ -317,6 +317,8 @@ const operatorMessages = {
   restart: message(105, request),
   /** Raises the cluster's level at once, as far as the programs of all members allow. The answer is `statusIs`. */
   raiseLevel: message(106, request),
+  /** The node fetches its master key again, and encrypts its data keys with it. The answer is `statusIs`. */
+  rekey: message(190, request),
   /** A restore starts: if the timeline ID is still `line`, the cluster draws a new one. The answer is `statusIs` in either case. */
   drawLine: message(150, request, ['line', name]),
   /** Requests the progress of a membership change. The answer is `statusIs`, with only `epoch` and `membership`. */

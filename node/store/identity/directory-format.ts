@@ -26,6 +26,9 @@ export interface Format {
 
 export const firstFormat: Format = { format: formats.first, level: 1, uses: [] };
 
+/** All that a program without the key sees of an encrypted directory's label. Released versions refuse it by name. */
+export const encryptedFormatFields = { format: formats.named, level: 2, uses: ['encryption'] } as const;
+
 /** Reads the format fields of the directory's label. Throws StoreError if this program does not support them. */
 export function readFormat(
   label: Readonly<Record<string, unknown>>,
@@ -41,6 +44,11 @@ export function readFormat(
       'corrupt-table',
       `the label of the data table has no feature level or feature names. ${replaceNode}`,
     );
+  }
+  if (uses.includes('encryption')) {
+    const advice =
+      'Nothing was touched: put back the keyring.json that lay beside data.mdb, and give the node its key.';
+    throw new StoreError('other-format', `the table is encrypted, and its keyring is missing. ${advice}`);
   }
   const unsupported = uses.filter((name) => !(featureNames as readonly unknown[]).includes(name));
   if (unsupported.length > 0)

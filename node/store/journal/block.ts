@@ -78,6 +78,11 @@ export function payloadAt(file: Buffer, offset: number): Buffer {
   return payload;
 }
 
+/** Where the block before the one at `offset` ended. */
+export function followsAt(file: Buffer, offset: number): Position {
+  return { sequence: file.readUInt32LE(offset + 20), offset: file.readUInt32LE(offset + 16) };
+}
+
 /** The end of the valid block at this offset, or -1. */
 function endOfBlock(file: Buffer, offset: number, segment: number): number {
   if (offset + sectorBytes > file.length || file.readUInt32LE(offset) !== magic || file.readUInt32LE(offset + 12) !== segment) return -1;
@@ -129,6 +134,6 @@ export function scan(file: Buffer, segment: number): Scan {
   for (let at = file.indexOf(magicBytes, end); at >= 0 && stray < 0; at = file.indexOf(magicBytes, at + 1)) {
     if (at % sectorBytes === 0 && endOfBlock(file, at, segment) >= 0) stray = at;
   }
-  const follows = ends.length === 0 ? null : { sequence: file.readUInt32LE(20), offset: file.readUInt32LE(16) };
+  const follows = ends.length === 0 ? null : followsAt(file, 0);
   return { ends, follows, stray, spoilt: wasWritten(file, end, segment), unused: !holdsStamps(file, segment) };
 }

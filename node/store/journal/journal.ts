@@ -15,6 +15,7 @@ import type { Timer } from '../../../client/wire/environment.ts';
 import { invariant } from '../../invariant.ts';
 import type { Disk } from '../../runtime/runtime.ts';
 import { blockBytes, seal, type Position } from './block.ts';
+import { encryptedPayloadBytes, encryptPayload } from './encrypted-payload.ts';
 import { commonRecords, type JournalRecord } from '../records.ts';
 import { Segments } from './segments.ts';
 import type { Survey } from './survey.ts';
@@ -169,8 +170,10 @@ export class Journal {
   #attempt(payload: Buffer): void {
     this.#environment.diskHealth.began('journal');
     try {
-      this.#segments.reserve(blockBytes(payload.length));
-      const block = seal(payload, this.#segments.sequence, this.#segments.position);
+      const { cipher } = this.#environment.disk;
+      this.#segments.reserve(blockBytes(cipher === undefined ? payload.length : encryptedPayloadBytes(payload.length)));
+      const { sequence, position } = this.#segments;
+      const block = seal(cipher === undefined ? payload : encryptPayload(cipher, payload, sequence, position), sequence, position);
       this.#segments.write(block, (error) => (error === undefined ? this.#written(block.length) : this.#failed(error, payload)));
     } catch (error) {
       this.#failed(error, payload);

@@ -19,7 +19,8 @@
  */
 import { Unpackr } from 'msgpackr';
 import type { Disk } from '../../runtime/runtime.ts';
-import { payloadAt, scan, sectorBytes, type Position, type Scan } from './block.ts';
+import { followsAt, payloadAt, scan, sectorBytes, type Position, type Scan } from './block.ts';
+import { decryptPayload, isEncryptedPayload } from './encrypted-payload.ts';
 import { commonRecords, type CommonRecord, type JournalRecord } from '../records.ts';
 import { replaceNode, StoreError } from '../store-error.ts';
 
@@ -145,15 +146,28 @@ function damaged(at: Position, problem: string): StoreError {
 
 const unpackr = new Unpackr({ useRecords: false, copyBuffers: true });
 
-/** Gives every record of the surveyed segments, in order, with the segment it lies in. Returns how many there were. */
-export function replayJournal(disk: Disk, { segments }: Survey, each: (record: JournalRecord, sequence: number) => void): number {
+function recordsAt({ cipher }: Disk, file: Buffer, at: Position, allowsPlain: boolean): (JournalRecord | CommonRecord)[] {
+  const stored = payloadAt(file, at.offset);
+  const isPlain = !isEncryptedPayload(stored) && (cipher === undefined || allowsPlain);
+  const payload = isPlain ? stored : cipher && decryptPayload(cipher, stored, at.sequence, followsAt(file, at.offset));
+  if (!payload) throw damaged(at, 'the block there fails authentication');
+  return unpackr.unpack(payload) as (JournalRecord | CommonRecord)[];
+}
+
+/**
+ * Gives every record of the surveyed segments, in order, with the segment it lies in. Returns how many there were. `allowsPlain`: an
+ * encrypted disk may have blocks from before its conversion.
+ */
+export function replayJournal(
+  disk: Disk, { segments }: Survey, each: (record: JournalRecord, sequence: number) => void, allowsPlain = false,
+): number {
   let count = 0;
   for (const { sequence, scan: { ends }, end } of segments) {
     const file = disk.readLog(segmentName(sequence));
     let offset = 0;
     for (const blockEnd of ends) {
       if (blockEnd > end) break;
-      for (const record of commonRecords.unpack(unpackr.unpack(payloadAt(file, offset)) as (JournalRecord | CommonRecord)[])) {
+      for (const record of commonRecords.unpack(recordsAt(disk, file, { sequence, offset }, allowsPlain))) {
         each(record, sequence);
         count++;
       }

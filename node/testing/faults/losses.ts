@@ -7,6 +7,7 @@ import type { Put } from '../../runtime/runtime.ts';
 import { InventoriedTable } from '../../store/inventory.ts';
 import { lostPut } from '../../store/meta.ts';
 import type { DiskImage } from '../world/disk.ts';
+import { changed } from '../world/encrypted-image.ts';
 import type { Random } from '../world/random.ts';
 import type { TableImage } from '../world/table-image.ts';
 import { list, ms, type Fault, type Particulars, type Scene, type Site } from './fault.ts';
@@ -23,12 +24,7 @@ const absenceFactor = 20;
 
 /** With rows of bookkeeping that another program has written while no node had the disk. */
 export function withRows(image: TableImage, puts: readonly Put[]): TableImage {
-  let result = image;
-  const table = new InventoriedTable({
-    get: (key) => image.get(key), range: (from, to) => image.range(from, to), write: (puts) => (result = image.with(puts)), copy: () => {}, close: (done) => done(),
-  });
-  table.write(puts, () => {});
-  return result;
+  return changed(image, (table) => new InventoriedTable(table).write(puts, () => {}));
 }
 
 interface Copy {

@@ -8,6 +8,7 @@ import { blockBytes, headerBytes, payloadAt } from '../../store/journal/block.ts
 import { bookkeepingValue, looksLikeTombstone, metaKey } from '../../store/rows.ts';
 import { segmentName } from '../../store/journal/survey.ts';
 import type { SimDisk } from '../world/disk.ts';
+import { decrypted, plainRow } from '../world/encrypted-image.ts';
 import type { Random } from '../world/random.ts';
 import { list, ms, type Fault, type Injection, type Particulars, type Scene, type Site } from './fault.ts';
 
@@ -48,7 +49,7 @@ function spoilLastWrite(disk: SimDisk, place: number): Damage {
 /** The first journal segment that counts, by the table; one that there is not if a bit of that row has flipped too. */
 function firstSegment({ table }: SimDisk): number {
   const key = metaKey('journal');
-  const row = table.get(key);
+  const row = plainRow(table, key);
   try {
     return row === undefined ? 0 : (JSON.parse(bookkeepingValue(key, row).toString()) as { first: number }).first;
   } catch {
@@ -99,7 +100,8 @@ function spoilTableKey(disk: SimDisk, place: number): Damage {
 /** Flips a bit of the value of a row that is no tombstone, in one of these partitions. */
 function spoilLiving(partitions: readonly number[]): (disk: SimDisk, place: number) => Damage {
   return (disk, place) => {
-    const rows = [...disk.table.rows.entries()].filter(([, row]) => isData(row) && partitions.includes(row.key.readUInt16BE(1)) && !looksLikeTombstone(row.value));
+    const isTombstone = (key: Buffer): boolean => looksLikeTombstone(decrypted(disk.table).get(key) as Buffer);
+    const rows = [...disk.table.rows.entries()].filter(([, row]) => isData(row) && partitions.includes(row.key.readUInt16BE(1)) && !isTombstone(row.key));
     const [index, row] = rows[Math.floor(place * rows.length)] ?? [];
     if (index === undefined || row === undefined) return 'no';
     const bit = Math.floor(place * 7_919) % (8 * row.value.length);

@@ -1,6 +1,7 @@
 /** What a simulated cluster is made of: its size and its settings, drawn so that every bound is met in minutes instead of months. */
 import type { AuditSettings } from '../../../client/wire/audit/settings.ts';
 import type { Healing, HistorySettings, Sizes, StoreSettings, Timing } from '../../config.ts';
+import type { EncryptionPlan } from '../encryption.ts';
 import type { Random } from '../world/random.ts';
 import type { ReleasesPlan } from './releases.ts';
 
@@ -31,6 +32,8 @@ export interface ClusterShape {
   readonly audit?: AuditSettings;
   /** The members stay as they are, unless told. */
   readonly changes?: ChangesPlan;
+  /** No node encrypts its disk, unless told. */
+  readonly encryption?: EncryptionPlan;
 }
 
 const KiB = 1_024;

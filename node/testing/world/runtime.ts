@@ -1,6 +1,7 @@
 /** The doors of one simulated process: what `Runtime` (and, for a client, `Environment`) is in a simulation. */
+import type { Cipher } from '../../../client/wire/encryption/cipher.ts';
 import type { Clock, Connection, Release, Timer } from '../../../client/wire/environment.ts';
-import type { Disk, Listener, Log, Runtime } from '../../runtime/runtime.ts';
+import type { Disk, Listener, Log, NodeEncryption, Runtime } from '../../runtime/runtime.ts';
 import type { SimClock } from './clock.ts';
 import type { Network } from './network.ts';
 import { ProcessEnded } from './process.ts';
@@ -33,6 +34,7 @@ export class SimRuntime implements Runtime {
   readonly disk: Disk;
   readonly log: Log;
   readonly release?: Release;
+  encryption: NodeEncryption | undefined;
   readonly #scheduler: Scheduler;
   readonly #network: Network;
   readonly #localClock: SimClock;
@@ -51,6 +53,13 @@ export class SimRuntime implements Runtime {
       if (process.condition !== 'dead') trace.record(process.name, level, `${event} ${readable(details)}`);
     };
     this.log = { debug: verbose ? line('debug') : () => {}, info: line('info'), warn: line('warn'), error: line('error') };
+  }
+
+  /** Call before the store is opened. Master keys are not simulated. */
+  useEncryption(cipher: Cipher): void {
+    Object.assign(this.disk, { cipher });
+    const status = { keyId: 'simulated', plainText: [], otherKey: [] };
+    this.encryption = { cipher, status: () => status, rekey: (done) => this.defer(() => done()) };
   }
 
   randomUint32(): number {

@@ -29,7 +29,7 @@ export function classesInWords({ injections }: Plan): string {
 
 /** All of it, a line each. */
 export function planInWords(plan: Plan): string[] {
-  return [shapeInWords(plan), `settings: ${JSON.stringify({ ...plan.shape.timing, ...plan.shape.store, ...plan.shape.history, ...plan.shape.healing, ...plan.shape.sizes })}`, `conditions: ${JSON.stringify(plan.conditions)}`, ...releasesInWords(plan), ...reachInWords(plan), ...routingInWords(plan), ...cachesInWords(plan), ...readersInWords(plan), ...plan.injections.map(injectionInWords)];
+  return [shapeInWords(plan), `settings: ${JSON.stringify({ ...plan.shape.timing, ...plan.shape.store, ...plan.shape.history, ...plan.shape.healing, ...plan.shape.sizes })}`, `conditions: ${JSON.stringify(plan.conditions)}`, ...releasesInWords(plan), ...encryptionInWords(plan), ...reachInWords(plan), ...routingInWords(plan), ...cachesInWords(plan), ...readersInWords(plan), ...plan.injections.map(injectionInWords)];
 }
 
 function releasesInWords({ shape: { nodes, releases } }: Plan): string[] {
@@ -39,6 +39,10 @@ function releasesInWords({ shape: { nodes, releases } }: Plan): string[] {
     const who = each.filter(([, release]) => release === name).map(([id]) => id);
     return who.length === 0 ? [] : [`of the ${name} release: ${who.join(', ')}`];
   });
+}
+
+function encryptionInWords({ shape: { encryption = {} } }: Plan): string[] {
+  return Object.entries(encryption).map(([id, starts]) => `${id} encrypts its disk from start ${starts + 1} on`);
 }
 
 function reachInWords({ clients }: Plan): string[] {

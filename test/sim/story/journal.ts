@@ -1,14 +1,14 @@
 /** What a node writes to its journal: the changes of its state that outlive it. */
 import { Unpackr } from 'msgpackr';
-import { payloadAt } from '../../../node/store/journal/block.ts';
 import { commonRecords, Kind, type JournalRecord } from '../../../node/store/records.ts';
+import { plainPayload } from '../../../node/testing/world/encrypted-image.ts';
 import { body, decision, version } from './parts.ts';
 
 const unpackr = new Unpackr({ useRecords: false });
 
 /** The records of a block as it was written. */
 export function recordsIn(block: Buffer): JournalRecord[] {
-  return commonRecords.unpack(unpackr.unpack(payloadAt(block, 0)) as JournalRecord[]);
+  return commonRecords.unpack(unpackr.unpack(plainPayload(block)) as JournalRecord[]);
 }
 
 export function blockInWords(block: Buffer): string {

@@ -124,6 +124,7 @@ export const samples: { readonly [K in Tag]: MessageOf<K> } = {
   [Tag.stopping]: [Tag.stopping],
   [Tag.restart]: [Tag.restart, 1],
   [Tag.raiseLevel]: [Tag.raiseLevel, 1],
+  [Tag.rekey]: [Tag.rekey, 1],
   [Tag.backupLeaves]: [Tag.backupLeaves, 1, 3_000, 'ab12', timestamp, 0, 16, new Uint8Array(32)],
   [Tag.backupRows]: [Tag.backupRows, 1, 3_000, 'ab12', timestamp, 16, highKey],
   [Tag.backupBlock]: [Tag.backupBlock, 1, 16, new Uint8Array(32), [17], bytes, null],

@@ -1,0 +1,27 @@
+/** Formats what `dtp status` says about encryption at rest. */
+import type { NodeStatus } from '../../index.ts';
+
+/** One line, or none if no node encrypts its data. */
+export function describeEncryption(nodes: readonly NodeStatus[]): string[] {
+  const byKey = new Map<string, string[]>();
+  for (const { id, encryption } of nodes)
+    if (encryption !== undefined) byKey.set(encryption.keyId, [...(byKey.get(encryption.keyId) ?? []), id]);
+  const groups = [...byKey].map(([keyId, ids]) => `${ids.join(', ')} with key ${keyId}`);
+  return groups.length === 0 ? [] : [`Encrypted at rest: ${groups.join('; ')}`];
+}
+
+export function remarkOnEncryption(nodes: readonly NodeStatus[]): string[] {
+  const plain = nodes.filter(({ reachable, encryption }) => reachable && encryption === undefined).map(({ id }) => id);
+  const isMixed = plain.length > 0 && nodes.some(({ encryption }) => encryption !== undefined);
+  return [
+    ...(isMixed ? [`${plain.join(', ')}: not encrypted, although other nodes are`] : []),
+    ...nodes.flatMap(({ id, encryption: { plainText = [], otherKey = [] } = {} }) => [
+      ...plainText.map((path) =>
+        path === 'journal'
+          ? `${id}: its old journal is in plain text until the next checkpoint`
+          : `${id}: ${path} in its directory is in plain text; remove it`,
+      ),
+      ...otherKey.map((path) => `${id}: ${path} in its directory needs another key; see dtp rekey --help`),
+    ]),
+  ];
+}

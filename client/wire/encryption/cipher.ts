@@ -1,0 +1,110 @@
+/**
+ * Authenticated encryption of rows, journal blocks and pieces of files.
+ *
+ *     key number (u16) | salt (10 bytes) | nonce (u32) | AES-256-CCM ciphertext | tag (16 bytes)
+ *
+ * A data key never encrypts anything itself. Each `Cipher` draws a salt, derives a session key from it with HKDF, and
+ * counts its nonces from zero. Nothing about nonces is stored, so a directory that is cloned or put back cannot make
+ * them repeat.
+ */
+import { hkdfSync } from 'node:crypto';
+import { LRUCache } from 'lru-cache';
+import { Ccm, tagBytes } from './ccm.ts';
+
+export const keyBytes = 32;
+export const dataKeysMax = 0x1_0000;
+const saltBytes = 10;
+/** The key number and the salt. */
+const sessionIdBytes = 2 + saltBytes;
+const headerBytes = sessionIdBytes + 4;
+export const overheadBytes = headerBytes + tagBytes;
+
+/** Counted with the overhead, so a session ends long before its nonces do. */
+const sessionBytesMaxDefault = 2 ** 36;
+/** Stored rows come from one session for each start of the node. */
+const sessionsKeptMax = 2_048;
+
+/** Must be cryptographically secure, except in the simulator. */
+export type RandomBytes = (count: number) => Buffer;
+
+interface Session {
+  readonly id: Buffer;
+  readonly ccm: Ccm;
+}
+
+export class Cipher {
+  readonly #keys: Buffer[];
+  readonly #randomBytes: RandomBytes;
+  readonly #sessionBytesMax: number;
+  readonly #sessions = new LRUCache<string, Session>({ max: sessionsKeptMax });
+  #lastRead: Session | null = null;
+  #writing: Session | null = null;
+  #nextNonce = 0;
+  #bytesLeft = 0;
+
+  /** The last of the data keys encrypts, and all of them decrypt. */
+  constructor(keys: readonly Buffer[], randomBytes: RandomBytes, sessionBytesMax = sessionBytesMaxDefault) {
+    this.#keys = [...keys];
+    this.#randomBytes = randomBytes;
+    this.#sessionBytesMax = sessionBytesMax;
+  }
+
+  get keys(): readonly Buffer[] {
+    return this.#keys;
+  }
+
+  /** Encrypts with this data key from now on. It must be durable already. */
+  addKey(key: Buffer): void {
+    this.#keys.push(key);
+    this.#writing = null;
+  }
+
+  /** `place` says where the result is stored. It is authenticated, and `decrypt` needs it again. */
+  encrypt(plain: Uint8Array, place: Uint8Array): Buffer {
+    const { id, ccm } = this.#writing !== null && this.#bytesLeft > 0 ? this.#writing : this.#beginSession();
+    const nonce = this.#nextNonce++;
+    const encrypted = Buffer.allocUnsafe(plain.length + overheadBytes);
+    this.#bytesLeft -= encrypted.length;
+    encrypted.set(id);
+    encrypted.writeUInt32BE(nonce, sessionIdBytes);
+    ccm.encrypt(nonce, plain, place, encrypted, headerBytes);
+    return encrypted;
+  }
+
+  /** Null if the bytes were changed, belong to another place, or were encrypted with another key. */
+  decrypt(bytes: Uint8Array, place: Uint8Array): Buffer | null {
+    if (bytes.length < overheadBytes) return null;
+    let nonce = 0;
+    for (let at = sessionIdBytes; at < headerBytes; at++) nonce = nonce * 256 + (bytes[at] as number);
+    return this.#sessionOf(bytes)?.ccm.decrypt(nonce, bytes, headerBytes, place) ?? null;
+  }
+
+  #beginSession(): Session {
+    const id = Buffer.alloc(sessionIdBytes);
+    id.writeUInt16BE(this.#keys.length - 1);
+    id.set(this.#randomBytes(saltBytes), 2);
+    this.#nextNonce = 0;
+    this.#bytesLeft = this.#sessionBytesMax;
+    return (this.#writing = this.#sessionOf(id) as Session);
+  }
+
+  /** Null if there is no data key of that number. */
+  #sessionOf(bytes: Uint8Array): Session | null {
+    if (this.#lastRead !== null && startsWith(bytes, this.#lastRead.id)) return this.#lastRead;
+    const id = Buffer.from(bytes.subarray(0, sessionIdBytes));
+    const name = id.toString('latin1');
+    let session = this.#sessions.get(name);
+    if (session === undefined) {
+      const key = this.#keys[id.readUInt16BE(0)];
+      if (key === undefined) return null;
+      session = { id, ccm: new Ccm(Buffer.from(hkdfSync('sha256', key, id, 'dtp-cluster session key', keyBytes))) };
+      this.#sessions.set(name, session);
+    }
+    return (this.#lastRead = session);
+  }
+}
+
+function startsWith(bytes: Uint8Array, id: Uint8Array): boolean {
+  for (let at = 0; at < sessionIdBytes; at++) if (bytes[at] !== id[at]) return false;
+  return true;
+}

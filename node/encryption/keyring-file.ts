@@ -1,0 +1,105 @@
+/** Keyrings on the local disk: one beside each encrypted table or backup, and one in a node's directory. */
+import { randomBytes } from 'node:crypto';
+import * as fs from 'node:fs';
+import { join } from 'node:path';
+import { Cipher, keyBytes } from '../../client/wire/encryption/cipher.ts';
+import {
+  decodeKeyring,
+  encodeKeyring,
+  KeyError,
+  keyringName,
+  type Keyring,
+  type MasterKeys,
+} from '../../client/wire/encryption/keyring.ts';
+import { syncDirectory } from '../runtime/sync-directory.ts';
+
+/** Enough for a data directory with its nodes' recovery points, and for folders of backup series. */
+const searchDepthMax = 4;
+
+export const hasKeyring = (directory: string): boolean => fs.existsSync(join(directory, keyringName));
+
+/** Null if the directory has none. Throws KeyError. */
+export function readKeyring(directory: string, masterKeys: MasterKeys | undefined): Keyring | null {
+  const file = join(directory, keyringName);
+  return fs.existsSync(file) ? decodeKeyring(fs.readFileSync(file, 'utf8'), masterKeys, file) : null;
+}
+
+/** Undefined if the directory has no keyring. Throws KeyError. */
+export function cipherIn(directory: string, masterKeys: MasterKeys | undefined): Cipher | undefined {
+  const keyring = readKeyring(directory, masterKeys);
+  return keyring === null ? undefined : new Cipher(keyring.dataKeys, randomBytes);
+}
+
+/** Like `cipherIn`, but creates the keyring if there is none. */
+export function ensureCipherIn(directory: string, masterKeys: MasterKeys): Cipher {
+  const found = cipherIn(directory, masterKeys);
+  if (found !== undefined) return found;
+  const cipher = new Cipher([randomBytes(keyBytes)], randomBytes);
+  writeKeyring(directory, cipher.keys, masterKeys.current);
+  return cipher;
+}
+
+/** Atomic and durable. The file keeps its owner and mode, also if root rewrites it. */
+export function writeKeyring(directory: string, dataKeys: readonly Buffer[], masterKey: Buffer): void {
+  const file = join(directory, keyringName);
+  const draft = join(directory, `.${keyringName}.${randomBytes(4).toString('hex')}`);
+  const before = fs.statSync(file, { throwIfNoEntry: false });
+  try {
+    const text = encodeKeyring(dataKeys, masterKey, randomBytes);
+    fs.writeFileSync(draft, text, {
+      flag: 'wx',
+      flush: true,
+      mode: before === undefined ? 0o660 : before.mode & 0o777,
+    });
+    if (before !== undefined && process.geteuid?.() === 0) fs.chownSync(draft, before.uid, before.gid);
+    fs.renameSync(draft, file);
+  } catch (error) {
+    fs.rmSync(draft, { force: true });
+    throw error;
+  }
+  syncDirectory(directory);
+  // A crash may have left a draft that an earlier master key can read.
+  for (const name of fs.readdirSync(directory))
+    if (name.startsWith(`.${keyringName}.`)) fs.rmSync(join(directory, name), { force: true });
+}
+
+/** The directories with a keyring, this one included. Follows symbolic links, and skips hidden directories. */
+export function findKeyrings(directory: string, depthLeft = searchDepthMax, seen = new Set<string>()): string[] {
+  let entries: fs.Dirent[];
+  try {
+    const real = fs.realpathSync(directory);
+    if (seen.has(real)) return [];
+    seen.add(real);
+    entries = fs.readdirSync(directory, { withFileTypes: true });
+  } catch (error) {
+    // A link to a file, a recovery point that is being removed, or lost+found.
+    if (['ENOTDIR', 'ENOENT', 'EACCES'].includes((error as NodeJS.ErrnoException).code ?? '')) return [];
+    throw error;
+  }
+  const below = entries
+    .filter((entry) => depthLeft > 0 && !entry.isFile() && !entry.name.startsWith('.'))
+    .map(({ name }) => join(directory, name))
+    .sort()
+    .flatMap((each) => findKeyrings(each, depthLeft - 1, seen));
+  return hasKeyring(directory) ? [directory, ...below] : below;
+}
+
+export interface Rewrapped {
+  readonly directory: string;
+  readonly outcome: 'changed' | 'unchanged' | 'failed';
+  readonly problem?: string;
+}
+
+/** Encrypts the keyring with the current master key, unless it is already. */
+export function rewrapKeyring(directory: string, masterKeys: MasterKeys): Rewrapped {
+  try {
+    const keyring = readKeyring(directory, masterKeys);
+    if (keyring === null || keyring.isCurrent) return { directory, outcome: 'unchanged' };
+    writeKeyring(directory, keyring.dataKeys, masterKeys.current);
+    return { directory, outcome: 'changed' };
+  } catch (error) {
+    const { message, syscall } = error as NodeJS.ErrnoException;
+    if (!(error instanceof KeyError) && syscall === undefined) throw error;
+    return { directory, outcome: 'failed', problem: message };
+  }
+}

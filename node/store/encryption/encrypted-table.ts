@@ -1,0 +1,88 @@
+/**
+ * A table whose values are encrypted. Its keys stay readable, because lists need their order. Each value is
+ * authenticated together with its key, so a row cannot be moved.
+ *
+ * A row that fails authentication is returned as one that fails its checksum, so the store repairs or refuses it like
+ * any other damaged row.
+ */
+import type { Cipher } from '../../../client/wire/encryption/cipher.ts';
+import type { CopySteps, Disk, Put, Table } from '../../runtime/runtime.ts';
+import { encryptedFormatFields } from '../identity/directory-format.ts';
+import { bookkeepingPut, holdsOnlyKey, metaKey, soundValue, unauthenticRow } from '../rows.ts';
+
+const labelKey = metaKey('identity');
+
+const isLabel = (key: Buffer): boolean => key[0] === labelKey[0] && key.equals(labelKey);
+
+/** The disk's table as the store sees it. */
+export function openTable(disk: Disk): Table {
+  const table = disk.openTable();
+  return disk.cipher === undefined ? table : new EncryptedTable(table, disk.cipher);
+}
+
+export function encryptRow(cipher: Cipher, key: Buffer, row: Buffer): Buffer {
+  if (holdsOnlyKey(key)) return row;
+  const encrypted = cipher.encrypt(row, key);
+  if (!isLabel(key)) return encrypted;
+  // Every release reads the label first. This one makes a program without the key refuse the table by name.
+  const label = { ...encryptedFormatFields, encrypted: encrypted.toString('base64') };
+  return bookkeepingPut(key, Buffer.from(JSON.stringify(label)))[1] as Buffer;
+}
+
+export function decryptRow(cipher: Cipher, key: Buffer, stored: Buffer): Buffer {
+  if (holdsOnlyKey(key)) return stored;
+  const encrypted = isLabel(key) ? encryptedLabelIn(stored) : stored;
+  return (encrypted && cipher.decrypt(encrypted, key)) ?? unauthenticRow();
+}
+
+/** Reads the stored form of a table. */
+export function isEncrypted(table: Pick<Table, 'get'>): boolean {
+  const stored = table.get(labelKey);
+  return stored !== undefined && encryptedLabelIn(stored) !== null;
+}
+
+function encryptedLabelIn(stored: Buffer): Buffer | null {
+  try {
+    const { encrypted } = JSON.parse(String(soundValue(labelKey, stored))) as { encrypted?: unknown };
+    return typeof encrypted === 'string' ? Buffer.from(encrypted, 'base64') : null;
+  } catch {
+    return null;
+  }
+}
+
+export class EncryptedTable implements Table {
+  readonly #table: Table;
+  readonly #cipher: Cipher;
+
+  constructor(table: Table, cipher: Cipher) {
+    this.#table = table;
+    this.#cipher = cipher;
+  }
+
+  get usedBytes(): number | undefined {
+    return this.#table.usedBytes;
+  }
+
+  get(key: Buffer): Buffer | undefined {
+    const stored = this.#table.get(key);
+    return stored && decryptRow(this.#cipher, key, stored);
+  }
+
+  *range(from: Buffer, to: Buffer, isReverse = false): Iterable<{ readonly key: Buffer; readonly value: Buffer }> {
+    for (const { key, value } of this.#table.range(from, to, isReverse))
+      yield { key, value: decryptRow(this.#cipher, key, value) };
+  }
+
+  write(puts: readonly Put[], done: (error?: Error) => void): void {
+    const encrypted = puts.map(([key, row]): Put => [key, row && encryptRow(this.#cipher, key, row)]);
+    this.#table.write(encrypted, done);
+  }
+
+  copy(name: string, note: (bytes: number) => string, steps: CopySteps): void {
+    this.#table.copy(name, note, steps);
+  }
+
+  close(done: () => void): void {
+    this.#table.close(done);
+  }
+}
