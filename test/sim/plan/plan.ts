@@ -65,6 +65,8 @@ const durationWithChangesMs = { least: 2_000, most: 4_000 } as const;
 const durationWithLeasesMs = { least: 3_000, most: 6_000 } as const;
 /** Of the runs in which nobody is of the first release. */
 const rangeWorkloadChance = 0.3;
+/** Of the runs for which no workload, fault or release is named. */
+const loadsChance = 0.03;
 
 /** A protocol that waits for its coordinator waits for ever if that has forgotten what it decided; these don't. */
 export const enduring: readonly CommitProtocolName[] = ['dtp', '3pc'];
@@ -83,6 +85,8 @@ export function drawPlan(options: PlanOptions): Plan {
 }
 
 function drawUnaudited(options: PlanOptions): Plan {
+  const isOrdinary = [options.workload, options.faults, options.releases].every((option) => option === undefined);
+  if (isOrdinary && new Random(String(options.seed)).fork('bulk load').chance(loadsChance)) return drawPlan({ ...options, workload: 'loads' });
   const needsRanges = Object.hasOwn({ ...rangeWorkloads, ...layerWorkloads }, options.workload ?? '');
   const plan = drawForKeys(needsRanges ? { ...options, releases: 'present' } : options);
   const { seed, shape, durationMs: lengthMs } = plan;

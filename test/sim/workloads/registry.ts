@@ -19,7 +19,7 @@ import type { MakeWorkload } from './workload.ts';
 export const keyWorkloads = { append, bank, counter, multi, register, ring, skew, tokens };
 /** These need nodes and clients that are beyond the first release. */
 export const rangeWorkloads = { expiry, phantoms, watches };
-/** These test the client's layers and bulk loads. They need ranges too, and run only when they are named. */
+/** These test the client's layers and bulk loads. They need ranges too. Except for `loads`, they run only when they are named. */
 export const layerWorkloads = { ledger, outbox, queues, sagas, loads };
 
 export const workloads: Readonly<Record<string, MakeWorkload>> = {
