@@ -57,8 +57,8 @@ export interface CommitCoreOptions extends CommitTiming {
   readonly gate?: Pick<VoteGate, 'toldBy' | 'isOpenTo'>;
   /** Refuses votes for changes that the ledger would miss. */
   readonly recorder?: Pick<ChangeRecorder, 'allows'>;
-  /** Receives the time in ms that each vote took to become durable. */
-  readonly pacer?: { felt(delayMs: number): void };
+  /** Notified of each vote for a client. */
+  readonly pacer?: { felt(): void };
   /** Records events for transaction traces. No behaviour depends on it. */
   readonly trace?: TraceRecorder;
 }

@@ -39,9 +39,8 @@ export interface ParticipantOptions {
   readonly during: (work: () => void) => void;
   /** Runs an action at the end of this turn of the event loop. */
   readonly defer: (action: () => void) => void;
-  /** Told how long each vote took to become durable, in ms. */
-  readonly pacer?: { felt(delayMs: number): void };
-  readonly nowMs?: () => number;
+  /** Notified of each vote for a client. */
+  readonly pacer?: { felt(): void };
   /** Which coordinators may have a vote; all, unless told. */
   readonly gate?: Pick<VoteGate, 'toldBy' | 'isOpenTo'>;
   readonly recorder?: Pick<ChangeRecorder, 'allows'>;
@@ -61,7 +60,6 @@ export class Participant {
   readonly #recorder: ParticipantOptions['recorder'];
   readonly #trace: TraceRecorder | undefined;
   readonly #pacer: ParticipantOptions['pacer'];
-  readonly #nowMs: () => number;
   /** Acknowledgements of outcomes that wait for the journal, by the coordinator's incarnation. */
   readonly #acknowledgements: { node: string; incarnation: number; numbers: number[] }[] = [];
   #acknowledgementAwaited = false;
@@ -76,7 +74,7 @@ export class Participant {
   readonly counters = { forcedWrites: 0, acknowledged: 0 };
 
   constructor(options: ParticipantOptions) {
-    const { topology, store, ledger, clock, outbox, during, defer, gate, trace, pacer, nowMs = () => 0 } = options;
+    const { topology, store, ledger, clock, outbox, during, defer, gate, trace, pacer } = options;
     this.#topology = topology;
     this.#store = store;
     this.#ledger = ledger;
@@ -88,7 +86,6 @@ export class Participant {
     this.#recorder = options.recorder;
     this.#trace = trace;
     this.#pacer = pacer;
-    this.#nowMs = nowMs;
   }
 
   /** `told`: which losses of data the coordinator had told of when this arrived. */
@@ -269,9 +266,8 @@ export class Participant {
   /** Persist, then send. Deletions of what has run out are no foreground work, or they would give way to themselves. */
   #sendWhenDurable(to: string, message: Message, isForeground = true): void {
     this.counters.forcedWrites++;
-    const beganMs = this.#nowMs();
     this.#store.whenDurable(() => this.#during(() => {
-      if (isForeground) this.#pacer?.felt(this.#nowMs() - beganMs);
+      if (isForeground) this.#pacer?.felt();
       this.#trace?.noteMessage(EventKind.forced, null, message);
       this.#outbox.send(to, message);
     }));
