@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { bulkLoad, type LoadContent } from '../../../../client/backup/load/bulk-load.ts';
 import { contentOfRows } from '../../../../client/backup/load/contents.ts';
+import { inspectNodes } from '../../../../client/backup/load/node-reports.ts';
 import { Sorter } from '../../../../client/backup/sorter.ts';
 import { encodeKey } from '../../../../client/keys/keys.ts';
 import { encodeValue } from '../../../../client/wire/values/values.ts';
@@ -33,6 +34,9 @@ const interrupted: Script = {
     await assert.rejects(db.get(['a', 0], { timeoutMs: 500 }), /closed/, 'partial-load: a client can read meanwhile');
     const other = await contentOf(scene, 'b');
     await assert.rejects(bulkLoad(raw, other, options), /partly loaded/, 'mixed-load: other rows resume the load');
+    // With an index still to be written, the resumed load would send the missing rows before it looks for a quorum.
+    await inspectNodes(raw.calls, { isDurable: true });
+    await scene.sleep(500);
     await bulkLoad(raw, content, options);
     assert.equal(await db.count([]), total, 'partial-load: the resumed load lacks rows');
   },
