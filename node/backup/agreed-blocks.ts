@@ -1,4 +1,5 @@
 /** Combines the answers of a majority into one block of a backup. */
+import type { BlockReader } from '../../client/wire/blocks/block.ts';
 import { slotOf } from '../../client/wire/blocks/hash.ts';
 import { leafDigestBytes, nextDifference } from '../../client/wire/blocks/leaves.ts';
 import { emptyBlock, filterBlock, mergeBlocks } from '../../client/wire/blocks/merge.ts';
@@ -23,10 +24,16 @@ export function agreedLeaves(firstLeaf: number, answers: readonly LeafBlock[]): 
 
 const compareInLeaf = (a: Key, b: Key): number => slotOf(a) - slotOf(b) || (a < b ? -1 : Number(a > b));
 
-/** The newest version of each key, without deleted keys, up to where the shortest answer ends. */
+/** The newest version of each key, without deleted keys and system keys, up to where the shortest answer ends. */
 export function mergedRows(answers: readonly LeafBlock[]): LeafBlock {
   const [next = null] = answers.flatMap((answer) => answer.next ?? []).sort(compareInLeaf);
-  const merged = answers.reduce((all, { rows }) => mergeBlocks(all, rows), emptyBlock);
-  const rows = filterBlock(merged, (row) => !row.tombstone && (next === null || compareInLeaf(row.key, next) <= 0));
+  const merged = answers
+    .map(({ rows }) => rows)
+    .reduce((all, rows) => (Buffer.compare(all, rows) === 0 ? all : mergeBlocks(all, rows)));
+  // Replicas that agree stop at the same key, and no row is beyond it.
+  const isWhole = next === null || answers.every((answer) => answer.next === next);
+  const isKept = (row: BlockReader): boolean =>
+    !row.tombstone && !row.isSystemKey && (isWhole || compareInLeaf(row.key, next) <= 0);
+  const rows = filterBlock(merged, isKept);
   return { digests: emptyBlock, unread: [], rows, next };
 }

@@ -48,6 +48,8 @@ type Refusal = readonly [ErrorCode, string];
 
 /** With 1,000 rows in a page, a leaf may have 4 MiB, which takes about 20 ms to copy. */
 const leafBytesPerPageRow = 4_096;
+/** A raw row costs less than a row of a list. Under load, `bytesMax` ends the answer sooner. */
+const listPagesPerAnswer = 4;
 
 export class BlockAnswers {
   readonly #options: BlockAnswersOptions;
@@ -69,7 +71,8 @@ export class BlockAnswers {
   onScanRows(requester: string, message: ScanRows): void {
     const { store, pageRowsMax } = this.#options;
     const [, , , , at, bytesMax, leaf, after] = message;
-    this.#begin(requester, message, 1, () => readRows(store, { leaf, after, at, bytesMax, rowsMax: pageRowsMax }));
+    const rowsMax = listPagesPerAnswer * pageRowsMax;
+    this.#begin(requester, message, 1, () => readRows(store, { leaf, after, at, bytesMax, rowsMax }));
   }
 
   /** A new incarnation of the peer may reuse the request numbers. */

@@ -2,18 +2,17 @@
  * Reads this replica's digest leaves as of a timestamp, without tombstones and system keys.
  *
  * `readLeaves` copies rows unchecked. It derives each digest from the stored one, so a damaged or hidden row shows when
- * the receiver adds the rows up. `readRows` checks every row, as a list does.
+ * the receiver adds the rows up. `readRows` checks every row and the neighbours of its range, as a list does.
  */
 import { BlockReader, BlockWriter, DamagedBlock } from '../../client/wire/blocks/block.ts';
 import { checksumOf } from '../../client/wire/blocks/hash.ts';
 import { digestAt, LeafDigest, leafDigestBytes } from '../../client/wire/blocks/leaves.ts';
 import { BlockParts, emptyBlock } from '../../client/wire/blocks/merge.ts';
 import type { Key, Version } from '../../client/wire/messages/transaction.ts';
-import { isReserved } from '../../client/wire/placement/reserved-keys.ts';
 import { fanout } from '../store/digests.ts';
 import type { Store } from '../store/store.ts';
 
-export type LeafSource = Pick<Store, 'tree' | 'blocks' | 'past' | 'rows' | 'markOutOfSync'>;
+export type LeafSource = Pick<Store, 'tree' | 'blocks' | 'past' | 'rows' | 'versions' | 'markOutOfSync'>;
 
 export interface LeavesWanted {
   /** The first leaf, and the digests that the requester has from there on. */
@@ -147,26 +146,24 @@ export interface RowsWanted {
   readonly rowsMax: number;
 }
 
-/** Includes tombstones. Damage puts the partition out of sync, which the caller must check afterwards. */
+/** Includes tombstones and system keys. Damage puts the partition out of sync, which the caller must check afterwards. */
 export function readRows(store: LeafSource, { leaf, after, at, bytesMax, rowsMax }: RowsWanted): LeafBlock {
   const { leavesPerPartition } = store.tree;
-  const partition = Math.floor(leaf / leavesPerPartition);
+  const { absence } = store.versions;
+  const [partition, index] = [Math.floor(leaf / leavesPerPartition), leaf % leavesPerPartition];
+  const verify = (): void => absence.verify(partition, index);
   const writer = new BlockWriter();
-  let next: Key | null = null;
-  let visited = 0;
-  for (const [key, row] of store.rows(partition, leaf % leavesPerPartition, after)) {
-    const entry = isReserved(key) ? undefined : store.past.history.entryAt(key, at, row);
-    if (entry !== undefined) writer.add(partition, key, entry.version, entry.value);
-    if (++visited < rowsMax && writer.bytes < bytesMax) continue;
-    next = key;
-    break;
-  }
+  const next = store.blocks.scan(partition, writer, { leaf: index, after, at, bytesMax, rowsMax, onSuspect: verify });
+  if (after === null && next === null) verify();
+  else absence.checkLeaf(partition, index);
   const rows = writer.take();
   try {
     store.blocks.check(rows);
   } catch (error) {
     if (!(error instanceof DamagedBlock)) throw error;
-    store.markOutOfSync(partition, 'a row is not in the place of its key');
+    // This walk finds the row again, and has the store repair it.
+    for (const [key] of store.rows(partition, index, after)) if (key === next) break;
+    store.markOutOfSync(partition, 'a row is damaged or not in the place of its key');
   }
   return { digests: emptyBlock, unread: [], rows, next };
 }

@@ -2,7 +2,7 @@
 import { byLeaf, digestAt, leafDigestBytes, nextDifference, type Layout } from '../../wire/blocks/leaves.ts';
 import { emptyBlock } from '../../wire/blocks/merge.ts';
 import type { BackupBlock } from '../../wire/messages/backup-messages.ts';
-import { fieldsOf } from '../../wire/messages/fields.ts';
+import { fieldsOf, type Fields } from '../../wire/messages/fields.ts';
 import { Tag } from '../../wire/messages/messages.ts';
 import type { Key, Version } from '../../wire/messages/transaction.ts';
 import type { NodeCalls } from '../node-calls.ts';
@@ -65,18 +65,21 @@ export class SnapshotBlocks {
 
   /** All values of the leaf, merged from the checked rows of a majority. */
   async *wholeLeaf(layout: Layout, leaf: number): AsyncGenerator<Buffer> {
-    let after: Key | null = null;
-    do {
-      const position: Key | null = after;
-      const answer: BackupBlock = await this.#calls.askAny(
+    const ask = (after: Key | null): Promise<BackupBlock> => {
+      const asked = this.#calls.askAny(
         Math.floor(leaf / layout.leavesPerPartition),
-        (request, deadlineMs) => [Tag.backupRows, request, deadlineMs, this.#line, this.#at, leaf, position],
+        (request, deadlineMs) => [Tag.backupRows, request, deadlineMs, this.#line, this.#at, leaf, after],
         Tag.backupBlock,
       );
-      const { rows, next } = fieldsOf(answer);
+      // The caller may stop before it awaits this answer.
+      asked.catch(() => {});
+      return asked;
+    };
+    for (let asked: Promise<BackupBlock> | null = ask(null); asked !== null;) {
+      const { rows, next }: Fields<BackupBlock> = fieldsOf(await asked);
+      asked = next === null ? null : ask(next);
       yield Buffer.from(rows.buffer, rows.byteOffset, rows.length);
-      after = next;
-    } while (after !== null);
+    }
   }
 
   #askLeaves(partition: number, leaf: number, digests: Buffer, since: Version): Promise<BackupBlock> {

@@ -5,6 +5,7 @@
 import type { BlockWriter } from '../../../client/wire/blocks/block.ts';
 import type { Key, Version } from '../../../client/wire/messages/transaction.ts';
 import { fanout } from '../digests.ts';
+import { guardedRange } from '../guarded-range.ts';
 import { slotOf } from '../hash.ts';
 import type { History } from '../history/history.ts';
 import type { OverlayEntry } from '../overlay.ts';
@@ -24,11 +25,14 @@ export interface ScanOptions {
   /** The scan stops once the block has this size, or once it has visited so many rows. It visits at least one. */
   readonly bytesMax: number;
   readonly rowsMax?: number;
+  /** Called if a damaged key may have hidden rows. A reader that compares digests needs none. */
+  readonly onSuspect?: () => void;
 }
 
 export interface ScanSource {
   readonly versions: Versions;
   readonly history: Pick<History, 'entryAt'>;
+  readonly partitionOf: (key: Key) => number;
 }
 
 /** Returns the key behind which to continue; null at the end of the partition. */
@@ -71,6 +75,7 @@ class Scan {
   readonly #above: Version;
   readonly #at: Version;
   readonly #bytesMax: number;
+  readonly #onSuspect: (() => void) | undefined;
   #rowsLeft: number;
 
   constructor(source: ScanSource, partition: number, into: BlockWriter, options: ScanOptions) {
@@ -80,13 +85,17 @@ class Scan {
     this.#above = options.above ?? 0;
     this.#at = options.at ?? Number.POSITIVE_INFINITY;
     this.#bytesMax = options.bytesMax;
+    this.#onSuspect = options.onSuspect;
     this.#rowsLeft = options.rowsMax ?? Number.POSITIVE_INFINITY;
   }
 
   /** Adds the rows between two table keys of one branch. Returns the last key visited if a limit was reached. */
   between(branch: number, from: Buffer, to: Buffer): Key | null {
     const recent = this.#inOverlay(branch, from, to);
-    for (const { key: tableKey, value: row } of this.#source.versions.table.range(from, to)) {
+    const [{ versions, partitionOf }, onSuspect] = [this.#source, this.#onSuspect];
+    const { table } = versions;
+    const rows = onSuspect ? guardedRange(table, partitionOf, { from, to, onSuspect }) : table.range(from, to);
+    for (const { key: tableKey, value: row } of rows) {
       const place = recent.length === 0 ? '' : tableKey.toString('latin1');
       let isCovered = false;
       for (let next = recent.at(-1); next !== undefined && next.place <= place; next = recent.at(-1)) {
@@ -125,7 +134,8 @@ class Scan {
     if (!(version > this.#at)) return this.#into.addRaw(tableKey, row);
     const key = keyOfDataKey(tableKey);
     const head = this.#source.versions.rowInTable(this.#partition, key);
-    if (head !== undefined) this.#addEntry(key, head);
+    if (head === undefined) this.#onSuspect?.();
+    else this.#addEntry(key, head);
   }
 
   #addEntry(key: Key, head: Entry): void {

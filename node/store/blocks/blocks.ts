@@ -57,8 +57,8 @@ export class Blocks {
 
   /** Appends the partition's rows to a block. Returns the key behind which to continue; null at the end. */
   scan(partition: number, into: BlockWriter, options: ScanOptions): Key | null {
-    const { versions, past } = this.#options;
-    return scanPartition({ versions, history: past.history }, partition, into, options);
+    const { versions, past, partitionOf } = this.#options;
+    return scanPartition({ versions, history: past.history, partitionOf }, partition, into, options);
   }
 
   /** The sum of the items of all the partition's rows, not reduced modulo 2^64. */
