@@ -48,7 +48,7 @@ const optionNames: Record<keyof DeleteAllOptions, true> = {
 const stepKeysMax = 500;
 const batchesAtOnce = 4;
 /** The keys that are sorted together. The first windows are small, so that the deletion starts at once. */
-const windowGrowth = 8;
+const windowGrowth = 32;
 const windowBytesMax = 32 * 1_024 * 1_024;
 const keyOverheadBytes = 64;
 

@@ -36,9 +36,13 @@ export class BlockReader {
   start = 0;
   end = 0;
   #rowAt = 0;
+  /** Their getters would cost as much as making a view. */
+  readonly #memory: ArrayBufferLike;
+  readonly #offset: number;
 
   constructor(bytes: Uint8Array) {
-    this.bytes = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+    [this.#memory, this.#offset] = [bytes.buffer, bytes.byteOffset];
+    this.bytes = Buffer.from(this.#memory, this.#offset, bytes.length);
   }
 
   /** Moves to the next row; false at the end. Throws DamagedBlock. */
@@ -93,7 +97,7 @@ export class BlockReader {
   /** Like `tableKey` and `row`, a view of the block. */
   get value(): Value {
     const from = this.#rowAt + rowHeaderBytes;
-    return this.tombstone ? null : new Uint8Array(this.bytes.buffer, this.bytes.byteOffset + from, this.end - from);
+    return this.tombstone ? null : new Uint8Array(this.#memory, this.#offset + from, this.end - from);
   }
 
   get tableKey(): Buffer {

@@ -70,7 +70,9 @@ export class KeyIndex {
 
   /** The rows that index these keys, which are in order, without a checkpoint. */
   putsOf(keys: readonly Key[]): Put[] {
-    return [...this.#rowsFor(keys, Number.POSITIVE_INFINITY)].flatMap(({ puts }) => puts);
+    // Without a limit on the work there is one step.
+    const [step] = this.#rowsFor(keys, Number.POSITIVE_INFINITY);
+    return (step as Step).puts;
   }
 
   /** Indexes a stored key if it is missing. No digest covers the index, so the checks of the data call this. */
