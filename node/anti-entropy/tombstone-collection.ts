@@ -50,6 +50,7 @@ export interface TombstoneCollectionOptions {
   };
   readonly clock: { ahead(ms: number): number; observe(timestamp: number): void };
   readonly outbox: Outbox;
+  readonly pacer?: { readonly hasForegroundWork: boolean };
   readonly log: Pick<Log, 'error'>;
   readonly nowMs: () => number;
   readonly during: (work: () => void) => void;
@@ -77,6 +78,8 @@ const roundMsMax = 15_000;
 const roundPartitionsMax = 4_096;
 /** Rows looked at in one step of a sweep: about a millisecond. */
 const sweepRows = 1_000;
+/** Steps in each tick while no client commits. */
+const idleSweepSteps = 8;
 const digestBytes = 16;
 
 interface Round {
@@ -307,13 +310,16 @@ export class TombstoneCollection {
   }
 
   #sweep(): void {
-    const { store } = this.#options;
-    const [next] = this.#sweeps;
-    if (next === undefined || store.full) return;
-    const [partition, from] = next;
-    const { removed, after } = store.sweep(partition, from, sweepRows);
-    this.counters.tombstonesCollected += removed;
-    if (after === null) this.#sweeps.delete(partition);
-    else this.#sweeps.set(partition, after);
+    const { store, pacer } = this.#options;
+    const steps = pacer?.hasForegroundWork === false ? idleSweepSteps : 1;
+    for (let step = 0; step < steps; step++) {
+      const [next] = this.#sweeps;
+      if (next === undefined || store.full) return;
+      const [partition, from] = next;
+      const { removed, after } = store.sweep(partition, from, sweepRows);
+      this.counters.tombstonesCollected += removed;
+      if (after === null || store.versions.tombstones.kept(partition) === 0) this.#sweeps.delete(partition);
+      else this.#sweeps.set(partition, after);
+    }
   }
 }
