@@ -12,7 +12,7 @@ import type { Key, Version } from '../../client/wire/messages/transaction.ts';
 import { fanout } from '../store/digests.ts';
 import type { Store } from '../store/store.ts';
 
-export type LeafSource = Pick<Store, 'tree' | 'blocks' | 'past' | 'rows' | 'versions' | 'markOutOfSync'>;
+export type LeafSource = Pick<Store, 'tree' | 'blocks' | 'past' | 'rows' | 'markOutOfSync'>;
 
 export interface LeavesWanted {
   /** The first leaf, and the digests that the requester has from there on. */
@@ -149,13 +149,9 @@ export interface RowsWanted {
 /** Includes tombstones and system keys. Damage puts the partition out of sync, which the caller must check afterwards. */
 export function readRows(store: LeafSource, { leaf, after, at, bytesMax, rowsMax }: RowsWanted): LeafBlock {
   const { leavesPerPartition } = store.tree;
-  const { absence } = store.versions;
   const [partition, index] = [Math.floor(leaf / leavesPerPartition), leaf % leavesPerPartition];
-  const verify = (): void => absence.verify(partition, index);
   const writer = new BlockWriter();
-  const next = store.blocks.scan(partition, writer, { leaf: index, after, at, bytesMax, rowsMax, onSuspect: verify });
-  if (after === null && next === null) verify();
-  else absence.checkLeaf(partition, index);
+  const next = store.blocks.scanGuarded(partition, writer, { leaf: index, after, at, bytesMax, rowsMax });
   const rows = writer.take();
   try {
     store.blocks.check(rows);

@@ -61,6 +61,17 @@ export class Blocks {
     return scanPartition({ versions, history: past.history, partitionOf }, partition, into, options);
   }
 
+  /** As `scan` of one leaf, and reports damage if rows are hidden. The caller checks the rows that it gets. */
+  scanGuarded(partition: number, into: BlockWriter, options: ScanOptions & { readonly leaf: number }): Key | null {
+    const { absence } = this.#options.versions;
+    const { leaf, after = null } = options;
+    const verify = (): void => absence.verify(partition, leaf);
+    const next = this.scan(partition, into, { ...options, onSuspect: verify });
+    if (after === null && next === null) verify();
+    else absence.checkLeaf(partition, leaf);
+    return next;
+  }
+
   /** The sum of the items of all the partition's rows, not reduced modulo 2^64. */
   sum(partition: number): { a: bigint; b: bigint } {
     return this.#options.versions.digests.sum(partition);
