@@ -86,7 +86,8 @@ export function drawPlan(options: PlanOptions): Plan {
 
 function drawUnaudited(options: PlanOptions): Plan {
   const isOrdinary = [options.workload, options.faults, options.releases].every((option) => option === undefined);
-  if (isOrdinary && new Random(String(options.seed)).fork('bulk load').chance(loadsChance)) return drawPlan({ ...options, workload: 'loads' });
+  const isOfLoads = isOrdinary && new Random(String(options.seed)).fork('bulk load').chance(loadsChance);
+  if (isOfLoads) return drawPlan({ ...options, workload: 'loads' });
   const needsRanges = Object.hasOwn({ ...rangeWorkloads, ...layerWorkloads }, options.workload ?? '');
   const plan = drawForKeys(needsRanges ? { ...options, releases: 'present' } : options);
   const { seed, shape, durationMs: lengthMs } = plan;
