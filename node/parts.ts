@@ -208,7 +208,7 @@ function healersOf({ timing, healing, sizes }: Surroundings, common: Common, pac
   const { store, clock } = common;
   const scrub = new Scrub({ ...common, intervalMs: healing.scrubIntervalMs, nonce: store.ownIdentity.current.nonce });
   const collection = new TombstoneCollection({
-    ...common, intervalMs: timing.tombstoneCollectionIntervalMs,
+    ...common, pacer, intervalMs: timing.tombstoneCollectionIntervalMs,
     isPastOver: (instant) => !store.past.isKept || store.past.history.horizon >= instant, newestVersion: () => store.past.newest,
   });
   const passedPartitions = new PassedPartitions(collection);
