@@ -21,7 +21,7 @@ import { open } from 'lmdb';
 import type { RootDatabase } from 'lmdb';
 import { beginPoolWork } from './ending.ts';
 import { TableDamaged, TableHalted, tableKeyBytesMax } from './runtime.ts';
-import type { CopySteps, Put, Table } from './runtime.ts';
+import type { Allocate, CopySteps, Put, Table } from './runtime.ts';
 import { copyKeyring, type TableCopies } from './table-copies.ts';
 import { checkTableFile, lackOfRoom } from './table-file.ts';
 
@@ -39,7 +39,10 @@ const loopBytesMax = 48;
  * value, which doubles what reading a row costs. That buffer's `length` is overwritten with the row's, which `Buffer.copy` stumbles over.
  */
 function copyOf(bytes: Uint8Array, start: number, end: number): Buffer {
-  const copy = Buffer.allocUnsafe(end - start);
+  return copyInto(Buffer.allocUnsafe(end - start), bytes, start, end);
+}
+
+function copyInto(copy: Buffer, bytes: Uint8Array, start: number, end: number): Buffer {
   if (end - start > loopBytesMax) copy.set(new Uint8Array(bytes.buffer, bytes.byteOffset + start, end - start));
   else for (let at = start; at < end; at++) copy[at - start] = bytes[at] as number;
   return copy;
@@ -105,8 +108,10 @@ export class LmdbTable implements Table {
     }
   }
 
-  get(key: Buffer): Buffer | undefined {
-    return reading(() => this.#database.get(key));
+  get(key: Buffer, allocate?: Allocate): Buffer | undefined {
+    if (allocate === undefined) return reading(() => this.#database.get(key));
+    const bytes = reading(() => this.#database.getBinaryFast(key));
+    return bytes && copyInto(allocate(bytes.length), bytes, 0, bytes.length);
   }
 
   * range(from: Buffer, to: Buffer, isReverse = false): Iterable<{ readonly key: Buffer; readonly value: Buffer }> {

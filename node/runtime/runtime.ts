@@ -141,7 +141,10 @@ export interface KeptCopy {
 }
 
 export interface LogFile {
-  /** Writes the chunks one after another from `position` on and makes them durable. At most one write is under way. */
+  /**
+   * Writes the chunks one after another from `position` on and makes them durable. At most one write is under way. The caller may
+   * change the chunks once it has ended.
+   */
   write(position: number, chunks: readonly Uint8Array[], done: (error?: Error) => void): void;
   close(): void;
 }
@@ -149,7 +152,7 @@ export interface LogFile {
 /** The longest key of a table: what LMDB takes with pages of 4 KiB. Writing a longer one, or an empty one, throws a RangeError. */
 export const tableKeyBytesMax = 1_978;
 
-/** A key to write, with its value, or null to remove it. The buffers must not be changed afterwards. */
+/** A key to write, with its value, or null to remove it. The buffers must not change until the write has ended. */
 export type Put = readonly [key: Buffer, value: Buffer | null];
 
 /** What was found in the table can't have been written there. Thrown by whatever reads it, and told of writes that met it. */
@@ -162,12 +165,15 @@ export class TableHalted extends Error {
   override readonly name = 'TableHalted';
 }
 
+/** Returns an uninitialized buffer of this length. */
+export type Allocate = (bytes: number) => Buffer;
+
 /** An ordered key-value store (bytewise order) whose batches are atomic and durable. */
 export interface Table {
   /** What its rows take, without free pages; told by disks that know it. */
   readonly usedBytes?: number | undefined;
-  /** A value committed before, or undefined. The buffer is the caller's to keep. */
-  get(key: Buffer): Buffer | undefined;
+  /** A value committed before, or undefined. The buffer is the caller's to keep, and may come from `allocate`. */
+  get(key: Buffer, allocate?: Allocate): Buffer | undefined;
   /** Entries with from <= key < to, in order or backwards, as they were when the iteration began. */
   range(from: Buffer, to: Buffer, isReverse?: boolean): Iterable<{ readonly key: Buffer; readonly value: Buffer }>;
   /** Writes all puts or none; durable, and visible to `get`, when `done` comes without an error. In order of calls. */

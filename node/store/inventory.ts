@@ -7,7 +7,7 @@
  *
  * Rows of digests and tombstones count by their keys alone: what is in them can be made anew, and a node that finds them damaged goes on.
  */
-import type { CopySteps, Put, Table } from '../runtime/runtime.ts';
+import type { Allocate, CopySteps, Put, Table } from '../runtime/runtime.ts';
 import { checksumOfRow } from './hash.ts';
 import { bookkeepingPut, bookkeepingValue, bulkKinds, isMemory, metaKey } from './rows.ts';
 import { replaceNode, StoreError } from './store-error.ts';
@@ -53,8 +53,8 @@ export class InventoriedTable implements Table {
     return this.#table.usedBytes;
   }
 
-  get(key: Buffer): Buffer | undefined {
-    return this.#table.get(key);
+  get(key: Buffer, allocate?: Allocate): Buffer | undefined {
+    return this.#table.get(key, allocate);
   }
 
   range(from: Buffer, to: Buffer, isReverse = false): Iterable<{ readonly key: Buffer; readonly value: Buffer }> {

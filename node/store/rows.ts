@@ -19,7 +19,7 @@
  * Every other row, but those of the queue: a checksum (u32) over key and value, then the value.
  */
 import type { Key } from '../../client/wire/messages/transaction.ts';
-import type { Put } from '../runtime/runtime.ts';
+import type { Allocate, Put } from '../runtime/runtime.ts';
 import { checksumOf, checksumOfRow, slotOf, slots } from './hash.ts';
 import { CorruptValue, replaceNode, StoreError } from './store-error.ts';
 
@@ -141,10 +141,11 @@ export const runBounds = [Buffer.from([prefix.run]), Buffer.from([prefix.run + 1
 export const ownerBounds = [Buffer.from([prefix.owner]), Buffer.from([prefix.owner + 1])] as const;
 
 const checksumBytes = 4;
+const fresh: Allocate = (bytes) => Buffer.allocUnsafe(bytes);
 
 /** What to write for a row that is no data. */
-export function bookkeepingPut(key: Buffer, value: Uint8Array): Put {
-  const row = Buffer.allocUnsafe(checksumBytes + value.length);
+export function bookkeepingPut(key: Buffer, value: Uint8Array, allocate = fresh): Put {
+  const row = allocate(checksumBytes + value.length);
   row.writeUInt32LE(checksumOfRow(key, value), 0);
   row.set(value, checksumBytes);
   return [key, row];
@@ -178,8 +179,8 @@ export interface Row {
   readonly value: Uint8Array | null;
 }
 
-export function encodeRow(version: number, checksum: number, value: Uint8Array | null): Buffer {
-  const row = Buffer.allocUnsafe(headerBytes + (value === null ? 0 : value.length));
+export function encodeRow(version: number, checksum: number, value: Uint8Array | null, allocate = fresh): Buffer {
+  const row = allocate(headerBytes + (value === null ? 0 : value.length));
   row[0] = value === null ? tombstoneFlag : 0;
   row.writeUInt32LE(checksum, 1);
   row.writeDoubleLE(version, 5);

@@ -7,7 +7,7 @@ import { stamped } from '../../client/wire/ledger/pending.ts';
 import { EXPIRED } from '../../client/wire/messages/range-messages.ts';
 import type { Key, Value, Version } from '../../client/wire/messages/transaction.ts';
 import { invariant } from '../invariant.ts';
-import type { Put, Table } from '../runtime/runtime.ts';
+import type { Allocate, Put, Table } from '../runtime/runtime.ts';
 import { AbsenceCheck, RowSum } from './absence.ts';
 import { LeafVersions } from './blocks/leaf-versions.ts';
 import { BranchReading, type Finding } from './branch-reading.ts';
@@ -406,9 +406,9 @@ export class Versions {
     return this.rowInTable(partition, key) ?? absent;
   }
 
-  rowInTable(partition: number, key: Key): Row | undefined {
+  rowInTable(partition: number, key: Key, allocate?: Allocate): Row | undefined {
     const slot = slotOf(key);
-    const bytes = this.table.get(dataKey(partition, slot, key));
+    const bytes = this.table.get(dataKey(partition, slot, key), allocate);
     if (bytes !== undefined) return this.#decode(partition, key, bytes) ?? undefined;
     this.absence.confirmKey(partition, slot, key);
     return undefined;

@@ -4,7 +4,7 @@
  * The digests count such a row from the moment it is queued. A commit that took its key for absent would add its own
  * version to the digest without subtracting the block's.
  */
-import type { CopySteps, Put, Table } from '../../runtime/runtime.ts';
+import type { Allocate, CopySteps, Put, Table } from '../../runtime/runtime.ts';
 import type { TableRow } from '../guarded-range.ts';
 import { firstWhere, merged } from '../history/sorted.ts';
 
@@ -36,12 +36,12 @@ export class TableWithPendingRows implements Table {
     return this.#table.usedBytes;
   }
 
-  get(key: Buffer): Buffer | undefined {
+  get(key: Buffer, allocate?: Allocate): Buffer | undefined {
     for (const rows of this.#blocks) {
       const row = rows[placeOf(rows, key)];
       if (row?.[0].equals(key) === true) return Buffer.from(row[1]);
     }
-    return this.#table.get(key);
+    return this.#table.get(key, allocate);
   }
 
   range(from: Buffer, to: Buffer, isReverse = false): Iterable<TableRow> {

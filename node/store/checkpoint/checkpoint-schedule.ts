@@ -4,6 +4,7 @@ import { invariant } from '../../invariant.ts';
 import type { Runtime } from '../../runtime/runtime.ts';
 import { takeCheckpoint, type CheckpointParts } from './checkpoint.ts';
 import { CheckpointPacing } from './checkpoint-pacing.ts';
+import { Scratch } from '../scratch.ts';
 import type { JournalOwner, Rest, StoreOptions, StoreStats } from '../types.ts';
 
 export interface CheckpointsEnvironment {
@@ -26,6 +27,8 @@ type AtRest = (rest: Rest, resume: () => void) => void;
 export class CheckpointSchedule {
   readonly #environment: CheckpointsEnvironment;
   readonly #spread: CheckpointPacing;
+  /** Made once: an object from a spread gets a new hidden class each time, and V8 would recompile the checkpoint for it. */
+  readonly #parts: CheckpointParts;
   /** `new`, `held`: none may begin. */
   #state: 'new' | 'none' | 'asked' | 'running' | 'held' = 'new';
   /** None but a last one may begin. */
@@ -49,9 +52,11 @@ export class CheckpointSchedule {
 
   constructor(environment: CheckpointsEnvironment) {
     this.#environment = environment;
-    const { runtime, options: { checkpointIntervalMs }, parts: { journal } } = environment;
-    this.#carriedAtBytes = -journal.liveBytes;
+    const { runtime, options: { checkpointIntervalMs, checkpointSliceKeys }, parts } = environment;
+    this.#carriedAtBytes = -parts.journal.liveBytes;
     this.#spread = new CheckpointPacing(runtime, checkpointIntervalMs, () => (environment.isFull() ? 1 : this.#filled));
+    const pause = (written: number, next: () => void): void => this.#spread.pause(written, next);
+    this.#parts = { ...parts, sliceKeys: checkpointSliceKeys, scratch: new Scratch(), pause };
   }
 
   /** Once the store is open. */
@@ -141,7 +146,7 @@ export class CheckpointSchedule {
   }
 
   #take(): void {
-    const { parts, options, owner, ended } = this.#environment;
+    const { parts, owner, ended } = this.#environment;
     invariant(this.#state === 'none' || this.#state === 'asked', 'a checkpoint begins before the one before it has ended');
     this.#beganAtMs = this.#nowMs;
     this.#state = 'running';
@@ -150,8 +155,7 @@ export class CheckpointSchedule {
     const whenAtRest = this.#whenAtRest.splice(0);
     this.#spread.begin(this.#isEnding || this.#isHurried);
     this.#isHurried = false;
-    const pause = (written: number, next: () => void): void => this.#spread.pause(written, next);
-    takeCheckpoint({ ...parts, sliceKeys: options.checkpointSliceKeys, pause }, owner, (rows) => {
+    takeCheckpoint(this.#parts, owner, (rows) => {
       this.#checkpoints++;
       this.#checkpointKeys += rows;
       this.#endedAtMs = this.#nowMs;

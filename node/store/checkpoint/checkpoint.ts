@@ -29,6 +29,7 @@ import { journalPut } from '../meta.ts';
 import { absent } from '../heads.ts';
 import type { Generation, OverlayEntry } from '../overlay.ts';
 import { bookkeepingPut, dataKey, digestKey, encodeRow, ownerKey } from '../rows.ts';
+import type { Scratch } from '../scratch.ts';
 import type { JournalOwner, Step } from '../types.ts';
 import type { Versions } from '../versions.ts';
 
@@ -38,6 +39,8 @@ export interface CheckpointParts {
   readonly journal: Journal;
   readonly syncState: SyncState;
   readonly sliceKeys: number;
+  /** Holds the rows of one write at a time. */
+  readonly scratch: Scratch;
   /** Writes to the table, as often as it takes until that is durable. */
   write(puts: readonly Put[], done: () => void): void;
   /** After this share of it was written: goes on when it is time for more. */
@@ -47,24 +50,22 @@ export interface CheckpointParts {
 /** A slice ends here even if it holds few keys: copying larger ones would hold the event loop for more than a few milliseconds. */
 const sliceBytesMax = 4 * 1_024 * 1_024;
 
-type Keyed = readonly [Key, OverlayEntry];
-
 interface Slice {
   readonly puts: Put[];
   /** Of the frozen generation, those whose rows are in `puts`. */
-  readonly keys: Keyed[];
+  readonly entries: OverlayEntry[];
   /** Of what is to be written, how much: rows, and parts of the owner's state. */
   count: number;
   rowBytes: number;
 }
 
-const emptySlice = (): Slice => ({ puts: [], keys: [], count: 0, rowBytes: 0 });
+const emptySlice = (): Slice => ({ puts: [], entries: [], count: 0, rowBytes: 0 });
 
 /** Takes one; `done` gets the number of rows written. At most one may be under way. */
 export function takeCheckpoint(parts: CheckpointParts, owner: JournalOwner, done: (rows: number) => void): void {
   const { journal, versions: { overlay, heads, digests, tableDigests } } = parts;
   const first = journal.segment;
-  const side = parts.past.freeze();
+  const side = parts.past.freeze(parts.scratch.allocate);
   const frozen = overlay.freeze();
   const state = owner.persist();
   if (journal.oldest < first) for (const record of owner.carry(first)) journal.append(record);
@@ -77,10 +78,14 @@ export function takeCheckpoint(parts: CheckpointParts, owner: JournalOwner, done
     const all = total + (side?.work ?? 0);
     parts.pause(all === 0 ? 1 : Math.min(1, (written + sideWork) / all), then);
   };
+  const write = (puts: readonly Put[], then: () => void): void => parts.write(puts, () => {
+    parts.scratch.reset();
+    then();
+  });
   const writeSteps = (steps: Iterator<Step, unknown>, then: () => void): void => {
     for (let step = steps.next(); step.done !== true; step = steps.next()) {
       sideWork += step.value.work;
-      if (step.value.puts.length > 0) return parts.write(step.value.puts, () => pause(() => writeSteps(steps, then)));
+      if (step.value.puts.length > 0) return write(step.value.puts, () => pause(() => writeSteps(steps, then)));
     }
     then();
   };
@@ -95,9 +100,9 @@ export function takeCheckpoint(parts: CheckpointParts, owner: JournalOwner, done
       writeSteps((side?.after ?? [])[Symbol.iterator](), () => done(frozen.entries.size));
       return;
     }
-    const { puts, keys, count } = step.value;
-    parts.write(puts, () => {
-      for (const [key, { version, tombstone, checksum }] of keys) {
+    const { puts, entries, count } = step.value;
+    write(puts, () => {
+      for (const { key, version, tombstone, checksum } of entries) {
         heads.update(key, version === 0 ? absent : { version, tombstone, checksum });
       }
       written += count;
@@ -109,47 +114,14 @@ export function takeCheckpoint(parts: CheckpointParts, owner: JournalOwner, done
 
 /** Each slice is made when the one before is durable. */
 function* slicesOf(parts: CheckpointParts, frozen: Generation, state: readonly [string, Buffer | null][], first: number): Generator<Slice> {
-  const { journal, syncState, versions: { tableDigests, tombstones }, sliceKeys } = parts;
+  const { journal, syncState, versions: { tombstones }, sliceKeys } = parts;
+  const removed: OverlayEntry[][] = [];
   let slice = emptySlice();
-  let rowsLeft = frozen.entries.size;
-
-  /** Of each branch the keys that `wanted` takes. */
-  function* rows(wanted: (entry: OverlayEntry) => boolean): Generator<Slice> {
-    for (const place of [...frozen.keysOf.keys()].sort((a, b) => a - b)) {
-      if (rowsLeft === 0) return;
-      const partition = Math.floor(place / tableDigests.branchesPerPartition);
-      const branch = place % tableDigests.branchesPerPartition;
-      const finish = (): void => {
-        const digests = tableDigests.branch(partition, branch);
-        slice.puts.push(bookkeepingPut(digestKey(partition, branch), digests), ...tombstones.puts(partition));
-      };
-      const keys = (frozen.keysOf.get(place) as Key[]).map((key): Keyed => [key, frozen.entries.get(key) as OverlayEntry])
-        .filter(([, entry]) => wanted(entry));
-      if (keys.length === 0) continue;
-      rowsLeft -= keys.length;
-      let digested = slice.keys.length;
-      for (const keyed of keys.sort(inTableOrder)) {
-        if (slice.keys.length >= sliceKeys || slice.rowBytes >= sliceBytesMax) {
-          if (slice.keys.length > digested) finish();
-          yield slice;
-          slice = emptySlice();
-          digested = 0;
-        }
-        const [key, entry] = keyed;
-        const { slot, version, tombstone, checksum, value, itemA, itemB, baseA, baseB, baseIsTombstone } = entry;
-        tableDigests.change(partition, tableDigests.leafOf(slot), itemA, itemB, baseA, baseB);
-        tombstones.countInTable(partition, Number(tombstone && version > 0) - Number(baseIsTombstone));
-        const row = version === 0 ? null : encodeRow(version, checksum, value);
-        slice.puts.push([dataKey(partition, slot, key), row]);
-        slice.rowBytes += row?.length ?? 0;
-        slice.keys.push(keyed);
-        slice.count++;
-      }
-      finish();
-    }
+  for (const place of Int32Array.from(frozen.keysOf.keys()).sort()) {
+    const [written, gone] = entriesOf(frozen, place);
+    if (gone.length > 0) removed.push(gone);
+    slice = yield* addBranch(parts, slice, written);
   }
-
-  yield* rows(({ version }) => version > 0);
   for (const [partition, collected] of frozen.collected) {
     if (slice.puts.length >= 2 * sliceKeys) {
       yield slice;
@@ -158,7 +130,7 @@ function* slicesOf(parts: CheckpointParts, frozen: Generation, state: readonly [
     tombstones.setTableCollected(partition, collected);
     slice.puts.push(...tombstones.puts(partition));
   }
-  yield* rows(({ version }) => version === 0);
+  for (const entries of removed) slice = yield* addBranch(parts, slice, entries);
   for (const [suffix, value] of state) {
     if (slice.puts.length >= 2 * sliceKeys) {
       yield slice;
@@ -171,7 +143,51 @@ function* slicesOf(parts: CheckpointParts, frozen: Generation, state: readonly [
   yield slice;
 }
 
+/** A branch's entries in table order: those that have a version, and those whose row is removed. */
+function entriesOf(frozen: Generation, place: number): [written: OverlayEntry[], removed: OverlayEntry[]] {
+  const [written, removed]: [OverlayEntry[], OverlayEntry[]] = [[], []];
+  for (const key of frozen.keysOf.get(place) as Key[]) {
+    const entry = frozen.entries.get(key) as OverlayEntry;
+    (entry.version > 0 ? written : removed).push(entry);
+  }
+  return [written.sort(inTableOrder), removed.sort(inTableOrder)];
+}
+
+/** Adds entries of one branch. Yields the slices that fill up, and returns the one that is open. */
+function* addBranch(parts: CheckpointParts, open: Slice, entries: readonly OverlayEntry[]): Generator<Slice, Slice> {
+  const isFull = ({ entries: rows, rowBytes }: Slice): boolean => rows.length >= parts.sliceKeys || rowBytes >= sliceBytesMax;
+  let current = open;
+  for (let at = 0; at < entries.length; at++) {
+    if (isFull(current)) {
+      yield current;
+      current = emptySlice();
+    }
+    const entry = entries[at] as OverlayEntry;
+    addRow(parts, current, entry);
+    if (at === entries.length - 1 || isFull(current)) addDigests(parts, current, entry);
+  }
+  return current;
+}
+
+function addRow({ versions: { tableDigests, tombstones }, scratch }: CheckpointParts, slice: Slice, entry: OverlayEntry): void {
+  const { key, partition, slot, version, tombstone, checksum, value, itemA, itemB, baseA, baseB, baseIsTombstone } = entry;
+  tableDigests.change(partition, tableDigests.leafOf(slot), itemA, itemB, baseA, baseB);
+  tombstones.countInTable(partition, Number(tombstone && version > 0) - Number(baseIsTombstone));
+  const row = version === 0 ? null : encodeRow(version, checksum, value, scratch.allocate);
+  slice.puts.push([dataKey(partition, slot, key), row]);
+  slice.rowBytes += row?.length ?? 0;
+  slice.entries.push(entry);
+  slice.count++;
+}
+
+/** Those of the entry's branch, as they are with the rows added so far. */
+function addDigests({ versions: { tableDigests, tombstones } }: CheckpointParts, slice: Slice, entry: OverlayEntry): void {
+  const { partition } = entry;
+  const branch = entry.branch % tableDigests.branchesPerPartition;
+  slice.puts.push(bookkeepingPut(digestKey(partition, branch), tableDigests.branch(partition, branch)), ...tombstones.puts(partition));
+}
+
 /** By slot, then by key. */
-function inTableOrder(a: Keyed, b: Keyed): number {
-  return a[1].slot - b[1].slot || (a[0] < b[0] ? -1 : 1);
+function inTableOrder(a: OverlayEntry, b: OverlayEntry): number {
+  return a.slot - b.slot || (a.key < b.key ? -1 : 1);
 }

@@ -7,7 +7,7 @@
  */
 import { EXPIRED } from '../../../client/wire/messages/range-messages.ts';
 import type { Key, Value, Version } from '../../../client/wire/messages/transaction.ts';
-import type { Log, Put } from '../../runtime/runtime.ts';
+import type { Allocate, Log, Put } from '../../runtime/runtime.ts';
 import { bookkeepingPut, bookkeepingValue, historyKey, metaKey } from '../rows.ts';
 import type { Entry, Step } from '../types.ts';
 import type { Versions } from '../versions.ts';
@@ -195,10 +195,13 @@ export class History {
     return work.change * this.#frozen.changes.length + work.replaced * this.#frozen.replaced.length;
   }
 
-  /** Runs before the checkpoint's data rows, which overwrite the replaced versions. Calls `met` for each of those. */
-  *write(workPerStep: number, met: (note: Note, value: Value) => void): Generator<Step> {
+  /**
+   * Runs before the checkpoint's data rows, which overwrite the replaced versions. Calls `met` for each of those. Buffers
+   * from `allocate` are needed only until the next step is written.
+   */
+  *write(workPerStep: number, allocate: Allocate, met: (note: Note, value: Value) => void): Generator<Step> {
     const frozen = this.#frozen as Recent;
-    const writer = new RunWriter(this.#nextRun, frozen.replaced.length);
+    const writer = new RunWriter(this.#nextRun, frozen.replaced.length, allocate);
     let [done, bytes] = [0, 0];
     const step = (): Step => {
       const taken = { puts: writer.puts.splice(0), work: done };
@@ -210,7 +213,7 @@ export class History {
       if ((done += work.change) >= workPerStep) yield step();
     }
     for (const note of frozen.replaced) {
-      const value = this.#valueOf(note);
+      const value = this.#valueOf(note, allocate);
       if (value === undefined) continue;
       met(note, value);
       writer.add(hashOf(note.key), note, value);
@@ -252,9 +255,9 @@ export class History {
   }
 
   /** Undefined if the value is lost. */
-  #valueOf({ key, partition, version, until, value }: Note): Value | undefined {
+  #valueOf({ key, partition, version, until, value }: Note, allocate?: Allocate): Value | undefined {
     if (value !== undefined) return value || null;
-    const row = this.#options.versions.rowInTable(partition, key);
+    const row = this.#options.versions.rowInTable(partition, key, allocate);
     if (row?.version === version) return row.value;
     this.raiseFloor(until, partition);
     return undefined;

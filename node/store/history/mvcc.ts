@@ -7,7 +7,7 @@
 import { EXPIRED } from '../../../client/wire/messages/range-messages.ts';
 import { isReserved } from '../../../client/wire/placement/reserved-keys.ts';
 import type { Key, Value, Version } from '../../../client/wire/messages/transaction.ts';
-import type { Log, Put } from '../../runtime/runtime.ts';
+import type { Allocate, Log, Put } from '../../runtime/runtime.ts';
 import type { DirectoryFormat } from '../identity/directory-format.ts';
 import { bookkeepingPut, bookkeepingValue, dataBounds, metaKey } from '../rows.ts';
 import type { Entry, Head, SideWork, Step, StoreOptions, VersionListener } from '../types.ts';
@@ -216,16 +216,16 @@ export class Mvcc implements VersionListener {
   }
 
   /** Call in the event-loop iteration in which the overlay is frozen. */
-  freeze(): SideWork | null {
+  freeze(allocate: Allocate): SideWork | null {
     if (!this.isKept) return null;
     const work = this.history.freeze() + this.index.freeze() + this.due.freeze();
-    return { work, before: this.#before(this.#progress as Progress), after: this.#after() };
+    return { work, before: this.#before(this.#progress as Progress, allocate), after: this.#after() };
   }
 
-  *#before(progress: Progress): Generator<Step> {
+  *#before(progress: Progress, allocate: Allocate): Generator<Step> {
     const { format, checkpointSliceKeys } = this.#options;
     yield { puts: format.begin('history'), work: 0 };
-    yield* this.history.write(checkpointSliceKeys, ({ key, version }, value) => {
+    yield* this.history.write(checkpointSliceKeys, allocate, ({ key, version }, value) => {
       const due = dueOf(key, version, value);
       if (due !== null) this.due.remove(due);
     });

@@ -135,6 +135,8 @@ export class ReplacedLog {
   #noteAt(address: number, key: Key | null): Note {
     const note = noteAt(this.#chunkOf(address), address % chunkBytes, key);
     const large = note.value === undefined ? this.#largeValues.get(address) : undefined;
-    return large === undefined ? note : { ...note, value: large };
+    if (large === undefined) return note;
+    // A spread would give the note another hidden class, and deoptimize its readers.
+    return { key: note.key, partition: note.partition, version: note.version, until: note.until, value: large };
   }
 }

@@ -5,7 +5,7 @@
  * hashes. Rows are looked up by number, so a missing row is detected, as is a damaged one.
  */
 import type { Key, Version } from '../../../client/wire/messages/transaction.ts';
-import type { Put, Table } from '../../runtime/runtime.ts';
+import type { Allocate, Put, Table } from '../../runtime/runtime.ts';
 import { bookkeepingPut, historyKey, soundValue } from '../rows.ts';
 import { behind, hasKey, noteAt, pack, packedBytes, packedIn, versionAt, type Note, type Packed } from './note.ts';
 import type { Notes } from './recent.ts';
@@ -35,6 +35,7 @@ export class RunWriter {
   readonly puts: Put[] = [];
   bytes = 0;
   readonly #number: number;
+  readonly #allocate: Allocate;
   readonly #filter: Uint8Array;
   readonly #fences: Buffer[] = [];
   #row = packedIn(Buffer.allocUnsafe(rowBytesTarget));
@@ -42,8 +43,9 @@ export class RunWriter {
   /** Changes come first, and their hash does not belong in the filter. */
   #lastHash = 0;
 
-  constructor(number: number, replacedCount: number) {
+  constructor(number: number, replacedCount: number, allocate: Allocate) {
     this.#number = number;
+    this.#allocate = allocate;
     this.#filter = new Uint8Array(1 + filterBytesPerNote * replacedCount);
   }
 
@@ -76,7 +78,7 @@ export class RunWriter {
   }
 
   #put(row: Buffer): void {
-    this.puts.push(bookkeepingPut(historyKey(this.#number, this.#fences.length), row));
+    this.puts.push(bookkeepingPut(historyKey(this.#number, this.#fences.length), row, this.#allocate));
     this.bytes += row.length;
   }
 }

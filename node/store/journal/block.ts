@@ -19,6 +19,7 @@
  * what the CRC covers: a flipped bit in one does no harm to a block that is otherwise good.
  */
 import { crc32 } from 'node:zlib';
+import type { Allocate } from '../../runtime/runtime.ts';
 
 export const sectorBytes = 512;
 const stampBytes = 4;
@@ -44,22 +45,21 @@ function stampOf(segment: number, isLast: boolean): number {
 }
 
 /** Makes the block with this payload. */
-export function seal(payload: Buffer, segment: number, follows: Position): Buffer {
-  const block = Buffer.allocUnsafe(blockBytes(payload.length));
+export function seal(payload: Buffer, segment: number, follows: Position, allocate?: Allocate): Buffer {
+  const block = allocate?.(blockBytes(payload.length)) ?? Buffer.allocUnsafe(blockBytes(payload.length));
   block.writeUInt32LE(magic, 0);
   block.writeUInt32LE(payload.length, 8);
   block.writeUInt32LE(segment, 12);
   block.writeUInt32LE(follows.offset, 16);
   block.writeUInt32LE(follows.sequence, 20);
   block.writeUInt32LE(checksum(block, 0, payload), 4);
-  let taken = 0;
-  for (let sector = 0; sector < block.length; sector += sectorBytes) {
-    const from = sector === 0 ? headerBytes : sector;
-    const to = sector + pieceBytes;
-    const copied = payload.copy(block, from, taken, taken + to - from);
-    block.fill(0, from + copied, to);
-    taken += copied;
-    block.writeUInt32LE(stampOf(segment, sector + sectorBytes === block.length), to);
+  // One copy, then the pieces move apart from the last to the first: a copy per piece would allocate a view for each.
+  const sectors = block.length / sectorBytes;
+  block.set(payload, headerBytes);
+  block.fill(0, headerBytes + payload.length, sectors * pieceBytes);
+  for (let sector = sectors - 1; sector >= 0; sector--) {
+    if (sector > 0) block.copyWithin(sector * sectorBytes, sector * pieceBytes, (sector + 1) * pieceBytes);
+    block.writeUInt32LE(stampOf(segment, sector === sectors - 1), sector * sectorBytes + pieceBytes);
   }
   return block;
 }

@@ -17,6 +17,7 @@ import type { Disk } from '../../runtime/runtime.ts';
 import { blockBytes, seal, type Position } from './block.ts';
 import { encryptedPayloadBytes, encryptPayload } from './encrypted-payload.ts';
 import { commonRecords, type JournalRecord } from '../records.ts';
+import { Scratch } from '../scratch.ts';
 import { Segments } from './segments.ts';
 import type { Survey } from './survey.ts';
 import type { DiskHealth } from '../disk-health.ts';
@@ -54,6 +55,8 @@ export class Journal {
   readonly #environment: JournalEnvironment;
   readonly #blockBytesMax: number;
   readonly #segments: Segments;
+  /** Holds the block that is being written. */
+  readonly #scratch = new Scratch();
   /** Waiting to be written, in order; each will be one block. */
   readonly #waiting: Batch[] = [];
   #underWay: Batch | null = null;
@@ -173,7 +176,9 @@ export class Journal {
       const { cipher } = this.#environment.disk;
       this.#segments.reserve(blockBytes(cipher === undefined ? payload.length : encryptedPayloadBytes(payload.length)));
       const { sequence, position } = this.#segments;
-      const block = seal(cipher === undefined ? payload : encryptPayload(cipher, payload, sequence, position), sequence, position);
+      const stored = cipher === undefined ? payload : encryptPayload(cipher, payload, sequence, position);
+      this.#scratch.reset();
+      const block = seal(stored, sequence, position, this.#scratch.allocate);
       this.#segments.write(block, (error) => (error === undefined ? this.#written(block.length) : this.#failed(error, payload)));
     } catch (error) {
       this.#failed(error, payload);

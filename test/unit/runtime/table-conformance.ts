@@ -112,6 +112,18 @@ export function tableConformance(bench: Current): void {
     await closed(table);
   });
 
+  it('keeps no buffer of a finished write, and reads values of any size whole into given memory', async () => {
+    const table = open();
+    const sizes = [0, 1, 100, 10_000, 70_000, 600_000];
+    const puts = sizes.map((size) => [key(`k${size}`), Buffer.alloc(size, `v${size}`)] as const);
+    await written(table, puts);
+    for (const [, value] of puts) value.fill(0);
+    const read = [...sizes, 7].map((size) => table.get(key(`k${size}`), (bytes) => Buffer.alloc(bytes + 3, 1).subarray(3)));
+    expect(read.pop()).toBeUndefined();
+    expect(sizes.filter((size, i) => read[i]?.equals(Buffer.alloc(size, `v${size}`)) !== true)).toEqual([]);
+    await closed(table);
+  });
+
   it('takes batches in order, and the last put of a key in each', async () => {
     const table = open();
     const done: number[] = [];
