@@ -149,14 +149,16 @@ export const workloads: Record<
       return { ...latency, '% with a second round trip': (100 * slow) / (fast + slow) };
     },
   },
-  // Batches abort when coordinators conflict, which single-coordinator mode prevents while all nodes are up.
+  // Measures puts that share batches with conflicting transfers. One node is down, so that there are several coordinators.
   'batch-size': {
     nodes: 5,
     only: ['slow disks', '20 ms links'],
     async run(cluster) {
       cluster.world.onExit = () => {};
       cluster.world.host('n3').crash();
-      const latency = await latencyFor(cluster, 256, transfer(cluster, 2_000), 1_000);
+      let latency: Figures = {};
+      const measurePuts = async () => (latency = await latencyFor(cluster, 128, put(cluster), 1_000));
+      await load(cluster, 64, transfer(cluster, 50), measurePuts, 0);
       return {
         ...latency,
         'aborted batches': total(cluster, ({ transactions }) => transactions.commits.abortedTogether),
@@ -179,7 +181,7 @@ export const workloads: Record<
   },
   'repair-rate-max': {
     nodes: 3,
-    only: ['slow disks', 'some slow disks', '20 ms links'],
+    only: ['slow disks', '20 ms links'],
     async run(cluster) {
       await fill(cluster);
       let seconds = 0;
