@@ -75,6 +75,11 @@ describe('who dials', () => {
   };
   const client = { node: null, store: null, incarnation: 0 };
 
+  it.each([1, 2])('is answered in its own protocol version, %i', (version) => {
+    const [tag, , ...rest] = hello(client);
+    expect(new Bench().peers.judge([tag, version, ...rest]).slice(0, 2)).toEqual([Tag.welcome, version]);
+  });
+
   const verdicts: [who: string, fields: Parameters<typeof hello>[0], refusal: string | null][] = [
     ['a member in a new life', {}, null],
     ['a member in the life that is known', { incarnation: 2, nonce: 5, position: 0 }, null],

@@ -62,6 +62,24 @@ describe('a checkpoint', () => {
     expect(JSON.stringify([...disk.table])).toBe(before);
   });
 
+  it('loses no commit in a crash at any of its steps', () => {
+    const written = keys.slice(0, 20);
+    let [steps, checkpoints] = [0, 0];
+    for (let isOver = false; !isOver; steps++) {
+      const { store, owner, runtime } = openStore();
+      for (const key of written) {
+        owner.commit(key, 1, 'x');
+        runtime.settle();
+      }
+      runtime.leap(1_000);
+      for (let step = 0; step < steps; step++) isOver = !runtime.step();
+      checkpoints = store.stats.checkpoints;
+      const { store: restarted } = openStore(runtime.crash(0));
+      expect(written.filter((key) => restarted.entry(key)?.version !== 1), `after ${steps} steps`).toEqual([]);
+    }
+    expect([steps > 5, checkpoints]).toEqual([true, 1]);
+  });
+
   it('never begins within a call of the owner, who may be in the middle of a transaction’s effects', () => {
     const { store, owner, runtime } = openStore(undefined, { overlayBytesMax: 20_000 });
     let asked = 0;

@@ -309,6 +309,14 @@ describe('the ledger', () => {
   });
 });
 
+it('a replica votes for a timestamp above the version that a blind write replaces', () => {
+  const { ledger } = Replica.open(topology);
+  const [key] = keysIn(topology, here, 1) as [Key];
+  ledger.enter([Kind.outcome, 'n2', 1, 1, 80, bodyOf({}, { [key]: 'x' })]);
+  const body = ledger.parse(bodyOf({}, { [key]: 'y' }));
+  expect([ledger.timestampFor(body, 50), ledger.timestampFor(body, 90)]).toEqual([81, 90]);
+});
+
 describe('the objection to a transaction', () => {
   const replica = Replica.open(topology);
   const { ledger } = replica;
