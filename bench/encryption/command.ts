@@ -131,7 +131,10 @@ async function measure(options: Options): Promise<void> {
     if (baseline !== undefined) await add('baseline', {}, baseline);
     await Promise.all(contenders.map(({ db }) => fill(db, keys)));
     const rows = [['call', 'plain, µs', ...contenders.slice(1).map(({ name }) => `${name} / plain`)]];
-    for (const name of options.row) rows.push(await compare(name, contenders, options));
+    for (const name of options.row) {
+      rows.push(await compare(name, contenders, options));
+      say(rows.at(-1)?.join('  ') ?? '');
+    }
     say(`\n${table(rows)}`);
   } finally {
     for (const { db, cluster } of contenders) await db.close().finally(() => cluster.stop());

@@ -19,6 +19,7 @@ import { changesChance, drawBriskConditions, withChanges } from './changes.ts';
 import { clientName, drawClients, type ClientPlan } from './clients.ts';
 import { drawConditions, longLatencyMs, slownessOf, type Conditions } from '../../../node/testing/plan/conditions.ts';
 import { drawCrowds, type CrowdPlan } from './crowds.ts';
+import { withEncryption } from './encryption.ts';
 import { drawHistory, drawReaders, type ReaderPlan } from './past.ts';
 import { drawMixture, drawReleases, hasFirstRelease, type Mixture } from '../../../node/testing/plan/releases.ts';
 import { drawShape, largeCluster, machineIds, type ClusterShape } from '../../../node/testing/plan/shape.ts';
@@ -54,6 +55,8 @@ export interface PlanOptions {
   readonly nodes?: number | undefined;
   /** Whether nodes keep an audit log. By default some runs do, unless `faults` are named. */
   readonly audit?: boolean | undefined;
+  /** Whether nodes encrypt their disks, which needs the present release. By default some runs do. */
+  readonly encrypted?: boolean | undefined;
 }
 
 /** A run shall have a few injections of each class rather than a hail in which nothing is ever done. */
@@ -81,7 +84,8 @@ export function clashOf(protocols: readonly CommitProtocolName[], classes: Itera
 
 /** Throws RangeError with the valid ones for a workload or fault that there is not. Precondition: the protocols named bear the faults named. */
 export function drawPlan(options: PlanOptions): Plan {
-  return withAudit(drawUnaudited(options), options.audit ?? (options.faults === undefined ? undefined : false));
+  const plan = withEncryption(drawUnaudited(options.encrypted === true ? { ...options, releases: 'present' } : options), options.encrypted);
+  return withAudit(plan, options.audit ?? (options.faults === undefined ? undefined : false));
 }
 
 function drawUnaudited(options: PlanOptions): Plan {

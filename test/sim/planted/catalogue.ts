@@ -8,6 +8,7 @@ import { cachingBugs } from './bugs/caching.ts';
 import { collectingBugs } from './bugs/collecting.ts';
 import { copyingBugs } from './bugs/copying.ts';
 import { decidingBugs } from './bugs/deciding.ts';
+import { encryptingBugs } from './bugs/encrypting.ts';
 import { forgettingBugs } from './bugs/forgetting.ts';
 import { healingBugs } from './bugs/healing.ts';
 import { joiningBugs } from './bugs/joining.ts';
@@ -33,6 +34,6 @@ export const catalogue: readonly PlantedBug[] = [
   ...roundBugs, ...cachingBugs, ...stoppingBugs, ...tellingBugs, ...upgradingBugs,
   ...placingBugs, ...movingBugs, ...steeringBugs, ...listingBugs, ...keepingBugs, ...joiningBugs,
   ...copyingBugs,
-  ...auditBugs,
+  ...auditBugs, ...encryptingBugs,
   ...queueBugs, ...ledgerBugs, ...backupBugs, ...loadingBugs,
 ];

@@ -69,7 +69,7 @@ export async function tryEncryption(seed: number): Promise<string[]> {
     if (world.nowMs >= untilMs) failures.push(`not-healed: ${unhealed(cluster)}`);
   };
 
-  await write(150);
+  await write(100);
   if (!holdsSecret(diskOf('n2'))) failures.push('blind-search: no known value is found on a disk in plain text');
   cluster.crash('n2', 10);
   // The conversion is interrupted somewhere before its journal is gone.
@@ -91,7 +91,7 @@ export async function tryEncryption(seed: number): Promise<string[]> {
     cluster.spoil('n1', 'perhaps');
     await world.runFor(100);
     if (!cluster.replaced.delete('n1')) failures.push(`forgery-unnoticed: n1 starts with ${name} in its journal`);
-    await world.until(() => cluster.nodes.get('n1')?.status['doubtful'] === null);
+    await heal();
   }
   return failures;
 }

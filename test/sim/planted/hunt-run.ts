@@ -12,6 +12,7 @@ import { tryBackups } from './blocks/backups.ts';
 import { tryLoads } from './blocks/loads.ts';
 import { tryRefills } from './blocks/refills.ts';
 import { trySnapshots } from './blocks/snapshots.ts';
+import { tryEncryption } from './encryption.ts';
 import { tryIndependence } from './independence.ts';
 import { tryJointBank, tryJointRestore } from './joint-bank.ts';
 import { tryJointSteps } from './joint-steps.ts';
@@ -25,6 +26,7 @@ const trials = {
   jointSteps: tryJointSteps,
   refills: tryRefills,
   auditForgeries: tryForgeries,
+  encryption: tryEncryption,
   auditFlood: tryFlood,
   auditedCrashes: tryAuditedCrashes,
   snapshots: trySnapshots,
@@ -51,7 +53,7 @@ export interface HuntRun {
 const tickIntervalMs = 30;
 
 export function planOf({ seed, variant, releases = 'present', workload, faults, nodes, brief }: HuntRun): Plan {
-  const drawn = drawPlan({ seed, releases, workload, faults, nodes, audit: false });
+  const drawn = drawPlan({ seed, releases, workload, faults, nodes, audit: false, encrypted: false });
   const shape = { ...drawn.shape, timing: { ...drawn.shape.timing, tickIntervalMs } };
   const needsReaders = brief !== true || Object.hasOwn(rangeWorkloads, drawn.workload);
   const plan = { ...drawn, shape, ...(!needsReaders && { readers: [] }) };
