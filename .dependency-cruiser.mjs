@@ -29,11 +29,12 @@ room('router-of', '^client/router-of[.]ts$', 'client');
 room('client/admin', '^client/admin/', 'client/wire', 'client');
 room('client/backup', '^client/backup/', 'client/wire', 'client', 'client/admin', 'client/layers');
 room('client/ledger', '^client/(ledger/|proof[.]ts$)', 'client/wire', 'client', 'client/admin', 'client/backup');
+room('client/audit', '^client/audit/', 'client/wire', 'client', 'client/admin');
 // Features that are built on transaction hooks. The client core does not import them.
 room('client/layers', '^client/layers/', 'client/wire', 'client', 'router-of');
 // The drivers for other databases. Each is an entry of the package, which nothing else in the client imports.
 room('client/participants', '^client/participants/', 'client/wire', 'client', 'client/layers');
-const client = ['client/wire', 'client', 'client/admin', 'client/layers', 'client/ledger'];
+const client = ['client/wire', 'client', 'client/admin', 'client/layers', 'client/ledger', 'client/audit'];
 room('client/database', '^client/database[.]ts$', ...client);
 room('client/embedded', '^client/embedded/', 'client/wire', 'client/config', 'client', 'client/database');
 room('client/index', '^client/(index|deprecated)[.]ts$', ...client, 'client/database', 'client/embedded');
@@ -72,7 +73,8 @@ room(
   'store/ground',
   'store/journal',
 );
-room('config', '^node/config[.]ts$', ...ground, 'client/config', 'claims', 'store');
+// The configuration has key prefixes, which the client encodes.
+room('config', '^node/config[.]ts$', ...ground, 'client', 'client/config', 'claims', 'store');
 const storage = [...ground, 'runtime', 'counters', 'store/ground', 'store/journal', 'store', 'config'];
 room('http', '^node/http/', ...storage);
 room('clients', '^node/clients/', ...ground, 'runtime', 'counters');
@@ -101,6 +103,7 @@ room('expiry', '^node/expiry/', ...coordinator, 'reserved', 'anti-entropy');
 room('ledger', '^node/ledger/', ...coordinator, 'reserved', 'ranges');
 room('moves', '^node/moves/', ...coordinator, 'reserved', 'rejoin', 'anti-entropy');
 room('access', '^node/access/', ...coordinator, 'clients', 'reserved', 'moves');
+room('audit', '^node/audit/', ...coordinator, 'clients', 'access');
 room(
   'status',
   '^node/admin/(status|activity)[.]ts$',
@@ -118,6 +121,7 @@ const all = [
   'ranges',
   'expiry',
   'ledger',
+  'audit',
   'backup',
   'reserved',
   'moves',

@@ -156,6 +156,7 @@ function ofLedgerClients({ ledgerService, authorizer }: Parts): ClientHandlers {
     [Tag.ledgerAdd]: handle,
     [Tag.ledgerRedact]: handle,
     [Tag.ledgerInspect]: handle,
+    [Tag.ledgerExpire]: handle,
   };
 }
 

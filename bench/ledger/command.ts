@@ -1,4 +1,4 @@
-/** `npm run bench -- ledger`: the nodes' processor time for a recorded write, against an ordinary one. */
+/** `npm run bench -- ledger`: the nodes' processor time for a write in the ledger or the audit log, against an ordinary one. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { connect, type Database } from '../../client/index.ts';
@@ -14,6 +14,7 @@ interface Options {
   readonly keys: number;
   readonly rounds: number;
   readonly baseline?: string;
+  readonly audit?: boolean;
 }
 
 interface Contender {
@@ -49,8 +50,8 @@ async function measure(options: Options): Promise<void> {
   say(`On ${describeMachine(machine())}: three nodes per cluster, ${callers} callers, 100 bytes, ${keys} keys.`);
   say(`Medians of ${rounds} alternating turns of ${writes} writes, with sealing and checkpoints.`);
   const contenders: Contender[] = [];
-  const add = async (name: string, prefix: string | null, program?: string): Promise<void> => {
-    const cluster = await LocalCluster.start({ program, settings: { store: { checkpointIntervalMs } } });
+  const add = async (name: string, prefix: string | null, program?: string, audit?: object): Promise<void> => {
+    const cluster = await LocalCluster.start({ program, settings: { store: { checkpointIntervalMs }, audit } });
     const db = await connect({ nodes: cluster.urls, timeoutMs: 60_000 });
     contenders.push({ name, cluster, db, isRecorded: prefix === 'account', usPerWrite: [] });
     if (prefix !== null) await db.ledger.add(prefix);
@@ -59,6 +60,10 @@ async function measure(options: Options): Promise<void> {
     await add('no ledger', null);
     await add('under a prefix of the ledger', 'account');
     await add('beside a prefix of the ledger', 'other');
+    if (options.audit === true) {
+      await add('under a prefix of the audit log', null, undefined, { writes: ['account'] });
+      await add('beside a prefix of the audit log', null, undefined, { writes: ['other'] });
+    }
     if (baseline !== undefined) await add('the baseline’s nodes', null, baseline);
     // The first round warms up.
     for (let round = 0; round <= rounds; round++) {
@@ -90,6 +95,7 @@ export function registerLedger(command: Command): void {
     .option('--writes <n>', 'number of writes in each turn', whole(100, 100_000_000), 30_000)
     .option('--keys <n>', 'number of keys, which are chosen at random', whole(1, 100_000_000), 100_000)
     .option('--rounds <n>', 'number of turns of each measurement', whole(1, 1_000), 5)
+    .option('--audit', 'also measure clusters with an audit log')
     .option(
       '--baseline <file>',
       'the compiled node/main.js of another build, to compare with a cluster without a ledger',

@@ -9,6 +9,7 @@ import { Pager } from '../ranges/pages.ts';
 import type { Router } from '../connection/routing.ts';
 import { DtpError } from '../wire/errors.ts';
 import { dueMsOf, ExpiryKind, withExpiry, withoutExpiry } from '../wire/values/expiry.ts';
+import { wallMsOf } from '../wire/instants.ts';
 import { keyBehind, keyRange } from '../wire/placement/key-range.ts';
 import { prefixesKey } from '../wire/ledger/rows.ts';
 import { Tag } from '../wire/messages/messages.ts';
@@ -40,6 +41,7 @@ export interface HoldOptions {
   readonly isUrgent?: boolean;
 }
 
+const expiriesPerRequest = 500;
 const pollIntervalMs = 100;
 const bootstrapMs = 3_000;
 
@@ -149,11 +151,26 @@ export class RawCluster {
     }
   }
 
-  /** If the cluster has the rows of a ledger, makes the nodes record its prefixes. */
-  async resumeLedger(): Promise<void> {
+  /**
+   * If the cluster has the rows of a ledger, makes the nodes record its prefixes, and the expiry of those rows of the
+   * backup that have expired meanwhile.
+   */
+  async resumeLedger(backupRows: () => AsyncIterable<readonly Row[]>): Promise<void> {
     const page = await this.#pager({ from: prefixesKey, to: keyBehind(prefixesKey) }, present, 0).next(1);
-    if (rowsIn(page).length > 0)
-      await ask(this.#router, (request) => [Tag.ledgerAdd, request, null, 0, ''], this.#options);
+    if (rowsIn(page).length === 0) return;
+    await ask(this.#router, (request) => [Tag.ledgerAdd, request, null, 0, ''], this.#options);
+    const { at } = await this.origin();
+    const expired: Key[] = [];
+    const send = async (): Promise<void> => {
+      const keys = expired.splice(0, expiriesPerRequest);
+      await ask(this.#router, (request) => [Tag.ledgerExpire, request, at, keys], this.#options);
+    };
+    for await (const rows of backupRows()) {
+      for (const { key, version, value } of rows)
+        if ((dueMsOf(value, version) ?? Infinity) <= wallMsOf(at)) expired.push(key);
+      while (expired.length >= expiriesPerRequest) await send();
+    }
+    if (expired.length > 0) await send();
   }
 
   /** A cluster that has never had logins refuses requests for its users. */

@@ -22,7 +22,7 @@ export async function restoreCluster(
   const access = options.access === true ? await accessFor(cluster, backup) : null;
   await backup.verify(options.onProgress);
   const restored = await restoreRows(cluster, backup, options);
-  await cluster.resumeLedger();
+  await cluster.resumeLedger(() => backup.storedRows());
   // Done last, because it may close this session.
   if (access !== null) await cluster.writeAccess(access);
   return restored;

@@ -7,7 +7,7 @@ import type { TypedKey } from '../keys/space.ts';
 import { checkOperationOptions, invalid, type OperationOptions } from '../options.ts';
 import { DtpError } from '../wire/errors.ts';
 import { ByteReader } from '../wire/ledger/bytes.ts';
-import { readEntry } from '../wire/ledger/entry.ts';
+import { EntryKind, readEntry } from '../wire/ledger/entry.ts';
 import { formatRoot, parseRoot, type Root } from '../wire/ledger/inclusion.ts';
 import { Tag } from '../wire/messages/messages.ts';
 import type { LedgerVerification } from './findings.ts';
@@ -64,14 +64,16 @@ export class Ledger {
   history<T = unknown>(key: Key, options?: OperationOptions): AsyncIterableIterator<LedgerEntry<T>>;
   async *history(key: Key, options?: OperationOptions): AsyncIterableIterator<LedgerEntry> {
     const encoded = encodeKey(key);
-    let [from, lastVersion] = [0, 0];
+    let [from, lastVersion, hasExpired] = [0, 0, false];
     do {
       const page = await ask(this.#router, (request) => [Tag.ledgerHistory, request, encoded, from], options);
       for (const bytes of page.parts) {
         const entry = readEntry(new ByteReader(bytes, 'an entry'));
-        // A version that was committed while its prefix was being added may have two entries.
-        if (entry.version !== lastVersion) yield entryOf(entry);
-        lastVersion = entry.version;
+        const isExpiry = entry.kind === EntryKind.expiry;
+        // A version that was committed while its prefix was being added may have two entries. So may an expiry at the
+        // end of a restore.
+        if (entry.version !== lastVersion && !(isExpiry && hasExpired)) yield entryOf(entry);
+        [lastVersion, hasExpired] = [entry.version, isExpiry];
       }
       from = page.number;
     } while (from > 0);

@@ -77,6 +77,7 @@ export const permissions = {
     rights.mayRead('') ? null : 'verify the ledger: that needs read of []',
   [Tag.ledgerAdd]: admin('add a prefix to the ledger'),
   [Tag.ledgerRedact]: admin('redact the ledger'),
+  [Tag.ledgerExpire]: admin('restore the ledger'),
 
   [Tag.status]: seeStatus,
   [Tag.progressWanted]: seeStatus,

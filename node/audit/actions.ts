@@ -80,6 +80,7 @@ export const actions: { readonly [K in ClientTag]: Action<MessageOf<K>> } = {
   [Tag.ledgerProve]: ordinary('read-ledger'),
   [Tag.ledgerInspect]: inspection('verify-ledger'),
   [Tag.ledgerAdd]: { name: 'add-to-ledger', describe: addToLedger },
+  [Tag.ledgerExpire]: transfer('fill-ledger'),
   [Tag.ledgerRedact]: change('redact-ledger', ({ key, version, reason }) => ({
     keys: [key],
     redacted: version,

@@ -36,7 +36,7 @@ export interface AuditLogOptions extends Pick<HeadsOptions, 'levels' | 'outbox' 
   readonly during: (work: () => void) => void;
 }
 
-export const shares: Readonly<Record<ChainName, number>> = {
+const shares: Readonly<Record<ChainName, number>> = {
   admin: 1 / 8,
   access: 1 / 8,
   anonymous: 1 / 4,

@@ -5,12 +5,8 @@
  * the first zero. Anything after that is the remainder of a write that a crash cut short.
  */
 import { parseLine, type ChainName, type StoredEntry } from '../../client/wire/audit/format.ts';
+import type { Cipher } from '../../client/wire/encryption/cipher.ts';
 import type { LogFolder } from '../runtime/runtime.ts';
-
-export interface LineCipher {
-  encrypt(plain: Uint8Array, place: Uint8Array): Buffer;
-  decrypt(bytes: Uint8Array, place: Uint8Array): Buffer | null;
-}
 
 export interface Position {
   /** The sequence number of a file. */
@@ -29,12 +25,12 @@ export class ChainFiles {
   id = '';
   readonly #folder: LogFolder;
   readonly #chain: ChainName;
-  readonly #cipher: LineCipher | undefined;
+  readonly #cipher: Cipher | undefined;
   readonly #place: Buffer;
   readonly #names = new Map<number, string>();
 
   /** `present` lists the folder, sorted. */
-  constructor(folder: LogFolder, present: readonly string[], chain: ChainName, cipher: LineCipher | undefined) {
+  constructor(folder: LogFolder, present: readonly string[], chain: ChainName, cipher: Cipher | undefined) {
     this.#folder = folder;
     this.#chain = chain;
     this.#cipher = cipher;

@@ -12,15 +12,16 @@ import {
   rotateAction,
 } from '../../client/wire/audit/format.ts';
 import type { AuditEvent, ChainName, Link } from '../../client/wire/audit/format.ts';
+import type { Cipher } from '../../client/wire/encryption/cipher.ts';
 import type { LogFile, LogFolder, Runtime } from '../runtime/runtime.ts';
-import { ChainFiles, type LineCipher, type Position } from './chain-files.ts';
+import { ChainFiles, type Position } from './chain-files.ts';
 
 export interface ChainOptions {
   readonly runtime: Pick<Runtime, 'clock' | 'defer' | 'log' | 'randomUint32'>;
   readonly folder: LogFolder;
   /** The names in the folder at the start. */
   readonly present: readonly string[];
-  readonly cipher: LineCipher | undefined;
+  readonly cipher: Cipher | undefined;
   readonly bytesMax: number;
   /** Runs the end of a write as an external event of the node. */
   readonly during: (work: () => void) => void;

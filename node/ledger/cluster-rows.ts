@@ -6,7 +6,7 @@ import { fieldsOf } from '../../client/wire/messages/fields.ts';
 import { each } from '../../client/wire/messages/flat.ts';
 import { Tag } from '../../client/wire/messages/messages.ts';
 import { unpackRows, type Cell } from '../../client/wire/messages/packed-rows.ts';
-import type { Key, Value, Version } from '../../client/wire/messages/transaction.ts';
+import type { Body, Key, Value, Version } from '../../client/wire/messages/transaction.ts';
 import { keyRange } from '../../client/wire/placement/key-range.ts';
 import type { ReadEntry, Reads } from '../commit/reads/quorum-reads.ts';
 import type { Topology } from '../membership/topology.ts';
@@ -91,10 +91,14 @@ export class ClusterRows {
     return rows;
   }
 
-  /** `reads` and `writes` are flat. Throws `conflict` if a key has changed since it was read, or is locked. */
-  commit(reads: (Key | Version)[], writes: (Key | Value)[]): Task<Version> {
+  /**
+   * `reads` and `writes` are flat. With `dueMs`, the deletions are expiries. Throws `conflict` if a key has changed since it
+   * was read, or is locked.
+   */
+  commit(reads: (Key | Version)[], writes: (Key | Value)[], dueMs = 0): Task<Version> {
+    const body: Body = dueMs === 0 ? [reads, writes] : [reads, writes, [], [], dueMs];
     return wait((done, failed) =>
-      this.#options.ownCommits.commit([reads, writes], stepMs, (answer) => {
+      this.#options.ownCommits.commit(body, stepMs, (answer) => {
         if (answer[0] === Tag.committed) return done(fieldsOf(answer).version);
         if (answer[0] === Tag.aborted) return failed(new DtpError('conflict', 'the ledger was changed concurrently'));
         const { code, message } = fieldsOf(answer);

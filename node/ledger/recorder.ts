@@ -6,9 +6,9 @@ import { EntryKind, noValue, type Change } from '../../client/wire/ledger/entry.
 import { bytesOfChange, commitVersion, isNewPending, pendingWrites } from '../../client/wire/ledger/pending.ts';
 import { family, isCovered, numberIn, numberPart, prefixesInForceKey } from '../../client/wire/ledger/rows.ts';
 import { decodePrefixes } from '../../client/wire/ledger/state.ts';
-import { decodeBody, encodeBody } from '../../client/wire/messages/codec.ts';
+import { decodeBody } from '../../client/wire/messages/codec.ts';
 import type { Key, Value, Version } from '../../client/wire/messages/transaction.ts';
-import type { ParsedBody } from '../commit/body.ts';
+import { encodeParsed, type ParsedBody } from '../commit/body.ts';
 import type { HybridClock } from '../commit/clock.ts';
 import type { ChangeRecorder } from '../commit/change-recorder.ts';
 import type { Topology } from '../membership/topology.ts';
@@ -72,7 +72,7 @@ export class Recorder implements ChangeRecorder {
     });
     const body = decodeBody(bytes);
     body[1].push(...this.recordOf([...changes.values()], writePartitions[0] as number));
-    return encodeBody(body);
+    return encodeParsed(body, this.#options.topology.partitionOf);
   }
 
   /** The writes of a new pending record, which must be the last of their transaction. It adds no other partition. */

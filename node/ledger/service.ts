@@ -24,6 +24,7 @@ import { ClusterRows, type ClusterRowsOptions } from './cluster-rows.ts';
 import { historyPage, inclusionOf } from './lookups.ts';
 import { Prefixes, type PrefixesOptions } from './prefixes.ts';
 import { redact } from './redaction.ts';
+import { recordExpiries } from './restored-expiries.ts';
 import { Sealer, type SealerOptions } from './sealer.ts';
 import { Tasks, type Task, type TasksOptions } from './tasks.ts';
 
@@ -146,6 +147,10 @@ export class LedgerService {
         yield* this.#sealer.seal();
         return [0, []];
       }
+      case Tag.ledgerExpire:
+        yield* this.prefixes.refresh();
+        yield* recordExpiries(rows, this.#options.recorder, fieldsOf(message));
+        return [0, []];
       case Tag.ledgerInspect: {
         const inForce = encodePrefixes(this.#options.recorder.prefixes.map((prefix) => ({ prefix, isComplete: true })));
         return [0, [inForce, ...fieldsOf(message).keys.map((key) => this.#inspect(key))]];

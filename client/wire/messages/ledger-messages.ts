@@ -22,6 +22,8 @@ export const ledgerMessages = {
   ledgerRedact: message(184, request, ['key', key], version, ['reason', text]),
   /** The answer has the prefixes in force on this node, and the version and SHA-256 of its own copy of each key. */
   ledgerInspect: message(185, request, keys),
+  /** After a restore: records the expiry of those keys that have been absent since `upTo` or earlier. */
+  ledgerExpire: message(189, request, ['upTo', uint], keys),
   ledgerAnswer: message(186, request, ['number', uint], ['parts', flat(bytes)]),
 
   /* Between nodes */
@@ -32,6 +34,6 @@ export const ledgerMessages = {
 
 type Named<N extends keyof typeof ledgerMessages> = field.Declared<(typeof ledgerMessages)[N]>;
 export type LedgerRequest = Named<
-  'ledgerSeal' | 'ledgerHistory' | 'ledgerProve' | 'ledgerAdd' | 'ledgerRedact' | 'ledgerInspect'
+  'ledgerSeal' | 'ledgerHistory' | 'ledgerProve' | 'ledgerAdd' | 'ledgerRedact' | 'ledgerInspect' | 'ledgerExpire'
 >;
 export type LedgerAnswer = Named<'ledgerAnswer'>;

@@ -158,6 +158,7 @@ export const matrix: { readonly [Name in keyof typeof Tag]?: readonly Case[] } =
   ],
   ledgerInspect: just([Tag.ledgerInspect, 0, [encodeKey(own)]], readersOfAll),
   ledgerAdd: just([Tag.ledgerAdd, 0, null, 0, ''], admins),
+  ledgerExpire: just([Tag.ledgerExpire, 0, 1, []], admins),
   ledgerRedact: just([Tag.ledgerRedact, 0, encodeKey(own), 1, 'why'], admins),
   accessWanted: just([Tag.accessWanted, 0], admins),
   setAccess: just([Tag.setAccess, 0, 0, Uint8Array.of()], admins),

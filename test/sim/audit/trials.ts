@@ -54,12 +54,14 @@ export async function tryForgeries(): Promise<string[]> {
   for (const [what, change, expected] of [['nothing', () => {}, ''] as const, ...forgeries]) {
     // All logs go back, so that no node has heads of the previous forgery.
     ids.forEach((id, i) => {
-      stage.cluster.crash(id, 100);
+      stage.cluster.crash(id, 10);
       for (const name of [...audit.logsOf(id).keys()]) if (name.startsWith('audit/')) audit.logsOf(id).delete(name);
       for (const [name, bytes] of logs[i] ?? []) audit.logsOf(id).set(name, Buffer.from(bytes));
     });
     change(audit);
-    await stage.world.runFor(700);
+    await stage.world.until(() => stage.cluster.nodes.size === ids.length);
+    do await stage.world.runFor(200);
+    while ((await stage.settle(stage.db.status())).some(({ reachable }) => !reachable));
     const { problems, complete } = await audit.verify();
     const found = problems
       .slice(0, 1)
@@ -84,7 +86,7 @@ export async function tryFlood(): Promise<string[]> {
   const before = await audit.entries();
   for (let i = 1; i < attempts; i++) await fail();
   stage.db = await stage.connect({}, { certificate: {} });
-  const after = await audit.entries();
+  const after = await audit.entries({ onGap: () => {} });
   const displaced = before.filter(({ hash }) => !after.some((entry) => entry.hash === hash));
   const failed = after.filter(({ action, outcome }) => action === 'login' && outcome === 'refused');
   const counted = failed.reduce((sum, { details }) => sum + ((details['count'] as number | undefined) ?? 1), 0);

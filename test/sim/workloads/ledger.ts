@@ -3,7 +3,11 @@
  * and histories, and redact. The reference is what the clients were told, and counters that may skip no number.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { verifyProof, type Database, type Key, type LedgerEntry } from '../../../client/index.ts';
+import { askNode } from '../../../client/admin/ledger-request.ts';
+import { DtpError, verifyProof, type Database, type Key, type LedgerEntry } from '../../../client/index.ts';
+import { routerOf } from '../../../client/router-of.ts';
+import { formatRoot } from '../../../client/wire/ledger/inclusion.ts';
+import { Tag } from '../../../client/wire/messages/messages.ts';
 import { undisturbedMs, type Client } from '../../../node/testing/client.ts';
 import { getOrAdd } from '../../../node/testing/monitor/get-or-add.ts';
 import { perform } from './attempt.ts';
@@ -86,6 +90,33 @@ async function compareWithPresent(
     seen.failures.push(
       `ledger-gap: ${key.join()} is ${JSON.stringify(present)}, and its history ends with ${JSON.stringify(last)}`,
     );
+}
+
+/** Clients prefer one node for the ledger, so without this two nodes would seldom seal at the same time. */
+async function rootsOfTwoNodes(client: Client): Promise<string[]> {
+  const router = routerOf(client.db);
+  const asked = client.random.shuffled(router.members).slice(0, 2);
+  const answers = await Promise.all(
+    asked.map(({ peer }) =>
+      perform(client, `root at ${peer.id}`, ({ timeoutMs, signal }) =>
+        askNode(router, peer, (request) => [Tag.ledgerSeal, request], { timeoutMs, signal }).catch((error: unknown) => {
+          if (!(error instanceof DtpError) || !error.retryable) throw error;
+        }),
+      ),
+    ),
+  );
+  return answers.flatMap((answer) =>
+    answer ? formatRoot({ size: answer.number, hash: Buffer.from(answer.parts[0] ?? []) }) : [],
+  );
+}
+
+/** Two roots of one size must be equal. */
+function forksIn(roots: readonly string[]): string[] {
+  const bySize = new Map<number, string>();
+  return roots.flatMap((root) => {
+    const other = getOrAdd(bySize, Number.parseInt(root, 10), () => root);
+    return other === root ? [] : `ledger-fork: nodes have returned the roots ${other} and ${root}`;
+  });
 }
 
 export const ledger: MakeWorkload = (random, _nowMs, { plan }) => {
@@ -174,7 +205,8 @@ export const ledger: MakeWorkload = (random, _nowMs, { plan }) => {
         const add = ({ timeoutMs }: { timeoutMs?: number | undefined }): Promise<true> =>
           db.ledger.add('late', { timeoutMs }).then(() => true);
         if ((await perform(client, 'add a prefix', add)) === true) added.add('late');
-      } else if (added.has(key[0]) && chance.chance(0.15)) await audit(client, key);
+      } else if (chance.chance(0.04)) roots.push(...(await rootsOfTwoNodes(client)));
+      else if (added.has(key[0]) && chance.chance(0.15)) await audit(client, key);
       else await Promise.all(Array.from({ length: chance.pick([1, 1, 3]) }, () => write(client, key)));
     },
     async finish(client) {
@@ -187,6 +219,9 @@ export const ledger: MakeWorkload = (random, _nowMs, { plan }) => {
         failures.push(...problems.map(({ message }) => `ledger-not-intact: ${message}`));
       }
     },
-    check: () => ({ failures: [...new Set(failures)].slice(0, 10), observations: seen.observations }),
+    check: () => ({
+      failures: [...new Set([...forksIn(roots), ...failures])].slice(0, 10),
+      observations: seen.observations,
+    }),
   };
 };

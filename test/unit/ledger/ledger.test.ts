@@ -166,6 +166,28 @@ it('a restored cluster has the sealed and the pending history, and continues it'
   );
 });
 
+it('records the expiry of a key that has expired between a backup and its restore, once', async () => {
+  const offers = upTo(3).map((number) => ['account', 'offer', number]);
+  const backup = await inCluster(async ({ db, raw }) => {
+    await db.ledger.add('account');
+    for (const key of [...offers.slice(0, 2), 'outside']) await db.set(key, 1, { expireInMs: 3_000 });
+    await db.set(offers[2], 1, { expireInMs: 3_600_000 });
+    return takeBackup(raw, new MemoryDisk().folder('b'));
+  });
+  await inCluster(
+    async ({ db, raw, sleep }) => {
+      await sleep(6_000);
+      expect(await restoreCluster(raw, backup)).toMatchObject({ expired: 3 });
+      const kinds = async (key) => (await all(db.ledger.history(key))).map(({ value, expired }) => value ?? expired);
+      expect(await Promise.all(offers.map(kinds))).toEqual([[1, true], [1, true], [1]]);
+      await raw.resumeLedger(() => backup.storedRows());
+      expect(await kinds(offers[0])).toEqual([1, true]);
+      expect(await db.ledger.verify()).toMatchObject({ intact: true, keys: 1 });
+    },
+    { nodes: 1, seed: 2 },
+  );
+});
+
 it('is refused until the upgrade is finished', async () => {
   const releases = { nodes: ['present', 'present', 'second'], clients: 'present', exchanged: [], raiseEveryMs: null };
   const { db, settle } = await Stage.open({ releases });

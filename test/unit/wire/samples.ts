@@ -109,6 +109,7 @@ export const samples: { readonly [K in Tag]: MessageOf<K> } = {
   [Tag.ledgerAdd]: [Tag.ledgerAdd, 1, key, timestamp, highKey],
   [Tag.ledgerRedact]: [Tag.ledgerRedact, 1, key, timestamp, 'request 7'],
   [Tag.ledgerInspect]: [Tag.ledgerInspect, 1, [key, highKey]],
+  [Tag.ledgerExpire]: [Tag.ledgerExpire, 1, timestamp, [key, highKey]],
   [Tag.ledgerAnswer]: [Tag.ledgerAnswer, 1, 7, [bytes]],
   [Tag.ledgerProbe]: [Tag.ledgerProbe, timestamp],
   [Tag.ledgerReady]: [Tag.ledgerReady, timestamp],

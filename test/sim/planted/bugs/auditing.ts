@@ -32,9 +32,7 @@ export const auditBugs: readonly PlantedBug[] = [
     name: 'audit-entry-after-action',
     trial: 'auditedCrashes',
     wrong: 'A request is handled before its entry is durable, so a crash leaves a change without an entry.',
-    patches: [
-      { module: chain, in: 'whenDurable', find: 'this.$queue.length === 0', replace: 'this.$queue.length >= 0' },
-    ],
+    patches: [{ module: 'node/audit/audited-session.ts', find: "state: 'waiting'", replace: "state: 'granted'" }],
   },
   {
     name: 'audit-head-before-flush',
