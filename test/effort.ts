@@ -27,7 +27,7 @@ const efforts = {
   'runs of a recipe on a cluster': [1, 2],
   strangers: [150, 5_000],
   // Small cases that are tried in every event order.
-  scopes: [17, 21],
+  scopes: [18, 23],
   'large models': [0, 1],
   'schedules of instants': [500, 50_000],
   // Components of a node.

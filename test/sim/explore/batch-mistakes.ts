@@ -1,5 +1,6 @@
 /** Mistakes about batches, to be planted: in what is said and remembered of its parts. */
 import { decodeBody, encodeBody } from '../../../client/wire/messages/codec.ts';
+import { withoutNames } from '../../../client/wire/messages/fields.ts';
 import { Tag, type Message } from '../../../client/wire/messages/messages.ts';
 import { ABORT, formatTxnId } from '../../../client/wire/messages/transaction.ts';
 import { Kind } from '../../../node/store/records.ts';
@@ -36,6 +37,20 @@ export const batchMistakes = {
   },
   'part-not-retained': { protocol: 'dtp', says:
     "retains a batch's outcome only under the batch's own transaction ID", spoils: retainNoParts },
+  'members-share-a-version': {
+    protocol: 'dtp', says: 'sends the replicas an ordered batch without the offsets of its writes', utters: withoutOffsets,
+  },
+  'offset-not-told': {
+    protocol: 'dtp', says: 'redirects the recovery of a member to its ordered batch, but omits its offset',
+    utters: (message) => (message[0] === Tag.batched ? withoutNames(message) : message),
+  },
+  'offset-not-retained': {
+    protocol: 'dtp', says: "retains the first member's version for the second member of an ordered batch",
+    spoils: (ledger) => {
+      const outcomeOfFinished = ledger.outcomeOfFinished.bind(ledger);
+      ledger.outcomeOfFinished = (id) => outcomeOfFinished(id.number === 2 ? { ...id, number: 1 } : id);
+    },
+  },
 } as const satisfies Readonly<Record<string, Mistake>>;
 
 function withoutOthers(message: Message): Message {
@@ -43,6 +58,13 @@ function withoutOthers(message: Message): Message {
   const [tag, node, incarnation, number, epoch, timestamp, protocol, body] = message;
   const [reads, writes] = decodeBody(body);
   return [tag, node, incarnation, number, epoch, timestamp, protocol, Uint8Array.from(encodeBody([reads, writes]))];
+}
+
+function withoutOffsets(message: Message): Message {
+  if (message[0] !== Tag.prepare) return message;
+  const [tag, node, incarnation, number, epoch, timestamp, protocol, body] = message;
+  const [reads, writes, others = []] = decodeBody(body);
+  return [tag, node, incarnation, number, epoch, timestamp, protocol, Uint8Array.from(encodeBody([reads, writes, others]))];
 }
 
 function retainNoParts(ledger: Ledger): void {

@@ -25,6 +25,7 @@ describe('every order holds:', () => {
     [run('two/alone', { breaks: 1, recoveries: 1 }), 20_000, ['aborted', 'committed']],
     [run('two/update'), 7_000, bothEnd],
     [run('two/batch', { asks: 1 }), 3_000, ['aborted', 'committed']],
+    [run('two/rival'), 6_000, bothEnd],
     [run('two/company'), 5_000, bothEnd],
     [run('chain/convoy'), 20_000, bothEnd],
     [run('three/alone', { breaks: 1 }), 30_000, ['aborted', 'committed']],
@@ -32,6 +33,7 @@ describe('every order holds:', () => {
     [run('overlap/update', { crashes: 1, delays: 0 }), 1_000, ['aborted, committed', 'committed, aborted']],
     [run('two/batch', { crashes: 1, asks: 1 }), 20_000, ['aborted', 'committed', 'undecided', 'not begun']],
     [run('two/batch', { asks: 1, marks: 1 }), 20_000, ['aborted', 'committed', 'not begun']],
+    [run('two/ordered', { asks: 1 }), 9_000, ['aborted', 'committed']],
     [run('one/astride', { asks: 1, marks: 1 }), 500, [...bothEnd, 'committed, not begun']],
     [run('three/update', { crashes: 1, recoveries: 1, delays: 0 }), 10_000, ['aborted, committed', 'committed, aborted', 'undecided, undecided']],
   ];

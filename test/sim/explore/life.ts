@@ -150,7 +150,8 @@ export class Life {
     // An outcome that is held back is one that is long on its way, and no round follows for which a timer would matter.
     const peers = { holdOutcomes() {}, releaseOutcomes() {} };
     const rounds = happening.scope.isRound ? new Rounds({ ...shared, peers, crowdMin: 1, after: () => ({ cancel() {} }) }) : undefined;
-    this.#batches = new Batches({ ...shared, rounds, coordinator: { start: (start) => this.#depart(start) } });
+    const ordering = { isAllowed: () => scope.orderedNumber !== null, takeNumber: () => scope.orderedNumber as number };
+    this.#batches = new Batches({ ...shared, rounds, coordinator: { start: (start) => this.#depart(start) } }, ordering);
   }
 
   /** A node makes its new life durable before it listens. */
@@ -240,17 +241,18 @@ export class Life {
 
   /** What is added in one turn departs together at its end. */
   #start(batch: number, body: number): void {
-    const { bodies, scope: { epoch, plans } } = this.#happening;
+    const { bodies, scope: { epoch, plans, orderedNumber } } = this.#happening;
     const protocolNumber = this.#protocolOf(batch);
     for (const { plan, versions, bytes } of bodies.parts(body)) {
       this.begun.add(plan);
+      if (plan + 1 === orderedNumber) continue;
       if (!plans[plan]!.lists) for (const version of versions) this.clock.observe(version);
       this.#batches.add({
         number: plan + 1, epoch, protocolNumber, protocol: protocols[protocolNumber] as CommitProtocol,
         bytes, body: this.ledger.parse(bytes), deadlineAtMs: Number.POSITIVE_INFINITY, isAlone: this.#happening.scope.isRound,
         onOutcome: (decision) => void this.facts.push({ plan, decision }),
         onHandedOver: () => {},
-      });
+      }, orderedNumber !== null && batch === 0);
     }
   }
 
@@ -271,7 +273,7 @@ export class Life {
    * wrong about the groups. Of a part but a client asks.
    */
   #recover(plan: number, incarnation: number, isAsked: boolean): void {
-    const { plans, batches, epoch } = this.#happening.scope;
+    const { plans, batches, epoch, orderedNumber } = this.#happening.scope;
     const { batch } = plans[plan] as Plan;
     const mates = batches[batch] as readonly number[];
     const touchedBy = (some: readonly number[]): number[] => {
@@ -280,7 +282,8 @@ export class Life {
       return [...new Set([...keys.map(this.topology.partitionOf), ...Array(all.some(({ lists }) => lists) ? partitions : 0).keys()])];
     };
     const isPart = mates.at(-1) !== plan;
-    const what = isAsked ? { protocolNumber: null, partitions: touchedBy([plan]).slice(-1) } : isPart ? { protocolNumber: null, partitions: touchedBy([plan]) } : { protocolNumber: this.#protocolOf(batch), partitions: touchedBy(mates) };
+    const named = plan + 1 === orderedNumber ? mates : [plan];
+    const what = isAsked ? { protocolNumber: null, partitions: touchedBy(named).slice(-1) } : isPart ? { protocolNumber: null, partitions: touchedBy([plan]) } : { protocolNumber: this.#protocolOf(batch), partitions: touchedBy(mates) };
     this.askedFor |= 1 << plan;
     this.core.recovery.start({ id: this.idOf(plan, incarnation), epoch, ...what }, 'explored', (decision) => {
       this.askedFor &= ~(1 << plan);

@@ -16,6 +16,8 @@ export interface Plan {
   readonly lists: boolean;
   /** The partition of the first one is its home. */
   readonly writes: readonly Key[];
+  /** In an ordered batch, how far its version is above the batch's decision. */
+  readonly offset: number;
 }
 
 export interface Scope {
@@ -37,6 +39,8 @@ export interface Scope {
   readonly batches: readonly (readonly number[])[];
   /** All batches leave at once, as the parts of a round, and what is said of them in one turn travels in bundles. */
   readonly isRound: boolean;
+  /** If the first batch is an ordered one, its own number, which is that of its last plan. That plan touches no key. */
+  readonly orderedNumber: number | null;
   /** At some time this node lists all keys: at an instant, or at the newest. */
   readonly list: { readonly asker: number; readonly at: Version | null } | null;
 }
@@ -62,6 +66,8 @@ interface Conflict {
   readonly isOfOne?: boolean;
   /** The same, and all leave in one round. */
   readonly isRound?: boolean;
+  /** The first batch is an ordered one. Its last transaction touches no key, and stands for the batch's own number. */
+  readonly isOrdered?: boolean;
   /** Where a partition moves, clients have the new view. */
   readonly isLate?: boolean;
   /** The last node lists at this instant; null for the newest. A transaction that reads does so by that list, at that node. */
@@ -92,6 +98,7 @@ export const layouts: Readonly<Record<string, Layout>> = {
 };
 
 const writers = (...all: string[]): Conflict['transactions'] => all.map((writes) => ({ reads: '', writes }));
+const orderedBatch = writers('x', 'x', '').map((transaction) => ({ ...transaction, batch: 0 }));
 const listAndWrite = { reads: 'xy', writes: 'y' };
 
 /** By name: what the transactions do to the keys; z lies in the partition of x. */
@@ -109,6 +116,11 @@ export const conflicts: Readonly<Record<string, Conflict>> = {
     transactions: [{ reads: '', writes: 'x', batch: 0 }, { reads: '', writes: 'y', batch: 1 }, { reads: '', writes: 'z', batch: 0 }] },
   company: { says: 'two in one batch, and a third that writes a key of one of them', transactions: [{ reads: '', writes: 'x', batch: 0 }, { reads: 'z', writes: 'z', batch: 0 }, { reads: '', writes: 'x', batch: 1 }] },
   convoy: { says: "two in one batch, and a third that reads what one writes, and writes the other's key and one more", transactions: [{ reads: 'x', writes: 'x', batch: 0 }, { reads: '', writes: 'z', batch: 0 }, { reads: 'x', writes: 'yz', batch: 1 }] },
+  ordered: { says: 'two sets of one key in an ordered batch', isOrdered: true, transactions: orderedBatch },
+  rival: {
+    says: 'the same, and a third transaction that reads and writes that key', isOrdered: true,
+    transactions: [...orderedBatch, { reads: 'x', writes: 'x', batch: 1 }],
+  },
   early: { says: 'one transaction that reads and writes x, sent before x moves', transactions: [{ reads: 'x', writes: 'x' }] },
   late: { says: 'the same, sent in the new view', isLate: true, transactions: [{ reads: 'x', writes: 'x' }] },
   list: { says: 'a list of the current state against two writers of one key each', listAt: null, transactions: writers('x', 'y') },
@@ -156,8 +168,9 @@ export function scopeOf(name: string): Scope {
   const letters = [...touched].sort();
   const batchOf = conflict.transactions.map(({ batch }, i) => batch ?? i);
   const keys = letters.map(keyOf);
+  const orderedNumber = conflict.isOrdered === true ? batchOf.lastIndexOf(0) + 1 : null;
   return {
-    name, nodes, topologies, keys, letters, isRound: conflict.isRound === true, change, list,
+    name, nodes, topologies, keys, letters, isRound: conflict.isRound === true, orderedNumber, change, list,
     epoch: isLate ? epochs.after : topology.epoch,
     moving: keys.flatMap((key, at) => (change !== null && topology.partitionOf(key) === movingPartition ? [at] : [])),
     groups: keys.map(topology.partitionOf).map((partition) => (
@@ -166,7 +179,8 @@ export function scopeOf(name: string): Scope {
       const batch = batchOf[i] as number;
       const lists = list !== null && reads !== '';
       const coordinator = lists ? list.asker : layout.coordinators[(conflict.isOfOne ?? conflict.isRound) === true ? 0 : batch] as number;
-      return { coordinator, batch, lists, reads: [...reads].map(keyOf), writes: [...writes].map(keyOf) };
+      const offset = orderedNumber !== null && i + 1 < orderedNumber ? i : 0;
+      return { coordinator, batch, lists, offset, reads: [...reads].map(keyOf), writes: [...writes].map(keyOf) };
     }),
     batches: [...new Set(batchOf)].map((batch) => batchOf.flatMap((each, plan) => (each === batch ? [plan] : []))),
   };

@@ -9,6 +9,7 @@ import { UNDECIDED, type Decision, type Version } from '../../../client/wire/mes
 import type { Topology } from '../../../node/membership/topology.ts';
 import { Kind, type JournalRecord } from '../../../node/store/records.ts';
 import type { Ledger } from '../../../node/commit/replica/ledger.ts';
+import { outcomeOf as outcomeInRecord } from '../../../node/commit/replica/record.ts';
 import { epochs, movingPartition } from './change.ts';
 import type { MemoryStore } from './journal.ts';
 import { restore, type Life } from './life.ts';
@@ -52,10 +53,10 @@ export interface View {
 /** Writes down a ledger and the versions in its store, up to what a restart changes nothing about. */
 function ledgerText({ nodes, keys, plans }: Scope, ledger: Ledger, store: MemoryStore): string {
   const histories = [...ledger.histories].map((life) => {
-    const records = [...life.records].sort(([a], [b]) => a - b).map(([number, { id, state, epoch, protocol, timestamp, body, promised, accepted, outcome, others }]) => {
+    const records = [...life.records].sort(([a], [b]) => a - b).map(([number, { id, state, epoch, protocol, timestamp, body, promised, accepted, outcome, others, isOrdered }]) => {
       if (id.number !== number) return [number, id.number];
       // Of what is decided the outcome is all that is ever looked at, and the writes, for those who ask.
-      return state === 'decided' ? [number, state, outcome, body, others] : [number, state, epoch, protocol, timestamp, body, promised, accepted, outcome, others];
+      return state === 'decided' ? [number, state, outcome, body, others, isOrdered] : [number, state, epoch, protocol, timestamp, body, promised, accepted, outcome, others];
     });
     const retained = plans.map((plan, i) => (nodes[plan.coordinator] === life.node ? ledger.outcomeOfFinished({ node: life.node, incarnation: life.incarnation, number: i + 1 }) : null));
     return { name: `${life.node}:${life.incarnation}`, watermark: life.watermark, exceptions: [...life.exceptions], records, retained };
@@ -152,8 +153,8 @@ function whatWaits(life: Life): string {
 
 function outcomeOf(ledger: Ledger, node: string, number: number): Decision {
   for (const life of ledger.histories) {
-    const outcome = life.node === node ? (life.records.get(number)?.outcome ?? UNDECIDED) : UNDECIDED;
-    if (outcome !== UNDECIDED) return outcome;
+    const record = life.node === node ? life.records.get(number) : undefined;
+    if (record !== undefined && record.outcome !== UNDECIDED) return outcomeInRecord(record, number);
   }
   return UNDECIDED;
 }

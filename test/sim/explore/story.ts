@@ -34,6 +34,7 @@ function line(world: World, state: State, code: Action): string {
     case Act.start: {
       const bodies = world.scope.isRound ? world.bodies.ofRound() : [secondOf(code)];
       const parts = bodies.flatMap((body) => world.bodies.parts(body)).map(({ plan, versions }) => {
+        if (plan + 1 === world.scope.orderedNumber) return `T${plan + 1}, the number of their ordered batch`;
         const { reads, writes, lists } = plans[plan]!;
         const read = reads.map((key, i) => `${letter(key)} of version ${versions[i]}`).join(' and ');
         const seen = read === '' ? '' : `has ${lists ? 'listed' : 'read'} ${read} and `;

@@ -98,7 +98,8 @@ export class World implements Judged {
 
   /** What travels together ends together. */
   decisionOf(state: State, plan: number): Decision {
-    return state[this.#decided + this.batchOf(plan)]! - 1;
+    const decision = state[this.#decided + this.batchOf(plan)]! - 1;
+    return decision > ABORT ? decision + this.scope.plans[plan]!.offset : decision;
   }
 
   versionsRead(state: State, plan: number): readonly Version[] {
@@ -311,7 +312,9 @@ export class World implements Judged {
   #note(next: State, node: number, plan: number, decision: Decision): string | null {
     const known = this.decisionOf(next, plan);
     if (known !== UNDECIDED && known !== decision) return `${this.nameOf(this.batchOf(plan))} is decided twice: ${words(known)}, and now ${this.scope.nodes[node]} knows T${plan + 1} ${words(decision)}`;
-    next[this.#decided + this.batchOf(plan)] = decision + 1;
+    const ofBatch = decision > ABORT ? decision - this.scope.plans[plan]!.offset : decision;
+    if (decision > ABORT && ofBatch <= ABORT) return `T${plan + 1} is ${words(decision)}, too early for its place in the batch`;
+    next[this.#decided + this.batchOf(plan)] = ofBatch + 1;
     return null;
   }
 
