@@ -10,7 +10,7 @@ import type { Charge, UserQuota } from './quota.ts';
 import { ticketFor } from './tickets.ts';
 import type { Identity, Users } from './users.ts';
 
-export type ClientSession = Pick<Session, 'send' | 'open' | 'queuedBytes' | 'version' | 'welcome' | 'refuse' | 'abort'>;
+export type ClientSession = Pick<Session, 'send' | 'flush' | 'open' | 'queuedBytes' | 'version' | 'welcome' | 'refuse' | 'abort'>;
 
 export class AuthenticatedClient implements Principal {
   readonly identity: Identity;
@@ -69,6 +69,10 @@ export class AuthenticatedClient implements Principal {
 
   sendRefusal(refusal: Failed): void {
     this.#session.send(refusal);
+  }
+
+  flush(): void {
+    this.#session.flush();
   }
 
   send(message: Message): void {

@@ -101,6 +101,10 @@ export class AuditedSession implements ClientSession {
     return this.#session.welcome;
   }
 
+  flush(): void {
+    this.#session.flush();
+  }
+
   refuse(...end: Parameters<Session['refuse']>): void {
     this.#session.refuse(...end);
   }

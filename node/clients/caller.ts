@@ -47,7 +47,7 @@ const answers: ReadonlySet<Tag> = new Set([
 ]);
 
 export interface CallerOptions {
-  readonly session: Pick<Session, 'send' | 'open' | 'queuedBytes' | 'version'>;
+  readonly session: Pick<Session, 'send' | 'flush' | 'open' | 'queuedBytes' | 'version'>;
   /** Handles a message from the client. */
   readonly handle: (caller: Caller, message: SessionMessage) => void;
   readonly after: Environment['after'];
@@ -96,6 +96,10 @@ export class Caller {
     this.#answerBytes.learn(session.queuedBytes - before);
     this.#lane.max = answerBytesMax / this.#answerBytes.each;
     this.#outlet.leave(load);
+  }
+
+  flush(): void {
+    this.#options.session.flush();
   }
 
   #ask(question: Question): void {

@@ -246,6 +246,11 @@ export class Session {
     this.#queue.flushAtEndOfTurn();
   }
 
+  /** What is queued leaves now, unless the peer is in this thread and so cannot start on it any sooner. */
+  flush(): void {
+    if (this.open && this.#connection.shortcut === undefined) this.#queue.flush();
+  }
+
   /** As `send`, but the message is worth no frame of its own: it leaves with the next one, or at `sendQueued`. */
   sendAlong(message: Message): void {
     if (this.#state !== 'open') return;

@@ -368,6 +368,8 @@ export class Commits {
         }
         this.#recent?.committed(body, decision, !commit.isOverwritten);
         this.#answers.committed(commit, decision);
+        // No other response will share the frame, and the client can go on while this node applies and sends the outcome.
+        if (this.#pending.size === 0) commit.client.flush?.();
       },
       onOverwritten: () => void (commit.isOverwritten = true),
       onApplying: () => {
