@@ -10,7 +10,10 @@ import type { Charge, UserQuota } from './quota.ts';
 import { ticketFor } from './tickets.ts';
 import type { Identity, Users } from './users.ts';
 
-export type ClientSession = Pick<Session, 'send' | 'flush' | 'open' | 'queuedBytes' | 'version' | 'welcome' | 'refuse' | 'abort'>;
+export type ClientSession = Pick<
+  Session,
+  'send' | 'flush' | 'open' | 'queuedBytes' | 'version' | 'welcome' | 'refuse' | 'abort'
+>;
 
 export class AuthenticatedClient implements Principal {
   readonly identity: Identity;

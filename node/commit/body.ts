@@ -89,10 +89,17 @@ function parse(body: Body, partitionOf: (key: Key) => number): ParsedBody {
   const readKeys = column<Key>(reads, 0);
   const writeKeys = column<Key>(writes, 0);
   const writePartitions = writeKeys.map(partitionOf);
-  // Mostly what is read is written.
-  const readPartitions = readKeys.map((key, i) => (key === writeKeys[i] ? writePartitions[i] as number : partitionOf(key)));
+  // Usually the same keys are read and written. Both lists then share each string, so that lookups hash it only once.
+  let readsOtherKeys = false;
+  const readPartitions = readKeys.map((key, i) => {
+    const written = writeKeys[i];
+    readsOtherKeys ||= key !== written;
+    if (key !== written) return partitionOf(key);
+    readKeys[i] = written;
+    return writePartitions[i] as number;
+  });
   const ranges = listed === undefined ? none : rangesOf(listed);
-  const ofKeys = writePartitions.concat(readPartitions);
+  const ofKeys = readsOtherKeys ? writePartitions.concat(readPartitions) : writePartitions;
   return {
     readKeys, readVersions: column<Version>(reads, 1), readPartitions, writeKeys, writeValues: column<Value>(writes, 1), writePartitions,
     partitions: distinct(ranges.length === 0 ? ofKeys : ofKeys.concat(partitionsIn(ranges))), others, ranges, dueMs, writeOffsets,
@@ -118,11 +125,26 @@ function partitionsIn(ranges: readonly KeyRange[]): number[] {
 
 /** Made at its size: an array that is pushed to has room for 17, and most bodies have one key or two. */
 function column<T>(pairs: readonly unknown[], at: 0 | 1): T[] {
+  if (pairs.length === 0) return none;
   const values = new Array<T>(pairs.length / 2);
   for (let i = 0; i < values.length; i++) values[i] = pairs[2 * i + at] as T;
   return values;
 }
 
-function distinct(partitions: number[]): number[] {
-  return partitions.length > 8 ? [...new Set(partitions)] : partitions.filter((partition, i) => partitions.indexOf(partition) === i);
+/** The items without repetitions, in order. Usually there are few and none repeats, and then it is the same array. */
+export function distinct<T>(items: T[]): T[] {
+  let isDistinct = items.length <= 8;
+  for (let i = 1; isDistinct && i < items.length; i++) isDistinct = items.indexOf(items[i] as T) === i;
+  return isDistinct ? items : [...new Set(items)];
+}
+
+/** `[...map].flat()` is many times slower. */
+export function pairsOf<K, V>(map: ReadonlyMap<K, V>): (K | V)[] {
+  const pairs = new Array<K | V>(2 * map.size);
+  let at = 0;
+  map.forEach((value, key) => {
+    pairs[at++] = key;
+    pairs[at++] = value;
+  });
+  return pairs;
 }

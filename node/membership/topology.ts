@@ -41,6 +41,8 @@ export class Topology {
   #active: readonly string[] = [];
   #placement!: Placement;
   #groups: Group[] = [];
+  /** The group of all partitions, if they have the same. Then no key has to be hashed to find its group. */
+  #soleGroup: Group | null = null;
   #mine: boolean[] = [];
   #own: readonly number[] = [];
   #wanted: boolean[] = [];
@@ -62,6 +64,7 @@ export class Topology {
     this.#active = (full?.members.filter(({ state }) => state !== 'dead') ?? view.members).map(({ id }) => id);
     this.#placement = placement;
     this.#groups = Array.from({ length: view.partitions }, (_, partition) => intern(placement.coordinatorsOf(partition)));
+    this.#soleGroup = this.#interned.size === 1 ? this.groupOf(0) : null;
     this.#mine = this.#groups.map(({ members }) => members.includes(this.self));
     this.#own = this.partitionsWhere((partition) => this.isMine(partition));
     this.#wanted = full?.change ? groupsIn(full.change.to).map((group) => group.includes(this.self)) : [];
@@ -205,6 +208,10 @@ export class Topology {
 
   groupOf(partition: number): Group {
     return this.#groups[partition] as Group;
+  }
+
+  groupOfKey(key: Key): Group {
+    return this.#soleGroup ?? this.groupOf(this.partitionOf(key));
   }
 
   /** The distinct groups of these partitions, in the order of their first appearance. */

@@ -31,7 +31,7 @@ import { AbortReason } from '../../../client/wire/messages/messages.ts';
 import { ABORT, type Body, type Key, type Value, type Version } from '../../../client/wire/messages/transaction.ts';
 import { hasExpiry } from '../../../client/wire/values/expiry.ts';
 import type { Group, Topology } from '../../membership/topology.ts';
-import { encodeParsed, isOrdered, parseBody, type ParsedBody } from '../body.ts';
+import { encodeParsed, isOrdered, pairsOf, parseBody, type ParsedBody } from '../body.ts';
 import { outcomeOfMember } from '../replica/record.ts';
 import type { ChangeRecorder } from '../change-recorder.ts';
 import type { TraceRecorder } from '../trace-recorder.ts';
@@ -234,8 +234,7 @@ export class Batches {
   }
 
   #openBatchOf(key: Key, protocolNumber: number): Batch | undefined {
-    const { topology } = this.#options;
-    return this.#streams.get(topology.groupOf(topology.partitionOf(key)))?.get(protocolNumber)?.open;
+    return this.#streams.get(this.#options.topology.groupOfKey(key))?.get(protocolNumber)?.open;
   }
 
   /**
@@ -245,7 +244,7 @@ export class Batches {
   wait(keys: readonly Key[], follows: number | null, action: () => void): boolean {
     const { topology } = this.#options;
     for (const key of keys) {
-      for (const [protocolNumber, { open, departed }] of this.#streams.get(topology.groupOf(topology.partitionOf(key))) ?? []) {
+      for (const [protocolNumber, { open, departed }] of this.#streams.get(topology.groupOfKey(key)) ?? []) {
         const mayFollow = protocolNumber === follows && (!open.assigned.has(key) || this.#ordering?.isAllowed() === true);
         if (!mayFollow && waitFor(open, key, action)) return true;
         for (const batch of departed) if (waitFor(batch, key, action)) return true;
@@ -354,20 +353,13 @@ export class Batches {
         if (writeKeys.some((key, i) => writes.get(key) !== writeValues[i])) onOverwritten?.();
     }
     for (const other of others) trace?.note(EventKind.batched, topology.self, incarnation, other, 0, null, number);
-    const body: Body = ownNumber === null ? [flat(read), flat(writes), others] : orderedBodyOf(members, flat(read), others);
+    const body: Body = ownNumber === null ? [pairsOf(read), pairsOf(writes), others] : orderedBodyOf(members, pairsOf(read), others);
     const bytes = encodeParsed(body, topology.partitionOf);
     return {
       ...leader, number, bytes, body: parseBody(bytes, topology.partitionOf),
       deadlineAtMs: Math.max(...members.map(({ deadlineAtMs }) => deadlineAtMs)),
     };
   }
-}
-
-/** `[...map].flat()` is many times slower. */
-function flat<K, V>(map: ReadonlyMap<K, V>): (K | V)[] {
-  const pairs: (K | V)[] = [];
-  map.forEach((value, key) => pairs.push(key, value));
-  return pairs;
 }
 
 function orderedBodyOf(members: readonly BatchMember[], reads: Body[0], numbers: number[]): Body {

@@ -92,7 +92,11 @@ export class CommitAdmission {
     if (operands.some((key) => body.writeKeys.includes(key))) {
       return refused('invalid-argument', 'the transaction both writes a key and applies an atomic operation to it');
     }
-    const place = placeFor(body.readKeys, [...body.writeKeys, ...operands], onTurn);
+    const place = placeFor(
+      body.readKeys,
+      operands.length === 0 ? body.writeKeys : body.writeKeys.concat(operands),
+      onTurn,
+    );
     if (bytes.length > bodyBytesMax || place.keys.length > limits.transactionKeysMax) return refused(...tooLarge);
     const down =
       groupDown(topology, isStaying, place.keys) ??

@@ -28,6 +28,8 @@ export const passedMax = 16;
 /** How many of those who wait for a key are looked at when somebody leaves it; the others have these before them. */
 export const lookedAtMax = 32;
 
+const noKeys: readonly Key[] = [];
+
 interface Entrant {
   readonly place: Place;
   /** In order of arrival. */
@@ -60,8 +62,15 @@ export class KeyQueue {
 
   /** Returns the first of its keys at which others come before it; null if it has its turn. */
   enter(place: Place): Key | null {
-    const entrant: Entrant = { place, order: ++this.#lastOrder, hasTurn: false, holds: [], passed: 0 };
+    const isFree = !place.keys.some((key) => this.#lines.has(key));
+    const entrant: Entrant = { place, order: ++this.#lastOrder, hasTurn: isFree, holds: isFree ? place.keys : noKeys, passed: 0 };
     this.#entrants.set(place, entrant);
+    if (isFree) {
+      // The usual case needs no list of waiters.
+      place.keys.forEach((key, i) => this.#lines.set(key, { using: 1, exclusive: place.exclusive[i] as boolean, waiting: [] }));
+      place.onTurn();
+      return null;
+    }
     place.keys.forEach((key, i) => this.#lineOf(key).waiting.push({ entrant, exclusive: place.exclusive[i] as boolean }));
     const obstacle = this.#obstacleOf(entrant);
     if (obstacle !== null) return obstacle;
@@ -194,7 +203,9 @@ function removeFrom({ waiting }: KeyLine, entrant: Entrant): number {
 
 /** A place for reads and writes; a key that is both is exclusive. */
 export function placeFor(readKeys: readonly Key[], writeKeys: readonly Key[], onTurn: () => void): Place {
-  if (readKeys.length === 0 && writeKeys.length === 1) return { keys: writeKeys, exclusive: [true], onTurn };
+  if (writeKeys.length <= 2 && writeKeys[0] !== writeKeys[1] && readKeys.every((key) => writeKeys.includes(key))) {
+    return { keys: writeKeys, exclusive: writeKeys.map(() => true), onTurn };
+  }
   const modes = new Map<Key, boolean>();
   for (const key of readKeys) modes.set(key, false);
   for (const key of writeKeys) modes.set(key, true);

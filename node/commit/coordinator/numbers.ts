@@ -58,7 +58,8 @@ export class Numbers<Holder> {
     const range = ranges[at];
     if (range === undefined) return false;
     range.next = number + 1;
-    ranges.splice(0, range.next < range.end ? at : at + 1);
+    const usedUp = range.next < range.end ? at : at + 1;
+    if (usedUp > 0) ranges.splice(0, usedUp);
     this.#taken++;
     return true;
   }

@@ -12,9 +12,8 @@ import { AbortReason } from '../../../client/wire/messages/messages.ts';
 import {
   operationKinds, operationStride, type Key, type Operations, type Value, type Version,
 } from '../../../client/wire/messages/transaction.ts';
-import { encodeBody } from '../../../client/wire/messages/codec.ts';
 import { encodeValue, decodeValue } from '../../../client/wire/values/values.ts';
-import type { ParsedBody } from '../body.ts';
+import { distinct, encodeParsed, pairsOf, type ParsedBody } from '../body.ts';
 
 type Numeric = number | bigint;
 
@@ -37,14 +36,15 @@ export interface Applied {
 
 /** The keys that the operations touch, each once. */
 export function operationKeys(operations: Operations): Key[] {
-  const keys = new Set<Key>();
-  for (let i = 0; i < operations.length; i += operationStride) keys.add(operations[i + 1] as Key);
-  return [...keys];
+  const keys = new Array<Key>(operations.length / operationStride);
+  for (let i = 0; i < keys.length; i++) keys[i] = operations[i * operationStride + 1] as Key;
+  return distinct(keys);
 }
 
 /** Whether one of the operations is a `replace`. Its caller is told the version, as that of a `set` is. */
 export function replacesValue(operations: Operations): boolean {
-  return operations.some((field, i) => i % operationStride === 0 && operationKinds[field as number] === 'replace');
+  for (let i = 0; i < operations.length; i += operationStride) if (operationKinds[operations[i] as number] === 'replace') return true;
+  return false;
 }
 
 /** Applies operations one after another to the entries that `entryOf` finds. Several on one key build on each other. */
@@ -52,7 +52,9 @@ export function applyOperations(operations: Operations, entryOf: (key: Key) => {
   const reads = new Map<Key, Version>();
   const writes = new Map<Key, Value>();
   for (let i = 0; i < operations.length; i += operationStride) {
-    const [kind, key, operandBytes, minBytes, maxBytes] = operations.slice(i, i + operationStride) as [number, Key, Value, Value, Value];
+    const kind = operations[i] as number;
+    const key = operations[i + 1] as Key;
+    const operandBytes = operations[i + 2] as Value;
     const entry = entryOf(key);
     if (!reads.has(key)) {
       reads.set(key, entry.value === null ? 0 : entry.version);
@@ -71,8 +73,8 @@ export function applyOperations(operations: Operations, entryOf: (key: Key) => {
     }
     const current = numeric(present);
     const operand = numeric(operandBytes);
-    const min = numeric(minBytes);
-    const max = numeric(maxBytes);
+    const min = numeric(operations[i + 3] as Value);
+    const max = numeric(operations[i + 4] as Value);
     if (current === 'other' || operand === 'other' || operand === null || min === 'other' || max === 'other') {
       return clash(AbortReason.operand);
     }
@@ -103,11 +105,17 @@ export function bodyWith(
   readKeys.forEach((key, i) => reads.set(key, Math.min(readVersions[i] as Version, reads.get(key) ?? Number.POSITIVE_INFINITY)));
   writeKeys.forEach((key, i) => writes.set(key, writeValues[i] as Value));
   // Sorted as the client sorts, so that both name the same home partition.
-  const sorted = [...writes].map(([key, value]) => ({ key, value, partition: partitionOf(key) }));
+  const sorted: { key: Key; value: Value; partition: number }[] = [];
+  writes.forEach((value, key) => sorted.push({ key, value, partition: partitionOf(key) }));
   sorted.sort((a, b) => a.partition - b.partition || (a.key < b.key ? -1 : 1));
-  const keys = [[...reads].flat(), sorted.flatMap(({ key, value }) => [key, value])] as const;
+  const written = new Array<Key | Value>(2 * sorted.length);
+  sorted.forEach(({ key, value }, i) => {
+    written[2 * i] = key;
+    written[2 * i + 1] = value;
+  });
+  if (ranges.length === 0) return encodeParsed([pairsOf(reads), written], partitionOf);
   const listed = ranges.flatMap(({ from, to, first, end, at }) => [from, to, first, end, at]);
-  return encodeBody(listed.length === 0 ? [...keys] : [...keys, [], listed]);
+  return encodeParsed([pairsOf(reads), written, [], listed], partitionOf);
 }
 
 /** The result runs out when the model does. A duration counts from a version, so that of a committed value becomes an instant. */

@@ -7,8 +7,9 @@ import type { ReadEntry } from './read-rounds.ts';
 export function localEntries(
   keys: readonly Key[], { topology, store }: { readonly topology: Topology; readonly store: Store },
 ): ReadEntry[] | null {
-  const isOurs = (key: Key): boolean => topology.isMine(topology.partitionOf(key)) && store.syncState.isInSync(topology.partitionOf(key));
-  if (!keys.every(isOurs)) return null;
-  const entries = keys.map((key) => store.entry(key) ?? { version: store.versions.absentAt(topology.partitionOf(key)), value: null });
-  return keys.every(isOurs) ? entries : null;
+  const partitions = keys.map(topology.partitionOf);
+  const isOurs = (partition: number): boolean => topology.isMine(partition) && store.syncState.isInSync(partition);
+  if (!partitions.every(isOurs)) return null;
+  const entries = keys.map((key, i) => store.entry(key) ?? { version: store.versions.absentAt(partitions[i] as number), value: null });
+  return partitions.every(isOurs) ? entries : null;
 }

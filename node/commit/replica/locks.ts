@@ -22,6 +22,8 @@ interface Lock<Holder> {
 }
 
 const crowdMin = 64;
+/** Shared by all locks, so nothing is pushed to an empty list. Most locks have no waiters and at most one reader. */
+const none: never[] = [];
 
 export class LockTable<Holder> {
   readonly #locks = new TransientMap<Key, Lock<Holder>>();
@@ -60,7 +62,8 @@ export class LockTable<Holder> {
     if (lock === undefined) return;
     if (lock.writer === holder) lock.writer = null;
     const at = lock.readers.indexOf(holder);
-    if (at >= 0) lock.readers.splice(at, 1);
+    if (at >= 0 && lock.readers.length === 1) lock.readers = none;
+    else if (at >= 0) lock.readers.splice(at, 1);
     if (lock.writer !== null) return;
     if (lock.waiters.length > 0) {
       const free = lock.readers.length === 0;
@@ -82,12 +85,13 @@ export class LockTable<Holder> {
       lock.waiters = lock.waiters.filter((waiter) => !waiter.isOver());
       lock.crowd = Math.max(crowdMin, 2 * lock.waiters.length);
     }
-    lock.waiters.push({ exclusive, action, isOver });
+    if (lock.waiters.length === 0) lock.waiters = [{ exclusive, action, isOver }];
+    else lock.waiters.push({ exclusive, action, isOver });
   }
 
   #lockOf(key: Key): Lock<Holder> {
     let lock = this.#locks.get(key);
-    if (lock === undefined) this.#locks.set(key, (lock = { writer: null, readers: [], waiters: [], crowd: crowdMin }));
+    if (lock === undefined) this.#locks.set(key, (lock = { writer: null, readers: none, waiters: none, crowd: crowdMin }));
     return lock;
   }
 }
