@@ -1,9 +1,6 @@
 /** The one order in which a node's components receive ticks, peer events and view changes. */
-import type { AuditLog } from './audit/audit-log.ts';
-import type { Parts as Assembled } from './parts.ts';
+import type { Parts } from './parts.ts';
 import type { Store } from './store/store.ts';
-
-export type Parts = Assembled & { readonly auditLog: AuditLog };
 
 export interface Component {
   tick?(): void;

@@ -14,7 +14,7 @@ import { Tag } from '../client/wire/messages/messages.ts';
 import type { Session, SessionMessage } from '../client/wire/transport/session.ts';
 import type { Caller } from './clients/caller.ts';
 import type { Clients } from './clients/clients.ts';
-import type { Parts } from './components.ts';
+import type { Parts } from './parts.ts';
 
 export interface HandoverOptions {
   readonly parts: Pick<Parts, 'sweeper' | 'peers' | 'commits' | 'core' | 'reads' | 'resolver' | 'auditLog'>;

@@ -35,9 +35,7 @@ import { Dispatch } from './dispatch.ts';
 import { Handover } from './handover.ts';
 import { answer } from './http/probes.ts';
 import { Readiness } from './http/readiness.ts';
-import { assemble } from './parts.ts';
-import type { Parts } from './components.ts';
-import { AuditLog } from './audit/audit-log.ts';
+import { assemble, type Parts } from './parts.ts';
 import type { Listener, Runtime, WebAnswer, WebRequest } from './runtime/runtime.ts';
 import { Standstill } from './standstill.ts';
 import { Kind, type ViewRecord } from './store/records.ts';
@@ -256,21 +254,16 @@ export class Node {
     );
     this.#ledger.enterDurably([Kind.floor, this.#topology.self, storeId, incarnation, rebornAt, nonce]);
     const { timing, healing, upgrade, sizes, protocol } = this.#config;
-    const parts = assemble({
+    this.#parts = assemble({
       runtime: this.#runtime, timing, healing, upgrade, ...(sizes !== undefined && { sizes }), defaultProtocol: protocolNumber(protocol),
       topology: this.#topology, clock: this.#clock, store: this.#store, ledger: this.#ledger, loopback: this.#loopback, trace: this.#trace,
       clients: this.#clients, startedAtMs: this.#startedAtMs, history: this.#config.history, login: this.#config.login,
-      views: this.#views, url: this.#url, configured: this.#config.view.members, writtenView: this.#writtenView,
+      audit: this.#config.audit, views: this.#views, url: this.#url, configured: this.#config.view.members, writtenView: this.#writtenView,
       removed: (why) => this.#remove(why),
       received: (from, session, message) => this.#receive(from, session, message),
       refused: (by, above, why) => this.#lose(by, above, why),
       giveWay: (to, replicas) => this.#giveWay(to, replicas),
     });
-    const auditLog = new AuditLog({
-      ...parts, runtime: this.#runtime, settings: this.#config.audit ?? undefined, login: this.#config.login, topology: this.#topology,
-      store: this.#store, outbox: parts.peers, nowMs: this.#nowMs, during: (work) => this.#loopback.during(work),
-    });
-    this.#parts = { ...parts, auditLog };
     this.#dispatch = new Dispatch({
       parts: this.#parts, topology: this.#topology, store: this.#store, trace: this.#trace, tickIntervalMs: timing.tickIntervalMs,
       restart: () => this.onRestart(),

@@ -1,10 +1,12 @@
 /** The composition root: makes the parts of a node and connects them. */
 import { limits } from '../client/wire/limits.ts';
+import type { AuditSettings } from '../client/wire/audit/settings.ts';
 import type { LoginMode } from '../client/wire/auth/access-record.ts';
 import { releaseOf } from '../client/wire/release.ts';
 import type { Session, SessionMessage } from '../client/wire/transport/session.ts';
 import type { Member, View } from '../client/wire/placement/view.ts';
 import { accessOf, type AccessParts } from './access/parts.ts';
+import { AuditLog } from './audit/audit-log.ts';
 import { backupPartsOf, type BackupParts } from './backup/parts.ts';
 import { Learner } from './moves/learner.ts';
 import { Leftovers } from './moves/leftovers.ts';
@@ -89,6 +91,7 @@ export interface Surroundings {
   /** A message of a peer, its shape checked. */
   readonly received: (from: string, session: Session, message: SessionMessage) => void;
   readonly login: LoginMode;
+  readonly audit: AuditSettings | null | undefined;
   readonly clients: Clients;
   readonly startedAtMs: number;
   /** A peer knows better who this node is: it has forgotten lives of its own. */
@@ -131,6 +134,7 @@ export interface Parts extends RangeParts, AccessParts, BackupParts {
   readonly scrub: Scrub;
   readonly recoveryPoints: RecoveryPoints;
   readonly rekey: ReturnType<typeof rekeyHandler>;
+  readonly auditLog: AuditLog;
   readonly audits: Audits;
   readonly auditRelay: AuditRelay;
   readonly status: Status;
@@ -188,7 +192,11 @@ export function assemble(given: Surroundings): Parts {
     ...common, ...basis, ...servants, ...reserved, pageRowsMax, randomUint32: () => runtime.randomUint32(),
     ownCommits: new OwnCommits({ topology, commits: servants.commits }),
   });
-  const parts = { clientRanges, ledgerService, ...backups, ...basis, ...healers, ...servants, ...rejoining, ...reserved, ...movers };
+  const auditLog = new AuditLog({
+    ...common, ...reserved, runtime, levels, commits: servants.commits, login: given.login, settings: given.audit ?? undefined,
+  });
+  const features = { clientRanges, ledgerService, auditLog, ...backups };
+  const parts = { ...features, ...basis, ...healers, ...servants, ...rejoining, ...reserved, ...movers };
   return { ...parts, ...administrationOf(given, common, parts) };
 }
 

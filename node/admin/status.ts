@@ -35,6 +35,7 @@ export interface StatusOptions extends ChangeStatusSources, ActivityOptions {
   readonly ledger: Ledger;
   readonly clients: Clients;
   readonly loginMonitor: LoginMonitor;
+  readonly auditLog: { readonly status: object | undefined };
   readonly levels: Levels;
   readonly placement: PlacementAgreement;
   readonly timeline: ClusterTimeline;
@@ -96,6 +97,7 @@ export class Status {
     const port = this.#options.runtime.portStatus?.();
     const encryption = encryptionStatus(this.#options.runtime, store);
     const { status: access } = this.#options.loginMonitor;
+    const { status: audit } = this.#options.auditLog;
     return {
       id: topology.self,
       incarnation: store.incarnation,
@@ -124,6 +126,7 @@ export class Status {
       ...(port !== undefined && { port }),
       ...(access !== undefined && { access }),
       ...(encryption !== undefined && { encryption }),
+      ...(audit !== undefined && { audit }),
       peers: peers.status,
       ...peers.counters,
       lag: { ...exchange.lag, ...exchange.counters, peers: exchange.agreements },

@@ -16,6 +16,7 @@ import { tryEncryption } from './encryption.ts';
 import { tryIndependence } from './independence.ts';
 import { tryJointBank, tryJointRestore } from './joint-bank.ts';
 import { tryJointSteps } from './joint-steps.ts';
+import { tryLaggingSealer, tryUninformedCoordinator } from './ledger-races.ts';
 
 const trials = {
   independence: tryIndependence,
@@ -29,6 +30,8 @@ const trials = {
   encryption: tryEncryption,
   auditFlood: tryFlood,
   auditedCrashes: tryAuditedCrashes,
+  laggingSealer: tryLaggingSealer,
+  uninformedCoordinator: tryUninformedCoordinator,
   snapshots: trySnapshots,
   backups: tryBackups,
   loads: tryLoads,

@@ -123,7 +123,7 @@ it('does nothing before its entry is durable, and nothing if it cannot be writte
   expect(refused.slice(2)).toEqual(['unavailable', expect.stringContaining('cannot write its audit log')]);
   faults.readOnly = true;
   await expect(settle(db.removeRecoveryPoint('n1', 'any'))).rejects.toMatchObject({ code: 'disk-failed' });
-  expect(await settle(db.status())).toMatchObject([{ reachable: true }]);
+  expect(await settle(db.status())).toMatchObject([{ audit: { error: expect.any(String) } }]);
   expect(await audit.verify()).toMatchObject({
     intact: true,
     nodes: [{ reason: expect.stringContaining('cannot write') }],

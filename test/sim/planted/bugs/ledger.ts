@@ -21,14 +21,13 @@ export const ledgerBugs: readonly PlantedBug[] = [
   {
     ...common,
     name: 'head-written-unread',
-    faults: ['partition', 'pause'],
+    faults: [],
     wrong: 'The sealer replaces the head without having read it, so two sealers overwrite each other’s blocks.',
     patches: [{ module: sealer, find: '[headKey, $old.version]', replace: '[]' }],
   },
   {
-    ...common,
     name: 'sealed-from-one-replica',
-    faults: ['crash', 'partition'],
+    trial: 'laggingSealer',
     wrong: 'The sealer takes the pending records from one replica, which may have missed some.',
     patches: [
       {
@@ -43,7 +42,7 @@ export const ledgerBugs: readonly PlantedBug[] = [
   {
     ...common,
     name: 'unsealed-history-dropped',
-    faults: ['crash'],
+    faults: [],
     wrong: 'When the history since the last seal is gone, the sealer continues from the present.',
     patches: [
       {
@@ -61,12 +60,16 @@ export const ledgerBugs: readonly PlantedBug[] = [
     wrong: 'Operations on a recorded key follow one another in a batch, so only the last result is recorded.',
     patches: [
       { module: 'node/commit/coordinator/commits.ts', find: '$commit.mayFollow &&= !$commit.isRecorded;', replace: '' },
+      {
+        module: 'node/commit/coordinator/batches.ts',
+        find: '~$member.protocolNumber',
+        replace: '$member.protocolNumber',
+      },
     ],
   },
   {
-    ...common,
     name: 'record-not-enforced',
-    faults: ['partition', 'clog'],
+    trial: 'uninformedCoordinator',
     wrong: 'Replicas vote for a change without its record, from a coordinator that has not heard of the prefix.',
     patches: [
       {
