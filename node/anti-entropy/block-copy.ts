@@ -65,10 +65,10 @@ const keysWorthLogging = 1_000;
 export class BlockCopy {
   /** Keys that blocks have brought. */
   keysCopied = 0;
+  /** When each copy ended; minus infinity if no replica could supply the rest. An empty partition is not copied again. */
+  readonly filledAtMs = new Map<number, number>();
   readonly #options: BlockCopyOptions;
   readonly #sources = new Map<string, Source>();
-  /** Partitions whose copy has ended. One that stays empty is not copied again. */
-  readonly #copied = new Set<number>();
   /** Partitions whose exchanges wait for the index. */
   readonly #indexing: Set<number>;
   #hasUnwrittenMarks = false;
@@ -108,10 +108,10 @@ export class BlockCopy {
     const { topology, store } = this.#options;
     const { toCopy } = store.blocks.marks;
     this.#dropUnwanted();
-    for (const partition of this.#copied) if (!this.#isWanted(partition)) this.#copied.delete(partition);
+    for (const partition of this.filledAtMs.keys()) if (!this.#isWanted(partition)) this.filledAtMs.delete(partition);
     for (const [id, source] of this.#sources)
       if (!topology.active.includes(id) && source.request === null) this.#sources.delete(id);
-    const isNew = (partition: number): boolean => !toCopy.has(partition) && !this.#copied.has(partition);
+    const isNew = (partition: number): boolean => !toCopy.has(partition) && !this.filledAtMs.has(partition);
     for (const partition of topology.partitionsWhere(
       (each) => this.#isWanted(each) && isNew(each) && store.tree.isEmpty(each),
     )) {
@@ -283,7 +283,8 @@ export class BlockCopy {
     const begun = covered[finished];
     if (last !== undefined && topology.partitionOf(last) === begun) positions.set(begun, last);
     for (const partition of covered) this.#indexing.add(partition);
-    for (const partition of covered.slice(0, finished)) if (!declined.includes(partition)) this.#end(partition);
+    for (const partition of covered.slice(0, finished))
+      if (!declined.includes(partition)) this.#end(partition, nowMs());
     this.#noteLacking(source, declined);
     const beganAtMs = nowMs();
     this.keysCopied += store.blocks.take(block, () => during(() => pacer.waited(nowMs() - beganAtMs)));
@@ -310,15 +311,16 @@ export class BlockCopy {
     for (const partition of partitions.filter((each) => toCopy.has(each))) {
       lacks.add(partition);
       this.#indexing.add(partition);
-      if (this.#replicasOf(partition).every((id) => this.#lacks(id, partition))) this.#end(partition);
+      if (this.#replicasOf(partition).every((id) => this.#lacks(id, partition)))
+        this.#end(partition, Number.NEGATIVE_INFINITY);
     }
   }
 
-  #end(partition: number): void {
+  #end(partition: number, atMs: number): void {
     const { toCopy, positions } = this.#options.store.blocks.marks;
     toCopy.delete(partition);
     positions.delete(partition);
-    this.#copied.add(partition);
+    this.filledAtMs.set(partition, atMs);
     if (this.#run !== null) this.#run.partitions++;
   }
 

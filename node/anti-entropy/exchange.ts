@@ -236,7 +236,8 @@ export class Exchange {
   #nextErrand(): TargetedSync | null {
     const { topology, nowMs } = this.#options;
     if (topology.full === null || nowMs() < this.#errandsAtMs) return null;
-    return this.#sources.reduce<TargetedSync | null>((found, source) => found ?? source.nextTargetedSync(this.#isCopying), null);
+    const next = (source: TargetedSyncSource) => source.nextTargetedSync(this.#isCopying, this.#blockCopy.filledAtMs);
+    return this.#sources.reduce<TargetedSync | null>((found, source) => found ?? next(source), null);
   }
 
   #begin(progress: PeerProgress, errand: TargetedSync | null): void {

@@ -11,6 +11,9 @@ export interface TargetedSync {
 }
 
 export interface TargetedSyncSource {
-  /** Partitions that blocks are still filling have to wait. */
-  nextTargetedSync(isCopying: (partition: number) => boolean): TargetedSync | null;
+  /** Partitions that blocks are still filling have to wait. `filledAtMs`: when blocks completed one, if they did. */
+  nextTargetedSync(
+    isCopying: (partition: number) => boolean,
+    filledAtMs: ReadonlyMap<number, number>,
+  ): TargetedSync | null;
 }

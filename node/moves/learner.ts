@@ -45,10 +45,17 @@ export class Learner {
     return this.#those(false);
   }
 
-  /** The source rotates among the replicas. */
-  nextTargetedSync(isCopying: (partition: number) => boolean): TargetedSync | null {
+  /** A fresh copy in blocks needs no exchange. The source of the others rotates among the replicas. */
+  nextTargetedSync(
+    isCopying: (partition: number) => boolean,
+    filledAtMs: ReadonlyMap<number, number> = new Map(),
+  ): TargetedSync | null {
     const { topology, store, outbox, nowMs } = this.#options;
     if (store.ownIdentity.isBootstrapping) return null;
+    for (const [partition, atMs] of this.#copiedAtMs) {
+      const filledMs = filledAtMs.get(partition) ?? atMs;
+      if (filledMs > atMs && !isCopying(partition)) this.#copiedAtMs.set(partition, filledMs);
+    }
     const toCopy = this.toCopy.filter((partition) => !isCopying(partition));
     const sourcesOf = (partition: number): readonly string[] => topology.groupOf(partition).members;
     const sources = topology.active.filter(
