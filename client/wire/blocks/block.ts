@@ -39,10 +39,13 @@ export class BlockReader {
   /** Their getters would cost as much as making a view. */
   readonly #memory: ArrayBufferLike;
   readonly #offset: number;
+  readonly #fields: DataView;
+  #key: Key | null = null;
 
   constructor(bytes: Uint8Array) {
     [this.#memory, this.#offset] = [bytes.buffer, bytes.byteOffset];
     this.bytes = Buffer.from(this.#memory, this.#offset, bytes.length);
+    this.#fields = new DataView(this.#memory, this.#offset, bytes.length);
   }
 
   /** Moves to the next row; false at the end. Throws DamagedBlock. */
@@ -55,6 +58,7 @@ export class BlockReader {
     if (keyBytes <= placeBytes || keyBytes > placeBytes + limits.keyBytesMax || rowBytes < rowHeaderBytes)
       throw new DamagedBlock(start, 'has an impossible length');
     this.start = start;
+    this.#key = null;
     this.#rowAt = start + lengthsBytes + keyBytes;
     this.end = this.#rowAt + rowBytes;
     if (this.end > bytes.length) throw new DamagedBlock(start, 'is truncated');
@@ -69,9 +73,8 @@ export class BlockReader {
     return this.bytes.readUInt16BE(this.start + lengthsBytes + 3);
   }
 
-  /** Makes a string at each call. */
   get key(): Key {
-    return this.bytes.toString('latin1', this.start + lengthsBytes + placeBytes, this.#rowAt);
+    return (this.#key ??= this.bytes.toString('latin1', this.start + lengthsBytes + placeBytes, this.#rowAt));
   }
 
   get isSystemKey(): boolean {
@@ -87,11 +90,11 @@ export class BlockReader {
   }
 
   get checksum(): number {
-    return this.bytes.readUInt32LE(this.#rowAt + 1);
+    return this.#fields.getUint32(this.#rowAt + 1, true);
   }
 
   get version(): Version {
-    return this.bytes.readDoubleLE(this.#rowAt + 5);
+    return this.#fields.getFloat64(this.#rowAt + 5, true);
   }
 
   /** Like `tableKey` and `row`, a view of the block. */
