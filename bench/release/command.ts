@@ -78,7 +78,7 @@ export function registerRelease(program: Command): void {
     .option('--against <directory>', `a built checkout to compare with, instead of ${latestRelease}`)
     .option('--rounds <n>', 'number of rounds; each measures both builds', whole(1, 100), 5)
     .option('--seconds <n>', 'length of each measurement', whole(1, 3_600), 2)
-    .option('--warm-seconds <n>', 'processor time that each build uses to warm up for a row', whole(0, 600), 5)
+    .option('--warm-seconds <n>', 'processor time that each build uses to warm up for a row', whole(0, 600), 4)
     .option('--keys <n>', 'number of keys', whole(10, 100_000_000), 10_000)
     .option('--out <directory>', 'output directory for release.json', 'bench-results')
     .action(async (options: Options) => {

@@ -25,8 +25,8 @@ export interface Side {
   readonly faults: readonly string[];
 }
 
-/** Most JIT compilation happens during a cluster's first row. */
-const firstWarmUpFactor = 4;
+/** Most JIT compilation happens during a cluster's first row, and every node does its own. */
+const firstWarmUpsPerNode = 1.5;
 
 const usedMs = (processes: Readonly<Record<string, number>>): number =>
   Object.values(processes).reduce((sum, pid) => sum + processorMs(pid), 0);
@@ -79,11 +79,11 @@ export class Pair implements AsyncDisposable {
     await Promise.all(this.#stands.map((stand) => stand.tearDown()));
   }
 
-  async #prepare(stand: Stand, { workload, callers, delayMs }: Row): Promise<void> {
+  async #prepare(stand: Stand, { workload, callers, nodes, delayMs }: Row): Promise<void> {
     const { keys, warmSeconds } = this.#options;
     await stand.load.prepare(stand.running.address, workload, { keys, valueBytes: 100, distribution: 'uniform' });
     // Delayed links leave the processors idle, so that a full warm-up would take minutes and change little.
-    const factor = this.#isCold && delayMs === 0 ? firstWarmUpFactor : 1;
+    const factor = this.#isCold && delayMs === 0 ? nodes * firstWarmUpsPerNode : 1;
     const loads = [{ callers: delayMs === 0 ? callers : warmCallers }];
     await warmUp(stand, { workload, loads }, factor * warmSeconds * 1_000);
   }

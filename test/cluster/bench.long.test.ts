@@ -4,6 +4,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import type { Report } from '../../bench/figures/report.ts';
+import type { Compared } from '../../bench/release/table.ts';
 import { targets } from '../../bench/targets/registry.ts';
 import { targetNames } from '../../bench/targets/target.ts';
 import { commitProtocols } from '../../client/wire/messages/protocols.ts';
@@ -42,6 +43,17 @@ describe('the benchmarks', () => {
     const { figures, measurements } = JSON.parse(readFileSync(path.join(directory, 'figures', 'figures.json'), 'utf8')) as { figures: { workload: string; rate: number }[]; measurements: unknown[] };
     expect(figures.map(({ workload, rate }) => [workload, rate])).toEqual([['ycsb-d', 50], ['hot-call', 50]]);
     expect(measurements).toHaveLength(2);
+  });
+
+  it('release: compare two builds, with the delay on every hop', async () => {
+    const root = path.join(import.meta.dirname, '..', '..');
+    const { code, output } = await bench('release', '--against', root, '--row', 'delay', ...briefly.slice(2));
+    expect({ code, output }).toMatchObject({ code: 0 });
+    expect(output).toMatch(/^\| `delay` \| 1 \| [\d.]+ \/ [\d.]+ \| \d+\.\d\d /m);
+    const { results } = JSON.parse(readFileSync(path.join(directory, 'release.json'), 'utf8')) as { results: Compared[] };
+    // A commit takes at least four hops, and a timer of 2 ms fires after more than 1 ms.
+    const medians = results.flatMap(({ present, released }) => [...present.turns, ...released.turns]).map(({ result }) => result.p50Ms);
+    expect(medians.map((ms) => ms > 4)).toEqual([true, true]);
   });
 
   it.each(installed)('measure %s beside this cluster, with conflicts, large values and keys that are filled again', async (name) => {
