@@ -7,6 +7,7 @@ import { keysOf } from '../../../node/process/master-keys.ts';
 import { lockFile } from '../../../node/runtime/file-lock.ts';
 import * as files from '../../../node/runtime/recovery-files.ts';
 import { keepToOwner } from '../../../node/runtime/rights.ts';
+import { syncDirectory } from '../../../node/runtime/sync-directory.ts';
 import { assess, type Assessment } from '../../../node/salvage/assessment.ts';
 import { membersAfterRecovery, rebuild } from '../../../node/salvage/rebuild.ts';
 import type { Survivor } from '../../../node/salvage/survivor.ts';
@@ -169,6 +170,7 @@ async function stage(
     const runtimeOf = (id: string): ReturnType<typeof offlineRuntime> => {
       const table = path.join(stageOf(id), 'data');
       mkdirSync(table, { recursive: true });
+      syncDirectory(directoryOf(id));
       return offlineRuntime(stageOf(id), masterKeys && ensureCipherIn(table, masterKeys));
     };
     const view = await rebuild({ survivors, topology, writes, config, runtimeOf, randomUint32, onProgress: show });

@@ -18,8 +18,11 @@ interface Summary {
   readonly filter: Buffer;
 }
 
-/** With its checksum, a row fits in one LMDB page. Larger rows make LMDB search its free list for contiguous pages. */
-const rowBytesTarget = 4_040;
+/**
+ * With its checksum, and also if it is encrypted, a row fits in one LMDB page. Larger rows make LMDB search its free
+ * list for contiguous pages.
+ */
+const rowBytesTarget = 4_036;
 const fenceBytes = 12;
 /** Gives one false positive in two hundred lookups. */
 const filterBytesPerNote = 2;

@@ -4,7 +4,7 @@ import { machineIds, type ClusterShape } from '../../../node/testing/plan/shape.
 import { Random } from '../../../node/testing/world/random.ts';
 
 /** Of the runs in which all nodes are of the present release. */
-const encryptionChance = 0;
+const encryptionChance = 0.35;
 
 export function withEncryption<P extends { seed: string; shape: ClusterShape }>(plan: P, wanted?: boolean): P {
   const { seed, shape } = plan;
