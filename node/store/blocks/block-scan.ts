@@ -18,8 +18,6 @@ export interface ScanOptions {
   readonly leaf?: number;
   /** Continues behind this key. */
   readonly after?: Key | null;
-  /** Omits versions up to this one. */
-  readonly above?: Version;
   /** Reads as of this timestamp. Afterwards the caller must check that the history still reaches back to it. */
   readonly at?: Version;
   /** The scan stops once the block has this size, or once it has visited so many rows. It visits at least one. */
@@ -43,11 +41,11 @@ export function scanPartition(
   options: ScanOptions,
 ): Key | null {
   const { digests, newest } = source.versions;
-  const { after = null, above = 0 } = options;
+  const { after = null } = options;
   const scan = new Scan(source, partition, into, options);
   const firstLeaf = after === null ? (options.leaf ?? 0) : digests.leafOf(slotOf(after));
   const endLeaf = options.leaf === undefined ? digests.leavesPerPartition : options.leaf + 1;
-  const isWanted = (leaf: number): boolean => leaf < endLeaf && newest.inLeaf(partition, leaf) > above;
+  const isWanted = (leaf: number): boolean => leaf < endLeaf && newest.inLeaf(partition, leaf) > 0;
   for (let leaf = firstLeaf; leaf < endLeaf; leaf++) {
     if (!isWanted(leaf)) continue;
     const from =
@@ -72,7 +70,6 @@ class Scan {
   readonly #source: ScanSource;
   readonly #partition: number;
   readonly #into: BlockWriter;
-  readonly #above: Version;
   readonly #at: Version;
   readonly #bytesMax: number;
   readonly #onSuspect: (() => void) | undefined;
@@ -82,7 +79,6 @@ class Scan {
     this.#source = source;
     this.#partition = partition;
     this.#into = into;
-    this.#above = options.above ?? 0;
     this.#at = options.at ?? Number.POSITIVE_INFINITY;
     this.#bytesMax = options.bytesMax;
     this.#onSuspect = options.onSuspect;
@@ -129,9 +125,7 @@ class Scan {
   }
 
   #addRow(tableKey: Buffer, row: Buffer): void {
-    const version = uncheckedVersion(row);
-    if (version <= this.#above && version > 0) return;
-    if (!(version > this.#at)) return this.#into.addRaw(tableKey, row);
+    if (!(uncheckedVersion(row) > this.#at)) return this.#into.addRaw(tableKey, row);
     const key = keyOfDataKey(tableKey);
     const head = this.#source.versions.rowInTable(this.#partition, key);
     if (head === undefined) this.#onSuspect?.();
@@ -140,8 +134,7 @@ class Scan {
 
   #addEntry(key: Key, head: Entry): void {
     const entry = this.#source.history.entryAt(key, this.#at, head);
-    if (entry !== undefined && entry.version > this.#above)
-      this.#into.add(this.#partition, key, entry.version, entry.value);
+    if (entry !== undefined) this.#into.add(this.#partition, key, entry.version, entry.value);
   }
 
   /** Counts the row just visited. */

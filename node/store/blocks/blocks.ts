@@ -72,11 +72,6 @@ export class Blocks {
     return next;
   }
 
-  /** The sum of the items of all the partition's rows, not reduced modulo 2^64. */
-  sum(partition: number): { a: bigint; b: bigint } {
-    return this.#options.versions.digests.sum(partition);
-  }
-
   /** Throws DamagedBlock. */
   check(bytes: Uint8Array): CheckedBlock {
     return checkBlock(bytes, this.#options.partitionOf);

@@ -28,10 +28,4 @@ export class LeafVersions {
   inLeaf(partition: number, leaf: number): Version {
     return this.#newest[partition * this.#leavesPerPartition + leaf] as number;
   }
-
-  inPartition(partition: number): Version {
-    let newest = 0;
-    for (let leaf = 0; leaf < this.#leavesPerPartition; leaf++) newest = Math.max(newest, this.inLeaf(partition, leaf));
-    return newest;
-  }
 }

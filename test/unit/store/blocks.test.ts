@@ -32,10 +32,7 @@ function take({ blocks }: Store, rows: Row[], done = () => {}): void {
   blocks.whenReady(() => blocks.take(block, done));
 }
 
-function scanned(
-  { blocks }: Store,
-  options: { above?: number; at?: number; bytesMax?: number; rowsMax?: number },
-): Row[] {
+function scanned({ blocks }: Store, options: { at?: number; bytesMax?: number; rowsMax?: number }): Row[] {
   const rows: Row[] = [];
   for (const partition of all) {
     let after: string | null = null;
@@ -80,7 +77,6 @@ describe('a scan', () => {
     expect(stored(store)).toHaveLength(70);
     for (const limits of [{}, { bytesMax: 1 }, { bytesMax: 100 }, { rowsMax: 3 }]) {
       expect(scanned(store, limits)).toEqual(stored(store));
-      expect(scanned(store, { ...limits, above: 50 })).toEqual(stored(store).filter(([, version]) => version > 50));
     }
   });
 
@@ -94,17 +90,16 @@ describe('a scan', () => {
     }
     expect(scanned(store, { at: 15, rowsMax: 4 })).toEqual(before);
   });
+});
 
-  it('skips leaves without a newer version, also after a restart', () => {
-    const first = open();
-    for (let i = 0; i < 40; i++) first.owner.commit(`k${i}`, 10 + i, 'old');
-    const { store, owner } = open(closeStore(first));
-    expect(all.map((partition) => store.versions.newest.inPartition(partition))).toEqual([49, 49, 49, 49]);
-    owner.commit('k0', 60, 'new');
-    const withOneRow = { bytesMax: 1_000, rowsMax: 1, above: 49 };
-    const stops = all.map((partition) => store.blocks.scan(partition, new BlockWriter(), withOneRow));
-    expect(stops.filter((key) => key !== null)).toEqual(['k0']);
-  });
+it('the versions in each leaf are bounded, also after a restart', () => {
+  const first = open();
+  for (let i = 0; i < 40; i++) first.owner.commit(`k${i}`, 10 + i, 'old');
+  const { store, owner } = open(closeStore(first));
+  const boundOf = (key: string) => store.versions.newest.inLeaf(partitionOf(key), store.tree.leafOf(slotOf(key)));
+  expect([boundOf('k0'), boundOf('k1')]).toEqual([49, 49]);
+  owner.commit('k0', 60, 'new');
+  expect([boundOf('k0'), boundOf('k1')]).toEqual([60, 49]);
 });
 
 describe('a block that is taken in', () => {
