@@ -2,6 +2,7 @@
 import { familyName, type NodeHistory } from '../../admin/history-status.ts';
 import type { NodeStatus } from '../../index.ts';
 import { wallMsOf } from '../../wire/instants.ts';
+import { isLedgerKey } from '../../wire/ledger/rows.ts';
 import { formatDate } from '../data/dates.ts';
 import { duration } from './duration.ts';
 import { formatKey } from '../data/keys.ts';
@@ -26,9 +27,10 @@ export function describeHistory(nodes: readonly NodeStatus[]): string[] {
 
 export function remarkOnHistory(nodes: readonly NodeStatus[]): string[] {
   const all = historiesOf(nodes);
-  const families = new Map(
-    all.flatMap(({ largeFamilies }) => largeFamilies.map(({ key, keys }) => [key, keys] as const)),
-  );
+  // The ledger's families of pending rows count their tombstones for a few minutes, and no user can split them.
+  const large = all.flatMap(({ largeFamilies }) => largeFamilies);
+  const own = large.filter(({ key }) => !isLedgerKey(Buffer.from(key, 'hex').toString('latin1')));
+  const families = new Map(own.map(({ key, keys }) => [key, keys] as const));
   return [
     ...all
       .filter(({ isIndexed }) => !isIndexed)

@@ -2,6 +2,7 @@
 import { upgradeIn } from '../../index.ts';
 import type { NodeRelease, NodeStatus } from '../../index.ts';
 import { describeLogins } from './access-text.ts';
+import { remarkOnAuditLog } from './audit-text.ts';
 import { describeChange, describeDifferences } from './change-text.ts';
 import { formatDate } from '../data/dates.ts';
 import { duration } from './duration.ts';
@@ -81,6 +82,7 @@ const remarks: readonly ((nodes: readonly NodeStatus[]) => string[])[] = [
   describePorts,
   remarkOnEncryption,
   describeLogins,
+  remarkOnAuditLog,
   (nodes) => describeUpgrade(upgradeIn(nodes)).map((line) => `${line}; see dtp upgrade`),
   describeDifferences,
   remarkOnHistory,

@@ -1,6 +1,8 @@
+import { randomBytes } from 'node:crypto';
 import { expect, it } from 'vitest';
 import { ChainCheck } from '../../../client/audit/chain-check.ts';
 import { beforeFirst, entryChains, lineAfter, parseLine } from '../../../client/wire/audit/format.ts';
+import { Cipher } from '../../../client/wire/encryption/cipher.ts';
 import { Chain } from '../../../node/audit/chain.ts';
 import { AuditRecorder } from '../../../node/audit/recorder.ts';
 
@@ -99,4 +101,29 @@ it('does not take a forged time as the reason to ignore an entry', () => {
   const heads = [2, 3].map((number) => ({ ...links[number], by: 'n2', atMs: 10 * number }));
   expect(findingsIn(lines, heads).map(({ entry }) => entry)).toEqual([1, 3]);
   expect(findingsIn(lines, heads, 25).map(({ entry }) => entry)).toEqual([3]);
+});
+
+it('continues a plain chain with encrypted entries, and reports one that is damaged', () => {
+  const files = new Map();
+  const cipher = new Cipher([randomBytes(32)], randomBytes);
+  const run = (user, withCipher) => {
+    const { chains, flush } = chainsWith(64 * 1_024, withCipher, files);
+    chains.admin.append({ action: 'restart', outcome: 'done', user });
+    flush();
+    return chains.admin;
+  };
+  run('plain user');
+  run('hidden user', cipher);
+  const chain = run('last user', cipher);
+  expect(linesOf(chain).map((line) => parseLine(line).user)).toEqual(['plain user', 'hidden user', 'last user']);
+  expect(findingsIn(linesOf(chain))).toEqual([]);
+  const [file] = files.values();
+  const [, stored] = String(file).split('\n');
+  expect([
+    file.includes('plain user'),
+    Buffer.from(stored, 'base64').includes('user'),
+    stored.includes('hidden'),
+  ]).toEqual([true, false, false]);
+  file.write(stored[60] === 'A' ? 'B' : 'A', file.indexOf(stored) + 60);
+  expect(findingsIn(linesOf(chain))).toMatchObject([{ kind: 'altered', entry: 2 }]);
 });

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { entryInWords } from '../../../client/cli/output/audit-text.ts';
+import { entryInWords, remarkOnAuditLog } from '../../../client/cli/output/audit-text.ts';
 import { TokenLogin } from '../../../client/wire/auth/login.ts';
 import { Tag, tagNames } from '../../../client/wire/messages/messages.ts';
 import { actionOf } from '../../../node/audit/actions.ts';
@@ -123,7 +123,10 @@ it('does nothing before its entry is durable, and nothing if it cannot be writte
   expect(refused.slice(2)).toEqual(['unavailable', expect.stringContaining('cannot write its audit log')]);
   faults.readOnly = true;
   await expect(settle(db.removeRecoveryPoint('n1', 'any'))).rejects.toMatchObject({ code: 'disk-failed' });
-  expect(await settle(db.status())).toMatchObject([{ audit: { error: expect.any(String) } }]);
+  expect(remarkOnAuditLog([...(await settle(db.status())), { id: 'n2', reachable: true }])).toEqual([
+    expect.stringMatching(/^n1 cannot write its audit log/),
+    'Requests to n2 are not recorded in the audit log',
+  ]);
   expect(await audit.verify()).toMatchObject({
     intact: true,
     nodes: [{ reason: expect.stringContaining('cannot write') }],

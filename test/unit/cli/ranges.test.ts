@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { describeHistory, remarkOnHistory } from '../../../client/cli/output/history-text.ts';
+import { family } from '../../../client/wire/ledger/rows.ts';
 import { parseExpiry, parseInstant } from '../../../client/cli/data/times.ts';
 import type { NodeHistory, NodeStatus } from '../../../client/index.ts';
 
@@ -30,7 +31,8 @@ it('the status shows how far back the history reaches, and what needs attention'
     expired: 0,
   };
   const node = (id: string, history: NodeHistory): NodeStatus => ({ id, url: '', reachable: true, history });
-  const largeFamilies = [{ key: '0502610000', keys: 1e6 }];
+  const ofLedger = Buffer.from(family('pending', 0), 'latin1').toString('hex');
+  const largeFamilies = ['0502610000', ofLedger].map((key) => ({ key, keys: 1e6 }));
   const nodes = [
     node('n1', sound),
     node('n2', { ...sound, readableFrom: 4_096_000, isIndexed: false, clockLeadMs: 1_000, largeFamilies }),
