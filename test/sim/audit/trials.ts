@@ -97,6 +97,22 @@ export async function tryFlood(): Promise<string[]> {
   ];
 }
 
+/** The other replicas commit a write while its coordinator's disk is slow. Then the coordinator dies. */
+export async function trySlowEntry(): Promise<string[]> {
+  const audit = await AuditStage.open(256 * KiB);
+  const { stage } = audit;
+  const probe = await stage.probe({ certificate: {}, node: 'n1' });
+  const { faults } = stage.world.host('n1').disk;
+  faults.delayMs = 500;
+  await stage.ask(probe, committing({ writes: [['account', 1]] }));
+  await audit.whileDown('n1', () => (faults.delayMs = 0));
+  const isCommitted = (await stage.settle(stage.db.get(['account', 1]))) !== undefined;
+  const entries = await audit.entries({ action: 'write', outcome: 'requested' });
+  return isCommitted && entries.length === 1
+    ? stage.cluster.failures
+    : [`audit-gap: ${entries.length} entries; committed: ${isCommitted}`];
+}
+
 /** An ordinary run with crashes, in which all writes are audited. Files rotate in every other one. */
 export async function tryAuditedCrashes(seed: number): Promise<readonly string[]> {
   const faults = ['crash', 'crash-all', 'crash-after-answer', 'slow-disk'];

@@ -3,7 +3,7 @@ import type { Mixture } from '../../../node/testing/plan/releases.ts';
 import { Random } from '../../../node/testing/world/random.ts';
 import { tryGreetings } from '../access/greetings.ts';
 import { tryMatrix } from '../access/matrix.ts';
-import { tryAuditedCrashes, tryFlood, tryForgeries } from '../audit/trials.ts';
+import { tryAuditedCrashes, tryFlood, tryForgeries, trySlowEntry } from '../audit/trials.ts';
 import { drawHistory } from '../plan/past.ts';
 import { drawPlan, type Plan } from '../plan/plan.ts';
 import { runPlan, type Watching } from '../run.ts';
@@ -16,7 +16,7 @@ import { tryEncryption } from './encryption.ts';
 import { tryIndependence } from './independence.ts';
 import { tryJointBank, tryJointRestore } from './joint-bank.ts';
 import { tryJointSteps } from './joint-steps.ts';
-import { tryLaggingSealer, tryUninformedCoordinator } from './ledger-races.ts';
+import { tryLaggingSealer, tryLateSealer, tryUninformedCoordinator } from './ledger-races.ts';
 
 const trials = {
   independence: tryIndependence,
@@ -29,8 +29,10 @@ const trials = {
   auditForgeries: tryForgeries,
   encryption: tryEncryption,
   auditFlood: tryFlood,
+  auditSlowEntry: trySlowEntry,
   auditedCrashes: tryAuditedCrashes,
   laggingSealer: tryLaggingSealer,
+  lateSealer: tryLateSealer,
   uninformedCoordinator: tryUninformedCoordinator,
   snapshots: trySnapshots,
   backups: tryBackups,

@@ -53,3 +53,23 @@ export async function tryLaggingSealer(): Promise<string[]> {
   await stage.ask(first, () => [Tag.ledgerSeal, 0]);
   return gapsIn(stage, answers);
 }
+
+/** A change is sealed only after the history has dropped it. An idle ledger seals every five seconds. */
+export async function tryLateSealer(): Promise<string[]> {
+  const store = { journalSegmentBytes: 256 * 1_024, checkpointIntervalMs: 100, headCacheEntries: 1_000 };
+  const stage = await Stage.open({
+    nodes: 1,
+    replicationFactor: 1,
+    store,
+    history: { windowMs: 100, bytesMax: 2 ** 20 },
+  });
+  const { db, settle, world } = stage;
+  await settle(db.ledger.add('account'));
+  for (let i = 0; i < 2; i++) await settle(db.ledger.seal());
+  const answer = await stage.ask(await stage.probe({ certificate: {} }), committing({ writes: [key] }));
+  for (let i = 0; i < 10; i++) {
+    await world.runFor(300);
+    await settle(db.set('other', i));
+  }
+  return gapsIn(stage, [answer]);
+}

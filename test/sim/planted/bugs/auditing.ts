@@ -30,7 +30,7 @@ export const auditBugs: readonly PlantedBug[] = [
   },
   {
     name: 'audit-entry-after-action',
-    trial: 'auditedCrashes',
+    trial: 'auditSlowEntry',
     wrong: 'A request is handled before its entry is durable, so a crash leaves a change without an entry.',
     patches: [{ module: 'node/audit/audited-session.ts', find: "state: 'waiting'", replace: "state: 'granted'" }],
   },

@@ -40,9 +40,8 @@ export const ledgerBugs: readonly PlantedBug[] = [
     ],
   },
   {
-    ...common,
     name: 'unsealed-history-dropped',
-    faults: [],
+    trial: 'lateSealer',
     wrong: 'When the history since the last seal is gone, the sealer continues from the present.',
     patches: [
       {
