@@ -27,11 +27,11 @@ room(
 );
 room('router-of', '^client/router-of[.]ts$', 'client');
 room('client/admin', '^client/admin/', 'client/wire', 'client');
+// Features that are built on transaction hooks. The client core does not import them.
+room('client/layers', '^client/layers/', 'client/wire', 'client', 'router-of');
 room('client/backup', '^client/backup/', 'client/wire', 'client', 'client/admin', 'client/layers');
 room('client/ledger', '^client/(ledger/|proof[.]ts$)', 'client/wire', 'client', 'client/admin', 'client/backup');
 room('client/audit', '^client/audit/', 'client/wire', 'client', 'client/admin');
-// Features that are built on transaction hooks. The client core does not import them.
-room('client/layers', '^client/layers/', 'client/wire', 'client', 'router-of');
 // The drivers for other databases. Each is an entry of the package, which nothing else in the client imports.
 room('client/participants', '^client/participants/', 'client/wire', 'client', 'client/layers');
 const client = ['client/wire', 'client', 'client/admin', 'client/layers', 'client/ledger', 'client/audit'];
