@@ -1,5 +1,4 @@
 /** `npm run bench -- dashboard`: what open dashboards cost the nodes, and how soon they show a failure. */
-import { readdirSync, readFileSync } from 'node:fs';
 import { get } from 'node:http';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -9,7 +8,7 @@ import { connect } from '../../client/index.ts';
 import { exitOnSignals, LocalCluster } from '../cluster.ts';
 import { whole } from '../options.ts';
 import { table } from '../report/table.ts';
-import { describeMachine, machine } from '../usage.ts';
+import { describeMachine, machine, processorMs } from '../usage.ts';
 
 interface Options {
   readonly dashboards: number;
@@ -20,8 +19,8 @@ interface Options {
 }
 
 const scrapeIntervalMs = 15_000;
-/** For the dashboard's thread to start, or to close its connections. */
-const settleMs = { opened: 15_000, closed: 32_000 };
+/** For the dashboard's thread to start, or to end. */
+const settleMs = { opened: 15_000, closed: 65_000 };
 
 const httpOf = (url: string): string => url.replace(/^ws/, 'http');
 const median = (values: readonly number[]): number =>
@@ -38,19 +37,12 @@ function openDashboard(url: string, onUpdate: (update: Update) => void = () => {
   return () => void request.destroy();
 }
 
-/** The time for which the threads of a process have run. The ticks in /proc/<pid>/stat are too coarse for 1 %. */
-function runTimeMs(pid: number): number {
-  const ofThread = (thread: string): number =>
-    Number.parseInt(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, 'utf8'), 10);
-  return readdirSync(`/proc/${pid}/task`).reduce((sum, thread) => sum + ofThread(thread), 0) / 1e6;
-}
-
 /** Of each node, in percent of a core. */
 async function usage({ nodes }: LocalCluster, seconds: number): Promise<number[]> {
-  const [before, startMs] = [nodes.map(({ pid }) => runTimeMs(pid)), performance.now()];
+  const [before, startMs] = [nodes.map(({ pid }) => processorMs(pid)), performance.now()];
   await sleep(1_000 * seconds);
   return nodes.map(
-    ({ pid }, index) => (100 * (runTimeMs(pid) - (before[index] as number))) / (performance.now() - startMs),
+    ({ pid }, index) => (100 * (processorMs(pid) - (before[index] as number))) / (performance.now() - startMs),
   );
 }
 
@@ -112,7 +104,7 @@ export function registerDashboard(program: Command): void {
     .command('dashboard')
     .description('processor time of open dashboards, and the time until they show a killed node (Linux only)')
     .option('--dashboards <n>', 'open dashboards, all on the first node', whole(1, 32), 10)
-    .option('--seconds <n>', 'length of one turn', whole(1, 3_600), 30)
+    .option('--seconds <n>', 'length of one turn', whole(1, 3_600), 120)
     .option('--rounds <n>', 'pairs of turns without and with dashboards', whole(0, 100), 3)
     .option('--puts-per-second <n>', 'background load', whole(0, 1_000), 0)
     .option('--failures <n>', 'how often a node is killed', whole(0, 100), 5)
