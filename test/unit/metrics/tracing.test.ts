@@ -140,3 +140,20 @@ it('an overloaded coordinator limits the work that it spends on reports', () => 
   for (; nowMs < 20_000; nowMs++) if (waits.reportOf(7, 9_000, 25) !== null) reports++;
   expect(reports).toBe(21);
 });
+
+it('every call has one complete span while a node leaves', async () => {
+  const { stage, settle, db, coordinator } = await open();
+  const { named, childrenOf } = record({ slowMs: 0 });
+  await settle(stage.db.changeMembers({ drain: [coordinator], replicas: 2 }));
+  let calls = 0;
+  const hasMoved = (): boolean => (named('set').at(-1)?.attributes['dtp.node'] ?? coordinator) !== coordinator;
+  while (!hasMoved() && calls < 200) {
+    await settle(db.set(['shop', 'alice'], calls++));
+    await stage.world.runFor(100);
+  }
+  const spans = named('set');
+  expect([hasMoved(), spans.length]).toEqual([true, calls]);
+  expect(spans.filter(({ status }) => status.code === SpanStatusCode.ERROR)).toEqual([]);
+  const lastAttempts = spans.map((span) => childrenOf(span).findLast(({ name }) => name.startsWith('commit')));
+  expect(lastAttempts.map((attempt) => attempt?.attributes['dtp.outcome'])).toEqual(Array(calls).fill('ok'));
+});
