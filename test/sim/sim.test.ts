@@ -8,6 +8,7 @@ import { goodDay } from '../../node/testing/plan/conditions.ts';
 import { nodeCounts } from '../../node/testing/plan/shape.ts';
 import { failuresOf } from './planted/hunt-run.ts';
 import { bestRuns, readKnownRuns } from './planted/known-runs.ts';
+import { readUnitTests } from './planted/unit-tests.ts';
 import { regressions } from './regressions.ts';
 import { runPlan, runSeed } from './run.ts';
 import { keyWorkloads, rangeWorkloads } from './workloads/registry.ts';
@@ -32,8 +33,9 @@ describe('a fixed set of seeds', () => {
 });
 
 // These must be good with today's node, whether or not they still catch anything: a stale cache cannot fail them.
-const sharpest = bestRuns(readKnownRuns().values()).filter(({ run }) => run.trial === undefined);
-const cachedRuns = sharpest.slice(0, effort('runs that caught planted bugs'));
+// A bug that a unit test catches needs no run here, and the trials have tests of their own.
+const unitTests = readUnitTests();
+const cachedRuns = bestRuns([...readKnownRuns()].flatMap(([bug, known]) => (unitTests.has(bug) || known.run.trial !== undefined ? [] : [known])));
 it.each(cachedRuns)('seed $run.seed, which caught $bugs planted bugs, holds', async ({ run }) => {
   expect(await failuresOf(run)).toEqual([]);
 });

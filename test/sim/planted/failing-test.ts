@@ -1,5 +1,6 @@
 /** Runs files of `npm test` against a build in which a planted bug is switched on. */
 import { spawn } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { readFileSync, rmSync } from 'node:fs';
 import path from 'node:path';
@@ -20,9 +21,11 @@ export interface FailedTest {
   readonly message: string;
 }
 
+const runMsMax = 300_000;
+
 /** The first test that fails, or null if all pass. Throws if a file does not load, because any bug would seem caught. */
 export async function firstFailingTest(tree: Tree, bug: string, files: readonly string[]): Promise<FailedTest | null> {
-  const output = path.join(tree.directory, `${bug}.json`);
+  const output = path.join(tree.directory, `${randomUUID()}.json`);
   const env = {
     ...process.env,
     npm_lifecycle_event: 'test',
@@ -34,10 +37,17 @@ export async function firstFailingTest(tree: Tree, bug: string, files: readonly 
   };
   const vitest = path.join(project, 'node_modules/vitest/vitest.mjs');
   const options = ['--bail=1', '--maxWorkers=1', '--reporter=json', `--outputFile=${output}`];
-  await once(
-    spawn(process.execPath, [vitest, 'run', ...options, ...files], { cwd: project, env, stdio: 'ignore' }),
-    'close',
-  );
+  // In a process group of its own, so that a worker in an endless loop can be killed.
+  const child = spawn(process.execPath, [vitest, 'run', ...options, ...files], {
+    cwd: project,
+    env,
+    stdio: 'ignore',
+    detached: true,
+  });
+  const timer = setTimeout(() => process.kill(-(child.pid as number), 'SIGKILL'), runMsMax);
+  const [code] = await once(child, 'close');
+  clearTimeout(timer);
+  if (code === null) throw new Error(`${files.join(', ')} does not end with the planted bug ${bug}`);
   const { testResults } = JSON.parse(readFileSync(output, 'utf8')) as Results;
   rmSync(output);
   if (testResults.length === 0) throw new Error(`there is no test in ${files.join(', ')}`);

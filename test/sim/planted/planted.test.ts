@@ -1,4 +1,5 @@
 /** The catalogue fits the sources that it changes. */
+import { existsSync } from 'node:fs';
 import { runInNewContext } from 'node:vm';
 import { describe, expect, it } from 'vitest';
 import { ablations } from '../../mechanisms/ablations.ts';
@@ -6,6 +7,7 @@ import { fixedValues } from '../../mechanisms/fixed-values.ts';
 import { applyPatch, type Patch } from './bug.ts';
 import { catalogue } from './catalogue.ts';
 import { plantedSources, withSwitches } from './tree.ts';
+import { readUnitTests } from './unit-tests.ts';
 
 describe('the catalogue', () => {
   it('gives each bug a name of its own', () => expect(new Set(catalogue.map(({ name }) => name)).size).toBe(catalogue.length));
@@ -20,6 +22,11 @@ describe('the catalogue', () => {
       }
     });
     expect(complaints.join('\n\n')).toBe('');
+  });
+
+  it('has every bug of unit-tests.json, and the files named there exist', () => {
+    const names = new Set(catalogue.map(({ name }) => name));
+    expect([...readUnitTests()].filter(([bug, file]) => !names.has(bug) || !existsSync(file))).toEqual([]);
   });
 
   it('hides no name of a module behind one of its own', () => {
