@@ -63,14 +63,15 @@ export class ClusterTimeline {
   }
 
   tick(): void {
-    const { levels, ownIdentity, nowMs } = this.#options;
+    const { levels, ownIdentity, nowMs, randomUint32 } = this.#options;
     if (levels.current < level || (this.current !== null && !ownIdentity.isRewritten))
       return void (this.#lackingSinceMs = null);
     const now = nowMs();
     this.#lackingSinceMs ??= now;
     const waitsForFirst = !ownIdentity.isRewritten && !this.#isFirst && now - this.#lackingSinceMs < fallbackDelayMs;
     if (waitsForFirst || this.#isCreating || now < this.#nextAtMs) return;
-    this.#nextAtMs = now + retryMs;
+    // Nodes that retry in step would abort each other every time.
+    this.#nextAtMs = now + retryMs / 2 + (randomUint32() % retryMs);
     this.#create();
   }
 

@@ -4,14 +4,16 @@ import { encodeBody } from '../../../client/wire/messages/codec.ts';
 import { Tag, type Message } from '../../../client/wire/messages/messages.ts';
 import { Session, sessionDefaults } from '../../../client/wire/transport/session.ts';
 import { lineKey } from '../../../node/reserved/cluster-timeline.ts';
+import { rewrittenPut } from '../../../node/store/meta.ts';
+import { withRows } from '../../../node/testing/faults/losses.ts';
 import { SimCluster } from '../../../node/testing/cluster.ts';
 import { goodDay } from '../../../node/testing/plan/conditions.ts';
 import { urlOf } from '../../../node/testing/plan/shape.ts';
 import { releases } from '../../../node/testing/plan/releases.ts';
 import { World } from '../../../node/testing/world/world.ts';
 
-function clusterOf(nodes: number): { world: World; cluster: SimCluster; lines: () => unknown[] } {
-  const world = new World({ seed: 'line' });
+function clusterOf(nodes: number, network = {}): { world: World; cluster: SimCluster; lines: () => unknown[] } {
+  const world = new World({ seed: 'line', network });
   const shape = { nodes, replicationFactor: Math.min(3, nodes), partitions: 16, timing: {}, store: {} };
   const cluster = new SimCluster(world, shape, goodDay);
   for (const id of cluster.ids) cluster.start(id);
@@ -33,6 +35,20 @@ it.each([1, 5])(
     expect([lines()[0], cluster.failures]).toEqual([line, []]);
   },
 );
+
+it('two replicas that were restored together do not abort each other’s new timeline ID forever', async () => {
+  const network = { latency: { baseMs: 40, jitterMs: 0, tailChance: 0, tailMs: 0 } };
+  const { world, cluster, lines } = clusterOf(2, network);
+  await world.until(() => isAgreed(lines()));
+  const [before] = lines();
+  for (const id of cluster.ids) {
+    cluster.crash(id, 100);
+    const { disk } = world.host(id);
+    disk.table = withRows(disk.table, [rewrittenPut()]);
+  }
+  await world.runFor(20_000);
+  expect([isAgreed(lines()), lines().includes(before), cluster.failures]).toEqual([true, false, []]);
+});
 
 it('a cluster whose feature level has not risen has no timeline ID', async () => {
   const { world, cluster, lines } = clusterOf(3);
