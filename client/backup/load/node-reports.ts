@@ -3,11 +3,14 @@ import { leafDigestBytes } from '../../wire/blocks/leaves.ts';
 import { decodeMark, type LoadingMark } from '../../wire/blocks/loading-mark.ts';
 import { emptyBlock } from '../../wire/blocks/merge.ts';
 import { DtpError } from '../../wire/errors.ts';
-import { leavesPerMessageMax, type LoadState } from '../../wire/messages/backup-messages.ts';
+import type { LoadState } from '../../wire/messages/backup-messages.ts';
 import { fieldsOf, type Fields } from '../../wire/messages/fields.ts';
 import { Tag } from '../../wire/messages/messages.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
 import type { NodeCalls } from '../node-calls.ts';
+
+/** 32 KiB. Heartbeats wait behind a request, so on a slow link a larger one would end the session. */
+const leavesPerRequest = 2_048;
 
 export interface NodeReport {
   readonly node: string;
@@ -52,7 +55,7 @@ async function inspectNode(
 ): Promise<NodeReport | null> {
   let report: NodeReport | null = null;
   for (let [leaf, isLast] = [0, false]; !isLast;) {
-    const digests = expected.subarray(leaf * leafDigestBytes, (leaf + leavesPerMessageMax) * leafDigestBytes);
+    const digests = expected.subarray(leaf * leafDigestBytes, (leaf + leavesPerRequest) * leafDigestBytes);
     // The flush must follow all comparisons.
     isLast = digests.length === 0;
     const flushes = isLast && isDurable;

@@ -6,7 +6,7 @@ const { bool, bytes, check, flat, key, name, orNull, text, uint } = field;
 
 export const levelOfBackupBlocks = 3;
 /** The most leaves that one message may name. */
-export const leavesPerMessageMax = 16_384;
+const leavesPerMessageMax = 16_384;
 
 const at = ['at', uint] as const;
 const line = ['line', name] as const;
