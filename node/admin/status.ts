@@ -107,6 +107,8 @@ export class Status {
       level: levels.status,
       /** The timeline ID; null until the cluster has one (reserved/cluster-timeline.ts). */
       line: timeline.current,
+      /** This node was restored, and has yet to commit a new timeline ID. It serves no lists until then. */
+      isStartingTimeline: store.ownIdentity.isRewritten,
       /** Distinguishes clusters of the same name; null while `line` is. */
       clusterIdentity: timeline.clusterIdentity,
       /** False while the disk is new and the other nodes have yet to confirm that it replaces no earlier one. */

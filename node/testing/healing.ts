@@ -34,6 +34,7 @@ interface Status {
   readonly tombstones: { readonly kept: number };
   readonly level: LevelStatus;
   readonly line: string | null;
+  readonly isStartingTimeline: boolean;
   readonly encryption?: { readonly plainText: readonly string[] };
   readonly store: { readonly sinceCheckpointMs: number | null; readonly lastCheckpointMs: number };
 }
@@ -47,10 +48,12 @@ export function unhealed(cluster: SimCluster): string | null {
   for (const id of cluster.ids) {
     const node = cluster.nodes.get(id);
     if (node === undefined) return `${id} is not up`;
-    const { transactions, doubtful, disk, tombstones, store, level, line, encryption } = node.status as unknown as Status;
+    const status = node.status as unknown as Status;
+    const { transactions, doubtful, disk, tombstones, store, level, line, encryption } = status;
     const unsettled = unsettledLevel(cluster, level);
     if (unsettled !== null) return `${id} ${unsettled}`;
     if (level.cluster >= levelOfLine && line === null) return `${id} has no timeline ID`;
+    if (status.isStartingTimeline) return `${id} has not started its new timeline`;
     lines.add(line);
     if (lines.size > 1) return `nodes have different timeline IDs: ${[...lines].join(', ')}`;
     if (disk.state !== 'sound') return `${id} reports its disk as ${disk.state}`;
