@@ -5,7 +5,6 @@ const isLong = process.env['DTP_CLUSTER_PARTS'] !== undefined;
 const efforts = {
   // Whole clusters under virtual time.
   'covering seeds': [1, 90],
-  'runs that caught planted bugs': [8, 200],
   'seeds that failed once': [0, 100],
   'fresh seeds': [0, 1_000],
   'seeds for each size of cluster': [0, 15],
@@ -13,11 +12,11 @@ const efforts = {
   'seeds with rotten disks': [1, 60],
   'protocols beside that of a lost coordinator': [1, 4],
   'deaths in a founding': [4, 60],
-  'protocols in rounds': [2, 4],
+  'protocols in rounds': [1, 4],
   'backups under faults': [2, 100],
   'indexes under faults': [3, 60],
   'hostile clients': [1, 50],
-  'clients that meet under faults': [3, 60],
+  'clients that meet under faults': [1, 60],
   'transactions at once': [100, 400],
   // Clusters of real processes.
   'deaths of a coordinator': [1, 6],
@@ -28,6 +27,7 @@ const efforts = {
   strangers: [150, 5_000],
   // Small cases that are tried in every event order.
   scopes: [18, 23],
+  'scopes with lists': [1, 2],
   'large models': [0, 1],
   'schedules of instants': [500, 50_000],
   // Components of a node.

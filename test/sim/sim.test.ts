@@ -35,7 +35,8 @@ describe('a fixed set of seeds', () => {
 // These must be good with today's node, whether or not they still catch anything: a stale cache cannot fail them.
 // A bug that a unit test catches needs no run here, and the trials have tests of their own.
 const unitTests = readUnitTests();
-const cachedRuns = bestRuns([...readKnownRuns()].flatMap(([bug, known]) => (unitTests.has(bug) || known.run.trial !== undefined ? [] : [known])));
+const needed = [...readKnownRuns()].filter(([bug, { run }]) => !unitTests.has(bug) && run.trial === undefined);
+const cachedRuns = bestRuns(needed.map(([, known]) => known));
 it.each(cachedRuns)('seed $run.seed, which caught $bugs planted bugs, holds', async ({ run }) => {
   expect(await failuresOf(run)).toEqual([]);
 });

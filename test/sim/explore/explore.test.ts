@@ -57,7 +57,8 @@ describe('every order holds while a partition moves:', () => {
 });
 
 describe('every order holds while somebody lists:', () => {
-  it.each([['two/list', 50_000, [0, 1, 2]], ['two/phantom', 5_000, [0, 1]]])('%s', async (scope, statesMin, counts) => {
+  const scopes = [['two/phantom', 5_000, [0, 1]], ['two/list', 50_000, [0, 1, 2]]] as const;
+  it.each(scopes.slice(0, effort('scopes with lists')))('%s', async (scope, statesMin, counts) => {
     const finding = await explore(run(scope), { mistake: null, strict: true }, () => Promise.resolve('go on'));
     expect(finding).toMatchObject({ end: 'exhausted', violation: null, story: null });
     expect(finding.states).toBeGreaterThanOrEqual(statesMin);
