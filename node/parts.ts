@@ -30,7 +30,7 @@ import { Exchange } from './anti-entropy/exchange.ts';
 import { Bootstrap } from './rejoin/bootstrap.ts';
 import { Pacer } from './anti-entropy/pacer.ts';
 import { PassedPartitions } from './anti-entropy/passed-partitions.ts';
-import { rekeyHandler } from './admin/encryption.ts';
+import { rekeyHandler } from './admin/rekey.ts';
 import { RecoveryPoints } from './admin/recovery-points.ts';
 import { Scrub } from './anti-entropy/scrub.ts';
 import { ResyncAnswers } from './rejoin/resync-answers.ts';

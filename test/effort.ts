@@ -30,6 +30,7 @@ const efforts = {
   'scopes with lists': [1, 2],
   'large models': [0, 1],
   'schedules of instants': [500, 50_000],
+  'stages after a conversion': [0, 1],
   // Components of a node.
   'stores under faults': [100, 5_000],
   ledgers: [3, 500],

@@ -1,4 +1,5 @@
 /** A node's status report, which `dtp status` shows and `--json` gives to programs. */
+import type { EncryptionStatus } from '../../client/wire/encryption/options.ts';
 import { ticksPerMs } from '../../client/wire/instants.ts';
 import { presentRelease } from '../../client/wire/release.ts';
 import { ABORT, formatTxnId } from '../../client/wire/messages/transaction.ts';
@@ -26,7 +27,6 @@ import type { ClusterTimeline } from '../reserved/cluster-timeline.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import type { Store } from '../store/store.ts';
 import { activityOf, type ActivityOptions } from './activity.ts';
-import { encryptionStatus } from './encryption.ts';
 
 export interface StatusOptions extends ChangeStatusSources, ActivityOptions {
   readonly runtime: Pick<Runtime, 'portStatus' | 'clock' | 'disk' | 'encryption'>;
@@ -95,7 +95,7 @@ export class Status {
       this.#options;
     const { dataBytes } = store;
     const port = this.#options.runtime.portStatus?.();
-    const encryption = encryptionStatus(this.#options.runtime, store);
+    const encryption = this.#encryption;
     const { status: access } = this.#options.loginMonitor;
     const { status: audit } = this.#options.auditLog;
     return {
@@ -142,6 +142,12 @@ export class Status {
       ...(dataBytes !== undefined && { dataBytes }),
       disk: { ...store.diskHealth.status, refusal: store.admission.refusal },
     };
+  }
+
+  get #encryption(): EncryptionStatus | undefined {
+    const { runtime, store } = this.#options;
+    const status = runtime.encryption?.status();
+    return status && store.hasPlainJournal ? { ...status, plainText: ['journal', ...status.plainText] } : status;
   }
 
   get #history(): Record<string, unknown> {

@@ -1,9 +1,10 @@
 /** One cluster of real nodes that is converted under load, backed up, given a new key and restored. The cases run in order. */
 import { cpSync, rmSync } from 'node:fs';
 import path from 'node:path';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect } from '../../client/index.ts';
 import { commandOf, latestRelease, released } from '../compat/released.ts';
+import { seedsFor } from '../effort.ts';
 import { contentOf } from '../unit/embedded/helpers.ts';
 import { filesWith, newSecret } from '../unit/encryption/helpers.ts';
 import { eventually, runDtp, untilWhole, useClusters } from './harness.ts';
@@ -88,57 +89,60 @@ it('takes no backup in plain text unless it is told to', async () => {
   expect([code, stderr]).toEqual([73, expect.stringContaining('--unencrypted')]);
 });
 
-it('refuses a missing or wrong key in one line, and so does 0.2.0', async () => {
-  await cluster.node('n3').stop();
-  const before = contentOf(at('data/n3'));
-  for (const key of ['second.key', undefined]) {
-    configure(key);
-    const { code, stdout, stderr } = await cluster.dtp('node', '--id', 'n3');
-    expect([code, `${stdout}${stderr}`]).toEqual([
-      73,
-      expect.stringMatching(/^node n3 did not start: .* needs the encryption key .*\n$/),
+// Only in the long tests. The unit tests cover the same on an embedded directory.
+describe.each(seedsFor('stages after a conversion'))('afterwards', () => {
+  it('refuses a missing or wrong key in one line, and so does 0.2.0', async () => {
+    await cluster.node('n3').stop();
+    const before = contentOf(at('data/n3'));
+    for (const key of ['second.key', undefined]) {
+      configure(key);
+      const { code, stdout, stderr } = await cluster.dtp('node', '--id', 'n3');
+      expect([code, `${stdout}${stderr}`]).toEqual([
+        73,
+        expect.stringMatching(/^node n3 did not start: .* needs the encryption key .*\n$/),
+      ]);
+      expect(contentOf(at('data/n3'))).toEqual(before);
+    }
+    const old = commandOf(await released(latestRelease));
+    const [node, backup] = await Promise.all([
+      runDtp(['node', '--id', 'n3'], cluster.directory, old),
+      runDtp(['backup', '--verify', 'backups/old'], cluster.directory, old),
     ]);
-    expect(contentOf(at('data/n3'))).toEqual(before);
-  }
-  const old = commandOf(await released(latestRelease));
-  const [node, backup] = await Promise.all([
-    runDtp(['node', '--id', 'n3'], cluster.directory, old),
-    runDtp(['backup', '--verify', 'backups/old'], cluster.directory, old),
-  ]);
-  expect([node.code, node.stderr]).toEqual([73, expect.stringContaining('uses encryption')]);
-  expect([backup.code, backup.stderr]).toEqual([5, expect.stringContaining('format encrypted')]);
-  const stored = (content) => content.filter((line) => /^(journal|data.data)/.test(line));
-  expect(stored(contentOf(at('data/n3')))).toEqual(stored(before));
-});
+    expect([node.code, node.stderr]).toEqual([73, expect.stringContaining('uses encryption')]);
+    expect([backup.code, backup.stderr]).toEqual([5, expect.stringContaining('format encrypted')]);
+    const stored = (content) => content.filter((line) => /^(journal|data.data)/.test(line));
+    expect(stored(contentOf(at('data/n3')))).toEqual(stored(before));
+  });
 
-it('replaces the key on running nodes, on one that was down, and in backups', async () => {
-  configure('second.key', 'first.key');
-  const { code, stdout } = await cluster.dtp('rekey');
-  expect([code, stdout]).toEqual([
-    1,
-    expect.stringMatching(/n1: now uses key .*\nn2: now uses key .*\nn3: not changed/),
-  ]);
-  await restart('n3');
-  expect(new Set((await db.status()).map(({ encryption }) => encryption.keyId)).size).toBe(1);
-  expect((await succeed('rekey --path backups')).match(/now uses key/g)).toHaveLength(3);
-  configure('second.key');
-  await db.delete('again');
-  await succeed('restore-keys backups/more --prefix again');
-  expect(await db.get('again')).toEqual(new Uint8Array(secrets[1]));
-});
+  it('replaces the key on running nodes, on one that was down, and in backups', async () => {
+    configure('second.key', 'first.key');
+    const { code, stdout } = await cluster.dtp('rekey');
+    expect([code, stdout]).toEqual([
+      1,
+      expect.stringMatching(/n1: now uses key .*\nn2: now uses key .*\nn3: not changed/),
+    ]);
+    await restart('n3');
+    expect(new Set((await db.status()).map(({ encryption }) => encryption.keyId)).size).toBe(1);
+    expect((await succeed('rekey --path backups')).match(/now uses key/g)).toHaveLength(3);
+    configure('second.key');
+    await db.delete('again');
+    await succeed('restore-keys backups/more --prefix again');
+    expect(await db.get('again')).toEqual(new Uint8Array(secrets[1]));
+  });
 
-it('restores a recovery point in plain text, and rebuilds a cluster from an encrypted one', async () => {
-  await cluster.node('n1').stop();
-  await succeed('restore --node n1 --from plain/.point');
-  await restart('n1');
-  await cluster.stop();
-  for (const lost of ['n1', 'n3', 'n2/data', 'n2/journal']) {
-    expect(filesWith(at('data', lost), secrets)).toEqual([]);
-    rmSync(at('data', lost), { recursive: true });
-  }
-  await succeed('recover-majority --from data/n2/recovery-points/after --accept-loss');
-  expect(filesWith(at('data'), secrets)).toEqual([]);
-  await Promise.all(['n1', 'n2'].map((id) => cluster.node(id).start()));
-  const recovered = await connect({ nodes: cluster.urls, timeoutMs: 60_000 });
-  expect(await recovered.get('kept').finally(() => recovered.close())).toEqual(new Uint8Array(secrets[0]));
+  it('restores a recovery point in plain text, and rebuilds a cluster from an encrypted one', async () => {
+    await cluster.node('n1').stop();
+    await succeed('restore --node n1 --from plain/.point');
+    await restart('n1');
+    await cluster.stop();
+    for (const lost of ['n1', 'n3', 'n2/data', 'n2/journal']) {
+      expect(filesWith(at('data', lost), secrets)).toEqual([]);
+      rmSync(at('data', lost), { recursive: true });
+    }
+    await succeed('recover-majority --from data/n2/recovery-points/after --accept-loss');
+    expect(filesWith(at('data'), secrets)).toEqual([]);
+    await Promise.all(['n1', 'n2'].map((id) => cluster.node(id).start()));
+    const recovered = await connect({ nodes: cluster.urls, timeoutMs: 60_000 });
+    expect(await recovered.get('kept').finally(() => recovered.close())).toEqual(new Uint8Array(secrets[0]));
+  });
 });

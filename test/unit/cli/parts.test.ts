@@ -34,7 +34,7 @@ describe('exit codes', () => {
   it('are in the help of the commands that end with them', () => {
     const told = (help: string): number[] => [...help.matchAll(/^ {2}(\d+) /gm)].map(([, code]) => Number(code));
     expect(told(exitCodesHelp('verify'))).toEqual(Object.values(exitCodes));
-    expect(told(exitCodesHelp('set'))).toEqual([0, 2, 3, 4, 5, 7, 64, 65, 70, 74]);
+    expect(told(exitCodesHelp('set'))).toEqual([0, 2, 3, 4, 5, 7, 64, 65, 70, 73, 74]);
     expect(told(exitCodesHelp('init', { isLocal: true }))).toEqual([0, 5, 64, 65, 70, 74]);
   });
 
