@@ -27,6 +27,18 @@ describe('a commit', () => {
     expect([bench.commits.pendingCount, bench.replica.text(a)]).toEqual([0, 'x']);
   });
 
+  it('has its response flushed before the outcome is applied, unless another commit is pending', () => {
+    const bench = new Bench();
+    const flushes: unknown[] = [];
+    const client = Object.assign(bench.client(), { flush: () => flushes.push([client.received.length, bench.replica.text(b)]) });
+    bench.commit(client, 1, { writes: { [a]: 'x' } });
+    bench.commit(client, 2, { writes: { [b]: 'y' } });
+    const before = bench.replica.text(b);
+    for (const prepare of bench.prepares()) bench.vote(prepare);
+    expect(flushes).toEqual([[2, before]]);
+    expect(bench.replica.text(b)).toBe('y');
+  });
+
   it('is of the protocol that it names, or of the cluster’s default', () => {
     const bench = new Bench();
     const client = bench.client();
