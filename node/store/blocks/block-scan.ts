@@ -134,7 +134,8 @@ class Scan {
 
   #addEntry(key: Key, head: Entry): void {
     const entry = this.#source.history.entryAt(key, this.#at, head);
-    if (entry !== undefined) this.#into.add(this.#partition, key, entry.version, entry.value);
+    // In the overlay, version 0 marks a row that is to be removed from the table.
+    if (entry !== undefined && entry.version > 0) this.#into.add(this.#partition, key, entry.version, entry.value);
   }
 
   /** Counts the row just visited. */

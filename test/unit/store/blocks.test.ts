@@ -80,6 +80,15 @@ describe('a scan', () => {
     }
   });
 
+  it('omits rows whose removal is not in the table yet', () => {
+    const { store, owner, runtime } = open();
+    for (let i = 0; i < 20; i++) owner.commit(`k${i}`, 10, 'old');
+    runtime.advance(1_000);
+    const removed = store.versions.discard(partitionOf('k0'), null, 2);
+    expect([removed.length > 0, stored(store).length + removed.length]).toEqual([true, 20]);
+    expect(scanned(store, {})).toEqual(stored(store));
+  });
+
   it('reads as of a timestamp', () => {
     const { store, owner, runtime } = open();
     for (let i = 0; i < 20; i++) owner.commit(`k${i}`, 10, 'old');
