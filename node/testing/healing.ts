@@ -53,7 +53,7 @@ export function unhealed(cluster: SimCluster): string | null {
     const unsettled = unsettledLevel(cluster, level);
     if (unsettled !== null) return `${id} ${unsettled}`;
     if (level.cluster >= levelOfLine && line === null) return `${id} has no timeline ID`;
-    if (status.isStartingTimeline) return `${id} has not started its new timeline`;
+    if (level.cluster >= levelOfLine && status.isStartingTimeline) return `${id} has not started its new timeline`;
     lines.add(line);
     if (lines.size > 1) return `nodes have different timeline IDs: ${[...lines].join(', ')}`;
     if (disk.state !== 'sound') return `${id} reports its disk as ${disk.state}`;
