@@ -41,6 +41,12 @@ class WatchedCipher extends Cipher {
     this.onEncrypted(encrypted);
     return encrypted;
   }
+
+  override encryptAll(plains: readonly Uint8Array[], places: readonly Uint8Array[]): Buffer[] {
+    const all = super.encryptAll(plains, places);
+    for (const encrypted of all) this.onEncrypted(encrypted);
+    return all;
+  }
 }
 
 export class SimEncryption {

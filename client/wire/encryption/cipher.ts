@@ -9,7 +9,9 @@
  */
 import { hkdfSync } from 'node:crypto';
 import { LRUCache } from 'lru-cache';
-import { Ccm, tagBytes } from './ccm.ts';
+import { batchedBytesMax, batchLength, decryptBatch, encryptBatch, type Message } from './ccm-batch.ts';
+import { tagBytes } from './ccm-blocks.ts';
+import { Ccm } from './ccm.ts';
 
 export const keyBytes = 32;
 export const dataKeysMax = 0x1_0000;
@@ -30,6 +32,11 @@ export type RandomBytes = (count: number) => Buffer;
 interface Session {
   readonly id: Buffer;
   readonly ccm: Ccm;
+}
+
+interface Job extends Message {
+  readonly ccm: Ccm;
+  readonly stored: Buffer;
 }
 
 export class Cipher {
@@ -61,22 +68,56 @@ export class Cipher {
 
   /** `place` says where the result is stored. It is authenticated, and `decrypt` needs it again. */
   encrypt(plain: Uint8Array, place: Uint8Array): Buffer {
-    const { id, ccm } = this.#writing !== null && this.#bytesLeft > 0 ? this.#writing : this.#beginSession();
-    const nonce = this.#nextNonce++;
-    const encrypted = Buffer.allocUnsafe(plain.length + overheadBytes);
-    this.#bytesLeft -= encrypted.length;
-    encrypted.set(id);
-    encrypted.writeUInt32BE(nonce, sessionIdBytes);
-    ccm.encrypt(nonce, plain, place, encrypted, headerBytes);
-    return encrypted;
+    const { ccm, nonce, stored } = this.#prepare(plain, place);
+    ccm.encrypt(nonce, plain, place, stored, headerBytes);
+    return stored;
   }
 
   /** Null if the bytes were changed, belong to another place, or were encrypted with another key. */
   decrypt(bytes: Uint8Array, place: Uint8Array): Buffer | null {
     if (bytes.length < overheadBytes) return null;
-    let nonce = 0;
-    for (let at = sessionIdBytes; at < headerBytes; at++) nonce = nonce * 256 + (bytes[at] as number);
-    return this.#sessionOf(bytes)?.ccm.decrypt(nonce, bytes, headerBytes, place) ?? null;
+    return this.#sessionOf(bytes)?.ccm.decrypt(nonceIn(bytes), bytes, headerBytes, place) ?? null;
+  }
+
+  /** `encrypt` for each. It is faster for many short ones. */
+  encryptAll(plains: readonly Uint8Array[], places: readonly Uint8Array[]): Buffer[] {
+    const jobs = plains.map((plain, i) => this.#prepare(plain, places[i] as Uint8Array));
+    const { batches, singles } = batchesOf(jobs);
+    for (const [ccm, batch] of batches) encryptBatch(ccm.ecb, batch);
+    for (const { ccm, nonce, plain, associated, stored } of singles)
+      ccm.encrypt(nonce, plain, associated, stored, headerBytes);
+    return jobs.map(({ stored }) => stored);
+  }
+
+  /** `decrypt` for each. It is faster for many short ones. */
+  decryptAll(encrypted: readonly Buffer[], places: readonly Uint8Array[]): (Buffer | null)[] {
+    const results = encrypted.map((): Buffer | null => null);
+    const jobs: (Job & { readonly plain: Buffer; readonly index: number })[] = [];
+    encrypted.forEach((stored, index) => {
+      const ccm = stored.length < overheadBytes ? undefined : this.#sessionOf(stored)?.ccm;
+      if (ccm === undefined) return;
+      const plain = Buffer.allocUnsafe(stored.length - overheadBytes);
+      jobs.push({ ccm, nonce: nonceIn(stored), plain, associated: places[index] as Uint8Array, stored, index });
+    });
+    const { batches, singles } = batchesOf(jobs);
+    for (const [ccm, batch] of batches) {
+      const areAuthentic = decryptBatch(ccm.ecb, batch);
+      batch.forEach(({ index, plain }, lane) => (results[index] = areAuthentic[lane] === true ? plain : null));
+    }
+    for (const { ccm, nonce, associated, stored, index } of singles)
+      results[index] = ccm.decrypt(nonce, stored, headerBytes, associated);
+    return results;
+  }
+
+  /** Takes the next nonce, and writes the header. */
+  #prepare(plain: Uint8Array, associated: Uint8Array): Job {
+    const { id, ccm } = this.#writing !== null && this.#bytesLeft > 0 ? this.#writing : this.#beginSession();
+    const nonce = this.#nextNonce++;
+    const stored = Buffer.allocUnsafe(plain.length + overheadBytes);
+    this.#bytesLeft -= stored.length;
+    stored.set(id);
+    stored.writeUInt32BE(nonce, sessionIdBytes);
+    return { ccm, nonce, plain, associated, stored };
   }
 
   #beginSession(): Session {
@@ -107,4 +148,32 @@ export class Cipher {
 function startsWith(bytes: Uint8Array, id: Uint8Array): boolean {
   for (let at = 0; at < sessionIdBytes; at++) if (bytes[at] !== id[at]) return false;
   return true;
+}
+
+function nonceIn(bytes: Uint8Array): number {
+  let nonce = 0;
+  for (let at = sessionIdBytes; at < headerBytes; at++) nonce = nonce * 256 + (bytes[at] as number);
+  return nonce;
+}
+
+/** A batch has short messages of one session. */
+function batchesOf<J extends Job>(jobs: readonly J[]): { batches: [Ccm, J[]][]; singles: J[] } {
+  const [batches, singles]: [[Ccm, J[]][], J[]] = [[], []];
+  const filling = new Map<Ccm, J[]>();
+  for (const job of jobs) {
+    if (job.plain.length + job.associated.length > batchedBytesMax) {
+      singles.push(job);
+      continue;
+    }
+    const batch = filling.get(job.ccm) ?? [];
+    if (batch.push(job) === 1) filling.set(job.ccm, batch);
+    if (batch.length < batchLength.most) continue;
+    batches.push([job.ccm, batch]);
+    filling.delete(job.ccm);
+  }
+  for (const [ccm, batch] of filling) {
+    if (batch.length >= batchLength.least) batches.push([ccm, batch]);
+    else singles.push(...batch);
+  }
+  return { batches, singles };
 }

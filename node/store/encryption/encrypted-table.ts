@@ -5,14 +5,21 @@
  * A row that fails authentication is returned as one that fails its checksum, so the store repairs or refuses it like
  * any other damaged row.
  */
+import { batchedBytesMax } from '../../../client/wire/encryption/ccm-batch.ts';
 import type { Cipher } from '../../../client/wire/encryption/cipher.ts';
 import type { CopySteps, Disk, Put, Table } from '../../runtime/runtime.ts';
+import type { TableRow } from '../guarded-range.ts';
 import { encryptedFormatFields } from '../identity/directory-format.ts';
 import { bookkeepingPut, holdsOnlyKey, metaKey, soundValue, unauthenticRow } from '../rows.ts';
 
 const labelKey = metaKey('identity');
 
 const isLabel = (key: Buffer): boolean => key[0] === labelKey[0] && key.equals(labelKey);
+
+/** Most scans end after a few rows. Longer ones read ahead, because rows are decrypted faster together. */
+const readAhead = { afterRows: 16, rowsMax: 64 } as const;
+
+const isOrdinary = (key: Buffer): boolean => !holdsOnlyKey(key) && !isLabel(key);
 
 /** The disk's table as the store sees it. */
 export function openTable(disk: Disk): Table {
@@ -68,14 +75,34 @@ export class EncryptedTable implements Table {
     return stored && decryptRow(this.#cipher, key, stored);
   }
 
-  *range(from: Buffer, to: Buffer, isReverse = false): Iterable<{ readonly key: Buffer; readonly value: Buffer }> {
-    for (const { key, value } of this.#table.range(from, to, isReverse))
+  *range(from: Buffer, to: Buffer, isReverse = false): Iterable<TableRow> {
+    const ahead: TableRow[] = [];
+    let count = 0;
+    for (const row of this.#table.range(from, to, isReverse)) {
+      const { key, value } = row;
+      if (++count > readAhead.afterRows && value.length <= batchedBytesMax && isOrdinary(key)) {
+        if (ahead.push(row) >= Math.min(count / 2, readAhead.rowsMax)) yield* this.#decrypted(ahead.splice(0));
+        continue;
+      }
+      if (ahead.length > 0) yield* this.#decrypted(ahead.splice(0));
       yield { key, value: decryptRow(this.#cipher, key, value) };
+    }
+    if (ahead.length > 0) yield* this.#decrypted(ahead);
   }
 
   write(puts: readonly Put[], done: (error?: Error) => void): void {
-    const encrypted = puts.map(([key, row]): Put => [key, row && encryptRow(this.#cipher, key, row)]);
-    this.#table.write(encrypted, done);
+    const ordinary = puts.filter((put): put is [Buffer, Buffer] => put[1] !== null && isOrdinary(put[0]));
+    const rows = this.#cipher.encryptAll(
+      ordinary.map(([, row]) => row),
+      ordinary.map(([key]) => key),
+    );
+    let next = 0;
+    const storedOf = (key: Buffer, row: Buffer): Buffer =>
+      isOrdinary(key) ? (rows[next++] as Buffer) : encryptRow(this.#cipher, key, row);
+    this.#table.write(
+      puts.map(([key, row]): Put => [key, row && storedOf(key, row)]),
+      done,
+    );
   }
 
   copy(name: string, note: (bytes: number) => string, steps: CopySteps): void {
@@ -84,5 +111,13 @@ export class EncryptedTable implements Table {
 
   close(done: () => void): void {
     this.#table.close(done);
+  }
+
+  #decrypted(rows: readonly TableRow[]): TableRow[] {
+    const values = this.#cipher.decryptAll(
+      rows.map(({ value }) => value),
+      rows.map(({ key }) => key),
+    );
+    return rows.map(({ key }, i) => ({ key, value: values[i] ?? unauthenticRow() }));
   }
 }

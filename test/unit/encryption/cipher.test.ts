@@ -69,6 +69,29 @@ describe('a cipher', () => {
     expect(String(cipher.decrypt(encrypted, place))).toBe('twenty bytes of text');
   });
 
+  it('gives the same results for many messages at once, with sessions that change and damage among them', () => {
+    const lengths = fc.array(fc.oneof({ weight: 20, arbitrary: fc.nat(390) }, fc.nat(3_000)), {
+      maxLength: 300,
+      size: 'max',
+    });
+    const property = fc.property(lengths, fc.constantFrom(5_000, 2 ** 30), (all, sessionBytes) => {
+      const plains = all.map((length, i) => Buffer.alloc(length, `plain ${i}`));
+      const places = all.map((length, i) => Buffer.alloc((length + i) % 40, `place ${i}`));
+      const [alone, together] = [0, 1].map(() => {
+        let salts = 0;
+        return new Cipher([key], (count) => Buffer.alloc(count, ++salts), sessionBytes);
+      });
+      const inHex = (list) => list.map((bytes) => bytes?.toString('hex'));
+      const encrypted = together.encryptAll(plains, places);
+      expect(inHex(encrypted)).toEqual(inHex(plains.map((plain, i) => alone.encrypt(plain, places[i]))));
+      const isDamaged = (i) => all[i] % 7 === 0;
+      for (const [i, bytes] of encrypted.entries()) if (isDamaged(i)) bytes[(i * 31) % bytes.length] ^= 1;
+      const expected = plains.map((plain, i) => (isDamaged(i) ? null : plain));
+      expect(inHex(together.decryptAll(encrypted, places))).toEqual(inHex(expected));
+    });
+    fc.assert(property, inputsFor('messages'));
+  });
+
   it('repeats no nonce in clones, in later sessions, or with a new data key', () => {
     const clones = [0, 1, 2].map(() => new Cipher([key], randomBytes, 100));
     const encrypt = () => clones.flatMap((cipher) => Array.from({ length: 9 }, () => cipher.encrypt(place, place)));

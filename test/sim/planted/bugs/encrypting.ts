@@ -2,7 +2,6 @@
 import type { PlantedBug } from '../bug.ts';
 
 const cipher = 'client/wire/encryption/cipher.ts';
-const table = 'node/store/encryption/encrypted-table.ts';
 const survey = 'node/store/journal/survey.ts';
 const plainJournal = 'node/store/encryption/plain-journal.ts';
 const trial = 'encryption';
@@ -19,8 +18,7 @@ export const encryptingBugs: readonly PlantedBug[] = [
     trial,
     wrong: 'The key of a row is not authenticated with its value.',
     patches: [
-      { module: table, find: '$cipher.encrypt($row, $key)', replace: '$cipher.encrypt($row, $key.subarray(0, 0))' },
-      { module: table, find: '$cipher.decrypt($row, $key)', replace: '$cipher.decrypt($row, $key.subarray(0, 0))' },
+      { module: 'client/wire/encryption/ccm-blocks.ts', find: '$associated.length > 0', replace: 'Boolean(0)' },
     ],
   },
   {
