@@ -63,11 +63,11 @@ room(
 );
 // The counters that components update. The rest of node/metrics reads the components.
 room('counters', '^node/metrics/(histogram|requests|series)[.]ts$', ...ground, 'runtime');
-room('store/ground', '^node/store/(records|store-error|disk-health)[.]ts$', ...ground, 'runtime', 'counters');
+room('store/ground', '^node/store/(records|store-error|disk-health|scratch)[.]ts$', ...ground, 'runtime', 'counters');
 room('store/journal', '^node/store/journal/', ...ground, 'runtime', 'store/ground');
 room(
   'store',
-  '^node/store/(?!(records|store-error|disk-health)[.]ts$|journal/)',
+  '^node/store/(?!(records|store-error|disk-health|scratch)[.]ts$|journal/)',
   ...ground,
   'runtime',
   'store/ground',
