@@ -37,6 +37,15 @@ describe('an exchange of replicas that differ', () => {
     for (const [i, key] of keys.entries()) if (i % 50 === 9) expect([pair.b.replica.text(key), pair.a.replica.store.head(key)?.version]).toEqual([null, 5_000]);
   });
 
+  it('in leaves that are larger than an answer, fetches all of them in one pass', () => {
+    const pair = new Pair(viewOf(2, 2, 1), { digestDepth: 1 }, 1_000_000);
+    for (let i = 0; i < 300; i++) for (const side of [pair.a, pair.b]) side.write(`k${i}`, 10);
+    for (let i = 0; i < 300; i++) pair.b.write(`k${i}`, 20 + i, { bytes: 2_000 });
+    pair.connect();
+    pair.heal();
+    expect(pair.a.exchange.counters.exchanges).toBe(1);
+  });
+
   it('in the value of one version sees it, says so and goes on', () => {
     const pair = new Pair(viewOf(2, 2, 4));
     for (let i = 0; i < 50; i++) for (const side of [pair.a, pair.b]) side.write(`k${i}`, 10 + i);

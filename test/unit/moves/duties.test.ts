@@ -8,6 +8,7 @@ import { Topology } from '../../../node/membership/topology.ts';
 import { Leftovers } from '../../../node/moves/leftovers.ts';
 import { Reporter } from '../../../node/moves/reporter.ts';
 import { ViewAdoption } from '../../../node/moves/views.ts';
+import { Resync } from '../../../node/rejoin/resync.ts';
 import { ResyncAnswers } from '../../../node/rejoin/resync-answers.ts';
 import { Kind } from '../../../node/store/records.ts';
 import { Bench } from '../commit/reads/reads-bench.ts';
@@ -27,6 +28,14 @@ describe('the replica that has left', () => {
       return new Leftovers({ topology: new Topology(view, 'n3'), store }).partitionCount;
     };
     expect([toDelete(replaced), toDelete({ ...replaced, moves: [], change: null })]).toEqual([0, 1]);
+  });
+
+  it('stays out of sync if it was, so that it is no sync source', () => {
+    const topology = new Topology(replaced, 'n3');
+    const { store, ledger, clock, outbox } = Replica.open(topology);
+    store.syncState.markOutOfSync([moved], 'its disk was lost');
+    new Resync({ topology, store, ledger, clock, outbox, during, outOfSync: () => {}, exchangeSoon: () => 0 }).tick();
+    expect(store.syncState.isInSync(moved)).toBe(false);
   });
 
   it('is a sync source for the new replica', () => {

@@ -7,6 +7,13 @@ import { closeStore, identity, openStore, Owner, partitionOf, smallOptions } fro
 import { MemoryRuntime } from './memory-runtime.ts';
 
 describe('opening a store', () => {
+  it('takes a proposed placement only if it is new; without a stored one it follows the ring', () => {
+    const proposal = { order: 'proposed' };
+    const placementOn = (runtime) => new Store(runtime, smallOptions, identity, partitionOf).readPlacement(() => proposal);
+    expect(placementOn(new MemoryRuntime())).toBe(proposal);
+    expect(placementOn(new MemoryRuntime(closeStore(openStore())))).toBeNull();
+  });
+
   it('keeps its id and counts its starts', () => {
     const first = openStore();
     expect(first.store.storeId).toMatch(/^[0-9a-f]{32}$/);

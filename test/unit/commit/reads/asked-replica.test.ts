@@ -4,6 +4,8 @@ import { Tag, type Message } from '../../../../client/wire/messages/messages.ts'
 import { ABORT, type Key } from '../../../../client/wire/messages/transaction.ts';
 import { Kind } from '../../../../node/store/records.ts';
 import { bodyOf, valueOf } from '../bodies.ts';
+import { Reads } from '../../../../node/commit/reads/quorum-reads.ts';
+import { ClosedTimestamps } from '../../../../node/ranges/closed-timestamps.ts';
 import { Bench, three } from './reads-bench.ts';
 import { keysIn, partitionWhere } from '../topologies.ts';
 
@@ -65,6 +67,16 @@ describe('a replica that is asked', () => {
     expect(bench.replica.outbox.take()).toEqual([['n2', [Tag.confirmed, 6, 0, null]]]);
     bench.reads.onConfirm('n2', [Tag.confirm, 7, 7, [b, a], [0, 59]]);
     expect(bench.replica.outbox.take()).toEqual([['n2', [Tag.confirmed, 7, 0, a]]]);
+  });
+
+  it('to confirm versions at a timestamp closes that timestamp first', () => {
+    const { topology, replica } = new Bench();
+    const { store, ledger, outbox, clock } = replica;
+    const during = (work) => replica.loopback.during(work);
+    const closedTimestamps = new ClosedTimestamps({ store, ledger, clock, during });
+    const reads = new Reads({ topology, store, ledger, outbox, during, closedTimestamps, nowMs: () => 0 });
+    reads.onConfirmAt('n2', [Tag.confirmAt, 5, 7, [a], [0], 900]);
+    expect(ledger.readWatermark(topology.partitionOf(a))).toBe(900);
   });
 
   it('does not confirm that a key was absent that was written and deleted since; who read of the deletion is right', () => {
