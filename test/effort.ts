@@ -16,7 +16,7 @@ const efforts = {
   'backups under faults': [2, 100],
   'indexes under faults': [3, 60],
   'hostile clients': [1, 50],
-  'clients that meet under faults': [1, 60],
+  'clients that meet under faults': [3, 60],
   'transactions at once': [100, 400],
   // Clusters of real processes.
   'deaths of a coordinator': [1, 6],

@@ -32,7 +32,9 @@ describe.each(expected)('%s, its coordinator killed', (protocol, outcomes, steps
       else expect(blockedMs).toBeGreaterThan(backAfterMs);
     }
     const gone = await loseCoordinator({ protocol, step, seed: 1, backAfterMs: null, watchedMs });
-    expect(gone).toEqual(blocks ? { readBlockedMs: null, writeBlockedMs: null, outcome, told: 'unknown' } : back);
+    // An O2PC coordinator responds as soon as its decision is durable, before it sends it to the replicas.
+    const told = protocol === 'o2pc' && step.name === 'decision durable' ? outcome : 'unknown';
+    expect(gone).toEqual(blocks ? { readBlockedMs: null, writeBlockedMs: null, outcome, told } : back);
   });
 
   it('with no transaction under way, blocks nobody', async () => {
