@@ -86,7 +86,8 @@ export class SimEncryption {
     const hasPlainText = (log: Buffer): boolean =>
       (!disk.hasRotted && startsWithPlainBlock(log)) ||
       (plain !== undefined && sectorsOf(log).some((sector) => plain.has(sector)));
-    const [name] = [...disk.logs].find(([, log]) => hasPlainText(log)) ?? [];
+    // Earlier entries of the audit log are not converted. They hold no values.
+    const [name] = [...disk.logs].find(([file, log]) => !file.startsWith('audit/') && hasPlainText(log)) ?? [];
     return name === undefined
       ? []
       : [`plain-text: ${name} of ${id} is not encrypted, although its conversion has ended`];
