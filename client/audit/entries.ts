@@ -62,7 +62,7 @@ interface Source {
 
 export function noAuditLog(): DtpError {
   const advice = 'Set "audit": true in the configuration of the nodes, or pass { audit: true } to open.';
-  return new DtpError('not-supported', `No node keeps an audit log. ${advice}`);
+  return new DtpError('not-supported', 'No node keeps an audit log.', { advice });
 }
 
 export async function* readEntries(router: Router, options: AuditEntriesOptions): AsyncIterableIterator<AuditEntry> {
