@@ -30,7 +30,7 @@ describe.each([1, 2, 3])('seed %i', (seed) => {
   it('dtp: another node recovers what all voted for, and commits it', () => simulate({ seed, nodes: 3 }, async (simulation) => {
     const { db, cluster } = simulation;
     const [first] = cluster.replicasOf('key') as [string];
-    const died = cluster.crashAt(first, 'send decide');
+    const died = cluster.crashAt(first, 'send committed');
     const { transaction } = await db.set('key', 1, { protocol: 'dtp' });
     await died;
     const story = await db.explain(transaction);
