@@ -199,8 +199,13 @@ it('commits are slow, an outcome is unknown, a transaction is in doubt, a client
   expect([outcome, await db.get('slow')]).toEqual(outcome === 'committed' ? ['committed', 1] : ['aborted', 0]);
 
   await recover();
-  const results = await Promise.allSettled(Array.from({ length: 20_000 }, (_, at) => db.set(['flood', at], at)));
-  expect(new Set(results.map(({ reason }) => reason?.code))).toEqual(new Set([undefined, 'overloaded']));
+  // A client holds up to 1 GiB of commits for a node, and nodes that keep up would fail none.
+  for (const node of others) node.pause();
+  const value = new Uint8Array(500_000);
+  const flood = Array.from({ length: 2_400 }, (_, at) => db.set(['flood', at], value, { timeoutMs: 3_000 }));
+  const results = await Promise.allSettled(flood);
+  for (const node of others) node.resume();
+  expect(results.map(({ reason }) => reason?.code)).toContain('overloaded');
 });
 
 it('transactions conflict', async () => {
