@@ -98,7 +98,7 @@ export class Chain {
     return this.#queuedBytes >= backlogBytes;
   }
 
-  /** The entry is written at the next tick, or earlier if somebody waits. Returns its size on the disk. */
+  /** The entry is written at the next tick, or earlier if a request waits for it. Returns its size on the disk. */
   append(event: AuditEvent): number {
     if (this.#queuedBytes >= queueBytesMax) {
       this.#dropped++;
@@ -175,7 +175,7 @@ export class Chain {
     const files = this.#files;
     const digits = (): string => runtime.randomUint32().toString(16).padStart(8, '0');
     files.id ||= digits() + digits();
-    // If somebody has shortened the file, the new entries would lie behind zeros, where no reader looks.
+    // If the file was truncated, new entries would follow zeros, at which readers stop.
     if (this.#end.offset > 0 && files.contentOf(this.#end.file).length < this.#end.offset) this.#leaveFile();
     if (files.sequences.at(-1) !== this.#end.file) files.sequences.push(this.#end.file);
     return folder.openLog(files.nameOf(this.#end.file), this.#fileBytes);

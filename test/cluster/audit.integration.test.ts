@@ -30,7 +30,7 @@ function rewriteAdminChain(directory, change) {
   renameSync(`${file}.new`, file);
 }
 
-it('records what users and strangers do, survives a restore, and detects a forgery', async () => {
+it('records users and failed logins, survives a restore, and detects a forgery', async () => {
   const cluster = await makeCluster();
   await certify(cluster);
   const store = { journalSegmentBytes: 9 * 1_024 * 1_024 };
