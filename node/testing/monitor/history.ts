@@ -110,6 +110,11 @@ export class History {
     return this.views.groupOf(this.placement.partitionOf(key), epoch).includes(node);
   }
 
+  /** A node that is a transaction's only acceptor proposes to itself, so only its log shows that it has recovered the transaction. */
+  recovered(node: string, name: string): void {
+    this.#transactions.get(name)?.proposers.add(node);
+  }
+
   transaction(id: TxnId): Transaction {
     const name = formatTxnId(id);
     return getOrAdd(this.#transactions, name, () => {

@@ -78,6 +78,10 @@ export class ProtocolMonitor {
     for (const rule of this.rules) rule.received?.(observed);
   }
 
+  logged(node: string, event: string, { txn, outcome }: { txn?: unknown; outcome?: unknown }): void {
+    if (event === 'transaction recovered' && outcome === 'committed') this.#history.recovered(node, String(txn));
+  }
+
   isNode(host: string): boolean {
     return this.#history.views.nodes.has(host);
   }
@@ -112,6 +116,7 @@ export function monitorMessages(world: World, view: View, failures: string[], is
     const isOfNow = (process?.turnMs ?? world.nowMs) === world.nowMs;
     for (const message of messagesIn(frame)) monitor.sent(observedAt(from, from, to, message, connection), isOfNow && !disk.hasRotted);
   };
+  world.onLog = (host, event, details) => monitor.logged(host, event, details);
   world.network.onReceived = (to, from, frame, connection) => {
     if (!monitor.isNode(to)) return;
     for (const message of messagesIn(frame)) monitor.received(observedAt(to, from, to, message, connection));

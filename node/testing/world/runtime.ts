@@ -26,6 +26,7 @@ export interface SimRuntimeOptions {
   /** Whether debug lines are kept. */
   readonly verbose: boolean;
   readonly release: Release | undefined;
+  readonly onLog: (event: string, details: object) => void;
 }
 
 export class SimRuntime implements Runtime {
@@ -40,7 +41,7 @@ export class SimRuntime implements Runtime {
   readonly #localClock: SimClock;
   readonly #random: Random;
 
-  constructor({ process, scheduler, network, clock, disk, random, trace, verbose, release }: SimRuntimeOptions) {
+  constructor({ process, scheduler, network, clock, disk, random, trace, verbose, release, onLog }: SimRuntimeOptions) {
     this.process = process;
     this.clock = clock;
     this.disk = disk;
@@ -50,7 +51,9 @@ export class SimRuntime implements Runtime {
     this.#localClock = clock;
     this.#random = random;
     const line = (level: string) => (details: object, event: string): void => {
-      if (process.condition !== 'dead') trace.record(process.name, level, `${event} ${readable(details)}`);
+      if (process.condition === 'dead') return;
+      trace.record(process.name, level, `${event} ${readable(details)}`);
+      onLog(event, details);
     };
     this.log = { debug: verbose ? line('debug') : () => {}, info: line('info'), warn: line('warn'), error: line('error') };
   }

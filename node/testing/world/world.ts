@@ -55,6 +55,8 @@ export class World {
   readonly network: Network;
   /** Called, in an event of its own, when a process has ended. */
   onExit: (host: Host, exit: Exit) => void = () => {};
+  /** Called for each line of a process's log. */
+  onLog: (host: string, event: string, details: object) => void = () => {};
   readonly #options: WorldOptions;
   readonly #hosts = new Map<string, Host>();
 
@@ -185,7 +187,8 @@ export class Host {
     const random = this.#random.fork(`process ${this.#generation}`);
     const disk = new MountedDisk(this.disk, process);
     const { clock, release } = this;
-    return new SimRuntime({ process, scheduler, network, clock, disk, random, trace, verbose: this.#verbose, release });
+    const onLog = (event: string, details: object): void => this.#world.onLog(this.name, event, details);
+    return new SimRuntime({ process, scheduler, network, clock, disk, random, trace, verbose: this.#verbose, release, onLog });
   }
 
   /** Starts a process in an event of its own, so that its first lines can crash and be fatal like all others. */

@@ -5,7 +5,7 @@ import { Tag, Vote } from '../../../../client/wire/messages/messages.ts';
 import { ABORT } from '../../../../client/wire/messages/transaction.ts';
 import { protocolVersion } from '../../../../client/wire/release.ts';
 import { ResyncIsComplete } from '../../../../node/testing/monitor/rules/resync.ts';
-import { failuresIn, type MakeRules, type Sent } from './stage.ts';
+import { failuresIn, Stage, type MakeRules, type Sent } from './stage.ts';
 
 const rules: MakeRules = (findings, history) => [new ResyncIsComplete(findings, history)];
 const digest = Buffer.alloc(16, 1);
@@ -35,6 +35,20 @@ describe('nodes resync by the rule', () => {
     ['who was asked before it knew of that loss', [reborn, vouches, prepare(1, 'n2'), drained, ok(1, 'n2', 60), decides(1, ABORT)]],
   ])('%s', (_what, sent) => {
     expect(failuresIn(rules, sent)).toEqual([]);
+  });
+});
+
+describe('a recovery that sent no proposal', () => {
+  it.each([
+    ['n2', 'committed', 0],
+    ['n2', 'forgotten', 1],
+    ['n1', 'committed', 1],
+  ])('at %s with the outcome %s leaves %i failures', (node, outcome, failures) => {
+    const stage = new Stage(rules);
+    stage.pass(reborn, ...votes(1, 'n2', 30), vouches);
+    stage.log(node, 'transaction recovered', { txn: 'n1:1:1', outcome });
+    stage.pass(drained, decides(1, 30));
+    expect(stage.failures).toHaveLength(failures);
   });
 });
 

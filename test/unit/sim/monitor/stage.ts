@@ -58,6 +58,10 @@ export class Stage {
     this.#monitor.received(this.#observed(from, to, message, { process: `${to}#1`, ...state }));
   }
 
+  log(node: string, event: string, details: object): void {
+    this.#monitor.logged(node, event, details);
+  }
+
   endInstant(): void {
     this.#monitor.endInstant();
   }
