@@ -61,6 +61,7 @@ import { CommitCore } from './commit/core.ts';
 import { Commits } from './commit/coordinator/commits.ts';
 import { SingleCoordinatorMode } from './commit/coordinator/single-coordinator.ts';
 import { crowdMinOf, goesByRounds, Rounds } from './commit/coordinator/rounds.ts';
+import { Piggyback, promptPreparesMinOf } from './commit/coordinator/piggyback.ts';
 import { Watermarks } from './commit/coordinator/watermarks.ts';
 import { VoteGate } from './membership/vote-gate.ts';
 import { CoordinatorAffinity } from './commit/coordinator/affinity.ts';
@@ -169,8 +170,12 @@ export function assemble(given: Surroundings): Parts {
   const common = commonOf(given, peers);
   const gate = new VoteGate(topology.self, ledger.histories.identities, (node) => topology.view.members.some(({ id }) => id === node));
   const pacer = new Pacer({ ...common, bytesPerSecondMax: healing.bytesPerSecondMax });
+  const piggyback = new Piggyback({
+    ...common, peers, promptPreparesMin: promptPreparesMinOf(given.sizes?.partsPerBatch),
+    isEnabled: () => topology.active.length > 1 && !goesByRounds(topology.view),
+  });
   const core = new CommitCore({
-    ...common, ...timing, gate, pacer, randomUint32: () => runtime.randomUint32(),
+    ...common, ...timing, gate, pacer, piggyback, randomUint32: () => runtime.randomUint32(),
     wallMs: () => runtime.clock.wallMs(), fatal: (reason, details) => runtime.fatal(reason, details),
   });
   const pageRowsMax = Math.min(limits.pageRowsMax, given.sizes?.rowsPerAnswer ?? limits.pageRowsMax);

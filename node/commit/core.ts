@@ -13,7 +13,7 @@ import type { VoteGate } from '../membership/vote-gate.ts';
 import type { Log } from '../runtime/runtime.ts';
 import type { ChangeRecorder } from './change-recorder.ts';
 import type { HybridClock } from './clock.ts';
-import { Coordinator } from './coordinator/coordinator.ts';
+import { Coordinator, type CoordinatorOptions } from './coordinator/coordinator.ts';
 import { OperatorDecision } from './recovery/operator-decision.ts';
 import { Orphans } from './recovery/orphans.ts';
 import { Recovery } from './recovery/recovery.ts';
@@ -34,7 +34,7 @@ export interface CommitTiming {
   readonly ballotTimeoutMs: number;
 }
 
-export interface CommitCoreOptions extends CommitTiming {
+export interface CommitCoreOptions extends CommitTiming, Pick<CoordinatorOptions, 'piggyback'> {
   readonly topology: Topology;
   readonly store: ParticipantStore;
   readonly ledger: Ledger;

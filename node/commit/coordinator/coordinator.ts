@@ -21,6 +21,7 @@ import {
   absent, assertCovered, countVote, described, isNo, newCoordination, refusalReasons, type Coordination, type CoordinationRequest,
   type MemberVote,
 } from './coordination.ts';
+import type { Piggyback } from './piggyback.ts';
 import { AdaptiveVoteTimeout } from './vote-timeout.ts';
 import type { TunedValue } from '../../../client/wire/messages/tuning.ts';
 
@@ -43,6 +44,7 @@ export interface CoordinatorOptions {
   readonly identities?: Pick<KnownIdentities, 'dataLosses' | 'dataLossCount'>;
   /** Where what happens is noted for whoever asks how a transaction went; nothing depends on it. */
   readonly trace?: TraceRecorder;
+  readonly piggyback?: Pick<Piggyback, 'preparing' | 'deciding'>;
 }
 
 export class Coordinator {
@@ -119,6 +121,7 @@ export class Coordinator {
     const { members } = coordination;
     this.#coordinations.set(request.number, coordination);
     this.#undecided++;
+    this.#options.piggyback?.preparing();
     for (let i = 0; i < members.length; i++) {
       const member = members[i] as string;
       const sent = outbox.send(member, [
@@ -347,6 +350,7 @@ export class Coordinator {
     coordination.phase = 'decided';
     coordination.outcome = decision;
     this.#undecided--;
+    this.#options.piggyback?.deciding(decision === ABORT || coordination.request.protocol.answers !== 'when decided');
     for (let i = 0; i < coordination.members.length; i++) {
       const member = coordination.members[i] as string;
       // Who voted NO to what is aborted has nothing to undo and nothing to remember.
