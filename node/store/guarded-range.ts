@@ -45,8 +45,9 @@ export function* guardedRange(
   for (const row of isReverse ? table.range(tableStart, to, true) : table.range(from, tableEnd)) {
     if (expected !== null && !row.key.equals(expected)) onSuspect?.(expected);
     expected = null;
-    if (isPast(row) && isSound(row)) return;
-    if (isAhead(row) && !isPast(row)) yield row;
+    const isOver = isPast(row);
+    if (isOver && isSound(row)) return;
+    if (!isOver && isAhead(row)) yield row;
     else onSuspect?.(row.key);
   }
   if (expected !== null) onSuspect?.(expected);

@@ -41,7 +41,9 @@ function placedKey(kind: number, partition: number, place: number, rest: number)
 
 export function dataKey(partition: number, slot: number, key: Key): Buffer {
   const bytes = placedKey(prefix.data, partition, slot, key.length);
-  bytes.write(key, placeBytes, 'latin1');
+  // For a short key, a native call would cost more than the loop.
+  if (key.length > 64) bytes.write(key, placeBytes, 'latin1');
+  else for (let at = 0; at < key.length; at++) bytes[placeBytes + at] = key.charCodeAt(at);
   return bytes;
 }
 

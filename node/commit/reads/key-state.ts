@@ -47,8 +47,11 @@ export function takeAnswer(state: KeyState, from: string, version: Version, with
   const valueAt = withValue || version === 0 ? null : from;
   const newer = version > state.version;
   const completes = version === state.version && state.valueAt !== null && valueAt === null;
-  if (newer || completes) Object.assign(state, { version, value, valueAt });
-  else if (from === state.valueAt) state.hasGone = true;
+  if (newer || completes) {
+    state.version = version;
+    state.value = value;
+    state.valueAt = valueAt;
+  } else if (from === state.valueAt) state.hasGone = true;
 }
 
 export function isComplete({ answers, group, valueAt }: KeyState): boolean {
