@@ -5,4 +5,4 @@
  * at each collection and is copied, twice. And collections are made by one thread: several would wait for each other to be
  * scheduled, where processors have more than one process to run.
  */
-export const nodeFlags: readonly string[] = ['--enable-source-maps', '--max-semi-space-size=32', '--no-parallel-scavenge'];
+export const nodeFlags: readonly string[] = ['--max-semi-space-size=32', '--no-parallel-scavenge'];

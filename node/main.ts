@@ -54,6 +54,8 @@ import { checkRights, keepToOwner } from './runtime/rights.ts';
 import { TableDamaged, TableHalted, type Log } from './runtime/runtime.ts';
 import { clearStage, findPoint, isInterrupted } from './runtime/staging.ts';
 import { end, orElse, startFault } from './process/start-faults.ts';
+import { mappedStack } from './runtime/stack-trace.ts';
+import { avoidRecompilation } from './process/warm-up.ts';
 import { discoverCluster, type Given, type Discovery } from './process/discovery.ts';
 import { headBytes } from './store/heads.ts';
 import { damagedTable, restartNeeded } from './store/store-error.ts';
@@ -298,6 +300,7 @@ async function serve(place: Place, config: ClusterConfig, json: boolean, mark: G
       + 'Run dtp restore again.');
   }
   orElse(() => clearStage(directory), failToStart);
+  avoidRecompilation();
   const log = makeLog({ level: config.log.level, node: id, ...(json && { readable: false }) });
   // lmdb prints what it tells its caller too: no lines for whoever reads a log of JSON.
   console.error = (...words: unknown[]) => log.debug({ words: format(...words) }, 'library output');
@@ -335,7 +338,7 @@ async function serve(place: Place, config: ClusterConfig, json: boolean, mark: G
     if (running.state === 'starting') failToStart(error);
     if (error instanceof TableDamaged) runtime.fatal(damagedTable(error.message), { code: 'corrupt-table' });
     if (error instanceof TableHalted) runtime.fatal(restartNeeded, { code: 'restart', error: error.message });
-    runtime.fatal('uncaught exception', { error: error.message, stack: error.stack });
+    runtime.fatal('uncaught exception', { error: error.message, stack: mappedStack(error) });
   });
   running.begin();
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => running.stop(signal));

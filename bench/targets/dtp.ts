@@ -35,7 +35,11 @@ export const dtp: Target = {
 export async function startDtp({ checkout, ...options }: LocalClusterOptions & Pick<Address, 'checkout'>): Promise<Running> {
   const root = checkout ?? path.join(import.meta.dirname, '..', '..', '..');
   const { version } = JSON.parse(readFileSync(path.join(root, 'package.json'), 'utf8')) as { version: string };
-  const cluster = await LocalCluster.start({ ...options, program: checkout && path.join(checkout, 'dist', 'node', 'main.js') });
+  const ofCheckout = checkout === undefined ? {} : {
+    program: path.join(checkout, 'dist', 'node', 'main.js'),
+    nodeFlags: (await load<{ nodeFlags: string[] }>({ directory: checkout }, 'client/index.js')).nodeFlags.concat(options.nodeFlags ?? []),
+  };
+  const cluster = await LocalCluster.start({ ...options, ...ofCheckout });
   return running({ target: 'dtp', checkout }, version, cluster);
 }
 

@@ -9,6 +9,7 @@ import { say } from '../runtime/output.ts';
 import { explainRefusal, FileRefused } from '../runtime/rights.ts';
 import { TableDamaged } from '../runtime/runtime.ts';
 import { damagedTable, howToReplace } from '../store/store-error.ts';
+import { mappedStack } from '../runtime/stack-trace.ts';
 
 /**
  * Startup errors by `code` or name: the kind of exit, and a message with cause and remedy that replaces the system's.
@@ -83,7 +84,7 @@ export function startFault(error: unknown, url: string, directory: string): read
     if (ending !== undefined) return [ending, `${ending === 'address' ? url : directory}: ${words}`];
     if (refusals.has(code)) return ['directory', explainRefusal(place, code, directory)];
   }
-  return ['fatal', error instanceof Error ? (error.stack ?? error.message) : String(error)];
+  return ['fatal', error instanceof Error ? mappedStack(error) : String(error)];
 }
 
 /** Returns the attempt's result, or ends the process through `fail`. */
