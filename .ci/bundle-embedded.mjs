@@ -11,19 +11,10 @@ import { root } from './steps.mjs';
 /** Jest, and Node.js before 20.19, cannot require this ES module. */
 const inlined = new Set(['leven']);
 
-/** CommonJS has no top-level await. The embedded node awaits `hashing` when it starts. */
-const topLevelAwait = /^await hashing;$/m;
-
 const bundle = await rolldown({
   input: ['memory', 'directory'].map((name) => path.join(root, 'dist', 'node', 'embedded', `${name}.js`)),
   platform: 'node',
   external: (id) => !id.startsWith('.') && !path.isAbsolute(id) && !inlined.has(id),
-  plugins: [
-    {
-      name: 'without-top-level-await',
-      transform: { filter: { code: topLevelAwait }, handler: (code) => code.replace(topLevelAwait, '') },
-    },
-  ],
 });
 await bundle.write({
   dir: path.join(root, 'dist', 'embedded'),

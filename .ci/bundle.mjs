@@ -32,26 +32,12 @@ const entries = {
 /** ESM-only packages are bundled, because Jest and Node.js before 20.19 cannot require them. */
 const builtIn = new Set(['leven']);
 
-/**
- * CommonJS has no top-level await, so it is removed. This is safe because code that uses such a promise (`hashing`, for
- * example) awaits it too.
- */
-const topLevelAwait = /^await \w+;$/m;
-const withoutTopLevelAwait = {
-  name: 'without-waiting',
-  transform: {
-    filter: { code: topLevelAwait },
-    handler: (code) => ({ code: code.replace(topLevelAwait, ''), map: null }),
-  },
-};
-
 const isPackage = (id) => !id.startsWith('.') && !path.isAbsolute(id);
 
 const bundle = await rolldown({
   input: Object.fromEntries(Object.entries(entries).map(([name, module]) => [name, path.join(dist, `${module}.js`)])),
   platform: 'node',
   external: (id) => isPackage(id) && !builtIn.has(id),
-  plugins: [withoutTopLevelAwait],
 });
 await bundle.write({
   dir: path.join(dist, 'cjs'),

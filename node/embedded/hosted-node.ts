@@ -5,7 +5,6 @@ import type { DtpError } from '../../client/wire/errors.ts';
 import type { ClusterConfig } from '../config.ts';
 import { Node } from '../node.ts';
 import type { Log, NodeEncryption } from '../runtime/runtime.ts';
-import { hashing } from '../store/hash.ts';
 import { clusterMemberFailure, explain } from './failures.ts';
 import type { EmbeddedDisk } from './guarded-disk.ts';
 import { GuardedRuntime } from './guarded-runtime.ts';
@@ -32,7 +31,6 @@ export class HostedNode {
 
   /** Rejects with a DtpError, after the disk has been closed. */
   static async start(options: HostOptions): Promise<HostedNode> {
-    await hashing;
     const hosted = new HostedNode(options);
     const { disk } = hosted.#runtime;
     await Promise.race([

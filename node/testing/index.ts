@@ -12,7 +12,6 @@
  */
 import type { Database, RoleRights } from '../../client/index.ts';
 import { checkConfig, type HistorySettings } from '../config.ts';
-import { hashing } from '../store/hash.ts';
 import { epochMs } from './world/clock.ts';
 import { SimCluster } from './cluster.ts';
 import { unhealed } from './healing.ts';
@@ -112,7 +111,6 @@ const notYours = 'This is a bug in dtp-cluster, not in your function; please rep
 export async function simulate<R>(options: SimulateOptions, fn: (simulation: Simulation) => R | PromiseLike<R>): Promise<SimulationReport<R>> {
   const { seed, nodes, replicationFactor, chaos, history, simulatedMsMax, stepsMax } = settingsOf(options);
   if (typeof fn !== 'function') throw new RangeError(`simulate: a function expected, not ${String(fn)}`);
-  await hashing;
   const random = new Random(`testing/${seed}`);
   const conditions = chaos === null ? goodDay : drawConditions(random.fork('conditions'), nodeIds(nodes));
   const world = new World({ seed: `testing/${seed}`, stepsMax, traceLength: 1_000, network: conditions.network, disk: conditions.disk });

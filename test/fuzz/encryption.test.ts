@@ -8,14 +8,12 @@ import { parseMasterKey } from '../../client/config/master-key.ts';
 import { Cipher } from '../../client/wire/encryption/cipher.ts';
 import { decodeKeyring, encodeKeyring, KeyError } from '../../client/wire/encryption/keyring.ts';
 import { decryptRow, encryptRow } from '../../node/store/encryption/encrypted-table.ts';
-import { hashing } from '../../node/store/hash.ts';
 import { decryptPayload, encryptPayload } from '../../node/store/journal/encrypted-payload.ts';
 import { metaKey, unauthenticRow } from '../../node/store/rows.ts';
 import { inputsFor } from '../effort.ts';
 import { MemoryDisk } from '../sim/memory-folder.ts';
 import { keyNamed } from '../unit/encryption/helpers.ts';
 
-await hashing;
 const options = inputsFor('exports');
 const masterKeys = { current: keyNamed('master'), former: [] };
 const fixedBytes = (count) => Buffer.alloc(count, 7);

@@ -3,9 +3,8 @@
  * releases.
  */
 import assert from 'node:assert/strict';
-import { beforeAll, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { Node } from '../../node/node.ts';
-import { hashing } from '../../node/store/hash.ts';
 import { lostPut } from '../../node/store/meta.ts';
 import { effort } from '../effort.ts';
 import type { Client } from '../../node/testing/client.ts';
@@ -89,8 +88,6 @@ class Stage extends SimCluster {
     if (disk === 'wiped') this.wipe(id);
   }
 }
-
-beforeAll(() => hashing);
 
 describe('a bootstrap', () => {
   it.each([

@@ -2,8 +2,7 @@
  * The membership changes before n3 has completed its bootstrap: every other node has connected to it, but never all at
  * once.
  */
-import { beforeAll, expect, it } from 'vitest';
-import { hashing } from '../../node/store/hash.ts';
+import { expect, it } from 'vitest';
 import { metaKey } from '../../node/store/rows.ts';
 import type { Client } from '../../node/testing/client.ts';
 import { SimCluster } from '../../node/testing/cluster.ts';
@@ -63,8 +62,6 @@ async function endChange(cluster: SimCluster): Promise<void> {
 
 const hasLostData = (cluster: SimCluster, id: string): boolean =>
   cluster.world.host(id).disk.table.get(metaKey('reborn')) !== undefined;
-
-beforeAll(() => hashing);
 
 it.each([
   [1, 2],

@@ -4,7 +4,6 @@
  */
 import { expect, it } from 'vitest';
 import { Placement } from '../../client/wire/placement/placement.ts';
-import { hashing } from '../../node/store/hash.ts';
 import { SimCluster } from '../../node/testing/cluster.ts';
 import { goodDay } from '../../node/testing/plan/conditions.ts';
 import { allOf } from '../../node/testing/plan/releases.ts';
@@ -14,7 +13,6 @@ import { World } from '../../node/testing/world/world.ts';
 const settleMs = 30_000;
 
 it('the other nodes continue, and the full node rejoins when it has free space', async () => {
-  await hashing;
   const world = new World({ seed: 'level on a full disk' });
   const releases = { ...allOf('first', 3), clients: 'present', settleMs } as const;
   const cluster = new SimCluster(

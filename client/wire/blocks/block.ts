@@ -9,9 +9,11 @@
  * Other numbers are little-endian. Flag bit 0 marks a tombstone. Bit 1 is reserved for encrypted values, and a row with
  * an unknown flag is refused.
  */
+import { codeAt } from '../code-at.ts';
 import { limits } from '../limits.ts';
 import type { Key, Value, Version } from '../messages/transaction.ts';
-import { checksumOf, slotOf } from './hash.ts';
+import { xxh32OfBytes } from '../placement/xxh32.ts';
+import { checksumOf, checksumOfHead, slotOf } from './hash.ts';
 
 const lengthsBytes = 6;
 const placeBytes = 5;
@@ -21,6 +23,8 @@ const systemPrefix = 0xff;
 const tombstoneFlag = 1;
 /** Up to here a loop is faster than a call into Node. */
 const loopBytesMax = 40;
+const noBytes: Buffer = Buffer.alloc(0);
+const noFields: DataView = new DataView(new ArrayBuffer(0));
 
 export class DamagedBlock extends Error {
   constructor(offset: number, problem: string) {
@@ -39,38 +43,41 @@ export class BlockReader {
   /** Their getters would cost as much as making a view. */
   readonly #memory: ArrayBufferLike;
   readonly #offset: number;
+  readonly #length: number;
   readonly #fields: DataView;
   #key: Key | null = null;
 
   constructor(bytes: Uint8Array) {
-    [this.#memory, this.#offset] = [bytes.buffer, bytes.byteOffset];
+    this.#memory = bytes.buffer;
+    this.#offset = bytes.byteOffset;
+    this.#length = bytes.length;
     this.bytes = Buffer.from(this.#memory, this.#offset, bytes.length);
     this.#fields = new DataView(this.#memory, this.#offset, bytes.length);
   }
 
   /** Moves to the next row; false at the end. Throws DamagedBlock. */
   next(): boolean {
-    const { bytes, end: start } = this;
-    if (start === bytes.length) return false;
-    if (start + lengthsBytes > bytes.length) throw new DamagedBlock(start, 'is truncated');
-    const keyBytes = bytes.readUInt16LE(start);
-    const rowBytes = bytes.readUInt32LE(start + 2);
+    const start = this.end;
+    if (start === this.#length) return false;
+    if (start + lengthsBytes > this.#length) throw new DamagedBlock(start, 'is truncated');
+    const keyBytes = this.#fields.getUint16(start, true);
+    const rowBytes = this.#fields.getUint32(start + 2, true);
     if (keyBytes <= placeBytes || keyBytes > placeBytes + limits.keyBytesMax || rowBytes < rowHeaderBytes)
       throw new DamagedBlock(start, 'has an impossible length');
     this.start = start;
     this.#key = null;
     this.#rowAt = start + lengthsBytes + keyBytes;
     this.end = this.#rowAt + rowBytes;
-    if (this.end > bytes.length) throw new DamagedBlock(start, 'is truncated');
+    if (this.end > this.#length) throw new DamagedBlock(start, 'is truncated');
     return true;
   }
 
   get partition(): number {
-    return this.bytes.readUInt16BE(this.start + lengthsBytes + 1);
+    return this.#fields.getUint16(this.start + lengthsBytes + 1);
   }
 
   get slot(): number {
-    return this.bytes.readUInt16BE(this.start + lengthsBytes + 3);
+    return this.#fields.getUint16(this.start + lengthsBytes + 3);
   }
 
   get key(): Key {
@@ -78,11 +85,11 @@ export class BlockReader {
   }
 
   get isSystemKey(): boolean {
-    return this.bytes[this.start + lengthsBytes + placeBytes] === systemPrefix;
+    return this.#fields.getUint8(this.start + lengthsBytes + placeBytes) === systemPrefix;
   }
 
   get flags(): number {
-    return this.bytes[this.#rowAt] as number;
+    return this.#fields.getUint8(this.#rowAt);
   }
 
   get tombstone(): boolean {
@@ -97,6 +104,17 @@ export class BlockReader {
     return this.#fields.getFloat64(this.#rowAt + 5, true);
   }
 
+  get valueBytes(): number {
+    return this.end - this.#rowAt - rowHeaderBytes;
+  }
+
+  /** What `checksum` should be. */
+  get computedChecksum(): number {
+    const { tombstone } = this;
+    const head = checksumOfHead(this.key, this.version, tombstone);
+    return tombstone ? head : xxh32OfBytes(this.#fields, this.#rowAt + rowHeaderBytes, this.end, head);
+  }
+
   /** Like `tableKey` and `row`, a view of the block. */
   get value(): Value {
     const from = this.#rowAt + rowHeaderBytes;
@@ -104,11 +122,15 @@ export class BlockReader {
   }
 
   get tableKey(): Buffer {
-    return this.bytes.subarray(this.start + lengthsBytes, this.#rowAt);
+    return this.#view(this.start + lengthsBytes, this.#rowAt);
   }
 
   get row(): Buffer {
-    return this.bytes.subarray(this.#rowAt, this.end);
+    return this.#view(this.#rowAt, this.end);
+  }
+
+  #view(from: number, to: number): Buffer {
+    return Buffer.from(this.#memory, this.#offset + from, to - from);
   }
 }
 
@@ -116,54 +138,83 @@ export class BlockReader {
 export class BlockWriter {
   /** The size of the block so far. */
   bytes = 0;
-  #buffer: Buffer;
+  readonly #expectedBytes: number;
+  #buffer = noBytes;
+  #fields = noFields;
+  #capacity = 0;
 
   constructor(expectedBytes = 1_024) {
-    this.#buffer = Buffer.allocUnsafe(expectedBytes);
+    this.#expectedBytes = expectedBytes;
   }
 
-  add(partition: number, key: Key, version: Version, value: Value): void {
-    const at = this.#begin(placeBytes + key.length, rowHeaderBytes + (value?.length ?? 0));
-    const buffer = this.#buffer;
-    const rowAt = at + placeBytes + key.length;
-    buffer[at] = dataPrefix;
-    buffer.writeUInt16BE(partition, at + 1);
-    buffer.writeUInt16BE(slotOf(key), at + 3);
-    buffer.write(key, at + placeBytes, 'latin1');
-    buffer[rowAt] = value === null ? tombstoneFlag : 0;
-    buffer.writeUInt32LE(checksumOf(key, version, value), rowAt + 1);
-    buffer.writeDoubleLE(version, rowAt + 5);
-    if (value !== null) buffer.set(value, rowAt + rowHeaderBytes);
+  /** The block so far. `truncate` lets later rows overwrite it. */
+  get view(): Buffer {
+    return this.#buffer.subarray(0, this.bytes);
+  }
+
+  /** Returns the row's checksum. */
+  add(partition: number, key: Key, version: Version, value: Value): number {
+    const { length } = key;
+    const at = this.#begin(placeBytes + length, rowHeaderBytes + (value?.length ?? 0));
+    const fields = this.#fields;
+    const keyAt = at + placeBytes;
+    const rowAt = keyAt + length;
+    const checksum = checksumOf(key, version, value);
+    fields.setUint8(at, dataPrefix);
+    fields.setUint16(at + 1, partition);
+    fields.setUint16(at + 3, slotOf(key));
+    if (length > loopBytesMax) this.#buffer.write(key, keyAt, 'latin1');
+    else for (let i = 0; i < length; i++) fields.setUint8(keyAt + i, codeAt(key, i));
+    fields.setUint8(rowAt, value === null ? tombstoneFlag : 0);
+    fields.setUint32(rowAt + 1, checksum, true);
+    fields.setFloat64(rowAt + 5, version, true);
+    if (value !== null) this.#buffer.set(value, rowAt + rowHeaderBytes);
+    return checksum;
   }
 
   addRaw(tableKey: Uint8Array, row: Uint8Array): void {
-    const at = this.#begin(tableKey.length, row.length);
-    const buffer = this.#buffer;
-    if (tableKey.length > loopBytesMax) buffer.set(tableKey, at);
-    else for (let i = 0; i < tableKey.length; i++) buffer[at + i] = tableKey[i] as number;
-    buffer.set(row, at + tableKey.length);
+    const { length } = tableKey;
+    const at = this.#begin(length, row.length);
+    this.#buffer.set(tableKey, at);
+    this.#buffer.set(row, at + length);
+  }
+
+  /** Copies whole entries of another block. */
+  addBlock(block: Uint8Array): void {
+    const at = this.#reserve(block.length);
+    this.#buffer.set(block, at);
   }
 
   /** Returns the block and starts a new one. */
   take(): Buffer {
-    const block = this.#buffer.subarray(0, this.bytes);
-    this.#buffer = Buffer.allocUnsafe(0);
-    this.bytes = 0;
+    const block = this.view;
+    [this.#buffer, this.#fields, this.#capacity, this.bytes] = [noBytes, noFields, 0, 0];
     return block;
+  }
+
+  /** Drops the rows from this offset on, and keeps their memory. */
+  truncate(bytes: number): void {
+    this.bytes = bytes;
   }
 
   /** Makes room for an entry, writes its lengths and returns the offset of its table key. */
   #begin(keyBytes: number, rowBytes: number): number {
-    const start = this.bytes;
-    this.bytes += lengthsBytes + keyBytes + rowBytes;
-    if (this.bytes > this.#buffer.length) {
-      const larger = Buffer.allocUnsafe(2 * this.bytes);
-      this.#buffer.copy(larger, 0, 0, start);
-      this.#buffer = larger;
-    }
-    this.#buffer.writeUInt16LE(keyBytes, start);
-    this.#buffer.writeUInt32LE(rowBytes, start + 2);
+    const start = this.#reserve(lengthsBytes + keyBytes + rowBytes);
+    this.#fields.setUint16(start, keyBytes, true);
+    this.#fields.setUint32(start + 2, rowBytes, true);
     return start + lengthsBytes;
+  }
+
+  #reserve(bytes: number): number {
+    const start = this.bytes;
+    this.bytes += bytes;
+    if (this.bytes <= this.#capacity) return start;
+    this.#capacity = Math.max(this.#expectedBytes, this.bytes, 2 * start);
+    const larger = Buffer.allocUnsafe(this.#capacity);
+    this.#buffer.copy(larger, 0, 0, start);
+    this.#buffer = larger;
+    this.#fields = new DataView(larger.buffer, larger.byteOffset, this.#capacity);
+    return start;
   }
 }
 
@@ -180,12 +231,11 @@ export function checkBlock(bytes: Uint8Array, partitionOf: (key: Key) => number)
   let [lastPartition, lastSlot, lastKey] = [-1, 0, ''];
   const row = new BlockReader(bytes);
   while (row.next()) {
-    const { start, key, partition, slot, version, value } = row;
+    const { start, key, partition, slot, version } = row;
     if ((row.flags & ~tombstoneFlag) !== 0)
       throw new DamagedBlock(start, `has the flags ${row.flags}, which this version does not know`);
-    const isWellFormed =
-      Number.isSafeInteger(version) && version > 0 && (value !== null || row.row.length === rowHeaderBytes);
-    if (!isWellFormed || checksumOf(key, version, value) !== row.checksum)
+    const isWellFormed = Number.isSafeInteger(version) && version > 0 && (!row.tombstone || row.valueBytes === 0);
+    if (!isWellFormed || row.computedChecksum !== row.checksum)
       throw new DamagedBlock(start, 'does not match its checksum');
     if (bytes[start + lengthsBytes] !== dataPrefix || partition !== partitionOf(key) || slot !== slotOf(key))
       throw new DamagedBlock(start, 'is not in the place of its key');

@@ -1,5 +1,5 @@
 /**
- * The hashes of the store. xxHash costs a tenth of a microsecond through WebAssembly; node:crypto costs ten times that.
+ * The hashes of the store, all of them xxHash.
  *
  * - A version's *checksum* (32 bits) covers key, version, tombstone and value, so a flipped bit anywhere in a row shows.
  * - A bookkeeping row's checksum is the same for what is kept beside the data.
@@ -10,63 +10,76 @@
  * All are functions of bytes laid out little-endian (a slot's: of the key's characters as UTF-8, which is how partitions
  * are cut too), the same on every machine: replicas compare them.
  */
-import xxhash, { type XXHashAPI } from 'xxhash-wasm';
+import { codeAt } from '../code-at.ts';
 import type { Key } from '../messages/transaction.ts';
-import { limits } from '../limits.ts';
-
-let { h32Raw, h64Raw } = {} as XXHashAPI;
-
-/**
- * Resolves when the functions below can be called. An ES module that imports this one finds them ready. Where it is a CommonJS
- * module, it can't make others wait, and they await this.
- */
-export const hashing = xxhash().then((api) => void ({ h32Raw, h64Raw } = api));
-await hashing;
+import { xxh32OfBytes } from '../placement/xxh32.ts';
+import { xxh64 } from './xxh64.ts';
 
 export { slotOf, slots } from '../placement/table-order.ts';
 
 /** Bytes behind the key in the scratch: version (float64), checksum (uint32), tombstone (uint8). */
 const tailBytes = 13;
-const scratch = Buffer.alloc(limits.keyBytesMax + tailBytes);
-/** Its beginnings, by their lengths: making one costs as much as hashing it. */
-const beginnings: (Uint8Array | undefined)[] = [];
+/** Larger than any table key with its tail. Up to this size, copying bytes costs less than making a view of them. */
+const scratchBytes = 4_096;
+const scratch = Buffer.alloc(scratchBytes);
+const fields = new DataView(scratch.buffer, scratch.byteOffset, scratchBytes);
 /** Up to here a loop is faster than a call into Node. */
 const loopBytesMax = 64;
-const laneSeeds = [0x6474_7031n, 0x6474_7032n] as const;
+const seedA = 0x6474_7031n;
+const seedB = 0x6474_7032n;
 
-function stage(key: Key, version: number, checksum: number, tombstone: boolean): Uint8Array {
-  const length = key.length > loopBytesMax ? scratch.write(key, 0, 'latin1') : key.length;
-  if (length <= loopBytesMax) for (let at = 0; at < length; at++) scratch[at] = key.charCodeAt(at);
-  scratch.writeDoubleLE(version, length);
-  scratch.writeUInt32LE(checksum, length + 8);
-  scratch[length + 12] = tombstone ? 1 : 0;
-  return (beginnings[length] ??= scratch.subarray(0, length + tailBytes));
+/** Returns the number of bytes in the scratch. */
+function stage(key: Key, version: number, checksum: number, tombstone: boolean): number {
+  const { length } = key;
+  if (length > loopBytesMax) scratch.write(key, 0, 'latin1');
+  else for (let at = 0; at < length; at++) fields.setUint8(at, codeAt(key, at));
+  fields.setFloat64(length, version, true);
+  fields.setUint32(length + 8, checksum, true);
+  fields.setUint8(length + 12, tombstone ? 1 : 0);
+  return length + tailBytes;
+}
+
+function viewOf(bytes: Uint8Array, length: number): DataView {
+  if (length > scratchBytes) return new DataView(bytes.buffer, bytes.byteOffset, length);
+  scratch.set(bytes);
+  return fields;
+}
+
+function hashOfBytes(bytes: Uint8Array, seed: number): number {
+  const { length } = bytes;
+  return xxh32OfBytes(viewOf(bytes, length), 0, length, seed);
+}
+
+/** The checksum of a tombstone, and for a value the seed of its checksum. */
+export function checksumOfHead(key: Key, version: number, tombstone: boolean): number {
+  return xxh32OfBytes(fields, 0, stage(key, version, 0, tombstone), 0);
 }
 
 export function checksumOf(key: Key, version: number, value: Uint8Array | null): number {
-  const staged = h32Raw(stage(key, version, 0, value === null));
-  return value === null ? staged : h32Raw(value, staged);
+  const head = checksumOfHead(key, version, value === null);
+  return value === null ? head : hashOfBytes(value, head);
 }
 
 /** For rows that are no data: 32 bits over key and value. */
 export function checksumOfRow(tableKey: Uint8Array, value: Uint8Array): number {
-  return h32Raw(value, h32Raw(tableKey));
+  return hashOfBytes(value, hashOfBytes(tableKey, 0));
 }
 
 /** The two lanes of a version's item, valid until the next call. */
 export const item = { a: 0n, b: 0n };
 
 export function itemOf(key: Key, version: number, checksum: number, tombstone: boolean): typeof item {
-  const staged = stage(key, version, checksum, tombstone);
-  item.a = h64Raw(staged, laneSeeds[0]);
-  item.b = h64Raw(staged, laneSeeds[1]);
+  const length = stage(key, version, checksum, tombstone);
+  item.a = xxh64(fields, length, seedA);
+  item.b = xxh64(fields, length, seedB);
   return item;
 }
 
 /** 16 bytes that stand for any number of them. */
 export function mix(bytes: Uint8Array): Buffer {
+  const view = viewOf(bytes, bytes.length);
   const mixed = Buffer.alloc(16);
-  mixed.writeBigUInt64LE(h64Raw(bytes, laneSeeds[0]), 0);
-  mixed.writeBigUInt64LE(h64Raw(bytes, laneSeeds[1]), 8);
+  mixed.writeBigUInt64LE(xxh64(view, bytes.length, seedA), 0);
+  mixed.writeBigUInt64LE(xxh64(view, bytes.length, seedB), 8);
   return mixed;
 }

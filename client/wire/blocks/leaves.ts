@@ -59,14 +59,14 @@ export class LeafDigest {
 
   add({ key, version, checksum, tombstone }: RowHead): void {
     const { a, b } = itemOf(key, version, checksum, tombstone);
-    this.#lanes[0] = (this.#lanes[0] as bigint) + a;
-    this.#lanes[1] = (this.#lanes[1] as bigint) + b;
+    this.#lanes[0] = BigInt.asUintN(64, (this.#lanes[0] as bigint) + a);
+    this.#lanes[1] = BigInt.asUintN(64, (this.#lanes[1] as bigint) + b);
   }
 
   subtract({ key, version, checksum, tombstone }: RowHead): void {
     const { a, b } = itemOf(key, version, checksum, tombstone);
-    this.#lanes[0] = (this.#lanes[0] as bigint) - a;
-    this.#lanes[1] = (this.#lanes[1] as bigint) - b;
+    this.#lanes[0] = BigInt.asUintN(64, (this.#lanes[0] as bigint) - a);
+    this.#lanes[1] = BigInt.asUintN(64, (this.#lanes[1] as bigint) - b);
   }
 
   get bytes(): Buffer {

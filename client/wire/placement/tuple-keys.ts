@@ -3,6 +3,7 @@
  * could not read, overwrite or delete a key that it decodes and then encodes differently.
  */
 import { isUtf8 } from 'node:buffer';
+import { codeAt } from '../code-at.ts';
 import type { Key } from '../messages/transaction.ts';
 import { endOfPart, partCode } from './families.ts';
 import { featureRange } from './feature-range.ts';
@@ -58,8 +59,7 @@ function isValid(code: number, key: Key, from: number, end: number): boolean {
 
 function isText(key: Key, from: number, end: number): boolean {
   for (let at = from; at < end; at++) {
-    if (key.charCodeAt(at) > 0x7f)
-      return isUtf8(Buffer.from(key.slice(from, end).replaceAll('\0\xff', '\0'), 'latin1'));
+    if (codeAt(key, at) > 0x7f) return isUtf8(Buffer.from(key.slice(from, end).replaceAll('\0\xff', '\0'), 'latin1'));
   }
   return true;
 }

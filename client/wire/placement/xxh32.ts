@@ -1,9 +1,11 @@
 /**
- * XXH32 of a string's UTF-8 with seed 0, following https://github.com/Cyan4973/xxHash/blob/dev/doc/xxhash_spec.md.
+ * XXH32, following https://github.com/Cyan4973/xxHash/blob/dev/doc/xxhash_spec.md.
  *
- * Every client hashes each key once. Equally fast libraries use WebAssembly, which initializes asynchronously; a module
- * that awaits it can't be loaded by `require` or by bundlers that emit CommonJS.
+ * The fast libraries use WebAssembly. It initializes asynchronously, so a module that awaits it can't be loaded by
+ * `require`, and for a short input the call costs more than the hash.
  */
+import { codeAt } from '../code-at.ts';
+
 const p1 = 0x9e3779b1 | 0;
 const p2 = 0x85ebca77 | 0;
 const p3 = 0xc2b2ae3d | 0;
@@ -13,12 +15,14 @@ const p5 = 0x165667b1 | 0;
 /** The maximum number of UTF-8 bytes per UTF-16 code unit. */
 const bytesPerUnitMax = 3;
 /** Large enough for any key; grows for longer strings. */
-let bytes = Buffer.allocUnsafeSlow(4_096);
+let capacity = 4_096;
+let fields = new DataView(new ArrayBuffer(capacity));
 
 /** A node hashes the same key several times in a row. */
 let lastText = '';
 let lastHash = hashOf(lastText);
 
+/** Of the text's UTF-8, with seed 0. */
 export function xxh32(text: string): number {
   if (text !== lastText) {
     lastHash = hashOf(text);
@@ -29,48 +33,51 @@ export function xxh32(text: string): number {
 
 function hashOf(text: string): number {
   const length = stage(text);
-  let at = 0;
-  let hash = p5;
-  if (length >= 16) {
-    let [a, b, c, d] = [(p1 + p2) | 0, p2, 0, -p1 | 0];
-    for (; at + 16 <= length; at += 16) {
-      a = round(a, wordAt(at));
-      b = round(b, wordAt(at + 4));
-      c = round(c, wordAt(at + 8));
-      d = round(d, wordAt(at + 12));
+  return xxh32OfBytes(fields, 0, length, 0);
+}
+
+export function xxh32OfBytes(input: DataView, from: number, to: number, seed: number): number {
+  let at = from;
+  let hash = (seed + p5) | 0;
+  if (to - from >= 16) {
+    let a = (seed + p1 + p2) | 0;
+    let b = (seed + p2) | 0;
+    let c = seed | 0;
+    let d = (seed - p1) | 0;
+    for (; at + 16 <= to; at += 16) {
+      a = round(a, input.getInt32(at, true));
+      b = round(b, input.getInt32(at + 4, true));
+      c = round(c, input.getInt32(at + 8, true));
+      d = round(d, input.getInt32(at + 12, true));
     }
-    hash = rotate(a, 1) + rotate(b, 7) + rotate(c, 12) + rotate(d, 18);
+    hash = (rotate(a, 1) + rotate(b, 7) + rotate(c, 12) + rotate(d, 18)) | 0;
   }
-  hash = (hash + length) | 0;
-  for (; at + 4 <= length; at += 4) hash = Math.imul(rotate((hash + Math.imul(wordAt(at), p3)) | 0, 17), p4);
-  for (; at < length; at++) hash = Math.imul(rotate((hash + Math.imul(bytes[at] as number, p5)) | 0, 11), p1);
+  hash = (hash + to - from) | 0;
+  for (; at + 4 <= to; at += 4) hash = Math.imul(rotate((hash + Math.imul(input.getInt32(at, true), p3)) | 0, 17), p4);
+  for (; at < to; at++) hash = Math.imul(rotate((hash + Math.imul(input.getUint8(at), p5)) | 0, 11), p1);
   hash = Math.imul(hash ^ (hash >>> 15), p2);
   hash = Math.imul(hash ^ (hash >>> 13), p3);
   return (hash ^ (hash >>> 16)) >>> 0;
 }
 
 /**
- * Encodes the text into `bytes` and returns its length. For a short key, a native call would cost more than this loop.
+ * Encodes the text into `fields` and returns its length. For a short key, a native call would cost more than this loop.
  */
 function stage(text: string): number {
-  if (text.length * bytesPerUnitMax > bytes.length) bytes = Buffer.allocUnsafeSlow(text.length * bytesPerUnitMax);
+  const { length } = text;
+  if (length * bytesPerUnitMax > capacity) {
+    capacity = length * bytesPerUnitMax;
+    fields = new DataView(new ArrayBuffer(capacity));
+  }
+  const into = fields;
   let at = 0;
-  for (let i = 0; i < text.length; i++) {
-    const unit = text.charCodeAt(i);
-    if (unit > 0xff) return bytes.write(text);
-    if (unit > 0x7f) bytes[at++] = 0xc0 | (unit >> 6);
-    bytes[at++] = unit > 0x7f ? 0x80 | (unit & 0x3f) : unit;
+  for (let i = 0; i < length; i++) {
+    const unit = codeAt(text, i);
+    if (unit > 0xff) return Buffer.from(into.buffer).write(text);
+    if (unit > 0x7f) into.setUint8(at++, 0xc0 | (unit >> 6));
+    into.setUint8(at++, unit > 0x7f ? 0x80 | (unit & 0x3f) : unit);
   }
   return at;
-}
-
-function wordAt(at: number): number {
-  return (
-    (bytes[at] as number) |
-    ((bytes[at + 1] as number) << 8) |
-    ((bytes[at + 2] as number) << 16) |
-    ((bytes[at + 3] as number) << 24)
-  );
 }
 
 function rotate(word: number, by: number): number {

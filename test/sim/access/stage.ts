@@ -5,7 +5,6 @@ import { Router } from '../../../client/connection/routing.ts';
 import type { Channel } from '../../../client/wire/transport/channel.ts';
 import type { Login } from '../../../client/wire/auth/login.ts';
 import type { Hello, Message } from '../../../client/wire/messages/messages.ts';
-import { hashing } from '../../../node/store/hash.ts';
 import type { Certificates } from '../../../node/testing/certificates.ts';
 import { SimCluster, type MakeNode } from '../../../node/testing/cluster.ts';
 import { goodDay } from '../../../node/testing/plan/conditions.ts';
@@ -31,7 +30,6 @@ export class Stage {
   #hosts = 0;
 
   static async open(shape: Partial<ClusterShape> = {}, makeNode?: MakeNode): Promise<Stage> {
-    await hashing;
     const stage = new Stage(shape, makeNode);
     await stage.world.runFor(1_000);
     stage.db = await stage.connect({}, { certificate: {} });

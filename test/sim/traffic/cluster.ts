@@ -4,7 +4,6 @@ import { settingsOf } from '../../../client/options.ts';
 import { Router } from '../../../client/connection/routing.ts';
 import { checkConfig, type Config } from '../../../node/config.ts';
 import { Node } from '../../../node/node.ts';
-import { hashing } from '../../../node/store/hash.ts';
 import { nodeIds, urlOf } from '../../../node/testing/plan/shape.ts';
 import type { Random } from '../../../node/testing/world/random.ts';
 import { World, type WorldOptions } from '../../../node/testing/world/world.ts';
@@ -61,7 +60,6 @@ export class CountedCluster {
     machines = busyMachines,
     journalSegmentBytes = 1_024 * 1_024,
   ): Promise<CountedCluster> {
-    await hashing;
     const cluster = new CountedCluster(machines);
     const { world } = cluster;
     await cluster.#found(nodeIds(nodes), journalSegmentBytes);

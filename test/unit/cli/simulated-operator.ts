@@ -2,7 +2,6 @@
 import { ChangeRun, type ChangeOptions } from '../../../client/cli/cluster/change-run.ts';
 import type { Terminal } from '../../../client/cli/output/terminal.ts';
 import type { Database, ChangeRequest } from '../../../client/index.ts';
-import { hashing } from '../../../node/store/hash.ts';
 import { SimCluster } from '../../../node/testing/cluster.ts';
 import { goodDay } from '../../../node/testing/plan/conditions.ts';
 import type { ClusterShape } from '../../../node/testing/plan/shape.ts';
@@ -52,7 +51,6 @@ interface Shape extends Partial<ClusterShape> {
 }
 
 export async function operate({ missing, ...shape }: Shape, work: (desk: Desk) => Promise<void>): Promise<void> {
-  await hashing;
   const world = new World({
     seed: 'operator',
     stepsMax: 2_000_000,

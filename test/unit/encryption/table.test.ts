@@ -1,12 +1,9 @@
 import { expect, it } from 'vitest';
-import { hashing } from '../../../node/store/hash.ts';
 import { metaKey, unauthenticRow } from '../../../node/store/rows.ts';
 import { changed } from '../../../node/testing/world/encrypted-image.ts';
 import { TableImage } from '../../../node/testing/world/table-image.ts';
 import { Cipher } from '../../../client/wire/encryption/cipher.ts';
 import { keyNamed } from './helpers.ts';
-
-await hashing;
 
 it('a scan gives rows of every kind and size in order, and a moved one as damaged', () => {
   const cipher = new Cipher([keyNamed('data')], (count) => Buffer.alloc(count));
