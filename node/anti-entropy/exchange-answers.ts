@@ -14,7 +14,7 @@ import type { Pacer } from './pacer.ts';
 
 export interface AnswersOptions {
   readonly topology: Topology;
-  readonly store: Pick<Store, 'tree' | 'rows' | 'entry' | 'syncState'>;
+  readonly store: Pick<Store, 'tree' | 'blocks' | 'entry' | 'syncState'>;
   readonly schedule: ExchangeSchedule;
   readonly traffic: HealingTraffic;
   readonly pacer: Pacer;
@@ -137,7 +137,8 @@ export class Answers {
       const fingerprints = have === null ? null : new Fingerprints(have, request);
       const end = i + 1 === leaves.length ? until : null;
       let last: Key | null = null;
-      for (const [key, row] of store.rows(partition, leaf, i === 0 ? after : null)) {
+      const recent = store.blocks.recentRows(partition, leaf, i === 0 ? after : null, have === null ? above : 0);
+      for (const [key, row] of recent.rows) {
         if (end !== null && isBehind(key, end)) break;
         if (last !== null && isFull()) {
           cutAt = last;
@@ -154,6 +155,8 @@ export class Answers {
           bytes += key.length;
         }
       }
+      rows += recent.work;
+      bytes += rowBytes * recent.work;
       told.push([collectedOf(partition), shortLeaf(store.tree, partition, leaf, request), fingerprints?.met ?? null]);
     }
     if (news.length > 0) progress.servedAtMs = nowMs();

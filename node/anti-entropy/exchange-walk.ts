@@ -36,6 +36,8 @@ export interface WalkOptions {
   readonly outOfSync: readonly number[];
   /** All that is missing here is newer, as far as one can tell without looking; null: one can't. */
   readonly since: Version | null;
+  /** The same for some partitions. It applies where they are out of sync. */
+  readonly copiedUpTo: ReadonlyMap<number, Version>;
   /** Whatever the peer had newer in the partition when this walk began is here. `collected`: what the peer says of it. */
   readonly passed: (peer: string, partition: number, ordinal: number, collected: number) => void;
   /**
@@ -263,7 +265,8 @@ export class Walk {
 
   /** At first it need not be read what there is. */
   #pieceOf(leaf: Leaf, salt: number, rowsMax: number): Piece {
-    const { since, store } = this.#options;
+    const { store, copiedUpTo } = this.#options;
+    const since = (leaf.isOutOfSync && copiedUpTo.get(leaf.partition)) || this.#options.since;
     const above = isNothing(store.tree.node(leaf.partition, store.tree.depth, leaf.leaf)) ? 0 : since;
     if (above !== null && !leaf.isThorough) return { versions: [], above, have: null, until: null };
     return pieceOf(store.rows(leaf.partition, leaf.leaf, leaf.after), leaf, salt, rowsMax);

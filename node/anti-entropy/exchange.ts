@@ -81,6 +81,11 @@ export class Exchange {
   readonly #traffic: HealingTraffic;
   readonly #blockCopy: BlockCopy;
   readonly #blockSource: BlockSource;
+  /**
+   * By partition, this node's newest version when the last copy or completed exchange of it began. What is missing is mostly newer,
+   * and may be older than other rows of its leaf, because a new replica receives commits before it is in sync.
+   */
+  readonly #copiedUpTo = new Map<number, Version>();
   #current: Current | null = null;
   #sources: readonly TargetedSyncSource[] = [];
   #errandsAtMs = 0;
@@ -102,6 +107,7 @@ export class Exchange {
     this.#blockSource = new BlockSource({ ...options, traffic });
     this.#blockCopy = new BlockCopy({
       ...options, traffic,
+      onBeginning: (partition) => this.#copiedUpTo.set(partition, options.store.past.newest),
       onCopied: () => {
         for (const progress of schedule.all) if (schedule.outOfSync(progress).length > 0) schedule.hurry(progress);
       },
@@ -241,7 +247,7 @@ export class Exchange {
   }
 
   #begin(progress: PeerProgress, errand: TargetedSync | null): void {
-    const { nowMs, missedSince, passed } = this.#options;
+    const { nowMs, missedSince, passed, store: { past: { newest } } } = this.#options;
     const { peer, shared, isFirst } = progress;
     const gone: number[] = [];
     if (errand === null) this.#schedule.begun(progress);
@@ -249,10 +255,11 @@ export class Exchange {
       ...this.#options, peer, ordinal: ++this.#counters.exchanges, shared, outOfSync: this.#schedule.outOfSync(progress),
       since: isFirst && missedSince > 0 ? missedSince : null,
       ...(errand !== null && { shared: [], outOfSync: errand.partitions, since: null }),
-      isCopying: this.#isCopying,
+      isCopying: this.#isCopying, copiedUpTo: this.#copiedUpTo,
       conflicting: (key, version) => this.#conflicting(peer, key, version),
       passed: (from, partition, ordinal, collected) => {
         gone.push(partition);
+        this.#copiedUpTo.set(partition, newest);
         this.missedWrites.caughtUp(partition);
         passed(from, partition, ordinal, collected);
       },

@@ -37,11 +37,12 @@ export interface LeafBlock {
 interface Leaf {
   /** Null if the leaf is unread. */
   readonly digest: Buffer | null;
-  readonly rows: Buffer;
   readonly bytesRead: number;
 }
 
 const pieceBytes = 256 * 1_024;
+/** Used again for every piece, because the garbage collector runs by the amount of memory allocated. */
+const piece = new BlockWriter(0);
 
 /**
  * A leaf whose stored digest equals the requester's is not read. It has exactly those values now, and had them at the
@@ -53,9 +54,9 @@ export function readLeaves(store: LeafSource, wanted: LeavesWanted): LeafBlock &
   // An incremental backup may be of an earlier time than its base.
   const isLater = wanted.at >= (wanted.since ?? 0);
   const unread: number[] = [];
-  const blocks: Buffer[] = [];
+  const rows = new BlockWriter(wanted.since === 0 ? Math.min(1.25 * wanted.bytesMax, 4 * pieceBytes) | 0 : 0);
   let branch = emptyBlock;
-  let [count, bytesRead, expectedBytes] = [0, 0, 0];
+  let [count, bytesRead] = [0, 0];
   for (; count < digests.length / leafDigestBytes && bytesRead < wanted.bytesMax; count++) {
     const number = wanted.leaf + count;
     const [partition, index] = [Math.floor(number / tree.leavesPerPartition), number % tree.leavesPerPartition];
@@ -66,49 +67,41 @@ export function readLeaves(store: LeafSource, wanted: LeavesWanted): LeafBlock &
     while (same < leafDigestBytes && branch[from + same] === digests[to + same]) same++;
     if (isLater && same === leafDigestBytes) continue;
     const stored = digestAt(branch, index % fanout);
-    const leaf = readLeaf(store, wanted, { partition, index, stored, expectedBytes });
-    if (leaf.digest === null) unread.push(number);
-    else digests.set(leaf.digest, count * leafDigestBytes);
-    blocks.push(leaf.rows);
+    const start = rows.bytes;
+    const leaf = readLeaf(store, wanted, { partition, index, stored }, rows);
+    if (leaf.digest === null) {
+      unread.push(number);
+      rows.truncate(start);
+    } else digests.set(leaf.digest, count * leafDigestBytes);
     bytesRead += leaf.bytesRead;
-    expectedBytes = Math.min(pieceBytes, Math.ceil(1.5 * leaf.bytesRead));
   }
-  return {
-    digests: digests.subarray(0, count * leafDigestBytes),
-    unread,
-    rows: Buffer.concat(blocks),
-    next: null,
-    bytesRead,
-  };
+  return { digests: digests.subarray(0, count * leafDigestBytes), unread, rows: rows.take(), next: null, bytesRead };
 }
 
 function readLeaf(
   store: LeafSource,
   wanted: LeavesWanted,
-  {
-    partition,
-    index,
-    stored,
-    expectedBytes,
-  }: { partition: number; index: number; stored: Buffer; expectedBytes: number },
+  { partition, index, stored }: { partition: number; index: number; stored: Buffer },
+  into: BlockWriter,
 ): Leaf {
   const digest = new LeafDigest(stored);
   const rows = new BlockParts();
-  const writer = new BlockWriter(expectedBytes);
   let bytesRead = 0;
   let after: Key | null = null;
   try {
     do {
-      after = store.blocks.scan(partition, writer, { leaf: index, after, bytesMax: pieceBytes });
-      bytesRead += writer.bytes;
-      if (bytesRead > wanted.leafBytesMax) return { digest: null, rows: emptyBlock, bytesRead };
-      rewind(store, wanted, new BlockReader(writer.take()), digest, rows);
+      piece.truncate(0);
+      after = store.blocks.scan(partition, piece, { leaf: index, after, bytesMax: pieceBytes });
+      bytesRead += piece.bytes;
+      if (bytesRead > wanted.leafBytesMax) return { digest: null, bytesRead };
+      rewind(store, wanted, new BlockReader(piece.view), digest, rows);
+      into.addBlock(rows.take());
     } while (after !== null);
   } catch (error) {
-    if (error instanceof DamagedBlock) return { digest: null, rows: emptyBlock, bytesRead };
+    if (error instanceof DamagedBlock) return { digest: null, bytesRead };
     throw error;
   }
-  return { digest: digest.bytes, rows: rows.take(), bytesRead };
+  return { digest: digest.bytes, bytesRead };
 }
 
 /** Takes the current rows back to the timestamp, corrects the digest for that, and collects the wanted rows. */

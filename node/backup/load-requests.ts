@@ -120,14 +120,15 @@ export class LoadRequests {
       : ['overloaded', 'too many requests of bulk loads are waiting for the disk'];
   }
 
-  #refusalOf({ bytes }: CheckedBlock, markVersion: Version): Refusal | null {
+  #refusalOf({ bytes, keys }: CheckedBlock, markVersion: Version): Refusal | null {
     const { loading } = this.#options;
     const { mark } = loading;
     if (mark.phase !== 'loading' || loading.markVersion !== markVersion)
       return ['not-ready', 'this node has another version of the loading mark'];
-    for (const row = new BlockReader(bytes); row.next();) {
-      const { value } = row;
-      if (row.version !== mark.version || value === null || value.length > limits.valueBytesMax || !isTupleKey(row.key))
+    const row = new BlockReader(bytes);
+    for (const key of keys) {
+      row.next();
+      if (row.version !== mark.version || row.tombstone || row.valueBytes > limits.valueBytesMax || !isTupleKey(key))
         return ['invalid-argument', 'a loaded row must be a value of a client key, with the version of the load'];
       if (!this.#holds(row.partition))
         return ['unavailable', `this node is not in sync for partition ${row.partition}`];

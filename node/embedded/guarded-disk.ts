@@ -103,7 +103,7 @@ export class GuardedDisk implements Disk {
         return table.usedBytes;
       },
       get: (key) => table.get(key),
-      range: (from, to, isReverse) => table.range(from, to, isReverse),
+      range: (from, to, isReverse, isLent) => table.range(from, to, isReverse, isLent),
       write: (puts, done) => {
         const lack = this.#disk.lackOfRoomFor?.(puts) ?? null;
         this.#track('table', (end) => (lack === null ? table.write(puts, end) : runLater(() => end(lack))), done);

@@ -14,14 +14,13 @@ import type { Key, Value, Version } from '../../client/wire/messages/transaction
 import type { Pacer } from '../anti-entropy/pacer.ts';
 import type { Outbox } from '../membership/outbox.ts';
 import type { Topology } from '../membership/topology.ts';
-import { slotOf } from '../store/hash.ts';
+import type { RecentRows } from '../store/blocks/recent-rows.ts';
 import { bytesOfRow } from '../store/history/pages.ts';
-import type { Row } from '../store/rows.ts';
 import type { Entry, Store } from '../store/store.ts';
 
 export interface HistoryTransferOptions {
   readonly topology: Pick<Topology, 'partitionOf' | 'groupOf' | 'full'>;
-  readonly store: Pick<Store, 'past' | 'tree' | 'rows' | 'head' | 'versions'>;
+  readonly store: Pick<Store, 'past' | 'tree' | 'blocks' | 'head' | 'versions'>;
   readonly outbox: Outbox;
   readonly pacer: Pick<Pacer, 'whenFree' | 'work' | 'hasForegroundWork'>;
   readonly pageRowsMax: number;
@@ -35,6 +34,7 @@ interface Job {
   /** The timestamp from which both nodes have history. */
   floor: Version;
   /** How far the local rows have been scanned, and an upper bound on their versions. */
+  leaf: number;
   after: Key | null;
   isWalked: boolean;
   newest: Version;
@@ -73,7 +73,7 @@ export class HistoryTransfer {
     const source = this.#sources.get(peer) ?? { waiting: [], current: [], keys: [], request: 0 };
     const floor = past.history.readableFrom(partition);
     this.#sources.set(peer, source);
-    source.waiting.push({ partition, isWanted, done, floor, after: null, isWalked: false, newest: 0 });
+    source.waiting.push({ partition, isWanted, done, floor, leaf: 0, after: null, isWalked: false, newest: 0 });
     this.#goOn(peer, source);
   }
 
@@ -145,32 +145,33 @@ export class HistoryTransfer {
 
   #walk({ current, keys }: SyncSource): void {
     const { store, pageRowsMax: keysMax } = this.#options;
-    let rows = 0;
+    let rowsLeft: number = limits.pageRowsMax;
     for (const job of current) {
       const { partition } = job;
-      for (const [key, { version, tombstone }] of this.#recentRows(job)) {
-        if (keys.length >= 2 * keysMax || ++rows > limits.pageRowsMax) return;
-        job.after = key;
-        job.newest = Math.max(job.newest, version);
-        if (version <= job.floor || isReserved(key)) continue;
-        store.past.history.note({ key, partition, version, until: 0, value: tombstone ? null : undefined });
-        // The source may be the only node that knows that a deletion was an expiry.
-        keys.push(key, tombstone ? version + 1 : version);
+      for (; job.leaf < store.tree.leavesPerPartition; job.leaf++, job.after = null) {
+        if (rowsLeft <= 0) return;
+        const { rows, work, newest } = this.#recentRows(job);
+        job.newest = Math.max(job.newest, newest);
+        for (const [key, { version, tombstone }] of rows) {
+          if (keys.length >= 2 * keysMax || --rowsLeft < 0) return;
+          job.after = key;
+          job.newest = Math.max(job.newest, version);
+          if (version <= job.floor || isReserved(key)) continue;
+          store.past.history.note({ key, partition, version, until: 0, value: tombstone ? null : undefined });
+          // The source may be the only node that knows that a deletion was an expiry.
+          keys.push(key, tombstone ? version + 1 : version);
+        }
+        rowsLeft -= work;
       }
       job.isWalked = true;
     }
   }
 
-  /** The rows that remain to be read, in those leaves that may have a version above the floor. */
-  *#recentRows(job: Job): Generator<readonly [Key, Row]> {
-    const { store } = this.#options;
-    const { partition, after } = job;
-    const first = after === null ? 0 : store.tree.leafOf(slotOf(after));
-    for (let leaf = first; leaf < store.tree.leavesPerPartition; leaf++) {
-      const bound = store.versions.newest.inLeaf(partition, leaf);
-      if (bound > job.floor) yield* store.rows(partition, leaf, leaf === first ? after : null);
-      else job.newest = Math.max(job.newest, bound);
-    }
+  /** The rest of the job's current leaf. It is read only if it may have a version above the floor. */
+  #recentRows({ partition, leaf, after, floor }: Job): RecentRows {
+    const { versions, blocks } = this.#options.store;
+    const bound = versions.newest.inLeaf(partition, leaf);
+    return bound > floor ? blocks.recentRows(partition, leaf, after, floor) : { rows: [], work: 0, newest: bound };
   }
 
   #keep(rows: Rows, floors: ReadonlyMap<number, Version>): void {

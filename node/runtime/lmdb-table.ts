@@ -48,9 +48,30 @@ function copyInto(copy: Buffer, bytes: Uint8Array, start: number, end: number): 
   return copy;
 }
 
-const encoder = { encode: (value: Buffer): Buffer => value, decode: (bytes: Uint8Array): Buffer => copyOf(bytes, 0, bytes.length) };
+/** Views of one of those buffers, by length. Making a view for each row would cost as much as reading it. */
+class LentViews {
+  #source: Uint8Array | null = null;
+  #views: (Buffer | undefined)[] = [];
+
+  /** `start` is the same in all calls. */
+  of(bytes: Uint8Array, start: number, end: number): Buffer {
+    if (end > lentBytesMax) return copyOf(bytes, start, end);
+    if (bytes !== this.#source) [this.#source, this.#views] = [bytes, new Array<undefined>(lentBytesMax + 1)];
+    return (this.#views[end] ??= Buffer.from(bytes.buffer, bytes.byteOffset + start, end - start));
+  }
+}
+
+const lentBytesMax = 1_024;
+const [lentKeys, lentValues] = [new LentViews(), new LentViews()];
+/** True during a step of a lending cursor: lmdb-js has no option for one read. */
+let isLending = false;
+
+const encoder = {
+  encode: (value: Buffer): Buffer => value,
+  decode: (bytes: Uint8Array): Buffer => (isLending ? lentValues.of(bytes, 0, bytes.length) : copyOf(bytes, 0, bytes.length)),
+};
 const keyEncoder = {
-  readKey: copyOf,
+  readKey: (bytes: Uint8Array, start: number, end: number): Buffer => (isLending ? lentKeys.of(bytes, start, end) : copyOf(bytes, start, end)),
   writeKey(key: Buffer, target: Uint8Array, start: number): number {
     target.set(key, start);
     return start + key.length;
@@ -74,6 +95,37 @@ const brokenWritesInRowMax = 5;
 /** Its number is -30795, or that of another error, according to what was read (mdb_strerror puts both in words). */
 const halted = 'MDB_PANIC';
 const anyKey = Buffer.from([0]);
+
+interface Entry {
+  readonly key: Buffer;
+  readonly value: Buffer;
+}
+
+class Cursor implements Iterator<Entry> {
+  readonly #rows: Iterator<Entry>;
+  readonly #isLent: boolean;
+
+  constructor(rows: Iterator<Entry>, isLent: boolean) {
+    this.#rows = rows;
+    this.#isLent = isLent;
+  }
+
+  next(): IteratorResult<Entry> {
+    isLending = this.#isLent;
+    try {
+      return this.#rows.next();
+    } catch (error) {
+      throw whileReading(error);
+    } finally {
+      isLending = false;
+    }
+  }
+
+  return(): IteratorResult<Entry> {
+    reading(() => this.#rows.return?.());
+    return { done: true, value: undefined };
+  }
+}
 
 export class LmdbTable implements Table {
   readonly #database: RootDatabase<Buffer, Buffer>;
@@ -114,14 +166,9 @@ export class LmdbTable implements Table {
     return bytes && copyInto(allocate(bytes.length), bytes, 0, bytes.length);
   }
 
-  * range(from: Buffer, to: Buffer, isReverse = false): Iterable<{ readonly key: Buffer; readonly value: Buffer }> {
-    try {
-      yield* this.#database.getRange(
-        isReverse ? { start: to, end: from, reverse: true, exclusiveStart: true, inclusiveEnd: true } : { start: from, end: to },
-      );
-    } catch (error) {
-      throw whileReading(error);
-    }
+  range(from: Buffer, to: Buffer, isReverse = false, isLent = false): Iterable<Entry> {
+    const bounds = isReverse ? { start: to, end: from, reverse: true, exclusiveStart: true, inclusiveEnd: true } : { start: from, end: to };
+    return { [Symbol.iterator]: () => new Cursor(reading(() => this.#database.getRange(bounds)[Symbol.iterator]()), isLent) };
   }
 
   write(puts: readonly Put[], done: (error?: Error) => void): void {

@@ -174,8 +174,11 @@ export interface Table {
   readonly usedBytes?: number | undefined;
   /** A value committed before, or undefined. The buffer is the caller's to keep, and may come from `allocate`. */
   get(key: Buffer, allocate?: Allocate): Buffer | undefined;
-  /** Entries with from <= key < to, in order or backwards, as they were when the iteration began. */
-  range(from: Buffer, to: Buffer, isReverse?: boolean): Iterable<{ readonly key: Buffer; readonly value: Buffer }>;
+  /**
+   * Entries with from <= key < to, in order or backwards, as they were when the iteration began. With `isLent` the buffers of
+   * an entry may be overwritten by the next step, and by any other read of any table.
+   */
+  range(from: Buffer, to: Buffer, isReverse?: boolean, isLent?: boolean): Iterable<{ readonly key: Buffer; readonly value: Buffer }>;
   /** Writes all puts or none; durable, and visible to `get`, when `done` comes without an error. In order of calls. */
   write(puts: readonly Put[], done: (error?: Error) => void): void;
   /**

@@ -57,8 +57,8 @@ export class InventoriedTable implements Table {
     return this.#table.get(key, allocate);
   }
 
-  range(from: Buffer, to: Buffer, isReverse = false): Iterable<{ readonly key: Buffer; readonly value: Buffer }> {
-    return this.#table.range(from, to, isReverse);
+  range(from: Buffer, to: Buffer, isReverse = false, isLent = false): Iterable<{ readonly key: Buffer; readonly value: Buffer }> {
+    return this.#table.range(from, to, isReverse, isLent);
   }
 
   /** Batches come in order, and one that was refused comes again before any other, so what they leave is known when they are given. */

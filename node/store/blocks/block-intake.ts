@@ -99,8 +99,8 @@ class LeafSums {
     const leaf = this.#versions.digests.leafOf(slot);
     if (partition !== this.#partition || leaf !== this.#leaf) this.#moveTo(partition, leaf);
     const { a, b } = itemOf(key, version, checksum, tombstone);
-    this.#lanes[0] = (this.#lanes[0] as bigint) + a;
-    this.#lanes[1] = (this.#lanes[1] as bigint) + b;
+    this.#lanes[0] = BigInt.asUintN(64, (this.#lanes[0] as bigint) + a);
+    this.#lanes[1] = BigInt.asUintN(64, (this.#lanes[1] as bigint) + b);
     this.#newest = Math.max(this.#newest, version);
     if (tombstone) this.#tombstones++;
   }

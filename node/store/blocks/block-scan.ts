@@ -90,7 +90,11 @@ class Scan {
     const recent = this.#inOverlay(branch, from, to);
     const [{ versions, partitionOf }, onSuspect] = [this.#source, this.#onSuspect];
     const { table } = versions;
-    const rows = onSuspect ? guardedRange(table, partitionOf, { from, to, onSuspect }) : table.range(from, to);
+    // Reading the history would overwrite a lent row.
+    const isLent = this.#at === Number.POSITIVE_INFINITY;
+    const rows = onSuspect
+      ? guardedRange(table, partitionOf, { from, to, onSuspect })
+      : table.range(from, to, false, isLent);
     for (const { key: tableKey, value: row } of rows) {
       const place = recent.length === 0 ? '' : tableKey.toString('latin1');
       let isCovered = false;
@@ -114,9 +118,11 @@ class Scan {
   /** In reverse table order. */
   #inOverlay(branch: number, from: Buffer, to: Buffer): Recent[] {
     const { overlay, digests } = this.#source.versions;
+    const keys = overlay.keysOf(this.#partition * digests.branchesPerPartition + branch);
+    if (keys.length === 0) return [];
     const [first, end] = [from.toString('latin1'), to.toString('latin1')];
     const recent: Recent[] = [];
-    for (const key of new Set(overlay.keysOf(this.#partition * digests.branchesPerPartition + branch))) {
+    for (const key of new Set(keys)) {
       const entry = overlay.get(key) as OverlayEntry;
       const place = dataKeyText(this.#partition, entry.slot, key);
       if (place >= first && place < end) recent.push({ key, place, entry });
@@ -125,7 +131,8 @@ class Scan {
   }
 
   #addRow(tableKey: Buffer, row: Buffer): void {
-    if (!(uncheckedVersion(row) > this.#at)) return this.#into.addRaw(tableKey, row);
+    if (this.#at === Number.POSITIVE_INFINITY || !(uncheckedVersion(row) > this.#at))
+      return this.#into.addRaw(tableKey, row);
     const key = keyOfDataKey(tableKey);
     const head = this.#source.versions.rowInTable(this.#partition, key);
     if (head === undefined) this.#onSuspect?.();

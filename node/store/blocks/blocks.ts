@@ -1,6 +1,6 @@
 /** The store's interface for bulk transfers: it reads partitions into blocks, and takes blocks in. */
 import { checkBlock, type BlockWriter, type CheckedBlock } from '../../../client/wire/blocks/block.ts';
-import type { Key } from '../../../client/wire/messages/transaction.ts';
+import type { Key, Version } from '../../../client/wire/messages/transaction.ts';
 import { invariant } from '../../invariant.ts';
 import type { TableWriter } from '../checkpoint/table-writer.ts';
 import type { DirectoryFormat } from '../identity/directory-format.ts';
@@ -10,6 +10,7 @@ import type { BlockMarks } from './block-marks.ts';
 import { scanPartition, type ScanOptions } from './block-scan.ts';
 import { DeferredIndex, type Pace } from './deferred-index.ts';
 import type { TableWithPendingRows } from './pending-rows.ts';
+import { recentRows, type RecentRows } from './recent-rows.ts';
 
 /** The feature level from which a store may take in blocks. Older programs would overlook the marks. */
 export const levelOfBlocks = 3;
@@ -70,6 +71,14 @@ export class Blocks {
     if (after === null && next === null) verify();
     else absence.checkLeaf(partition, leaf);
     return next;
+  }
+
+  /** The rows of a leaf behind the key `after`. Those up to the version `above` may be left out. */
+  recentRows(partition: number, leaf: number, after: Key | null, above: Version): RecentRows {
+    const { versions, past, partitionOf } = this.#options;
+    const source = { versions, history: past.history, partitionOf };
+    const found = after === null && above > 0 ? recentRows(source, partition, leaf, above) : null;
+    return found ?? { rows: versions.rows(partition, leaf, after), work: 0, newest: 0 };
   }
 
   /** Throws DamagedBlock. */

@@ -44,9 +44,9 @@ export class TableWithPendingRows implements Table {
     return this.#table.get(key, allocate);
   }
 
-  range(from: Buffer, to: Buffer, isReverse = false): Iterable<TableRow> {
+  range(from: Buffer, to: Buffer, isReverse = false, isLent = false): Iterable<TableRow> {
+    if (this.#blocks.length === 0) return this.#table.range(from, to, isReverse, isLent);
     const stored = this.#table.range(from, to, isReverse);
-    if (this.#blocks.length === 0) return stored;
     const pending = this.#blocks
       .map((rows) => ({ rows, first: placeOf(rows, from), end: placeOf(rows, to) }))
       .filter(({ first, end }) => first < end)

@@ -20,6 +20,7 @@ export class SimTable implements Table {
   #completion: Event | null = null;
   #copying: Event | null = null;
   #closed: (() => void) | null = null;
+  #lent: Buffer[] = [];
 
   constructor(disk: SimDisk, process: SimProcess, onClosed: () => void) {
     this.#disk = disk;
@@ -29,10 +30,13 @@ export class SimTable implements Table {
   }
 
   get(key: Buffer): Buffer | undefined {
+    this.#endLoan();
     return this.#disk.table.get(key);
   }
 
-  range(from: Buffer, to: Buffer, isReverse = false): Iterable<{ readonly key: Buffer; readonly value: Buffer }> {
+  range(from: Buffer, to: Buffer, isReverse = false, isLent = false): Iterable<{ readonly key: Buffer; readonly value: Buffer }> {
+    if (isLent) return this.#lend(this.range(from, to, isReverse));
+    this.#endLoan();
     if (isReverse) return { [Symbol.iterator]: () => this.#disk.table.reverseRange(from, to) };
     return { [Symbol.iterator]: () => this.#disk.table.range(from, to) };
   }
@@ -72,6 +76,20 @@ export class SimTable implements Table {
     if (this.#closed !== null) throw new Error('the table is closed');
     this.#closed = done;
     this.#commit();
+  }
+
+  /** Overwrites each entry as early as a real table may, so that a reader which keeps one fails here too. */
+  * #lend(entries: Iterable<{ readonly key: Buffer; readonly value: Buffer }>): Generator<{ key: Buffer; value: Buffer }> {
+    for (const entry of entries) {
+      const [key, value] = [Buffer.from(entry.key), Buffer.from(entry.value)];
+      this.#lent.push(key, value);
+      yield { key, value };
+      this.#endLoan();
+    }
+  }
+
+  #endLoan(): void {
+    while (this.#lent.length > 0) this.#lent.pop()?.fill(0xaa);
   }
 
   /** Begins the next commit, if none is under way. */

@@ -59,6 +59,19 @@ export function tableConformance(bench: Current): void {
     await closed(table);
   });
 
+  it('lends the same rows as it gives, whatever their sizes', async () => {
+    const table = open();
+    const sizes = [0, 49, 49, 1_024, 1_025, 70_000, 48, 49, 5_000, 0];
+    const puts = sizes.map((bytes, i): Put => [Buffer.alloc(1 + (bytes % 1_500), i + 1), Buffer.alloc(bytes, i + 50)]);
+    await written(table, puts);
+    const lent = Array.from(table.range(Buffer.of(0), Buffer.of(255), false, true), (row) => [row.key, row.value].join());
+    expect(lent).toEqual(puts.map((put) => put.join()));
+    const [first] = table.range(Buffer.of(2), Buffer.of(255));
+    table.get(puts[7]![0]);
+    expect([first?.key, first?.value]).toEqual(puts[1]);
+    await closed(table);
+  });
+
   it('iterates over the rows that were there when the iteration began', async () => {
     const table = open();
     await written(table, ['a', 'b', 'c'].map((name): Put => [key(name), key('old')]));

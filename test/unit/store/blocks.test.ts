@@ -1,10 +1,12 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { encodeKey } from '../../../client/keys/keys.ts';
 import { BlockReader, BlockWriter } from '../../../client/wire/blocks/block.ts';
 import { ExpiryKind, withExpiry } from '../../../client/wire/values/expiry.ts';
 import { SortedRuns } from '../../../node/store/blocks/sorted-runs.ts';
 import { slotOf } from '../../../node/store/hash.ts';
 import { keyAt } from '../../../node/store/history/due-queue.ts';
+import { dataKey } from '../../../node/store/rows.ts';
 import type { Store, StoreOptions } from '../../../node/store/store.ts';
 import { closeStore, openStore, partitionOf, partitions, rowsOf, type Opened } from './helpers.ts';
 import { MemoryDisk, prefix } from './memory-runtime.ts';
@@ -109,6 +111,35 @@ it('the versions in each leaf are bounded, also after a restart', () => {
   expect([boundOf('k0'), boundOf('k1')]).toEqual([49, 49]);
   owner.commit('k0', 60, 'new');
   expect([boundOf('k0'), boundOf('k1')]).toEqual([60, 49]);
+});
+
+describe('the recent rows of a leaf', () => {
+  const family = Array.from({ length: 20 }, (_, i) => encodeKey([['family'], i]));
+  const partition = partitionOf(family[0]);
+  const placeOf = (key: string) => dataKey(partition, slotOf(key), key).toString('latin1');
+
+  function recentAfter(damage: (disk: MemoryDisk) => void) {
+    const opened = open();
+    for (const [i, key] of family.entries()) opened.store.install(partition, key, 10 + i, value);
+    const disk = closeStore(opened);
+    damage(disk);
+    const { store } = open(disk);
+    store.install(partition, family[3], 50, null);
+    const { rows } = store.blocks.recentRows(partition, store.tree.leafOf(slotOf(family[0])), null, 27);
+    return { versions: [...rows].map(([, { version }]) => version), isInSync: store.syncState.isInSync(partition) };
+  }
+
+  it('come from table and overlay', () => {
+    expect(recentAfter(() => {})).toEqual({ versions: [50, 28, 29], isInSync: true });
+  });
+
+  it.each([
+    ['has vanished', (disk: MemoryDisk) => disk.table.delete(placeOf(family[19]))],
+    ['seems old', (disk: MemoryDisk) => disk.table.get(placeOf(family[19])).writeDoubleLE(1, 5)],
+    ['has another value', (disk: MemoryDisk) => disk.table.get(placeOf(family[19])).fill(0, 13)],
+  ])('put the partition out of sync if one %s', (_what, damage) => {
+    expect(recentAfter(damage).isInSync).toBe(false);
+  });
 });
 
 describe('a block that is taken in', () => {
