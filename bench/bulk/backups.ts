@@ -3,6 +3,7 @@ import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import path from 'node:path';
 import { promisify } from 'node:util';
+import { processorMs } from '../usage.ts';
 import type { Cost } from './cost.ts';
 import { Stage } from './stage.ts';
 
@@ -36,13 +37,16 @@ export async function increment(stage: Stage): Promise<Cost> {
   return stage.measure(async () => (await dtp(stage, 'backup', next, '--since', full)).keys);
 }
 
-/** Into a second cluster of three nodes. The first one idles meanwhile, and its time counts too. */
+/** Into a second cluster of three nodes. The first one idles meanwhile, and its time does not count. */
 export async function restore(stage: Stage): Promise<Cost> {
   const full = await existingFull(stage);
   const target = await Stage.start(stage.build, 0);
   try {
     await target.inSync();
-    return await target.measure(async () => (await dtp(target, 'restore-cluster', full)).keys);
+    const idleMs = (): number => stage.cluster.nodes.reduce((sum, { pid }) => sum + processorMs(pid), 0);
+    const beforeMs = idleMs();
+    const cost = await target.measure(async () => (await dtp(target, 'restore-cluster', full)).keys);
+    return { ...cost, processorMs: cost.processorMs - (idleMs() - beforeMs) };
   } finally {
     await target.stop();
   }

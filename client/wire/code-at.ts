@@ -1,4 +1,3 @@
-// eslint-disable-next-line @typescript-eslint/unbound-method -- It is called with its receiver.
 const { charCodeAt } = String.prototype;
 
 /**

@@ -71,7 +71,7 @@ const encoder = {
   decode: (bytes: Uint8Array): Buffer => (isLending ? lentValues.of(bytes, 0, bytes.length) : copyOf(bytes, 0, bytes.length)),
 };
 const keyEncoder = {
-  readKey: (bytes: Uint8Array, start: number, end: number): Buffer => (isLending ? lentKeys.of(bytes, start, end) : copyOf(bytes, start, end)),
+  readKey: (bytes: Uint8Array, from: number, to: number): Buffer => (isLending ? lentKeys.of(bytes, from, to) : copyOf(bytes, from, to)),
   writeKey(key: Buffer, target: Uint8Array, start: number): number {
     target.set(key, start);
     return start + key.length;
@@ -167,7 +167,9 @@ export class LmdbTable implements Table {
   }
 
   range(from: Buffer, to: Buffer, isReverse = false, isLent = false): Iterable<Entry> {
-    const bounds = isReverse ? { start: to, end: from, reverse: true, exclusiveStart: true, inclusiveEnd: true } : { start: from, end: to };
+    const bounds = isReverse
+      ? { start: to, end: from, reverse: true, exclusiveStart: true, inclusiveEnd: true }
+      : { start: from, end: to };
     return { [Symbol.iterator]: () => new Cursor(reading(() => this.#database.getRange(bounds)[Symbol.iterator]()), isLent) };
   }
 

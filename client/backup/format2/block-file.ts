@@ -22,8 +22,14 @@ export interface LeafEntry {
   readonly digest: Buffer;
 }
 
+export interface BlockEntry {
+  readonly lastLeaf: number;
+  readonly offset: number;
+  readonly length: number;
+}
+
 export interface Directory {
-  readonly blocks: readonly { readonly lastLeaf: number; readonly offset: number; readonly length: number }[];
+  readonly blocks: readonly BlockEntry[];
   readonly leaves: readonly LeafEntry[];
 }
 
@@ -40,8 +46,14 @@ export const blockFilePattern = /^\d{6,}\.blocks$/;
 const nameOf = (file: number): string => `${String(file + 1).padStart(6, '0')}.blocks`;
 const deflate = (content: Buffer): Buffer => deflateRawSync(content, { level: constants.Z_BEST_SPEED });
 
+/** Used again for every part, because the garbage collector runs by the amount of memory allocated. */
+let hashed = Buffer.alloc(0);
+
 function checksumOf({ id }: Place, file: number, part: number, ...content: Buffer[]): Buffer {
-  return hash('sha256', Buffer.concat([Buffer.from(`${id}/${nameOf(file)}/${part}\n`), ...content]), 'buffer');
+  const buffers = [Buffer.from(`${id}/${nameOf(file)}/${part}\n`), ...content];
+  if (hashed.length < lengthOf(buffers)) hashed = Buffer.allocUnsafe(2 * lengthOf(buffers));
+  const length = buffers.reduce((at, bytes) => at + bytes.copy(hashed, at), 0);
+  return hash('sha256', hashed.subarray(0, length), 'buffer');
 }
 
 function seal(place: Place, file: number, part: number, content: Buffer, compresses: boolean): Buffer[] {
@@ -81,7 +93,7 @@ export async function readDirectory(place: Place, file: number): Promise<Directo
   const length = head.length === 4 ? head.readUInt32LE() : 0;
   const bytes = unseal(place, file, 0, await readRange(place, file, 4, length), length);
   const leavesAt = 4 + bytes.readUInt32LE() * blockEntryBytes;
-  const blocks: Directory['blocks'][number][] = [];
+  const blocks: BlockEntry[] = [];
   for (let [at, offset] = [4, 4 + length]; at < leavesAt; at += blockEntryBytes) {
     const block = { lastLeaf: bytes.readUInt32LE(at), offset, length: bytes.readUInt32LE(at + 4) };
     blocks.push(block);
@@ -93,11 +105,23 @@ export async function readDirectory(place: Place, file: number): Promise<Directo
   return { blocks, leaves };
 }
 
-export async function readBlock(place: Place, file: number, { blocks }: Directory, nth: number): Promise<Buffer> {
-  const { offset, length } = blocks[nth] as Directory['blocks'][number];
+/** Reads the nth block, and with it the following ones that end within `bytesMax` of its start. */
+export async function readBlocks(
+  place: Place,
+  file: number,
+  { blocks }: Directory,
+  nth: number,
+  bytesMax: number,
+): Promise<Buffer[]> {
+  const start = (blocks[nth] as BlockEntry).offset;
+  const wanted = blocks.slice(nth).filter(({ offset, length }, i) => i === 0 || offset + length - start <= bytesMax);
+  const last = wanted.at(-1) as BlockEntry;
   // One more byte shows whether something follows the last block.
-  const bytes = await readRange(place, file, offset, length + Number(nth === blocks.length - 1));
-  return unseal(place, file, nth + 1, bytes, length);
+  const bytes = await readRange(place, file, start, last.offset + last.length - start + Number(last === blocks.at(-1)));
+  return wanted.map((block, i) => {
+    const part = bytes.subarray(block.offset - start, block === last ? undefined : block.offset + block.length - start);
+    return unseal(place, file, nth + i + 1, part, block.length);
+  });
 }
 
 async function readRange({ folder }: Place, file: number, offset: number, length: number): Promise<Buffer> {

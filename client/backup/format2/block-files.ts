@@ -1,10 +1,12 @@
 /** The files of one backup in format 2, written in table order and read by leaf. */
+import { BlockWriter } from '../../wire/blocks/block.ts';
 import { byLeaf, leafDigestBytes, type Layout } from '../../wire/blocks/leaves.ts';
 import type { Place } from '../segments.ts';
 import {
-  readBlock,
+  readBlocks,
   readDirectory,
   writeBlockFile,
+  type BlockEntry,
   type Directory,
   type LeafEntry,
   type StoredBlock,
@@ -12,6 +14,8 @@ import {
 
 /** An incremental backup reads one block of its base for each changed leaf. */
 const blocksPerFile = 64;
+/** Opening a file costs as much as reading and checking several blocks. */
+const readAheadBytes = 1_024 * 1_024;
 
 export class BlockFileWriter {
   /** The totals of the finished files. */
@@ -21,14 +25,14 @@ export class BlockFileWriter {
   readonly #fileBytes: number;
   #blocks: StoredBlock[] = [];
   #leaves: LeafEntry[] = [];
-  #rows: Buffer[] = [];
+  readonly #rows: BlockWriter;
   #lastLeaf = 0;
-  #bytesInBlock = 0;
   #bytesInFile = 0;
 
   constructor(place: Place, fileBytes: number, { files, bytes }: { files: number; bytes: number }) {
     this.#place = place;
     this.#fileBytes = fileBytes;
+    this.#rows = new BlockWriter(Math.ceil((1.25 * fileBytes) / blocksPerFile));
     this.files = files;
     this.bytes = bytes;
   }
@@ -40,12 +44,10 @@ export class BlockFileWriter {
 
   add(leaf: number, rows: Buffer): void {
     if (rows.length === 0) return;
-    // A few changed rows must not keep their whole answer in memory.
-    this.#rows.push(Buffer.from(rows));
+    this.#rows.addBlock(rows);
     this.#lastLeaf = leaf;
     this.#bytesInFile += rows.length;
-    this.#bytesInBlock += rows.length;
-    if (this.#bytesInBlock >= this.#fileBytes / blocksPerFile) this.#endBlock();
+    if (this.#rows.bytes >= this.#fileBytes / blocksPerFile) this.#endBlock();
   }
 
   endLeaf(leaf: number, digest: Buffer): void {
@@ -61,13 +63,11 @@ export class BlockFileWriter {
   }
 
   #endBlock(): void {
-    if (this.#rows.length > 0)
-      this.#blocks.push({ lastLeaf: this.#lastLeaf, rows: Buffer.concat(this.#rows.splice(0)) });
-    this.#bytesInBlock = 0;
+    if (this.#rows.bytes > 0) this.#blocks.push({ lastLeaf: this.#lastLeaf, rows: this.#rows.take() });
   }
 }
 
-/** Keeps one directory and one block in memory, so reading leaves in order reads each block once. */
+/** Keeps one directory and a few blocks in memory, so reading leaves in order reads each block once. */
 export class BlockFiles {
   readonly #place: Place;
   readonly #layout: Layout;
@@ -76,6 +76,9 @@ export class BlockFiles {
   readonly #isListed: Uint8Array;
   #directory: { readonly file: number; readonly content: Directory } | null = null;
   #block: { readonly file: number; readonly nth: number; readonly leaves: Map<number, Buffer> } | null = null;
+  /** The blocks that follow that one. It reads ahead only as much as it has read without a gap. */
+  #ahead: Buffer[] = [];
+  #bytesInOrder = 0;
 
   /** Reads the directories, and writes the digests of their leaves into `digests`. */
   static async open(place: Place, layout: Layout, files: number, digests: Buffer): Promise<BlockFiles> {
@@ -111,10 +114,21 @@ export class BlockFiles {
     for (let file = this.#firstFileOf(leaf); file < this.#lastLeaves.length; file++) {
       const directory = await this.#directoryOf(file);
       for (let nth = 0; nth < directory.blocks.length; nth++) {
-        const { lastLeaf } = directory.blocks[nth] as Directory['blocks'][number];
+        const { lastLeaf } = directory.blocks[nth] as BlockEntry;
         if (lastLeaf < leaf) continue;
         if (this.#block?.file !== file || this.#block.nth !== nth) {
-          const block = await readBlock(this.#place, file, directory, nth);
+          const isNext = this.#block?.file === file && this.#block.nth === nth - 1;
+          if (!isNext) [this.#ahead, this.#bytesInOrder] = [[], 0];
+          if (this.#ahead.length === 0)
+            this.#ahead = await readBlocks(
+              this.#place,
+              file,
+              directory,
+              nth,
+              Math.min(readAheadBytes, this.#bytesInOrder),
+            );
+          const block = this.#ahead.shift() as Buffer;
+          this.#bytesInOrder += block.length;
           this.#block = { file, nth, leaves: byLeaf(block, this.#layout.leavesPerPartition) };
         }
         const rows = this.#block.leaves.get(leaf);
@@ -144,6 +158,7 @@ export class BlockFiles {
 export async function checkBlockFiles(place: Place, files: number): Promise<void> {
   for (let file = 0; file < files; file++) {
     const directory = await readDirectory(place, file);
-    for (const nth of directory.blocks.keys()) await readBlock(place, file, directory, nth);
+    for (let nth = 0; nth < directory.blocks.length;)
+      nth += (await readBlocks(place, file, directory, nth, readAheadBytes)).length;
   }
 }

@@ -3,9 +3,10 @@ import { byLeaf, digestAt, leafDigestBytes, nextDifference, type Layout } from '
 import { emptyBlock } from '../../wire/blocks/merge.ts';
 import type { BackupBlock } from '../../wire/messages/backup-messages.ts';
 import { fieldsOf, type Fields } from '../../wire/messages/fields.ts';
-import { Tag } from '../../wire/messages/messages.ts';
+import { Tag, type Message } from '../../wire/messages/messages.ts';
 import type { Key, Version } from '../../wire/messages/transaction.ts';
 import type { NodeCalls } from '../node-calls.ts';
+import { TransferSize } from '../transfer-size.ts';
 
 export interface ChangedLeaf {
   readonly leaf: number;
@@ -15,12 +16,13 @@ export interface ChangedLeaf {
   readonly rows: Buffer;
 }
 
-const leavesPerRequest = { least: 64, most: 4_096 } as const;
+const leavesPerRequest = { least: 1, most: 4_096 } as const;
 
 export class SnapshotBlocks {
   readonly #calls: NodeCalls;
   readonly #at: Version;
   readonly #line: string;
+  readonly #leavesPerRequest = new TransferSize(leavesPerRequest.least, leavesPerRequest.most);
 
   /** The caller holds the snapshot. */
   constructor(calls: NodeCalls, { at, line }: { at: Version; line: string }) {
@@ -36,18 +38,18 @@ export class SnapshotBlocks {
 
   /** The leaves from `first` on that may differ from the known digests, with their versions above `since`. */
   async *changedLeaves(layout: Layout, known: Buffer, first: number, since: Version): AsyncGenerator<ChangedLeaf[]> {
-    const ask = (leaf: number, count: number): Promise<BackupBlock> | null => {
-      const digests = known.subarray(leaf * leafDigestBytes, (leaf + count) * leafDigestBytes);
+    const ask = (leaf: number): Promise<BackupBlock> | null => {
+      const digests = known.subarray(leaf * leafDigestBytes);
       if (digests.length === 0) return null;
       const asked = this.#askLeaves(Math.floor(leaf / layout.leavesPerPartition), leaf, digests, since);
       // The caller may stop before it awaits this answer.
       asked.catch(() => {});
       return asked;
     };
-    for (let [start, asked] = [first, ask(first, leavesPerRequest.most)]; asked !== null;) {
+    for (let [start, asked] = [first, ask(first)]; asked !== null;) {
       const { digests, disputed, rows } = fieldsOf(await asked);
       const count = digests.length / leafDigestBytes;
-      asked = ask(start + count, Math.min(leavesPerRequest.most, leavesPerRequest.least + 2 * count));
+      asked = ask(start + count);
       const [rowsOf, isDisputed] = [byLeaf(rows, layout.leavesPerPartition), new Set(disputed)];
       const changed = new Set(disputed.filter((leaf) => leaf < start + count));
       const before = known.subarray(start * leafDigestBytes);
@@ -82,11 +84,19 @@ export class SnapshotBlocks {
     }
   }
 
-  #askLeaves(partition: number, leaf: number, digests: Buffer, since: Version): Promise<BackupBlock> {
-    return this.#calls.askAny(
-      partition,
-      (request, deadlineMs) => [Tag.backupLeaves, request, deadlineMs, this.#line, this.#at, since, leaf, digests],
-      Tag.backupBlock,
-    );
+  /** Asks for as many of the first leaves as the link allows. */
+  async #askLeaves(partition: number, leaf: number, known: Buffer, since: Version): Promise<BackupBlock> {
+    const { router } = this.#calls;
+    const size = this.#leavesPerRequest;
+    let [attempts, sentMs] = [0, 0];
+    const compose = (request: number, deadlineMs: number): Message => {
+      if (attempts++ > 0) size.failed();
+      sentMs = router.nowMs();
+      const digests = known.subarray(0, size.current * leafDigestBytes);
+      return [Tag.backupLeaves, request, deadlineMs, this.#line, this.#at, since, leaf, digests];
+    };
+    const answer = await this.#calls.askAny(partition, compose, Tag.backupBlock);
+    size.took(fieldsOf(answer).digests.length / leafDigestBytes, router.nowMs() - sentMs);
+    return answer;
   }
 }

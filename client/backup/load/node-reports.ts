@@ -9,8 +9,8 @@ import { Tag } from '../../wire/messages/messages.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
 import type { NodeCalls } from '../node-calls.ts';
 
-/** 32 KiB. Heartbeats wait behind a request, so on a slow link a larger one would end the session. */
-const leavesPerRequest = 2_048;
+/** 8 KiB. Heartbeats wait behind a request, so on a slow link a larger one would end the session. */
+const leavesPerRequest = 512;
 
 export interface NodeReport {
   readonly node: string;

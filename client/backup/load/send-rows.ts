@@ -1,19 +1,22 @@
 /** Gives rows the version of the load, computes their digests, and sends them in blocks to the replicas. */
-import { BlockReader, BlockWriter } from '../../wire/blocks/block.ts';
-import { byLeaf, digestAt, LeafDigest, leafDigestBytes, type Layout } from '../../wire/blocks/leaves.ts';
+import { BlockWriter } from '../../wire/blocks/block.ts';
+import { digestAt, leafAt, LeafDigest, leafDigestBytes, type Layout } from '../../wire/blocks/leaves.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { wallMsOf } from '../../wire/instants.ts';
 import { Tag } from '../../wire/messages/messages.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
+import { slotOf } from '../../wire/placement/table-order.ts';
 import { isTupleKey } from '../../wire/placement/tuple-keys.ts';
 import { dueMsOf } from '../../wire/values/expiry.ts';
 import type { NodeCalls } from '../node-calls.ts';
 import type { Rows } from '../rows.ts';
+import { TransferSize } from '../transfer-size.ts';
 
 export interface SendOptions {
   readonly layout: Layout;
   readonly markVersion: Version;
   readonly version: Version;
+  /** The largest block. */
   readonly blockBytes: number;
   readonly isWanted: (node: string, leaf: number) => boolean;
   readonly onProgress: (rows: number) => void;
@@ -28,34 +31,48 @@ export interface RowCounts {
 }
 
 const blocksInFlightMax = 2;
+/** Rows are passed to the nodes' queues in pieces of at most about this size, which is also that of the first block. */
+const pieceBytesMax = 8 * 1_024;
 
 /** A node that fails gets nothing more in this pass. The comparison of digests shows what it lacks. */
 class NodeQueue {
-  readonly #send: (block: Buffer) => Promise<boolean>;
+  readonly #send: (block: Buffer) => Promise<unknown>;
+  readonly #nowMs: () => number;
+  readonly #size: TransferSize;
   readonly #inFlight: Promise<boolean>[] = [];
-  #parts: Buffer[] = [];
+  #block = new BlockWriter();
   #hasFailed = false;
-  bytes = 0;
 
-  constructor(send: (block: Buffer) => Promise<boolean>) {
+  constructor(send: (block: Buffer) => Promise<unknown>, nowMs: () => number, size: TransferSize) {
     this.#send = send;
+    this.#nowMs = nowMs;
+    this.#size = size;
+  }
+
+  get isFull(): boolean {
+    return this.#block.bytes >= this.#size.current;
   }
 
   add(rows: Buffer): void {
-    // A copy, so that a few rows do not keep their whole block in memory.
-    this.#parts.push(Buffer.from(rows));
-    this.bytes += rows.length;
+    this.#block.addBlock(rows);
   }
 
   async flush(): Promise<void> {
-    const block = Buffer.concat(this.#parts);
-    [this.#parts, this.bytes] = [[], 0];
+    const block = this.#block.take();
     await this.drain(blocksInFlightMax - 1);
+    this.#block = new BlockWriter(this.#size.current + 2 * pieceBytesMax);
     if (this.#hasFailed || block.length === 0) return;
-    const sending = this.#send(block);
+    const sending = this.#sendTimed(block);
     // `drain` reports a failure.
     sending.catch(() => {});
     this.#inFlight.push(sending);
+  }
+
+  async #sendTimed(block: Buffer): Promise<boolean> {
+    const beganMs = this.#nowMs();
+    if ((await this.#send(block)) instanceof DtpError) return false;
+    this.#size.took(block.length, this.#nowMs() - beganMs);
+    return true;
   }
 
   async drain(downTo = 0): Promise<void> {
@@ -73,37 +90,49 @@ export async function sendRows(
   const { router } = calls;
   const counts: RowCounts = { keys: 0, written: 0, expired: 0, malformed: 0 };
   const digests = Buffer.alloc(layout.partitions * layout.leavesPerPartition * leafDigestBytes);
+  const pieceBytes = Math.min(pieceBytesMax, blockBytes);
   const queues = new Map<string, NodeQueue>();
   for (const { id } of router.members) {
-    const send = async (block: Buffer): Promise<boolean> =>
-      !(
-        (await calls.ask(id, (request) => [Tag.loadBlock, request, markVersion, block], Tag.blockLoaded)) instanceof
-        DtpError
-      );
-    queues.set(id, new NodeQueue(send));
+    const send = (block: Buffer): Promise<unknown> =>
+      calls.ask(id, (request) => [Tag.loadBlock, request, markVersion, block], Tag.blockLoaded);
+    queues.set(id, new NodeQueue(send, () => router.nowMs(), new TransferSize(pieceBytes, blockBytes)));
   }
-  const distribute = async (block: Buffer): Promise<void> => {
-    for (const [leaf, rows] of byLeaf(block, layout.leavesPerPartition)) {
-      const digest = new LeafDigest(digestAt(digests, leaf));
-      const nodes = router.groupOf(Math.floor(leaf / layout.leavesPerPartition)).filter((node) => isWanted(node, leaf));
-      for (const row = new BlockReader(rows); row.next(); counts.written += Number(nodes.length > 0)) digest.add(row);
-      digests.set(digest.bytes, leaf * leafDigestBytes);
-      for (const node of nodes) queues.get(node)?.add(rows);
-    }
-    for (const queue of queues.values()) if (queue.bytes >= blockBytes) await queue.flush();
+  // A piece has consecutive rows of one leaf.
+  const piece = new BlockWriter();
+  let [leaf, digest, rowsInPiece, unreportedBytes] = [0, new LeafDigest(), 0, 0];
+  const endPiece = async (nextLeaf: number): Promise<void> => {
+    const nodes = router.groupOf(Math.floor(leaf / layout.leavesPerPartition)).filter((node) => isWanted(node, leaf));
+    const rows = piece.view;
+    for (const node of nodes) queues.get(node)?.add(rows);
+    if (nodes.length > 0) counts.written += rowsInPiece;
+    digests.set(digest.bytes, leaf * leafDigestBytes);
+    [leaf, digest, rowsInPiece] = [nextLeaf, new LeafDigest(digestAt(digests, nextLeaf)), 0];
+    unreportedBytes += piece.bytes;
+    piece.truncate(0);
+    for (const queue of queues.values()) if (queue.isFull) await queue.flush();
+    if (unreportedBytes >= blockBytes) report();
+  };
+  const report = (): void => {
+    unreportedBytes = 0;
     onProgress(counts.keys + counts.expired + counts.malformed);
   };
-  const writer = new BlockWriter();
   const nowMs = wallMsOf(version);
   for await (const batch of source) {
     for (const { key, value } of batch) {
-      const kind = !isTupleKey(key) ? 'malformed' : (dueMsOf(value, version) ?? Infinity) <= nowMs ? 'expired' : 'keys';
-      counts[kind]++;
-      if (kind === 'keys') writer.add(router.partitionOf(key), key, version, value);
-      if (writer.bytes >= blockBytes) await distribute(writer.take());
+      if (!isTupleKey(key)) counts.malformed++;
+      else if ((dueMsOf(value, version) ?? Infinity) <= nowMs) counts.expired++;
+      else {
+        const partition = router.partitionOf(key);
+        const leafOfRow = leafAt(partition, slotOf(key), layout.leavesPerPartition);
+        if (leafOfRow !== leaf || piece.bytes >= pieceBytes) await endPiece(leafOfRow);
+        digest.add({ key, version, checksum: piece.add(partition, key, version, value), tombstone: value === null });
+        rowsInPiece++;
+        counts.keys++;
+      }
     }
   }
-  await distribute(writer.take());
+  await endPiece(leaf);
+  report();
   for (const queue of queues.values()) await queue.flush();
   for (const queue of queues.values()) await queue.drain();
   return { ...counts, digests };
