@@ -19,8 +19,11 @@ import { syncDirectoryAsync } from './sync-directory.ts';
 const flushesByItself = process.platform === 'linux';
 const openFlags = fs.constants.O_RDWR | fs.constants.O_CREAT | (flushesByItself ? fs.constants.O_DSYNC : 0);
 
-/** Zeros are written in pieces of this size, each with a flush: few flushes, and little memory. */
-const fillChunk = Buffer.alloc(4 * 1_024 * 1_024);
+/**
+ * Zeros are written in pieces of this size, each with a flush. Larger pieces would need fewer flushes, but Linux caches each
+ * as one folio, and every later write to a folio visits all of its blocks.
+ */
+const fillChunk = Buffer.alloc(512 * 1_024);
 
 /** IOV_MAX of Linux. More buffers than that would take several writes, each with a flush of its own. */
 const chunksMax = 1_024;

@@ -67,6 +67,10 @@ export function pack({ bytes, fields }: Packed, at: number, hash: number, note: 
   if (value) bytes.set(value, at + headerBytes + key.length);
 }
 
+export function hashAt(fields: DataView, at: number): number {
+  return fields.getUint32(at, true);
+}
+
 export function versionAt(fields: DataView, at: number): Version {
   return fields.getFloat64(at + 4, true);
 }
