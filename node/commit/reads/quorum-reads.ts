@@ -269,15 +269,19 @@ export class Reads {
 
   /** Asks ourselves and as many live replicas, in the order of preference, as make majorities. */
   #begin(round: GetRound | ConfirmRound): void {
-    const { topology, store, outbox } = this.#options;
     if (this.#isHopeless(round)) return round.failed('unavailable');
     this.#rounds.add(round);
-    this.#ask(round, ({ group: { members, majority }, partition }) => {
-      const self = members.includes(topology.self) && store.syncState.isInSync(partition) ? [topology.self] : [];
-      const others = topology.preferenceOf(partition).filter((member) => member !== topology.self && outbox.isUp(member));
-      return [...self, ...others].slice(0, majority);
-    });
+    this.#ask(round, this.#preferredMajority);
   }
+
+  readonly #preferredMajority = ({ group: { members, majority }, partition }: KeyState): string[] => {
+    const { topology, store, outbox } = this.#options;
+    const chosen = members.includes(topology.self) && store.syncState.isInSync(partition) ? [topology.self] : [];
+    for (const member of topology.preferenceOf(partition)) {
+      if (chosen.length < majority && member !== topology.self && outbox.isUp(member)) chosen.push(member);
+    }
+    return chosen;
+  };
 
   /** Too few replicas of some key are left that have answered, or can: whoever asks had better ask another node. */
   #isHopeless({ keys }: Round): boolean {
@@ -357,6 +361,7 @@ export class Reads {
 
   /** What was read is committed: who answered with an older version is told. */
   #repair({ keys }: GetRound): void {
+    if (keys.every(({ version, reported }) => reported.every((answer) => answer[1] >= version))) return;
     const entries = new Map<string, (Key | Version | Value)[]>();
     for (const { key, version, value, reported } of keys) {
       for (const [member, theirs] of reported) {
