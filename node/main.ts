@@ -55,7 +55,6 @@ import { TableDamaged, TableHalted, type Log } from './runtime/runtime.ts';
 import { clearStage, findPoint, isInterrupted } from './runtime/staging.ts';
 import { end, orElse, startFault } from './process/start-faults.ts';
 import { mappedStack } from './runtime/stack-trace.ts';
-import { avoidRecompilation } from './process/warm-up.ts';
 import { discoverCluster, type Given, type Discovery } from './process/discovery.ts';
 import { headBytes } from './store/heads.ts';
 import { damagedTable, restartNeeded } from './store/store-error.ts';
@@ -300,7 +299,6 @@ async function serve(place: Place, config: ClusterConfig, json: boolean, mark: G
       + 'Run dtp restore again.');
   }
   orElse(() => clearStage(directory), failToStart);
-  avoidRecompilation();
   const log = makeLog({ level: config.log.level, node: id, ...(json && { readable: false }) });
   // lmdb prints what it tells its caller too: no lines for whoever reads a log of JSON.
   console.error = (...words: unknown[]) => log.debug({ words: format(...words) }, 'library output');
