@@ -18,6 +18,7 @@
  *
  * Every other row, but those of the queue: a checksum (u32) over key and value, then the value.
  */
+import { codeAt } from '../../client/wire/code-at.ts';
 import type { Key } from '../../client/wire/messages/transaction.ts';
 import type { Allocate, Put } from '../runtime/runtime.ts';
 import { checksumOf, checksumOfRow, slotOf, slots } from './hash.ts';
@@ -40,10 +41,14 @@ function placedKey(kind: number, partition: number, place: number, rest: number)
 }
 
 export function dataKey(partition: number, slot: number, key: Key): Buffer {
-  const bytes = placedKey(prefix.data, partition, slot, key.length);
+  return withKeyAt(placedKey(prefix.data, partition, slot, key.length), placeBytes, key);
+}
+
+function withKeyAt(bytes: Buffer, at: number, key: Key): Buffer {
+  const { length } = key;
   // For a short key, a native call would cost more than the loop.
-  if (key.length > 64) bytes.write(key, placeBytes, 'latin1');
-  else for (let at = 0; at < key.length; at++) bytes[placeBytes + at] = key.charCodeAt(at);
+  if (length > 64) bytes.write(key, at, 'latin1');
+  else for (let i = 0; i < length; i++) bytes[at + i] = codeAt(key, i);
   return bytes;
 }
 
@@ -98,7 +103,9 @@ export function runKey(row: number): Buffer {
 }
 
 export function indexKey(key: Key): Buffer {
-  return Buffer.from(`k${key}`, 'latin1');
+  const bytes = Buffer.allocUnsafe(1 + key.length);
+  bytes[0] = prefix.index;
+  return withKeyAt(bytes, 1, key);
 }
 
 export function dueKey(place: string): Buffer {

@@ -9,7 +9,6 @@ import {
   type BlockEntry,
   type Directory,
   type LeafEntry,
-  type StoredBlock,
 } from './block-file.ts';
 
 /** An incremental backup reads one block of its base for each changed leaf. */
@@ -23,31 +22,31 @@ export class BlockFileWriter {
   bytes: number;
   readonly #place: Place;
   readonly #fileBytes: number;
-  #blocks: StoredBlock[] = [];
+  /** The blocks of the next file, as offsets in `#rows`. */
+  #blocks: { readonly lastLeaf: number; readonly start: number; readonly end: number }[] = [];
   #leaves: LeafEntry[] = [];
-  readonly #rows: BlockWriter;
+  /** Used again for every file: buffers that live this long would be freed only by a full garbage collection. */
+  readonly #rows = new BlockWriter();
+  #blockStart = 0;
   #lastLeaf = 0;
-  #bytesInFile = 0;
 
   constructor(place: Place, fileBytes: number, { files, bytes }: { files: number; bytes: number }) {
     this.#place = place;
     this.#fileBytes = fileBytes;
-    this.#rows = new BlockWriter(Math.ceil((1.25 * fileBytes) / blocksPerFile));
     this.files = files;
     this.bytes = bytes;
   }
 
   /** How much of a file has accumulated. */
   get filled(): number {
-    return this.#bytesInFile / this.#fileBytes;
+    return this.#rows.bytes / this.#fileBytes;
   }
 
   add(leaf: number, rows: Buffer): void {
     if (rows.length === 0) return;
     this.#rows.addBlock(rows);
     this.#lastLeaf = leaf;
-    this.#bytesInFile += rows.length;
-    if (this.#rows.bytes >= this.#fileBytes / blocksPerFile) this.#endBlock();
+    if (this.#rows.bytes - this.#blockStart >= this.#fileBytes / blocksPerFile) this.#endBlock();
   }
 
   endLeaf(leaf: number, digest: Buffer): void {
@@ -57,13 +56,18 @@ export class BlockFileWriter {
   async flush(): Promise<void> {
     this.#endBlock();
     if (this.#blocks.length + this.#leaves.length === 0) return;
-    this.bytes += await writeBlockFile(this.#place, this.files, this.#blocks, this.#leaves);
+    const { view } = this.#rows;
+    const blocks = this.#blocks.map(({ lastLeaf, start, end }) => ({ lastLeaf, rows: view.subarray(start, end) }));
+    this.bytes += await writeBlockFile(this.#place, this.files, blocks, this.#leaves);
     this.files++;
-    [this.#blocks, this.#leaves, this.#bytesInFile] = [[], [], 0];
+    [this.#blocks, this.#leaves, this.#blockStart] = [[], [], 0];
+    this.#rows.truncate(0);
   }
 
   #endBlock(): void {
-    if (this.#rows.bytes > 0) this.#blocks.push({ lastLeaf: this.#lastLeaf, rows: this.#rows.take() });
+    const [start, end] = [this.#blockStart, this.#rows.bytes];
+    if (end > start) this.#blocks.push({ lastLeaf: this.#lastLeaf, start, end });
+    this.#blockStart = end;
   }
 }
 

@@ -10,10 +10,11 @@ import { digestAt, LeafDigest, type Layout } from '../../wire/blocks/leaves.ts';
 import { aligned, BlockParts, emptyBlock, joinRows } from '../../wire/blocks/merge.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
 import { writeManifest, type CopyOptions, type Manifest } from '../manifest.ts';
-import { addUnordered, noSums, type Sums } from '../rows.ts';
+import { noSums, type Sums } from '../rows.ts';
 import type { Place } from '../segments.ts';
 import { BlockFileWriter } from './block-files.ts';
-import { Chain, isIntact, rowOf, type Link } from './chain.ts';
+import { Chain, isIntact, type Link } from './chain.ts';
+import { addRow } from './row-sums.ts';
 import type { ChangedLeaf, SnapshotBlocks } from './snapshot-blocks.ts';
 
 const fileBytesDefault = 4 * 1_024 * 1_024;
@@ -38,11 +39,11 @@ class LeafChanges {
     if (before?.version === now?.version && before?.checksum === now?.checksum) return;
     if (before !== null) {
       this.digest.subtract(before);
-      addUnordered(this.sums, rowOf(before), -1);
+      addRow(this.sums, before, -1);
     }
     if (now !== null) {
       this.digest.add(now);
-      addUnordered(this.sums, rowOf(now));
+      addRow(this.sums, now, 1);
       this.rows.keep(now);
       this.values++;
     } else if (before !== null) {

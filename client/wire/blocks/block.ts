@@ -12,8 +12,7 @@
 import { codeAt } from '../code-at.ts';
 import { limits } from '../limits.ts';
 import type { Key, Value, Version } from '../messages/transaction.ts';
-import { xxh32OfBytes } from '../placement/xxh32.ts';
-import { checksumOf, checksumOfHead, slotOf } from './hash.ts';
+import { checksumInBlock, checksumOf, slotOf } from './hash.ts';
 
 const lengthsBytes = 6;
 const placeBytes = 5;
@@ -36,15 +35,16 @@ export class DamagedBlock extends Error {
 /** A cursor over the rows of a block. It checks only their lengths: use `checkBlock` on bytes from elsewhere. */
 export class BlockReader {
   readonly bytes: Buffer;
+  readonly fields: DataView;
   /** The offsets of the current entry. */
   start = 0;
   end = 0;
-  #rowAt = 0;
+  /** The row follows the key. */
+  keyEnd = 0;
   /** Their getters would cost as much as making a view. */
   readonly #memory: ArrayBufferLike;
   readonly #offset: number;
   readonly #length: number;
-  readonly #fields: DataView;
   #key: Key | null = null;
 
   constructor(bytes: Uint8Array) {
@@ -52,7 +52,7 @@ export class BlockReader {
     this.#offset = bytes.byteOffset;
     this.#length = bytes.length;
     this.bytes = Buffer.from(this.#memory, this.#offset, bytes.length);
-    this.#fields = new DataView(this.#memory, this.#offset, bytes.length);
+    this.fields = new DataView(this.#memory, this.#offset, bytes.length);
   }
 
   /** Moves to the next row; false at the end. Throws DamagedBlock. */
@@ -60,36 +60,40 @@ export class BlockReader {
     const start = this.end;
     if (start === this.#length) return false;
     if (start + lengthsBytes > this.#length) throw new DamagedBlock(start, 'is truncated');
-    const keyBytes = this.#fields.getUint16(start, true);
-    const rowBytes = this.#fields.getUint32(start + 2, true);
+    const keyBytes = this.fields.getUint16(start, true);
+    const rowBytes = this.fields.getUint32(start + 2, true);
     if (keyBytes <= placeBytes || keyBytes > placeBytes + limits.keyBytesMax || rowBytes < rowHeaderBytes)
       throw new DamagedBlock(start, 'has an impossible length');
     this.start = start;
     this.#key = null;
-    this.#rowAt = start + lengthsBytes + keyBytes;
-    this.end = this.#rowAt + rowBytes;
+    this.keyEnd = start + lengthsBytes + keyBytes;
+    this.end = this.keyEnd + rowBytes;
     if (this.end > this.#length) throw new DamagedBlock(start, 'is truncated');
     return true;
   }
 
+  get keyAt(): number {
+    return this.start + lengthsBytes + placeBytes;
+  }
+
   get partition(): number {
-    return this.#fields.getUint16(this.start + lengthsBytes + 1);
+    return this.fields.getUint16(this.start + lengthsBytes + 1);
   }
 
   get slot(): number {
-    return this.#fields.getUint16(this.start + lengthsBytes + 3);
+    return this.fields.getUint16(this.start + lengthsBytes + 3);
   }
 
   get key(): Key {
-    return (this.#key ??= this.bytes.toString('latin1', this.start + lengthsBytes + placeBytes, this.#rowAt));
+    return (this.#key ??= this.bytes.toString('latin1', this.keyAt, this.keyEnd));
   }
 
   get isSystemKey(): boolean {
-    return this.#fields.getUint8(this.start + lengthsBytes + placeBytes) === systemPrefix;
+    return this.fields.getUint8(this.keyAt) === systemPrefix;
   }
 
   get flags(): number {
-    return this.#fields.getUint8(this.#rowAt);
+    return this.fields.getUint8(this.keyEnd);
   }
 
   get tombstone(): boolean {
@@ -97,36 +101,29 @@ export class BlockReader {
   }
 
   get checksum(): number {
-    return this.#fields.getUint32(this.#rowAt + 1, true);
+    return this.fields.getUint32(this.keyEnd + 1, true);
   }
 
   get version(): Version {
-    return this.#fields.getFloat64(this.#rowAt + 5, true);
+    return this.fields.getFloat64(this.keyEnd + 5, true);
   }
 
   get valueBytes(): number {
-    return this.end - this.#rowAt - rowHeaderBytes;
-  }
-
-  /** What `checksum` should be. */
-  get computedChecksum(): number {
-    const { tombstone } = this;
-    const head = checksumOfHead(this.key, this.version, tombstone);
-    return tombstone ? head : xxh32OfBytes(this.#fields, this.#rowAt + rowHeaderBytes, this.end, head);
+    return this.end - this.keyEnd - rowHeaderBytes;
   }
 
   /** Like `tableKey` and `row`, a view of the block. */
   get value(): Value {
-    const from = this.#rowAt + rowHeaderBytes;
+    const from = this.keyEnd + rowHeaderBytes;
     return this.tombstone ? null : new Uint8Array(this.#memory, this.#offset + from, this.end - from);
   }
 
   get tableKey(): Buffer {
-    return this.#view(this.start + lengthsBytes, this.#rowAt);
+    return this.#view(this.start + lengthsBytes, this.keyEnd);
   }
 
   get row(): Buffer {
-    return this.#view(this.#rowAt, this.end);
+    return this.#view(this.keyEnd, this.end);
   }
 
   #view(from: number, to: number): Buffer {
@@ -235,7 +232,7 @@ export function checkBlock(bytes: Uint8Array, partitionOf: (key: Key) => number)
     if ((row.flags & ~tombstoneFlag) !== 0)
       throw new DamagedBlock(start, `has the flags ${row.flags}, which this version does not know`);
     const isWellFormed = Number.isSafeInteger(version) && version > 0 && (!row.tombstone || row.valueBytes === 0);
-    if (!isWellFormed || row.computedChecksum !== row.checksum)
+    if (!isWellFormed || checksumInBlock(row) !== row.checksum)
       throw new DamagedBlock(start, 'does not match its checksum');
     if (bytes[start + lengthsBytes] !== dataPrefix || partition !== partitionOf(key) || slot !== slotOf(key))
       throw new DamagedBlock(start, 'is not in the place of its key');

@@ -28,15 +28,39 @@ const loopBytesMax = 64;
 const seedA = 0x6474_7031n;
 const seedB = 0x6474_7032n;
 
-/** Returns the number of bytes in the scratch. */
+/** A row in a block (block.ts). Its key is hashed from the bytes, which saves making a string. */
+export interface RowInBlock {
+  readonly fields: DataView;
+  readonly keyAt: number;
+  readonly keyEnd: number;
+  readonly valueBytes: number;
+  readonly end: number;
+  readonly version: number;
+  readonly checksum: number;
+  readonly tombstone: boolean;
+}
+
+/** Like the two functions below, it returns the number of bytes in the scratch. */
+function stageTail(keyBytes: number, version: number, checksum: number, tombstone: boolean): number {
+  fields.setFloat64(keyBytes, version, true);
+  fields.setUint32(keyBytes + 8, checksum, true);
+  fields.setUint8(keyBytes + 12, tombstone ? 1 : 0);
+  return keyBytes + tailBytes;
+}
+
 function stage(key: Key, version: number, checksum: number, tombstone: boolean): number {
   const { length } = key;
   if (length > loopBytesMax) scratch.write(key, 0, 'latin1');
-  else for (let at = 0; at < length; at++) fields.setUint8(at, codeAt(key, at));
-  fields.setFloat64(length, version, true);
-  fields.setUint32(length + 8, checksum, true);
-  fields.setUint8(length + 12, tombstone ? 1 : 0);
-  return length + tailBytes;
+  else for (let at = 0; at < length; at++) scratch[at] = codeAt(key, at);
+  return stageTail(length, version, checksum, tombstone);
+}
+
+function stageRow(row: RowInBlock, checksum: number): number {
+  const { fields: from, keyAt } = row;
+  const length = row.keyEnd - keyAt;
+  // The last word may reach into the row's header. The tail overwrites that.
+  for (let at = 0; at < length; at += 4) fields.setInt32(at, from.getInt32(keyAt + at, true), true);
+  return stageTail(length, row.version, checksum, row.tombstone);
 }
 
 function viewOf(bytes: Uint8Array, length: number): DataView {
@@ -50,14 +74,15 @@ function hashOfBytes(bytes: Uint8Array, seed: number): number {
   return xxh32OfBytes(viewOf(bytes, length), 0, length, seed);
 }
 
-/** The checksum of a tombstone, and for a value the seed of its checksum. */
-export function checksumOfHead(key: Key, version: number, tombstone: boolean): number {
-  return xxh32OfBytes(fields, 0, stage(key, version, 0, tombstone), 0);
+export function checksumOf(key: Key, version: number, value: Uint8Array | null): number {
+  const head = xxh32OfBytes(fields, 0, stage(key, version, 0, value === null), 0);
+  return value === null ? head : hashOfBytes(value, head);
 }
 
-export function checksumOf(key: Key, version: number, value: Uint8Array | null): number {
-  const head = checksumOfHead(key, version, value === null);
-  return value === null ? head : hashOfBytes(value, head);
+/** What the row's checksum should be. */
+export function checksumInBlock(row: RowInBlock): number {
+  const head = xxh32OfBytes(fields, 0, stageRow(row, 0), 0);
+  return row.tombstone ? head : xxh32OfBytes(row.fields, row.end - row.valueBytes, row.end, head);
 }
 
 /** For rows that are no data: 32 bits over key and value. */
@@ -69,7 +94,14 @@ export function checksumOfRow(tableKey: Uint8Array, value: Uint8Array): number {
 export const item = { a: 0n, b: 0n };
 
 export function itemOf(key: Key, version: number, checksum: number, tombstone: boolean): typeof item {
-  const length = stage(key, version, checksum, tombstone);
+  return itemOfStaged(stage(key, version, checksum, tombstone));
+}
+
+export function itemInBlock(row: RowInBlock): typeof item {
+  return itemOfStaged(stageRow(row, row.checksum));
+}
+
+function itemOfStaged(length: number): typeof item {
   item.a = xxh64(fields, length, seedA);
   item.b = xxh64(fields, length, seedB);
   return item;

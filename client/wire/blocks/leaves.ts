@@ -1,7 +1,7 @@
 /** Digest leaves as backups and bulk loads use them: numbered over all partitions, in table order. */
 import type { Key, Version } from '../messages/transaction.ts';
 import { BlockReader } from './block.ts';
-import { itemOf, slots } from './hash.ts';
+import { itemInBlock, itemOf, slots, type item } from './hash.ts';
 
 export const leafDigestBytes = 16;
 
@@ -49,6 +49,10 @@ interface RowHead {
   readonly tombstone: boolean;
 }
 
+function itemOfRow(row: RowHead): typeof item {
+  return row instanceof BlockReader ? itemInBlock(row) : itemOf(row.key, row.version, row.checksum, row.tombstone);
+}
+
 /** The digest of a leaf while rows are added and subtracted. */
 export class LeafDigest {
   readonly #lanes = new BigUint64Array(2);
@@ -57,14 +61,14 @@ export class LeafDigest {
     if (start !== undefined) this.#lanes.set([start.readBigUInt64LE(0), start.readBigUInt64LE(8)]);
   }
 
-  add({ key, version, checksum, tombstone }: RowHead): void {
-    const { a, b } = itemOf(key, version, checksum, tombstone);
+  add(row: RowHead): void {
+    const { a, b } = itemOfRow(row);
     this.#lanes[0] = BigInt.asUintN(64, (this.#lanes[0] as bigint) + a);
     this.#lanes[1] = BigInt.asUintN(64, (this.#lanes[1] as bigint) + b);
   }
 
-  subtract({ key, version, checksum, tombstone }: RowHead): void {
-    const { a, b } = itemOf(key, version, checksum, tombstone);
+  subtract(row: RowHead): void {
+    const { a, b } = itemOfRow(row);
     this.#lanes[0] = BigInt.asUintN(64, (this.#lanes[0] as bigint) - a);
     this.#lanes[1] = BigInt.asUintN(64, (this.#lanes[1] as bigint) - b);
   }

@@ -15,8 +15,8 @@ const p5 = 0x165667b1 | 0;
 /** The maximum number of UTF-8 bytes per UTF-16 code unit. */
 const bytesPerUnitMax = 3;
 /** Large enough for any key; grows for longer strings. */
-let capacity = 4_096;
-let fields = new DataView(new ArrayBuffer(capacity));
+let bytes = new Uint8Array(4_096);
+let fields = new DataView(bytes.buffer);
 
 /** A node hashes the same key several times in a row. */
 let lastText = '';
@@ -61,21 +61,21 @@ export function xxh32OfBytes(input: DataView, from: number, to: number, seed: nu
 }
 
 /**
- * Encodes the text into `fields` and returns its length. For a short key, a native call would cost more than this loop.
+ * Encodes the text into `bytes` and returns its length. For a short key, a native call would cost more than this loop.
  */
 function stage(text: string): number {
   const { length } = text;
-  if (length * bytesPerUnitMax > capacity) {
-    capacity = length * bytesPerUnitMax;
-    fields = new DataView(new ArrayBuffer(capacity));
+  if (length * bytesPerUnitMax > bytes.length) {
+    bytes = new Uint8Array(length * bytesPerUnitMax);
+    fields = new DataView(bytes.buffer);
   }
-  const into = fields;
+  const into = bytes;
   let at = 0;
   for (let i = 0; i < length; i++) {
     const unit = codeAt(text, i);
     if (unit > 0xff) return Buffer.from(into.buffer).write(text);
-    if (unit > 0x7f) into.setUint8(at++, 0xc0 | (unit >> 6));
-    into.setUint8(at++, unit > 0x7f ? 0x80 | (unit & 0x3f) : unit);
+    if (unit > 0x7f) into[at++] = 0xc0 | (unit >> 6);
+    into[at++] = unit > 0x7f ? 0x80 | (unit & 0x3f) : unit;
   }
   return at;
 }

@@ -10,13 +10,13 @@ export const ExpiryKind = { after: 1, at: 2 } as const;
 export type ExpiryKind = (typeof ExpiryKind)[keyof typeof ExpiryKind];
 
 export const expiryBytes = 10;
-const mark = 0xc1;
+export const expiryMark = 0xc1;
 /** The largest valid Date. */
 const msMax = 8.64e15;
 
 export function withExpiry(value: Uint8Array, kind: ExpiryKind, ms: number): Uint8Array {
   const bytes = Buffer.allocUnsafe(expiryBytes + value.length);
-  bytes[0] = mark;
+  bytes[0] = expiryMark;
   bytes[1] = kind;
   bytes.writeDoubleBE(ms, 2);
   bytes.set(value, expiryBytes);
@@ -25,7 +25,9 @@ export function withExpiry(value: Uint8Array, kind: ExpiryKind, ms: number): Uin
 
 export function hasExpiry(value: Value): boolean {
   return (
-    value?.[0] === mark && value.length >= expiryBytes && (value[1] === ExpiryKind.after || value[1] === ExpiryKind.at)
+    value?.[0] === expiryMark &&
+    value.length >= expiryBytes &&
+    (value[1] === ExpiryKind.after || value[1] === ExpiryKind.at)
   );
 }
 

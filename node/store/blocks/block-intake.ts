@@ -10,7 +10,7 @@ import type { Key, Value, Version } from '../../../client/wire/messages/transact
 import { isReserved } from '../../../client/wire/placement/reserved-keys.ts';
 import type { Put } from '../../runtime/runtime.ts';
 import { fanout } from '../digests.ts';
-import { itemOf, slotOf } from '../hash.ts';
+import { itemInBlock, slotOf } from '../hash.ts';
 import type { Mvcc } from '../history/mvcc.ts';
 import { bookkeepingPut, dataBehind, dataTo, digestKey } from '../rows.ts';
 import type { SyncState } from '../sync-state.ts';
@@ -68,7 +68,7 @@ export function takeIn(parts: IntakeParts, { bytes, keys }: CheckedBlock): Intak
       intake.others.push([partition, key, version, value && Buffer.from(value)]);
       continue;
     }
-    sums.add(partition, row.slot, key, version, checksum, tombstone);
+    sums.add(row);
     heads.update(key, { version, tombstone, checksum });
     past.families.changed(key);
     index.add(partition, key, version, value);
@@ -95,10 +95,11 @@ class LeafSums {
     this.#puts = puts;
   }
 
-  add(partition: number, slot: number, key: Key, version: Version, checksum: number, tombstone: boolean): void {
+  add(row: BlockReader): void {
+    const { partition, slot, version, tombstone } = row;
     const leaf = this.#versions.digests.leafOf(slot);
     if (partition !== this.#partition || leaf !== this.#leaf) this.#moveTo(partition, leaf);
-    const { a, b } = itemOf(key, version, checksum, tombstone);
+    const { a, b } = itemInBlock(row);
     this.#lanes[0] = BigInt.asUintN(64, (this.#lanes[0] as bigint) + a);
     this.#lanes[1] = BigInt.asUintN(64, (this.#lanes[1] as bigint) + b);
     this.#newest = Math.max(this.#newest, version);
