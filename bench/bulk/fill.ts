@@ -1,4 +1,5 @@
 /** Fills an empty cluster by a bulk load, with rows that are generated in table order. */
+import { setImmediate } from 'node:timers/promises';
 import { RawCluster } from '../../client/backup/cluster.ts';
 import { bulkLoad } from '../../client/backup/load/bulk-load.ts';
 import type { Row } from '../../client/backup/rows.ts';
@@ -14,22 +15,29 @@ import { valueBytes } from './cost.ts';
 const batchRows = 1_000;
 const rowKey = (index: number): string => encodeKey(keyOf('row', index));
 
-/** Each place has the partition and slot in its upper half, and the index, which orders the keys, in the lower. */
-function* rowsAt(places: BigUint64Array): Generator<Row[]> {
+/** A place has the partition and slot in its upper bits, and the index, which orders the keys, in the lower. */
+const indexesMax = 2 ** 27;
+
+function* rowsAt(places: Float64Array): Generator<Row[]> {
   for (let from = 0; from < places.length; from += batchRows) {
-    yield Array.from(places.subarray(from, from + batchRows), (place) => {
-      const index = Number(BigInt.asUintN(32, place));
-      return { key: rowKey(index), version: 1, value: encodeValue(stamped(valueBytes, index, 0, 0)) };
-    });
+    const rows: Row[] = [];
+    for (const place of places.subarray(from, from + batchRows)) {
+      const index = place - indexesMax * Math.floor(place / indexesMax);
+      rows.push({ key: rowKey(index), version: 1, value: encodeValue(stamped(valueBytes, index, 0, 0)) });
+    }
+    yield rows;
   }
 }
 
 export async function fillInBulk(db: Database, keys: number): Promise<void> {
   const router = routerOf(db);
-  const places = new BigUint64Array(keys).map((_zero, index) => {
+  const places = new Float64Array(keys);
+  for (let index = 0; index < keys; index++) {
     const key = rowKey(index);
-    return (BigInt(partitionOf(key, router.view.partitions) * slots + slotOf(key)) << 32n) | BigInt(index);
-  });
+    places[index] = (partitionOf(key, router.view.partitions) * slots + slotOf(key)) * indexesMax + index;
+    // The client must go on answering heartbeats.
+    if (index % 100_000 === 0) await setImmediate();
+  }
   places.sort();
   const content = { id: `${keys} rows`, time: null, prepare: () => Promise.resolve(() => rowsAt(places)) };
   const loaded = await bulkLoad(new RawCluster(router, { timeoutMs: 60_000 }), content, { what: '', total: keys });

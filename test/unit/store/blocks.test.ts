@@ -287,3 +287,13 @@ it('sorted runs return all strings in order, in bounded steps', () => {
   expect(steps.flat()).toEqual(texts.toSorted());
   expect(Math.max(...steps.map((step) => step.length))).toBeLessThanOrEqual(310);
 });
+
+it('sorted runs give full batches even if their strings do not interleave, as those of families do', () => {
+  const texts = Array.from({ length: 50_000 }, (_, i) => String(1e6 + i));
+  const runs = new SortedRuns();
+  for (const text of texts.slice(0, 40_000).reverse()) runs.add(text);
+  runs.addRun([texts.slice(40_000, 40_001), [], texts.slice(40_001)].values());
+  const batches = Array.from({ length: 11 }, () => runs.take(5_000));
+  expect(batches.map(({ length }) => length)).toEqual([...Array(10).fill(5_000), 0]);
+  expect(batches.flat().join()).toBe(texts.join());
+});
