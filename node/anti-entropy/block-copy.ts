@@ -8,6 +8,7 @@
  * Progress is written with each block (store/blocks/block-marks.ts), and survives a crash of either side.
  */
 import { BlockReader, DamagedBlock, type CheckedBlock } from '../../client/wire/blocks/block.ts';
+import { TransferSize } from '../../client/wire/blocks/transfer-size.ts';
 import { Tag, type MessageOf } from '../../client/wire/messages/messages.ts';
 import type { Work } from '../../client/wire/messages/work.ts';
 import type { Outbox } from '../membership/outbox.ts';
@@ -51,6 +52,7 @@ interface Source {
   request: Request | null;
   /** How long its last answer took. */
   answerMs: number;
+  readonly blockBytes: TransferSize;
   /** Partitions that it declined, or of which it sent a damaged row. */
   readonly lacks: Set<number>;
 }
@@ -58,6 +60,7 @@ interface Source {
 /** With the blocks that the store is writing, this bounds the memory. */
 const requestsMax = 4;
 const partitionsPerRequest = 32;
+const firstBlockBytes = 16 * 1_024;
 /** An idle source takes over a request that has taken this long, and several times as long as its own last one. */
 const slow = { ms: 500, factor: 4 } as const;
 /** After this long a request counts as lost. */
@@ -153,6 +156,7 @@ export class BlockCopy {
     if (source === undefined || request?.number !== answer[1] || request.isAnswered) return;
     request.isAnswered = true;
     source.answerMs = nowMs() - request.sentAtMs;
+    source.blockBytes.took(answer[2].length, source.answerMs);
     store.blocks.whenReady(() =>
       during(() => {
         source.request = null;
@@ -227,13 +231,20 @@ export class BlockCopy {
       for (const partition of partitions.slice(after === null ? 0 : 1)) onBeginning(partition);
       source.request = request;
       this.#run ??= { beganAtMs: nowMs(), keysBefore: this.keysCopied, partitions: 0 };
-      traffic.send(source.id, [Tag.fetch, request.number, partitions, after, pacer.blockBytes]);
+      const bytes = Math.min(source.blockBytes.current, pacer.blockBytes);
+      traffic.send(source.id, [Tag.fetch, request.number, partitions, after, bytes]);
     }
     if (this.#requests.every(({ partitions }) => partitions.length === 0)) this.#rest();
   }
 
   #sourceOf(id: string): Source {
-    const source = this.#sources.get(id) ?? { id, request: null, answerMs: 0, lacks: new Set() };
+    const source = this.#sources.get(id) ?? {
+      id,
+      request: null,
+      answerMs: 0,
+      blockBytes: new TransferSize(firstBlockBytes, Infinity),
+      lacks: new Set(),
+    };
     this.#sources.set(id, source);
     return source;
   }

@@ -1,12 +1,12 @@
 /** Reads a snapshot of the cluster in table order, one digest leaf after another. */
 import { byLeaf, digestAt, leafDigestBytes, nextDifference, type Layout } from '../../wire/blocks/leaves.ts';
+import { TransferSize } from '../../wire/blocks/transfer-size.ts';
 import { emptyBlock } from '../../wire/blocks/merge.ts';
 import type { BackupBlock } from '../../wire/messages/backup-messages.ts';
 import { fieldsOf, type Fields } from '../../wire/messages/fields.ts';
 import { Tag, type Message } from '../../wire/messages/messages.ts';
 import type { Key, Version } from '../../wire/messages/transaction.ts';
 import type { NodeCalls } from '../node-calls.ts';
-import { TransferSize } from '../transfer-size.ts';
 
 export interface ChangedLeaf {
   readonly leaf: number;

@@ -1,6 +1,7 @@
 /** Gives rows the version of the load, computes their digests, and sends them in blocks to the replicas. */
 import { BlockWriter } from '../../wire/blocks/block.ts';
 import { digestAt, leafAt, LeafDigest, leafDigestBytes, type Layout } from '../../wire/blocks/leaves.ts';
+import { TransferSize } from '../../wire/blocks/transfer-size.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { wallMsOf } from '../../wire/instants.ts';
 import { Tag } from '../../wire/messages/messages.ts';
@@ -10,7 +11,6 @@ import { isTupleKey } from '../../wire/placement/tuple-keys.ts';
 import { dueMsOf } from '../../wire/values/expiry.ts';
 import type { NodeCalls } from '../node-calls.ts';
 import type { Rows } from '../rows.ts';
-import { TransferSize } from '../transfer-size.ts';
 
 export interface SendOptions {
   readonly layout: Layout;

@@ -20,7 +20,7 @@ interface Status {
 }
 
 /** A filled cluster whose n3 is about to start with an empty disk. */
-async function wiped(release: ReleaseName = 'present') {
+async function wiped(release: ReleaseName = 'present', { valueBytes = 50, rowsPerAnswer = rowsPerBlock } = {}) {
   const world = new World({ seed: 'blocks', traceLength: 5_000 });
   const shape = {
     nodes: 3,
@@ -29,14 +29,16 @@ async function wiped(release: ReleaseName = 'present') {
     timing: { heartbeatIntervalMs: 1_000, recoveryDelayMs: 5_000 },
     store: { checkpointIntervalMs: 50 },
     history: { windowMs: 100 },
-    sizes: { ...sizes, rowsPerAnswer: rowsPerBlock },
+    sizes: { ...sizes, rowsPerAnswer },
     releases: allOf(release, 3),
   };
   const cluster = new SimCluster(world, shape, goodDay);
   for (const id of cluster.ids) cluster.start(id);
   let db: Database | undefined;
   cluster.addClient('client', { random: new Random('client'), hasty: false }, async (client) => {
-    await client.db.transaction((tx) => Array.from({ length: keys }, (_, i) => tx.set(`k${i}`, 'x'.repeat(50))));
+    await client.db.transaction((tx) =>
+      Array.from({ length: keys }, (_, i) => tx.set(`k${i}`, 'x'.repeat(valueBytes))),
+    );
     db = client.db;
     await new Promise(() => {});
   });
@@ -68,6 +70,13 @@ describe('a wiped node', () => {
     expect(Math.min(sent('n1', 'fetched'), sent('n2', 'fetched'))).toBeGreaterThan(10);
     expect([sent('n3', 'list'), sent('n3', 'pull')]).toEqual([0, 0]);
     expect(status('n3')?.lag.keysPulled).toBeGreaterThanOrEqual(keys);
+  });
+
+  it('gets them over a link on which a full block would end the session', async () => {
+    const { world, sent, expectRefilled } = await wiped('present', { valueBytes: 2_000, rowsPerAnswer: 512 });
+    for (const id of ['n1', 'n2']) world.network.link(id, 'n3').bytesPerMs.change(20);
+    await expectRefilled();
+    expect(sent('n3', 'fetch')).toBe(sent('n1', 'fetched') + sent('n2', 'fetched'));
   });
 
   it('gets them by the exchange below feature level 3', async () => {
