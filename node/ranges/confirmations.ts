@@ -14,8 +14,8 @@ import { noRows, type Scans } from './scans.ts';
 export interface ConfirmationsOptions {
   readonly topology: Pick<Topology, 'view'>;
   readonly store: { readonly past: { readonly isKept: boolean } };
-  readonly clock: Pick<HybridClock, 'last' | 'isPlausible'>;
-  readonly reads: Pick<Reads, 'confirm'>;
+  readonly clock: Pick<HybridClock, 'last' | 'isPlausible' | 'observe'>;
+  readonly reads: Pick<Reads, 'confirm' | 'get'>;
   readonly scans: Pick<Scans, 'read' | 'verify'>;
 }
 
@@ -31,7 +31,7 @@ export class Confirmations {
   }
 
   confirm(body: ParsedBody, deadlineAtMs: number, done: Done, failed: Failed): void {
-    const { topology, store, clock, scans } = this.#options;
+    const { topology, store, clock, reads, scans } = this.#options;
     const { readKeys, readVersions, ranges } = body;
     if (ranges.length === 0 && (readKeys.length === 1 || !store.past.isKept))
       return this.#confirmAt(0, body, deadlineAtMs, done, failed);
@@ -39,7 +39,18 @@ export class Confirmations {
     const key = readKeys[readVersions.indexOf(at)] ?? '';
     const newest = ranges.find((range) => range.at === at) ?? keyRange(key, keyBehind(key), topology.view.partitions);
     const goOn = (): void => this.#confirmAt(clock.isPlausible(at) ? at : clock.last, body, deadlineAtMs, done, failed);
-    scans.verify(at, newest, deadlineAtMs, goOn, goOn);
+    // A replica may decline scans and still confirm reads, as when its disk is full. Then the key's version proves the timestamp.
+    const learnFromKey = (): void =>
+      reads.get(
+        readVersions.includes(at) ? [key] : [],
+        deadlineAtMs,
+        (entries) => {
+          for (const { version } of entries) clock.observe(version);
+          goOn();
+        },
+        failed,
+      );
+    scans.verify(at, newest, deadlineAtMs, goOn, learnFromKey);
   }
 
   #confirmAt(
