@@ -53,6 +53,8 @@ interface Source {
   /** How long its last answer took. */
   answerMs: number;
   readonly blockBytes: TransferSize;
+  /** How many partitions to name. A block of large ones reaches only the first few. */
+  partitionsMax: number;
   /** Partitions that it declined, or of which it sent a damaged row. */
   readonly lacks: Set<number>;
 }
@@ -156,7 +158,9 @@ export class BlockCopy {
     if (source === undefined || request?.number !== answer[1] || request.isAnswered) return;
     request.isAnswered = true;
     source.answerMs = nowMs() - request.sentAtMs;
-    source.blockBytes.took(answer[2].length, source.answerMs);
+    const [, , block, finished] = answer;
+    source.blockBytes.took(block.length, source.answerMs);
+    source.partitionsMax = Math.min(partitionsPerRequest, 2 * finished + 2);
     store.blocks.whenReady(() =>
       during(() => {
         source.request = null;
@@ -243,6 +247,7 @@ export class BlockCopy {
       request: null,
       answerMs: 0,
       blockBytes: new TransferSize(firstBlockBytes, Infinity),
+      partitionsMax: partitionsPerRequest,
       lacks: new Set(),
     };
     this.#sources.set(id, source);
@@ -260,7 +265,7 @@ export class BlockCopy {
     const partitions = [...positions.keys()].filter(isFree).slice(0, 1);
     // Near the end, some are left for the other sources.
     const share = Math.ceil(toCopy.size / requestsMax);
-    const countMax = Math.min(share, partitionsPerRequest, sizes?.leavesPerQuestion ?? share);
+    const countMax = Math.min(share, source.partitionsMax, sizes?.leavesPerQuestion ?? share);
     for (const partition of toCopy) {
       if (partitions.length >= countMax) break;
       if (partition > (partitions.at(-1) ?? -1) && !positions.has(partition) && isFree(partition))
