@@ -6,6 +6,7 @@
  */
 import { leafDigestBytes } from '../../client/wire/blocks/leaves.ts';
 import { emptyBlock } from '../../client/wire/blocks/merge.ts';
+import { digestCountOf, packDigests, unpackDigests } from '../../client/wire/blocks/packed-digests.ts';
 import type { ErrorCode } from '../../client/wire/errors.ts';
 import { limits } from '../../client/wire/limits.ts';
 import {
@@ -95,7 +96,7 @@ export class BackupReads {
     const round = this.#rounds.get(number);
     if (round?.asked.get(from) !== 'awaited') return;
     round.asked.set(from, 'answered');
-    round.answers.push({ digests, unread, rows, next });
+    round.answers.push({ digests: unpackDigests(digests), unread, rows, next });
     this.#advance(round);
   }
 
@@ -188,7 +189,7 @@ export class BackupReads {
     if (request[0] === Tag.backupRows) return [Tag.scanRows, ...head, bytes, leaf, fieldsOf(request).after];
     const [source] = answers;
     // A replica with tombstones reads more than the source did for the same leaves.
-    if (source !== undefined) return [Tag.scanLeaves, ...head, 2 * bytes, leaf, null, source.digests];
+    if (source !== undefined) return [Tag.scanLeaves, ...head, 2 * bytes, leaf, null, packDigests(source.digests)];
     const { since, digests } = fieldsOf(request);
     return [
       Tag.scanLeaves,
@@ -196,7 +197,7 @@ export class BackupReads {
       bytes,
       leaf,
       since,
-      digests.subarray(0, this.#leavesInGroup(request) * leafDigestBytes),
+      packDigests(unpackDigests(digests).subarray(0, this.#leavesInGroup(request) * leafDigestBytes)),
     ];
   }
 
@@ -228,7 +229,16 @@ export class BackupReads {
     const { store, timeline } = this.#options;
     if (timeline.current !== fieldsOf(request).line)
       client.send([Tag.failed, request[1], 'not-ready', 'the cluster was restored during the request']);
-    else client.send([Tag.backupBlock, request[1], store.tree.leavesPerPartition, digests, unread, rows, next]);
+    else
+      client.send([
+        Tag.backupBlock,
+        request[1],
+        store.tree.leavesPerPartition,
+        packDigests(digests),
+        unread,
+        rows,
+        next,
+      ]);
   }
 
   #fail({ number, client, request }: Round, failure: Failure): void {
@@ -238,5 +248,5 @@ export class BackupReads {
 }
 
 function leafCountOf(request: Request): number {
-  return request[0] === Tag.backupRows ? 1 : fieldsOf(request).digests.length / leafDigestBytes;
+  return request[0] === Tag.backupRows ? 1 : digestCountOf(fieldsOf(request).digests);
 }

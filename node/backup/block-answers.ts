@@ -3,6 +3,7 @@
  * until the writes that it voted for up to there are decided, and reads.
  */
 import { leafDigestBytes } from '../../client/wire/blocks/leaves.ts';
+import { packDigests, unpackDigests } from '../../client/wire/blocks/packed-digests.ts';
 import type { ErrorCode } from '../../client/wire/errors.ts';
 import type { ScanLeaves, ScanRows } from '../../client/wire/messages/backup-messages.ts';
 import { Tag, type Message } from '../../client/wire/messages/messages.ts';
@@ -61,7 +62,8 @@ export class BlockAnswers {
 
   onScanLeaves(requester: string, message: ScanLeaves): void {
     const { store, pageRowsMax } = this.#options;
-    const [, , , , at, bytesMax, leaf, since, known] = message;
+    const [, , , , at, bytesMax, leaf, since, packed] = message;
+    const known = unpackDigests(packed);
     this.#begin(requester, message, known.length / leafDigestBytes, (end) => {
       const digests = known.subarray(0, (end * store.tree.leavesPerPartition - leaf) * leafDigestBytes);
       return readLeaves(store, { leaf, digests, at, since, bytesMax, leafBytesMax: pageRowsMax * leafBytesPerPageRow });
@@ -110,7 +112,8 @@ export class BlockAnswers {
         if (this.#refuses(question)) return;
         const { digests, unread, rows, next } = read(end);
         // Checked again, because this very read may have found damage.
-        if (!this.#refuses(question)) this.#respond(question, [Tag.scannedBlock, request, digests, unread, rows, next]);
+        if (!this.#refuses(question))
+          this.#respond(question, [Tag.scannedBlock, request, packDigests(digests), unread, rows, next]);
       });
     });
   }

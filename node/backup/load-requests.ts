@@ -2,6 +2,7 @@
 import { BlockReader, DamagedBlock, type CheckedBlock } from '../../client/wire/blocks/block.ts';
 import { leafDigestBytes, nextDifference } from '../../client/wire/blocks/leaves.ts';
 import { decodeMark, encodeMark, loadingMarkKey } from '../../client/wire/blocks/loading-mark.ts';
+import { unpackDigests } from '../../client/wire/blocks/packed-digests.ts';
 import type { ErrorCode } from '../../client/wire/errors.ts';
 import { limits } from '../../client/wire/limits.ts';
 import {
@@ -88,7 +89,7 @@ export class LoadRequests {
   onInspect(client: Client, [, request, isDurable, leaf, expected]: InspectLoad): void {
     const { store, during } = this.#options;
     if (this.#refusal !== null) return client.send([Tag.failed, request, ...this.#refusal]);
-    const state = this.#stateOf(request, leaf, expected);
+    const state = this.#stateOf(request, leaf, unpackDigests(expected));
     if (!isDurable) return client.send(state);
     this.#writeIndex();
     this.#waiting++;

@@ -2,6 +2,7 @@
 import { byLeaf, digestAt, leafDigestBytes, nextDifference, type Layout } from '../../wire/blocks/leaves.ts';
 import { TransferSize } from '../../wire/blocks/transfer-size.ts';
 import { emptyBlock } from '../../wire/blocks/merge.ts';
+import { digestCountOf, packDigests, unpackDigests } from '../../wire/blocks/packed-digests.ts';
 import type { BackupBlock } from '../../wire/messages/backup-messages.ts';
 import { fieldsOf, type Fields } from '../../wire/messages/fields.ts';
 import { Tag, type Message } from '../../wire/messages/messages.ts';
@@ -47,7 +48,8 @@ export class SnapshotBlocks {
       return asked;
     };
     for (let [start, asked] = [first, ask(first)]; asked !== null;) {
-      const { digests, disputed, rows } = fieldsOf(await asked);
+      const { digests: packed, disputed, rows } = fieldsOf(await asked);
+      const digests = unpackDigests(packed);
       const count = digests.length / leafDigestBytes;
       asked = ask(start + count);
       const [rowsOf, isDisputed] = [byLeaf(rows, layout.leavesPerPartition), new Set(disputed)];
@@ -93,10 +95,10 @@ export class SnapshotBlocks {
       if (attempts++ > 0) size.failed();
       sentMs = router.nowMs();
       const digests = known.subarray(0, size.current * leafDigestBytes);
-      return [Tag.backupLeaves, request, deadlineMs, this.#line, this.#at, since, leaf, digests];
+      return [Tag.backupLeaves, request, deadlineMs, this.#line, this.#at, since, leaf, packDigests(digests)];
     };
     const answer = await this.#calls.askAny(partition, compose, Tag.backupBlock);
-    size.took(fieldsOf(answer).digests.length / leafDigestBytes, router.nowMs() - sentMs);
+    size.took(digestCountOf(fieldsOf(answer).digests), router.nowMs() - sentMs);
     return answer;
   }
 }

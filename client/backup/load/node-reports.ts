@@ -2,6 +2,7 @@
 import { leafDigestBytes } from '../../wire/blocks/leaves.ts';
 import { decodeMark, type LoadingMark } from '../../wire/blocks/loading-mark.ts';
 import { emptyBlock } from '../../wire/blocks/merge.ts';
+import { packDigests } from '../../wire/blocks/packed-digests.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { LoadState } from '../../wire/messages/backup-messages.ts';
 import { fieldsOf, type Fields } from '../../wire/messages/fields.ts';
@@ -61,7 +62,7 @@ async function inspectNode(
     const flushes = isLast && isDurable;
     const answer = await calls.ask(
       node,
-      (request) => [Tag.inspectLoad, request, flushes, leaf, digests],
+      (request) => [Tag.inspectLoad, request, flushes, leaf, packDigests(digests)],
       Tag.loadState,
       Math.ceil(calls.timeoutMs / 4),
     );

@@ -2,8 +2,9 @@
 import type { Key, Version } from '../messages/transaction.ts';
 import { BlockReader } from './block.ts';
 import { itemInBlock, itemOf, slots, type item } from './hash.ts';
+import { leafDigestBytes } from './packed-digests.ts';
 
-export const leafDigestBytes = 16;
+export { leafDigestBytes };
 
 /** How a cluster divides its keys. */
 export interface Layout {

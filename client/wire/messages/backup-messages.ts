@@ -1,4 +1,5 @@
 /** The messages for backups and bulk loads (PROTOCOL.md, *Backups and bulk loads*). They need feature level 3. */
+import { digestCountOf, isPackedDigests } from '../blocks/packed-digests.ts';
 import * as field from './field-types.ts';
 
 const { message, request, deadlineMs, epoch, partitions } = field;
@@ -15,10 +16,10 @@ const bytesMax = ['bytesMax', uint] as const;
 /** Leaves are numbered over all partitions. */
 const leaf = ['leaf', uint] as const;
 const leavesPerPartition = ['leavesPerPartition', uint] as const;
-/** 16 bytes for each leaf from `leaf` on. A digest covers the values of client keys: no tombstones, no system keys. */
+/** For the leaves from `leaf` on (blocks/packed-digests.ts). A digest covers the values of client keys: no tombstones, no system keys. */
 const digests = [
   'digests',
-  check<Uint8Array>((v) => v instanceof Uint8Array && v.length % 16 === 0 && v.length <= 16 * leavesPerMessageMax),
+  check<Uint8Array>((v) => v instanceof Uint8Array && isPackedDigests(v) && digestCountOf(v) <= leavesPerMessageMax),
 ] as const;
 const markVersion = ['markVersion', uint] as const;
 /** See blocks/loading-mark.ts. */

@@ -104,7 +104,7 @@ export const matrix: { readonly [Name in keyof typeof Tag]?: readonly Case[] } =
     ],
     ['a page of a backup', listing(everything, { flags: RangeFlag.backup }), ['archivist', 'admin']],
   ],
-  backupLeaves: just([Tag.backupLeaves, 0, 1_000, 'another', 1, 0, 0, new Uint8Array(16)], ['archivist', 'admin']),
+  backupLeaves: just([Tag.backupLeaves, 0, 1_000, 'another', 1, 0, 0, Uint8Array.of(1, 0, 0)], ['archivist', 'admin']),
   backupRows: just([Tag.backupRows, 0, 1_000, 'another', 1, 0, null], ['archivist', 'admin']),
   watch: ofRanges(watching),
   resolve: [
@@ -136,7 +136,7 @@ export const matrix: { readonly [Name in keyof typeof Tag]?: readonly Case[] } =
   settle: just([Tag.settle, 0, 1_000, 'n1', 1, 1, false], admins),
   setLoadMark: just([Tag.setLoadMark, 0, 0, Uint8Array.of()], admins),
   loadBlock: just([Tag.loadBlock, 0, 0, Uint8Array.of()], admins),
-  inspectLoad: just([Tag.inspectLoad, 0, false, 0, Uint8Array.of()], admins),
+  inspectLoad: just([Tag.inspectLoad, 0, false, 0, Uint8Array.of(0, 0)], admins),
   rekey: just([Tag.rekey, 0], admins),
   raiseLevel: just([Tag.raiseLevel, 0], admins),
   drawLine: just([Tag.drawLine, 0, 'another'], admins),
