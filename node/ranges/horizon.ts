@@ -11,6 +11,7 @@ import type { HybridClock } from '../commit/clock.ts';
 import type { HistorySettings } from '../config.ts';
 import type { Outbox } from '../membership/outbox.ts';
 import type { Topology } from '../membership/topology.ts';
+import { Standstill } from '../standstill.ts';
 import type { Store } from '../store/store.ts';
 
 export interface HorizonOptions extends HistorySettings {
@@ -23,7 +24,7 @@ export interface HorizonOptions extends HistorySettings {
 }
 
 interface Timed {
-  readonly atMs: number;
+  atMs: number;
   timestamp: Version;
 }
 
@@ -40,6 +41,7 @@ export class Horizon {
   readonly #options: HorizonOptions;
   readonly #samples: Timed[] = [];
   readonly #holds: Timed[] = [];
+  readonly #standstill = new Standstill();
   #windowBegin: Version = 0;
   #backup = { untilMs: 0, bytesMax: 0 };
   #lastHold = { atMs: Number.NEGATIVE_INFINITY, timestamp: 0, isBackup: false };
@@ -68,6 +70,7 @@ export class Horizon {
 
   onHold([, timestamp, isBackup]: Hold): void {
     const { store, nowMs, freeBytes } = this.#options;
+    this.#discountPause();
     const last = this.#holds.at(-1);
     if (last !== undefined && nowMs() - last.atMs < holdGrain * this.holdMs)
       last.timestamp = Math.min(last.timestamp, timestamp);
@@ -87,6 +90,7 @@ export class Horizon {
       windowMs,
       bytesMax,
     } = this.#options;
+    this.#discountPause();
     const atMs = nowMs();
     const isOlder = (timed: Timed | undefined, ms: number): boolean => timed !== undefined && atMs - timed.atMs >= ms;
     const samples = this.#samples;
@@ -96,5 +100,12 @@ export class Horizon {
     while (isOlder(this.#holds[0], this.holdMs)) this.#holds.shift();
     history.horizon = Math.min(this.#windowBegin, clock.now, ...this.#holds.map(({ timestamp }) => timestamp));
     history.bytesMax = Math.max(bytesMax, atMs < this.#backup.untilMs ? this.#backup.bytesMax : 0);
+  }
+
+  /** No reader can renew its hold while this node stands still, for example because it waits for its disk. */
+  #discountPause(): void {
+    const pausedMs = this.#standstill.lookAt(this.#options.nowMs());
+    for (const hold of this.#holds) hold.atMs += pausedMs;
+    this.#backup.untilMs += pausedMs;
   }
 }

@@ -26,5 +26,8 @@ it('keeps history beyond the window on all nodes for as long as a reader renews 
     return histories.map(({ horizon }) => horizon);
   };
   expect(pass(30_000, true)).toEqual([50, 50]);
-  expect(pass(11_000, false)).toEqual([40_000, 40_000]);
+  // The nodes stand still for longer than a hold lasts.
+  nowMs += 20_000;
+  expect(pass(5_000, false)).toEqual([50, 50]);
+  expect(pass(6_000, false)).toEqual([60_000, 60_000]);
 });
