@@ -1,10 +1,10 @@
 /**
  * Piggybacks commit outcomes on the next prepare, while callers send one transaction after another.
  *
- * No caller waits for an outcome to reach the replicas, but a frame of its own costs the coordinator a socket write and
+ * With DTP no caller waits for an outcome to reach the replicas. A frame of its own costs the coordinator a write and
  * each replica a wake-up, just when the next transaction needs the processors. A replica keeps its locks until the
  * outcome arrives, so outcomes are held only briefly, and only after many of them were followed promptly by a prepare.
- * This affects only timing: any other message to a replica carries the outcomes before it.
+ * Messages keep their order: a held outcome stays in its session's queue, and leaves ahead of the next message.
  */
 export interface PiggybackOptions {
   readonly nowMs: () => number;
