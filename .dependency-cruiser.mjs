@@ -52,6 +52,7 @@ room(
 // Commands rewrite the keyrings of backups too.
 room('keyrings', '^node/encryption/keyring-file[.]ts$', 'client/wire', 'claims');
 room('invariant', '^node/invariant[.]ts$', 'client/wire');
+room('standstill', '^node/standstill[.]ts$');
 const ground = ['client/wire', 'invariant'];
 room(
   'runtime',
@@ -97,7 +98,7 @@ room('commit/core', '^node/commit/core[.]ts$', ...replica, 'recovery', 'coordina
 const coordinator = [...replica, 'recovery', 'reads', 'coordinator', 'commit/core'];
 // These components inspect all stages of a commit.
 room('reserved', '^node/reserved/', ...coordinator);
-room('ranges', '^node/ranges/', ...replica, 'recovery', 'reads', 'anti-entropy');
+room('ranges', '^node/ranges/', ...replica, 'recovery', 'reads', 'anti-entropy', 'standstill');
 room('backup', '^node/backup/', ...coordinator, 'reserved', 'ranges');
 room('expiry', '^node/expiry/', ...coordinator, 'reserved', 'anti-entropy');
 room('ledger', '^node/ledger/', ...coordinator, 'reserved', 'ranges');
@@ -133,7 +134,7 @@ const all = [
   'access',
   'clients',
 ];
-room('node', '^node/(?!(config|invariant|main)[.]ts$)[^/]+$', ...all);
+room('node', '^node/(?!(config|invariant|main|standstill)[.]ts$)[^/]+$', ...all, 'standstill');
 room('salvage', '^node/salvage/', ...all);
 room('encryption', '^node/encryption/(?!keyring-file[.]ts$)', ...storage, 'claims', 'keyrings');
 const hosting = [...logic, 'node', 'claims', 'client/config', 'keyrings', 'encryption'];
