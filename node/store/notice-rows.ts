@@ -73,14 +73,12 @@ export class NoticeRows {
     return notices;
   }
 
-  /** An upper bound on the versions of the system keys in the table: a notice is written before its data row. */
+  /**
+   * An upper bound on the versions of the system keys in the table: a notice is written before its data row. Throws
+   * StoreError if a row is corrupt, so such a store does not open.
+   */
   get newest(): Version {
-    try {
-      return Math.max(0, ...noticesIn(this.#table).map(({ version }) => version));
-    } catch {
-      // `read` reports the damage.
-      return Number.POSITIVE_INFINITY;
-    }
+    return Math.max(0, ...noticesIn(this.#table).map(({ version }) => version));
   }
 
   /** The newest version that was read or stored. */

@@ -72,6 +72,19 @@ describe('opening a store', () => {
     expect(caught(() => openStore(disk)).code).toBe('corrupt-table');
   });
 
+  it('refuses a damaged copy of a system key before it writes anything', () => {
+    const opened = openStore();
+    opened.store.format.raise(3, () => {});
+    opened.runtime.settle();
+    opened.store.notices.keep({ key: '\xffaccess', version: 1, value: Buffer.from('users') });
+    const disk = closeStore(opened);
+    const [, row] = [...disk.table].find(([key]) => key.startsWith('mnotice/'));
+    row[row.length - 1] ^= 1;
+    const before = JSON.stringify([...disk.table]);
+    expect(caught(() => openStore(disk)).code).toBe('corrupt-table');
+    expect(JSON.stringify([...disk.table])).toBe(before);
+  });
+
   it('reports a table that takes no writes', () => {
     const runtime = new MemoryRuntime();
     runtime.tableError = new Error('disk full');
