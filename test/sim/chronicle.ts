@@ -30,7 +30,10 @@ export class Chronicle implements Rule {
   readonly plan: PlanOfPast;
   readonly commits: Commits;
   readonly readings: Reading[] = [];
-  /** How far a hybrid clock may be ahead of all wall clocks. A restart sets it to the clock ceiling. */
+  /**
+   * How far a hybrid clock may be ahead of all wall clocks. It starts at timestamp 0 even if the wall clock is earlier,
+   * and a restart sets it to the clock ceiling.
+   */
   leadMs = 0;
   readonly #world: World;
   readonly #confirmed: Seen[] = [];
@@ -55,6 +58,7 @@ export class Chronicle implements Rule {
   /** `rules` are the monitor rules that see every message. */
   open(rules: Rule[]): void {
     rules.push(this);
+    this.leadMs = Math.max(0, wallMsOf(0) - this.clocksMs.most);
     for (const id of machineIds(this.plan.shape)) {
       this.#world.host(id).disk.onLogWrite = (block) =>
         recordsIn(block).forEach((record) => this.#journalled(id, record));
