@@ -34,7 +34,7 @@ export type LedgerServiceOptions = Omit<
 > & {
   readonly topology: Topology;
   readonly store: Pick<Store, 'versions' | 'ownIdentity' | 'syncState'>;
-  readonly levels: Pick<Levels, 'current' | 'status'>;
+  readonly levels: Pick<Levels, 'current' | 'status' | 'mayHaveRaised'>;
   readonly notices: Pick<Notices, 'follow'>;
   readonly timeline: { readonly isRestored: boolean };
 };
@@ -112,6 +112,9 @@ export class LedgerService {
     const { risesInMs, heldBackBy } = levels.status;
     if (store.ownIdentity.isBootstrapping || store.syncState.count > 0 || risesInMs === 0)
       return ['not-ready', 'this node is new and may not know the cluster’s feature level yet'];
+    const unseen = levels.mayHaveRaised(levelOfLedger);
+    if (unseen.length > 0)
+      return ['not-ready', `this node does not know the cluster’s feature level until it reaches ${unseen.join(', ')}`];
     const first = heldBackBy.length === 0 ? '' : `start this version on ${heldBackBy.join(', ')}, then `;
     const levelsInWords = `feature level ${levelOfLedger}, and the cluster is at ${levels.current}`;
     return ['not-supported', `The ledger needs ${levelsInWords}: ${first}run dtp upgrade --finish.`];

@@ -84,6 +84,15 @@ export class Levels {
     return this.#options.format.level;
   }
 
+  /**
+   * The members that may have raised the cluster to this level without this node's knowledge: those that have not
+   * connected since it started. There are none if the program of another member lacks the level.
+   */
+  mayHaveRaised(level: number): string[] {
+    const lacking = this.#others.filter((id) => this.#knownBy(id) < level);
+    return lacking.some((id) => this.#known.has(id)) ? [] : lacking;
+  }
+
   /** Null if a program of this level may take part, and this node is able to. */
   objectionTo(node: string, known: number): Refuse | null {
     if (this.#isPausedTooLong)

@@ -14,7 +14,7 @@ import { levelOfRanges } from '../store/history/mvcc.ts';
 export interface RangeGuardOptions {
   readonly topology: Pick<Topology, 'view' | 'partitionOf' | 'active' | 'self'>;
   readonly outbox: Pick<Outbox, 'isUp'>;
-  readonly levels: Pick<Levels, 'current' | 'status'>;
+  readonly levels: Pick<Levels, 'current' | 'status' | 'mayHaveRaised'>;
   readonly store: {
     readonly ownIdentity: { readonly isBootstrapping: boolean };
     readonly syncState: { readonly count: number };
@@ -64,6 +64,9 @@ export class RangeGuard {
       return ['not-ready', 'this node has lost data and may not know the cluster’s feature level yet'];
     if (this.#isInMinority)
       return ['not-ready', 'this node reaches too few other nodes to know the cluster’s feature level'];
+    const unseen = levels.mayHaveRaised(levelOfRanges);
+    if (unseen.length > 0)
+      return ['not-ready', `this node does not know the cluster’s feature level until it reaches ${unseen.join(', ')}`];
     return [
       'not-supported',
       `lists, watches, families and expiry need feature level ${levelOfRanges}, and the cluster is at ${levels.current}`,
