@@ -2,6 +2,7 @@
 import type { DtpError, ErrorCode, KeyPart, Selector, Snapshot, TransactionOptions } from '../../../client/index.ts';
 import { decodeKey, encodeKey } from '../../../client/keys/keys.ts';
 import { wallMsOf } from '../../../client/wire/instants.ts';
+import { limits } from '../../../client/wire/limits.ts';
 import { endOfKeys, keyBehind, type KeyRange } from '../../../client/wire/placement/key-range.ts';
 import type { Key, Version } from '../../../client/wire/messages/transaction.ts';
 import type { Row } from '../checker/instants.ts';
@@ -51,7 +52,7 @@ export class RangeReader {
     const [reverse, keysOnly, pageSize] = [
       random.chance(0.5),
       random.chance(0.2),
-      Math.ceil(size / random.pick([1, 1, 2, 5])),
+      Math.min(limits.pageRowsMax, Math.ceil(size / random.pick([1, 1, 2, 5]))),
     ];
     const rows: Row[] = [];
     let at = typeof when === 'object' ? when.at : when;
