@@ -4,5 +4,8 @@
  * What a transaction leaves in memory lives for some milliseconds: of a young generation as small as the default, 16 MiB, much is still alive
  * at each collection and is copied, twice. And collections are made by one thread: several would wait for each other to be
  * scheduled, where processors have more than one process to run.
+ *
+ * V8 counts new buffers against the limit of the old generation, which is otherwise about twice a node's small heap. Large values
+ * would then start a full collection several times a second. The initial size is also a lower bound on that limit.
  */
-export const nodeFlags: readonly string[] = ['--max-semi-space-size=32', '--no-parallel-scavenge'];
+export const nodeFlags: readonly string[] = ['--max-semi-space-size=32', '--no-parallel-scavenge', '--initial-old-space-size=144'];
