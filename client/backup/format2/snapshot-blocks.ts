@@ -18,6 +18,8 @@ export interface ChangedLeaf {
 }
 
 const leavesPerRequest = { least: 1, most: 4_096 } as const;
+/** If a request and its answer carry less, a delay is due to the link's jitter, and fewer leaves would not shorten it. */
+const smallBytes = 1_024;
 
 export class SnapshotBlocks {
   readonly #calls: NodeCalls;
@@ -90,15 +92,18 @@ export class SnapshotBlocks {
   async #askLeaves(partition: number, leaf: number, known: Buffer, since: Version): Promise<BackupBlock> {
     const { router } = this.#calls;
     const size = this.#leavesPerRequest;
-    let [attempts, sentMs] = [0, 0];
+    let [attempts, sentMs, sentBytes] = [0, 0, 0];
     const compose = (request: number, deadlineMs: number): Message => {
       if (attempts++ > 0) size.failed();
       sentMs = router.nowMs();
-      const digests = known.subarray(0, size.current * leafDigestBytes);
-      return [Tag.backupLeaves, request, deadlineMs, this.#line, this.#at, since, leaf, packDigests(digests)];
+      const digests = packDigests(known.subarray(0, size.current * leafDigestBytes));
+      sentBytes = digests.length;
+      return [Tag.backupLeaves, request, deadlineMs, this.#line, this.#at, since, leaf, digests];
     };
     const answer = await this.#calls.askAny(partition, compose, Tag.backupBlock);
-    size.took(digestCountOf(fieldsOf(answer).digests), router.nowMs() - sentMs);
+    const { digests, rows } = fieldsOf(answer);
+    if (sentBytes + digests.length + rows.length < smallBytes) size.fitted(digestCountOf(digests));
+    else size.took(digestCountOf(digests), router.nowMs() - sentMs);
     return answer;
   }
 }

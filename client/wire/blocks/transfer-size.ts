@@ -24,11 +24,16 @@ export class TransferSize {
     this.current = this.#least;
   }
 
+  /** A request of this size was no burden on the link. */
+  fitted(size: number): void {
+    this.current = Math.min(this.#most, Math.max(this.current, 2 * size));
+  }
+
   /** A request of this size has been answered. */
   took(size: number, ms: number): void {
     this.#quickestMs = Math.min(this.#quickestMs, ms);
     const extraMs = ms - this.#quickestMs;
-    if (extraMs < growBelowMs) this.current = Math.min(this.#most, Math.max(this.current, 2 * size));
+    if (extraMs < growBelowMs) this.fitted(size);
     else if (extraMs > shrinkAboveMs) this.current = Math.max(this.#least, Math.min(this.current, Math.ceil(size / 2)));
   }
 }
