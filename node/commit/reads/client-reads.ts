@@ -58,14 +58,15 @@ export class ClientReads {
     this.#get(client, request, keys, this.#deadlineAtMs(deadlineMs), true);
   }
 
-  #get(client: Client, request: number, keys: readonly Key[], deadlineAtMs: number, deletesDue: boolean): void {
+  #get(client: Client, request: number, keys: readonly Key[], deadlineAtMs: number, deletesDue: boolean, isRepeated = false): void {
     const { reads, blocked } = this.#options;
     const own = reads.getAlone(keys);
     if (own !== null && !own.some(runsOut)) return client.send([Tag.values, request, firstThatFit(own)]);
     reads.get(
       keys,
       deadlineAtMs,
-      (entries) => {
+      (found) => {
+        const entries = isRepeated ? this.#notOlderThanOwn(keys, found) : found;
         if (deletesDue && this.#deletesFirst(client, request, keys, entries, deadlineAtMs)) return;
         client.send([Tag.values, request, firstThatFit(entries)]);
       },
@@ -76,9 +77,17 @@ export class ClientReads {
     );
   }
 
+  /** A read in a transaction is repeated here after an expiry. With a version that is replaced already, its commit would fail. */
+  #notOlderThanOwn(keys: readonly Key[], found: readonly ReadEntry[]): ReadEntry[] {
+    return found.map((entry, i) => {
+      const own = this.#options.store.entry(keys[i] as Key);
+      return own !== undefined && own.version > entry.version ? own : entry;
+    });
+  }
+
   #deletesFirst(client: Client, request: number, keys: readonly Key[], entries: readonly ReadEntry[], deadlineAtMs: number): boolean {
     return entries.some(runsOut) && this.#options.expiry?.deletes(
-      duesOf(keys, entries), deadlineAtMs, (deletesDue) => this.#get(client, request, keys, deadlineAtMs, deletesDue),
+      duesOf(keys, entries), deadlineAtMs, (deletesDue) => this.#get(client, request, keys, deadlineAtMs, deletesDue, true),
       (code, why) => client.send([Tag.failed, request, code, why]),
     ) === true;
   }

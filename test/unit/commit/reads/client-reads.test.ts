@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { Tag, type Message } from '../../../../client/wire/messages/messages.ts';
 import type { Key } from '../../../../client/wire/messages/transaction.ts';
+import { ExpiryKind, withExpiry } from '../../../../client/wire/values/expiry.ts';
 import { ClientReads } from '../../../../node/commit/reads/client-reads.ts';
 import { valueOf } from '../bodies.ts';
 import { Bench, three } from './reads-bench.ts';
@@ -18,6 +19,7 @@ class Stage extends Bench {
   readonly #clientReads = new ClientReads({
     topology: three, store: this.replica.store, reads: this.reads, blocked: { inTheWayOf: () => null }, nowMs: () => this.nowMs,
     isBehind: (its) => its === partition && this.isBehind, askedMajority: (wasBehind) => void this.wasBehind.push(wasBehind),
+    expiry: { deletes: (_dues, _deadlineAtMs, again) => (again(false), true) },
   });
 
   read(...keys: Key[]): void {
@@ -47,6 +49,16 @@ describe('a read in a transaction', () => {
     stage.read(a);
     stage.answer(second, stage.asked()[second], { [a]: [80, 'new'] });
     expect(stage.wasBehind).toEqual([true, false]);
+  });
+
+  it('is not older than this replica’s version when it is repeated after an expiry', () => {
+    const stage = new Stage();
+    stage.isBehind = false;
+    stage.replica.store.install(partition, a, 60, withExpiry(valueOf('expired'), ExpiryKind.at, 1));
+    stage.read(a);
+    stage.write(a, 80, 'new');
+    stage.answer(second, stage.asked()[second], { [a]: [60, 'expired'] });
+    expect(stage.told).toEqual([[Tag.values, 7, [80, valueOf('new')]]]);
   });
 
   it('is of this replica after all when no majority answers', () => {
