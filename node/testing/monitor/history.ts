@@ -57,8 +57,8 @@ export interface Question {
   readonly versions: readonly Version[];
   /** And the instant that it bars. */
   readonly at?: Version | undefined;
-  /** Of each key, all that is committed when it is asked must be known. */
-  readonly isLinearizable: boolean;
+  /** Of each key, all that is committed when it is asked must be known. Set when the question arrives. */
+  isLinearizable: boolean;
 }
 
 export interface Incarnation {
@@ -182,8 +182,7 @@ export class History {
         const name = `${from}>${to}:${request}`;
         // A number is for one question of a session. Somebody hostile may use it for several.
         const isNew = !this.#questions.has(name);
-        // Who does not keep all keys of a read has to ask those who do.
-        const isLinearizable = message[0] === Tag.get || (message[0] === Tag.read && !keys.every((key) => this.isReplica(to, key)));
+        const isLinearizable = message[0] === Tag.get;
         this.#questions.set(name, isNew ? { keys, epoch, versions, at, isLinearizable, isRead: message[0] === Tag.read } : null);
         return;
       }
@@ -215,7 +214,10 @@ export class History {
     this.scans.received(observed);
     if (!asksReplica(message) && message[0] !== Tag.read && message[0] !== Tag.get) return;
     const question = this.questionOf(from, to, fieldsOf(message).request);
-    if (question !== null) this.#connections.set(question, connection);
+    if (question === null) return;
+    this.#connections.set(question, connection);
+    // Who does not keep all keys of a read has to ask those who do. The placement may be newer than the read.
+    if (question.isRead) question.isLinearizable = !question.keys.every((key) => this.isReplica(to, key));
   }
 
   #hasMoved(node: string, key: Key): boolean {
