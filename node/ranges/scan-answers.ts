@@ -64,6 +64,12 @@ interface Question extends PageWanted {
 
 const blockedAfterMs = 1_000;
 
+/**
+ * The other replicas may commit a transaction below this replica's vote. After a restart only the vote is known. That
+ * is safe, because those replicas are a majority, and each of them ends its answer below its own vote.
+ */
+const lowestVersionOf = ({ proposed, timestamp }: Writer['holder']): Version => proposed || timestamp;
+
 export class ScanAnswers {
   readonly #options: ScanAnswersOptions;
   readonly #questions = new TransientSet<Question>();
@@ -140,13 +146,12 @@ export class ScanAnswers {
   #beforeBlocked(question: Question, writers: Writer[]): Writer[] {
     const { since } = question;
     if (since === null) return writers;
-    for (const {
-      holder: { timestamp, sinceMs },
-    } of writers) {
-      const isBlocked = this.#options.nowMs() - sinceMs >= blockedAfterMs;
-      if (isBlocked && timestamp > since + 1) question.blockedBehind = Math.min(question.blockedBehind, timestamp - 1);
+    for (const { holder } of writers) {
+      const isBlocked = this.#options.nowMs() - holder.sinceMs >= blockedAfterMs;
+      const before = lowestVersionOf(holder) - 1;
+      if (isBlocked && before > since) question.blockedBehind = Math.min(question.blockedBehind, before);
     }
-    return writers.filter(({ holder }) => holder.timestamp <= question.blockedBehind);
+    return writers.filter(({ holder }) => lowestVersionOf(holder) <= question.blockedBehind);
   }
 
   #whenDecided(question: Question, writers: Writer[], then: () => void): void {

@@ -21,7 +21,7 @@ import type { TraceRecorder } from '../trace-recorder.ts';
 import type { HybridClock } from '../clock.ts';
 import type { VoteGate, DataLosses } from '../../membership/vote-gate.ts';
 import type { Ledger } from './ledger.ts';
-import { offsetOf, outcomeOf } from './record.ts';
+import { offsetOf, outcomeOf, type TxnRecord } from './record.ts';
 import { protocols } from '../protocols/registry.ts';
 
 /** What a participant does with its store. */
@@ -124,6 +124,7 @@ export class Participant {
     if (!this.#ledger.isInSync(parsed)) return this.#voteNo(from, id, Vote.unsure, 0);
     // Its groups are the same in the present view, and this node may have reported that it needs no older one.
     this.#ledger.enter([Kind.prepared, node, incarnation, number, present.epoch, protocol, timestamp, body]);
+    if (timestamp > proposed) (this.#ledger.find(id) as TxnRecord).proposed = proposed;
     const vote: VoteMessage = [Tag.vote, node, incarnation, number, Vote.ok, timestamp, null, null];
     if (from === this.#topology.self && protocols[protocol]?.ownVoteWaitsForDecision === true) this.#outbox.send(from, vote);
     else this.#sendWhenDurable(from, vote, parsed.dueMs === 0);

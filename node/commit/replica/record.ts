@@ -23,6 +23,8 @@ export interface TxnRecord {
   protocol: number;
   /** The timestamp of our OK vote; 0 for none. */
   timestamp: number;
+  /** The coordinator's proposal if our vote is above it, or else 0. It is not journalled. */
+  proposed: number;
   /** Reads and writes, as the client encoded them; null where we never had them. */
   body: Uint8Array | null;
   /** We take part in no ballot below this one. */
@@ -81,7 +83,7 @@ export const transitions: Readonly<Record<TxnState, Readonly<Record<TxnEvent, Tx
 
 export function newRecord(id: TxnId, segment: number, sinceMs: number): TxnRecord {
   return {
-    id, state: 'witnessed', epoch: 0, protocol: 0, timestamp: 0, body: null,
+    id, state: 'witnessed', epoch: 0, protocol: 0, timestamp: 0, proposed: 0, body: null,
     promised: noBallot, accepted: null, outcome: UNDECIDED, others: [], isOrdered: false, segment, sinceMs,
   };
 }
