@@ -208,7 +208,8 @@ export class Commit implements Exchange {
   #failed(answer: Failed, peer: Peer): void {
     const remedy = remedyFor(answer);
     if (remedy === 'unknown') return this.#resolve();
-    this.obstacle = answer;
+    // A new number is at hand, so a void one never explains a missed deadline.
+    this.obstacle = fieldsOf(answer).code === 'number-void' ? null : answer;
     this.#stage = 'routing';
     this.#txn = null;
     if (remedy === 'final') return this.#committer.commitFails(errorOf(answer));

@@ -151,6 +151,17 @@ describe('get, entry, set, delete', () => {
     expect(cluster.received(Tag.commit).map(({ message }) => message[2])).toEqual([3_750, 40]);
   });
 
+  it('do not blame a void transaction number for a missed deadline', async () => {
+    const cluster = new FakeCluster();
+    const db = await cluster.connect();
+    let commits = 0;
+    const refusesOnce: Script = (message, session) => message[0] === Tag.commit && (++commits > 1 || fails('number-void')(message, session));
+    for (const node of cluster.nodes) node.script = refusesOnce;
+    const reading = db.transaction((tx) => tx.getMany(['a', 'b']), { timeoutMs: 400 });
+    expect(await cluster.world.failure(reading)).toMatchObject({ code: 'deadline-exceeded' });
+    expect(commits).toBe(2);
+  });
+
   it('leave a node that finds no majority for one that may', async () => {
     const cluster = new FakeCluster();
     const db = await cluster.connect();
