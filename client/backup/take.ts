@@ -39,6 +39,9 @@ export interface TakeOptions extends CopyOptions {
   readonly onNote?: (note: string) => void;
 }
 
+const snapshotGone = 'its snapshot is no longer in the cluster’s history';
+const isHistoryGone = (error: unknown): boolean => error instanceof DtpError && error.code === 'history-gone';
+
 export async function takeBackup(cluster: RawCluster, folder: Folder, options: TakeOptions = {}): Promise<Backup> {
   const names = await contentOf(folder);
   if (names.includes(manifestName) || (names.length > 0 && !names.includes(draftName))) {
@@ -49,9 +52,27 @@ export async function takeBackup(cluster: RawCluster, folder: Folder, options: T
     );
   }
   const resumed = names.length > 0 ? await resume(cluster, folder, options) : null;
-  const instant = resumed?.instant ?? (await cluster.hold({ at: options.at, isBackup: true }));
+  if (resumed !== null) {
+    try {
+      return await complete(cluster, folder, options, resumed);
+    } catch (error) {
+      // The history that has grown since the interruption may exceed what the nodes have room for.
+      if (!isHistoryGone(error)) throw error;
+      startOver(folder, options, snapshotGone);
+    }
+  }
+  return complete(cluster, folder, options, { instant: await cluster.hold({ at: options.at, isBackup: true }) });
+}
+
+/** Copies the snapshot and releases it. Without a draft, it starts from the beginning. */
+async function complete(
+  cluster: RawCluster,
+  folder: Folder,
+  options: TakeOptions,
+  { instant, draft: unfinished }: { instant: RawSnapshot; draft?: Manifest },
+): Promise<Backup> {
   try {
-    const draft = resumed?.draft ?? (await begin(cluster, instant, folder, options));
+    const draft = unfinished ?? (await begin(cluster, instant, folder, options));
     const [place, { since }] = [{ folder, id: draft.id }, options];
     const manifest = await (draft.format === 1
       ? copyKeys(instant, place, draft, since, options)
@@ -64,6 +85,11 @@ export async function takeBackup(cluster: RawCluster, folder: Folder, options: T
   }
 }
 
+function startOver(folder: Folder, { onNote }: TakeOptions, why: string): null {
+  onNote?.(`The unfinished backup in ${folder.path} starts over: ${why}.`);
+  return null;
+}
+
 /** Resolves to null if the backup must start over. */
 async function resume(
   cluster: RawCluster,
@@ -71,17 +97,14 @@ async function resume(
   options: TakeOptions,
 ): Promise<{ instant: RawSnapshot; draft: Manifest } | null> {
   const { since, at, format, onNote } = options;
-  const startOver = (why: string): null => {
-    onNote?.(`The unfinished backup in ${folder.path} starts over: ${why}.`);
-    return null;
-  };
   let instant: RawSnapshot | undefined;
   try {
     const draft = (await readManifest(folder, draftName)) as Manifest;
     checkOrigin(folder, draft, await cluster.origin(), 'Specify a new directory.');
     if (draft.since?.id !== since?.id || (at ?? draft.instant) !== draft.instant)
-      return startOver('it was started with another --since or --at');
-    if ((format ?? draft.format) !== draft.format) return startOver('it was started in another format');
+      return startOver(folder, options, 'it was started with another --since or --at');
+    if ((format ?? draft.format) !== draft.format)
+      return startOver(folder, options, 'it was started in another format');
     instant = await cluster.hold({ at: draft.instant, line: draft.line, isBackup: true });
     // Verify the existing files: the interruption may have damaged them.
     const place = { folder, id: draft.id };
@@ -95,9 +118,8 @@ async function resume(
   } catch (error) {
     instant?.release();
     if (error instanceof BackupFault && error.kind === 'damaged')
-      return startOver('one of its files is damaged or missing');
-    if (error instanceof DtpError && error.code === 'history-gone')
-      return startOver('its snapshot is no longer in the cluster’s history');
+      return startOver(folder, options, 'one of its files is damaged or missing');
+    if (isHistoryGone(error)) return startOver(folder, options, snapshotGone);
     throw error;
   }
 }

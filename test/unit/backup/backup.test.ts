@@ -80,6 +80,28 @@ describe.each([1, 2] as const)('a backup in format %i', (format) => {
       expect(onNote).toHaveBeenCalledWith(expect.stringContaining('starts over'));
       expect((await disk.folder('broken').names()).sort()).toEqual([`000001.${extensions[format]}`, 'manifest.json']);
     }));
+
+  it('starts over if the history is lost after it has resumed', () =>
+    inCluster(async ({ db, raw, sleep }) => {
+      const [disk, onNote] = [new MemoryDisk(), vi.fn()];
+      await fill(db, 30);
+      disk.failAt(2);
+      await expect(takeBackup(raw, disk.folder('b'), small)).rejects.toThrow('full');
+      await db.set(['k', 0], 'later');
+      const hold = raw.hold.bind(raw);
+      vi.spyOn(raw, 'hold').mockImplementationOnce(async (options) => {
+        const snapshot = await hold(options);
+        snapshot.release();
+        await sleep(450_000);
+        return snapshot;
+      });
+      const backup = await takeBackup(raw, disk.folder('b'), { ...small, onNote });
+      expect(await entriesIn(backup.rows())).toEqual(await entriesOf(db));
+      expect(onNote.mock.calls).toEqual([
+        [expect.stringContaining('resumes')],
+        [expect.stringContaining('starts over')],
+      ]);
+    }));
 });
 
 describe.each([1, 2] as const)('damage in format %i', (format) => {
