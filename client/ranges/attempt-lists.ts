@@ -12,6 +12,7 @@ import { instantAt } from '../wire/instants.ts';
 import { keyBehind } from '../wire/placement/key-range.ts';
 import type { CommitProtocolName } from '../wire/messages/protocols.ts';
 import type { Version } from '../wire/messages/transaction.ts';
+import { RangeFlag } from '../wire/messages/range-messages.ts';
 import { warnOfFamilies } from './families-warning.ts';
 import { isInGap } from './gap.ts';
 import { present } from './instant.ts';
@@ -34,12 +35,15 @@ export class AttemptLists {
    * a new one.
    */
   hasLostInstant = false;
+  /** After a lost snapshot the nodes hold the next ones, because the lists may take longer than the history window. */
+  readonly #holdsSnapshots: boolean;
   readonly #lister: Lister;
   readonly #footprint: Footprint;
   #calls: PageCall[] = [];
   #over: (() => DtpError) | null = null;
 
-  constructor(lister: Lister, footprint: Footprint) {
+  constructor(lister: Lister, footprint: Footprint, previous: AttemptLists | null) {
+    this.#holdsSnapshots = previous !== null && (previous.hasLostInstant || previous.#holdsSnapshots);
     this.#lister = lister;
     this.#footprint = footprint;
   }
@@ -69,7 +73,7 @@ export class AttemptLists {
       range,
       gap,
       moment: present,
-      flags: flagsOf(options),
+      flags: flagsOf(options) | (this.#holdsSnapshots ? RangeFlag.hold : 0),
       isUrgent: true,
       isValidated: true,
     });

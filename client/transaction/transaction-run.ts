@@ -250,7 +250,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
 
   #open(): Tx {
     const fetch = (entries: readonly Entry[]): void => void Reading.start(this.router, Tag.read, this, entries);
-    this.#lists = new AttemptLists(this, this.#footprint);
+    this.#lists = new AttemptLists(this, this.#footprint, this.#lists);
     this.#active = this.#create({ footprint: this.#footprint, lists: this.#lists, fetch, draw: this.#draw, run: this });
     return this.#active;
   }

@@ -196,6 +196,23 @@ it('a snapshot outlives the window until it is closed', () =>
     });
   }));
 
+it('a transaction commits although its list takes longer than the window', () =>
+  simulate({ history: { windowMs: 1_000 } }, async ({ db, sleep }) => {
+    await fill(db, 'a', 3);
+    let attempts = 0;
+    await db.transaction(
+      async (tx) => {
+        attempts++;
+        for await (const { key } of tx.list(['a'], { pageSize: 1 })) {
+          tx.delete(key);
+          await sleep(2_000);
+        }
+      },
+      { timeoutMs: 60_000 },
+    );
+    expect([attempts, await db.count(['a'])]).toEqual([2, 0]);
+  }));
+
 it('rows of a space have its type, and pass its schema', () =>
   everywhere({}, async ({ db }) => {
     const order = space('order', z.object({ count: z.number().default(1) }));
