@@ -155,8 +155,8 @@ describe('get, entry, set, delete', () => {
     const cluster = new FakeCluster();
     const db = await cluster.connect();
     let commits = 0;
-    const refusesOnce: Script = (message, session) => message[0] === Tag.commit && (++commits > 1 || fails('number-void')(message, session));
-    for (const node of cluster.nodes) node.script = refusesOnce;
+    const refuses: Script = (message, session) => message[0] === Tag.commit && (++commits > 1 || fails('number-void')(message, session));
+    for (const node of cluster.nodes) node.script = refuses;
     const reading = db.transaction((tx) => tx.getMany(['a', 'b']), { timeoutMs: 400 });
     expect(await cluster.world.failure(reading)).toMatchObject({ code: 'deadline-exceeded' });
     expect(commits).toBe(2);
