@@ -2,7 +2,7 @@
 import { leafDigestBytes } from '../../wire/blocks/leaves.ts';
 import { decodeMark, type LoadingMark } from '../../wire/blocks/loading-mark.ts';
 import { emptyBlock } from '../../wire/blocks/merge.ts';
-import { packDigests } from '../../wire/blocks/packed-digests.ts';
+import { firstLeaves, packDigests } from '../../wire/blocks/packed-digests.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { LoadState } from '../../wire/messages/backup-messages.ts';
 import { fieldsOf, type Fields } from '../../wire/messages/fields.ts';
@@ -10,8 +10,11 @@ import { Tag } from '../../wire/messages/messages.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
 import type { NodeCalls } from '../node-calls.ts';
 
-/** 8 KiB. Heartbeats wait behind a request, so on a slow link a larger one would end the session. */
-const leavesPerRequest = 512;
+/**
+ * At most 10 KiB, since an empty leaf takes one bit. Heartbeats wait behind a request, so on a slow link a larger one
+ * would end the session.
+ */
+const perRequest = { leaves: 16_384, digests: 512 } as const;
 
 export interface NodeReport {
   readonly node: string;
@@ -56,7 +59,7 @@ async function inspectNode(
 ): Promise<NodeReport | null> {
   let report: NodeReport | null = null;
   for (let [leaf, isLast] = [0, false]; !isLast;) {
-    const digests = expected.subarray(leaf * leafDigestBytes, (leaf + leavesPerRequest) * leafDigestBytes);
+    const digests = firstLeaves(expected.subarray(leaf * leafDigestBytes), perRequest);
     // The flush must follow all comparisons.
     isLast = digests.length === 0;
     const flushes = isLast && isDurable;

@@ -35,6 +35,18 @@ export function packDigests(digests: Uint8Array): Buffer {
   return packed.subarray(0, end);
 }
 
+/** The longest prefix within both limits. `digests` counts only the leaves that are not empty. */
+export function firstLeaves(digests: Uint8Array, most: { leaves: number; digests: number }): Uint8Array {
+  const endMax = Math.min(digests.length, most.leaves * leafDigestBytes);
+  let end = 0;
+  for (let present = 0; end < endMax && present < most.digests; end += leafDigestBytes) {
+    let bits = 0;
+    for (let i = 0; i < leafDigestBytes; i++) bits |= digests[end + i] as number;
+    if (bits !== 0) present++;
+  }
+  return digests.subarray(0, end);
+}
+
 /** Precondition: `isPackedDigests`. */
 export function unpackDigests(packed: Uint8Array): Buffer {
   const count = digestCountOf(packed);

@@ -1,11 +1,13 @@
 import { createHash } from 'node:crypto';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import type { Backup } from '../../../client/backup/backup.ts';
 import { restoreCluster } from '../../../client/backup/restore-cluster.ts';
 import { takeBackup } from '../../../client/backup/take.ts';
+import { digestCountOf } from '../../../client/wire/blocks/packed-digests.ts';
+import { Tag } from '../../../client/wire/messages/messages.ts';
 import { MemoryDisk } from '../../sim/memory-folder.ts';
 import { tryScripts, type Scene } from '../../sim/planted/blocks/scripted.ts';
-import { fill } from './scene.ts';
+import { fill, inCluster } from './scene.ts';
 
 const keys = 400;
 const shape = { partitions: 16, sizes: undefined };
@@ -33,4 +35,22 @@ it('a backup and a bulk load succeed over a slow link', async () => {
   };
   const scripts = [backUp, restore].map((run) => ({ shape, run }));
   expect(await tryScripts(1, scripts)).toEqual([]);
+});
+
+it('a small bulk load needs few round trips however many leaves are empty', async () => {
+  const backup = await inCluster(async ({ db, raw }) => {
+    await fill(db, 10);
+    return takeBackup(raw, new MemoryDisk().folder('full'));
+  });
+  await inCluster(async ({ db, raw }) => {
+    const ask = vi.spyOn(raw.calls, 'ask');
+    await restoreCluster(raw, backup, {});
+    const comparisons = ask.mock.calls.filter(([, compose]) => {
+      const message = compose(0);
+      return message[0] === Tag.inspectLoad && digestCountOf(message[4]) > 0;
+    });
+    expect(await db.count([])).toBe(10);
+    expect(comparisons.length).toBeGreaterThan(0);
+    expect(comparisons.length).toBeLessThan(32);
+  });
 });
