@@ -39,6 +39,8 @@ import { Reservations } from './reservations.ts';
 import { ServerSideOperations } from './server-side-operations.ts';
 import type { TunedValue } from '../../../client/wire/messages/tuning.ts';
 
+const partitionMoved = ['wrong-view', 'a partition moved during the transaction'] as const;
+
 export class Commits {
   readonly #options: CommitsOptions;
   readonly #queue = new KeyQueue();
@@ -225,8 +227,20 @@ export class Commits {
     for (const commit of waiting) this.#leave(commit);
   }
 
+  /**
+   * These can never start, and if this node failed, their clients would ask for the outcomes in a view that nobody keeps. So the
+   * clients send them again now, and not when their turn has come.
+   */
+  #turnAwayMoved(): void {
+    const outdated = [...this.#pending].filter((commit) => commit.state === 'waiting' && !commit.answered && !isReadOnly(commit) &&
+      this.#options.topology.hasMoved(commit.body.partitions, commit.epoch));
+    for (const commit of outdated) this.#answers.tell(commit, [Tag.failed, commit.request, ...partitionMoved]);
+    for (const commit of outdated) this.#leave(commit);
+  }
+
   tick(): void {
     const now = this.#options.nowMs();
+    this.#turnAwayMoved();
     for (const commit of [...this.#pending]) {
       if (now < commit.deadlineAtMs || commit.answered) continue;
       const { state, request } = commit;
@@ -390,7 +404,7 @@ export class Commits {
    */
   #lost(commit: PendingCommit, { reason, key, holder = null }: Refusal, known: ReadEntry[] | null = null): void {
     const { reads, affinity, nowMs, turnLeaseMs } = this.#options;
-    if (reason === 'moved') return this.#answers.failed(commit, 'wrong-view', 'a partition moved during the transaction');
+    if (reason === 'moved') return this.#answers.failed(commit, ...partitionMoved);
     if (typeof reason === 'string') {
       const damage = reason === 'unsure' ? damageOfOnlyNode(this.#options) : null;
       return this.#answers.failed(commit, 'unavailable', damage ?? inabilities[reason]);
