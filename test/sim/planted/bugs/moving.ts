@@ -184,11 +184,12 @@ export const movingBugs: readonly PlantedBug[] = [
     faults: ['membership'],
     wrong: 'A transaction starts in different groups than those that its client will query for the outcome.',
     patches: [
-      {
+      ...['#start', '#turnAwayMoved'].map((method) => ({
         module: 'node/commit/coordinator/commits.ts',
+        in: method,
         find: '$topology.hasMoved($partitions, $epoch)',
         replace: '$topology.hasMoved([], $epoch)',
-      },
+      })),
       {
         module: 'node/commit/coordinator/batches.ts',
         find: '$topology.hasMoved($partitions, $epoch)',
