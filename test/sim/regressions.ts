@@ -16,5 +16,5 @@ export const regressions: readonly Regression[] = [
   { seed: 800290, story: 'A client had its turn at a key that a lost coordinator had locked, and used up a hundred attempts before anybody could take that for lost.' },
   { seed: 810028, story: 'Others asked for a damaged row again and again, and each time the mending of its partition began anew.' },
   { seed: 77009, story: 'A 2PC coordinator took the version of a member of an ordered batch for a contradicting decision, and stopped.' },
-  { seed: 505025, story: 'A replica ended its answer to a watch below its vote for a blocked transaction, which the others committed at a lower version.' },
+  { seed: 505025, story: 'A replica’s answer to a watch lacked a blocked write that committed below the replica’s vote.' },
 ];
