@@ -7,6 +7,7 @@ import { commandOf, latestRelease, released } from '../compat/released.ts';
 import { seedsFor } from '../effort.ts';
 import { contentOf } from '../unit/embedded/helpers.ts';
 import { filesWith, newSecret } from '../unit/encryption/helpers.ts';
+import { untilCaughtUp } from './caught-up.ts';
 import { eventually, runDtp, untilWhole, useClusters } from './harness.ts';
 
 const makeCluster = useClusters();
@@ -74,6 +75,7 @@ it('converts one node after the other while writes go on, and leaves no known va
   await eventually('no plain text', async () =>
     (await db.status()).every((node) => node.encryption?.plainText.length === 0),
   );
+  await untilCaughtUp(db);
   expect([await db.get('count'), (await db.verify()).identical]).toEqual([count, true]);
 
   await db.checkpoint('n2', 'after');

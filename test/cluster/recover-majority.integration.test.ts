@@ -5,6 +5,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../client/index.ts';
 import { RealDisk } from '../../node/runtime/real-disk.ts';
 import { markLost } from '../../node/store/meta.ts';
+import { untilCaughtUp } from './caught-up.ts';
 import { eventually, untilWhole, useClusters } from './harness.ts';
 
 const makeCluster = useClusters();
@@ -82,7 +83,7 @@ it('recovers from one killed node of three, and the former nodes do no harm', as
   expect(restored).toMatchObject({ code: 73, stderr: expect.stringContaining('another cluster named test') });
   rmSync(at('n3'), { recursive: true });
   await cluster.start();
-  await untilWhole(after);
+  await untilCaughtUp(after);
   expect(await cluster.dtp('verify')).toMatchObject({ code: 0 });
 });
 

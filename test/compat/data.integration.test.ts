@@ -7,6 +7,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { commitProtocols, type Database } from '../../client/index.ts';
 import { encodeKey } from '../../client/keys/keys.ts';
 import { presentRelease } from '../../client/wire/release.ts';
+import { untilCaughtUp } from '../cluster/caught-up.ts';
 import { Dtp, eventually, untilWhole, useClusters, type TestCluster, type TestNode } from '../cluster/harness.ts';
 import { filesIn, putFiles, readArchive, type Archive } from './archive.ts';
 import { releases } from './installed.ts';
@@ -126,6 +127,7 @@ describe.each(releases)('a cluster of %s', (release) => {
     const second = await up(cluster);
     await untilWhole(db);
     await expectContent(db, later);
+    await untilCaughtUp(db);
     expect(await db.verify()).toMatchObject({ identical: true });
     await stop(second);
   });

@@ -1,6 +1,7 @@
 /** Clients and nodes of a release, built from the Git history, mixed with the current ones. */
 import { describe, expect, it } from 'vitest';
 import * as present from '../../client/index.ts';
+import { untilCaughtUp } from '../cluster/caught-up.ts';
 import { runDtp, untilWhole, useClusters, type TestCluster, type TestNode } from '../cluster/harness.ts';
 import { presentPackage, programsOf, run } from './installed.ts';
 import { digestOfPlaces, releasedPlaces } from './key-places.ts';
@@ -134,6 +135,7 @@ describe(`together with ${firstRelease}`, () => {
     }
     await work.progress();
     expect(await work.end(db)).toEqual([]);
+    await untilCaughtUp(db, oldDb);
     expect(await db.verify()).toMatchObject({ identical: true });
     expect(await oldDb.verify()).toMatchObject({ identical: true });
   });

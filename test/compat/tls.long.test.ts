@@ -1,6 +1,7 @@
 /** Changes the login mode from `none` to `optional` to `required` and back, node by node and under load. */
 import { expect, it } from 'vitest';
 import * as present from '../../client/index.ts';
+import { untilCaughtUp } from '../cluster/caught-up.ts';
 import { untilWhole, useClusters, type TestCluster, type TestNode } from '../cluster/harness.ts';
 import { administer, certsFile, secure, succeed } from '../cluster/tls/secured.ts';
 import { Load } from './load.ts';
@@ -60,6 +61,7 @@ async function expectThereAndBack(cluster: TestCluster, former: typeof present):
   cluster.writeConfig();
   await roll(cluster, plain, after);
   await expectNoFailure('optional to none', after, plain);
+  await untilCaughtUp(plain);
   expect(await plain.verify()).toMatchObject({ identical: true });
   expect((await admin.status({ timeoutMs: 1_000 })).filter(({ reachable }) => reachable)).toEqual([]);
   await cluster.stop();

@@ -6,6 +6,7 @@ import path from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import * as present from '../../client/index.ts';
 import { presentRelease } from '../../client/wire/release.ts';
+import { untilCaughtUp } from '../cluster/caught-up.ts';
 import { runDtp, untilWhole, useClusters, type TestCluster, type TestNode } from '../cluster/harness.ts';
 import { Load } from './load.ts';
 import { commandOf, firstRelease, latestRelease, load, released, spawnerOf, type Release } from './released.ts';
@@ -46,6 +47,7 @@ async function begin(release: Release, cluster: TestCluster, options: present.Co
     await work.progress();
     expect(await work.end(db)).toEqual([]);
     expect(work.failedCalls).toBe(0);
+    await untilCaughtUp(db, oldDb);
     for (const each of [db, oldDb]) expect(await each.verify()).toMatchObject({ identical: true });
   };
   return { db, oldDb, upgrade };

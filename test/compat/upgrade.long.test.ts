@@ -4,6 +4,7 @@ import path from 'node:path';
 import { expect, it } from 'vitest';
 import * as present from '../../client/index.ts';
 import { spawnNode } from '../../client/cli/local/node-process.ts';
+import { untilCaughtUp } from '../cluster/caught-up.ts';
 import {
   eventually,
   nodeProgram,
@@ -100,6 +101,7 @@ it('a rolling upgrade is rolled back, repeated and finished, and no call fails',
     console.info(`${name}: the longest call took ${Math.round(work.longestMs)} ms`);
     expect(work.failedCalls).toBe(0);
   }
+  await untilCaughtUp(db, oldDb);
   for (const each of [db, oldDb]) expect(await each.verify()).toMatchObject({ identical: true });
 
   const node = cluster.node('n2');
@@ -145,5 +147,6 @@ it('a node that was down when the level rose, and returns with the old release, 
   await away.start();
   await untilWhole(db);
   expect(await db.get('kept')).toBe(2);
+  await untilCaughtUp(db);
   expect(await db.verify()).toMatchObject({ identical: true });
 });
