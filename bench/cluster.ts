@@ -9,7 +9,7 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { fileURLToPath, pathToFileURL } from 'node:url';
 import { nodeFlags } from '../client/index.ts';
 import { openDelayedLink } from './delayed-link.ts';
 import { freePorts } from './free-ports.ts';
@@ -25,7 +25,7 @@ export interface LocalClusterOptions {
   readonly settings?: Readonly<Record<string, unknown>> | undefined;
   /** Flags of the node processes' own Node.js, as `--cpu-prof`. */
   readonly nodeFlags?: readonly string[] | undefined;
-  /** The compiled `node/main` of another release, in place of the present one. */
+  /** The compiled `node/main` of another release, in place of the present one. It runs with that release's Node.js flags. */
   readonly program?: string | undefined;
   /** Delays each direction of every connection to the initial nodes by this long. */
   readonly delayMs?: number | undefined;
@@ -34,6 +34,13 @@ export interface LocalClusterOptions {
 }
 
 const program = fileURLToPath(new URL('../node/main.js', import.meta.url));
+
+/** Flags are part of a release: with the working tree's, a comparison would hide their effect. */
+async function flagsOf(nodeProgram: string | undefined): Promise<readonly string[]> {
+  if (nodeProgram === undefined) return nodeFlags;
+  const client = new URL('../client/index.js', pathToFileURL(nodeProgram));
+  return ((await import(client.href)) as { nodeFlags: readonly string[] }).nodeFlags;
+}
 
 /** `up` from when it serves. */
 type NodeState = 'starting' | 'up' | 'paused' | 'down';
@@ -79,7 +86,8 @@ export class LocalCluster {
     const { delayMs = 0 } = options;
     const ports = await freePorts(2 * ids.length);
     const links = ids.map((id, index) => ({ id, port: ports[2 * index] as number, hidden: ports[2 * index + 1] as number }));
-    const cluster = new LocalCluster(options, links.map(({ id, port, hidden }) => (
+    const flags = [...await flagsOf(options.program), ...(options.nodeFlags ?? [])];
+    const cluster = new LocalCluster({ ...options, nodeFlags: flags }, links.map(({ id, port, hidden }) => (
       { id, url: `ws://127.0.0.1:${port}`, ...(delayMs > 0 && { listen: `127.0.0.1:${hidden}` }) }
     )));
     try {
@@ -122,7 +130,7 @@ export class LocalCluster {
     const node = this.#node(id);
     if (node.state !== 'down') throw new Error(`node ${id} is ${node.state}`);
     const log = openSync(this.logFile(id), 'a');
-    const flags = [...nodeFlags, ...(this.#options.nodeFlags ?? [])];
+    const flags = this.#options.nodeFlags ?? [];
     const child = spawn(process.execPath, [...flags, this.#options.program ?? program, '--config', this.#configFile, '--id', id, '--json'], {
       stdio: ['ignore', log, log, 'ipc'],
       detached: true,

@@ -35,11 +35,8 @@ export const dtp: Target = {
 export async function startDtp({ checkout, ...options }: LocalClusterOptions & Pick<Address, 'checkout'>): Promise<Running> {
   const root = checkout ?? path.join(import.meta.dirname, '..', '..', '..');
   const { version } = JSON.parse(readFileSync(path.join(root, 'package.json'), 'utf8')) as { version: string };
-  const ofCheckout = checkout === undefined ? {} : {
-    program: path.join(checkout, 'dist', 'node', 'main.js'),
-    nodeFlags: (await load<{ nodeFlags: string[] }>({ directory: checkout }, 'client/index.js')).nodeFlags.concat(options.nodeFlags ?? []),
-  };
-  const cluster = await LocalCluster.start({ ...options, ...ofCheckout });
+  const program = checkout === undefined ? undefined : path.join(checkout, 'dist', 'node', 'main.js');
+  const cluster = await LocalCluster.start({ ...options, program });
   return running({ target: 'dtp', checkout }, version, cluster);
 }
 
