@@ -139,7 +139,7 @@ it('a node that was down when the level rose, and returns with the old release, 
   away.spawn = spawnOld;
   await away.start();
   await eventually('the node logs the reason', () =>
-    away.lines.some((line) => line.includes('the program of node n3 knows level 1')),
+    away.lines.some((line) => line.includes('the program of node n3 supports level 1')),
   );
   await db.set('kept', 2);
   await away.stop();
