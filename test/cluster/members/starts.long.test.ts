@@ -36,7 +36,7 @@ it('no join is proposed for a node that could not start', async () => {
     saying(64, 'dtp node --join'),
   );
   cluster.writeConfig({ cluster: 'another' });
-  expect(await join('--config', cluster.configFile)).toMatchObject(saying(65, 'is of cluster another'));
+  expect(await join('--config', cluster.configFile)).toMatchObject(saying(65, 'describes cluster another'));
   expect(existsSync(n2.directory)).toBe(false);
   cpSync(n1.directory, n2.directory, { recursive: true });
   await expectTurnedAway(n2, /holds data/);
