@@ -1,5 +1,5 @@
 /** The upgrade commands `dtp restart` and `dtp upgrade`, with real nodes run by `dtp up`. */
-import { writeFileSync } from 'node:fs';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { connect, type Database } from '../../client/index.ts';
@@ -102,7 +102,8 @@ describe('dtp restart --rolling', () => {
       config,
       JSON.stringify({ cluster: 'test', nodes: cluster.nodes.map(({ id, url }) => ({ id, url })) }),
     );
-    cluster.writeConfig({ nonsense: true });
+    // The check before a restart does not read the journal, so only the start fails.
+    mkdirSync(path.join(cluster.dataDirectory, first, 'journal', 'journal-00000099.log'));
     const { code, stdout, stderr } = await cluster.dtp('restart', '--rolling', '--wait', '4', '--config', config);
     expect([code, stdout]).toEqual([4, '']);
     expect(stderr).toContain(`Node ${first} was asked to restart, and 4 s later ${first} does not answer`);
