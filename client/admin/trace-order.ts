@@ -11,6 +11,9 @@
  */
 import type { TraceEvent } from './trace-event.ts';
 
+/** Nodes read their wall clocks to the millisecond, so two good ones may differ by this much. */
+export const clockNoiseMs = 2;
+
 export interface NodeEvents {
   readonly node: string;
   /** In the order in which they happened there. */
@@ -70,6 +73,9 @@ function aheadOf(lane: Lane, standard: Lane): number {
   for (const { event, cause } of lane.steps) if (cause?.event.node === standard.node) atMost = Math.min(atMost, event.atMs - cause.event.atMs);
   for (const { event, cause } of standard.steps) if (cause?.event.node === lane.node) atLeast = Math.max(atLeast, cause.event.atMs - event.atMs);
   if (atLeast <= 0 && atMost >= 0) return 0;
+  // If rounding explains the difference, the midpoint would report a message that was slow in one direction as clock skew.
+  if (atLeast > 0 && atLeast < clockNoiseMs && atMost >= atLeast) return atLeast;
+  if (atMost < 0 && atMost > -clockNoiseMs && atLeast <= atMost) return atMost;
   if (!Number.isFinite(atLeast)) return atMost;
   return Number.isFinite(atMost) ? (atLeast + atMost) / 2 : atLeast;
 }

@@ -184,7 +184,7 @@ describe('dtp explain', () => {
     await lost.kill();
     const { code, stdout } = await cluster.dtp('explain', transaction);
     expect(code).toBe(0);
-    expect(stdout).toMatch(new RegExp(`\n${lost.id} does not answer .*: its events are missing\\.\n$`));
+    expect(stdout).toMatch(new RegExp(`\n${lost.id} does not answer .*: its events are missing\\.\n(The clock of .*\n)?$`));
     await lost.start();
   });
 });

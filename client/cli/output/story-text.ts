@@ -1,12 +1,10 @@
 /** A transaction's story as people read it: who did what, when, with whom, in sections as a commit has them. */
 import type { Story, TraceEvent, TransactionSummary } from '../../index.ts';
+import { clockNoiseMs } from '../../admin/trace-order.ts';
 import { formatDate } from '../data/dates.ts';
 import { formatKey } from '../data/keys.ts';
 import { table } from './terminal.ts';
 import type { Look } from './terminal.ts';
-
-/** Nodes read their wall clocks to the millisecond, so two good ones may differ by this much. */
-const clockNoiseMs = 2;
 
 export interface Step {
   /** Since the first event. */

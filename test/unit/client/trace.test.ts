@@ -82,6 +82,20 @@ describe('a story', () => {
     expect(story.events.every((event, i) => i === 0 || event.atMs >= (story.events[i - 1] as TraceEvent).atMs)).toBe(true);
   });
 
+  it.each([[0.75, 8, 0.5], [-0.75, 0.5, 8]])('reports no skew for %d ms, with %d ms out and %d ms back', (aheadMs, outMs, backMs) => {
+    const world = new World({ n2: aheadMs });
+    world.note('n1', EventKind.sent, Tag.prepare, 'n2', 1, 500);
+    world.nowMs += outMs;
+    world.note('n2', EventKind.received, Tag.prepare, 'n1', 1, 500);
+    world.note('n2', EventKind.sent, Tag.vote, 'n1', Vote.ok, 500);
+    world.nowMs += backMs;
+    world.note('n1', EventKind.received, Tag.vote, 'n2', Vote.ok, 500);
+    const story = storyOf(id, world.told);
+    const times = story.events.map(({ atMs }) => atMs);
+    expect(times).toEqual(times.toSorted((a, b) => a - b));
+    expect(describeStory(story, plain).join('\n')).not.toContain('The clock of');
+  });
+
   it('never has an effect before its cause, with any clocks and any memory missing', () => {
     const clock = fc.double({ min: -100, max: 100, noNaN: true });
     fc.assert(fc.property(clock, clock, clock, fc.subarray(['n1', 'n2', 'n3']), fc.nat(6), (n1, n2, n3, nodes, lost) => {
