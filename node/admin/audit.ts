@@ -63,7 +63,8 @@ interface Job {
 interface Reading {
   readonly partition: number;
   readonly root: Uint8Array;
-  readonly damagedBefore: number;
+  readonly corruptBefore: number;
+  readonly wasDamaged: boolean;
   readonly rebuilt: Digests;
   keys: number;
   after: Key | null;
@@ -151,7 +152,14 @@ export class Audits {
 
   #begin(partition: number): Reading {
     const { store } = this.#options;
-    return { partition, root: store.root(partition), damagedBefore: store.stats.damagedRows, rebuilt: new Digests(1, store.tree.depth), keys: 0, after: null };
+    const known = { corruptBefore: this.#corruptRows(), wasDamaged: store.syncState.damaged.has(partition) };
+    return { partition, root: store.root(partition), ...known, rebuilt: new Digests(1, store.tree.depth), keys: 0, after: null };
+  }
+
+  /** Rows that failed their checksum. The store also counts leaves that lack a row, which an audit reports as wrong digests. */
+  #corruptRows(): number {
+    const { store } = this.#options;
+    return store.stats.damagedRows - store.versions.absence.mismatches;
   }
 
   /** Reads rows, and says whether those were the last. */
@@ -166,17 +174,19 @@ export class Audits {
     return true;
   }
 
-  #note(job: Job, { partition, root, damagedBefore, rebuilt, keys }: Reading): void {
+  #note(job: Job, { partition, root, corruptBefore, wasDamaged, rebuilt, keys }: Reading): void {
     const { store } = this.#options;
     const level = Math.min(store.tree.depth, rangeLevelMax);
     const ranges = Buffer.concat(Array.from({ length: rangesOf(store.tree.depth) }, (_, range) => rebuilt.node(0, level, range)));
     // Only where nothing was written meanwhile can the two be compared; and where that is known already, they are just being put right.
     const isStill = Buffer.compare(root, store.root(partition)) === 0;
-    const isRight = !isStill || store.syncState.damaged.has(partition) || Buffer.compare(rebuilt.root(0), root) === 0;
-    if (!isRight) store.markOutOfSync(partition, 'the rows of a partition were not those that its digests were of');
+    const corrupt = this.#corruptRows() - corruptBefore;
+    const isMarked = store.syncState.damaged.has(partition);
+    const isRight = !isStill || wasDamaged || (isMarked && corrupt > 0) || Buffer.compare(rebuilt.root(0), root) === 0;
+    if (!isRight && !isMarked) store.markOutOfSync(partition, 'the rows of a partition were not those that its digests were of');
     const isInSync = store.syncState.isInSync(partition);
     const facts = (isInSync ? 0 : AuditFact.doubtful) | (isRight ? 0 : AuditFact.misdigested);
-    job.answer.push(partition, keys, store.stats.damagedRows - damagedBefore, facts, isInSync ? store.versions.tombstones.collected(partition) : 0, ranges);
+    job.answer.push(partition, keys, corrupt, facts, isInSync ? store.versions.tombstones.collected(partition) : 0, ranges);
     job.bytes += ranges.length;
   }
 }

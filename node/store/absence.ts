@@ -53,6 +53,8 @@ export class RowSum {
 export class AbsenceCheck {
   /** True if the key index covers the whole table and has no row for the key. */
   isUnindexed: (key: Key) => boolean = () => false;
+  /** How often a leaf was reported for not matching its digest. */
+  mismatches = 0;
   readonly #options: AbsenceOptions;
   /** Branches, counted over all partitions, whose damage is reported and not repaired yet. */
   readonly #reported = new Set<number>();
@@ -130,6 +132,7 @@ export class AbsenceCheck {
     }
     if (sum.equals(digests.leaf(partition, leaf))) return;
     this.#reported.add(branch);
+    this.mismatches++;
     damaged(partition, new Error(`the rows of leaf ${leaf} do not match its digest: one is missing or damaged`));
   }
 

@@ -167,8 +167,9 @@ describe('dtp verify', () => {
     await cluster.node('n3').start();
     await untilWhole(db);
     const found = await cluster.dtp('verify', '--partitions', '--dry-run');
+    expect(found).toMatchObject({ code: 6, stdout: expect.stringMatching(/^n3 has wrong digests of 2 partitions/m) });
     // Partitions, keys, missing, older, different, damaged, doubtful.
-    expect(found).toMatchObject({ code: 6, stdout: expect.stringMatching(/^n3 +1024 +38 +0 +0 +0 +2 +2 /m) });
+    expect(found.stdout).toMatch(/^n3 +1024 +38 +0 +0 +0 +0 +2 /m);
     expect(found.stdout).toMatch(/^Replicas differ in 2 partitions/m);
     const repaired = await cluster.dtp('verify', '--repair', '--timeout', '60000');
     expect([repaired.code, repaired.stderr]).toEqual([0, '']);

@@ -79,8 +79,7 @@ describe('an audit', () => {
     disk.table.set(keys[7] as string, rotten);
     const again = desk(openStore(disk));
     const facts = factsOf(again.audit());
-    // The missing row and the changed row each count as damage.
-    expect(facts[1]).toEqual([18, 2, AuditFact.doubtful, 0]);
+    expect(facts[1]).toEqual([18, 1, AuditFact.doubtful, 0]);
     expect(facts[2]).toEqual([0, 0, 0, 0]);
     expect(again.store.syncState.isInSync(1)).toBe(false);
     expect(Buffer.compare(again.store.rebuildLeaves(1), again.store.tree.leaves(1))).toBe(0);
@@ -93,7 +92,7 @@ describe('an audit', () => {
     const disk = closeStore(openStore(closeStore(opened)));
     disk.table.delete([...disk.table.keys()].filter((key) => key.startsWith('d'))[3] as string);
     const again = desk(openStore(disk));
-    expect(factsOf(again.audit())[1]).toEqual([19, 1, AuditFact.doubtful, 0]);
+    expect(factsOf(again.audit())[1]).toEqual([19, 0, AuditFact.doubtful | AuditFact.misdigested, 0]);
     // Put right: what is missing is for the others to tell.
     expect(factsOf(again.audit())[1]).toEqual([19, 0, AuditFact.doubtful, 0]);
   });
