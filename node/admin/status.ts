@@ -205,7 +205,7 @@ export class Status {
     } = this.#options;
     return {
       inFlight: commits.pendingCount,
-      inDoubt: coordinator.inDoubtCount + recovery.activeCount,
+      inDoubt: this.#options.core.inDoubtCount,
       locks: ledger.locks.size + ledger.rangeLocks.size,
       records: ledger.recordCount,
       outcomesKeptMs: Math.round(ledger.outcomesKeptMs),

@@ -123,6 +123,11 @@ export class CommitCore {
     return round === 0 ? [this.coordinator] : [this.recovery, this.operatorDecision];
   }
 
+  /** Transactions that this node cannot decide yet. One that it both coordinates and recovers counts once. */
+  get inDoubtCount(): number {
+    return this.recovery.activeCount + this.coordinator.inDoubt.filter((id) => !this.recovery.isActive(id)).length;
+  }
+
   /** Whether `step` handles this message. */
   hears(message: Message): boolean {
     return this.#handlers[message[0]] !== undefined;

@@ -90,14 +90,11 @@ function ofRequests({ requests, watches }: MetricSources): Family[] {
   ];
 }
 
-function ofTransactions({ commits, core: { coordinator, recovery }, blocked, ledger }: MetricSources): Family[] {
+function ofTransactions({ commits, core, blocked, ledger }: MetricSources): Family[] {
+  const { coordinator, recovery } = core;
   const { fastCommits, slowCommits, fastAborts, slowAborts } = coordinator.counters;
   const { committed, aborted } = recovery.counters;
-  const states = {
-    in_flight: commits.pendingCount,
-    in_doubt: coordinator.inDoubtCount + recovery.activeCount,
-    blocked: blocked.status.count,
-  };
+  const states = { in_flight: commits.pendingCount, in_doubt: core.inDoubtCount, blocked: blocked.status.count };
   return [
     gauge('dtp_transactions', 'Unfinished transactions.', by('state', states)),
     gauge('dtp_locks', 'Locked keys and ranges.', ledger.locks.size + ledger.rangeLocks.size),

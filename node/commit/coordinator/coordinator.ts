@@ -9,7 +9,7 @@ import { EventKind } from '../../../client/wire/messages/events.ts';
 import {
   AbortReason, Tag, Vote, type Accepted, type Decide, type Decided, type Marks, type Rejected, type VoteMessage,
 } from '../../../client/wire/messages/messages.ts';
-import { ABORT, UNDECIDED, type Decision } from '../../../client/wire/messages/transaction.ts';
+import { ABORT, UNDECIDED, type Decision, type TxnId } from '../../../client/wire/messages/transaction.ts';
 import { invariant } from '../../invariant.ts';
 import type { Outbox } from '../../membership/outbox.ts';
 import type { KnownIdentities } from '../../membership/known-identities.ts';
@@ -75,8 +75,8 @@ export class Coordinator {
   }
 
   /** Undecided, and out of the coordinator's own hands. */
-  get inDoubtCount(): number {
-    return [...this.#coordinations.values()].filter(({ phase }) => phase === 'handedOver' || phase === 'proposing').length;
+  get inDoubt(): TxnId[] {
+    return [...this.#coordinations.values()].filter(({ phase }) => phase === 'handedOver' || phase === 'proposing').map(({ id }) => id);
   }
 
   get runningCount(): number {

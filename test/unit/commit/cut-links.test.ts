@@ -7,6 +7,20 @@ import { bodyOf } from './bodies.ts';
 import { Group } from './group.ts';
 import { keysIn, viewOf } from './topologies.ts';
 
+describe('a coordinator that is cut off from all others', () => {
+  it('counts a transaction once while it also recovers it', () => {
+    const group = new Group(viewOf(3), new Random('cut links'));
+    const n1 = group.member('n1');
+    const [key] = keysIn(n1.topology, 0, 1) as [Key];
+    n1.start(bodyOf({}, { [key]: 'x' }), protocolNumber('dtp'), () => {});
+    n1.runtime.settle();
+    for (const other of ['n2', 'n3']) group.disconnect('n1', other);
+    group.pass(5_000);
+    const { coordinator, recovery, inDoubtCount } = n1.core;
+    expect([coordinator.inDoubt.length, recovery.activeCount, inDoubtCount]).toEqual([1, 1, 1]);
+  });
+});
+
 describe('a replica that is cut off from the coordinator only', () => {
   it.each(['2pc', 'o2pc'] as const)('hears of the outcome from one that is not, though it asked that one too early (%s)', (protocol) => {
     const group = new Group(viewOf(3), new Random('cut links'));

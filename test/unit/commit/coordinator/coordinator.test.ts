@@ -209,7 +209,7 @@ describe('replicas that are away', () => {
     expect([bench.handedOver, bench.syncState]).toEqual([[], []]);
     bench.vote('n1', 1, Vote.ok);
     expect([bench.handedOver, bench.syncState]).toEqual([[{ number: 1, partitions: [0] }], [1]]);
-    expect([bench.outcomes, bench.coordinator.isRunning(1), bench.coordinator.inDoubtCount]).toEqual([[], false, 1]);
+    expect([bench.outcomes, bench.coordinator.isRunning(1), bench.coordinator.inDoubt.length]).toEqual([[], false, 1]);
     bench.accepted('n1', 1);
     bench.pass(10_000);
     expect([bench.handedOver.length, bench.syncState], 'once').toEqual([1, [1]]);
