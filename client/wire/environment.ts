@@ -93,6 +93,9 @@ export interface Connection {
   /** Bytes queued here that the network has not taken yet. `send` never blocks: whoever sends watches this. */
   readonly bufferedBytes: number;
 
+  /** Bytes received so far, including those of an incomplete frame. Absent if frames arrive all at once. */
+  readonly receivedBytes?: number;
+
   /** Closes after what is queued has been sent. `onClose` follows. */
   close(reason: string): void;
 

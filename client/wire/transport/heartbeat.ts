@@ -6,7 +6,7 @@
  * the moment at hand, is taken off everybody's silence first: a stopped process can't tell, so it gives its peers that
  * much more time.
  */
-import type { Environment, Timer } from '../environment.ts';
+import type { Connection, Environment, Timer } from '../environment.ts';
 import { limits } from '../limits.ts';
 import { Liveness } from './liveness.ts';
 import type { LivenessOptions } from './liveness.ts';
@@ -23,6 +23,7 @@ const intervalsPerBeatAtRest = 10;
 
 export class Heartbeat {
   readonly #environment: Environment;
+  readonly #connection: Pick<Connection, 'receivedBytes'>;
   readonly #options: HeartbeatOptions;
   readonly #beat: (nowMs: number) => void;
   readonly #suspect: (why: string) => void;
@@ -32,14 +33,23 @@ export class Heartbeat {
   #dueMs = Number.POSITIVE_INFINITY;
   #roundTripMs = 0;
   #intervals = 0;
+  /** The connection's count at the last interval; null if a whole frame has arrived since. */
+  #receivedBytes: number | null = null;
   /** Heartbeats are answered in the order in which they were sent, so the answers need no names. */
   #sent = 0;
   #answered = 0;
   readonly #awaited = new Map<number, () => void>();
 
   /** Once started, calls `beat` at each interval, until it is stopped or calls `suspect`, which it does once. */
-  constructor(environment: Environment, options: HeartbeatOptions, beat: (nowMs: number) => void, suspect: (why: string) => void) {
+  constructor(
+    environment: Environment,
+    connection: Pick<Connection, 'receivedBytes'>,
+    options: HeartbeatOptions,
+    beat: (nowMs: number) => void,
+    suspect: (why: string) => void,
+  ) {
     this.#environment = environment;
+    this.#connection = connection;
     this.#options = options;
     this.#beat = beat;
     this.#suspect = suspect;
@@ -71,6 +81,7 @@ export class Heartbeat {
   heard(nowMs: number): void {
     this.#excuseOwnPause(nowMs);
     this.#liveness.heard(nowMs);
+    this.#receivedBytes = null;
   }
 
   /** A frame held answers to heartbeats. A slow peer gives several in one frame: that is one beat of its rhythm. */
@@ -98,10 +109,22 @@ export class Heartbeat {
   readonly #onDue = (): void => {
     const nowMs = this.#environment.clock.monotonicMs();
     this.#excuseOwnPause(nowMs);
+    if (this.#isFrameArriving()) {
+      this.#liveness.heard(nowMs);
+      // The peer's heartbeats wait behind that frame and get no answers, so it needs ours, even at rest.
+      this.#intervals = 0;
+    }
     const phi = this.#liveness.phi(nowMs);
     if (phi >= this.#options.suspicionThreshold) return this.#suspect(`no sign of life for ${Math.round(this.#liveness.silenceMs(nowMs))} ms (phi ${phi.toFixed(1)})`);
     this.#next(nowMs);
   };
+
+  /** On a slow link, one large frame can take longer than a peer may be silent. */
+  #isFrameArriving(): boolean {
+    const before = this.#receivedBytes;
+    this.#receivedBytes = this.#connection.receivedBytes ?? 0;
+    return before !== null && this.#receivedBytes > before;
+  }
 
   #next(nowMs: number): void {
     this.#dueMs = nowMs + this.#options.heartbeatIntervalMs;

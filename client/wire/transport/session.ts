@@ -375,7 +375,7 @@ export class Session {
     this.#greetingTimeout.cancel();
     const beat = (nowMs: number): void => this.send([Tag.ping, nowMs]);
     const suspect = (why: string): void => this.#end({ code: 'unreachable', message: why }, 'abort');
-    this.#heartbeat = new Heartbeat(this.#environment, this.#options, beat, suspect);
+    this.#heartbeat = new Heartbeat(this.#environment, this.#connection, this.#options, beat, suspect);
     if (this.channel.needsNoHeartbeats !== true) this.#heartbeat.start();
     this.#handlers.opened(this);
   }

@@ -52,6 +52,8 @@ export class WebSocketConnection implements Connection {
   admit = nothing;
 
   readonly #socket: WebSocket;
+  /** The TCP or TLS socket below it, once it is upgraded. */
+  #stream: Socket | undefined;
   #state: State = 'connecting';
   /** Why it ends; the first cause counts. */
   #reason: string | null = null;
@@ -87,15 +89,19 @@ export class WebSocketConnection implements Connection {
     const idleOptions = isIdle && { finishRequest: sendFromIdleSocket, closeTimeout: idleCloseTimeoutMs };
     const options = { ...socketOptions, generateMask: zeroMask, ...idleOptions };
     const connection = new WebSocketConnection(new WebSocket(url, { ...options, ...(createConnection && { createConnection }) }));
-    connection.#socket.on('upgrade', ({ socket }) => (connection.channel = channelOf(socket, certificate)));
+    connection.#socket.on('upgrade', ({ socket }) => {
+      connection.#stream = socket;
+      connection.channel = channelOf(socket, certificate);
+    });
     connection.#socket.on('open', () => connection.#opened()).on('close', () => endHandshake());
     connection.#stopDialTimer = startTimer(() => connection.abort(`no answer from ${url} within ${timeoutMs} ms`), timeoutMs, isIdle);
     return connection;
   }
 
   /** Takes over a socket that a server accepted and that is open already. */
-  static accepted(socket: WebSocket, channel: Channel, admit = nothing): WebSocketConnection {
+  static accepted(socket: WebSocket, stream: Socket, channel: Channel, admit = nothing): WebSocketConnection {
     const connection = new WebSocketConnection(socket);
+    connection.#stream = stream;
     connection.channel = channel;
     connection.admit = admit;
     runLater(() => connection.#opened());
@@ -112,6 +118,10 @@ export class WebSocketConnection implements Connection {
 
   get bufferedBytes(): number {
     return this.#state === 'closed' ? 0 : this.#earlyBytes + this.#socket.bufferedAmount;
+  }
+
+  get receivedBytes(): number {
+    return this.#stream?.bytesRead ?? 0;
   }
 
   close(reason: string): void {

@@ -120,7 +120,9 @@ function webServer(
     sockets.handleUpgrade(request, socket, head, (opened) => {
       upgraded?.();
       socket.resume();
-      if (typeof certificate !== 'string') return onConnection(WebSocketConnection.accepted(opened, channelOf(socket, certificate), admit));
+      if (typeof certificate !== 'string') {
+        return onConnection(WebSocketConnection.accepted(opened, socket, channelOf(socket, certificate), admit));
+      }
       // An alert of TLS would not say what is wrong with it. The node never hears of this connection.
       opened.on('error', () => {}).send(encodeFrame([[Tag.refuse, 'tls-failed', certificate, 0]]));
       opened.close();

@@ -94,6 +94,29 @@ it('opens a connection before the first frame, also of a peer that did not wait 
   socket.destroy();
 });
 
+it('counts the bytes of an incomplete frame, at both ends', async () => {
+  const { url, accepted } = await listening();
+  const sockets = [];
+  const proxy = createServer((socket) => {
+    const onward = connect(Number(new URL(url).port), '127.0.0.1');
+    socket.pipe(onward).pipe(socket);
+    sockets.push(socket.on('error', () => {}), onward.on('error', () => {}));
+  });
+  await new Promise<void>((done) => proxy.listen(0, '127.0.0.1', done));
+  const dialed = WebSocketConnection.dial(`ws://127.0.0.1:${(proxy.address() as AddressInfo).port}`);
+  await new Promise<void>((done) => (dialed.onOpen = done));
+  const ends = [dialed, accepted[0].connection];
+  const before = ends.map((end) => end.receivedBytes);
+  // The first five bytes of a binary frame of 100 bytes. A client's frame is masked.
+  sockets[0].write(Buffer.from([0x82, 100, 1, 2, 3]));
+  sockets[1].write(Buffer.from([0x82, 0x80 | 100, 0, 0, 0]));
+  await until(() => ends.every((end, i) => end.receivedBytes > before[i] + 4));
+  expect(ends.map((end, i) => end.receivedBytes - before[i])).toEqual([5, 5]);
+  expect(accepted[0].events).toEqual(['open']);
+  dialed.abort('seen enough');
+  proxy.close();
+});
+
 it('reports that a peer went without a word', async () => {
   const { url, accepted } = await listening();
   const socket = new WebSocket(url);

@@ -105,6 +105,7 @@ export class FakeConnection implements Connection {
   onFrame = (_frame: Uint8Array): void => {};
   onClose = (_reason: string): void => {};
   bufferedBytes = 0;
+  receivedBytes = 0;
   /** Every frame that was sent from this end. */
   readonly sent: Uint8Array[] = [];
   other: FakeConnection | null = null;

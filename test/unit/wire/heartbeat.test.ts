@@ -52,6 +52,24 @@ describe('heartbeats', () => {
     expect(near.ends).toEqual([{ code: 'unreachable', message: expect.stringMatching(/^no sign of life for \d+ ms \(phi \d+\.\d\)$/) as string }]);
   });
 
+  it.each([false, true])('may wait behind a large frame for as long as its bytes keep arriving (receiver at rest: %s)', (isAtRest) => {
+    let slowEnd;
+    environment.listener = (connection) => {
+      slowEnd = connection;
+      Session.accept(environment, connection, () => welcome, { ...sessionDefaults, mayRest: () => isAtRest }, far);
+    };
+    Session.dial(environment, 'ws://n1', hello, sessionDefaults, near);
+    environment.advance(10_000);
+    slowEnd.hold();
+    for (let ms = 0; ms < 10_000; ms += 100) {
+      slowEnd.receivedBytes += 1_000;
+      environment.advance(100);
+    }
+    expect([near.ends, far.ends]).toEqual([[], []]);
+    environment.advance(1_200);
+    expect(far.ends).toEqual([{ code: 'unreachable', message: expect.stringContaining('no sign of life') }]);
+  });
+
   it('that come slowly are no death: the rhythm is learnt', () => {
     const { local, localEnd } = dial();
     for (let i = 0; i < 100; i++) {
