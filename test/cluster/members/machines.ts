@@ -118,7 +118,7 @@ export async function expectTurnedAway(machine: Machine, why: RegExp): Promise<v
     stdout: '',
     lines: [expect.stringMatching(why)],
   });
-  expect(contentOf(machine.folder)).toEqual(before);
+  expect.soft(contentOf(machine.folder)).toEqual(before);
 }
 
 function contentOf(folder: string): string[] {
