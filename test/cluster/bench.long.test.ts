@@ -95,7 +95,7 @@ describe('the benchmarks', () => {
 
   it.each([
     ['floor', ['--seconds', '1'], 5],
-    ['micro', ['--keys', '200'], 19],
+    ['micro', ['--keys', '200'], 21],
   ] as const)('%s: measure what there is to measure', async (name, options, count) => {
     const { code, output } = await bench(name, ...options, '--out', directory);
     expect(code, output).toBe(0);
