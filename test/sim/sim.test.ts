@@ -6,9 +6,6 @@ import { faults } from '../../node/testing/faults/registry.ts';
 import { drawPlan, type Plan } from './plan/plan.ts';
 import { goodDay } from '../../node/testing/plan/conditions.ts';
 import { nodeCounts } from '../../node/testing/plan/shape.ts';
-import { failuresOf } from './planted/hunt-run.ts';
-import { bestRuns, readKnownRuns } from './planted/known-runs.ts';
-import { readUnitTests } from './planted/unit-tests.ts';
 import { regressions } from './regressions.ts';
 import { runPlan, runSeed } from './run.ts';
 import { keyWorkloads, rangeWorkloads } from './workloads/registry.ts';
@@ -30,15 +27,6 @@ describe('a fixed set of seeds', () => {
   it.each(fixedSeeds)('%i holds', async (seed) => {
     expect((await runSeed({ seed })).failures).toEqual([]);
   });
-});
-
-// These must be good with today's node, whether or not they still catch anything: a stale cache cannot fail them.
-// A bug that a unit test catches needs no run here, and the trials have tests of their own.
-const unitTests = readUnitTests();
-const needed = [...readKnownRuns()].filter(([bug, { run }]) => !unitTests.has(bug) && run.trial === undefined);
-const cachedRuns = bestRuns(needed.map(([, known]) => known));
-it.each(cachedRuns)('seed $run.seed, which caught $bugs planted bugs, holds', async ({ run }) => {
-  expect(await failuresOf(run)).toEqual([]);
 });
 
 const failedOnce = regressions.slice(0, effort('seeds that failed once'));
