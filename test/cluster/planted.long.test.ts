@@ -27,8 +27,8 @@ describe('the search for planted bugs', () => {
     expect(output).toMatch(/^torn-tail-believed +- +1 +[\d.]+ +NOT CAUGHT$/m);
   });
 
-  const wrong: [what: string, args: string[], mention: string][] = [
-    ['an unknown bug', ['--bug', 'vote-before-flush,flood'], 'no planted bug flood; there are recovery-aborts, '],
+  const wrong: [what: string, args: string[], mention: string | RegExp][] = [
+    ['an unknown bug', ['--bug', 'vote-before-flush,flood'], /no planted bug flood; there are .*recovery-aborts, /],
     ['an unknown option', ['--bugs', 'flood'], 'there are --bug, --list, --seeds, --from, --fault, --jobs'],
     ['no number of seeds', ['--seeds', 'many'], '--seeds takes a whole number from 0 on, not many'],
   ];
@@ -36,6 +36,6 @@ describe('the search for planted bugs', () => {
     const { code, output, errors } = await planted(...args);
     expect({ code, output }).toEqual({ code: 64, output: '' });
     expect(errors.trimEnd().split('\n')).toHaveLength(1);
-    expect(errors).toContain(mention);
+    expect(errors).toMatch(mention);
   });
 });
