@@ -307,7 +307,7 @@ function rejoiningOf(
       // A late founder has not asked for the evidence that a removal from one of its groups calls for.
       if (common.topology.own.some((partition) => resync.lacksEvidence(partition))) resync.viewChanged();
     },
-    whenPlaced: (action) => (placement.status.proposed ? levels.finish(action) : action()),
+    whenPlaced: (action) => (placement.status.proposed || common.topology.full === null ? levels.finish(action) : action()),
   });
   const closedIncarnations = new ClosedIncarnations({ ...common, contacts: peers.contacts });
   const peerIdentities = new PeerIdentities({ ...common, gate, peers, closedIncarnations, coordinator, bootstrap, refused });

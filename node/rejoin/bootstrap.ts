@@ -22,7 +22,10 @@ export interface BootstrapOptions {
     readonly incarnation: number;
     readonly ownIdentity: Pick<OwnIdentity, 'isBootstrapping' | 'endBootstrap'>;
   };
-  /** Calls back when this node's placement is on its disk: it must not vote in one that a crash would take back. */
+  /**
+   * Calls back when this node's placement and feature level are on its disk. It must not vote in a placement that a crash would take
+   * back, and its history would lack the writes from before the level.
+   */
   readonly whenPlaced: (action: () => void) => void;
   readonly log: { info(details: object, event: string): void };
   /** The cluster is new, and all its members have met. */

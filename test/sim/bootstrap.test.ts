@@ -202,3 +202,13 @@ it('a first-release client that compares the replicas of a chain learns which no
     'first',
   );
 });
+
+it('a new cluster on the ring takes no write before it keeps history', async () => {
+  const shape = { nodes: 3, replicationFactor: 3, partitions: 1, timing: {}, store: {} };
+  const cluster = new SimCluster(new World({ seed: 'first write' }), shape, goodDay);
+  const statuses = (): Record<string, unknown>[] => [...cluster.nodes.values()].map(({ status }) => status);
+  for (const id of cluster.ids) cluster.start(id);
+  await cluster.world.until(() => statuses().some(({ founded }) => founded === true), 10_000);
+  const first = statuses().find(({ founded }) => founded === true);
+  expect(first).toMatchObject({ placement: { kind: 'ring' }, level: { cluster: 3 } });
+});
