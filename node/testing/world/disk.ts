@@ -40,6 +40,7 @@ export interface DiskFaults {
 export interface DiskImage {
   readonly logs: ReadonlyMap<string, Buffer>;
   readonly table: TableImage;
+  readonly lastFlush?: SimDisk['lastFlush'];
 }
 
 export class SimDisk {
@@ -100,7 +101,8 @@ export class SimDisk {
 
   /** A copy of all that is durable now. */
   image(): DiskImage {
-    return { logs: new Map([...this.logs].map(([name, bytes]) => [name, Buffer.from(bytes)])), table: this.table };
+    const logs = new Map([...this.logs].map(([name, bytes]) => [name, Buffer.from(bytes)]));
+    return { logs, table: this.table, lastFlush: this.lastFlush };
   }
 
   /** Puts an old content back, as restoring a backup does. No process may have it mounted. */
@@ -109,6 +111,7 @@ export class SimDisk {
     this.trace.record(this.name, 'restored');
     this.isSpoilt = true;
     this.logs.clear();
+    this.lastFlush = image.lastFlush ?? null;
     for (const [name, bytes] of image.logs) this.logs.set(name, Buffer.from(bytes));
     this.table = image.table;
   }

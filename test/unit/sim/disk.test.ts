@@ -218,11 +218,13 @@ it('goes back to an image, and forgets everything, while nobody has it mounted',
   await write(world, file, 0, key('old'));
   await commit(world, table, [[key('a'), key('old')]]);
   const image = host.disk.image();
+  const { lastFlush } = host.disk;
   await write(world, file, 0, key('new'));
   await commit(world, table, [[key('a'), key('new')]]);
   expect(() => host.disk.restore(image)).toThrow('mounted by a#1');
   host.crash();
   host.disk.restore(image);
+  expect(host.disk.lastFlush).toBe(lastFlush);
   const second = host.boot();
   expect(second.disk.readLog('log').toString('utf8', 0, 3)).toBe('old');
   expect(second.disk.openTable().get(key('a'))?.toString()).toBe('old');
@@ -233,6 +235,7 @@ it('goes back to an image, and forgets everything, while nobody has it mounted',
   expect(host.boot().disk.readLog('log').toString('utf8', 0, 3)).toBe('old');
   host.crash();
   host.disk.wipe();
+  expect(host.disk.lastFlush).toBeNull();
   const last = host.boot();
   expect(last.disk.logs()).toEqual([]);
   expect(last.disk.openTable().get(key('a'))).toBeUndefined();
