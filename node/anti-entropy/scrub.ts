@@ -19,7 +19,7 @@ import type { Store } from '../store/store.ts';
 
 export interface ScrubOptions {
   readonly topology: Topology;
-  readonly store: Pick<Store, 'check' | 'tree' | 'markOutOfSync' | 'syncState'>;
+  readonly store: Pick<Store, 'check' | 'repairMetadata' | 'tree' | 'markOutOfSync' | 'syncState'>;
   readonly nowMs: () => number;
   readonly log: Pick<Log, 'error'>;
   /** Of a pass over all that is kept here. */
@@ -82,7 +82,7 @@ export class Scrub {
   }
 
   tick(): void {
-    const { nowMs, intervalMs } = this.#options;
+    const { nowMs, intervalMs, store, log } = this.#options;
     if (this.#unfinished !== null) return this.#check(this.#unfinished);
     for (const place of [...this.#suspects].slice(0, suspectsPerTick)) {
       this.#suspects.delete(place);
@@ -95,6 +95,8 @@ export class Scrub {
       this.#check((this.#first + this.#next++) % this.#branches);
     }
     if (this.#next < this.#branches) return;
+    const rows = store.repairMetadata();
+    if (rows.length > 0) log.error({ rows }, 'metadata rows of the table are damaged, and are rewritten from memory');
     this.#next = 0;
     this.#beganAtMs = nowMs();
     this.counters.passes++;

@@ -9,6 +9,7 @@
  */
 import type { Allocate, CopySteps, Put, Table } from '../runtime/runtime.ts';
 import { checksumOfRow } from './hash.ts';
+import { MetadataCopy } from './metadata-copy.ts';
 import { bookkeepingPut, bookkeepingValue, bulkKinds, isMemory, metaKey } from './rows.ts';
 import { replaceNode, StoreError } from './store-error.ts';
 
@@ -23,6 +24,7 @@ interface Account {
 
 export class InventoriedTable implements Table {
   readonly #table: Table;
+  readonly metadata: MetadataCopy;
   /** What each row adds. */
   readonly #shares = new Map<string, number>();
   #sum = 0;
@@ -31,6 +33,7 @@ export class InventoriedTable implements Table {
   /** Reads all rows that are no data. */
   constructor(table: Table) {
     this.#table = table;
+    this.metadata = new MetadataCopy(table);
     for (const [from, to] of bounds) for (const { key, value } of table.range(from, to)) this.#note(key, value);
   }
 
@@ -65,8 +68,8 @@ export class InventoriedTable implements Table {
   write(puts: readonly Put[], done: (error?: Error) => void): void {
     for (const [key, value] of puts) if (!bulkKinds.includes(key[0] as number)) this.#note(key, value);
     const account = { rows: this.#shares.size, sum: this.#sum };
-    if (account.rows === this.#written.rows && account.sum === this.#written.sum) return this.#table.write(puts, done);
-    this.#table.write([...puts, bookkeepingPut(inventoryKey, Buffer.from(JSON.stringify(account)))], (error) => {
+    if (account.rows === this.#written.rows && account.sum === this.#written.sum) return this.metadata.write(puts, done);
+    this.metadata.write([...puts, bookkeepingPut(inventoryKey, Buffer.from(JSON.stringify(account)))], (error) => {
       if (error === undefined) this.#written = account;
       done(error);
     });

@@ -127,6 +127,10 @@ export function suffixOfOwnerKey(tableKey: Buffer): string {
   return tableKey.toString('utf8', 1);
 }
 
+export function isMetadata(tableKey: Buffer): boolean {
+  return tableKey[0] === prefix.meta;
+}
+
 /** Is this row's value nowhere else? */
 export function isMemory(tableKey: Buffer): boolean {
   return tableKey[0] === prefix.meta || tableKey[0] === prefix.owner;
@@ -147,6 +151,7 @@ export const dataBounds = [Buffer.from([prefix.data]), Buffer.from([prefix.data 
 export const digestBounds = [Buffer.from([prefix.digest]), Buffer.from([prefix.digest + 1])] as const;
 export const tombstoneBounds = [Buffer.from([prefix.tombstone]), Buffer.from([prefix.tombstone + 1])] as const;
 export const runBounds = [Buffer.from([prefix.run]), Buffer.from([prefix.run + 1])] as const;
+export const metadataBounds = [Buffer.from([prefix.meta]), Buffer.from([prefix.meta + 1])] as const;
 export const ownerBounds = [Buffer.from([prefix.owner]), Buffer.from([prefix.owner + 1])] as const;
 
 const checksumBytes = 4;

@@ -410,6 +410,13 @@ export class Store {
     return this.#opened.damage.check(partition, branch, rowsMax);
   }
 
+  /** Rewrites the metadata rows that are corrupt, and returns their names. */
+  repairMetadata(): string[] {
+    const names = this.#opened.table.metadata.check();
+    if (names.length > 0) this.#opened.tableWriter.write([], () => {});
+    return names;
+  }
+
   #diskHealthChanged(): void {
     this.#runtime.defer(() => (this.#closing === null ? this.#relieve() : this.#closing.diskHealthChanged()));
   }

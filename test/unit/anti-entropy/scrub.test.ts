@@ -127,6 +127,52 @@ describe('a scrub', () => {
   });
 });
 
+describe('a corrupt metadata row', () => {
+  const notice = (version: number) => ({ key: '\xffaccess', version, value: Buffer.from(`users ${version}`) });
+  const noticeRow = 'mnotice/\xffaccess';
+
+  function withNotice() {
+    const bench = new Bench();
+    bench.replica.store.format.raise(3, () => {});
+    bench.replica.settle();
+    bench.replica.store.notices.keep(notice(1));
+    bench.replica.settle();
+    return bench;
+  }
+
+  it.each(['midentity', 'mjournal', 'minventory', noticeRow])('%j is rewritten, and the node starts again', (name) => {
+    const bench = withNotice();
+    const intact = bench.replica.runtime.store.table.get(name);
+    bench.flip(name, 6);
+    bench.pass();
+    bench.pass();
+    expect(bench.errors).toEqual([{ rows: [name] }]);
+    expect(bench.replica.runtime.store.table.get(name)).toEqual(intact);
+    bench.restart();
+    expect([bench.outOfSync, bench.replica.store.notices.read()]).toEqual([[], [notice(1)]]);
+  });
+
+  it('is rewritten if the node has not written it since its start', () => {
+    const bench = withNotice();
+    bench.restart();
+    bench.flip(noticeRow, 6);
+    bench.pass();
+    bench.restart();
+    expect(bench.replica.store.notices.read()).toEqual([notice(1)]);
+  });
+
+  it('does not get its old value back if newer ones are waiting to be written', () => {
+    const bench = withNotice();
+    const { store } = bench.replica;
+    bench.flip(noticeRow, 6);
+    store.notices.keep({ ...notice(1), key: '\xffline' });
+    store.notices.keep(notice(2));
+    expect(store.repairMetadata()).toEqual([noticeRow]);
+    bench.replica.settle();
+    expect(store.notices.read()[0]).toEqual(notice(2));
+  });
+});
+
 describe('what others have newer', () => {
   it('has the branch of that key read at once, and a row that is missing there is found out', () => {
     const bench = new Bench();
