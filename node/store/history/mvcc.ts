@@ -110,7 +110,8 @@ export class Mvcc implements VersionListener {
     } = this.#options;
     if (format.level < levelOfRanges) return false;
     const [row] = table.range(...dataBounds);
-    this.#beganEmpty = row === undefined && overlay.isEmpty;
+    // Not `overlay.isEmpty`, which is false during every checkpoint.
+    this.#beganEmpty = row === undefined && overlay.bytes === 0;
     this.#progress = { partition: this.#beganEmpty ? partitions : 0, after: null };
     return true;
   }

@@ -144,6 +144,17 @@ describe('the history of a replica', () => {
     expect(opened.store.past.history.readableFrom(0)).toBe(keys.length);
   });
 
+  it('includes the first write of an empty store whose level rises during a checkpoint', () => {
+    const opened = openStore();
+    opened.store.format.raise(2, () => opened.owner.commit('ka', 10, 'first'));
+    opened.store.atRest((_rest, resume) => resume());
+    opened.runtime.settle();
+    opened.owner.commit('ka', 20, 'second');
+    opened.store.flush();
+    expect(opened.store.past.history.readableFrom(partitionOf('ka'))).toBe(0);
+    expect(read(opened, all, 15)).toEqual([['ka', 10, 'first']]);
+  });
+
   it('serves no ranges from a damaged index row until that row is rebuilt', () => {
     const opened = withRuns();
     const { table } = opened.runtime.store;
