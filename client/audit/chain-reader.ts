@@ -12,6 +12,15 @@ import { Tag, type Message } from '../wire/messages/messages.ts';
 
 export type Page = Fields<AuditLogPage>;
 
+export interface ChainReaderOptions extends OperationOptions {
+  readonly since?: Date | undefined;
+  /**
+   * The nodes that have answered, shared by the readers of one operation. A reader waits for such a node to reconnect,
+   * so that a short outage does not void a long read. It does not wait for a node that was down from the start.
+   */
+  readonly answered: Set<string> | null;
+}
+
 const dialPollMs = 20;
 
 /** Whether the error concerns only one node, so that the others can still be read. */
@@ -27,13 +36,15 @@ export class ChainReader {
   readonly #router: Router;
   readonly #options: OperationOptions;
   readonly #sinceMs: number;
+  readonly #answered: Set<string> | null;
 
-  constructor(router: Router, node: string, chain: ChainName, options: OperationOptions, sinceMs = 0) {
+  constructor(router: Router, node: string, chain: ChainName, options: ChainReaderOptions) {
     this.node = node;
     this.chain = chain;
     this.#router = router;
     this.#options = { timeoutMs: options.timeoutMs, signal: options.signal };
-    this.#sinceMs = Math.max(0, sinceMs);
+    this.#sinceMs = Math.max(0, options.since?.getTime() ?? 0);
+    this.#answered = options.answered;
   }
 
   /** The next lines. `isNew`: the node has begun another chain since the previous page, which is read from its start. */
@@ -50,9 +61,27 @@ export class ChainReader {
 
   async #ask(file: number, offset: number): Promise<Page> {
     const router = this.#router;
+    const untilMs = router.nowMs() + timeoutMsOf(this.#options.timeoutMs, router.settings.timeoutMs);
+    for (;;) {
+      try {
+        const page = await this.#askOnce(file, offset, untilMs);
+        this.#answered?.add(this.node);
+        return page;
+      } catch (error) {
+        const isLost = error instanceof DtpError && error.code === 'unreachable';
+        if (!isLost || this.#answered?.has(this.node) !== true || router.nowMs() >= untilMs) {
+          this.#answered?.delete(this.node);
+          throw error;
+        }
+      }
+      await pause(router.environment, dialPollMs);
+    }
+  }
+
+  async #askOnce(file: number, offset: number, untilMs: number): Promise<Page> {
+    const router = this.#router;
     const peer = router.members.find(({ id }) => id === this.node)?.peer;
     // A handle is returned when its first node has answered. The others are still being dialled.
-    const untilMs = router.nowMs() + timeoutMsOf(this.#options.timeoutMs, router.settings.timeoutMs);
     while (peer?.session === null && peer.downReason === '' && !router.closed && router.nowMs() < untilMs)
       await pause(router.environment, dialPollMs);
     // An older node would close the session.

@@ -7,7 +7,7 @@ import { invalid, type OperationOptions } from '../options.ts';
 import { entryChains, parseLine, type AuditOutcome, type EntryChain, type StoredEntry } from '../wire/audit/format.ts';
 import { DtpError } from '../wire/errors.ts';
 import { isCovered } from '../wire/ledger/rows.ts';
-import { ChainReader, isOfOneNode } from './chain-reader.ts';
+import { ChainReader, isOfOneNode, type ChainReaderOptions } from './chain-reader.ts';
 
 export interface AuditEntry {
   /** By the clock of the node. */
@@ -72,12 +72,14 @@ export async function* readEntries(router: Router, options: AuditEntriesOptions)
   if (node !== undefined && !ids().includes(node)) throw invalid('node', `one of ${ids().join(', ')}`, node);
   const sources = new Map<string, Source[]>();
   const gaps = new Gaps(options.onGap);
+  // A follower returns to a lost node in its next round, and must not hold up the entries of the others.
+  const readerOptions = { ...options, answered: follow ? null : new Set<string>() };
   for (let isFirst = true; isFirst || follow; isFirst = false) {
     if (!isFirst) await pause(router.environment, followIntervalMs);
     if (signal?.aborted === true && follow) return;
     const nodes = ids().filter((id) => node === undefined || id === node);
     const active = nodes.flatMap((id) => {
-      if (!sources.has(id)) sources.set(id, sourcesOf(router, id, options));
+      if (!sources.has(id)) sources.set(id, sourcesOf(router, id, readerOptions));
       return sources.get(id) as Source[];
     });
     try {
@@ -99,9 +101,9 @@ export async function* readEntries(router: Router, options: AuditEntriesOptions)
   }
 }
 
-function sourcesOf(router: Router, node: string, options: AuditEntriesOptions): Source[] {
+function sourcesOf(router: Router, node: string, options: ChainReaderOptions): Source[] {
   return entryChains.map((chain) => ({
-    reader: new ChainReader(router, node, chain, options, options.since?.getTime()),
+    reader: new ChainReader(router, node, chain, options),
     entries: [],
     hasMore: true,
     lastNumber: 0,

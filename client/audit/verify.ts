@@ -5,7 +5,7 @@ import { chainNames, entryChains, startAction } from '../wire/audit/format.ts';
 import type { ChainHead, ChainName, StoredEntry } from '../wire/audit/format.ts';
 import { DtpError } from '../wire/errors.ts';
 import { ChainCheck, type Finding, type RecordedHead } from './chain-check.ts';
-import { ChainReader, isOfOneNode, type Page } from './chain-reader.ts';
+import { ChainReader, isOfOneNode, type ChainReaderOptions, type Page } from './chain-reader.ts';
 import { noAuditLog } from './entries.ts';
 
 export interface AuditVerifyOptions extends OperationOptions {
@@ -89,13 +89,14 @@ class Verifier {
   readonly former: FormerAuditLog[] = [];
   readonly heads: ChainHead[] = [];
   readonly #router: Router;
-  readonly #options: AuditVerifyOptions;
+  readonly #options: ChainReaderOptions;
   readonly #sinceMs: number;
   readonly #errors = new Map<string, DtpError>();
 
   constructor(router: Router, options: AuditVerifyOptions) {
     this.#router = router;
-    this.#options = options;
+    // `since` is left out: the hashes are checked from the first entry on.
+    this.#options = { timeoutMs: options.timeoutMs, signal: options.signal, answered: new Set() };
     this.#sinceMs = options.since?.getTime() ?? -Infinity;
     for (const head of options.heads ?? []) this.#remember({ ...head, by: savedHeads, atMs: Infinity });
   }

@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import { Tag } from '../../../client/wire/messages/messages.ts';
 import { lostPut } from '../../../node/store/meta.ts';
 import { withRows } from '../../../node/testing/faults/losses.ts';
 import { allOf } from '../../../node/testing/plan/releases.ts';
@@ -86,6 +87,35 @@ it('says what it could not check: a node of 0.2.0, and one that is down', async 
   expect(await audit.entries({ onGap: ({ node, kind }) => gaps.push(`${node} ${kind}`) })).not.toEqual([]);
   expect(gaps.sort()).toEqual(['n2 not-recording', 'n3 unreachable']);
   expect(audit.stage.cluster.failures).toEqual([]);
+});
+
+it.each([
+  ['continues when a node comes back', 1_000, []],
+  ['gives up a node that stays away', 600_000, ['n2']],
+])('%s in the middle of a read', async (_name, downMs, lost) => {
+  const audit = await AuditStage.open(64 * KiB);
+  await audit.act('n2', 8);
+  const crashAtSecondPage = () => {
+    let pages = 0;
+    const received = ({ to, message }) => {
+      if (to === 'n2' && message[0] === Tag.auditLogWanted && message[2] === 'admin' && ++pages === 2)
+        audit.stage.cluster.crash('n2', downMs);
+    };
+    audit.stage.cluster.rules.push({ received });
+  };
+  const ofN2 = { action: 'remove-recovery-point', node: 'n2' };
+  const whole = await audit.entries(ofN2);
+  const gaps = [];
+
+  crashAtSecondPage();
+  const entries = await audit.entries({ ...ofN2, onGap: ({ node }) => gaps.push(node) });
+  expect(gaps).toEqual(lost);
+  expect(entries.length === whole.length).toBe(lost.length === 0);
+
+  crashAtSecondPage();
+  const { intact, nodes } = await audit.verify();
+  expect(nodes.filter(({ reachable }) => !reachable).map(({ id }) => id)).toEqual(lost);
+  expect(intact).toBe(true);
 });
 
 it('checks a single node against saved heads, and can ignore a settled incident', async () => {
