@@ -264,6 +264,7 @@ class Run {
     await this.#until(() => this.#cluster.clientsDone, farewellMsMax, () => 'reads-stuck: the last reads come to no end');
     const auditor = this.#auditor;
     if (auditor === null) return;
+    this.#tenants?.stop();
     const options = { random: this.#random.fork('last auditor'), hasty: false, release: 'present' } as const;
     this.#cluster.addClient('last-auditor', options, (client) => auditor.finish(client));
     await this.#until(() => this.#cluster.clientsDone, healingMsMax, () => 'audit-stuck: the audit log cannot be read to its end');

@@ -61,6 +61,7 @@ export class Tenants {
   readonly #random: Random;
   /** Oldest first. */
   readonly #tokens: string[] = [];
+  #endMs = 0;
 
   constructor(cluster: SimCluster, random: Random, clients: readonly string[]) {
     this.#cluster = cluster;
@@ -83,12 +84,17 @@ export class Tenants {
 
   start(durationMs: number): void {
     const { world, certificates } = this.#cluster;
-    const endMs = world.nowMs + durationMs;
+    this.#endMs = world.nowMs + durationMs;
     for (const name of tenants) {
       certificates?.give(name, name === 'ann' ? null : { name });
       const random = this.#random.fork(name);
-      world.addHost(name).start((runtime) => this.#visit(runtime, random, durationMs / requestsPerTenant, endMs));
+      world.addHost(name).start((runtime) => this.#visit(runtime, random, durationMs / requestsPerTenant));
     }
+  }
+
+  /** The tenants outlast a workload that ends early. */
+  stop(): void {
+    this.#endMs = 0;
   }
 
   /** Carries out the next order, if there is one. */
@@ -121,7 +127,7 @@ export class Tenants {
     if (token !== undefined) this.#tokens.push(token);
   }
 
-  #visit(runtime: SimRuntime, random: Random, pauseMs: number, endMs: number): void {
+  #visit(runtime: SimRuntime, random: Random, pauseMs: number): void {
     const cluster = this.#cluster;
     const dial = (): Probe => {
       const token = runtime.process.host === 'ann' ? this.#tokens.at(random.chance(0.8) ? -1 : 0) : undefined;
@@ -133,7 +139,7 @@ export class Tenants {
     };
     let probe = dial();
     const act = (): void => {
-      if (cluster.over || cluster.world.nowMs >= endMs) return probe.session.close('the run is over');
+      if (cluster.over || cluster.world.nowMs >= this.#endMs) return probe.session.close('the run is over');
       runtime.after(pauseMs, act);
       if (probe.end !== null) return void (probe = dial());
       if (probe.number === 0) return;

@@ -45,6 +45,7 @@ export class Auditor implements Rule {
   readonly #confirmed = new Map<string, Confirmed>();
   /** The name of a file of each node's admin chain shows whether the chain is still the same. */
   readonly #logIds = new Map<string, string>();
+  #confirmations = 0;
 
   constructor(cluster: SimCluster, injections: readonly Injection[]) {
     this.#cluster = cluster;
@@ -65,6 +66,7 @@ export class Auditor implements Rule {
     const request = this.#requests.get(name);
     this.#requests.delete(name);
     if (request === undefined || message[0] === Tag.failed || message[0] === Tag.aborted) return;
+    this.#confirmations++;
     const { writes, changes } = this.#confirmedBy(from);
     if (request[0] !== Tag.commit) return void changes.set(request[0], (changes.get(request[0]) ?? 0) + 1);
     if (this.#cluster.config.audit?.writes.length === 0) return;
@@ -89,13 +91,15 @@ export class Auditor implements Rule {
     const timeoutMs = undisturbedMs;
     for (let attempt = 1; attempt <= attemptsMax; attempt++) {
       const entries: AuditEntry[] = [];
+      const confirmations = this.#confirmations;
       let isComplete = true;
       try {
         const verification = await db.auditLog.verify({ timeoutMs });
         this.#judge(verification);
         const onGap = ({ kind }: { kind: string }): void => void (isComplete &&= kind !== 'unreachable');
         for await (const entry of db.auditLog.entries({ timeoutMs, onGap })) entries.push(entry);
-        if (isComplete && verification.complete) {
+        // The entry of a request that was confirmed meanwhile may follow the end of what was read.
+        if (isComplete && verification.complete && confirmations === this.#confirmations) {
           for (const { id, recording } of verification.nodes) if (recording) this.#compare(id, entries);
           return;
         }
