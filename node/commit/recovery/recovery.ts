@@ -30,7 +30,7 @@ import {
 } from '../../../client/wire/messages/messages.ts';
 import { ABORT, formatTxnId, UNDECIDED, type Decision, type TxnId } from '../../../client/wire/messages/transaction.ts';
 import type { Outbox } from '../../membership/outbox.ts';
-import { membersOf, type Views } from '../../membership/topology.ts';
+import { membersOf, type Group, type Views } from '../../membership/topology.ts';
 import { invariant } from '../../invariant.ts';
 import type { Log } from '../../runtime/runtime.ts';
 import {
@@ -272,10 +272,24 @@ export class Recovery {
     // a majority of the home group would know.
     const counts = (member: string) =>
       finishedAt.has(member) || (isFinished ? witnesses.get(member)?.timestamp === 0 : witnesses.has(member));
-    if (!isQuorum(isFinished && scope === 'known' ? groups.slice(0, 1) : witnessing, counts)) return;
+    const required = isFinished && scope === 'known' ? groups.slice(0, 1) : witnessing;
+    if (!isQuorum(required, counts)) return;
     if (scope === 'claimed') this.#askEverywhere(attempt);
     else if (!isFinished) this.#propose(attempt);
-    else this.#end(attempt, [...finishedAt.values()].includes(UNDECIDED) ? UNDECIDED : ABORT);
+    else this.#endFinished(attempt, required, counts);
+  }
+
+  /**
+   * A replica that has forgotten the outcome, because it expired or its disk was lost, proves nothing. The others may still
+   * know it, so the recovery waits for them while they can form a majority.
+   */
+  #endFinished(attempt: RecoveryAttempt, required: readonly Group[], hasAnswered: (member: string) => boolean): void {
+    const { finishedAt, witnesses, forgotBy } = attempt;
+    const deniesCommit = (member: string): boolean => hasAnswered(member) && finishedAt.get(member) !== UNDECIDED;
+    const mayAnswer = (member: string): boolean =>
+      !finishedAt.has(member) && !witnesses.has(member) && !forgotBy.has(member) && this.#options.outbox.isUp(member);
+    if (isQuorum(required, deniesCommit)) this.#end(attempt, ABORT);
+    else if (!isQuorum(required, (member) => deniesCommit(member) || mayAnswer(member))) this.#end(attempt, UNDECIDED);
   }
 
   /** No replica of the groups that a client named has a record of it: those of all others are asked too. */

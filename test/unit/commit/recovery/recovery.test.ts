@@ -247,6 +247,8 @@ describe('a transaction that is finished', () => {
     reversed.start();
     reversed.promise('n3');
     reversed.finished('n1', UNDECIDED);
+    expect(reversed.outcomes).toEqual([]);
+    reversed.finished('n2', UNDECIDED);
     expect(reversed.outcomes).toEqual([UNDECIDED]);
   });
 
@@ -262,16 +264,30 @@ describe('a transaction that is finished', () => {
     expect(bench.outcomes).toEqual([]);
   });
 
-  it('has no outcome any more if one of them has forgotten, unless another remembers the commit', () => {
-    const forgotten = new Bench();
-    forgotten.start();
-    forgotten.finished('n1', UNDECIDED);
-    forgotten.finished('n2', ABORT);
-    expect(forgotten.outcomes).toEqual([UNDECIDED]);
-    const remembered = new Bench();
-    remembered.start();
-    remembered.finished('n1', UNDECIDED);
-    remembered.finished('n2', 130);
-    expect(remembered.outcomes).toEqual([130]);
+  it('was committed if one replica has forgotten and another remembers the commit', () => {
+    const bench = new Bench();
+    bench.start();
+    bench.finished('n1', UNDECIDED);
+    bench.finished('n2', 130);
+    expect(bench.outcomes).toEqual([130]);
+  });
+
+  it.each([ABORT, 130, UNDECIDED])('takes the answer of the third replica (%i) if one has forgotten and one knows no commit', (third) => {
+    const bench = new Bench();
+    bench.start();
+    bench.finished('n1', UNDECIDED);
+    bench.finished('n2', ABORT);
+    expect(bench.outcomes).toEqual([]);
+    bench.finished('n3', third);
+    expect(bench.outcomes).toEqual([third]);
+  });
+
+  it('has no outcome any more if one replica has forgotten, one knows no commit, and the third is down', () => {
+    const bench = new Bench();
+    bench.start();
+    bench.outbox.down.add('n1');
+    bench.finished('n3', UNDECIDED);
+    bench.finished('n2', ABORT);
+    expect(bench.outcomes).toEqual([UNDECIDED]);
   });
 });
