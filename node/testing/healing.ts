@@ -56,6 +56,7 @@ export function unhealed(cluster: SimCluster): string | null {
     if (level.cluster >= levelOfLine && status.isStartingTimeline) return `${id} has not started its new timeline`;
     lines.add(line);
     if (lines.size > 1) return `nodes have different timeline IDs: ${[...lines].join(', ')}`;
+    if (cluster.world.host(id).disk.isDelayed) return `the disk of ${id} is still delayed by a fault`;
     if (disk.state !== 'sound') return `${id} reports its disk as ${disk.state}`;
     if (doubtful !== null) return `${id} is out of sync in ${doubtful.partitions} partitions: ${doubtful.why}`;
     if (encryption?.plainText.includes('journal') === true) return `${id} still has its journal in plain text`;

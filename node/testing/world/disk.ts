@@ -63,6 +63,7 @@ export class SimDisk {
   /** Called with what a process hands to a log, whatever becomes of it. */
   onLogWrite: ((bytes: Buffer) => void) | null = null;
   #mountedBy: SimProcess | null = null;
+  #delayedUntilMs = 0;
   readonly #commitWatches = new Set<() => void>();
 
   constructor(name: string, scheduler: Scheduler, random: Random, trace: Trace, options: DiskOptions) {
@@ -96,7 +97,14 @@ export class SimDisk {
 
   /** How long it takes to make so many bytes durable. */
   durationMs(bytes: number): number {
-    return drawLatency(this.random, this.#options.flush) + bytes / this.#options.bytesPerMs + this.faults.delayMs;
+    const ms = drawLatency(this.random, this.#options.flush) + bytes / this.#options.bytesPerMs + this.faults.delayMs;
+    if (this.faults.delayMs > 0) this.#delayedUntilMs = Math.max(this.#delayedUntilMs, this.scheduler.nowMs + ms);
+    return ms;
+  }
+
+  /** Whether a write that began during a fault is still delayed by it. */
+  get isDelayed(): boolean {
+    return this.scheduler.nowMs < this.#delayedUntilMs;
   }
 
   /** A copy of all that is durable now. */

@@ -191,6 +191,20 @@ it('is slow when told to be', async () => {
   expect(world.nowMs - slowSinceMs).toBeGreaterThan(1_000);
 });
 
+it('reports a write that is still delayed after the fault has ended', async () => {
+  const { world, host, runtime } = machine();
+  const file = runtime.disk.openLog('log', size);
+  await write(world, file, 0, key('x'));
+  expect(host.disk.isDelayed).toBe(false);
+  host.disk.faults.delayMs = 1_000;
+  file.write(0, [key('x')], () => {});
+  host.disk.faults.delayMs = 0;
+  await world.runFor(900);
+  expect(host.disk.isDelayed).toBe(true);
+  await world.runFor(200);
+  expect(host.disk.isDelayed).toBe(false);
+});
+
 it('rots by the bit, in a log and in the table', async () => {
   const { world, host, runtime } = machine();
   const file = runtime.disk.openLog('log', size);
