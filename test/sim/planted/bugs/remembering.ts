@@ -133,8 +133,8 @@ export const rememberingBugs: readonly PlantedBug[] = [
     wrong: 'One replica of the home group that has no commit of that name is enough for an abort: it may never have heard of it.',
     patches: [{
       module: 'node/commit/recovery/recovery.ts',
-      find: '$required = $isFinished && $isKnown ? $homeGroup : $groups',
-      replace: '$required = $isFinished ? [{ members: attempt.members, majority: 1 }] : $groups',
+      find: '$isFinished && $isKnown ? $groups.slice(0, 1) : $witnessing',
+      replace: '$isFinished ? $groups.slice(0, 1).map((group) => ({ ...group, majority: 1 })) : $witnessing',
     }],
   },
 ];
