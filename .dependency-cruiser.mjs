@@ -15,7 +15,8 @@ const room = (name, files, ...imports) => {
 };
 
 room('scripts', '^[.]ci/');
-room('client/wire', '^client/wire/');
+// Messages carry the stored formats, and the formats use the protocol's encodings.
+room('client/wire', '^client/(wire|formats)/');
 // Nodes, clients and commands share one configuration reader.
 room('client/config', '^client/config/', 'client/wire');
 // In order: code shared by all calls, the administrative calls, and the `Database` class that exposes them.

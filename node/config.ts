@@ -13,7 +13,7 @@ import { isTlsRequired } from '../client/config/cluster-file.ts';
 import type { Document, Path } from '../client/config/document.ts';
 import { ClusterFileError, dotted, faultLine } from '../client/config/fault.ts';
 import { encodePrefix } from '../client/keys/prefix.ts';
-import { auditBytes, auditPrefixesMax, type AuditSettings } from '../client/wire/audit/settings.ts';
+import { auditBytes, auditPrefixesMax, type AuditSettings } from '../client/formats/audit/settings.ts';
 import { isKeySource, sourceExamples } from '../client/config/key-source.ts';
 import { loginModes, type LoginMode } from '../client/wire/auth/access-record.ts';
 import type { VersionedView } from '../client/wire/placement/full-view-codec.ts';

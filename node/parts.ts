@@ -1,6 +1,6 @@
 /** The composition root: makes the parts of a node and connects them. */
 import { limits } from '../client/wire/limits.ts';
-import type { AuditSettings } from '../client/wire/audit/settings.ts';
+import type { AuditSettings } from '../client/formats/audit/settings.ts';
 import type { LoginMode } from '../client/wire/auth/access-record.ts';
 import { releaseOf } from '../client/wire/release.ts';
 import type { Session, SessionMessage } from '../client/wire/transport/session.ts';

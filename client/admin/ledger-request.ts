@@ -6,7 +6,7 @@ import { backoffMs, pause } from '../connection/retry.ts';
 import type { Router } from '../connection/routing.ts';
 import { checkOperationOptions, timeoutMsOf, type OperationOptions } from '../options.ts';
 import { DtpError } from '../wire/errors.ts';
-import { headKey } from '../wire/ledger/rows.ts';
+import { headKey } from '../formats/ledger/rows.ts';
 import { fieldsOf, type Fields } from '../wire/messages/fields.ts';
 import { levelOfLedger, type LedgerAnswer, type LedgerRequest } from '../wire/messages/ledger-messages.ts';
 import { Tag } from '../wire/messages/messages.ts';

@@ -1,6 +1,6 @@
 import type { Router } from '../connection/routing.ts';
 import type { OperationOptions } from '../options.ts';
-import type { EncryptionStatus } from '../wire/encryption/options.ts';
+import type { EncryptionStatus } from '../formats/encryption/options.ts';
 import { fieldsOf } from '../wire/messages/fields.ts';
 import { Tag, type Message, type StatusIs } from '../wire/messages/messages.ts';
 import { NodeCall } from './node-call.ts';

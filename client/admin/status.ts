@@ -1,7 +1,7 @@
 /** The status that each node reports. */
 import type { OperationOptions } from '../options.ts';
 import type { Router } from '../connection/routing.ts';
-import type { EncryptionStatus } from '../wire/encryption/options.ts';
+import type { EncryptionStatus } from '../formats/encryption/options.ts';
 import type { AccessStatus } from '../wire/messages/access-messages.ts';
 import type { ChangeStatus } from '../wire/messages/change-status.ts';
 import { fieldsOf } from '../wire/messages/fields.ts';

@@ -2,7 +2,7 @@
 import { types } from 'node:util';
 import type { Router } from '../connection/routing.ts';
 import { flagOf, invalid, refuseUnknown } from '../options.ts';
-import { auditOutcomes } from '../wire/audit/format.ts';
+import { auditOutcomes } from '../formats/audit/format.ts';
 import { readEntries, type AuditEntriesOptions, type AuditEntry } from './entries.ts';
 import { isChainHead, verifyAuditLog, type AuditVerification, type AuditVerifyOptions } from './verify.ts';
 

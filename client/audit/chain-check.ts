@@ -1,6 +1,6 @@
 /** Checks the lines of one chain against each other, and against the heads that were recorded of it. */
-import { beforeFirst, fingerprintDigits, follows, parseLine, rotateAction } from '../wire/audit/format.ts';
-import type { ChainHead, Link, StoredEntry } from '../wire/audit/format.ts';
+import { beforeFirst, fingerprintDigits, follows, parseLine, rotateAction } from '../formats/audit/format.ts';
+import type { ChainHead, Link, StoredEntry } from '../formats/audit/format.ts';
 
 /** `by` is the node that has recorded the head, or the words for where else it comes from. */
 export type RecordedHead = ChainHead & { readonly by: string; readonly atMs: number };

@@ -4,7 +4,7 @@ import { notSupported } from '../connection/first-release.ts';
 import { pause } from '../connection/retry.ts';
 import type { Router } from '../connection/routing.ts';
 import { timeoutMsOf, type OperationOptions } from '../options.ts';
-import type { ChainName } from '../wire/audit/format.ts';
+import type { ChainName } from '../formats/audit/format.ts';
 import { DtpError } from '../wire/errors.ts';
 import { levelOfAuditLog, type AuditLogPage } from '../wire/messages/audit-log-messages.ts';
 import { fieldsOf, type Fields } from '../wire/messages/fields.ts';

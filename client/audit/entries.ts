@@ -4,9 +4,15 @@ import type { Router } from '../connection/routing.ts';
 import { decodeKey, type Key } from '../keys/keys.ts';
 import { decodePrefix, encodePrefix, type Prefix } from '../keys/prefix.ts';
 import { invalid, type OperationOptions } from '../options.ts';
-import { entryChains, parseLine, type AuditOutcome, type EntryChain, type StoredEntry } from '../wire/audit/format.ts';
+import {
+  entryChains,
+  parseLine,
+  type AuditOutcome,
+  type EntryChain,
+  type StoredEntry,
+} from '../formats/audit/format.ts';
 import { DtpError } from '../wire/errors.ts';
-import { isCovered } from '../wire/ledger/rows.ts';
+import { isCovered } from '../formats/ledger/rows.ts';
 import { ChainReader, isOfOneNode, type ChainReaderOptions } from './chain-reader.ts';
 
 export interface AuditEntry {

@@ -1,8 +1,8 @@
 /** Verifies every node's chains, and compares them with the heads that the other nodes have recorded. */
 import type { Router } from '../connection/routing.ts';
 import type { OperationOptions } from '../options.ts';
-import { chainNames, entryChains, startAction } from '../wire/audit/format.ts';
-import type { ChainHead, ChainName, StoredEntry } from '../wire/audit/format.ts';
+import { chainNames, entryChains, startAction } from '../formats/audit/format.ts';
+import type { ChainHead, ChainName, StoredEntry } from '../formats/audit/format.ts';
 import { DtpError } from '../wire/errors.ts';
 import { ChainCheck, type Finding, type RecordedHead } from './chain-check.ts';
 import { ChainReader, isOfOneNode, type ChainReaderOptions, type Page } from './chain-reader.ts';

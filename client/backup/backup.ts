@@ -1,6 +1,6 @@
 /** A finished backup and the chain of backups that it depends on. */
 import { isDeepStrictEqual } from 'node:util';
-import type { Layout } from '../wire/blocks/leaves.ts';
+import type { Layout } from '../formats/blocks/leaves.ts';
 import { BackupFault, damaged } from './fault.ts';
 import { contentOf, type Folder } from './folder.ts';
 import { blockFilePattern } from './format2/block-file.ts';

@@ -11,7 +11,7 @@ import { DtpError } from '../wire/errors.ts';
 import { dueMsOf, ExpiryKind, withExpiry, withoutExpiry } from '../wire/values/expiry.ts';
 import { wallMsOf } from '../wire/instants.ts';
 import { keyBehind, keyRange } from '../wire/placement/key-range.ts';
-import { prefixesKey } from '../wire/ledger/rows.ts';
+import { prefixesKey } from '../formats/ledger/rows.ts';
 import { Tag } from '../wire/messages/messages.ts';
 import { limits } from '../wire/limits.ts';
 import { levelOfBackupBlocks } from '../wire/messages/backup-messages.ts';

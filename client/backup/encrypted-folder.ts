@@ -4,8 +4,8 @@
  * A backup is encrypted if it has a keyring. A file is a sequence of pieces, so that a part can be read without the
  * rest. The last piece is the only short one, and may be empty, so a file cannot be cut unnoticed.
  */
-import { Cipher, keyBytes, overheadBytes, type RandomBytes } from '../wire/encryption/cipher.ts';
-import { decodeKeyring, encodeKeyring, KeyError, keyringName, type MasterKeys } from '../wire/encryption/keyring.ts';
+import { Cipher, keyBytes, overheadBytes, type RandomBytes } from '../formats/encryption/cipher.ts';
+import { decodeKeyring, encodeKeyring, KeyError, keyringName, type MasterKeys } from '../formats/encryption/keyring.ts';
 import { presentRelease } from '../wire/release.ts';
 import { isRowFile } from './backup.ts';
 import { damaged } from './fault.ts';

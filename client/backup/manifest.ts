@@ -1,6 +1,6 @@
 /** A backup's metadata. The manifest is written last, so a backup is complete if and only if it has one. */
 import { hash } from 'node:crypto';
-import type { Layout } from '../wire/blocks/leaves.ts';
+import type { Layout } from '../formats/blocks/leaves.ts';
 import type { Work } from '../wire/messages/work.ts';
 import { presentRelease } from '../wire/release.ts';
 import type { Key, Version } from '../wire/messages/transaction.ts';

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { Command, CommanderError } from 'commander';
 import { BackupFault } from '../backup/fault.ts';
 import { ClusterFileError } from '../config/fault.ts';
-import { KeyError } from '../wire/encryption/keyring.ts';
+import { KeyError } from '../formats/encryption/keyring.ts';
 import { DtpError } from '../wire/errors.ts';
 import { loadCommands } from './commands.ts';
 import { endingOf, exitCodes, InputError } from './exit-codes.ts';

@@ -1,5 +1,5 @@
 /** Reads a master key in the forms in which tools and people write one, and refuses one that is not random. */
-import { keyBytes } from '../wire/encryption/cipher.ts';
+import { keyBytes } from '../formats/encryption/cipher.ts';
 import { decodeText } from './text.ts';
 
 /** The message completes a sentence about the key's source. It never quotes the input. */

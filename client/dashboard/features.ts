@@ -1,7 +1,7 @@
 /** Reads queues, their dead letters, and the branches that are in doubt in other databases. */
 import { escapeControls } from '../cli/output/escape-controls.ts';
 import type { Database, QueueStatus } from '../index.ts';
-import { needsAttention } from '../layers/participants/survey.ts';
+import { needsAttention } from '../layers/join/survey.ts';
 import type { BranchRow, Features, QueueDetails, QueueRow } from './model.ts';
 import { clip, commandWith, problemOf, valueLine } from './text.ts';
 

@@ -1,7 +1,7 @@
 /** The `audit` option of `open`. */
 import { encodePrefix, type Prefix } from '../keys/prefix.ts';
 import { invalid, refuseUnknown } from '../options.ts';
-import { auditBytes, auditPrefixesMax, type AuditSettings } from '../wire/audit/settings.ts';
+import { auditBytes, auditPrefixesMax, type AuditSettings } from '../formats/audit/settings.ts';
 
 export interface AuditOption {
   /** Writes under these prefixes are recorded too. */

@@ -6,7 +6,7 @@ import { connect, Database } from '../database.ts';
 import { placeHere } from '../failure.ts';
 import { connectOptionNames, flagOf, invalid, refuseUnknown, settingsOf, type ConnectOptions } from '../options.ts';
 import { embeddedUrl, isEmbeddedUrl, type AttachOptions, type Attachment, type LogEvent } from '../wire/embedded.ts';
-import type { EncryptionOptions } from '../wire/encryption/options.ts';
+import type { EncryptionOptions } from '../formats/encryption/options.ts';
 import type { Environment } from '../wire/environment.ts';
 import { auditSettingsOf, type AuditOption } from './audit-option.ts';
 import { loadEngine } from './engine.ts';

@@ -2,8 +2,8 @@
 import { decodeKey, encodeKey, type Key } from '../keys/keys.ts';
 import { invalid } from '../options.ts';
 import { DtpError } from '../wire/errors.ts';
-import { EntryKind, isOfKey, type Entry } from '../wire/ledger/entry.ts';
-import { decodeInclusion, formatRoot, parseRoot, rootOf } from '../wire/ledger/inclusion.ts';
+import { EntryKind, isOfKey, type Entry } from '../formats/ledger/entry.ts';
+import { decodeInclusion, formatRoot, parseRoot, rootOf } from '../formats/ledger/inclusion.ts';
 import { isTupleKey } from '../wire/placement/tuple-keys.ts';
 import { dueMsOf, withoutExpiry } from '../wire/values/expiry.ts';
 import { decodeValue, encodeValue } from '../wire/values/values.ts';

@@ -1,9 +1,9 @@
 /** Reads all blocks, or all pending changes, from a snapshot. That needs permission to read every key. */
 import type { RawSnapshot } from '../backup/cluster.ts';
 import type { Row } from '../backup/rows.ts';
-import type { Change } from '../wire/ledger/entry.ts';
-import { changesIn, decodePart, inCommitOrder, pendingRange, type PendingPlace } from '../wire/ledger/pending.ts';
-import { familyStart, under, unframed, withoutPart, type Bounds } from '../wire/ledger/rows.ts';
+import type { Change } from '../formats/ledger/entry.ts';
+import { changesIn, decodePart, inCommitOrder, pendingRange, type PendingPlace } from '../formats/ledger/pending.ts';
+import { familyStart, under, unframed, withoutPart, type Bounds } from '../formats/ledger/rows.ts';
 
 export type RowSource = Pick<RawSnapshot, 'rows'>;
 

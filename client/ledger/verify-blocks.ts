@@ -1,10 +1,17 @@
 /** Recomputes every hash and index row of the ledger from its entries, and compares them with the stored ones. */
 import { wallMsOf } from '../wire/instants.ts';
-import { decodeBlock, edgeAt, encodePosition, firstPosition, positionAfter, type Block } from '../wire/ledger/block.ts';
-import { decodeRedaction, EntryKind, type Change } from '../wire/ledger/entry.ts';
-import { chainLink, chainStart, sha256, type TreeEdge } from '../wire/ledger/hashes.ts';
-import { formatRoot, type Root } from '../wire/ledger/inclusion.ts';
-import { indexOf, summariesOf, type BlockIndex } from '../wire/ledger/key-index.ts';
+import {
+  decodeBlock,
+  edgeAt,
+  encodePosition,
+  firstPosition,
+  positionAfter,
+  type Block,
+} from '../formats/ledger/block.ts';
+import { decodeRedaction, EntryKind, type Change } from '../formats/ledger/entry.ts';
+import { chainLink, chainStart, sha256, type TreeEdge } from '../formats/ledger/hashes.ts';
+import { formatRoot, type Root } from '../formats/ledger/inclusion.ts';
+import { indexOf, summariesOf, type BlockIndex } from '../formats/ledger/key-index.ts';
 import {
   blockKey,
   familyStart,
@@ -15,8 +22,8 @@ import {
   summaryKey,
   under,
   withoutPart,
-} from '../wire/ledger/rows.ts';
-import type { Head } from '../wire/ledger/state.ts';
+} from '../formats/ledger/rows.ts';
+import type { Head } from '../formats/ledger/state.ts';
 import type { Key, Value } from '../wire/messages/transaction.ts';
 import { keyInWords, keyOrBytes, type Problems, type Redaction } from './findings.ts';
 import { storedBlocks, type RowSource } from './stored-blocks.ts';

@@ -1,10 +1,10 @@
 /** Compares the present value of every key under the ledger's prefixes with the key's newest entry. */
 import { wallMsOf } from '../wire/instants.ts';
-import { decodeBlock } from '../wire/ledger/block.ts';
-import { EntryKind, isOfKey, type Change, type Entry } from '../wire/ledger/entry.ts';
-import { sha256 } from '../wire/ledger/hashes.ts';
-import { fingerprintOf } from '../wire/ledger/key-index.ts';
-import { isCovered, under, type Bounds } from '../wire/ledger/rows.ts';
+import { decodeBlock } from '../formats/ledger/block.ts';
+import { EntryKind, isOfKey, type Change, type Entry } from '../formats/ledger/entry.ts';
+import { sha256 } from '../formats/ledger/hashes.ts';
+import { fingerprintOf } from '../formats/ledger/key-index.ts';
+import { isCovered, under, type Bounds } from '../formats/ledger/rows.ts';
 import type { Key, Version } from '../wire/messages/transaction.ts';
 import { featureRange } from '../wire/placement/feature-range.ts';
 import { partsAround } from '../ranges/gap.ts';

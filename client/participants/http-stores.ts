@@ -1,5 +1,5 @@
 /** Stores for `tccService`. */
-import { checkName } from '../layers/participants/participant.ts';
+import { checkName } from '../layers/join/participant.ts';
 import type { Handle } from '../layers/handle.ts';
 import type { Transaction } from '../layers/transaction.ts';
 import type { Reservation, ReservationStore } from './http-service.ts';

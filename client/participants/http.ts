@@ -1,12 +1,6 @@
 /** `dtp-cluster/participants/http`: an HTTP service as a participant, by try, confirm and cancel. */
-import {
-  checkName,
-  messageOf,
-  missingAwait,
-  participantError,
-  usedTooLate,
-} from '../layers/participants/participant.ts';
-import type { Branch, BranchContext, Ending, Participant } from '../layers/participants/participant.ts';
+import { checkName, messageOf, missingAwait, participantError, usedTooLate } from '../layers/join/participant.ts';
+import type { Branch, BranchContext, Ending, Participant } from '../layers/join/participant.ts';
 import { refuseUnknown } from '../options.ts';
 import { DtpError } from '../wire/errors.ts';
 import { TryRefused, type Action } from './http-service.ts';

@@ -1,7 +1,7 @@
 /** `dtp-cluster/participants/mysql`: MySQL or MariaDB as a participant, by XA transactions. */
 import type { Connection as CallbackConnection, Pool as CallbackPool } from 'mysql2';
 import type { Pool, PoolConnection, RowDataPacket } from 'mysql2/promise';
-import { messageOf, participantError, type Decision, type Participant } from '../layers/participants/participant.ts';
+import { messageOf, participantError, type Decision, type Participant } from '../layers/join/participant.ts';
 import { DtpError } from '../wire/errors.ts';
 import { joinedMysql, type JoinedMysql } from './mysql-client.ts';
 import { identityPrefix, literal, markerTableDenied, poolExhausted } from './sql-driver.ts';

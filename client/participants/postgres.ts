@@ -1,6 +1,6 @@
 /** `dtp-cluster/participants/postgres`: PostgreSQL as a participant, by prepared transactions. */
 import type pg from 'pg';
-import { messageOf, participantError, type Decision, type Participant } from '../layers/participants/participant.ts';
+import { messageOf, participantError, type Decision, type Participant } from '../layers/join/participant.ts';
 import { DtpError } from '../wire/errors.ts';
 import { joinedPostgres, type JoinedPostgres } from './postgres-client.ts';
 import { identityPrefix, literal, markerTableDenied, poolExhausted } from './sql-driver.ts';

@@ -2,8 +2,8 @@
  * A branch on one SQL connection. It keeps the connection until it is finished: otherwise transactions that wait for its locks could
  * take the whole pool, and leave no connection for the commit that would release them.
  */
-import { missingAwait, participantError, usedTooLate } from '../layers/participants/participant.ts';
-import type { Branch, BranchContext, Decision, Ending } from '../layers/participants/participant.ts';
+import { missingAwait, participantError, usedTooLate } from '../layers/join/participant.ts';
+import type { Branch, BranchContext, Decision, Ending } from '../layers/join/participant.ts';
 import type { DtpError } from '../wire/errors.ts';
 import type { Guard, SqlConnection, SqlDriver } from './sql-driver.ts';
 

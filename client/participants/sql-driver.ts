@@ -1,5 +1,5 @@
 /** What a kind of SQL database provides to sql-participant.ts. */
-import { participantError, type Decision } from '../layers/participants/participant.ts';
+import { participantError, type Decision } from '../layers/join/participant.ts';
 import { invalid } from '../options.ts';
 import type { DtpError } from '../wire/errors.ts';
 

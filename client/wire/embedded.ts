@@ -1,6 +1,6 @@
 /** The interface between `open` and the embedded node. The node is loaded at run time, so that the client imports none of it. */
-import type { AuditSettings } from './audit/settings.ts';
-import type { EncryptionOptions } from './encryption/options.ts';
+import type { AuditSettings } from '../formats/audit/settings.ts';
+import type { EncryptionOptions } from '../formats/encryption/options.ts';
 import type { Connection } from './environment.ts';
 import type { DtpError } from './errors.ts';
 

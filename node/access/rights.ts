@@ -1,6 +1,6 @@
 /** A user's permissions: the union of its roles. `admin` includes all others. */
 import type { RoleRecord } from '../../client/wire/auth/access-record.ts';
-import { isLedgerKey, ledgerRange } from '../../client/wire/ledger/rows.ts';
+import { isLedgerKey, ledgerRange } from '../../client/formats/ledger/rows.ts';
 import type { Key } from '../../client/wire/messages/transaction.ts';
 
 /**

@@ -1,5 +1,5 @@
 /** A node's status report, which `dtp status` shows and `--json` gives to programs. */
-import type { EncryptionStatus } from '../../client/wire/encryption/options.ts';
+import type { EncryptionStatus } from '../../client/formats/encryption/options.ts';
 import { ticksPerMs } from '../../client/wire/instants.ts';
 import { presentRelease } from '../../client/wire/release.ts';
 import { ABORT, formatTxnId } from '../../client/wire/messages/transaction.ts';

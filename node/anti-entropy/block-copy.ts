@@ -7,8 +7,8 @@
  * replica can continue behind any key. So a fast source does more of the work, and takes over from one that is slow.
  * Progress is written with each block (store/blocks/block-marks.ts), and survives a crash of either side.
  */
-import { BlockReader, DamagedBlock, type CheckedBlock } from '../../client/wire/blocks/block.ts';
-import { TransferSize } from '../../client/wire/blocks/transfer-size.ts';
+import { BlockReader, DamagedBlock, type CheckedBlock } from '../../client/formats/blocks/block.ts';
+import { TransferSize } from '../../client/formats/blocks/transfer-size.ts';
 import { Tag, type MessageOf } from '../../client/wire/messages/messages.ts';
 import type { Work } from '../../client/wire/messages/work.ts';
 import type { Outbox } from '../membership/outbox.ts';

@@ -1,5 +1,5 @@
 /** Answers requests for blocks (block-copy.ts). It remembers only each peer's latest request. */
-import { BlockWriter } from '../../client/wire/blocks/block.ts';
+import { BlockWriter } from '../../client/formats/blocks/block.ts';
 import { Tag, type MessageOf } from '../../client/wire/messages/messages.ts';
 import type { Topology } from '../membership/topology.ts';
 import type { Store } from '../store/store.ts';

@@ -2,10 +2,10 @@
  * What the audit log records of each message that a client may send. The table is typed by the permission table, so a
  * message without a row here does not compile.
  */
-import type { Details } from '../../client/wire/audit/format.ts';
+import type { Details } from '../../client/formats/audit/format.ts';
 import { decodeAccess } from '../../client/wire/auth/access-record.ts';
-import { decodeMark } from '../../client/wire/blocks/loading-mark.ts';
-import { isCovered } from '../../client/wire/ledger/rows.ts';
+import { decodeMark } from '../../client/formats/blocks/loading-mark.ts';
+import { isCovered } from '../../client/formats/ledger/rows.ts';
 import { fieldsOf, namesOf, type Fields } from '../../client/wire/messages/fields.ts';
 import { Tag, type Commit, type Message, type MessageOf } from '../../client/wire/messages/messages.ts';
 import { RangeFlag } from '../../client/wire/messages/range-messages.ts';

@@ -2,8 +2,8 @@
  * A node's audit log. Without settings it records no events and creates no files, but it still serves an earlier log
  * and records the chain heads of nodes that have one.
  */
-import { chainNames, entryChains, startAction, type ChainName } from '../../client/wire/audit/format.ts';
-import { auditBytes, type AuditSettings } from '../../client/wire/audit/settings.ts';
+import { chainNames, entryChains, startAction, type ChainName } from '../../client/formats/audit/format.ts';
+import { auditBytes, type AuditSettings } from '../../client/formats/audit/settings.ts';
 import type { LoginMode } from '../../client/wire/auth/access-record.ts';
 import type { Timer } from '../../client/wire/environment.ts';
 import type { AuditLogWanted } from '../../client/wire/messages/audit-log-messages.ts';

@@ -2,7 +2,7 @@
  * The session of a client on a node with an audit log. It holds a request back until its entry is durable, and sees
  * every response, from which it records results and refusals.
  */
-import type { AuditEvent, Details } from '../../client/wire/audit/format.ts';
+import type { AuditEvent, Details } from '../../client/formats/audit/format.ts';
 import type { ErrorCode } from '../../client/wire/errors.ts';
 import { estimatedBytes } from '../../client/wire/messages/codec.ts';
 import { fieldNames, fieldsOf } from '../../client/wire/messages/fields.ts';

@@ -4,8 +4,8 @@
  * A file is filled with zeros in advance, and no line has a zero byte. So its content ends at the last line break before
  * the first zero. Anything after that is the remainder of a write that a crash cut short.
  */
-import { parseLine, type ChainName, type StoredEntry } from '../../client/wire/audit/format.ts';
-import type { Cipher } from '../../client/wire/encryption/cipher.ts';
+import { parseLine, type ChainName, type StoredEntry } from '../../client/formats/audit/format.ts';
+import type { Cipher } from '../../client/formats/encryption/cipher.ts';
 import type { LogFolder } from '../runtime/runtime.ts';
 
 export interface Position {

@@ -10,9 +10,9 @@ import {
   fingerprintsMax,
   lineAfter,
   rotateAction,
-} from '../../client/wire/audit/format.ts';
-import type { AuditEvent, ChainName, Link } from '../../client/wire/audit/format.ts';
-import type { Cipher } from '../../client/wire/encryption/cipher.ts';
+} from '../../client/formats/audit/format.ts';
+import type { AuditEvent, ChainName, Link } from '../../client/formats/audit/format.ts';
+import type { Cipher } from '../../client/formats/encryption/cipher.ts';
 import type { LogFile, LogFolder, Runtime } from '../runtime/runtime.ts';
 import { ChainFiles, type Position } from './chain-files.ts';
 

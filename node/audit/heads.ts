@@ -4,7 +4,7 @@
  * A head covers every entry before it, so whoever rewrites one node's log would also have to rewrite the others' records.
  * Only durable entries are announced: a crash must not make a node contradict its own head.
  */
-import { fingerprintDigits, type ChainHead, type ChainName } from '../../client/wire/audit/format.ts';
+import { fingerprintDigits, type ChainHead, type ChainName } from '../../client/formats/audit/format.ts';
 import { levelOfAuditLog, type ChainHeads } from '../../client/wire/messages/audit-log-messages.ts';
 import { each } from '../../client/wire/messages/flat.ts';
 import { Tag } from '../../client/wire/messages/messages.ts';

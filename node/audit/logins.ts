@@ -1,5 +1,5 @@
 /** Records logins and failed logins, by WebSocket and by HTTP. */
-import type { AuditEvent } from '../../client/wire/audit/format.ts';
+import type { AuditEvent } from '../../client/formats/audit/format.ts';
 import { fieldsOf } from '../../client/wire/messages/fields.ts';
 import type { Hello } from '../../client/wire/messages/messages.ts';
 import { localChannel, type Channel } from '../../client/wire/transport/channel.ts';

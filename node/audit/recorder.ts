@@ -1,5 +1,5 @@
 /** Decides in which chain an event is recorded, and how often. */
-import { entryChains, type AuditEvent, type Details, type EntryChain } from '../../client/wire/audit/format.ts';
+import { entryChains, type AuditEvent, type Details, type EntryChain } from '../../client/formats/audit/format.ts';
 import type { Clock } from '../../client/wire/environment.ts';
 import type { Chain } from './chain.ts';
 import { Repeats, type Rate } from './repeats.ts';

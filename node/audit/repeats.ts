@@ -1,5 +1,5 @@
 /** Records the first events of a kind in each window of time, and then only their number. */
-import type { AuditEvent } from '../../client/wire/audit/format.ts';
+import type { AuditEvent } from '../../client/formats/audit/format.ts';
 import type { Clock } from '../../client/wire/environment.ts';
 import { networkOf } from '../../client/wire/transport/channel.ts';
 

@@ -1,5 +1,5 @@
 /** Describes a change of users and roles by the difference between two records. No credential appears in it. */
-import type { Details } from '../../client/wire/audit/format.ts';
+import type { Details } from '../../client/formats/audit/format.ts';
 import type { AccessRecord, UserRecord } from '../../client/wire/auth/access-record.ts';
 import { tokenIdOf } from '../../client/wire/auth/login.ts';
 import { isSame } from '../../client/wire/auth/scram.ts';

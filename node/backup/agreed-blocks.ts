@@ -1,8 +1,8 @@
 /** Combines the answers of a majority into one block of a backup. */
-import type { BlockReader } from '../../client/wire/blocks/block.ts';
-import { slotOf } from '../../client/wire/blocks/hash.ts';
-import { leafDigestBytes, nextDifference } from '../../client/wire/blocks/leaves.ts';
-import { emptyBlock, filterBlock, mergeBlocks } from '../../client/wire/blocks/merge.ts';
+import type { BlockReader } from '../../client/formats/blocks/block.ts';
+import { slotOf } from '../../client/formats/blocks/hash.ts';
+import { leafDigestBytes, nextDifference } from '../../client/formats/blocks/leaves.ts';
+import { emptyBlock, filterBlock, mergeBlocks } from '../../client/formats/blocks/merge.ts';
 import type { Key } from '../../client/wire/messages/transaction.ts';
 import type { LeafBlock } from './leaf-reads.ts';
 

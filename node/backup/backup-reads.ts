@@ -4,9 +4,9 @@
  * One replica, this one if possible, returns rows. The others then return only digests. As in a scan
  * (ranges/scans.ts), answers count only within one view, and only while their sessions last.
  */
-import { leafDigestBytes } from '../../client/wire/blocks/leaves.ts';
-import { emptyBlock } from '../../client/wire/blocks/merge.ts';
-import { digestCountOf, packDigests, unpackDigests } from '../../client/wire/blocks/packed-digests.ts';
+import { leafDigestBytes } from '../../client/formats/blocks/leaves.ts';
+import { emptyBlock } from '../../client/formats/blocks/merge.ts';
+import { digestCountOf, packDigests, unpackDigests } from '../../client/formats/blocks/packed-digests.ts';
 import type { ErrorCode } from '../../client/wire/errors.ts';
 import { limits } from '../../client/wire/limits.ts';
 import {

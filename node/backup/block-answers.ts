@@ -2,8 +2,8 @@
  * A replica's side of a backup. It follows the rules of a scan (ranges/scan-answers.ts): it closes the timestamp, waits
  * until the writes that it voted for up to there are decided, and reads.
  */
-import { leafDigestBytes } from '../../client/wire/blocks/leaves.ts';
-import { packDigests, unpackDigests } from '../../client/wire/blocks/packed-digests.ts';
+import { leafDigestBytes } from '../../client/formats/blocks/leaves.ts';
+import { packDigests, unpackDigests } from '../../client/formats/blocks/packed-digests.ts';
 import type { ErrorCode } from '../../client/wire/errors.ts';
 import type { ScanLeaves, ScanRows } from '../../client/wire/messages/backup-messages.ts';
 import { Tag, type Message } from '../../client/wire/messages/messages.ts';

@@ -4,10 +4,10 @@
  * `readLeaves` copies rows unchecked. It derives each digest from the stored one, so a damaged or hidden row shows when
  * the receiver adds the rows up. `readRows` checks every row and the neighbours of its range, as a list does.
  */
-import { BlockReader, BlockWriter, DamagedBlock } from '../../client/wire/blocks/block.ts';
-import { checksumOf } from '../../client/wire/blocks/hash.ts';
-import { digestAt, LeafDigest, leafDigestBytes } from '../../client/wire/blocks/leaves.ts';
-import { BlockParts, emptyBlock } from '../../client/wire/blocks/merge.ts';
+import { BlockReader, BlockWriter, DamagedBlock } from '../../client/formats/blocks/block.ts';
+import { checksumOf } from '../../client/formats/blocks/hash.ts';
+import { digestAt, LeafDigest, leafDigestBytes } from '../../client/formats/blocks/leaves.ts';
+import { BlockParts, emptyBlock } from '../../client/formats/blocks/merge.ts';
 import type { Key, Version } from '../../client/wire/messages/transaction.ts';
 import { fanout } from '../store/digests.ts';
 import type { Store } from '../store/store.ts';

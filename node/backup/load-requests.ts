@@ -1,8 +1,8 @@
 /** Serves the command that runs a bulk load (client/backup/load/): it sets the mark, takes in blocks and reports. */
-import { BlockReader, DamagedBlock, type CheckedBlock } from '../../client/wire/blocks/block.ts';
-import { leafDigestBytes, nextDifference } from '../../client/wire/blocks/leaves.ts';
-import { decodeMark, encodeMark, loadingMarkKey } from '../../client/wire/blocks/loading-mark.ts';
-import { unpackDigests } from '../../client/wire/blocks/packed-digests.ts';
+import { BlockReader, DamagedBlock, type CheckedBlock } from '../../client/formats/blocks/block.ts';
+import { leafDigestBytes, nextDifference } from '../../client/formats/blocks/leaves.ts';
+import { decodeMark, encodeMark, loadingMarkKey } from '../../client/formats/blocks/loading-mark.ts';
+import { unpackDigests } from '../../client/formats/blocks/packed-digests.ts';
 import type { ErrorCode } from '../../client/wire/errors.ts';
 import { limits } from '../../client/wire/limits.ts';
 import {

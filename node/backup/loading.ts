@@ -5,7 +5,7 @@
  * read `syncState.isLoading`. Anti-entropy, resyncs and moves continue. They copy loaded rows like committed ones,
  * which is safe because a load is never undone.
  */
-import { decodeMark, loadingMarkKey, neverLoaded, type LoadingMark } from '../../client/wire/blocks/loading-mark.ts';
+import { decodeMark, loadingMarkKey, neverLoaded, type LoadingMark } from '../../client/formats/blocks/loading-mark.ts';
 import { Tag, type Message } from '../../client/wire/messages/messages.ts';
 import type { Value, Version } from '../../client/wire/messages/transaction.ts';
 import { invariant } from '../invariant.ts';

@@ -6,7 +6,7 @@ import * as fs from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
-import { auditBytes, type AuditSettings } from '../../client/wire/audit/settings.ts';
+import { auditBytes, type AuditSettings } from '../../client/formats/audit/settings.ts';
 import { syncDirectory } from '../runtime/sync-directory.ts';
 import { explain, failure } from './failures.ts';
 import { lockForApplication } from './precedence.ts';

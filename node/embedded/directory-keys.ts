@@ -1,6 +1,6 @@
 /** The master keys with which a handle has opened a directory, or the fact that it has none. */
 import { fetchMasterKeys, type EncryptionSettings } from '../../client/config/key-source.ts';
-import type { MasterKeys } from '../../client/wire/encryption/keyring.ts';
+import type { MasterKeys } from '../../client/formats/encryption/keyring.ts';
 import { checkKeys, DirectoryEncryption, isEncryptedDirectory } from '../encryption/directory-encryption.ts';
 import type { Log } from '../runtime/runtime.ts';
 import type { StoreLabel } from '../store/meta.ts';

@@ -3,7 +3,7 @@ import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { readViewNote } from '../../client/config/view-note.ts';
 import { embeddedNodeId, embeddedUrl, type Attachment, type AttachOptions } from '../../client/wire/embedded.ts';
-import type { Cipher } from '../../client/wire/encryption/cipher.ts';
+import type { Cipher } from '../../client/formats/encryption/cipher.ts';
 import type { Connection } from '../../client/wire/environment.ts';
 import type { DtpError } from '../../client/wire/errors.ts';
 import { startTimer } from '../../client/wire/real-clock.ts';

@@ -1,6 +1,6 @@
 /** The errors of embedded mode: what happened, to which database, and what to do. */
 import { embeddedNodeId } from '../../client/wire/embedded.ts';
-import { KeyError } from '../../client/wire/encryption/keyring.ts';
+import { KeyError } from '../../client/formats/encryption/keyring.ts';
 import { DtpError, type ErrorCode } from '../../client/wire/errors.ts';
 import type { Member } from '../../client/wire/placement/view.ts';
 

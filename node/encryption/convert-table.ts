@@ -11,8 +11,8 @@
 import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { join } from 'node:path';
-import { Cipher, keyBytes, overheadBytes } from '../../client/wire/encryption/cipher.ts';
-import { KeyError, keyringName, type MasterKeys } from '../../client/wire/encryption/keyring.ts';
+import { Cipher, keyBytes, overheadBytes } from '../../client/formats/encryption/cipher.ts';
+import { KeyError, keyringName, type MasterKeys } from '../../client/formats/encryption/keyring.ts';
 import { LmdbTable } from '../runtime/lmdb-table.ts';
 import type { Table } from '../runtime/runtime.ts';
 import { syncDirectory } from '../runtime/sync-directory.ts';

@@ -9,9 +9,9 @@
 import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { join, relative } from 'node:path';
-import { dataKeysMax, keyBytes, type Cipher } from '../../client/wire/encryption/cipher.ts';
-import { KeyError, keyIdOf, type MasterKeys } from '../../client/wire/encryption/keyring.ts';
-import type { EncryptionStatus } from '../../client/wire/encryption/options.ts';
+import { dataKeysMax, keyBytes, type Cipher } from '../../client/formats/encryption/cipher.ts';
+import { KeyError, keyIdOf, type MasterKeys } from '../../client/formats/encryption/keyring.ts';
+import type { EncryptionStatus } from '../../client/formats/encryption/options.ts';
 import { checkRights } from '../runtime/rights.ts';
 import type { Log, NodeEncryption, Table } from '../runtime/runtime.ts';
 import { keptPoints } from '../runtime/staging.ts';

@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { join } from 'node:path';
-import { Cipher, keyBytes } from '../../client/wire/encryption/cipher.ts';
+import { Cipher, keyBytes } from '../../client/formats/encryption/cipher.ts';
 import {
   decodeKeyring,
   encodeKeyring,
@@ -10,7 +10,7 @@ import {
   keyringName,
   type Keyring,
   type MasterKeys,
-} from '../../client/wire/encryption/keyring.ts';
+} from '../../client/formats/encryption/keyring.ts';
 import { syncDirectory } from '../runtime/sync-directory.ts';
 
 /** Enough for a data directory with its nodes' recovery points, and for folders of backup series. */

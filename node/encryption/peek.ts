@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import type { MasterKeys } from '../../client/wire/encryption/keyring.ts';
+import type { MasterKeys } from '../../client/formats/encryption/keyring.ts';
 import type { Table } from '../runtime/runtime.ts';
 import { peekAtTable } from '../runtime/table-peek.ts';
 import { decryptRow, isEncrypted } from '../store/encryption/encrypted-table.ts';

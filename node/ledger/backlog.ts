@@ -6,7 +6,7 @@
  * So sealing can fall behind for any length of time.
  */
 import { DtpError } from '../../client/wire/errors.ts';
-import type { Change } from '../../client/wire/ledger/entry.ts';
+import type { Change } from '../../client/formats/ledger/entry.ts';
 import {
   changesIn,
   decodePart,
@@ -14,8 +14,8 @@ import {
   pendingRange,
   type PendingPart,
   type PendingPlace,
-} from '../../client/wire/ledger/pending.ts';
-import { noCursor, type SealCursor } from '../../client/wire/ledger/state.ts';
+} from '../../client/formats/ledger/pending.ts';
+import { noCursor, type SealCursor } from '../../client/formats/ledger/state.ts';
 import { limits } from '../../client/wire/limits.ts';
 import type { Key, Value, Version } from '../../client/wire/messages/transaction.ts';
 import { keyBehind } from '../../client/wire/placement/key-range.ts';

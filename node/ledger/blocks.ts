@@ -1,8 +1,14 @@
 /** Writes and reads the rows of blocks and of their key index. */
 import { DtpError } from '../../client/wire/errors.ts';
-import { decodeBlock, encodeBlock, positionAfter, type Block, type Position } from '../../client/wire/ledger/block.ts';
-import { Malformed } from '../../client/wire/ledger/bytes.ts';
-import { bytesOfEntry, type Entry } from '../../client/wire/ledger/entry.ts';
+import {
+  decodeBlock,
+  encodeBlock,
+  positionAfter,
+  type Block,
+  type Position,
+} from '../../client/formats/ledger/block.ts';
+import { Malformed } from '../../client/formats/ledger/bytes.ts';
+import { bytesOfEntry, type Entry } from '../../client/formats/ledger/entry.ts';
 import {
   blocksIn,
   bucketOf,
@@ -10,7 +16,7 @@ import {
   fingerprintsIn,
   indexOf,
   summariesOf,
-} from '../../client/wire/ledger/key-index.ts';
+} from '../../client/formats/ledger/key-index.ts';
 import {
   blockKey,
   family,
@@ -27,8 +33,8 @@ import {
   under,
   unframed,
   type Bounds,
-} from '../../client/wire/ledger/rows.ts';
-import type { Head } from '../../client/wire/ledger/state.ts';
+} from '../../client/formats/ledger/rows.ts';
+import type { Head } from '../../client/formats/ledger/state.ts';
 import type { Key, Value } from '../../client/wire/messages/transaction.ts';
 import type { ClusterRows, Row, RowPage } from './cluster-rows.ts';
 import type { Task } from './tasks.ts';

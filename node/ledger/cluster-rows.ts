@@ -1,6 +1,6 @@
 /** Quorum reads and commits as tasks. Each has its own deadline, and throws a DtpError if it fails. */
 import { DtpError, isErrorCode } from '../../client/wire/errors.ts';
-import type { Bounds } from '../../client/wire/ledger/rows.ts';
+import type { Bounds } from '../../client/formats/ledger/rows.ts';
 import { limits } from '../../client/wire/limits.ts';
 import { fieldsOf } from '../../client/wire/messages/fields.ts';
 import { each } from '../../client/wire/messages/flat.ts';

@@ -1,10 +1,10 @@
 /** A key's entries, and the proof for one of them. Nodes do this because a block also holds keys that the user may not read. */
 import { DtpError } from '../../client/wire/errors.ts';
-import { edgeAt } from '../../client/wire/ledger/block.ts';
-import { bytesOfEntry, isOfKey, leafOf, type Entry } from '../../client/wire/ledger/entry.ts';
-import { pathOf } from '../../client/wire/ledger/hashes.ts';
-import type { Inclusion } from '../../client/wire/ledger/inclusion.ts';
-import type { Head } from '../../client/wire/ledger/state.ts';
+import { edgeAt } from '../../client/formats/ledger/block.ts';
+import { bytesOfEntry, isOfKey, leafOf, type Entry } from '../../client/formats/ledger/entry.ts';
+import { pathOf } from '../../client/formats/ledger/hashes.ts';
+import type { Inclusion } from '../../client/formats/ledger/inclusion.ts';
+import type { Head } from '../../client/formats/ledger/state.ts';
 import { limits } from '../../client/wire/limits.ts';
 import type { Key, Version } from '../../client/wire/messages/transaction.ts';
 import { blockAround, blockAt, blocksWith, type StoredBlock } from './blocks.ts';

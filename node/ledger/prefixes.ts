@@ -3,10 +3,10 @@
  * then records the values that already exist. Every step can be repeated.
  */
 import { DtpError } from '../../client/wire/errors.ts';
-import { EntryKind, noValue } from '../../client/wire/ledger/entry.ts';
-import { commitVersion } from '../../client/wire/ledger/pending.ts';
-import { isCovered, prefixesInForceKey, prefixesKey, under } from '../../client/wire/ledger/rows.ts';
-import { decodePrefixes, encodePrefixes, type LedgerPrefix } from '../../client/wire/ledger/state.ts';
+import { EntryKind, noValue } from '../../client/formats/ledger/entry.ts';
+import { commitVersion } from '../../client/formats/ledger/pending.ts';
+import { isCovered, prefixesInForceKey, prefixesKey, under } from '../../client/formats/ledger/rows.ts';
+import { decodePrefixes, encodePrefixes, type LedgerPrefix } from '../../client/formats/ledger/state.ts';
 import { Tag } from '../../client/wire/messages/messages.ts';
 import type { Key, Value, Version } from '../../client/wire/messages/transaction.ts';
 import { featureRange, isFeatureKey } from '../../client/wire/placement/feature-range.ts';

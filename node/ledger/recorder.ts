@@ -2,10 +2,10 @@
  * The ledger's part in a commit. A coordinator adds a pending record to each transaction that writes a recorded key, and
  * a replica votes NO if that record is missing. So no change can commit without one, whichever client sent it.
  */
-import { EntryKind, noValue, type Change } from '../../client/wire/ledger/entry.ts';
-import { bytesOfChange, commitVersion, isNewPending, pendingWrites } from '../../client/wire/ledger/pending.ts';
-import { family, isCovered, numberIn, numberPart, prefixesInForceKey } from '../../client/wire/ledger/rows.ts';
-import { decodePrefixes } from '../../client/wire/ledger/state.ts';
+import { EntryKind, noValue, type Change } from '../../client/formats/ledger/entry.ts';
+import { bytesOfChange, commitVersion, isNewPending, pendingWrites } from '../../client/formats/ledger/pending.ts';
+import { family, isCovered, numberIn, numberPart, prefixesInForceKey } from '../../client/formats/ledger/rows.ts';
+import { decodePrefixes } from '../../client/formats/ledger/state.ts';
 import { decodeBody } from '../../client/wire/messages/codec.ts';
 import type { Key, Value, Version } from '../../client/wire/messages/transaction.ts';
 import { encodeParsed, type ParsedBody } from '../commit/body.ts';

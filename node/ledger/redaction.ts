@@ -1,8 +1,8 @@
 /** Removes a value from its block. The same transaction records who did it and why. */
 import { DtpError } from '../../client/wire/errors.ts';
-import { encodeRedaction, EntryKind, redacted, type RedactionRecord } from '../../client/wire/ledger/entry.ts';
-import { commitVersion } from '../../client/wire/ledger/pending.ts';
-import type { Head } from '../../client/wire/ledger/state.ts';
+import { encodeRedaction, EntryKind, redacted, type RedactionRecord } from '../../client/formats/ledger/entry.ts';
+import { commitVersion } from '../../client/formats/ledger/pending.ts';
+import type { Head } from '../../client/formats/ledger/state.ts';
 import type { Key } from '../../client/wire/messages/transaction.ts';
 import { blockAt, blockWrites } from './blocks.ts';
 import type { ClusterRows, Row } from './cluster-rows.ts';

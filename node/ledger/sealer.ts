@@ -4,10 +4,10 @@
  */
 import { randomBytes } from '../../client/wire/auth/scram.ts';
 import { DtpError } from '../../client/wire/errors.ts';
-import { saltBytes, type Entry } from '../../client/wire/ledger/entry.ts';
-import { pendingRange } from '../../client/wire/ledger/pending.ts';
-import { headKey, segmentOf } from '../../client/wire/ledger/rows.ts';
-import { decodeHead, encodeHead, type Head, type SealCursor } from '../../client/wire/ledger/state.ts';
+import { saltBytes, type Entry } from '../../client/formats/ledger/entry.ts';
+import { pendingRange } from '../../client/formats/ledger/pending.ts';
+import { headKey, segmentOf } from '../../client/formats/ledger/rows.ts';
+import { decodeHead, encodeHead, type Head, type SealCursor } from '../../client/formats/ledger/state.ts';
 import type { Key, Value, Version } from '../../client/wire/messages/transaction.ts';
 import type { Outbox } from '../membership/outbox.ts';
 import type { Topology } from '../membership/topology.ts';

@@ -1,12 +1,12 @@
 /** Serves clients' ledger requests, and seals in the background. Without a ledger it does nothing. */
 import { DtpError, type ErrorCode } from '../../client/wire/errors.ts';
-import { edgeAt } from '../../client/wire/ledger/block.ts';
-import { ByteWriter, uint64 } from '../../client/wire/ledger/bytes.ts';
-import { bytesOfEntry, writeEntry } from '../../client/wire/ledger/entry.ts';
-import { sha256 } from '../../client/wire/ledger/hashes.ts';
-import { encodeInclusion } from '../../client/wire/ledger/inclusion.ts';
-import { headKey, isLedgerKey, prefixesInForceKey, prefixesKey } from '../../client/wire/ledger/rows.ts';
-import { decodeHead, encodePrefixes, type Head } from '../../client/wire/ledger/state.ts';
+import { edgeAt } from '../../client/formats/ledger/block.ts';
+import { ByteWriter, uint64 } from '../../client/formats/ledger/bytes.ts';
+import { bytesOfEntry, writeEntry } from '../../client/formats/ledger/entry.ts';
+import { sha256 } from '../../client/formats/ledger/hashes.ts';
+import { encodeInclusion } from '../../client/formats/ledger/inclusion.ts';
+import { headKey, isLedgerKey, prefixesInForceKey, prefixesKey } from '../../client/formats/ledger/rows.ts';
+import { decodeHead, encodePrefixes, type Head } from '../../client/formats/ledger/state.ts';
 import { fieldsOf } from '../../client/wire/messages/fields.ts';
 import { levelOfLedger, type LedgerRequest } from '../../client/wire/messages/ledger-messages.ts';
 import { Tag, type Message } from '../../client/wire/messages/messages.ts';

@@ -5,7 +5,7 @@
  */
 import { firstAddress, newestOf, notesOfMembers } from '../../client/config/known-members.ts';
 import { viewNotesIn } from '../../client/config/view-note.ts';
-import type { MasterKeys } from '../../client/wire/encryption/keyring.ts';
+import type { MasterKeys } from '../../client/formats/encryption/keyring.ts';
 import type { Environment } from '../../client/wire/environment.ts';
 import type { VersionedView } from '../../client/wire/placement/full-view-codec.ts';
 import { plainMember } from '../../client/wire/placement/full-view.ts';

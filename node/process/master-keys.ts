@@ -2,7 +2,7 @@
 import path from 'node:path';
 import { ClusterFile } from '../../client/config/cluster-file.ts';
 import { encryptionByVariables, fetchMasterKeys, keyFileOf } from '../../client/config/key-source.ts';
-import { KeyError, type MasterKeys } from '../../client/wire/encryption/keyring.ts';
+import { KeyError, type MasterKeys } from '../../client/formats/encryption/keyring.ts';
 import type { ClusterConfig } from '../config.ts';
 import { checkKeys, DirectoryEncryption } from '../encryption/directory-encryption.ts';
 import { labelOf } from '../membership/store-label.ts';

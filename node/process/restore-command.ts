@@ -1,7 +1,7 @@
 /** `dtp restore`, run in the node's process: checks a recovery point and replaces the node's data with it. */
 import { hash } from 'node:crypto';
 import { writeViewNote } from '../../client/config/view-note.ts';
-import type { MasterKeys } from '../../client/wire/encryption/keyring.ts';
+import type { MasterKeys } from '../../client/formats/encryption/keyring.ts';
 import type { Environment } from '../../client/wire/environment.ts';
 import type { Work } from '../../client/wire/messages/work.ts';
 import { checkMajorities, MajorityLost } from '../admin/restore-majority.ts';

@@ -1,7 +1,7 @@
 /**
  * Collects the members' state for `dtp restore`, from those that respond and from their directories on this machine.
  */
-import type { MasterKeys } from '../../client/wire/encryption/keyring.ts';
+import type { MasterKeys } from '../../client/formats/encryption/keyring.ts';
 import type { Environment } from '../../client/wire/environment.ts';
 import type { Member, View } from '../../client/wire/placement/view.ts';
 import { conditionIn, type Condition } from '../admin/restore-majority.ts';

@@ -2,7 +2,7 @@
  * Explains why a node cannot start: one line that says what, where and what to do, and an exit code for the kind of
  * fault.
  */
-import { KeyError } from '../../client/wire/encryption/keyring.ts';
+import { KeyError } from '../../client/formats/encryption/keyring.ts';
 import { endProcess } from '../runtime/ending.ts';
 import { nodeExitCodes, type NodeEnding as Ending } from '../runtime/exit-codes.ts';
 import { say } from '../runtime/output.ts';

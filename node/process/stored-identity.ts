@@ -1,5 +1,5 @@
 /** Finds the cluster of a directory or a running node, for a process that has not opened its own store yet. */
-import type { MasterKeys } from '../../client/wire/encryption/keyring.ts';
+import type { MasterKeys } from '../../client/formats/encryption/keyring.ts';
 import { peekWithKeys } from '../encryption/peek.ts';
 import { timelineIn, type Timeline } from '../store/identity/stored-timeline.ts';
 

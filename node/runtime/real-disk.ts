@@ -7,7 +7,7 @@
 import * as fs from 'node:fs';
 import { dirname, join } from 'node:path';
 import { AuditFiles } from './audit-files.ts';
-import type { Cipher } from '../../client/wire/encryption/cipher.ts';
+import type { Cipher } from '../../client/formats/encryption/cipher.ts';
 import { LmdbTable } from './lmdb-table.ts';
 import { RealLogFile, type InlinePolicy } from './log-file.ts';
 import { checkRights } from './rights.ts';

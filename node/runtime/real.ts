@@ -1,5 +1,5 @@
 /** The real runtime of a node: the system's clock and timers, WebSockets, a data directory, and a log. */
-import type { Cipher } from '../../client/wire/encryption/cipher.ts';
+import type { Cipher } from '../../client/formats/encryption/cipher.ts';
 import type { Environment } from '../../client/wire/environment.ts';
 import { RescueNote } from '../../client/config/rescue-note.ts';
 import { realEnvironment } from '../../client/wire/real-environment.ts';

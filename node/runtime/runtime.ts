@@ -5,8 +5,8 @@
  * `node/testing`, in which disks lose what was not flushed and networks break. No other file of `node/` may touch a
  * clock, a timer, the process, a socket or a file; `test/tidy.test.ts` sees to it.
  */
-import type { Cipher } from '../../client/wire/encryption/cipher.ts';
-import type { EncryptionStatus } from '../../client/wire/encryption/options.ts';
+import type { Cipher } from '../../client/formats/encryption/cipher.ts';
+import type { EncryptionStatus } from '../../client/formats/encryption/options.ts';
 import type { Connection, Environment, Timer } from '../../client/wire/environment.ts';
 import type { PortStatus } from '../../client/wire/messages/port-status.ts';
 import type { Channel } from '../../client/wire/transport/channel.ts';

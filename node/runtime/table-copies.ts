@@ -8,7 +8,7 @@ import * as fs from 'node:fs';
 import { mkdir, open, rename, rm, stat, statfs } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { keyringName } from '../../client/wire/encryption/keyring.ts';
+import { keyringName } from '../../client/formats/encryption/keyring.ts';
 import { syncDirectory } from './sync-directory.ts';
 import type { CopySteps, KeptCopy } from './runtime.ts';
 

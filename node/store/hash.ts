@@ -1,2 +1,2 @@
 /** The hashes of rows are part of the block format, which the `dtp` command reads too. */
-export * from '../../client/wire/blocks/hash.ts';
+export * from '../../client/formats/blocks/hash.ts';

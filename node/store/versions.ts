@@ -3,7 +3,7 @@
  * Digests are kept twice: of table plus overlay, which is what replicas compare, and of the table alone, which is what
  * lies in the table and what a restart begins with.
  */
-import { stamped } from '../../client/wire/ledger/pending.ts';
+import { stamped } from '../../client/formats/ledger/pending.ts';
 import { EXPIRED } from '../../client/wire/messages/range-messages.ts';
 import type { Key, Value, Version } from '../../client/wire/messages/transaction.ts';
 import { invariant } from '../invariant.ts';

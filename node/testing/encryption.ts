@@ -2,7 +2,7 @@
  * Encryption at rest in a simulated cluster. It gives nodes their keys, converts their tables as a real start does, and
  * checks that no nonce repeats and no plain text stays in a journal.
  */
-import { Cipher } from '../../client/wire/encryption/cipher.ts';
+import { Cipher } from '../../client/formats/encryption/cipher.ts';
 import { finishCopy, slicesOf } from '../store/encryption/encrypt-rows.ts';
 import { headerBytes as blockHeaderBytes, sectorBytes } from '../store/journal/block.ts';
 import { isEncryptedPayload } from '../store/journal/encrypted-payload.ts';

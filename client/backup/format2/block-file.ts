@@ -6,7 +6,7 @@
  */
 import { hash } from 'node:crypto';
 import { constants, deflateRawSync, inflateRawSync } from 'node:zlib';
-import { leafDigestBytes } from '../../wire/blocks/leaves.ts';
+import { leafDigestBytes } from '../../formats/blocks/leaves.ts';
 import { BackupFault, damaged } from '../fault.ts';
 import type { Place } from '../segments.ts';
 

@@ -1,6 +1,6 @@
 /** The files of one backup in format 2, written in table order and read by leaf. */
-import { BlockWriter } from '../../wire/blocks/block.ts';
-import { byLeaf, leafDigestBytes, type Layout } from '../../wire/blocks/leaves.ts';
+import { BlockWriter } from '../../formats/blocks/block.ts';
+import { byLeaf, leafDigestBytes, type Layout } from '../../formats/blocks/leaves.ts';
 import type { Place } from '../segments.ts';
 import {
   readBlocks,

@@ -1,7 +1,7 @@
 /** The content of a full backup in format 2 and its incremental backups. */
-import { BlockReader, checkBlock, DamagedBlock } from '../../wire/blocks/block.ts';
-import { digestAt, LeafDigest, leafDigestBytes, type Layout } from '../../wire/blocks/leaves.ts';
-import { aligned, BlockParts, joinRows, type Blocks } from '../../wire/blocks/merge.ts';
+import { BlockReader, checkBlock, DamagedBlock } from '../../formats/blocks/block.ts';
+import { digestAt, LeafDigest, leafDigestBytes, type Layout } from '../../formats/blocks/leaves.ts';
+import { aligned, BlockParts, joinRows, type Blocks } from '../../formats/blocks/merge.ts';
 import { partitionOf } from '../../wire/placement/placement.ts';
 import { withFixedExpiry } from '../../wire/values/expiry.ts';
 import { damaged } from '../fault.ts';

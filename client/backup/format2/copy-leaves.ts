@@ -5,9 +5,9 @@
  * is the leaf. Otherwise a replica is behind or damaged, or the tombstone of a deleted key was collected. The whole
  * leaf is then read from a majority and compared with the base.
  */
-import type { BlockReader } from '../../wire/blocks/block.ts';
-import { digestAt, LeafDigest, type Layout } from '../../wire/blocks/leaves.ts';
-import { aligned, BlockParts, emptyBlock, joinRows } from '../../wire/blocks/merge.ts';
+import type { BlockReader } from '../../formats/blocks/block.ts';
+import { digestAt, LeafDigest, type Layout } from '../../formats/blocks/leaves.ts';
+import { aligned, BlockParts, emptyBlock, joinRows } from '../../formats/blocks/merge.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
 import { writeManifest, type CopyOptions, type Manifest } from '../manifest.ts';
 import { noSums, type Sums } from '../rows.ts';

@@ -2,7 +2,7 @@
  * `addUnordered` for a row in a block. For a short row, making a string and a view for two calls into zlib would cost
  * more than all other checks of a backup, so its CRC-32 is computed in place.
  */
-import type { BlockReader } from '../../wire/blocks/block.ts';
+import type { BlockReader } from '../../formats/blocks/block.ts';
 import { expiryMark } from '../../wire/values/expiry.ts';
 import { addUnordered, type Sums } from '../rows.ts';
 import { rowOf } from './chain.ts';

@@ -1,8 +1,8 @@
 /** Reads a snapshot of the cluster in table order, one digest leaf after another. */
-import { byLeaf, digestAt, leafDigestBytes, nextDifference, type Layout } from '../../wire/blocks/leaves.ts';
-import { TransferSize } from '../../wire/blocks/transfer-size.ts';
-import { emptyBlock } from '../../wire/blocks/merge.ts';
-import { digestCountOf, packDigests, unpackDigests } from '../../wire/blocks/packed-digests.ts';
+import { byLeaf, digestAt, leafDigestBytes, nextDifference, type Layout } from '../../formats/blocks/leaves.ts';
+import { TransferSize } from '../../formats/blocks/transfer-size.ts';
+import { emptyBlock } from '../../formats/blocks/merge.ts';
+import { digestCountOf, packDigests, unpackDigests } from '../../formats/blocks/packed-digests.ts';
 import type { BackupBlock } from '../../wire/messages/backup-messages.ts';
 import { fieldsOf, type Fields } from '../../wire/messages/fields.ts';
 import { Tag, type Message } from '../../wire/messages/messages.ts';

@@ -3,7 +3,7 @@
  *
  * The loading mark goes from `open` to `closing`, `loading` and `open`. It is the only state, so any machine can resume.
  */
-import type { LoadingMark } from '../../wire/blocks/loading-mark.ts';
+import type { LoadingMark } from '../../formats/blocks/loading-mark.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
 import type { RawCluster } from '../cluster.ts';

@@ -1,6 +1,6 @@
 /** The sources of a bulk load. */
-import { checksumOf } from '../../wire/blocks/hash.ts';
-import { LeafDigest } from '../../wire/blocks/leaves.ts';
+import { checksumOf } from '../../formats/blocks/hash.ts';
+import { LeafDigest } from '../../formats/blocks/leaves.ts';
 import type { Backup } from '../backup.ts';
 import type { OnProgress } from '../manifest.ts';
 import { rowsToRestore } from '../rows-to-restore.ts';

@@ -1,5 +1,5 @@
 /** The `loading` phase of a bulk load: sends rows until the replicas have their digests, then opens the cluster. */
-import type { Layout } from '../../wire/blocks/leaves.ts';
+import type { Layout } from '../../formats/blocks/leaves.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
 import type { OnProgress } from '../manifest.ts';

@@ -1,6 +1,6 @@
 /** Reads and writes the loading mark, and decides whether the nodes' reports allow the next phase. */
 import type { Router } from '../../connection/routing.ts';
-import { encodeMark, type LoadingMark } from '../../wire/blocks/loading-mark.ts';
+import { encodeMark, type LoadingMark } from '../../formats/blocks/loading-mark.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { fieldsOf } from '../../wire/messages/fields.ts';
 import { Tag } from '../../wire/messages/messages.ts';

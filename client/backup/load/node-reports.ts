@@ -1,8 +1,8 @@
 /** What each node reports about a bulk load. */
-import { leafDigestBytes } from '../../wire/blocks/leaves.ts';
-import { decodeMark, type LoadingMark } from '../../wire/blocks/loading-mark.ts';
-import { emptyBlock } from '../../wire/blocks/merge.ts';
-import { firstLeaves, packDigests } from '../../wire/blocks/packed-digests.ts';
+import { leafDigestBytes } from '../../formats/blocks/leaves.ts';
+import { decodeMark, type LoadingMark } from '../../formats/blocks/loading-mark.ts';
+import { emptyBlock } from '../../formats/blocks/merge.ts';
+import { firstLeaves, packDigests } from '../../formats/blocks/packed-digests.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { LoadState } from '../../wire/messages/backup-messages.ts';
 import { fieldsOf, type Fields } from '../../wire/messages/fields.ts';

@@ -1,7 +1,7 @@
 /** Gives rows the version of the load, computes their digests, and sends them in blocks to the replicas. */
-import { BlockWriter } from '../../wire/blocks/block.ts';
-import { digestAt, leafAt, LeafDigest, leafDigestBytes, type Layout } from '../../wire/blocks/leaves.ts';
-import { TransferSize } from '../../wire/blocks/transfer-size.ts';
+import { BlockWriter } from '../../formats/blocks/block.ts';
+import { digestAt, leafAt, LeafDigest, leafDigestBytes, type Layout } from '../../formats/blocks/leaves.ts';
+import { TransferSize } from '../../formats/blocks/transfer-size.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { wallMsOf } from '../../wire/instants.ts';
 import { Tag } from '../../wire/messages/messages.ts';

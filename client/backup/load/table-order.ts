@@ -1,5 +1,5 @@
 /** Sorts rows into the order of a cluster's tables: by partition, slot and key. */
-import { slotOf } from '../../wire/blocks/hash.ts';
+import { slotOf } from '../../formats/blocks/hash.ts';
 import { partitionOf } from '../../wire/placement/placement.ts';
 import { detached, type Row, type Rows } from '../rows.ts';
 import type { Sorter } from '../sorter.ts';

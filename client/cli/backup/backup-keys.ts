@@ -5,7 +5,7 @@ import type { RawCluster } from '../../backup/cluster.ts';
 import { EncryptedFolder } from '../../backup/encrypted-folder.ts';
 import { fetchMasterKeys } from '../../config/key-source.ts';
 import { DtpError } from '../../index.ts';
-import type { MasterKeys } from '../../wire/encryption/keyring.ts';
+import type { MasterKeys } from '../../formats/encryption/keyring.ts';
 import type { ConnectionOptions } from '../connection.ts';
 import { InputError } from '../exit-codes.ts';
 import { encryptionFor } from '../security/encryption-settings.ts';

@@ -8,7 +8,7 @@ import { pickBackup } from '../../backup/series.ts';
 import { DtpError } from '../../index.ts';
 import { decodeKey } from '../../keys/keys.ts';
 import { wallMsOf } from '../../wire/instants.ts';
-import { isLedgerKey } from '../../wire/ledger/rows.ts';
+import { isLedgerKey } from '../../formats/ledger/rows.ts';
 import { isFeatureKey } from '../../wire/placement/feature-range.ts';
 import type { ConnectionOptions } from '../connection.ts';
 import { exitCodes, InputError } from '../exit-codes.ts';

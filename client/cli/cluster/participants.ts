@@ -3,13 +3,13 @@ import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Command } from 'commander';
 import type { BranchReport, Database, Participant, RecoveryReport } from '../../index.ts';
-import { parseBranchName } from '../../layers/participants/branch-name.ts';
-import { isParticipant, messageOf } from '../../layers/participants/participant.ts';
+import { parseBranchName } from '../../layers/join/branch-name.ts';
+import { isParticipant, messageOf } from '../../layers/join/participant.ts';
 import { withConnectionOptions, withDatabase, type ConnectionOptions } from '../connection.ts';
 import { exitCodes, InputError } from '../exit-codes.ts';
 import { duration } from '../output/duration.ts';
 import { table, wrap, type Terminal } from '../output/terminal.ts';
-import { needsAttention } from '../../layers/participants/survey.ts';
+import { needsAttention } from '../../layers/join/survey.ts';
 
 interface Options extends ConnectionOptions {
   readonly from?: string;

@@ -2,7 +2,7 @@
 import type { Command } from 'commander';
 import { parseProof, verifyProof, type Database, type LedgerEntry } from '../../index.ts';
 import { wallMsOf } from '../../wire/instants.ts';
-import { parseRoot } from '../../wire/ledger/inclusion.ts';
+import { parseRoot } from '../../formats/ledger/inclusion.ts';
 import { withConnectionOptions, withDatabase, type ConnectionOptions } from '../connection.ts';
 import { formatKey, parseKey } from '../data/keys.ts';
 import { exitCodes, exitCodesHelp, InputError } from '../exit-codes.ts';

@@ -2,7 +2,7 @@
 import { familyName, type NodeHistory } from '../../admin/history-status.ts';
 import type { NodeStatus } from '../../index.ts';
 import { wallMsOf } from '../../wire/instants.ts';
-import { isLedgerKey } from '../../wire/ledger/rows.ts';
+import { isLedgerKey } from '../../formats/ledger/rows.ts';
 import { formatDate } from '../data/dates.ts';
 import { duration } from './duration.ts';
 import { formatKey } from '../data/keys.ts';

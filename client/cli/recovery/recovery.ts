@@ -17,7 +17,7 @@ import { ClusterFile, dataDirectoryDefault } from '../../config/cluster-file.ts'
 import { findClusterFile } from '../../config/find.ts';
 import { firstAddress, newestOf } from '../../config/known-members.ts';
 import { readViewNote, viewNotesIn, writeViewNote } from '../../config/view-note.ts';
-import type { MasterKeys } from '../../wire/encryption/keyring.ts';
+import type { MasterKeys } from '../../formats/encryption/keyring.ts';
 import { plainMember } from '../../wire/placement/full-view.ts';
 import { realEnvironment } from '../../wire/real-environment.ts';
 import { fileFault } from '../backup/disk-folder.ts';

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { Option, type Command } from 'commander';
 import { decodeText } from '../../config/text.ts';
 import type { AuditEntriesOptions, AuditOutcome, ChainHead, Database } from '../../index.ts';
-import { auditOutcomes } from '../../wire/audit/format.ts';
+import { auditOutcomes } from '../../formats/audit/format.ts';
 import { wallMsOf } from '../../wire/instants.ts';
 import { withConnectionOptions, withDatabase, type ConnectionOptions } from '../connection.ts';
 import { parseKey } from '../data/keys.ts';

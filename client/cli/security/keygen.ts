@@ -4,8 +4,8 @@ import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import type { Command } from 'commander';
 import { syncDirectory } from '../../../node/runtime/sync-directory.ts';
-import { keyBytes } from '../../wire/encryption/cipher.ts';
-import { keyIdOf } from '../../wire/encryption/keyring.ts';
+import { keyBytes } from '../../formats/encryption/cipher.ts';
+import { keyIdOf } from '../../formats/encryption/keyring.ts';
 import { exitCodesHelp, InputError } from '../exit-codes.ts';
 import type { Terminal } from '../output/terminal.ts';
 

@@ -5,7 +5,7 @@ import { rekey } from '../../admin/rekey.ts';
 import { fetchMasterKeys } from '../../config/key-source.ts';
 import { DtpError, type Database, type NodeStatus } from '../../index.ts';
 import { routerOf } from '../../router-of.ts';
-import { keyIdOf } from '../../wire/encryption/keyring.ts';
+import { keyIdOf } from '../../formats/encryption/keyring.ts';
 import { untilComplete, withConnectionOptions, withDatabase, type ConnectionOptions } from '../connection.ts';
 import { exitCodes, InputError } from '../exit-codes.ts';
 import type { Terminal } from '../output/terminal.ts';

@@ -1,6 +1,6 @@
 /** The messages of the audit log (PROTOCOL.md, *The audit log*). They need feature level 3. */
-import { chainNames, entryChains, fingerprintDigits, fingerprintsMax } from '../audit/format.ts';
-import type { ChainName } from '../audit/format.ts';
+import { chainNames, entryChains, fingerprintDigits, fingerprintsMax } from '../../formats/audit/format.ts';
+import type { ChainName } from '../../formats/audit/format.ts';
 import * as field from './field-types.ts';
 
 const { message, request, atMost, bool, bytes, check, name, orNull, text, uint } = field;

@@ -1,4 +1,4 @@
-/** Between nodes, from feature level 3 on: copies of whole partitions in blocks (../blocks/block.ts). */
+/** Between nodes, from feature level 3 on: copies of whole partitions in blocks (../../formats/blocks/block.ts). */
 import { bytes, key, message, orNull, partitionList, partitions, request, uint } from './field-types.ts';
 
 export const blockMessages = {

@@ -5,7 +5,7 @@
  * counts that it changes, so the table is consistent after a crash. Checkpoints use the same queue of batches, and
  * both change `tableDigests` when they queue one. Every other row is installed as usual, and the newer version wins.
  */
-import { BlockReader, type CheckedBlock } from '../../../client/wire/blocks/block.ts';
+import { BlockReader, type CheckedBlock } from '../../../client/formats/blocks/block.ts';
 import type { Key, Value, Version } from '../../../client/wire/messages/transaction.ts';
 import { isReserved } from '../../../client/wire/placement/reserved-keys.ts';
 import type { Put } from '../../runtime/runtime.ts';

@@ -2,7 +2,7 @@
  * Reads a partition into a block. Rows of the table are copied as they are: the receiver checks them anyway, and finds
  * missing ones by comparing digests.
  */
-import type { BlockWriter } from '../../../client/wire/blocks/block.ts';
+import type { BlockWriter } from '../../../client/formats/blocks/block.ts';
 import type { Key, Version } from '../../../client/wire/messages/transaction.ts';
 import { fanout } from '../digests.ts';
 import { guardedRange } from '../guarded-range.ts';

@@ -1,5 +1,5 @@
 /** The store's interface for bulk transfers: it reads partitions into blocks, and takes blocks in. */
-import { checkBlock, type BlockWriter, type CheckedBlock } from '../../../client/wire/blocks/block.ts';
+import { checkBlock, type BlockWriter, type CheckedBlock } from '../../../client/formats/blocks/block.ts';
 import type { Key, Version } from '../../../client/wire/messages/transaction.ts';
 import { invariant } from '../../invariant.ts';
 import type { TableWriter } from '../checkpoint/table-writer.ts';

@@ -4,8 +4,8 @@
  * The keys and versions of all rows are added up and compared with the leaf's digest, so a recent row can't hide behind
  * damage. Only the values of the skipped rows go unchecked.
  */
-import { BlockReader, BlockWriter, DamagedBlock } from '../../../client/wire/blocks/block.ts';
-import { LeafDigest } from '../../../client/wire/blocks/leaves.ts';
+import { BlockReader, BlockWriter, DamagedBlock } from '../../../client/formats/blocks/block.ts';
+import { LeafDigest } from '../../../client/formats/blocks/leaves.ts';
 import type { Key, Version } from '../../../client/wire/messages/transaction.ts';
 import { soundRow, type Row } from '../rows.ts';
 import { scanPartition, type ScanSource } from './block-scan.ts';

@@ -5,8 +5,8 @@
  * A row that fails authentication is returned as one that fails its checksum, so the store repairs or refuses it like
  * any other damaged row.
  */
-import { batchedBytesMax } from '../../../client/wire/encryption/ccm-batch.ts';
-import type { Cipher } from '../../../client/wire/encryption/cipher.ts';
+import { batchedBytesMax } from '../../../client/formats/encryption/ccm-batch.ts';
+import type { Cipher } from '../../../client/formats/encryption/cipher.ts';
 import type { CopySteps, Disk, Put, Table } from '../../runtime/runtime.ts';
 import type { TableRow } from '../guarded-range.ts';
 import { encryptedFormatFields } from '../identity/directory-format.ts';

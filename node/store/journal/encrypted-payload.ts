@@ -2,7 +2,7 @@
  * The payload of a journal block on an encrypted disk. The block's CRC and sector stamps cover the encrypted bytes, so
  * a torn block is recognized without the key. A whole block that fails authentication is therefore always damage.
  */
-import { overheadBytes, type Cipher } from '../../../client/wire/encryption/cipher.ts';
+import { overheadBytes, type Cipher } from '../../../client/formats/encryption/cipher.ts';
 import type { Position } from './block.ts';
 
 /** MessagePack never uses this byte, so no payload in plain text starts with it. */

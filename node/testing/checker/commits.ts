@@ -1,5 +1,5 @@
 /** Every commit of a run, by key and version: the reference for checking lists, snapshots and watches. */
-import { stamped } from '../../../client/wire/ledger/pending.ts';
+import { stamped } from '../../../client/formats/ledger/pending.ts';
 import { decodeBody } from '../../../client/wire/messages/codec.ts';
 import { each } from '../../../client/wire/messages/flat.ts';
 import type { KeyRange } from '../../../client/wire/placement/key-range.ts';

@@ -1,6 +1,6 @@
 /** A second database inside the simulation, for testing code that calls `tx.join`. */
 import type { Database } from '../../../client/index.ts';
-import { checkName, type Decision, type Participant } from '../../../client/layers/participants/participant.ts';
+import { checkName, type Decision, type Participant } from '../../../client/layers/join/participant.ts';
 import { SqlParticipant, sqlSettingsOf } from '../../../client/participants/sql-participant.ts';
 import { routerOf } from '../../../client/router-of.ts';
 import type { Driver } from '../api/driver.ts';

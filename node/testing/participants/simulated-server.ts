@@ -1,5 +1,5 @@
 /** The server of a simulated database: rows, exclusive row locks, and prepared transactions that survive a crash. */
-import type { Decision } from '../../../client/layers/participants/participant.ts';
+import type { Decision } from '../../../client/layers/join/participant.ts';
 
 export class SimulatedDatabaseError extends Error {
   readonly code: 'connection-lost' | 'lock-timeout';

@@ -1,5 +1,5 @@
 /** What a simulated cluster is made of: its size and its settings, drawn so that every bound is met in minutes instead of months. */
-import type { AuditSettings } from '../../../client/wire/audit/settings.ts';
+import type { AuditSettings } from '../../../client/formats/audit/settings.ts';
 import type { Healing, HistorySettings, Sizes, StoreSettings, Timing } from '../../config.ts';
 import type { EncryptionPlan } from '../encryption.ts';
 import type { Random } from '../world/random.ts';

@@ -1,5 +1,5 @@
 /** Lets the simulation's checkers and faults read and change an encrypted disk. All simulated disks share their data keys. */
-import { Cipher, keyBytes } from '../../../client/wire/encryption/cipher.ts';
+import { Cipher, keyBytes } from '../../../client/formats/encryption/cipher.ts';
 import type { Put, Table } from '../../runtime/runtime.ts';
 import { decryptRow, EncryptedTable, isEncrypted } from '../../store/encryption/encrypted-table.ts';
 import { followsAt, payloadAt } from '../../store/journal/block.ts';

@@ -1,5 +1,5 @@
 /** The doors of one simulated process: what `Runtime` (and, for a client, `Environment`) is in a simulation. */
-import type { Cipher } from '../../../client/wire/encryption/cipher.ts';
+import type { Cipher } from '../../../client/formats/encryption/cipher.ts';
 import type { Clock, Connection, Release, Timer } from '../../../client/wire/environment.ts';
 import type { Disk, Listener, Log, NodeEncryption, Runtime } from '../../runtime/runtime.ts';
 import type { SimClock } from './clock.ts';

@@ -4,7 +4,7 @@ import path from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect, queue, space } from '../../../client/index.ts';
 import { featureFamily } from '../../../client/keys/feature-keys.ts';
-import { listRecords } from '../../../client/layers/participants/records.ts';
+import { listRecords } from '../../../client/layers/join/records.ts';
 import { withScheme } from '../../../client/wire/transport/scheme.ts';
 import { latestRelease, released, spawnerOf } from '../../compat/released.ts';
 import { eventually, runDtp, untilWhole, useClusters } from '../harness.ts';

@@ -1,7 +1,13 @@
 /** A fault-free cluster with logins and an audit log, and access to that log's files. */
 import type { AuditEntriesOptions, AuditEntry, AuditVerification, AuditVerifyOptions } from '../../../client/index.ts';
 import { encodePrefix } from '../../../client/keys/prefix.ts';
-import { beforeFirst, lineAfter, parseLine, type Link, type StoredEntry } from '../../../client/wire/audit/format.ts';
+import {
+  beforeFirst,
+  lineAfter,
+  parseLine,
+  type Link,
+  type StoredEntry,
+} from '../../../client/formats/audit/format.ts';
 import type { ClusterShape } from '../../../node/testing/plan/shape.ts';
 import { Stage } from '../access/stage.ts';
 

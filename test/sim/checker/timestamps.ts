@@ -2,7 +2,7 @@
  * Checks that timestamp order is a valid serial order of the transactions; otherwise a historical snapshot would
  * contradict them. Also checks that the cluster expires only keys that are due.
  */
-import { isNewPending } from '../../../client/wire/ledger/pending.ts';
+import { isNewPending } from '../../../client/formats/ledger/pending.ts';
 import { dueMsOf } from '../../../client/wire/values/expiry.ts';
 import type { Version } from '../../../client/wire/messages/transaction.ts';
 import * as words from '../story/parts.ts';

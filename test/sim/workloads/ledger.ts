@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { askNode } from '../../../client/admin/ledger-request.ts';
 import { DtpError, verifyProof, type Database, type Key, type LedgerEntry } from '../../../client/index.ts';
 import { routerOf } from '../../../client/router-of.ts';
-import { formatRoot } from '../../../client/wire/ledger/inclusion.ts';
+import { formatRoot } from '../../../client/formats/ledger/inclusion.ts';
 import { Tag } from '../../../client/wire/messages/messages.ts';
 import { undisturbedMs, type Client } from '../../../node/testing/client.ts';
 import { getOrAdd } from '../../../node/testing/monitor/get-or-add.ts';

@@ -1,8 +1,8 @@
 import { randomBytes } from 'node:crypto';
 import { expect, it } from 'vitest';
 import { ChainCheck } from '../../../client/audit/chain-check.ts';
-import { beforeFirst, entryChains, lineAfter, parseLine } from '../../../client/wire/audit/format.ts';
-import { Cipher } from '../../../client/wire/encryption/cipher.ts';
+import { beforeFirst, entryChains, lineAfter, parseLine } from '../../../client/formats/audit/format.ts';
+import { Cipher } from '../../../client/formats/encryption/cipher.ts';
 import { Chain } from '../../../node/audit/chain.ts';
 import { AuditRecorder } from '../../../node/audit/recorder.ts';
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { isPackedDigests, packDigests, unpackDigests } from '../../../client/wire/blocks/packed-digests.ts';
+import { isPackedDigests, packDigests, unpackDigests } from '../../../client/formats/blocks/packed-digests.ts';
 
 function digestsWith(count: number, offsets: number[]): Buffer {
   const digests = Buffer.alloc(16 * count);

@@ -3,8 +3,8 @@ import { expect, it } from 'vitest';
 import { rowOf } from '../../../client/backup/format2/chain.ts';
 import { addRow } from '../../../client/backup/format2/row-sums.ts';
 import { addUnordered, noSums } from '../../../client/backup/rows.ts';
-import { BlockReader, BlockWriter } from '../../../client/wire/blocks/block.ts';
-import { checksumInBlock, itemInBlock, itemOf } from '../../../client/wire/blocks/hash.ts';
+import { BlockReader, BlockWriter } from '../../../client/formats/blocks/block.ts';
+import { checksumInBlock, itemInBlock, itemOf } from '../../../client/formats/blocks/hash.ts';
 import { ExpiryKind, withExpiry } from '../../../client/wire/values/expiry.ts';
 
 const keys = fc.uint8Array({ minLength: 1, maxLength: 90, size: 'max' }).map((key) => String.fromCharCode(...key));

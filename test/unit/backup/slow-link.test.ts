@@ -3,7 +3,7 @@ import { expect, it, vi } from 'vitest';
 import type { Backup } from '../../../client/backup/backup.ts';
 import { restoreCluster } from '../../../client/backup/restore-cluster.ts';
 import { takeBackup } from '../../../client/backup/take.ts';
-import { digestCountOf } from '../../../client/wire/blocks/packed-digests.ts';
+import { digestCountOf } from '../../../client/formats/blocks/packed-digests.ts';
 import { Tag } from '../../../client/wire/messages/messages.ts';
 import { MemoryDisk } from '../../sim/memory-folder.ts';
 import { tryScripts, type Scene } from '../../sim/planted/blocks/scripted.ts';

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { SnapshotBlocks } from '../../../client/backup/format2/snapshot-blocks.ts';
-import { leafDigestBytes } from '../../../client/wire/blocks/packed-digests.ts';
+import { leafDigestBytes } from '../../../client/formats/blocks/packed-digests.ts';
 import { fieldsOf } from '../../../client/wire/messages/fields.ts';
 import { Tag } from '../../../client/wire/messages/messages.ts';
 

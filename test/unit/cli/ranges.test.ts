@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { describeHistory, remarkOnHistory } from '../../../client/cli/output/history-text.ts';
-import { family } from '../../../client/wire/ledger/rows.ts';
+import { family } from '../../../client/formats/ledger/rows.ts';
 import { parseExpiry, parseInstant } from '../../../client/cli/data/times.ts';
 import type { NodeHistory, NodeStatus } from '../../../client/index.ts';
 

@@ -1,8 +1,8 @@
 import { createCipheriv, createDecipheriv, hkdfSync, randomBytes } from 'node:crypto';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { Ccm } from '../../../client/wire/encryption/ccm.ts';
-import { Cipher } from '../../../client/wire/encryption/cipher.ts';
+import { Ccm } from '../../../client/formats/encryption/ccm.ts';
+import { Cipher } from '../../../client/formats/encryption/cipher.ts';
 import { inputsFor } from '../../effort.ts';
 import { keyNamed } from './helpers.ts';
 

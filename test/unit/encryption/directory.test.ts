@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { rekey } from '../../../client/admin/rekey.ts';
 import { open } from '../../../client/index.ts';
 import { routerOf } from '../../../client/router-of.ts';
-import { keyIdOf } from '../../../client/wire/encryption/keyring.ts';
+import { keyIdOf } from '../../../client/formats/encryption/keyring.ts';
 import { readKeyring } from '../../../node/encryption/keyring-file.ts';
 import { contentOf, failureOf, newPath, opened, patient } from '../embedded/helpers.ts';
 import { filesWith, keyNamed, newSecret } from './helpers.ts';

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { metaKey, unauthenticRow } from '../../../node/store/rows.ts';
 import { changed } from '../../../node/testing/world/encrypted-image.ts';
 import { TableImage } from '../../../node/testing/world/table-image.ts';
-import { Cipher } from '../../../client/wire/encryption/cipher.ts';
+import { Cipher } from '../../../client/formats/encryption/cipher.ts';
 import { keyNamed } from './helpers.ts';
 
 it('a scan gives rows of every kind and size in order, and a moved one as damaged', () => {

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { limits, verifyProof } from '../../../client/index.ts';
 import { verifyLedger } from '../../../client/ledger/verify.ts';
 import { routerOf } from '../../../client/router-of.ts';
-import { segmentEntries } from '../../../client/wire/ledger/rows.ts';
+import { segmentEntries } from '../../../client/formats/ledger/rows.ts';
 import { fill } from '../backup/scene.ts';
 import { opened } from '../embedded/helpers.ts';
 import { alice, all, textOf, upTo, valuesOf } from './helpers.ts';

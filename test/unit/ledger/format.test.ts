@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { parseProof, verifyProof } from '../../../client/proof.ts';
-import { leafHash, pathOf, TreeEdge } from '../../../client/wire/ledger/hashes.ts';
+import { leafHash, pathOf, TreeEdge } from '../../../client/formats/ledger/hashes.ts';
 import { hashOf, sample, textOf } from './helpers.ts';
 import { provenEntry, readLedger } from './second-verifier.ts';
 

@@ -1,8 +1,8 @@
 import { encodeKey } from '../../../client/keys/keys.ts';
-import { encodeBlock, firstPosition, positionAfter } from '../../../client/wire/ledger/block.ts';
-import { EntryKind, leafOf } from '../../../client/wire/ledger/entry.ts';
-import { pathOf, TreeEdge } from '../../../client/wire/ledger/hashes.ts';
-import { encodeInclusion, formatRoot } from '../../../client/wire/ledger/inclusion.ts';
+import { encodeBlock, firstPosition, positionAfter } from '../../../client/formats/ledger/block.ts';
+import { EntryKind, leafOf } from '../../../client/formats/ledger/entry.ts';
+import { pathOf, TreeEdge } from '../../../client/formats/ledger/hashes.ts';
+import { encodeInclusion, formatRoot } from '../../../client/formats/ledger/inclusion.ts';
 import { encodeValue } from '../../../client/wire/values/values.ts';
 
 export const alice = ['account', 'alice'];

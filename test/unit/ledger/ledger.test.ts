@@ -5,7 +5,7 @@ import { verifyProof } from '../../../client/index.ts';
 import { decodeKey } from '../../../client/keys/keys.ts';
 import { verifyLedger } from '../../../client/ledger/verify.ts';
 import { routerOf } from '../../../client/router-of.ts';
-import { headKey } from '../../../client/wire/ledger/rows.ts';
+import { headKey } from '../../../client/formats/ledger/rows.ts';
 import { Stage } from '../../sim/access/stage.ts';
 import { MemoryDisk } from '../../sim/memory-folder.ts';
 import { inCluster } from '../backup/scene.ts';

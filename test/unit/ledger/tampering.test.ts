@@ -1,10 +1,10 @@
 /** A forger edits the tables of stopped nodes, and corrects every checksum and digest of the store. */
 import { describe, expect, it } from 'vitest';
 import { encodeKey } from '../../../client/keys/keys.ts';
-import { decodeBlock, encodeBlock, firstPosition, positionAfter } from '../../../client/wire/ledger/block.ts';
-import { redacted } from '../../../client/wire/ledger/entry.ts';
-import { familyStart, framed, headKey, isLedgerKey, unframed } from '../../../client/wire/ledger/rows.ts';
-import { decodeHead, encodeHead } from '../../../client/wire/ledger/state.ts';
+import { decodeBlock, encodeBlock, firstPosition, positionAfter } from '../../../client/formats/ledger/block.ts';
+import { redacted } from '../../../client/formats/ledger/entry.ts';
+import { familyStart, framed, headKey, isLedgerKey, unframed } from '../../../client/formats/ledger/rows.ts';
+import { decodeHead, encodeHead } from '../../../client/formats/ledger/state.ts';
 import { encodeValue } from '../../../client/wire/values/values.ts';
 import { checksumOf } from '../../../node/store/hash.ts';
 import { dataBounds, decodeRow, digestBounds, encodeRow, keyOfDataKey } from '../../../node/store/rows.ts';

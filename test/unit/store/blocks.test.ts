@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { encodeKey } from '../../../client/keys/keys.ts';
-import { BlockReader, BlockWriter } from '../../../client/wire/blocks/block.ts';
+import { BlockReader, BlockWriter } from '../../../client/formats/blocks/block.ts';
 import { ExpiryKind, withExpiry } from '../../../client/wire/values/expiry.ts';
 import { SortedRuns } from '../../../node/store/blocks/sorted-runs.ts';
 import { slotOf } from '../../../node/store/hash.ts';

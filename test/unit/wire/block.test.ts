@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { BlockReader, BlockWriter, checkBlock, DamagedBlock } from '../../../client/wire/blocks/block.ts';
-import { checksumOf, slotOf } from '../../../client/wire/blocks/hash.ts';
+import { BlockReader, BlockWriter, checkBlock, DamagedBlock } from '../../../client/formats/blocks/block.ts';
+import { checksumOf, slotOf } from '../../../client/formats/blocks/hash.ts';
 import { dataKey, encodeRow } from '../../../node/store/rows.ts';
 
 const partitionOf = (key: string): number => key.charCodeAt(0) % 4;

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { expect, it } from 'vitest';
 import xxhash from 'xxhash-wasm';
-import { checksumOf, checksumOfRow, itemOf, mix } from '../../../client/wire/blocks/hash.ts';
+import { checksumOf, checksumOfRow, itemOf, mix } from '../../../client/formats/blocks/hash.ts';
 
 const { h32Raw, h64Raw } = await xxhash();
 const noise = createHash('shake256', { outputLength: 65_536 }).digest();

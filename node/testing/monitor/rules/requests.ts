@@ -3,7 +3,7 @@
  * their data and never see the requests. So every key that a client read or operates on must be in the transaction,
  * with the same version. Otherwise the transaction commits against a state that the client has not seen.
  */
-import { pendingRange } from '../../../../client/wire/ledger/pending.ts';
+import { pendingRange } from '../../../../client/formats/ledger/pending.ts';
 import { decodeBody } from '../../../../client/wire/messages/codec.ts';
 import { fieldsOf } from '../../../../client/wire/messages/fields.ts';
 import { each } from '../../../../client/wire/messages/flat.ts';

@@ -1,7 +1,7 @@
 /** Planted bugs in encryption at rest. */
 import type { PlantedBug } from '../bug.ts';
 
-const cipher = 'client/wire/encryption/cipher.ts';
+const cipher = 'client/formats/encryption/cipher.ts';
 const survey = 'node/store/journal/survey.ts';
 const plainJournal = 'node/store/encryption/plain-journal.ts';
 const trial = 'encryption';
@@ -18,7 +18,7 @@ export const encryptingBugs: readonly PlantedBug[] = [
     trial,
     wrong: 'The key of a row is not authenticated with its value.',
     patches: [
-      { module: 'client/wire/encryption/ccm-blocks.ts', find: '$associated.length > 0', replace: 'Boolean(0)' },
+      { module: 'client/formats/encryption/ccm-blocks.ts', find: '$associated.length > 0', replace: 'Boolean(0)' },
     ],
   },
   {

@@ -1,7 +1,7 @@
 /** Mistakes in transactions that join other databases. */
 import type { PlantedBug } from '../bug.ts';
 
-const branch = 'client/layers/participants/joined-branch.ts';
+const branch = 'client/layers/join/joined-branch.ts';
 
 export const joiningBugs: readonly PlantedBug[] = [
   {
@@ -63,7 +63,7 @@ export const joiningBugs: readonly PlantedBug[] = [
     wrong: 'Branch names do not distinguish a cluster from its restored successor.',
     patches: [
       {
-        module: 'client/layers/participants/branch-name.ts',
+        module: 'client/layers/join/branch-name.ts',
         in: 'shortTimeline',
         find: '$timelineId.slice(0, 12)',
         replace: "'0'.repeat(12)",

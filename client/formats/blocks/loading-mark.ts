@@ -1,6 +1,6 @@
 /** The system key that closes a cluster for a bulk load (docs/how-backups-work.md). Its value is JSON. */
-import type { Value, Version } from '../messages/transaction.ts';
-import { reservedKey } from '../placement/reserved-keys.ts';
+import type { Value, Version } from '../../wire/messages/transaction.ts';
+import { reservedKey } from '../../wire/placement/reserved-keys.ts';
 
 export const loadingMarkKey = reservedKey('loading');
 

@@ -10,12 +10,12 @@
  * All are functions of bytes laid out little-endian (a slot's: of the key's characters as UTF-8, which is how partitions
  * are cut too), the same on every machine: replicas compare them.
  */
-import { codeAt } from '../code-at.ts';
-import type { Key } from '../messages/transaction.ts';
-import { xxh32OfBytes } from '../placement/xxh32.ts';
+import { codeAt } from '../../wire/code-at.ts';
+import type { Key } from '../../wire/messages/transaction.ts';
+import { xxh32OfBytes } from '../../wire/placement/xxh32.ts';
 import { xxh64 } from './xxh64.ts';
 
-export { slotOf, slots } from '../placement/table-order.ts';
+export { slotOf, slots } from '../../wire/placement/table-order.ts';
 
 /** Bytes behind the key in the scratch: version (float64), checksum (uint32), tombstone (uint8). */
 const tailBytes = 13;

@@ -1,5 +1,5 @@
 /** The big-endian fields that the ledger's formats consist of (docs/ledger-format.md). */
-import { DtpError } from '../errors.ts';
+import { DtpError } from '../../wire/errors.ts';
 
 /** Every parser of the ledger throws this, and nothing else, whatever the bytes. */
 export class Malformed extends DtpError {

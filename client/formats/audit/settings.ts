@@ -1,5 +1,5 @@
 /** The settings of a node's audit log, from its configuration or from the options of `open`. */
-import type { Key } from '../messages/transaction.ts';
+import type { Key } from '../../wire/messages/transaction.ts';
 
 export interface AuditSettings {
   readonly bytesMax: number;

@@ -1,5 +1,5 @@
 /** Digest leaves as backups and bulk loads use them: numbered over all partitions, in table order. */
-import type { Key, Version } from '../messages/transaction.ts';
+import type { Key, Version } from '../../wire/messages/transaction.ts';
 import { BlockReader } from './block.ts';
 import { itemInBlock, itemOf, slots, type item } from './hash.ts';
 import { leafDigestBytes } from './packed-digests.ts';

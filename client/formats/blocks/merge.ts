@@ -1,5 +1,5 @@
 /** Joins blocks by key, and builds new ones from their rows. */
-import type { Key, Value, Version } from '../messages/transaction.ts';
+import type { Key, Value, Version } from '../../wire/messages/transaction.ts';
 import { BlockReader, BlockWriter } from './block.ts';
 
 export const emptyBlock: Buffer = Buffer.alloc(0);

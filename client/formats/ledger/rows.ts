@@ -2,9 +2,9 @@
  * The keys of the ledger's rows, and the framing of their values. They are ordinary rows in the feature range, so they
  * are replicated, repaired, moved and backed up like all others. docs/how-the-ledger-works.md lists them.
  */
-import type { Key, Value } from '../messages/transaction.ts';
-import { featureRange, isFeatureKey } from '../placement/feature-range.ts';
-import { isReserved, reservedKey } from '../placement/reserved-keys.ts';
+import type { Key, Value } from '../../wire/messages/transaction.ts';
+import { featureRange, isFeatureKey } from '../../wire/placement/feature-range.ts';
+import { isReserved, reservedKey } from '../../wire/placement/reserved-keys.ts';
 import { ByteReader, ByteWriter } from './bytes.ts';
 
 export interface Bounds {

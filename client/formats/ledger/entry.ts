@@ -1,5 +1,5 @@
 /** An entry of the ledger, which is one leaf of its Merkle tree. */
-import type { Key, Version } from '../messages/transaction.ts';
+import type { Key, Version } from '../../wire/messages/transaction.ts';
 import { ByteReader, ByteWriter, Malformed, uint64 } from './bytes.ts';
 import { hashBytes, leafHash, sha256 } from './hashes.ts';
 

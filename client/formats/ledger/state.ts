@@ -1,5 +1,5 @@
 /** The ledger's two mutable rows: its head and its prefixes. */
-import type { Key, Value, Version } from '../messages/transaction.ts';
+import type { Key, Value, Version } from '../../wire/messages/transaction.ts';
 import { encodePosition, firstPosition, readPosition, type Position } from './block.ts';
 import { ByteReader, ByteWriter } from './bytes.ts';
 import { framed, unframed } from './rows.ts';

@@ -3,8 +3,8 @@
  * fingerprints of its keys. A full segment's index rows are also regrouped by fingerprint into summary rows, so that a
  * lookup reads one small row per segment.
  */
-import type { Key } from '../messages/transaction.ts';
-import { xxh32 } from '../placement/xxh32.ts';
+import type { Key } from '../../wire/messages/transaction.ts';
+import { xxh32 } from '../../wire/placement/xxh32.ts';
 import { ByteReader, ByteWriter } from './bytes.ts';
 import { isOfKey, type Entry } from './entry.ts';
 import { segmentEntries } from './rows.ts';

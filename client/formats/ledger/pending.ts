@@ -2,7 +2,7 @@
  * A pending record lists the changes of one commit until they are sealed into a block. It is written by that same
  * commit, so it exists exactly if the changes do.
  */
-import type { Key, Value, Version } from '../messages/transaction.ts';
+import type { Key, Value, Version } from '../../wire/messages/transaction.ts';
 import { ByteReader, ByteWriter, uint64 } from './bytes.ts';
 import { identityBytes, readIdentity, writeIdentity, type Change } from './entry.ts';
 import { familyStart, framed, framingBytes, numberPart, partsOf, under, unframed } from './rows.ts';

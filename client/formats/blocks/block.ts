@@ -9,9 +9,9 @@
  * Other numbers are little-endian. Flag bit 0 marks a tombstone. Bit 1 is reserved for encrypted values, and a row with
  * an unknown flag is refused.
  */
-import { codeAt } from '../code-at.ts';
-import { limits } from '../limits.ts';
-import type { Key, Value, Version } from '../messages/transaction.ts';
+import { codeAt } from '../../wire/code-at.ts';
+import { limits } from '../../wire/limits.ts';
+import type { Key, Value, Version } from '../../wire/messages/transaction.ts';
 import { checksumInBlock, checksumOf, slotOf } from './hash.ts';
 
 const lengthsBytes = 6;
