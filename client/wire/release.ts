@@ -5,7 +5,7 @@ import type { Environment, Release } from './environment.ts';
 export const protocolVersion = 2;
 
 /** `version` must match package.json. */
-export const presentRelease = { version: '0.3.0', protocolVersion, level: 3 } as const satisfies Release & {
+export const presentRelease = { version: '0.4.0', protocolVersion, level: 4 } as const satisfies Release & {
   version: string;
 };
 

@@ -161,8 +161,8 @@ describe('dtp upgrade', () => {
       /^The cluster is at level 1, and could be at level 3: the level rises automatically in 2[34] h/m,
     );
     const [open] = lines((await cluster.dtp('upgrade', '--json')).stdout);
-    const nodes = config.nodes.map(({ id }) => ({ id, version: '0.3.0', level: 3 }));
-    expect(open).toEqual({ nodes, level: 1, levelMax: 3, heldBackBy: [], risesInMs: expect.any(Number) as number });
+    const nodes = config.nodes.map(({ id }) => ({ id, version: '0.4.0', level: 4 }));
+    expect(open).toEqual({ nodes, level: 1, levelMax: 4, heldBackBy: [], risesInMs: expect.any(Number) as number });
 
     const finished = await cluster.dtp('upgrade', '--finish');
     expect(finished).toMatchObject({ code: 0, stderr: '' });
@@ -172,7 +172,7 @@ describe('dtp upgrade', () => {
       async () => !(await cluster.dtp('status')).stdout.includes('level 1'),
     );
     const [closed] = lines((await cluster.dtp('upgrade', '--json')).stdout);
-    expect(closed).toEqual({ nodes, level: 3, levelMax: 3, heldBackBy: [], risesInMs: null });
+    expect(closed).toEqual({ nodes, level: 4, levelMax: 4, heldBackBy: [], risesInMs: null });
   });
 
   it('names a node that is missing', async () => {
