@@ -7,6 +7,7 @@ import { invalid, type OperationOptions } from '../options.ts';
 import {
   entryChains,
   parseLine,
+  retainedIn,
   type AuditOutcome,
   type EntryChain,
   type StoredEntry,
@@ -64,6 +65,9 @@ interface Source {
   entries: (StoredEntry & { readonly atMs: number })[];
   hasMore: boolean;
   lastNumber: number;
+  /** The first entry that was read. Of the earlier ones, those that were read as copies. */
+  firstNumber: number;
+  readonly copied: Set<number>;
 }
 
 export function noAuditLog(): DtpError {
@@ -113,6 +117,8 @@ function sourcesOf(router: Router, node: string, options: ChainReaderOptions): S
     entries: [],
     hasMore: true,
     lastNumber: 0,
+    firstNumber: 0,
+    copied: new Set(),
   }));
 }
 
@@ -153,8 +159,15 @@ async function refill(source: Source, gaps: Gaps): Promise<void> {
         );
       }
       if (entry === null) continue;
+      if (source.lastNumber === 0) {
+        source.firstNumber = entry.number;
+        source.copied.clear();
+      }
       source.lastNumber = entry.number;
-      source.entries.push({ ...entry, atMs: Date.parse(entry.time) });
+      const original = retainedIn(entry);
+      if (original !== null && (original.number >= source.firstNumber || source.copied.has(original.number))) continue;
+      if (original !== null) source.copied.add(original.number);
+      source.entries.push({ ...(original ?? entry), atMs: Date.parse((original ?? entry).time) });
     }
     source.entries.reverse();
     source.hasMore = next.hasMore;

@@ -47,6 +47,8 @@ const shares: Readonly<Record<ChainName, number>> = {
 /** How long a stopping node waits for a disk that hangs. */
 const closeMsMax = 2_000;
 
+const checkFilesIntervalMs = 5_000;
+
 const noFolder = (): never => {
   throw new Error('this disk has no folder for an audit log');
 };
@@ -60,6 +62,7 @@ export class AuditLog {
   readonly #chains: Readonly<Record<ChainName, Chain>>;
   readonly #sessions: SessionSurroundings;
   readonly #readers = new WeakSet<Caller>();
+  #checkFilesAtMs = 0;
 
   /** Throws what the file system throws. */
   constructor(options: AuditLogOptions) {
@@ -87,9 +90,13 @@ export class AuditLog {
   }
 
   /** Undefined if this node records no events. */
-  get status(): { readonly error: string | null } | undefined {
+  get status(): { readonly error: string | null; readonly tamperedFiles: number } | undefined {
     if (this.#options.settings === undefined) return undefined;
-    return { error: Object.values(this.#chains).find(({ error }) => error !== null)?.error?.message ?? null };
+    const chains = Object.values(this.#chains);
+    return {
+      error: chains.find(({ error }) => error !== null)?.error?.message ?? null,
+      tamperedFiles: chains.reduce((sum, { tamperedFiles }) => sum + tamperedFiles.size, 0),
+    };
   }
 
   /** Records the login. Returns null if this node records no events. */
@@ -137,6 +144,7 @@ export class AuditLog {
     recorder.tick();
     this.heads.tick();
     for (const name of chainNames) this.#chains[name].tick();
+    this.#checkFiles();
   }
 
   peerDown(node: string): void {
@@ -177,6 +185,20 @@ export class AuditLog {
       open = 0;
       done();
     });
+  }
+
+  #checkFiles(): void {
+    const { settings, runtime, nowMs } = this.#options;
+    if (settings === undefined || nowMs() < this.#checkFilesAtMs) return;
+    this.#checkFilesAtMs = nowMs() + checkFilesIntervalMs;
+    let present: ReadonlySet<string>;
+    try {
+      present = new Set(runtime.disk.auditFiles?.logs());
+    } catch {
+      // The next write reports a failing disk.
+      return;
+    }
+    for (const name of chainNames) this.#chains[name].checkFiles(present);
   }
 
   #recordStart(): void {

@@ -71,6 +71,11 @@ export class ChainFiles {
     return contentOf(this.#read(file));
   }
 
+  /** Decrypted. */
+  linesOf(file: number): string[] {
+    return linesOf(this.contentOf(file)).map((line) => this.#decode(line));
+  }
+
   /** The last entry in these files. */
   lastEntry(files: readonly number[]): StoredEntry | null {
     for (const file of files.toReversed()) {

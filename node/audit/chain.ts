@@ -9,12 +9,15 @@ import {
   fingerprintDigits,
   fingerprintsMax,
   lineAfter,
+  retainAction,
   rotateAction,
 } from '../../client/formats/audit/format.ts';
 import type { AuditEvent, ChainName, Link } from '../../client/formats/audit/format.ts';
 import type { Cipher } from '../../client/formats/encryption/cipher.ts';
 import type { LogFile, LogFolder, Runtime } from '../runtime/runtime.ts';
+import { invariant } from '../invariant.ts';
 import { ChainFiles, type Position } from './chain-files.ts';
+import { UserShares, type Usage } from './user-shares.ts';
 
 export interface ChainOptions {
   readonly runtime: Pick<Runtime, 'clock' | 'defer' | 'log' | 'randomUint32'>;
@@ -28,7 +31,7 @@ export interface ChainOptions {
 }
 
 type Done = (error?: Error) => void;
-type Line = Link & { readonly bytes: Buffer };
+type Line = Link & { readonly bytes: Buffer; readonly usage: Usage };
 
 const MiB = 1_024 * 1_024;
 const fileBytesMax = MiB;
@@ -48,7 +51,12 @@ export class Chain {
   fingerprints = '';
   /** Why the last write failed; null if it succeeded. */
   error: Error | null = null;
+  /** The files that another program has changed or deleted since the start. */
+  readonly tamperedFiles = new Set<number>();
   readonly #options: ChainOptions;
+  readonly #shares: UserShares;
+  /** The files up to this one have no more entries that must be kept. */
+  #lastReleased = 0;
   readonly #files: ChainFiles;
   readonly #fileBytes: number;
   #last: Link;
@@ -77,6 +85,7 @@ export class Chain {
     const { isTorn, ...end } = this.#files.findEnd();
     this.wasTorn = isTorn;
     this.#end = end;
+    this.#shares = new UserShares(options.bytesMax, this.#files.sequences.at(-1) ?? 0);
     this.durable = this.#last = this.#files.lastEntry(this.#files.sequences) ?? beforeFirst;
   }
 
@@ -104,10 +113,32 @@ export class Chain {
       this.#dropped++;
       return 0;
     }
+    return this.#enqueue(event);
+  }
+
+  /** `present` lists the folder. */
+  checkFiles(present: ReadonlySet<string>): void {
+    for (const file of this.#files.sequences)
+      if ((file < this.#end.file || this.#end.offset > 0) && !present.has(this.#files.nameOf(file)))
+        this.#noteTampered(file);
+  }
+
+  #noteTampered(file: number): void {
+    if (this.tamperedFiles.has(file)) return;
+    this.tamperedFiles.add(file);
+    const details = { chain: this.name, file: this.#files.nameOf(file) };
+    this.#options.runtime.log.error(details, 'another program has changed a file of the audit log');
+  }
+
+  #enqueue(event: AuditEvent): number {
     const { text, ...link } = lineAfter(this.#last, this.#options.runtime.clock.wallMs(), event);
     const bytes = this.#files.encode(text);
     this.#last = link;
-    this.#queue.push({ ...link, bytes });
+    // The user of a failed login is only a claim.
+    const user = this.name === 'anonymous' ? '' : (event.user ?? '');
+    const usage = { user, bytes: bytes.length, isCopy: event.action === retainAction };
+    this.#shares.appended(usage);
+    this.#queue.push({ ...link, bytes, usage });
     this.#queuedBytes += bytes.length;
     return bytes.length;
   }
@@ -194,6 +225,8 @@ export class Chain {
   #written(count: number, bytes: number): void {
     const lines = this.#queue.splice(0, count);
     const { number, hash } = lines.at(-1) as Line;
+    invariant(number === this.durable.number + count, 'the audit log has skipped an entry', number);
+    for (const { usage } of lines) this.#shares.written(this.#end.file, usage);
     const added = lines.slice(-fingerprintsMax - 1).map((line) => line.hash.slice(0, fingerprintDigits));
     this.fingerprints = (this.fingerprints + added.join('')).slice(-fingerprintDigits * (fingerprintsMax + 1));
     this.durable = { number, hash };
@@ -214,7 +247,7 @@ export class Chain {
   #failed(error: NodeJS.ErrnoException): void {
     const { log, clock } = this.#options.runtime;
     if (error.code === 'ESTALE') {
-      log.error({ chain: this.name }, 'another program has changed a file of the audit log');
+      this.#noteTampered(this.#end.file);
       this.#leaveFile();
       return this.#flush();
     }
@@ -228,13 +261,15 @@ export class Chain {
 
   /** Files are removed only after the chain says so. That tells a rotation from a deletion. */
   #makeRoom(): void {
-    if (this.#isRotating) return;
     const files = this.#files;
     const excess = files.sequences.length + 1 - Math.floor(this.#options.bytesMax / this.#fileBytes);
     if (excess <= 0) return this.#allocateSpare();
+    let released: number[];
     let last: Link | null;
     try {
-      last = files.lastEntry(files.sequences.slice(0, excess));
+      released = this.#release(files.sequences.slice(0, excess));
+      if (this.#isRotating) return;
+      last = files.lastEntry(released);
     } catch (error) {
       return this.#failed(error as Error);
     }
@@ -245,8 +280,19 @@ export class Chain {
     this.#isRotating = true;
     this.whenDurable((error) => {
       this.#isRotating = false;
-      if (error === undefined) files.removeOldest(excess);
+      if (error === undefined) files.removeOldest(released.length);
     });
+  }
+
+  /** Reads at most one of the files. That keeps up with the writes, because each write fills at most one. */
+  #release(excess: readonly number[]): number[] {
+    const append = (copy: AuditEvent): void => void this.#enqueue(copy);
+    for (const file of excess.filter((each) => each > this.#lastReleased)) {
+      const wasRead = this.#shares.release(file, () => this.#files.linesOf(file), append);
+      this.#lastReleased = file;
+      if (wasRead) break;
+    }
+    return excess.filter((file) => file <= this.#lastReleased);
   }
 
   #allocateSpare(): void {

@@ -22,8 +22,8 @@ export class AuditFiles implements LogFolder {
   }
 
   /**
-   * A write fails with `ESTALE` if another program has changed, replaced or deleted the file since the previous write.
-   * Otherwise later entries would go to a file that no longer has a name.
+   * A write fails with `ESTALE` if another program has changed the file since the previous write, or has shortened,
+   * replaced or deleted it by the end of this one. Otherwise entries would go to a file that nobody can read.
    */
   openLog(name: string, sizeBytes: number): LogFile {
     if (!fs.existsSync(this.#folder)) {
@@ -32,14 +32,18 @@ export class AuditFiles implements LogFolder {
     }
     const path = join(this.#folder, name);
     const file = new RealLogFile(path, sizeBytes, () => {});
+    // The file is open, so no other file can get its inode.
+    const inode = statOf(path)?.ino;
+    const stale = (): Error => Object.assign(new Error(`${path} was changed`), { code: 'ESTALE' });
     let written: string | undefined;
     return {
       write(position, chunks, done) {
-        if (written !== undefined && written !== stampOf(path))
-          return runLater(() => done(Object.assign(new Error(`${path} was changed`), { code: 'ESTALE' })));
+        if (written !== undefined && written !== stampOf(statOf(path))) return runLater(() => done(stale()));
         file.write(position, chunks, (error) => {
-          written = stampOf(path);
-          done(error);
+          const stat = statOf(path);
+          written = stampOf(stat);
+          const isIntact = stat !== undefined && stat.ino === inode && stat.size >= sizeBytes;
+          done(error ?? (isIntact ? undefined : stale()));
         });
       },
       close: () => file.close(),
@@ -52,11 +56,14 @@ export class AuditFiles implements LogFolder {
   }
 }
 
-function stampOf(path: string): string {
+function statOf(path: string): fs.Stats | undefined {
   try {
-    const { ino, size, mtimeMs } = fs.statSync(path);
-    return `${ino} ${size} ${mtimeMs}`;
+    return fs.statSync(path);
   } catch {
-    return '';
+    return undefined;
   }
+}
+
+function stampOf(stat: fs.Stats | undefined): string {
+  return stat === undefined ? '' : `${stat.ino} ${stat.size} ${stat.mtimeMs}`;
 }

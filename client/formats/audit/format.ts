@@ -39,6 +39,8 @@ export const beforeFirst: Link = { number: 0, hash: '0'.repeat(64) };
 
 /** The details of a `rotate` entry are the link of the last entry that was removed. */
 export const rotateAction = 'rotate';
+/** A copy of an entry whose file is about to be removed. Its details have the original line as `entry`. */
+export const retainAction = 'retain';
 /** The first entry of each run of a node. Its details include the `disk`. */
 export const startAction = 'start';
 
@@ -100,4 +102,10 @@ export function parseLine(text: string): StoredEntry | null {
     typeof details === 'object' &&
     details !== null;
   return isValid ? (entry as StoredEntry) : null;
+}
+
+/** The entry that a `retain` entry has copied; null for any other entry. */
+export function retainedIn({ action, details }: AuditEvent): StoredEntry | null {
+  const line = details?.['entry'];
+  return action === retainAction && typeof line === 'string' ? parseLine(line) : null;
 }

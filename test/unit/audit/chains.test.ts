@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { expect, it } from 'vitest';
 import { ChainCheck } from '../../../client/audit/chain-check.ts';
-import { beforeFirst, entryChains, lineAfter, parseLine } from '../../../client/formats/audit/format.ts';
+import { beforeFirst, entryChains, lineAfter, parseLine, retainedIn } from '../../../client/formats/audit/format.ts';
 import { Cipher } from '../../../client/formats/encryption/cipher.ts';
 import { Chain } from '../../../node/audit/chain.ts';
 import { AuditRecorder } from '../../../node/audit/recorder.ts';
@@ -22,7 +22,7 @@ function chainsWith(bytesMax, cipher = undefined, files = new Map()) {
       return { write: (at, [bytes], done) => (files.get(name).set(bytes, at), pending.push(done)), close() {} };
     },
   };
-  const runtime = { clock, defer: (action) => pending.push(action), randomUint32: () => 7 };
+  const runtime = { clock, defer: (action) => pending.push(action), randomUint32: () => 7, log: { error() {} } };
   const options = { runtime, folder, present: folder.logs(), cipher, bytesMax, during: (work) => work() };
   const chains = Object.fromEntries(entryChains.map((name) => [name, new Chain(name, options)]));
   const flush = () => {
@@ -126,4 +126,49 @@ it('continues a plain chain with encrypted entries, and reports one that is dama
   ]).toEqual([true, false, false]);
   file.write(stored[60] === 'A' ? 'B' : 'A', file.indexOf(stored) + 60);
   expect(findingsIn(linesOf(chain))).toMatchObject([{ kind: 'altered', entry: 2 }]);
+});
+
+it.each([false, true])('keeps the entries of other users through a flood of one (restarts: %s)', (restarts) => {
+  const [bytesMax, files] = [64 * 1_024, new Map()];
+  let { chains, flush } = chainsWith(bytesMax, undefined, files);
+  const write = (user, count) => {
+    for (let i = 0; i < count; i++) {
+      chains.writes.append({ action: 'write', outcome: 'done', user, details: { keys: [`${user} ${i}`] } });
+      if (i % 10 === 0) flush();
+    }
+    flush();
+  };
+  write('clerk', 10);
+  write('teller', 1);
+  for (const flooder of ['shop', undefined, 'shop']) {
+    if (restarts) ({ chains, flush } = chainsWith(bytesMax, undefined, files));
+    write(flooder, 800);
+  }
+  const entries = linesOf(chains.writes).map(parseLine);
+  const kept = new Set(entries.flatMap((entry) => retainedIn(entry)?.number ?? []));
+  expect([...kept].filter((number) => number <= 11)).toHaveLength(11);
+  expect(entries.filter(({ action }) => action === 'write').length).toBeGreaterThan(150);
+  expect(files.size).toBeLessThanOrEqual(8);
+  expect(findingsIn(linesOf(chains.writes))).toEqual([]);
+});
+
+it('copies nothing for users who are equally busy', () => {
+  const { chains, flush } = chainsWith(64 * 1_024);
+  for (let i = 0; i < 1_000; i++) {
+    chains.writes.append({ action: 'write', outcome: 'done', user: `user ${i % 5}` });
+    flush();
+  }
+  expect(new Set(linesOf(chains.writes).map((line) => parseLine(line).action))).toEqual(new Set(['write', 'rotate']));
+});
+
+it('notices a deleted file, but not a rotated one', () => {
+  const { chains, files, flush } = chainsWith(64 * 1_024);
+  for (let i = 0; i < 600; i++) {
+    chains.writes.append({ action: 'write', outcome: 'done' });
+    flush();
+    chains.writes.checkFiles(new Set(files.keys()));
+  }
+  expect(chains.writes.tamperedFiles.size).toBe(0);
+  chains.writes.checkFiles(new Set([...files.keys()].slice(1)));
+  expect(chains.writes.tamperedFiles.size).toBe(1);
 });
