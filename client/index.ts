@@ -62,7 +62,7 @@ export type { AuditedNode, AuditProblem, AuditVerification, AuditVerifyOptions, 
 export type { AuditOutcome, ChainHead } from './formats/audit/format.ts';
 export type { Ledger, LedgerVerifyOptions, ProveOptions, RedactOptions } from './ledger/ledger.ts';
 export type { LedgerProblem, LedgerVerification, Redaction } from './ledger/findings.ts';
-export { parseProof, verifyProof, type LedgerEntry, type Proof } from './ledger/proof.ts';
+export { parseProof, verifyConsistency, verifyProof, type ConsistencyProof, type LedgerEntry, type Proof } from './ledger/proof.ts';
 export type { Story as Trace, TransactionSummary } from './admin/trace.ts';
 export type { TraceDecision, TraceEvent, TraceMessage, TraceVote, TraceEventKind } from './admin/trace-event.ts';
 export type { Transaction } from './layers/transaction.ts';

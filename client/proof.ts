@@ -1,2 +1,9 @@
 /** `dtp-cluster/proof`: verifies ledger proofs without a connection. */
-export { parseProof, verifyProof, type LedgerEntry, type Proof } from './ledger/proof.ts';
+export {
+  parseProof,
+  verifyConsistency,
+  verifyProof,
+  type ConsistencyProof,
+  type LedgerEntry,
+  type Proof,
+} from './ledger/proof.ts';

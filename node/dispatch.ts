@@ -154,6 +154,7 @@ function ofLedgerClients({ ledgerService, authorizer }: Parts): ClientHandlers {
     [Tag.ledgerSeal]: handle,
     [Tag.ledgerHistory]: handle,
     [Tag.ledgerProve]: handle,
+    [Tag.ledgerConsistency]: handle,
     [Tag.ledgerAdd]: handle,
     [Tag.ledgerRedact]: handle,
     [Tag.ledgerInspect]: handle,

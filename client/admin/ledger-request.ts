@@ -8,7 +8,12 @@ import { checkOperationOptions, timeoutMsOf, type OperationOptions } from '../op
 import { DtpError } from '../wire/errors.ts';
 import { headKey } from '../formats/ledger/rows.ts';
 import { fieldsOf, type Fields } from '../wire/messages/fields.ts';
-import { levelOfLedger, type LedgerAnswer, type LedgerRequest } from '../wire/messages/ledger-messages.ts';
+import {
+  levelOfConsistencyProofs,
+  levelOfLedger,
+  type LedgerAnswer,
+  type LedgerRequest,
+} from '../wire/messages/ledger-messages.ts';
 import { Tag } from '../wire/messages/messages.ts';
 
 export type Compose = (request: number) => LedgerRequest;
@@ -25,8 +30,10 @@ export async function askNode(
   change: string | null = null,
 ): Promise<Fields<LedgerAnswer>> {
   // An older node would close the session.
-  if (peer.session !== null && fieldsOf(peer.session.welcome).level < levelOfLedger)
-    throw notSupported(peer, 'the ledger');
+  const level = peer.session === null ? Infinity : fieldsOf(peer.session.welcome).level;
+  if (level < levelOfLedger) throw notSupported(peer, 'the ledger');
+  if (level < levelOfConsistencyProofs && compose(0)[0] === Tag.ledgerConsistency)
+    throw notSupported(peer, 'consistency proofs');
   return fieldsOf(
     await new NodeCall<LedgerAnswer>(router, options, peer.id, compose, Tag.ledgerAnswer, change).begin(),
   );

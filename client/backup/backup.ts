@@ -1,4 +1,5 @@
 /** A finished backup and the chain of backups that it depends on. */
+import { prefixesKey } from '../formats/ledger/rows.ts';
 import { isDeepStrictEqual } from 'node:util';
 import type { Layout } from '../formats/blocks/leaves.ts';
 import { BackupFault, damaged } from './fault.ts';
@@ -112,14 +113,16 @@ export class Backup {
   }
 
   /** Reads and checks everything that a restore would read. */
-  async verify(onProgress?: OnProgress): Promise<void> {
+  async verify(onProgress?: OnProgress): Promise<{ readonly hasLedger: boolean }> {
+    let hasLedger = false;
     const [found, expected] = [noSums(), this.manifest.sums];
     await this.access();
     for await (const batch of this.storedRows(true)) {
       for (const row of batch) this.addTo(found, row);
+      hasLedger ||= batch.some(({ key }) => key === prefixesKey);
       onProgress?.({ what: 'checking the backup', done: found.keys, total: expected.keys, unit: 'keys' });
     }
-    if (isDeepStrictEqual(found, expected)) return;
+    if (isDeepStrictEqual(found, expected)) return { hasLedger };
     throw damaged(`${this.folder.path} holds ${sumsInWords(found)}, but its manifest says ${sumsInWords(expected)}`);
   }
 }

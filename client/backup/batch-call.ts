@@ -27,19 +27,19 @@ export class BatchCall extends Call<boolean> implements Committer {
   #commit: Commit | null = null;
   #pause: Timer | null = null;
 
-  /** `puts` must be sorted by key. */
-  constructor(router: Router, puts: readonly Put[], options: OperationOptions) {
+  /** An element without a value is only read. */
+  constructor(router: Router, puts: readonly (Omit<Put, 'value'> & Partial<Put>)[], options: OperationOptions) {
     super(router, options);
     const placed = puts
       .map((put) => ({ put, partition: router.partitionOf(put.key) }))
-      .sort((a, b) => a.partition - b.partition);
+      .sort((a, b) => a.partition - b.partition || (a.put.key < b.put.key ? -1 : 1));
     const reads: (Key | Version)[] = [];
     const writes: (Key | Value)[] = [];
     for (const {
       put: { key, seen, value },
     } of placed) {
       reads.push(key, seen);
-      writes.push(key, value);
+      if (value !== undefined) writes.push(key, value);
     }
     const partitions = [...new Set(placed.map(({ partition }) => partition))];
     this.#order = { reads, writes, ranges: [], operations: null, partitions };

@@ -49,9 +49,11 @@ export class RawCluster {
   readonly calls: NodeCalls;
   readonly #router: Router;
   readonly #options: OperationOptions;
+  readonly #absentKeys: readonly Key[];
 
   /** `timeoutMs` applies to each page and each transaction. */
-  constructor(router: Router, options: OperationOptions = {}) {
+  constructor(router: Router, options: OperationOptions = {}, absentKeys: readonly Key[] = []) {
+    this.#absentKeys = absentKeys;
     this.#router = router;
     this.#options = options;
     this.calls = new NodeCalls(router, options);
@@ -59,6 +61,15 @@ export class RawCluster {
 
   get name(): string {
     return this.#router.view.cluster;
+  }
+
+  /** The same cluster, whose transactions also read this key, which must not exist. */
+  alsoReading(key: Key): RawCluster {
+    return new RawCluster(this.#router, this.#options, [key]);
+  }
+
+  get putsPerCommitMax(): number {
+    return limits.transactionKeysMax - this.#absentKeys.length;
   }
 
   newId(): string {
@@ -122,7 +133,11 @@ export class RawCluster {
 
   /** Resolves to false, and writes nothing, if any key has changed since it was read. */
   async commit(puts: readonly Put[]): Promise<boolean> {
-    return new BatchCall(this.#router, puts, this.#options).begin();
+    return new BatchCall(
+      this.#router,
+      [...puts, ...this.#absentKeys.map((key) => ({ key, seen: 0 }))],
+      this.#options,
+    ).begin();
   }
 
   /** A recent timestamp at which the cluster had no keys; null if it has some. */

@@ -9,6 +9,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { inspect } from '../inspect.ts';
 import { decodeKey, encodeKey } from '../keys/keys.ts';
+import { restoreKey } from '../formats/ledger/rows.ts';
 import { familyOf } from '../wire/placement/families.ts';
 import { keyBehind } from '../wire/placement/key-range.ts';
 import type { Version } from '../wire/messages/transaction.ts';
@@ -17,6 +18,7 @@ import { xxh32 } from '../wire/placement/xxh32.ts';
 import type { Backup } from './backup.ts';
 import type { RawSnapshot, RawCluster } from './cluster.ts';
 import { BackupFault } from './fault.ts';
+import { setAwaitsLedger } from './load/await-ledger.ts';
 import { partlyLoaded } from './load/bulk-load.ts';
 import type { OnProgress } from './manifest.ts';
 import { reconcile, type Comparison, type Tally } from './reconcile.ts';
@@ -45,6 +47,7 @@ export async function unfinishedRestore(instant: RawSnapshot): Promise<Mark | nu
 
 export interface TransactionsOptions {
   readonly stripeKeys?: number;
+  readonly hasLedger?: boolean;
   readonly onProgress?: OnProgress;
 }
 
@@ -60,11 +63,13 @@ export interface Restored {
 }
 
 export async function restoreByTransactions(
-  cluster: RawCluster,
+  target: RawCluster,
   backup: Backup,
   options: TransactionsOptions,
 ): Promise<Restored> {
-  const mark = await claim(cluster, backup);
+  const { hasLedger = false } = options;
+  const cluster = hasLedger ? target.alsoReading(restoreKey) : target;
+  const mark = await claim(cluster, backup, hasLedger);
   const isFresh = mark !== null && (await cluster.during({}, hasOnlyMark));
   let written = isFresh ? await writeStripes(cluster, backup, options) : 0;
   for (let pass = 0; pass < passesMax; pass++) {
@@ -89,10 +94,11 @@ export async function restoreByTransactions(
  * Writes or finds the marker. Returns null if the cluster has data but no marker: its restore may just have finished,
  * so it is only compared.
  */
-async function claim(cluster: RawCluster, backup: Backup): Promise<Mark | null> {
+async function claim(cluster: RawCluster, backup: Backup, hasLedger: boolean): Promise<Mark | null> {
   const { id, time } = backup.manifest;
   if ((await cluster.emptyAt()) !== null) {
     await cluster.drawLine();
+    if (await cluster.hasBlocks()) await setAwaitsLedger(cluster.calls, hasLedger);
     await cluster.commit([{ key: markKey, value: encodeValue({ id, time }), seen: 0 }]);
   }
   const mark = await cluster.during({}, unfinishedRestore);

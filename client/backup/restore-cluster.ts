@@ -6,7 +6,7 @@ import { bulkLoad, slowerBecause } from './load/bulk-load.ts';
 import { contentOfBackup } from './load/contents.ts';
 import { restoreByTransactions, type Restored, type TransactionsOptions } from './restore-by-transactions.ts';
 
-export interface RestoreOptions extends TransactionsOptions {
+export interface RestoreOptions extends Omit<TransactionsOptions, 'hasLedger'> {
   /** Also restore users and roles. */
   readonly access?: boolean | undefined;
   readonly blockBytes?: number;
@@ -20,22 +20,27 @@ export async function restoreCluster(
   options: RestoreOptions = {},
 ): Promise<Restored> {
   const access = options.access === true ? await accessFor(cluster, backup) : null;
-  await backup.verify(options.onProgress);
-  const restored = await restoreRows(cluster, backup, options);
+  const { hasLedger } = await backup.verify(options.onProgress);
+  const restored = await restoreRows(cluster, backup, { ...options, hasLedger });
   await cluster.resumeLedger(() => backup.storedRows());
   // Done last, because it may close this session.
   if (access !== null) await cluster.writeAccess(access);
   return restored;
 }
 
-async function restoreRows(cluster: RawCluster, backup: Backup, options: RestoreOptions): Promise<Restored> {
-  const { onProgress, onNote, blockBytes } = options;
+async function restoreRows(
+  cluster: RawCluster,
+  backup: Backup,
+  options: RestoreOptions & TransactionsOptions,
+): Promise<Restored> {
+  const { onProgress, onNote, blockBytes, hasLedger } = options;
   const total = backup.manifest.sums.keys;
   const loaded = await bulkLoad(cluster, contentOfBackup(backup, onProgress), {
     what: 'restoring',
     total,
     onProgress,
     blockBytes,
+    hasLedger,
   });
   if (typeof loaded === 'object') {
     const { malformed, ...counts } = loaded;

@@ -1,5 +1,4 @@
 /** Writes any number of keys in transactions of bounded size, a few at a time. */
-import { limits } from '../wire/limits.ts';
 import type { Put } from './batch-call.ts';
 import type { RawCluster } from './cluster.ts';
 
@@ -14,7 +13,7 @@ export async function writeAll(cluster: RawCluster, source: AsyncIterable<readon
   const inFlight: Promise<number>[] = [];
   let overtaken = 0;
   try {
-    for await (const batch of batchesOf(source)) {
+    for await (const batch of batchesOf(source, cluster.putsPerCommitMax)) {
       if (inFlight.length === inFlightMax) overtaken += await (inFlight.shift() as Promise<number>);
       const writing = write(cluster, batch);
       // A failure is reported when this promise is awaited below.
@@ -36,14 +35,14 @@ async function write(cluster: RawCluster, puts: readonly Put[]): Promise<number>
   return first + second;
 }
 
-async function* batchesOf(source: AsyncIterable<readonly Put[]>): AsyncGenerator<Put[]> {
+async function* batchesOf(source: AsyncIterable<readonly Put[]>, putsMax: number): AsyncGenerator<Put[]> {
   let [batch, bytes]: [Put[], number] = [[], 0];
   for await (const puts of source) {
     for (const { key, value, seen } of puts) {
       // Copy the value. A slice would keep its whole file in memory.
       batch.push({ key, value: value && Buffer.from(value), seen });
       bytes += key.length + (value?.length ?? 0);
-      if (batch.length < limits.transactionKeysMax && bytes < bytesTarget) continue;
+      if (batch.length < putsMax && bytes < bytesTarget) continue;
       yield batch;
       [batch, bytes] = [[], 0];
     }

@@ -11,7 +11,14 @@ import { EntryKind, readEntry } from '../formats/ledger/entry.ts';
 import { formatRoot, parseRoot, type Root } from '../formats/ledger/inclusion.ts';
 import { Tag } from '../wire/messages/messages.ts';
 import type { LedgerVerification } from './findings.ts';
-import { entryOf, parseProof, type LedgerEntry, type Proof } from './proof.ts';
+import {
+  entryOf,
+  parseProof,
+  verifyConsistency,
+  type ConsistencyProof,
+  type LedgerEntry,
+  type Proof,
+} from './proof.ts';
 import { ask } from '../admin/ledger-request.ts';
 import { storedBlocks } from './stored-blocks.ts';
 import { verifyLedger } from './verify.ts';
@@ -105,6 +112,26 @@ export class Ledger {
     if (wanted === null || proof.root === formatRoot(wanted)) return { ...proof, key };
     throw new DtpError('invalid-argument', `This ledger does not continue the root ${root}.`, {
       advice: 'Check that the root is of this cluster, then run dtp ledger verify --since with it.',
+    });
+  }
+
+  /**
+   * A proof that the current root, or `options.root`, continues the earlier root `since`. It needs no permission to read
+   * and reveals no keys or values. Rejects with `invalid-argument` if the ledger does not continue either root.
+   */
+  async proveConsistency(since: string, { root: wanted, ...options }: ProveOptions = {}): Promise<ConsistencyProof> {
+    const earlier = rootIn('since', since ?? '') as Root;
+    const later = rootIn('root', wanted ?? (await this.root(options))) as Root;
+    const { parts } = await ask(
+      this.#router,
+      (request) => [Tag.ledgerConsistency, request, earlier.size, later.size],
+      options,
+    );
+    const encoded = Buffer.from(parts[0] ?? []).toString('base64url');
+    const proof = { since: formatRoot(earlier), root: formatRoot(later), encoded };
+    if (verifyConsistency(proof, proof.since, proof.root)) return proof;
+    throw new DtpError('invalid-argument', `This ledger does not lead from the root ${proof.since} to ${proof.root}.`, {
+      advice: 'Check that both roots are of this cluster, then run dtp ledger verify --since with each.',
     });
   }
 

@@ -2,6 +2,7 @@
 import { decodeKey, encodeKey, type Key } from '../keys/keys.ts';
 import { invalid } from '../options.ts';
 import { DtpError } from '../wire/errors.ts';
+import { decodeConsistency, isConsistent } from '../formats/ledger/consistency.ts';
 import { EntryKind, isOfKey, type Entry } from '../formats/ledger/entry.ts';
 import { decodeInclusion, formatRoot, parseRoot, rootOf } from '../formats/ledger/inclusion.ts';
 import { isTupleKey } from '../wire/placement/tuple-keys.ts';
@@ -25,6 +26,14 @@ export interface Proof<T = unknown> extends LedgerEntry<T> {
   /** The root that the proof leads to. Verify against a root that you have stored elsewhere, not against this one. */
   readonly root: string;
   /** The whole proof as base64url, for storing or sending it. `parseProof` restores the other fields. */
+  readonly encoded: string;
+}
+
+/** Shows that the ledger with the root `root` begins with the ledger with the root `since`. */
+export interface ConsistencyProof {
+  readonly since: string;
+  readonly root: string;
+  /** The proof as base64url, for storing or sending it. */
   readonly encoded: string;
 }
 
@@ -71,6 +80,22 @@ export function verifyProof(proof: Proof | string, root: string): boolean {
     return (
       trusted !== null && proven.root === formatRoot(trusted) && (typeof proof === 'string' || agree(proof, proven))
     );
+  } catch {
+    return false;
+  }
+}
+
+/**
+ * Whether the ledger with the root `root` has all entries of the ledger with the root `since`, unchanged and in their
+ * places. It returns false, and never throws, for a proof or a root that is malformed or was altered.
+ */
+export function verifyConsistency(proof: ConsistencyProof | string, since: string, root: string): boolean {
+  const [earlier, later] = [parseRoot(since), parseRoot(root)];
+  try {
+    const text = (typeof proof === 'string' ? proof : proof.encoded).trim();
+    const bytes = Buffer.from(text, 'base64url');
+    if (earlier === null || later === null || bytes.toString('base64url') !== text) return false;
+    return isConsistent(decodeConsistency(bytes), earlier, later);
   } catch {
     return false;
   }

@@ -71,6 +71,7 @@ export const permissions = {
   [Tag.viewWanted]: anyLogin,
 
   [Tag.ledgerSeal]: anyLogin,
+  [Tag.ledgerConsistency]: anyLogin,
   [Tag.ledgerHistory]: (message, { rights }) => lackOf('read', rights.mayRead, [fieldsOf(message).key]),
   [Tag.ledgerProve]: (message, { rights }) => lackOf('read', rights.mayRead, [fieldsOf(message).key]),
   [Tag.ledgerInspect]: (_message, { rights }) =>

@@ -78,6 +78,7 @@ export const actions: { readonly [K in ClientTag]: Action<MessageOf<K>> } = {
   [Tag.ledgerSeal]: ordinary('read-ledger'),
   [Tag.ledgerHistory]: ordinary('read-ledger'),
   [Tag.ledgerProve]: ordinary('read-ledger'),
+  [Tag.ledgerConsistency]: ordinary('read-ledger'),
   [Tag.ledgerInspect]: inspection('verify-ledger'),
   [Tag.ledgerAdd]: { name: 'add-to-ledger', describe: addToLedger },
   [Tag.ledgerExpire]: transfer('fill-ledger'),

@@ -5,7 +5,13 @@
  * read `syncState.isLoading`. Anti-entropy, resyncs and moves continue. They copy loaded rows like committed ones,
  * which is safe because a load is never undone.
  */
-import { decodeMark, loadingMarkKey, neverLoaded, type LoadingMark } from '../../client/formats/blocks/loading-mark.ts';
+import {
+  awaitsLedger,
+  decodeMark,
+  loadingMarkKey,
+  neverLoaded,
+  type LoadingMark,
+} from '../../client/formats/blocks/loading-mark.ts';
 import { Tag, type Message } from '../../client/wire/messages/messages.ts';
 import type { Value, Version } from '../../client/wire/messages/transaction.ts';
 import { invariant } from '../invariant.ts';
@@ -19,6 +25,7 @@ export interface LoadingOptions {
   readonly store: Pick<Store, 'syncState' | 'past'>;
   readonly notices: Pick<Notices, 'follow'>;
   readonly closedTimestamps: Pick<ClosedTimestamps, 'raise'>;
+  readonly recorder: { isAwaited: boolean };
 }
 
 const usesData: ReadonlySet<Tag> = new Set([
@@ -58,12 +65,13 @@ export class Loading {
   }
 
   #adopt(version: Version, value: Value): void {
-    const { topology, store, closedTimestamps } = this.#options;
+    const { topology, store, closedTimestamps, recorder } = this.#options;
     const mark = decodeMark(value);
     invariant(mark !== null, 'the loading mark is malformed', version);
     this.mark = mark;
     this.markVersion = version;
     store.syncState.isLoading = mark.phase !== 'open';
+    recorder.isAwaited = awaitsLedger(mark);
     if (mark.phase === 'closing') return;
     // The rows are in no change log, so a watch or a listed range from before them must fail.
     store.past.history.raiseFloor(mark.version);

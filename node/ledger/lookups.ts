@@ -1,8 +1,9 @@
 /** A key's entries, and the proof for one of them. Nodes do this because a block also holds keys that the user may not read. */
 import { DtpError } from '../../client/wire/errors.ts';
 import { edgeAt } from '../../client/formats/ledger/block.ts';
+import type { Consistency } from '../../client/formats/ledger/consistency.ts';
 import { bytesOfEntry, isOfKey, leafOf, type Entry } from '../../client/formats/ledger/entry.ts';
-import { pathOf } from '../../client/formats/ledger/hashes.ts';
+import { consistencyPathOf, pathOf, type Subtree } from '../../client/formats/ledger/hashes.ts';
 import type { Inclusion } from '../../client/formats/ledger/inclusion.ts';
 import type { Head } from '../../client/formats/ledger/state.ts';
 import { limits } from '../../client/wire/limits.ts';
@@ -80,20 +81,36 @@ function* bisect(rows: ClusterRows, head: Head, key: Key, version: Version): Tas
 }
 
 export function* inclusionOf(rows: ClusterRows, head: Head, key: Key, version: Version, size: number): Task<Inclusion> {
-  if (size > head.end.size)
-    throw new DtpError('invalid-argument', `that root has ${size} entries, and the ledger has only ${head.end.size}`);
+  checkSize(head, size);
   let found = yield* bisect(rows, head, key, version);
   if (found === undefined || found.index >= size)
     [found] = (yield* entriesOfVersion(rows, head, key, version)).found as [Found];
   const { index, entry } = found;
   if (index >= size)
     throw new DtpError('invalid-argument', `version ${version} of this key was sealed after that root`);
-  const siblings = pathOf(index, size);
+  return { index, size, entry, path: yield* hashesOf(rows, pathOf(index, size), found.block) };
+}
+
+export function* consistencyOf(rows: ClusterRows, head: Head, oldSize: number, size: number): Task<Consistency> {
+  checkSize(head, Math.max(oldSize, size));
+  if (oldSize > size) throw new DtpError('invalid-argument', 'the earlier root has more entries than the later one');
+  const subtrees = consistencyPathOf(oldSize, size);
+  const path = subtrees.length === 0 ? [] : yield* hashesOf(rows, subtrees, yield* blockAround(rows, oldSize - 1));
+  return { oldSize, size, path };
+}
+
+function checkSize(head: Head, size: number): void {
+  if (size > head.end.size)
+    throw new DtpError('invalid-argument', `that root has ${size} entries, and the ledger has only ${head.end.size}`);
+}
+
+/** `known` is a block that has been read already. */
+function* hashesOf(rows: ClusterRows, subtrees: readonly Subtree[], known: StoredBlock): Task<Buffer[]> {
   const hashes = new Map<number, Buffer>();
-  let { block } = found;
+  let block = known;
   let edge = edgeAt(block.start);
   // In the order of the ledger, so that each block is read and hashed once.
-  for (const [from, end] of siblings.toSorted(([a], [b]) => a - b)) {
+  for (const [from, end] of subtrees.toSorted(([a], [b]) => a - b)) {
     if (end <= edge.size || end > block.start.size + block.entries.length) {
       block = yield* blockAround(rows, end - 1);
       edge = edgeAt(block.start);
@@ -102,5 +119,5 @@ export function* inclusionOf(rows: ClusterRows, head: Head, key: Key, version: V
     while (edge.size < end - 1) edge.append(nextLeaf());
     hashes.set(from, edge.subtreeEndingWith(from, nextLeaf()));
   }
-  return { index, size, entry, path: siblings.map(([from]) => hashes.get(from) as Buffer) };
+  return subtrees.map(([from]) => hashes.get(from) as Buffer);
 }

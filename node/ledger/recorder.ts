@@ -4,10 +4,19 @@
  */
 import { EntryKind, noValue, type Change } from '../../client/formats/ledger/entry.ts';
 import { bytesOfChange, commitVersion, isNewPending, pendingWrites } from '../../client/formats/ledger/pending.ts';
-import { family, isCovered, numberIn, numberPart, prefixesInForceKey } from '../../client/formats/ledger/rows.ts';
+import {
+  family,
+  isCovered,
+  isLedgerKey,
+  numberIn,
+  numberPart,
+  prefixesInForceKey,
+  restoreKey,
+} from '../../client/formats/ledger/rows.ts';
 import { decodePrefixes } from '../../client/formats/ledger/state.ts';
 import { decodeBody } from '../../client/wire/messages/codec.ts';
 import type { Key, Value, Version } from '../../client/wire/messages/transaction.ts';
+import { isReserved } from '../../client/wire/placement/reserved-keys.ts';
 import { encodeParsed, type ParsedBody } from '../commit/body.ts';
 import type { HybridClock } from '../commit/clock.ts';
 import type { ChangeRecorder } from '../commit/change-recorder.ts';
@@ -22,6 +31,8 @@ export interface RecorderOptions {
 }
 
 export class Recorder implements ChangeRecorder {
+  /** A backup with a ledger is being restored, or has been. */
+  isAwaited = false;
   readonly #options: RecorderOptions;
   /** Prefixes are never removed, so their number identifies the list. */
   #prefixes: readonly Key[] = [];
@@ -86,11 +97,18 @@ export class Recorder implements ChangeRecorder {
    * A record must be made with exactly the prefixes that this replica has on disk. So once one change of a key is
    * recorded, a majority of its replicas insists on a record for every later one.
    */
-  allows({ writeKeys, writeValues }: ParsedBody): boolean {
+  allows({ readKeys, writeKeys, writeValues }: ParsedBody): boolean {
+    if (this.mustWaitForRestore(readKeys, writeKeys)) return false;
     const last = writeKeys.at(-1);
     if (last !== undefined && isNewPending(last, writeValues.at(-1) as Value))
       return numberIn(last, 2) === this.#prefixes.length && this.durableVersion > 0;
     return this.#prefixes.length === 0 || !writeKeys.some(this.covers);
+  }
+
+  /** Until a restored ledger is in force, the node does not know which changes need a record, so it admits none. */
+  mustWaitForRestore(readKeys: readonly Key[], writeKeys: readonly Key[]): boolean {
+    if (!this.isAwaited || this.#prefixes.length > 0 || readKeys.includes(restoreKey)) return false;
+    return writeKeys.some((key) => !isReserved(key) && !isLedgerKey(key));
   }
 
   #familyIn(partition: number): Key {

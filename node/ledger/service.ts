@@ -2,6 +2,7 @@
 import { DtpError, type ErrorCode } from '../../client/wire/errors.ts';
 import { edgeAt } from '../../client/formats/ledger/block.ts';
 import { ByteWriter, uint64 } from '../../client/formats/ledger/bytes.ts';
+import { encodeConsistency } from '../../client/formats/ledger/consistency.ts';
 import { bytesOfEntry, writeEntry } from '../../client/formats/ledger/entry.ts';
 import { sha256 } from '../../client/formats/ledger/hashes.ts';
 import { encodeInclusion } from '../../client/formats/ledger/inclusion.ts';
@@ -21,7 +22,7 @@ import type { Topology } from '../membership/topology.ts';
 import type { Notices } from '../reserved/notices.ts';
 import type { Store } from '../store/store.ts';
 import { ClusterRows, type ClusterRowsOptions } from './cluster-rows.ts';
-import { historyPage, inclusionOf } from './lookups.ts';
+import { consistencyOf, historyPage, inclusionOf } from './lookups.ts';
 import { Prefixes, type PrefixesOptions } from './prefixes.ts';
 import { redact } from './redaction.ts';
 import { recordExpiries } from './restored-expiries.ts';
@@ -43,6 +44,8 @@ type Answer = readonly [number: number, parts: Uint8Array[]];
 
 /** A request may hold a block and a page of entries in memory. */
 const requestsMax = 256;
+const restoreIsUnfinished =
+  'the cluster takes no writes until dtp restore-cluster has resumed its ledger. If that command was interrupted, run it again';
 
 export class LedgerService {
   readonly prefixes: Prefixes;
@@ -75,12 +78,13 @@ export class LedgerService {
     if (message[0] === Tag.setLoadMark && this.#isInForce)
       return [Tag.failed, message[1], 'change-refused', 'A bulk load would bypass the ledger of this cluster.'];
     if (message[0] !== Tag.commit) return null;
-    const { topology, timeline } = this.#options;
+    const { topology, timeline, recorder } = this.#options;
     const { request, body, operations } = fieldsOf(message);
-    const isWritten =
-      parseBody(body, topology.partitionOf).writeKeys.some(isLedgerKey) ||
-      (operations !== null && operationKeys(operations).some(isLedgerKey));
-    if (!isWritten || (timeline.isRestored && !this.#isInForce)) return null;
+    const { readKeys, writeKeys } = parseBody(body, topology.partitionOf);
+    const written = operations === null ? writeKeys : [...writeKeys, ...operationKeys(operations)];
+    if (recorder.mustWaitForRestore(readKeys, written))
+      return [Tag.failed, request, 'unavailable', restoreIsUnfinished];
+    if (!written.some(isLedgerKey) || (timeline.isRestored && !this.#isInForce)) return null;
     return [Tag.failed, request, 'not-allowed', 'Only nodes may write the rows of the ledger.'];
   }
 
@@ -137,6 +141,10 @@ export class LedgerService {
         const { key, version, size } = fieldsOf(message);
         const head = yield* this.#sealed(key);
         return [0, [encodeInclusion(yield* inclusionOf(rows, head, key, version, size ?? head.end.size))]];
+      }
+      case Tag.ledgerConsistency: {
+        const { oldSize, size } = fieldsOf(message);
+        return [0, [encodeConsistency(yield* consistencyOf(rows, yield* this.#sealed(null), oldSize, size))]];
       }
       case Tag.ledgerAdd: {
         const { prefix, upTo, resume } = fieldsOf(message);

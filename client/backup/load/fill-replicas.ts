@@ -1,5 +1,6 @@
 /** The `loading` phase of a bulk load: sends rows until the replicas have their digests, then opens the cluster. */
 import type { Layout } from '../../formats/blocks/leaves.ts';
+import { openMark } from '../../formats/blocks/loading-mark.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
 import type { OnProgress } from '../manifest.ts';
@@ -23,6 +24,8 @@ export interface FillOptions {
   readonly total: number;
   readonly onProgress?: OnProgress | undefined;
   readonly blockBytes?: number | undefined;
+  /** The rows include a ledger, so the cluster opens only for reads. */
+  readonly hasLedger?: boolean | undefined;
 }
 
 export const pollIntervalMs = 50;
@@ -35,7 +38,7 @@ export async function fillReplicas(
   calls: NodeCalls,
   rows: () => Rows,
   load: Load,
-  { what, total, onProgress, blockBytes = blockBytesDefault }: FillOptions,
+  { what, total, onProgress, blockBytes = blockBytesDefault, hasLedger = false }: FillOptions,
 ): Promise<RowCounts | null> {
   const { router, timeoutMs } = calls;
   const { markVersion, version, isFresh } = load;
@@ -59,7 +62,7 @@ export async function fillReplicas(
     if (!isIndexing || quorum === 'majority') {
       const isLoaded = isComplete(reports) && isComplete(await confirmAgain(calls, reports, { expected }));
       mayHaveOpened ||= isLoaded;
-      if (isLoaded && (await writeMark(calls, markVersion, { phase: 'open', version })) !== null) return counts;
+      if (isLoaded && (await writeMark(calls, markVersion, openMark(version, hasLedger))) !== null) return counts;
     }
     if (!hasProgress && stalledMs > timeoutMs) throw stalled(calls, reports);
     const behind = new Map(

@@ -1,6 +1,6 @@
 /** `dtp ledger`: adds prefixes, reads and proves history, and verifies the ledger. */
 import type { Command } from 'commander';
-import { parseProof, verifyProof, type Database, type LedgerEntry } from '../../index.ts';
+import { parseProof, verifyConsistency, verifyProof, type Database, type LedgerEntry } from '../../index.ts';
 import { wallMsOf } from '../../wire/instants.ts';
 import { parseRoot } from '../../formats/ledger/inclusion.ts';
 import { withConnectionOptions, withDatabase, type ConnectionOptions } from '../connection.ts';
@@ -28,6 +28,7 @@ export function registerLedger(program: Command, terminal: Terminal, finish: Fin
   registerChanges(ledger, terminal);
   registerReads(ledger, terminal);
   registerChecks(ledger, terminal, finish);
+  registerConsistency(ledger, terminal, finish);
 }
 
 function subcommand(ledger: Command, usage: string, description: string): Command {
@@ -143,6 +144,7 @@ function registerChecks(ledger: Command, terminal: Terminal, finish: Finish): vo
         if (options.json === true) terminal.out(machineReadable(verification));
         else for (const line of verificationInWords(verification, options.since)) terminal.out(line);
         if (!verification.intact) finish(exitCodes.diverged);
+        else if (verification.unchecked.length > 0) finish(exitCodes.absent);
       }),
     );
   ledger
@@ -159,6 +161,39 @@ function registerChecks(ledger: Command, terminal: Terminal, finish: Finish): vo
       if (json) terminal.out(machineReadable(valid ? { valid, ...proof } : { valid }));
       else if (valid) terminal.out(`Proven: ${formatKey(proof.key)}  ${entryInWords(proof)}`);
       else terminal.out(`Not proven: the proof leads to another root, ${proof.root}`);
+      if (!valid) finish(exitCodes.diverged);
+    });
+}
+
+function registerConsistency(ledger: Command, terminal: Terminal, finish: Finish): void {
+  subcommand(ledger, 'prove-consistency <since>', 'Print a proof that the ledger continues an earlier root.')
+    .option('--root <root>', 'the later root (default: the current one)', checkedRoot)
+    .action((since: string, options: ConnectionOptions & { readonly root?: string }) => {
+      checkedRoot(since);
+      return withDatabase(options, async (db) => {
+        const proof = await db.ledger.proveConsistency(since, { root: options.root });
+        terminal.out(options.json === true ? machineReadable(proof) : proof.encoded);
+        if (options.json !== true && options.root === undefined)
+          terminal.note(`This proof is for the root ${proof.root}`);
+      });
+    });
+  ledger
+    .command('check-consistency <proof> <since> <root>')
+    .description('Check that a root continues an earlier one, without a connection.')
+    .option('--json', 'print the result as JSON')
+    .addHelpText(
+      'after',
+      `${exitCodesHelp('check', { isLocal: true })}\n  ${exitCodes.diverged}   the proof does not connect the roots`,
+    )
+    .action((proof: string, since: string, root: string, { json = false }: { readonly json?: boolean }) => {
+      const valid = verifyConsistency(proof, checkedRoot(since), checkedRoot(root));
+      if (json) terminal.out(machineReadable({ valid }));
+      else
+        terminal.out(
+          valid
+            ? 'Proven: the later root continues the earlier one.'
+            : 'Not proven: this is no proof from the first root to the second.',
+        );
       if (!valid) finish(exitCodes.diverged);
     });
 }

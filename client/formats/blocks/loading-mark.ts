@@ -5,14 +5,25 @@ import { reservedKey } from '../../wire/placement/reserved-keys.ts';
 export const loadingMarkKey = reservedKey('loading');
 
 export type LoadingMark =
-  /** `version`: that of the last load's rows, or 0. */
-  | { readonly phase: 'open'; readonly version: Version }
+  /**
+   * `version`: that of the last load's rows, or 0. `awaitsLedger`: a backup with a ledger is being restored, and only that
+   * restore may write until the ledger's prefixes are in force.
+   */
+  | { readonly phase: 'open'; readonly version: Version; readonly awaitsLedger?: true }
   /** The cluster had no keys at `emptyAt`. No row has been sent, so any command may proceed or reopen it. */
   | { readonly phase: 'closing'; readonly emptyAt: Version }
   /** All rows get this version. `id` identifies them, and `time` is that of their backup, or null for an import. */
   | { readonly phase: 'loading'; readonly version: Version; readonly id: string; readonly time: string | null };
 
 export const neverLoaded: LoadingMark = { phase: 'open', version: 0 };
+
+export function openMark(version: Version, awaitsLedger: boolean): LoadingMark {
+  return { phase: 'open', version, ...(awaitsLedger && { awaitsLedger }) };
+}
+
+export function awaitsLedger(mark: LoadingMark): boolean {
+  return mark.phase === 'open' && mark.awaitsLedger === true;
+}
 
 export function encodeMark(mark: LoadingMark): Uint8Array {
   return Buffer.from(JSON.stringify(mark));

@@ -99,3 +99,33 @@ export function rootHashBy(leaf: Buffer, index: number, size: number, path: read
     leaf,
   );
 }
+
+/** The subtrees whose hashes prove that a tree begins with the tree of `oldSize` leaves (RFC 9162, section 2.1.4.1). */
+export function consistencyPathOf(oldSize: number, size: number): Subtree[] {
+  if (oldSize === 0 || oldSize >= size) return [];
+  // The siblings of the old tree's last leaf, without those inside the complete subtree that ends the old tree.
+  let from = oldSize - 1;
+  const path = pathOf(from, size);
+  while (path[0]?.[1] === from) [from] = path.shift() as Subtree;
+  // If that subtree is the whole old tree, the verifier has its hash already.
+  return from === 0 ? path : [[from, oldSize], ...path];
+}
+
+/** The root hash of the later tree, or null if the path does not show that it begins with the old tree. */
+export function laterRootHashBy(
+  oldHash: Buffer,
+  oldSize: number,
+  size: number,
+  path: readonly Buffer[],
+): Buffer | null {
+  const subtrees = consistencyPathOf(oldSize, size);
+  if (oldSize === 0 || oldSize > size || subtrees.length !== path.length) return null;
+  let [earlier, later] = [oldHash, oldHash];
+  subtrees.forEach(([from, end], i) => {
+    const hashOfSubtree = path[i] as Buffer;
+    if (end === oldSize) [earlier, later] = [hashOfSubtree, hashOfSubtree];
+    else if (from < oldSize) [earlier, later] = [nodeHash(hashOfSubtree, earlier), nodeHash(hashOfSubtree, later)];
+    else later = nodeHash(later, hashOfSubtree);
+  });
+  return earlier.equals(oldHash) ? later : null;
+}

@@ -53,6 +53,8 @@ export function family(kind: keyof typeof familyStart, number: number): Key {
 export const ledgerRange = under(start);
 export const headKey = `${start}\x02state\0\0\x02head\0`;
 export const prefixesKey = `${start}\x02state\0\0\x02prefixes\0`;
+/** Never written. The transactions of a restore read it, by which nodes tell them from those of applications. */
+export const restoreKey = `${start}\x02state\0\0\x02restore\0`;
 /** The system key by which every node knows the prefixes. A backup has only `prefixesKey`. */
 export const prefixesInForceKey = reservedKey('ledger');
 

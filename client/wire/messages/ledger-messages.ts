@@ -5,6 +5,8 @@ const { message, request, keys, bound, bytes, flat, key, orNull, text, uint } = 
 const version = ['version', uint] as const;
 
 export const levelOfLedger = 3;
+/** Only the node that is asked needs it, because nothing is stored or sent to other nodes. */
+export const levelOfConsistencyProofs = 4;
 
 export const ledgerMessages = {
   /* Between client and node */
@@ -24,6 +26,8 @@ export const ledgerMessages = {
   ledgerInspect: message(185, request, keys),
   /** After a restore: records the expiry of those keys that have been absent since `upTo` or earlier. */
   ledgerExpire: message(189, request, ['upTo', uint], keys),
+  /** The answer has the proof that the tree of `size` entries begins with that of `oldSize` entries. */
+  ledgerConsistency: message(210, request, ['oldSize', uint], ['size', uint]),
   ledgerAnswer: message(186, request, ['number', uint], ['parts', flat(bytes)]),
 
   /* Between nodes */
@@ -34,6 +38,13 @@ export const ledgerMessages = {
 
 type Named<N extends keyof typeof ledgerMessages> = field.Declared<(typeof ledgerMessages)[N]>;
 export type LedgerRequest = Named<
-  'ledgerSeal' | 'ledgerHistory' | 'ledgerProve' | 'ledgerAdd' | 'ledgerRedact' | 'ledgerInspect' | 'ledgerExpire'
+  | 'ledgerSeal'
+  | 'ledgerHistory'
+  | 'ledgerProve'
+  | 'ledgerAdd'
+  | 'ledgerRedact'
+  | 'ledgerInspect'
+  | 'ledgerExpire'
+  | 'ledgerConsistency'
 >;
 export type LedgerAnswer = Named<'ledgerAnswer'>;

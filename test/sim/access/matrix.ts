@@ -147,6 +147,7 @@ export const matrix: { readonly [Name in keyof typeof Tag]?: readonly Case[] } =
     ['n4 in place of n3', proposing('n1', 'n2', 'n4', 'n4'), admins],
     ['another address', () => [Tag.propose, 0, { basis: 0, id: 'n3', url: 'ws://n4:7101' }], admins],
   ],
+  ledgerConsistency: just([Tag.ledgerConsistency, 0, 0, 0], all),
   ledgerSeal: just([Tag.ledgerSeal, 0], all),
   ledgerHistory: [
     ['own key', () => [Tag.ledgerHistory, 0, encodeKey(own), 0], readers],

@@ -185,6 +185,7 @@ export class RightsAreKept implements Rule {
       case Tag.ledgerProve:
         return may(roles, 'read', [fieldsOf(message).key]);
       case Tag.ledgerSeal:
+      case Tag.ledgerConsistency:
       case Tag.viewWanted:
         return true;
       default:

@@ -103,6 +103,7 @@ export const samples: { readonly [K in Tag]: MessageOf<K> } = {
   [Tag.auditLogWanted]: [Tag.auditLogWanted, 1, 'admin', 3, 4_096, 1_800_000_000_000],
   [Tag.auditLogPage]: [Tag.auditLogPage, 1, bytes, 3, 8_192, true, 'disk', 'ab'.repeat(8), 7, 'cd'.repeat(32), true, null],
   [Tag.chainHeads]: [Tag.chainHeads, 'disk', ['admin', 'ab'.repeat(8), 7, 'cd'.repeat(32), 'ef'.repeat(8)]],
+  [Tag.ledgerConsistency]: [Tag.ledgerConsistency, 1, 3, 7],
   [Tag.ledgerSeal]: [Tag.ledgerSeal, 1],
   [Tag.ledgerHistory]: [Tag.ledgerHistory, 1, key, 256],
   [Tag.ledgerProve]: [Tag.ledgerProve, 1, key, timestamp, null],
