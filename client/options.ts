@@ -93,9 +93,30 @@ export const operationOptionNames: Record<keyof TransactionOptions, true> = {
 
 /** An option that is mistyped would be one that is silently not heeded. Its value is not told: it may be a secret. */
 export function refuseUnknown(options: unknown, known: object, what: string): void {
-  if (typeof options !== 'object' || options === null || Array.isArray(options)) throw invalid(what, 'an object', options);
+  if (!isRecord(options)) throw invalid(what, 'an object', options);
   const unknown = Object.keys(options).find((name) => !Object.hasOwn(known, name));
   if (unknown !== undefined) throw new DtpError('invalid-argument', `${what}: there is no option ${unknown}; there are ${Object.keys(known).filter((name) => name !== 'environment').join(', ')}.`, { argument: unknown });
+}
+
+/** False for an AbortSignal, a Date, a Map or a promise: they have no keys, and would pass for empty options. */
+function isRecord(value: unknown): value is object {
+  const tag = Object.prototype.toString.call(value);
+  return tag === '[object Object]' || tag === '[object Module]';
+}
+
+/** Checks the names of optional options, and the values of `signal` and `timeoutMs`. @throws DtpError `invalid-argument`. */
+export function checkOptions(options: object | undefined, known: object, what: string): void {
+  if (options === undefined) return;
+  refuseUnknown(options, known, what);
+  const { signal, timeoutMs } = options as OperationOptions;
+  if (signal !== undefined && signal !== null && typeof signal.addEventListener !== 'function') throw invalid('signal', 'an AbortSignal', signal);
+  if (timeoutMs !== undefined) boundedInteger('timeoutMs', timeoutMs, Number.MAX_SAFE_INTEGER);
+}
+
+/** For a method without options, declared with `...extra: []`. Other arguments pass, such as the index that `forEach` adds. */
+export function refuseOptions([options]: readonly unknown[], method: string): void {
+  const name = options !== undefined && isRecord(options) ? Object.keys(options)[0] : undefined;
+  if (name !== undefined) throw new DtpError('invalid-argument', `${method} takes no options, so ${name} would have no effect.`, { argument: name });
 }
 
 /** @throws DtpError `invalid-argument` for an option that no operation has. */
