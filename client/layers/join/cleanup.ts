@@ -2,17 +2,24 @@
 import type { Router } from '../../connection/routing.ts';
 import type { Timer } from '../../wire/environment.ts';
 import type { Decision, Participant } from './participant.ts';
-import type { Records } from './records.ts';
+import type { BranchRecord, Records } from './records.ts';
 import { within } from './within.ts';
 
 const delayMs = 200;
 const batchMax = 400;
 
+interface Finished {
+  readonly branch: string;
+  readonly decision: Decision;
+  /** Whether the messages that waited for the branch were released. Otherwise the record must stay. */
+  readonly isReleased: Promise<boolean>;
+}
+
 export class Cleanup {
   readonly #router: Router;
   readonly #records: Records;
   readonly #participant: () => Participant;
-  readonly #waiting: { readonly branch: string; readonly decision: Decision }[] = [];
+  readonly #waiting: Finished[] = [];
   #timer: Timer | null = null;
   #running: Promise<void> = Promise.resolve();
   #flushes = 0;
@@ -27,9 +34,17 @@ export class Cleanup {
     return this.#waiting.length === 0 && this.#flushes === 0;
   }
 
-  add(branch: string, decision: Decision): void {
+  add(branch: string, decision: Decision, queues?: BranchRecord['queues']): void {
     if (this.#router.closed) return;
-    this.#waiting.push({ branch, decision });
+    const releasing = this.#records.releaseMessages(branch, decision === 'commit' ? queues : []);
+    this.#waiting.push({
+      branch,
+      decision,
+      isReleased: releasing.then(
+        () => true,
+        () => false,
+      ),
+    });
     this.#timer ??= this.#router.later(delayMs, () => void this.flush().catch(() => {}));
   }
 
@@ -43,7 +58,8 @@ export class Cleanup {
   }
 
   async #drain(): Promise<void> {
-    const all = this.#waiting.splice(0);
+    const all: Finished[] = [];
+    for (const finished of this.#waiting.splice(0)) if (await finished.isReleased) all.push(finished);
     const participant = this.#participant();
     for (let start = 0; start < all.length; start += batchMax) {
       const batch = all.slice(start, start + batchMax);

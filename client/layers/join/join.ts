@@ -2,6 +2,7 @@
 import type { Attempt } from '../../transaction/attempt.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import type { Handle } from '../handle.ts';
+import { HeldMessages } from './held-messages.ts';
 import { JoinedBranch } from './joined-branch.ts';
 import { checkParticipant, participantError, type Participant } from './participant.ts';
 
@@ -29,7 +30,10 @@ function beginJoint(attempt: Attempt<Transaction>): Map<string, JoinedBranch> {
   const branches = new Map<string, JoinedBranch>();
   attempt.beforeCommit('prepare', async (tx) => {
     for (const branch of branches.values()) branch.endWork();
-    await Promise.all([...branches.values()].map((branch) => branch.prepare(tx)));
+    const messages = new HeldMessages(tx);
+    const prepared = await Promise.all([...branches.values()].map((branch) => branch.prepare(tx, messages.queues)));
+    if (attempt.signal.aborted) return;
+    await messages.holdFor(prepared.filter((name) => name !== undefined));
     for (const branch of branches.values()) branch.openSpare(tx);
   });
   joined.set(attempt, branches);

@@ -4,6 +4,7 @@ import { routerOf } from '../../router-of.ts';
 import type { Attempt, Outcome } from '../../transaction/attempt.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import type { Handle } from '../handle.ts';
+import type { QueueName } from '../queue/queue.ts';
 import { newBranchName } from './branch-name.ts';
 import { missingAwait, participantError, usedTooLate } from './participant.ts';
 import type { Branch, BranchContext, Decision, Ending, Participant } from './participant.ts';
@@ -36,6 +37,7 @@ export class JoinedBranch {
   #preparing: Promise<unknown> | null = null;
   /** The attempt's commit includes the decision for this branch. */
   #isInCommit = false;
+  #queues: readonly QueueName[] = [];
   /** The time to the deadline when the branch began. Later transactions probably have as much. */
   readonly #timeoutMs: number;
   /** The attempt's commit opens this record for a later branch. */
@@ -61,21 +63,24 @@ export class JoinedBranch {
     this.#begun.branch.endWork?.();
   }
 
-  async prepare(tx: Transaction): Promise<void> {
+  /** Resolves to the branch's name if the commit includes its decision. `queues`: those with messages that wait for the branch. */
+  async prepare(tx: Transaction, queues: readonly QueueName[]): Promise<string | undefined> {
     const { name, timeline, branch, opened } = await this.#beginning;
     const { records } = this.#registration;
     // Recovery rolls back a prepared branch without a record, so the record must be durable first.
     const version = await opened;
     if ((await records.knownTimeline()) !== timeline) return this.#retry('the cluster was restored.');
-    if (this.#attempt.signal.aborted) return;
+    if (this.#attempt.signal.aborted) return undefined;
     const key = records.keyOf(name);
     const preparing = branch.prepare();
     this.#preparing = preparing;
     const [vote, entry] = await Promise.all([preparing, tx.entry<BranchRecord>(key)]);
-    if (vote === 'unused') return;
+    if (vote === 'unused') return undefined;
     if (entry?.version !== version) return this.#retry('recovery aborted the branch.');
-    tx.set(key, { ...entry.value, state: 'committed' } satisfies BranchRecord);
+    tx.set(key, { ...entry.value, state: 'committed', ...(queues.length > 0 && { queues }) } satisfies BranchRecord);
     this.#isInCommit = true;
+    this.#queues = queues;
+    return name;
   }
 
   /** Call it after all branches are prepared, so that a spare never takes the room of a decision. */
@@ -92,7 +97,7 @@ export class JoinedBranch {
     this.#spare = { name, timeline, identity, deadlineAtMs: this.#router.nowMs() + timeoutMs };
   }
 
-  #retry(problem: string): void {
+  #retry(problem: string): undefined {
     this.#attempt.retry(participantError('conflict', this.participant.name, problem, 'Try again.'));
   }
 
@@ -156,7 +161,7 @@ export class JoinedBranch {
       () => false,
     );
     // The write of the open record must not overtake its deletion.
-    const retire = (): void => (isFinished ? cleanup.add(name, decision) : recovery.takeOver(name));
+    const retire = (): void => (isFinished ? cleanup.add(name, decision, this.#queues) : recovery.takeOver(name));
     void opened.then(retire, retire);
   }
 

@@ -104,6 +104,7 @@ export class Participants {
       return refuse('still needs its record.', 'Run dtp participants --recover.');
     if (found.prepared === true)
       return refuse('is still prepared.', 'Commit it or roll it back in the database first.');
+    await records.releaseMessages(branch, found.record?.queues);
     await records.retire([], [branch]);
     await participant.forget?.([branch]);
   }

@@ -20,7 +20,9 @@ import { DtpError } from '../../wire/errors.ts';
 import { wallMsOf } from '../../wire/instants.ts';
 import { RangeFlag } from '../../wire/messages/range-messages.ts';
 import type { Handle } from '../handle.ts';
+import type { QueueName } from '../queue/queue.ts';
 import { shortTimeline } from './branch-name.ts';
+import { holdKeys } from './held-messages.ts';
 import { participantError, type Decision } from './participant.ts';
 
 export interface BranchRecord {
@@ -30,6 +32,8 @@ export interface BranchRecord {
   readonly timeoutMs?: number;
   /** Of the system in which the branch was begun. */
   readonly identity?: string | undefined;
+  /** Those in which messages wait for the branch to commit. */
+  readonly queues?: readonly QueueName[];
   /** The branch ended against the decision. The record stays until an operator deletes it. */
   readonly damaged?: true;
 }
@@ -38,6 +42,10 @@ export interface StoredRecord extends BranchRecord {
   readonly branch: string;
   /** Since its last change, by the nodes' clocks. */
   readonly unchangedMs: number;
+}
+
+export function recordKey(participant: string, branch: string): Key {
+  return [featureFamily('participant', participant), branch];
 }
 
 export function decisionOf(record: BranchRecord | undefined): Decision {
@@ -72,7 +80,7 @@ export class Records {
   }
 
   keyOf(branch: string): Key {
-    return [featureFamily('participant', this.#participant), branch];
+    return recordKey(this.#participant, branch);
   }
 
   /** For naming branches. A restore restarts every node, so the last answer holds while a session from that time is alive. */
@@ -122,6 +130,14 @@ export class Records {
       tx.set(this.keyOf(branch), { ...record, damaged: true });
       return true;
     });
+  }
+
+  /** Call it before the record is retired. Without rights to a queue, its consumers are left to notice the retirement. */
+  async releaseMessages(branch: string, queues: BranchRecord['queues']): Promise<void> {
+    const skipDenied = (error: unknown): void => {
+      if (!(error instanceof DtpError && error.code === 'not-allowed')) throw error;
+    };
+    await Promise.all(holdKeys(branch, queues).map((key) => this.#db.delete(key).catch(skipDenied)));
   }
 
   /** Only for branches whose ending the participant has confirmed. */

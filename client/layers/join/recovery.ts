@@ -121,7 +121,7 @@ export class Recovery {
     const decision = decisionOf(record);
     const ending = await within(this.#router, participant.name, participant[decision](branch));
     if (ending === undefined || ending === decision) {
-      if (record !== undefined) this.#cleanup.add(branch, decision);
+      if (record !== undefined) this.#cleanup.add(branch, decision, record.queues);
       pass.finished.push({ participant: participant.name, branch, decision });
     } else if (record !== undefined && record.state !== 'finished') {
       if (await this.#records.markDamaged(branch, record.state)) pass.damaged.push(branch);

@@ -5,6 +5,7 @@
 import { DtpError } from '../../wire/errors.ts';
 import type { Transaction } from '../transaction.ts';
 import type { Consumer } from './consumer.ts';
+import type { Holds } from './holds.ts';
 import type { Lane } from './lanes.ts';
 import { emptyHead, kindOf, lowest, timeOf } from './rows.ts';
 import type { Envelope, LaneHead, LaneName, Place, Settings } from './rows.ts';
@@ -16,6 +17,7 @@ export interface Claim extends Place {
 }
 
 export interface ClaimRequest {
+  readonly holds: Holds;
   readonly lease: string;
   readonly count: number;
   /** The lease's unfinished positions in this lane. */
@@ -57,6 +59,7 @@ export async function claim(consumer: Consumer, lane: Lane, request: ClaimReques
   lane.next = lane.from = lane.checkAtMs = undefined;
   let found: Found | 'paused' | 'lease-ended';
   let runs = 0;
+  const holdsEnded = request.holds.ended;
   try {
     found = await db.transaction(async (tx) => {
       if (++runs > 1) request.onConflict();
@@ -88,6 +91,9 @@ export async function claim(consumer: Consumer, lane: Lane, request: ClaimReques
   if (found.next !== undefined && found.claims.length === 0) lane.from = lowest(lane.from, found.next);
   lane.checkAtMs = Math.min(lane.checkAtMs ?? Infinity, consumer.router.nowMs() + found.waitMs);
   if (found.skipped !== undefined) lane.skipped = lowest(lane.skipped, found.skipped);
+  // The worker was notified before it knew of the skipped message.
+  if (found.skipped !== undefined && request.holds.ended !== holdsEnded)
+    lane.next = lane.from = lowest(lane.from, lowest(lane.next, found.skipped));
   return found.claims;
 }
 
@@ -96,7 +102,7 @@ async function findFree(
   { priority, lane }: LaneName,
   head: LaneHead,
   start: string,
-  { lease, count, held, takesSuspect }: ClaimRequest,
+  { holds, lease, count, held, takesSuspect }: ClaimRequest,
 ): Promise<Found> {
   const { db, keys, clock } = consumer;
   const all = Object.values(head.claims).flat();
@@ -132,14 +138,18 @@ async function findFree(
       leave(position, waitMs);
       continue;
     }
-    if (isSuspect(envelope) && !hasRoomForSuspect) {
+    if (holds.isHeld(envelope) || (isSuspect(envelope) && !hasRoomForSuspect)) {
       found.skipped ??= position;
       continue;
     }
     if (isSuspect(envelope)) hasRoomForSuspect = false;
     found.claims.push({ priority, lane, position, lease, envelope, version });
   }
-  return found;
+  await holds.check(found.claims.map(({ envelope }) => envelope));
+  const waiting = found.claims.find(({ envelope }) => holds.isHeld(envelope));
+  if (waiting === undefined) return found;
+  const claims = found.claims.filter(({ envelope }) => !holds.isHeld(envelope));
+  return { ...found, claims, skipped: lowest(found.skipped, waiting.position) };
 }
 
 /** Must write or delete the message, which ends its claim. */

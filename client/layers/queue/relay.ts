@@ -11,6 +11,7 @@ import type { Transaction } from '../transaction.ts';
 import type { ClusterClock } from './clock.ts';
 import { Consumer, Wakeup, type ErrorListener } from './consumer.ts';
 import { Control } from './control.ts';
+import { Holds } from './holds.ts';
 import { Lease, leaseMsOf } from './lease.ts';
 import { checkRange, decodeMessage, type Queue } from './queue.ts';
 import { advanceChain, retireId } from './remove.ts';
@@ -138,6 +139,7 @@ export class Relay<Message> implements Worker {
   readonly #wakeup: Wakeup;
   readonly #lease: Lease;
   readonly #control: Control;
+  readonly #holds: Holds;
   readonly #relaying: Promise<void>;
   #stopped: Promise<void> | undefined;
   #endGrace: (() => void) | undefined;
@@ -158,6 +160,7 @@ export class Relay<Message> implements Worker {
     this.#wakeup = new Wakeup(this.#consumer);
     this.#lease = new Lease(this.#consumer, leaseMsOf(options.leaseMs), () => this.#wakeup.notify());
     this.#control = new Control(this.#consumer, () => this.#wakeup.notify());
+    this.#holds = new Holds(this.#consumer, () => this.#wakeup.notify());
     this.#relaying = this.#consumer.loop(
       () => this.#lead(),
       () => this.#stopped === undefined,
@@ -236,7 +239,8 @@ export class Relay<Message> implements Worker {
     }
   }
 
-  async #forwardBatch(batch: readonly Entry[], { moved }: Backlog, isActive: () => boolean): Promise<void> {
+  async #forwardBatch(batch: readonly Entry[], backlog: Backlog, isActive: () => boolean): Promise<void> {
+    const { moved } = backlog;
     const { db, keys, router } = this.#consumer;
     const messageKeys = batch.map(({ serial, key }) => moved.get(serial) ?? key);
     const read = async (tx: Transaction): Promise<Envelope[]> => {
@@ -245,6 +249,17 @@ export class Relay<Message> implements Worker {
       throw new DtpError('conflict', `Another consumer took messages from the relay of queue ${keys.name}.`);
     };
     const envelopes = await db.transaction(read);
+    await this.#holds.check(envelopes);
+    // Later messages wait behind a held one, to keep the commit order.
+    const free = envelopes.findIndex((envelope) => this.#holds.isHeld(envelope));
+    if (free > 0) {
+      await this.#forwardBatch(batch.slice(0, free), backlog, isActive);
+      return isActive() ? this.#forwardBatch(batch.slice(free), backlog, isActive) : undefined;
+    }
+    while (envelopes.some((envelope) => this.#holds.isHeld(envelope))) {
+      if (!isActive() || this.#consumer.hasEnded) return;
+      await this.#wakeup.wait();
+    }
     let isPublished = false;
     await this.#consumer.persist(async () => {
       await this.#publishInTime(envelopes);

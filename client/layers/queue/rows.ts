@@ -2,8 +2,9 @@
 import type { Router } from '../../connection/routing.ts';
 import { featureFamily, featurePrefix } from '../../keys/feature-keys.ts';
 import type { KeyPart, PlainPart } from '../../keys/key-parts.ts';
-import { encodeKey } from '../../keys/keys.ts';
+import { encodeKey, type Key } from '../../keys/keys.ts';
 import type { Selector } from '../../ranges/selector.ts';
+import { featureMark } from '../../wire/placement/feature-range.ts';
 import { xxh32 } from '../../wire/placement/xxh32.ts';
 import type { Handle } from '../handle.ts';
 import type { QueueName } from './queue.ts';
@@ -55,6 +56,8 @@ export interface Envelope {
   readonly failures?: number;
   readonly lostLeases?: number;
   readonly errors?: readonly AttemptError[];
+  /** The branches of the transaction that wrote the message. It is not delivered while one of them has a hold row. */
+  readonly heldBy?: readonly string[];
   /** The producer's trace context. */
   readonly trace?: TraceContext;
 }
@@ -89,6 +92,13 @@ const [messageMark, laneMark] = ['m', 'l'];
 
 export function isMessageFamily(part: unknown): boolean {
   return Array.isArray(part) && part[1] === 'queue' && part[3] === messageMark;
+}
+
+/** Undefined for a key that is not that of a message. */
+export function queueOfMessage([family]: Key): QueueName | undefined {
+  if (!Array.isArray(family) || family[0] !== featureMark || family[3] !== messageMark) return undefined;
+  const [, feature, name] = family as [unknown, string, string];
+  return feature === 'queue' || feature === 'saga' ? { feature, name } : undefined;
 }
 
 export class QueueKeys {
@@ -141,6 +151,10 @@ export class QueueKeys {
 
   dead(...id: [string] | []): Parts {
     return [this.family('dead'), ...id];
+  }
+
+  hold(branch: string): Parts {
+    return [this.family('hold'), branch];
   }
 
   clockProbe(serial: string): Parts {

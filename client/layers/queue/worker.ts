@@ -9,6 +9,7 @@ import { Consumer, Wakeup, type ErrorListener } from './consumer.ts';
 import { Control } from './control.ts';
 import { yearMs } from './enqueue.ts';
 import { Failures, retryThenDeadLetter } from './failures.ts';
+import { Holds } from './holds.ts';
 import { JobRun, type Handler, type JobContext } from './job.ts';
 import { Lanes } from './lanes.ts';
 import { Lease, leaseMsOf } from './lease.ts';
@@ -85,6 +86,7 @@ export class QueueWorker<Message> implements Worker {
   readonly #lease: Lease;
   readonly #control: Control;
   readonly #lanes: Lanes;
+  readonly #holds: Holds;
   readonly #claiming: Promise<void>;
   /** All claims of the current lease that are not finished or released. */
   readonly #held = new Set<Claim>();
@@ -126,6 +128,10 @@ export class QueueWorker<Message> implements Worker {
     this.#wakeup = new Wakeup(consumer);
     this.#lease = new Lease(consumer, leaseMsOf(options.leaseMs), () => this.#leaseChanged());
     this.#lanes = new Lanes(consumer, () => this.#wakeup.notify());
+    this.#holds = new Holds(consumer, () => {
+      this.#lanes.revisitSkipped();
+      this.#wakeup.notify();
+    });
     const leaseEnded = new Wakeup(consumer);
     this.#control = new Control(consumer, (hasEnded) => {
       if (hasEnded) leaseEnded.notify();
@@ -193,7 +199,15 @@ export class QueueWorker<Message> implements Worker {
     const onConflict = (): void => void (this.#conflictAtMs = router.nowMs());
     const held = [...this.#held];
     const takesSuspect = !held.some(({ envelope }) => isSuspect(envelope));
-    const request = { lease, count, held: positionsIn(lane, held), takesSuspect, onAttempt, onConflict };
+    const request = {
+      holds: this.#holds,
+      lease,
+      count,
+      held: positionsIn(lane, held),
+      takesSuspect,
+      onAttempt,
+      onConflict,
+    };
     try {
       const claims = await claim(this.#consumer, lane, request);
       if (claims === undefined) this.#lease.lose(lease);

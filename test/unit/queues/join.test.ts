@@ -1,5 +1,6 @@
-import { expect, it } from 'vitest';
-import { queue } from '../../../client/index.ts';
+import { describe, expect, it } from 'vitest';
+import { featurePrefix, queue, saga } from '../../../client/index.ts';
+import { QueueKeys } from '../../../client/layers/queue/rows.ts';
 import { isEmpty, quiet, scenario, upTo } from './helpers.ts';
 
 const jobs = queue('jobs');
@@ -40,3 +41,63 @@ it('a job writes to a joined database exactly once, although workers die before 
       [1, 1, 1, 1],
     ]);
   }));
+
+describe('a message waits for the rows of its transaction', () => {
+  const order = saga('order', [{ name: 'only', action: ({ input }) => consume(input) }]);
+  const consumers = {
+    worker: [(db) => db.work(jobs, ({ message }) => consume(message), quiet), (tx, id) => tx.enqueue(jobs, id)],
+    relay: [
+      (db) => db.relay(jobs, (messages) => messages.forEach(({ message }) => consume(message)), quiet),
+      (tx, id) => tx.enqueue(jobs, id, { orderBy: 'key' }),
+    ],
+    saga: [(db) => db.runSaga(order, quiet), (tx, id) => tx.startSaga(order, id, { id })],
+  };
+  let consume;
+  const rights = [featurePrefix('queue', 'jobs'), featurePrefix('saga', 'order')];
+  const records = [featurePrefix('participant')];
+  const access = {
+    roles: { consumer: { read: rights, write: rights }, recovery: { read: records, write: records } },
+    users: { consumer: ['consumer'], recovery: ['recovery'] },
+  };
+
+  it.each([
+    ['worker', 'consumer'],
+    ['relay', 'consumer'],
+    ['saga', 'consumer'],
+    ['worker', 'recovery'],
+  ])('in a %s, also if the producer dies and the %s has few rights', (kind, limited) =>
+    scenario(async ({ db, cluster, sleep, until }) => {
+      const [start, add] = consumers[kind];
+      const billing = cluster.database('billing');
+      const seen = [];
+      consume = (id) => void seen.push(`${id} ${billing.get(id)}`);
+      const as = (user) => (user === limited ? cluster.connect({ user }) : db);
+      start(await as('consumer'));
+      const producer = await cluster.connect();
+      const participant = billing.participant(producer);
+      const produce = (id) =>
+        producer.transaction(async (tx) => {
+          add(tx, id);
+          await (await tx.join(participant)).set(id, 'visible');
+        });
+      await produce('first');
+      await until(() => seen.length === 1, 150);
+      billing.once('before', 'commit', () => {
+        cluster.crashClient(producer);
+        billing.crash();
+      });
+      void produce('second');
+      await sleep(500);
+      await db.transaction((tx) => add(tx, 'plain'));
+      await sleep(5_000);
+      // Only a relay keeps the commit order.
+      expect(seen).toEqual(kind === 'relay' ? ['first visible'] : ['first visible', 'plain undefined']);
+      billing.restart();
+      const recoverer = await as('recovery');
+      await recoverer.participants.recover(billing.participant(recoverer));
+      await until(() => seen.length === 3, 2_000);
+      expect(seen).toContain('second visible');
+      expect(await db.count(new QueueKeys(kind === 'saga' ? order : jobs).under('hold'))).toBe(0);
+    }, access),
+  );
+});

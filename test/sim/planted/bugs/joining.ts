@@ -19,8 +19,8 @@ export const joiningBugs: readonly PlantedBug[] = [
     patches: [
       {
         module: branch,
-        find: '$isFinished ? $cleanup.add($name, $decision) : $recovery.takeOver($name)',
-        replace: '$cleanup.add($name, $decision)',
+        find: '$isFinished ? $cleanup.add($name, $decision, this.#queues) : $recovery.takeOver($name)',
+        replace: '$cleanup.add($name, $decision, this.#queues)',
       },
     ],
   },
