@@ -27,7 +27,7 @@ describe('the tree', () => {
   });
 
   it('gives a reason for each dependency', () => {
-    expect(dependencyFaults(readText('docs/contributing.md'), JSON.parse(readText('package.json')) as Record<string, Record<string, string>>)).toEqual([]);
+    expect(dependencyFaults(readText('test/contributing.md'), JSON.parse(readText('package.json')) as Record<string, Record<string, string>>)).toEqual([]);
   });
 });
 

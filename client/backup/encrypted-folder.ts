@@ -1,5 +1,5 @@
 /**
- * A `Folder` that encrypts the files of backups, whatever their format (docs/encryption.md, *Formats*).
+ * A `Folder` that encrypts the files of backups, whatever their format (docs/formats.md).
  *
  * A backup is encrypted if it has a keyring. A file is a sequence of pieces, so that a part can be read without the
  * rest. The last piece is the only short one, and may be empty, so a file cannot be cut unnoticed.

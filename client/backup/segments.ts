@@ -1,5 +1,5 @@
 /**
- * Stores sorted rows in numbered files (docs/backups.md, *File format*).
+ * Stores sorted rows in numbered files (docs/formats.md).
  *
  * A file's checksum covers the backup's ID and the file's name. A misplaced file is therefore detected like corruption,
  * without a file list that would grow with the data.

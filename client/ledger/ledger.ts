@@ -161,7 +161,7 @@ export class Ledger {
     return verifyLedger(this.#router, root, options);
   }
 
-  /** Seals, and yields all blocks in order, as docs/ledger-format.md describes them. */
+  /** Seals, and yields all blocks in order, as docs/formats.md describes them. */
   async *blocks(options: OperationOptions = {}): AsyncIterableIterator<Uint8Array> {
     await this.seal(options);
     const snapshot = await new RawCluster(this.#router, options).hold({});

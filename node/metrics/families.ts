@@ -1,5 +1,5 @@
 /**
- * The metrics of a node, read from its components at each scrape. docs/metrics.md lists them.
+ * The metrics of a node, read from its components at each scrape. docs/monitoring.md lists them.
  *
  * Label values come from the configuration or from fixed lists, never from clients: no keys, users or addresses.
  */

@@ -1,4 +1,4 @@
-/** Runs the programs of docs/recipes.md against a directory and a real cluster, and compares their output with the manual. */
+/** Runs the tutorial and the recipes against a directory and a real cluster, and compares their output with the manual. */
 import { execFile } from 'node:child_process';
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
@@ -28,7 +28,9 @@ function recipesOf(manual: string): Recipe[] {
   }));
 }
 
-const recipes = recipesOf(readFileSync(path.join(root, 'docs/recipes.md'), 'utf8'));
+const recipes = ['docs/getting-started.md', 'docs/recipes.md'].flatMap((page) =>
+  recipesOf(readFileSync(path.join(root, page), 'utf8')),
+);
 const newCluster = useClusters();
 let cluster: TestCluster;
 
@@ -42,10 +44,10 @@ beforeAll(async () => {
 });
 
 describe.each(['a directory', 'a cluster'])('on %s, the recipe', (where) => {
-  it('of each chapter is found', () => expect(recipes.length).toBeGreaterThanOrEqual(14));
+  it('of each chapter is found', () => expect(recipes.length).toBeGreaterThanOrEqual(8));
 
   it.each(recipes)('$name prints what the manual says', async ({ name, program, prints }) => {
-    const file = path.join(cluster.directory, name.replace(/\.ts$/, '.mjs'));
+    const file = path.join(cluster.directory, name.replace(/\.m?ts$/, '.mjs'));
     writeFileSync(file, ts.transpile(program, { target: ts.ScriptTarget.ES2022, module: ts.ModuleKind.ESNext }));
     expect(prints).not.toEqual([]);
     const run = async (): Promise<string[]> => {

@@ -1,5 +1,5 @@
 /**
- * A model of a bulk load (docs/how-backups-work.md): one partition with three replicas, and one row that nobody votes for.
+ * A model of a bulk load (docs/how-features-work.md): one partition with three replicas, and one row that nobody votes for.
  *
  * Nodes learn the loading mark at any time after its commit. They crash, lose their disks, resync and are replaced.
  * Commands crash and compete. An application that knows nothing of the load writes one key.

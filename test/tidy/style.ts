@@ -19,7 +19,7 @@ interface Packages {
   readonly devDependencies?: Record<string, string>;
 }
 
-/** Dependencies without a line and a reason in the table of docs/contributing.md. */
+/** Dependencies without a line and a reason in the table of test/contributing.md. */
 export function dependencyFaults(readme: string, { dependencies, devDependencies }: Packages): string[] {
   const rows = readme.split('\n')
     .filter((line) => line.trimStart().startsWith('|'))
@@ -32,5 +32,5 @@ export function dependencyFaults(readme: string, { dependencies, devDependencies
   }
   return Object.keys({ ...dependencies, ...devDependencies })
     .filter((name) => (reasons.get(name) ?? '') === '')
-    .map((name) => `docs/contributing.md: no line of reason for the dependency ${name} in a table`);
+    .map((name) => `test/contributing.md: no line of reason for the dependency ${name} in a table`);
 }

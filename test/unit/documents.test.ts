@@ -12,7 +12,8 @@ import { documents } from '../install/examples.ts';
 import { readSources, root } from '../tidy/sources.ts';
 
 const read = (file: string): string => readFileSync(path.join(root, file), 'utf8');
-const pages = [...documents(), 'CHANGELOG.md', 'SECURITY.md', 'client/wire/PROTOCOL.md'];
+const contributorPages = ['test/contributing.md', 'test/simulation.md', 'test/exploring.md'];
+const pages = [...documents(), ...contributorPages, 'CHANGELOG.md', 'SECURITY.md', 'client/wire/PROTOCOL.md'];
 const sources = readSources();
 
 /** Removes code examples but preserves line numbers. */
@@ -52,6 +53,14 @@ describe.each(pages)('%s', (page) => {
     const named = [...read(page).matchAll(/npm run ([\w:-]+)/g)].map(([, script = '']) => script);
     expect(named.filter((script) => scripts[script] === undefined)).toEqual([]);
   });
+});
+
+it('the sources name only pages that exist', () => {
+  // Programs of released versions cite their own manual, and the test of the examples invents a page.
+  const current = sources.filter(({ path: file }) => !/^test\/(compat|install)\//.test(file));
+  const named = current.flatMap(({ text }) => text.match(/\bdocs\/[\w-]+\.md/g) ?? []);
+  expect(named).toContain('docs/backups.md');
+  expect(named.filter((page) => !existsSync(path.join(root, page)))).toEqual([]);
 });
 
 it('comments name only modules that exist', () => {
@@ -139,10 +148,10 @@ describe('docs/monitoring.md', () => {
   });
 });
 
-describe('docs/client.md', () => {
+describe('docs/api.md', () => {
   it('has the options of connect with their defaults', () => {
     const settings: object = settingsOf({ nodes: ['ws://127.0.0.1:7101'] });
-    const numbers = rowsOf('docs/client.md', /^`\w+`$/).filter(
+    const numbers = rowsOf('docs/api.md', /^`\w+`$/).filter(
       ([name = '', value = '']) => Object.hasOwn(settings, name) && /^\d/.test(value),
     );
     expect(numbers.map(([name]) => name)).toEqual(['connectTimeoutMs', 'timeoutMs', 'maxAttempts', 'cacheBytes']);

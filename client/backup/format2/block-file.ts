@@ -1,5 +1,5 @@
 /**
- * One file of a backup in format 2 (docs/how-backups-work.md, *File formats*): a directory, then blocks of rows.
+ * One file of a backup in format 2 (docs/formats.md): a directory, then blocks of rows.
  *
  * Each part has its own checksum, so that a few leaves can be read without the rest. The checksum covers the backup's
  * ID, the file's name and the part's number, so a misplaced file is detected like corruption.

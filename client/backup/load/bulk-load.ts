@@ -1,5 +1,5 @@
 /**
- * Fills an empty cluster with blocks, past the commit protocol (docs/how-backups-work.md; test/models/loading.ts).
+ * Fills an empty cluster with blocks, past the commit protocol (docs/how-features-work.md; test/models/loading.ts).
  *
  * The loading mark goes from `open` to `closing`, `loading` and `open`. It is the only state, so any machine can resume.
  */

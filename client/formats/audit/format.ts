@@ -1,4 +1,4 @@
-/** The entries of the audit log, as nodes write them and clients verify them. docs/audit.md describes the format. */
+/** The entries of the audit log, as nodes write them and clients verify them. docs/formats.md describes the format. */
 import { chainLink } from '../ledger/hashes.ts';
 
 /**

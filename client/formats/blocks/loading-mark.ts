@@ -1,4 +1,4 @@
-/** The system key that closes a cluster for a bulk load (docs/how-backups-work.md). Its value is JSON. */
+/** The system key that closes a cluster for a bulk load (docs/how-features-work.md). Its value is JSON. */
 import type { Value, Version } from '../../wire/messages/transaction.ts';
 import { reservedKey } from '../../wire/placement/reserved-keys.ts';
 

@@ -1,4 +1,4 @@
-/** The big-endian fields that the ledger's formats consist of (docs/ledger-format.md). */
+/** The big-endian fields that the ledger's formats consist of (docs/formats.md). */
 import { DtpError } from '../../wire/errors.ts';
 
 /** Every parser of the ledger throws this, and nothing else, whatever the bytes. */

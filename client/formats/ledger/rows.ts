@@ -1,6 +1,6 @@
 /**
  * The keys of the ledger's rows, and the framing of their values. They are ordinary rows in the feature range, so they
- * are replicated, repaired, moved and backed up like all others. docs/how-the-ledger-works.md lists them.
+ * are replicated, repaired, moved and backed up like all others. docs/how-features-work.md explains them.
  */
 import type { Key, Value } from '../../wire/messages/transaction.ts';
 import { featureRange, isFeatureKey } from '../../wire/placement/feature-range.ts';

@@ -1,4 +1,4 @@
-/** The keys and values that make up a queue. docs/how-queues-work.md explains them. */
+/** The keys and values that make up a queue. docs/how-features-work.md explains them. */
 import type { Router } from '../../connection/routing.ts';
 import { featureFamily, featurePrefix } from '../../keys/feature-keys.ts';
 import type { KeyPart, PlainPart } from '../../keys/key-parts.ts';

@@ -1,8 +1,8 @@
 /**
  * The replica's side of commit: votes, promises, acceptances, outcomes.
  *
- * Each handler looks, enters a record into the ledger if something must be remembered, and answers when the journal is on
- * disk. That order (persist, then send) is the whole of a replica's honesty, and `#afterwards` is its one place.
+ * Each handler records what the replica must remember in the transaction table, and sends any answer that depends on that
+ * record through `#sendWhenDurable`. The safety of the protocol rests on this order: persist, then send.
  */
 import { EventKind } from '../../../client/wire/messages/events.ts';
 import { addNames } from '../../../client/wire/messages/fields.ts';

@@ -46,7 +46,7 @@ export function runTool(
   options: { cwd?: string; input?: string; env?: NodeJS.ProcessEnv } = {},
 ): { code: number | null; output: string } {
   const { status, stdout, stderr, error } = spawnSync(program, words, { ...options, encoding: 'utf8' });
-  if (error) throw new Error(`This test needs ${program} (see docs/contributing.md): ${error.message}`);
+  if (error) throw new Error(`This test needs ${program} (see test/contributing.md): ${error.message}`);
   return { code: status, output: stdout + stderr };
 }
 

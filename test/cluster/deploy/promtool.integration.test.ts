@@ -36,7 +36,7 @@ it('promtool finds no fault in the metrics of a real node', () => {
 
 it('the manual lists exactly the metrics that a node has', () => {
   const served = [...scraped.matchAll(/^# TYPE (\S+)/gm)].map(([, name]) => name);
-  const rows = read('docs/metrics.md').match(/^\| `(dtp|process)_[^|]*/gm) ?? [];
+  const rows = read('docs/monitoring.md').match(/^\| `(dtp|process)_[^|]*/gm) ?? [];
   expect(namesIn(rows.join()).sort()).toEqual(served.sort());
 });
 

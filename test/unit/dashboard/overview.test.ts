@@ -70,7 +70,7 @@ describe('attention', () => {
     expect(links.length).toBeGreaterThan(10);
     for (const link of links)
       expect([link, (await readManual(link))?.markdown]).toEqual([link, expect.stringMatching(/\S/)]);
-    for (const link of ['../README.md#limits', 'limits.md#none', 'none.md#none'])
+    for (const link of ['../README.md#limits', 'errors.md#none', 'none.md#none'])
       expect(await readManual(link)).toBeNull();
   });
 });

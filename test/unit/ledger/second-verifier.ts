@@ -1,4 +1,4 @@
-/** A verifier that follows docs/ledger-format.md and imports nothing from the product. It prefers the plainest method. */
+/** A verifier that follows docs/formats.md and imports nothing from the product. It prefers the plainest method. */
 import { createHash } from 'node:crypto';
 
 const H = (...parts) => parts.reduce((hash, part) => hash.update(part), createHash('sha256')).digest();
