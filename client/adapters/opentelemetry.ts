@@ -57,7 +57,7 @@ function invalid(argument: string, problem: string): DtpError {
 
 /** `start` returns the function to call when that operation ends, or undefined to ignore the operation. */
 function follow<E extends object>(name: string, start: (event: E) => (() => void) | undefined): () => void {
-  const events = tracingChannel<unknown, E>(name);
+  const events = tracingChannel<E, E>(name);
   const endings = new WeakMap<E, (() => void) | undefined>();
   const finish = (event: E): void => {
     endings.get(event)?.();

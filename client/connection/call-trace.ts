@@ -47,7 +47,7 @@ export interface CallEvent {
 
 export type CallSubject = Pick<CallEvent, 'operation' | 'key'>;
 
-export const callChannel = tracingChannel<unknown, CallEvent>('dtp-cluster:call');
+export const callChannel = tracingChannel<CallEvent, CallEvent>('dtp-cluster:call');
 
 /** The latest are kept, because they explain how the call ended. */
 const waitsMax = 100;

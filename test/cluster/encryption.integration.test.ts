@@ -3,7 +3,7 @@ import { cpSync, rmSync } from 'node:fs';
 import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect } from '../../client/index.ts';
-import { commandOf, latestRelease, released } from '../compat/released.ts';
+import { commandOf, secondRelease, released } from '../compat/released.ts';
 import { seedsFor } from '../effort.ts';
 import { contentOf } from '../unit/embedded/helpers.ts';
 import { filesWith, newSecret } from '../unit/encryption/helpers.ts';
@@ -105,7 +105,7 @@ describe.each(seedsFor('stages after a conversion'))('afterwards', () => {
       ]);
       expect(contentOf(at('data/n3'))).toEqual(before);
     }
-    const old = commandOf(await released(latestRelease));
+    const old = commandOf(await released(secondRelease));
     const [node, backup] = await Promise.all([
       runDtp(['node', '--id', 'n3'], cluster.directory, old),
       runDtp(['backup', '--verify', 'backups/old'], cluster.directory, old),

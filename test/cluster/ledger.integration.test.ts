@@ -1,7 +1,7 @@
 /** `dtp ledger` on real nodes, with a writer of release 0.2.0. */
 import { expect, it } from 'vitest';
 import { connect } from '../../client/index.ts';
-import { latestRelease, load, released } from '../compat/released.ts';
+import { secondRelease, load, released } from '../compat/released.ts';
 import { provenEntry, readLedger } from '../unit/ledger/second-verifier.ts';
 import { untilWhole, useClusters } from './harness.ts';
 
@@ -17,7 +17,7 @@ it('keeps, proves, redacts and restores what a client of 0.2.0 writes, although 
   await untilWhole(db);
   expect(await ledger('add', 'account')).toMatchObject({ code: 0, stdout: expect.stringContaining('under account') });
 
-  const { connect: connectOld } = await load(await released(latestRelease), 'client/index.js');
+  const { connect: connectOld } = await load(await released(secondRelease), 'client/index.js');
   await using old = await connectOld({ nodes: cluster.urls, timeoutMs: 60_000 });
   const addMany = () => Promise.all(Array.from({ length: 40 }, () => old.transaction((tx) => tx.add(alice, 1))));
   await addMany();

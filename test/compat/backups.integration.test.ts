@@ -1,4 +1,4 @@
-/** The current commands restore and import the backups and exports that 0.2.0 wrote. */
+/** The current commands restore and import the backups and exports that the releases wrote. */
 import path from 'node:path';
 import { expect, it } from 'vitest';
 import { runDtp, untilWhole, useClusters, type TestCluster } from '../cluster/harness.ts';
@@ -6,9 +6,12 @@ import { putFiles, readArchive } from './archive.ts';
 import { expectContent, expectLogins, open } from './stage.ts';
 
 const makeCluster = useClusters();
-const archive = readArchive(path.join(import.meta.dirname, '16a9803', 'backups.data'));
+const archives = ['16a9803', 'cc3bc00c'].map((release) => [
+  release,
+  readArchive(path.join(import.meta.dirname, release, 'backups.data')),
+]);
 
-async function emptyCluster(): Promise<TestCluster> {
+async function emptyCluster(archive): Promise<TestCluster> {
   const cluster = await makeCluster({ nodes: 1, config: { partitions: 8 } });
   putFiles(archive.files, cluster.directory);
   await cluster.start();
@@ -16,8 +19,8 @@ async function emptyCluster(): Promise<TestCluster> {
   return cluster;
 }
 
-it('an incremental backup is verified, and restored with its users', async () => {
-  const cluster = await emptyCluster();
+it.each(archives)('an incremental backup of %s is verified, and restored with its users', async (_release, archive) => {
+  const cluster = await emptyCluster(archive);
   expect(await cluster.dtp('backup', '--verify', 'incremental')).toMatchObject({ code: 0 });
   const rescue = (await cluster.dtp('user', 'rescue', '--node', 'n1')).stdout.trim();
   const { token } = await (await open(cluster.urls, { token: rescue })).access.addUser('own', { roles: ['admin'] });
@@ -28,17 +31,20 @@ it('an incremental backup is verified, and restored with its users', async () =>
   await expectLogins(cluster.urls, archive);
 });
 
-it('a backup series and both kinds of export give the same keys and values', async () => {
-  const cluster = await emptyCluster();
-  const db = await open(cluster.urls);
-  for (const command of [
-    'restore-cluster series',
-    'restore-keys series --other-cluster --prefix []',
-    'import all.jsonl',
-    'import all.csv',
-  ]) {
-    await db.deleteAll([], { everything: true });
-    expect(await cluster.dtp(...command.split(' '))).toMatchObject({ code: 0 });
-    await expectContent(db, archive, { hasVersions: false });
-  }
-});
+it.each(archives)(
+  'a backup series and both kinds of export of %s give the same keys and values',
+  async (_release, archive) => {
+    const cluster = await emptyCluster(archive);
+    const db = await open(cluster.urls);
+    for (const command of [
+      'restore-cluster series',
+      'restore-keys series --other-cluster --prefix []',
+      'import all.jsonl',
+      'import all.csv',
+    ]) {
+      await db.deleteAll([], { everything: true });
+      expect(await cluster.dtp(...command.split(' '))).toMatchObject({ code: 0 });
+      await expectContent(db, archive, { hasVersions: false });
+    }
+  },
+);

@@ -17,8 +17,10 @@ const run = promisify(execFile);
 /** The oldest release. All later releases must be compatible with it, and benchmarks compare against it. */
 export const firstRelease = '73634b6';
 
-/** 0.2.0. */
-export const latestRelease = '16a9803';
+/** 0.2.0 and 0.3.0. */
+export const secondRelease = '16a9803';
+export const thirdRelease = 'cc3bc00c';
+export const latestRelease = thirdRelease;
 
 /** The importable modules and the programs. The rest of the tree is tests and benchmarks. */
 const sources = ['client', 'node', 'test/sim/testing.ts'];
@@ -49,9 +51,10 @@ export async function load<Module>({ directory }: Pick<Release, 'directory'>, fi
 /** The `dtp` command of the release. */
 export const commandOf = ({ directory }: Release): string => path.join(directory, 'dist', 'client', 'cli', 'main.js');
 
-/** The release's own `spawnNode`. Both releases have it at this path; the current sources do not. */
+/** The release's own `spawnNode`. */
 export async function spawnerOf<Spawn>(release: Release): Promise<Spawn> {
-  return (await load<{ spawnNode: Spawn }>(release, 'client/cli/node-process.js')).spawnNode;
+  const folder = existsSync(path.join(release.directory, 'client', 'cli', 'local')) ? 'client/cli/local' : 'client/cli';
+  return (await load<{ spawnNode: Spawn }>(release, `${folder}/node-process.js`)).spawnNode;
 }
 
 /**
@@ -119,6 +122,8 @@ async function build(root: string, commit: string, directory: string): Promise<v
       cause: error,
     });
   });
+  const embedded = path.join(directory, '.ci', 'bundle-embedded.mjs');
+  if (existsSync(embedded)) await run(process.execPath, [embedded]);
 }
 
 interface Lock {

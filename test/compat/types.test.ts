@@ -1,4 +1,4 @@
-/** Strict TypeScript programs written against a release must compile with the current package's declarations. */
+/** Strict TypeScript programs written against a release must compile with the current package's declarations, and with the oldest and the newest supported types of Node.js. */
 import { spawnSync } from 'node:child_process';
 import { copyFileSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
@@ -12,7 +12,6 @@ const compilerOptions = {
   exactOptionalPropertyTypes: true,
   noUncheckedIndexedAccess: true,
   noEmit: true,
-  skipLibCheck: true,
   target: 'es2022',
   lib: ['es2023', 'esnext.disposable'],
   module: 'nodenext',
@@ -20,11 +19,11 @@ const compilerOptions = {
 };
 
 /** Returns the compiler's errors, if any. */
-function compile(packageDirectory: string): string {
-  const folder = install(packageDirectory);
+function compile(nodeTypes: string): string {
+  const folder = install(presentPackage);
   try {
     mkdirSync(path.join(folder, 'node_modules', '@types'));
-    symlinkSync(path.join(packages, '@types', 'node'), path.join(folder, 'node_modules', '@types', 'node'), 'junction');
+    symlinkSync(path.join(packages, nodeTypes), path.join(folder, 'node_modules', '@types', 'node'), 'junction');
     for (const release of releases)
       copyFileSync(path.join(import.meta.dirname, release, 'uses.ts'), path.join(folder, `${release}.mts`));
     writeFileSync(path.join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions, include: ['*.mts'] }));
@@ -36,4 +35,6 @@ function compile(packageDirectory: string): string {
   }
 }
 
-it('programs of all releases compile', () => expect(compile(presentPackage)).toBe(''));
+it.each(['@types/node'])('programs of all releases compile with %s', (nodeTypes) =>
+  expect(compile(nodeTypes)).toBe(''),
+);

@@ -9,7 +9,16 @@ import { presentRelease } from '../../client/wire/release.ts';
 import { untilCaughtUp } from '../cluster/caught-up.ts';
 import { runDtp, untilWhole, useClusters, type TestCluster, type TestNode } from '../cluster/harness.ts';
 import { Load } from './load.ts';
-import { commandOf, firstRelease, latestRelease, load, released, spawnerOf, type Release } from './released.ts';
+import {
+  commandOf,
+  firstRelease,
+  load,
+  released,
+  secondRelease,
+  spawnerOf,
+  thirdRelease,
+  type Release,
+} from './released.ts';
 import { secureConfig } from './transcript.ts';
 
 const makeCluster = useClusters();
@@ -59,41 +68,44 @@ it('a cluster of 0.1.0 is upgraded, and no call fails', async () => {
   expect(await db.count(['account'])).toBe(8);
 });
 
-it('a cluster of 0.2.0 with TLS and logins is upgraded, no call fails, and a watch misses nothing', async () => {
-  const release = await released(latestRelease);
-  const cluster = await makeCluster();
-  cluster.writeConfig({ partitions: 16, ...secureConfig(cluster.urls) });
-  const oldDtp = (...words: string[]) => runDtp(words, cluster.directory, commandOf(release));
-  expect(await oldDtp('certs')).toMatchObject({ code: 0 });
-  const tls = { certificate: path.join(cluster.directory, 'certs', 'user.administrator.pem') };
-  const { db, oldDb, upgrade } = await begin(release, cluster, { tls });
-  const { token } = await oldDb.access.addUser('reader', { roles: ['admin'] });
-  const counter = ['transfers', 'old dtp of dtp'];
-  const before = await oldDb.snapshot();
-  const countBefore = (await before.get<number | undefined>(counter)) ?? 0;
-  const watch = oldDb.watch(counter, { from: before.at });
-  await before.close();
-  const counts: unknown[] = [];
-  const watching = (async () => {
-    for await (const { changes } of watch) {
-      if (changes[0]?.deleted) return;
-      counts.push(...changes.map(({ value }) => value));
-    }
-  })();
+it.each([secondRelease, thirdRelease])(
+  'a secured cluster of %s is upgraded, no call fails, and a watch misses nothing',
+  async (commit) => {
+    const release = await released(commit);
+    const cluster = await makeCluster();
+    cluster.writeConfig({ partitions: 16, ...secureConfig(cluster.urls) });
+    const oldDtp = (...words: string[]) => runDtp(words, cluster.directory, commandOf(release));
+    expect(await oldDtp('certs')).toMatchObject({ code: 0 });
+    const tls = { certificate: path.join(cluster.directory, 'certs', 'user.administrator.pem') };
+    const { db, oldDb, upgrade } = await begin(release, cluster, { tls });
+    const { token } = await oldDb.access.addUser('reader', { roles: ['admin'] });
+    const counter = ['transfers', 'old dtp of dtp'];
+    const before = await oldDb.snapshot();
+    const countBefore = (await before.get<number | undefined>(counter)) ?? 0;
+    const watch = oldDb.watch(counter, { from: before.at });
+    await before.close();
+    const counts: unknown[] = [];
+    const watching = (async () => {
+      for await (const { changes } of watch) {
+        if (changes[0]?.deleted) return;
+        counts.push(...changes.map(({ value }) => value));
+      }
+    })();
 
-  await upgrade();
+    await upgrade();
 
-  const countAfter = await db.get<number>(counter);
-  await db.delete(counter);
-  await watching;
-  expect(counts).toEqual(Array.from({ length: countAfter - countBefore }, (_, i) => countBefore + i + 1));
-  const authority = path.join(cluster.directory, 'certs', 'authority.pem');
-  await using reader = await present.connect({
-    nodes: cluster.urls,
-    token,
-    tls: { authority },
-    connectTimeoutMs: 60_000,
-  });
-  expect(await reader.count(['account'])).toBe(8);
-  expect(await oldDtp('status', '--tls-certificate', tls.certificate)).toMatchObject({ code: 0 });
-});
+    const countAfter = await db.get<number>(counter);
+    await db.delete(counter);
+    await watching;
+    expect(counts).toEqual(Array.from({ length: countAfter - countBefore }, (_, i) => countBefore + i + 1));
+    const authority = path.join(cluster.directory, 'certs', 'authority.pem');
+    await using reader = await present.connect({
+      nodes: cluster.urls,
+      token,
+      tls: { authority },
+      connectTimeoutMs: 60_000,
+    });
+    expect(await reader.count(['account'])).toBe(8);
+    expect(await oldDtp('status', '--tls-certificate', tls.certificate)).toMatchObject({ code: 0 });
+  },
+);

@@ -24,7 +24,7 @@ export interface JobEvent {
 }
 
 const enqueueChannel = channel('dtp-cluster:enqueue');
-export const jobChannel = tracingChannel<unknown, JobEvent>('dtp-cluster:job');
+export const jobChannel = tracingChannel<JobEvent, JobEvent>('dtp-cluster:job');
 
 /** Baggage can be large, and must not make a message exceed the size limit of a value. */
 const charactersMax = 2_048;

@@ -6,7 +6,7 @@ import { connect, queue, space } from '../../../client/index.ts';
 import { featureFamily } from '../../../client/keys/feature-keys.ts';
 import { listRecords } from '../../../client/layers/join/records.ts';
 import { withScheme } from '../../../client/wire/transport/scheme.ts';
-import { latestRelease, released, spawnerOf } from '../../compat/released.ts';
+import { secondRelease, released, spawnerOf } from '../../compat/released.ts';
 import { eventually, runDtp, untilWhole, useClusters } from '../harness.ts';
 import { administer, asAdministrator, certify, certsFile, secure } from '../tls/secured.ts';
 
@@ -139,7 +139,7 @@ it('snapshots, watches, indexes, queues, decisions, the ledger and rights work a
 
 it('a cluster with a node of 0.2.0 imports, restores and refills without blocks', async () => {
   const cluster = await makeCluster({ config: { partitions: 8 } });
-  cluster.node('n1').spawn = await spawnerOf(await released(latestRelease));
+  cluster.node('n1').spawn = await spawnerOf(await released(secondRelease));
   await cluster.start();
   await using db = await connect({ nodes: cluster.urls, timeoutMs: 60_000 });
   await untilWhole(db);
