@@ -9,10 +9,12 @@
  */
 import { types } from 'node:util';
 import { inspect } from '../inspect.ts';
-import { invalid, refuseUnknown } from '../options.ts';
+import { invalid } from '../options.ts';
 import { DtpError } from '../wire/errors.ts';
+import { limits } from '../wire/limits.ts';
+import { isTupleKey } from '../wire/placement/tuple-keys.ts';
 import { featureFamily } from './feature-keys.ts';
-import type { PlainPart } from './key-parts.ts';
+import { decodeParts, type PlainPart } from './key-parts.ts';
 import { decodeKey, encodeKey, type EncodedKey, type KeyPart } from './keys.ts';
 
 /** A `Date` is indexed as its milliseconds since 1970. */
@@ -26,7 +28,7 @@ export type IndexValue = Optional<IndexPart> | readonly [Optional<IndexPart>, ..
 /** Returns a `Set` for several values, and `null` or `undefined` to leave the row out. It must depend on the value alone. */
 export type IndexFunction<Value> = (value: Value) => IndexValue | ReadonlySet<IndexValue>;
 
-/** Bounds for the part that follows the parts given in a lookup. */
+/** Bounds for the part that follows the parts given in a lookup. They select only values of their own type. */
 export interface IndexBounds {
   /** This value and greater ones. */
   start?: IndexPart | undefined;
@@ -46,14 +48,6 @@ export interface IndexEntry {
   /** As the index function returned it. */
   readonly value: unknown;
 }
-
-const boundNames: Record<keyof IndexBounds, true> = {
-  start: true,
-  after: true,
-  end: true,
-  through: true,
-  startsWith: true,
-};
 
 export class Index {
   readonly space: string;
@@ -90,32 +84,9 @@ export class Index {
     return entries;
   }
 
-  /** The encoded keys of the entries that a lookup selects. */
-  spanOf(args: readonly unknown[]): { from: EncodedKey; to: EncodedKey; isOfOneValue: boolean } {
-    const hasBounds = isPlainObject(args.at(-1));
-    const parts = hasBounds ? args.slice(0, -1) : args;
-    const bounds = (hasBounds ? args.at(-1) : {}) as IndexBounds;
-    refuseUnknown(bounds, boundNames, `the bounds of ${this.label}`);
-    const { start, after, end, through, startsWith } = bounds;
-    const encode = (...more: unknown[]): EncodedKey => {
-      const all = [...parts, ...more];
-      return this.#encode(this.#keyOf(all), all);
-    };
-    // Without a first part, the family is left open.
-    const prefix = parts.length === 0 ? encode().slice(0, -1) : encode();
-    const [lower, upper] = [[prefix], [`${prefix}\xff`]];
-    if (start !== undefined) lower.push(encode(start));
-    if (after !== undefined) lower.push(`${encode(after)}\xff`);
-    if (end !== undefined) upper.push(encode(end));
-    if (through !== undefined) upper.push(`${encode(through)}\xff`);
-    if (startsWith !== undefined) {
-      if (typeof startsWith !== 'string') throw invalid('startsWith', 'a string', startsWith);
-      const stem = encode(startsWith).slice(0, parts.length === 0 ? -2 : -1);
-      lower.push(stem);
-      upper.push(`${stem}\xff`);
-    }
-    const isOfOneValue = this.isUnique && !hasBounds && parts.length > 0;
-    return { from: lower.sort().at(-1) as EncodedKey, to: upper.sort()[0] as EncodedKey, isOfOneValue };
+  /** The encoded key of an entry with these parts, without the key of a row. */
+  encode(parts: readonly unknown[]): EncodedKey {
+    return this.#encode(this.#keyOf(parts), parts);
   }
 
   #keyOf(given: readonly unknown[], row?: EncodedKey): KeyPart[] {
@@ -170,9 +141,14 @@ export function indexesOf(space: string, by: unknown = {}, unique: unknown = [])
   });
 }
 
-/** The row that an entry points to, from the decoded value of the entry. */
-export function rowKeyIn(entryValue: unknown): EncodedKey {
-  return Buffer.from(entryValue as Uint8Array).toString('latin1');
+/**
+ * The row that an entry points to, from the decoded value of the entry. Null unless that is a key of the space: the entry's writer
+ * may have fewer rights than its reader.
+ */
+export function rowKeyIn(space: string, entryValue: unknown): EncodedKey | null {
+  if (!types.isUint8Array(entryValue) || entryValue.length > limits.keyBytesMax) return null;
+  const row = Buffer.from(entryValue).toString('latin1');
+  return isTupleKey(row) && decodeParts(row).flat()[0] === space ? row : null;
 }
 
 function isPlainPart(part: unknown): part is PlainPart {
@@ -180,6 +156,6 @@ function isPlainPart(part: unknown): part is PlainPart {
   return typeof part === 'string' || typeof part === 'bigint' || typeof part === 'boolean' || types.isUint8Array(part);
 }
 
-function isPlainObject(value: unknown): value is Record<string, unknown> {
+export function isPlainObject(value: unknown): value is Record<string, unknown> {
   return Object.prototype.toString.call(value) === '[object Object]';
 }

@@ -8,10 +8,11 @@
  */
 import { inspect } from '../inspect.ts';
 import type { PlainPart } from './key-parts.ts';
-import type { EncodedKey, Key, KeyPart } from './keys.ts';
+import type { Key, KeyPart } from './keys.ts';
 import { DtpError } from '../wire/errors.ts';
 import { Validator, type Migrate, type Schema } from './schema.ts';
 import { invalid, refuseUnknown } from '../options.ts';
+import { spanOf, type IndexSpan, type LookupForm } from './index-span.ts';
 import { indexesOf, type Index, type IndexBounds, type IndexFunction, type IndexPart } from './indexes.ts';
 
 /** Exists only in types; no key has this property at run time. */
@@ -29,16 +30,20 @@ export interface Selecting<Value, Shape extends Parts = Parts> {
   readonly [held]: { readonly value: Value; readonly shape?: Shape };
 }
 
-/** Selects rows by an index: `user.by.city('Oslo')`. */
+/** Selects rows by an index: `user.by.city.equals('Oslo')`. */
 export interface Lookup<Value = unknown, Shape extends Parts = Parts> extends Selecting<Value, Shape> {
   readonly space: string;
   readonly index: string;
 }
 
-/** Takes the first parts of an index value, then optionally bounds for the next part. */
-export type IndexLookup<Value, Shape extends Parts = Parts> = (
-  ...args: [...parts: IndexPart[]] | [...parts: IndexPart[], bounds: IndexBounds]
-) => Lookup<Value, Shape>;
+export interface IndexLookup<Value, Shape extends Parts = Parts> {
+  /** The rows with this value, or with these first parts of a compound value. Any other object is refused, so it is safe for input. */
+  equals(...parts: IndexPart[]): Lookup<Value, Shape>;
+  /** The rows with these first parts whose next part is within the bounds. Without arguments, the whole index. */
+  range(...args: [] | [...parts: IndexPart[], bounds: IndexBounds]): Lookup<Value, Shape>;
+  /** `range` if the last argument is an object, otherwise `equals`. Do not pass input: a request could supply bounds. */
+  (...args: [...parts: IndexPart[]] | [...parts: IndexPart[], bounds: IndexBounds]): Lookup<Value, Shape>;
+}
 
 /** `space<User>(...)` cannot infer the names of its indexes, so any name compiles; the properties of the value count as certain. */
 type Lookups<Value, Name extends string, Shape extends Parts> = Readonly<Record<Name, IndexLookup<Value, Shape>>> &
@@ -116,14 +121,10 @@ export interface SchemaSpaceOptions<Value, Input, Name extends string = string> 
   migrate?: Migrate<Input> | undefined;
 }
 
-/** What a lookup carries: the entries of the index with `from <= key < to`. */
-export interface LookupDefinition {
+/** What a lookup carries. */
+export interface LookupDefinition extends IndexSpan {
   readonly space: SpaceDefinition;
   readonly index: Index;
-  readonly from: EncodedKey;
-  readonly to: EncodedKey;
-  /** The index is unique, and `from` is the key of the entry for exactly the given parts. */
-  readonly isOfOneValue: boolean;
 }
 
 /** The metadata attached to every key of a space. */
@@ -169,15 +170,17 @@ export function space(name: string, second?: object, third?: object): unknown {
   };
   const keys = keysUnder(name);
   const lookupIn =
-    (index: Index) =>
+    (index: Index, form: LookupForm) =>
     (...args: unknown[]): object => {
-      const value: LookupDefinition = { space: definition, index, ...index.spanOf(args) };
+      const value: LookupDefinition = { space: definition, index, ...spanOf(index, form, args) };
       return Object.defineProperty({ space: name, index: index.name, parts: args }, lookupDefinition, { value });
     };
+  const lookupsIn = (index: Index): object =>
+    Object.assign(lookupIn(index, 'either'), { equals: lookupIn(index, 'equals'), range: lookupIn(index, 'range') });
   return Object.assign(keys, {
     family: (...parts: PlainPart[]) => keysUnder([name, ...parts]),
     all: () => Object.defineProperty(keys(), wholeSpace, { value: true }),
-    by: Object.fromEntries(definition.indexes.map((index) => [index.name, lookupIn(index)])),
+    by: Object.fromEntries(definition.indexes.map((index) => [index.name, lookupsIn(index)])),
     withKey: () => keys,
   });
 }
@@ -215,6 +218,13 @@ export function lookupOf(selector: unknown): LookupDefinition | undefined {
 /** Returns the space that created the key, if any. */
 export function spaceOf(key: Key | undefined): SpaceDefinition | undefined {
   return typeof key === 'object' ? (key as { [definitionOf]?: SpaceDefinition } | null)?.[definitionOf] : undefined;
+}
+
+/** The name of the space in whose range the key lies, however the key was made. */
+export function spaceNameOf(key: Key): string | undefined {
+  const first: unknown = Array.isArray(key) ? key[0] : key;
+  const name: unknown = Array.isArray(first) ? first[0] : first;
+  return typeof name === 'string' ? name : undefined;
 }
 
 /** Whether the key came from `space.all`. */

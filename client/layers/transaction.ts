@@ -10,7 +10,8 @@ import type { Participant } from './join/participant.ts';
 import { renewalOf, valueExpiryNames, type Expiry, type ValueExpiry } from '../keys/expiring.ts';
 import type { Key } from '../keys/keys.ts';
 import { lookupOf, type InputOf, type NumericKey } from '../keys/space.ts';
-import { flagOf, refuseUnknown } from '../options.ts';
+import { flagOf, refuseOptions, refuseUnknown } from '../options.ts';
+import { warnIfBypassed } from '../ranges/index-warnings.ts';
 import type { Row, RowOptions, Rows } from '../ranges/rows.ts';
 import type { Selector } from '../ranges/selector.ts';
 import { keepExpiry, renew } from './calls/expiry.ts';
@@ -61,12 +62,14 @@ export class Transaction extends CoreTransaction {
   }
 
   /** Whether the key exists. Its value is not validated. */
-  has(key: Key): Promise<boolean> {
+  has(key: Key, ...extra: []): Promise<boolean> {
+    refuseOptions(extra, 'tx.has');
     return handled(this.pendingValue(key).then((value) => value !== null));
   }
 
   /** Gives the key a new expiry, or none with `null`. Resolves to false if the key is absent. */
-  expire(key: Key, expiry: Expiry | null): Promise<boolean> {
+  expire(key: Key, expiry: Expiry | null, ...extra: []): Promise<boolean> {
+    refuseOptions(extra, 'tx.expire');
     return handled(renew(this, key, renewalOf(key, expiry)));
   }
 
@@ -77,6 +80,7 @@ export class Transaction extends CoreTransaction {
 
   /** @internal */
   protected override changed(key: Key): void {
+    warnIfBypassed(routerOf(this.db), key);
     if (isIndexed(key)) maintainIndexes(this.db, this, key);
   }
 

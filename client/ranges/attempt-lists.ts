@@ -16,6 +16,7 @@ import { RangeFlag } from '../wire/messages/range-messages.ts';
 import { warnOfFamilies } from './families-warning.ts';
 import { isInGap } from './gap.ts';
 import { present } from './instant.ts';
+import { warningOfOtherTypes } from './other-types.ts';
 import { OwnChanges } from './own-changes.ts';
 import { isInstantLost, PageCall, type Ask } from './page-call.ts';
 import { Pager } from './pages.ts';
@@ -80,7 +81,7 @@ export class AttemptLists {
     const entries = [...this.#footprint.entries].filter(({ key }) => !isInGap(key, gap));
     const own = new OwnChanges(entries, range, options);
     const listed = this.#footprint.list(range, gap);
-    const rowOf = rowDecoder(space);
+    const rowOf = warningOfOtherTypes(router, selection, rowDecoder(space));
     void warnOfFamilies(router, selection);
     const seen = (from: EncodedKey, to: EncodedKey): void => {
       if (this.#over !== null) throw this.#over();

@@ -19,6 +19,7 @@ import { RangeFlag } from '../wire/messages/range-messages.ts';
 import { warnOfFamilies } from './families-warning.ts';
 import { present } from './instant.ts';
 import { count } from './list.ts';
+import { findOtherType } from './other-types.ts';
 import { asking } from './page-call.ts';
 import { Pager } from './pages.ts';
 import { select, type Selector } from './selector.ts';
@@ -28,7 +29,7 @@ import { inHalves } from './steps.ts';
 export interface DeleteAllOptions extends WriteOptions {
   /** Only count the keys that would be deleted. */
   dryRun?: boolean | undefined;
-  /** Required with the selector `[]`, so that an accidentally empty array can't delete the whole database. */
+  /** Confirms a selector that is usually a mistake: `[]`, or a bound of another type than some of the keys in the range. */
   everything?: boolean | undefined;
   /** Called after each batch with the number of keys deleted so far. */
   onProgress?: ((deleted: number) => void) | undefined;
@@ -66,6 +67,13 @@ export async function deleteAll(
   if (range.from <= encodeKey('') && range.to >= `\x02${endOfKeys}` && !everything) {
     const message =
       'selector: this would delete every key, or all that begin with a string. If that is intended, add { everything: true }.';
+    throw new DtpError('invalid-argument', message, { argument: 'selector', value: selector });
+  }
+  const otherType = everything ? undefined : await findOtherType(router, selection, each);
+  if (otherType !== undefined) {
+    const message =
+      `selector: ${otherType}. Nothing was deleted. ` +
+      'Give both bounds, of the same type as the keys to delete. To delete keys of all types, add { everything: true }.';
     throw new DtpError('invalid-argument', message, { argument: 'selector', value: selector });
   }
   const pager = new Pager(router, asking(router, each), { range, gap, moment: present, flags: RangeFlag.keysOnly });

@@ -7,6 +7,7 @@ import { NEWEST, RangeFlag } from '../wire/messages/range-messages.ts';
 import { cursorOrNone, Cursors } from './cursor.ts';
 import { warnOfFamilies } from './families-warning.ts';
 import { momentOf, present, type ReadTimestamp, type Moment } from './instant.ts';
+import { warningOfOtherTypes, warnOfOtherTypes } from './other-types.ts';
 import { asking } from './page-call.ts';
 import { Pager, restOf } from './pages.ts';
 import { flagsOf, rowDecoder, rowOptionNames, Rows, type Row, type RowOptions, type RowSource } from './rows.ts';
@@ -47,7 +48,8 @@ export class Listing<R = Row> extends Rows<R> {
     const selection = select(selector, router.view.partitions, options.partitions);
     const { range: whole, gap, space, lookup } = selection;
     const isReverse = options.reverse === true;
-    const cursors = (kind?: 'w'): Cursors => new Cursors(kind ?? (isReverse ? 'r' : 'f'), router.view, whole);
+    const named = lookup === undefined ? whole : { ...whole, ...lookup.unlimited };
+    const cursors = (kind?: 'w'): Cursors => new Cursors(kind ?? (isReverse ? 'r' : 'f'), router.view, named);
     const cursor = cursorOrNone(options.cursor);
     const place = cursor === undefined ? null : cursors().read('cursor', cursor);
     const range = place === null ? whole : restOf(whole, place.bound, isReverse);
@@ -55,9 +57,10 @@ export class Listing<R = Row> extends Rows<R> {
     // The values of index entries name their rows, so a lookup always needs them.
     const flags = flagsOf(options) & (lookup === undefined ? ~0 : ~RangeFlag.keysOnly);
     const pager = new Pager(router, asking(router, options), { range, gap, moment, flags });
+    const row = warningOfOtherTypes(router, selection, rowDecoder(space));
     const source: RowSource<Row> =
       lookup === undefined
-        ? { isDone: () => pager.isDone, page: (limit) => pager.next(limit), row: rowDecoder(space) }
+        ? { isDone: () => pager.isDone, page: (limit) => pager.next(limit), row }
         : lookupSource(router, lookup, pager, moment === place ? present : moment, options);
     super(source as RowSource<R>, options);
     this.#pager = pager;
@@ -115,6 +118,7 @@ export async function count(
   });
   let keys = 0;
   while (!pager.isDone) keys += (await pager.next(limits.pageRowsMax)).count;
+  if (keys > 0) await warnOfOtherTypes(router, selection, options);
   await warnOfFamilies(router, selection, {
     timeoutMs: options.timeoutMs,
     signal: options.signal,

@@ -13,6 +13,7 @@ import { unpackRows, type Cell } from '../wire/messages/packed-rows.ts';
 import { NEWEST } from '../wire/messages/range-messages.ts';
 import type { Value, Version } from '../wire/messages/transaction.ts';
 import { requireBuilt } from './index-state.ts';
+import { checkLookup } from './index-warnings.ts';
 import type { Moment } from './instant.ts';
 import type { Pager } from './pages.ts';
 import { readAt, type Stored } from './point-read.ts';
@@ -50,7 +51,7 @@ export function lookupSource(
 ): RowSource<Row> {
   const calls = { timeoutMs: options.timeoutMs, signal: options.signal };
   const isPresent = entries.moment.at === NEWEST;
-  let targets: Map<EncodedKey, Target> | null = null;
+  let targets: Map<EncodedKey, Target | null> | null = null;
 
   // Every write of a row also writes its entries. So the timestamp of the entries covers all acknowledged writes of the
   // rows, and a row that is not newer than its entry is the row at that timestamp. A `get` costs less than a read of the past.
@@ -65,17 +66,22 @@ export function lookupSource(
   return {
     isDone: () => entries.isDone,
     page: async (limit) => {
-      if (targets === null) await requireBuilt(router, lookup.index, builtAt, calls);
+      const isFirst = targets === null;
+      if (isFirst) await requireBuilt(router, lookup.index, builtAt, calls);
       const page = await entries.next(Math.min(limit, options.pageSize ?? lookupPageRows));
       const fetched = [...each<[EncodedKey, Version, Cell]>(unpackRows(page.rows), 3)].map(
-        async ([entry, version, value]): Promise<[EncodedKey, Target]> => {
-          const key = rowKeyIn(decodeOf(lookup.index.stateKey, value as Value));
-          return [entry, { key, ...(await fetch(key, version)) }];
+        async ([entry, version, value]): Promise<[EncodedKey, Target | null]> => {
+          const key = rowKeyIn(lookup.space.name, decodeOf(lookup.index.stateKey, value as Value));
+          return [entry, key === null ? null : { key, ...(await fetch(key, version)) }];
         },
       );
       targets = new Map(await Promise.all(fetched));
+      if (isFirst && isPresent) await checkLookup(router, lookup, page.count === 0);
       return page;
     },
-    row: ({ key }) => rowOfEntry(lookup, key, targets?.get(key) as Target, options),
+    row: ({ key }) => {
+      const target = targets?.get(key);
+      return target ? rowOfEntry(lookup, key, target, options) : undefined;
+    },
   };
 }

@@ -6,7 +6,7 @@ import { unpackRows } from '../wire/messages/packed-rows.ts';
 import { RangeFlag } from '../wire/messages/range-messages.ts';
 import type { Value, Version } from '../wire/messages/transaction.ts';
 import { keyBehind, keyRange } from '../wire/placement/key-range.ts';
-import type { Moment } from './instant.ts';
+import { present, type Moment } from './instant.ts';
 import { asking } from './page-call.ts';
 import { Pager } from './pages.ts';
 
@@ -30,6 +30,21 @@ export async function readAt(
     if (version !== undefined) return { version: version as Version, value: value as Value };
   }
   return { version: 0, value: null };
+}
+
+/** The first key that exists now with `from <= key < to`. */
+export async function firstKeyIn(
+  router: Router,
+  { from, to }: { readonly from: EncodedKey; readonly to: EncodedKey },
+  options: OperationOptions,
+): Promise<EncodedKey | undefined> {
+  const range = keyRange(from, to, router.view.partitions);
+  const pager = new Pager(router, asking(router, options), { range, moment: present, flags: RangeFlag.keysOnly });
+  while (!pager.isDone) {
+    const [key] = unpackRows((await pager.next(1)).rows);
+    if (key !== undefined) return key as EncodedKey;
+  }
+  return undefined;
 }
 
 export async function hasKey(

@@ -58,6 +58,8 @@ export interface Selection {
   readonly space: SpaceDefinition | undefined;
   /** The name of the space if the selector is the space itself, which leaves out its families. */
   readonly spaceWithoutFamilies: string | null;
+  /** The bounds as given, encoded. */
+  readonly bounds: readonly (readonly [side: 'lower' | 'upper', key: EncodedKey])[];
   /** If the selector is a lookup, the range is that of its index entries. */
   readonly lookup?: LookupDefinition;
 }
@@ -80,7 +82,7 @@ export function select(selector: Selector, partitions: number, share?: Share): S
   if (lookup !== undefined) {
     const entries = keyRange(lookup.from, lookup.to, partitions);
     const range = share === undefined ? entries : shareOf(entries, share, partitions);
-    return { range, gap: null, space: undefined, spaceWithoutFamilies: null, lookup };
+    return { range, gap: null, space: undefined, spaceWithoutFamilies: null, bounds: [], lookup };
   }
   const conditions = conditionsOf(selector);
   const { start, end, after, through } = conditions;
@@ -125,6 +127,9 @@ export function select(selector: Selector, partitions: number, share?: Share): S
     gap: parts.length === 2 ? gap : null,
     space,
     spaceWithoutFamilies: isBare ? (space?.name ?? null) : null,
+    bounds: [start, after, end, through].flatMap((key, i) =>
+      key === undefined ? [] : [[i < 2 ? 'lower' : 'upper', encodeKey(key)] as const],
+    ),
   };
 }
 

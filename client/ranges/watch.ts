@@ -19,6 +19,7 @@ import { Cursors } from './cursor.ts';
 import { warnOfFamilies } from './families-warning.ts';
 import { rowsOutside, type Gap } from './gap.ts';
 import { momentOf, present, type ReadTimestamp, type Moment } from './instant.ts';
+import { warningOfOtherTypes } from './other-types.ts';
 import { PageCall, type Ask, type Page, type Route } from './page-call.ts';
 import { Pager } from './pages.ts';
 import { flagsOf, rowDecoder, skippingInvalid, type OnInvalid, type Row } from './rows.ts';
@@ -113,7 +114,7 @@ export class Watch<Value = unknown, K = readonly KeyPart[]> implements AsyncIter
     this.#options = { ...options };
     this.#range = range;
     this.#gap = gap;
-    this.#rowOf = skippingInvalid(rowDecoder(space), options.onInvalid);
+    this.#rowOf = skippingInvalid(warningOfOtherTypes(router, selection, rowDecoder(space)), options.onInvalid);
     this.#flags = flagsOf(options);
     this.#heartbeatMs =
       heartbeatMs === Infinity ? Infinity : boundedInteger('heartbeatMs', heartbeatMs, Number.MAX_SAFE_INTEGER);

@@ -8,6 +8,7 @@ import { orderOfExpiry, orderOfWrite, type Order } from './footprint.ts';
 import { inspect } from '../inspect.ts';
 import { encodeKey, type EncodedKey, type Key } from '../keys/keys.ts';
 import { operationOptionNames, protocolOf, refuseUnknown, type OperationOptions, type WriteOptions } from '../options.ts';
+import { warnIfBypassed } from '../ranges/index-warnings.ts';
 import { Reading, type Located, type Reader } from './reading.ts';
 import type { Router } from '../connection/routing.ts';
 import { encodeFor, withKey } from '../keys/stored.ts';
@@ -119,6 +120,7 @@ export class WriteCall extends Call<Written> implements Committer {
     this.#order = operation === undefined ? orderOfWrite(encoded, partition, value) : orderOfExpiry(encoded, partition, operation, value);
     this.#protocol = protocolOf(options?.protocol, router.settings.protocol);
     reportWrite(encoded);
+    warnIfBypassed(router, key);
   }
 
   protected start(): void {

@@ -6,12 +6,12 @@
  */
 import type { Attempt } from './attempt.ts';
 import { expiring, expiryNames, type Expiry } from '../keys/expiring.ts';
-import { rejectBy } from '../failure.ts';
 import { noWaiters, type Entry, type Footprint, type Operate, type Waiter } from './footprint.ts';
 import { inspect } from '../inspect.ts';
 import { decodeKey, type Key } from '../keys/keys.ts';
 import { boundedBy, resultOf, valueAfter } from './operation-result.ts';
-import { refuseUnknown } from '../options.ts';
+import { PromisedRead } from './promised-read.ts';
+import { invalid, refuseOptions, refuseUnknown } from '../options.ts';
 import type { AttemptLists } from '../ranges/attempt-lists.ts';
 import type { Row, RowOptions, Rows } from '../ranges/rows.ts';
 import type { Selector, TypedSelector } from '../ranges/selector.ts';
@@ -109,14 +109,17 @@ export class Transaction {
    */
   get<Value>(key: TypedKey<Value, unknown>): Promise<Value | undefined>;
   get<T = unknown>(key: Key): Promise<T>;
-  get(key: Key): Promise<unknown> {
+  get(key: Key, ...extra: []): Promise<unknown> {
+    refuseOptions(extra, 'tx.get');
     return this.#load(key, (_version, value) => decodeOf(key, value));
   }
 
   /** The values of several keys, in the order asked, each as `get` gives it; one round trip to each node concerned. */
   getMany<const K extends readonly TypedKey<unknown, unknown>[]>(keys: K): Promise<ValuesOf<K>>;
   getMany<T = unknown>(keys: readonly Key[]): Promise<T[]>;
-  getMany(keys: readonly Key[]): Promise<unknown[]> {
+  getMany(keys: readonly Key[], ...extra: []): Promise<unknown[]> {
+    refuseOptions(extra, 'tx.getMany');
+    if (!Array.isArray(keys as unknown)) throw invalid('keys', 'an array', keys);
     const hear = (): void => void all.catch(nothing);
     const all: Promise<unknown[]> = Promise.all(keys.map((key) => this.#load(key, (_version, value) => decodeOf(key, value), hear)));
     return all;
@@ -125,7 +128,8 @@ export class Transaction {
   /** The value of a key with its version; `undefined` if the key is absent. */
   entry<Value>(key: TypedKey<Value, unknown>): Promise<VersionedValue<Value> | undefined>;
   entry<T = unknown>(key: Key): Promise<VersionedValue<T> | undefined>;
-  entry(key: Key): Promise<VersionedValue<unknown> | undefined> {
+  entry(key: Key, ...extra: []): Promise<VersionedValue<unknown> | undefined> {
+    refuseOptions(extra, 'tx.entry');
     return this.#load(key, (version, value) => entryOf(key, version, value, version || this.#lists.presumedVersion));
   }
 
@@ -153,7 +157,8 @@ export class Transaction {
   protected changed?(key: Key): void;
 
   /** How many rows `list` would give, with the same promise. */
-  count(selector: Selector): Promise<number> {
+  count(selector: Selector, ...extra: []): Promise<number> {
+    refuseOptions(extra, 'tx.count');
     const count = async (): Promise<number> => (await this.rowsOf(selector, { keysOnly: true }).toArray()).length;
     const counted = count();
     counted.catch(nothing);
@@ -168,7 +173,8 @@ export class Transaction {
   }
 
   /** Deletes a key, if it is there. */
-  delete(key: Key): void {
+  delete(key: Key, ...extra: []): void {
+    refuseOptions(extra, 'tx.delete');
     this.#write(key, null);
   }
 
@@ -184,12 +190,14 @@ export class Transaction {
   }
 
   /** Lowers the key's value to `operand` if it is greater, or absent. */
-  min(key: Key, operand: number | bigint): void {
+  min(key: Key, operand: number | bigint, ...extra: []): void {
+    refuseOptions(extra, 'tx.min');
     this.#operate('min', key, operand, undefined);
   }
 
   /** Raises the key's value to `operand` if it is less, or absent. */
-  max(key: Key, operand: number | bigint): void {
+  max(key: Key, operand: number | bigint, ...extra: []): void {
+    refuseOptions(extra, 'tx.max');
     this.#operate('max', key, operand, undefined);
   }
 
@@ -198,7 +206,8 @@ export class Transaction {
    * client. The key holds the next number that nobody has. It is raised some numbers at a time and apart from this transaction, so that
    * callers don't wait for one another; what is taken and not used is a gap. A function that runs again gets the same numbers.
    */
-  next(key: NumericKey<number>): Promise<number> {
+  next(key: NumericKey<number>, ...extra: []): Promise<number> {
+    refuseOptions(extra, 'tx.next');
     const draw = async (): Promise<number> => {
       if (this.#over !== null) throw this.#over();
       this.#calls++;
@@ -426,41 +435,6 @@ export class Transaction {
 
 /** What is chained to it runs when the code that is running now has run to its next await. */
 const nextMicrotask = Promise.resolve();
-
-/**
- * A read that fails is not to end the process as an unhandled rejection: the function has perhaps returned without
- * awaiting it, or thrown for another one that it awaited first. So it is heard here too, but not before it has failed,
- * for the error is to find who awaits it.
- */
-class PromisedRead<R> implements Waiter {
-  readonly promise: Promise<R>;
-  readonly #view: (version: Version, value: Value) => R;
-  readonly #hear: () => void;
-  #resolve!: (value: R | PromiseLike<R>) => void;
-
-  constructor(view: (version: Version, value: Value) => R, hear: () => void) {
-    this.#view = view;
-    this.#hear = hear;
-    this.promise = new Promise<R>((resolve) => (this.#resolve = resolve));
-  }
-
-  give(version: Version, value: Value): void {
-    let viewed: R;
-    try {
-      viewed = this.#view(version, value);
-    } catch (error) {
-      return this.reject(error); // The bytes are no value: some other client's work.
-    }
-    this.#resolve(viewed);
-  }
-
-  reject(error: unknown): void {
-    rejectBy(this.#resolve, error, () => {
-      this.promise.catch(nothing);
-      this.#hear();
-    });
-  }
-}
 
 function nothing(): void {}
 

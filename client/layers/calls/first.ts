@@ -1,5 +1,6 @@
 /** The first row of a selector. For a value of a unique index that takes two point reads, which cost less than a range read. */
-import { rowKeyIn } from '../../keys/indexes.ts';
+import { unboundedError } from '../../keys/index-span.ts';
+import { rowKeyIn, type Index } from '../../keys/indexes.ts';
 import { decodeParts } from '../../keys/key-parts.ts';
 import type { EncodedKey } from '../../keys/keys.ts';
 import { lookupOf, type LookupDefinition } from '../../keys/space.ts';
@@ -15,6 +16,8 @@ import { routerOf } from '../../router-of.ts';
 import { GetCall } from '../../transaction/single.ts';
 import type { Handle } from '../handle.ts';
 
+const warned = new WeakSet<Index>();
+
 export async function first(
   db: Handle<unknown>,
   selector: Selector,
@@ -23,9 +26,21 @@ export async function first(
   checkOperationOptions(options);
   const { timeoutMs, signal } = options;
   const lookup = lookupOf(selector);
+  if (lookup !== undefined) checkBounds(db, lookup);
   const holder = lookup?.isOfOneValue === true ? await holderOf(db, lookup, { timeoutMs, signal }) : undefined;
   // Without a holder, longer compound values may still start with the given parts.
   return holder ?? (await db.list(selector, { timeoutMs, signal, limit: 1 }).toArray())[0];
+}
+
+/** `first(user.by.token(body.token))` finds some user if the request has an object in place of the token. */
+function checkBounds(db: Handle<unknown>, { index, bounds, form }: LookupDefinition): void {
+  if (bounds === 'unnamed') throw unboundedError(index, 'first');
+  if (bounds === 'none' || form !== 'either' || !index.isUnique || warned.has(index)) return;
+  warned.add(index);
+  routerOf(db).environment.warn?.(
+    `db.first was given bounds for the unique ${index.label}. If they came from a request, that request can find any row. ` +
+      'Use .equals(value) for a value, and .range(bounds) where bounds are intended.',
+  );
 }
 
 /** The row counts only if it has the value when it is read. At that moment it is the value's only holder. */
@@ -39,7 +54,7 @@ async function holderOf(
     new GetCall(router, decodeParts(key), options, (version, value) => ({ version, value })).begin();
   await requireBuilt(router, lookup.index, present, options);
   const entry = await get(lookup.from);
-  if (entry.value === null) return undefined;
-  const key = rowKeyIn(decodeOf(lookup.index.stateKey, entry.value));
+  const key = rowKeyIn(lookup.space.name, decodeOf(lookup.index.stateKey, entry.value));
+  if (key === null) return undefined;
   return rowOfEntry(lookup, lookup.from, { key, ...(await get(key)) }, {});
 }

@@ -2,6 +2,7 @@
  * The result of `add`, `min` and `max`. The coordinator sends it with the outcome, so the key is not read and nothing
  * conflicts. If that answer is lost, or the coordinator runs 0.2.0, the key is read at the version of the commit.
  */
+import { inspect as inspectInFull } from 'node:util';
 import type { Router } from '../../connection/routing.ts';
 import { inspect } from '../../inspect.ts';
 import { expiryNames, type Expiry } from '../../keys/expiring.ts';
@@ -14,6 +15,7 @@ import { entryOf, type Bounds, type Transaction } from '../../transaction/transa
 import { DtpError } from '../../wire/errors.ts';
 import type { Value, Version } from '../../wire/messages/transaction.ts';
 import type { Handle } from '../handle.ts';
+import { writeInOrder } from '../indexes/write-order.ts';
 import { untilDeadline } from './writes.ts';
 
 /** What the `add`, `min` and `max` calls of a transaction left in a key. */
@@ -60,7 +62,7 @@ export function resultAfterCommit<N>(router: Router, tx: Transaction, key: Key):
     if (typeof state === 'function') throw state();
     return state;
   };
-  return {
+  const result: OperationResult<N> = {
     get value() {
       return known().value;
     },
@@ -74,6 +76,9 @@ export function resultAfterCommit<N>(router: Router, tx: Transaction, key: Key):
       return known().exact;
     },
   };
+  // Getters would be printed as [Getter].
+  const print = (): unknown => (typeof state === 'function' ? `[${state().message}]` : state);
+  return Object.defineProperty(result, inspectInFull.custom, { value: print });
 }
 
 export async function add<N extends number | bigint>(
@@ -84,10 +89,15 @@ export async function add<N extends number | bigint>(
 ): Promise<OperationResult<Widened<N>>> {
   refuseUnknown(options, addOptionNames, 'the options of add');
   const { min, max, expireInMs, expireAt } = options;
-  const result = await db.transaction((tx) => {
-    tx.add(key, delta, { min, max, expireInMs, expireAt });
-    return resultAfterCommit<Widened<N>>(routerOf(db), tx, key);
-  }, untilDeadline(options));
+  const result = await writeInOrder(
+    db,
+    key,
+    (tx) => {
+      tx.add(key, delta, { min, max, expireInMs, expireAt });
+      return resultAfterCommit<Widened<N>>(routerOf(db), tx, key);
+    },
+    untilDeadline(options),
+  );
   return { ...result };
 }
 

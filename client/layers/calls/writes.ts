@@ -11,6 +11,7 @@ import { DtpError } from '../../wire/errors.ts';
 import type { Value } from '../../wire/messages/transaction.ts';
 import type { Handle } from '../handle.ts';
 import { isIndexed } from '../indexes/maintenance.ts';
+import { writeInOrder } from '../indexes/write-order.ts';
 import { keepExpiry, renew } from './expiry.ts';
 
 /** The version that the key must have: a number, `'absent'`, `'present'`, or `'any'` for no condition. */
@@ -77,7 +78,7 @@ export async function expire(
   checkOperationOptions(options);
   const renewal = renewalOf(key, expiry);
   const inTransaction = (calls: WriteOptions): Promise<boolean> =>
-    db.transaction((tx) => renew(tx, key, renewal), untilDeadline(calls));
+    writeInOrder(db, key, (tx) => renew(tx, key, renewal), untilDeadline(calls));
   return Boolean(await onNode(db, 'expire', key, renewal, options, inTransaction));
 }
 
@@ -121,17 +122,22 @@ async function writeIf(
   write: (tx: Transaction) => void,
 ): Promise<Written | undefined> {
   let written: Written | undefined;
-  await db.transaction(async (tx) => {
-    if (condition !== 'any') {
-      const { version, value } = await tx.committedValue(key);
-      const holds = value === null ? condition === 'absent' : condition === 'present' || condition === version;
-      if (!holds) return;
-    }
-    write(tx);
-    tx.attempt().afterOutcome((outcome) => {
-      if (outcome.kind === 'committed')
-        written = { version: outcome.version as number, transaction: tx.name as string };
-    });
-  }, untilDeadline(options));
+  await writeInOrder(
+    db,
+    key,
+    async (tx) => {
+      if (condition !== 'any') {
+        const { version, value } = await tx.committedValue(key);
+        const holds = value === null ? condition === 'absent' : condition === 'present' || condition === version;
+        if (!holds) return;
+      }
+      write(tx);
+      tx.attempt().afterOutcome((outcome) => {
+        if (outcome.kind === 'committed')
+          written = { version: outcome.version as number, transaction: tx.name as string };
+      });
+    },
+    untilDeadline(options),
+  );
   return written;
 }

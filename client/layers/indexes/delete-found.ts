@@ -1,5 +1,7 @@
 /** `deleteAll` of a lookup. */
+import { unboundedError } from '../../keys/index-span.ts';
 import { encodeKey } from '../../keys/keys.ts';
+import { lookupOf, type LookupDefinition } from '../../keys/space.ts';
 import { deleteOptionsOf, type DeleteAllOptions } from '../../ranges/delete-all.ts';
 import { lookupPageRows } from '../../ranges/lookup.ts';
 import type { Selector } from '../../ranges/selector.ts';
@@ -9,6 +11,8 @@ import type { Handle } from '../handle.ts';
 /** Each step repeats the lookup in its transaction, so that a row that no longer matches is not deleted. */
 export async function deleteFound(db: Handle, lookup: Selector, options: DeleteAllOptions = {}): Promise<number> {
   const { dryRun, onProgress, each } = deleteOptionsOf(options);
+  const { index, bounds } = lookupOf(lookup) as LookupDefinition;
+  if (bounds === 'unnamed' || bounds === 'unset') throw unboundedError(index, 'deleteAll');
   if (dryRun) {
     const keys = new Set<string>();
     for await (const { key } of db.list(lookup, { timeoutMs: each.timeoutMs, signal: each.signal }))

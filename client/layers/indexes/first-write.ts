@@ -3,6 +3,7 @@ import type { Router } from '../../connection/routing.ts';
 import { inspect } from '../../inspect.ts';
 import type { SpaceDefinition } from '../../keys/space.ts';
 import { isBuilt, isEmptySpace } from '../../ranges/index-state.ts';
+import { noteUse } from '../../ranges/index-warnings.ts';
 import { present } from '../../ranges/instant.ts';
 import { routerOf } from '../../router-of.ts';
 import { DtpError } from '../../wire/errors.ts';
@@ -24,6 +25,7 @@ export function markIfEmpty(db: Handle<unknown>, space: SpaceDefinition): Promis
   };
   let check = checked.get(space);
   if (check === undefined) {
+    for (const index of space.indexes) noteUse(router, index);
     check = mark().catch((error: unknown) => {
       checked.delete(space);
       // The caller's own transaction was not sent, so its outcome is not in doubt.

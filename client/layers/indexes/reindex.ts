@@ -9,6 +9,7 @@ import { encodeKey, type KeyPart } from '../../keys/keys.ts';
 import { spaceOf, type SpaceDefinition } from '../../keys/space.ts';
 import { flagOf, invalid, refuseUnknown, type OperationOptions } from '../../options.ts';
 import { isBuilt } from '../../ranges/index-state.ts';
+import { forgetUse, noteUse } from '../../ranges/index-warnings.ts';
 import { present } from '../../ranges/instant.ts';
 import type { Selector } from '../../ranges/selector.ts';
 import { inHalves } from '../../ranges/steps.ts';
@@ -82,6 +83,7 @@ export async function reindex(db: Handle, given: AnySpace, options: ReindexOptio
 
   for (const name of drop as readonly string[]) {
     if (writes) await db.delete(stateKeyOf(space.name, name), calls);
+    if (writes) forgetUse(routerOf(db), space.name, name);
     counts.removed += await db.deleteAll(entriesNamed(name), { ...calls, dryRun });
   }
   if (space.indexes.length === 0) return counts;
@@ -98,7 +100,10 @@ export async function reindex(db: Handle, given: AnySpace, options: ReindexOptio
       const removed = await db.transaction((tx) => removeEntries(tx, space, keys, writes), calls);
       counts.removed += removed;
     });
-    if (writes) await db.set(index.stateKey, index.isUnique, calls);
+    if (!writes) continue;
+    await db.set(index.stateKey, index.isUnique, calls);
+    forgetUse(routerOf(db), space.name, index.name);
+    noteUse(routerOf(db), index);
   }
   return counts;
 }
@@ -141,8 +146,8 @@ async function removeEntries(
   const checks = keys.map(async (key) => {
     const entry = await tx.entry(key);
     if (entry === undefined) return;
-    const row = rowKeyIn(entry.value);
-    if (entriesOf(space, row, await tx.pendingValue(decodeParts(row))).has(encodeKey(key))) return;
+    const row = rowKeyIn(space.name, entry.value);
+    if (row !== null && entriesOf(space, row, await tx.pendingValue(decodeParts(row))).has(encodeKey(key))) return;
     if (writes) tx.delete(key);
     removed++;
   });

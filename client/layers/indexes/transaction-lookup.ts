@@ -10,6 +10,7 @@ import { spaceOf, type LookupDefinition } from '../../keys/space.ts';
 import { refuseUnknown } from '../../options.ts';
 import { AttemptRows } from '../../ranges/attempt-lists.ts';
 import { requireBuilt } from '../../ranges/index-state.ts';
+import { checkLookup } from '../../ranges/index-warnings.ts';
 import { present } from '../../ranges/instant.ts';
 import { lookupPageRows, rowOfEntry, type Target } from '../../ranges/lookup.ts';
 import { flagsOf, rowOptionNames, type Row, type RowOptions, type Rows } from '../../ranges/rows.ts';
@@ -43,22 +44,25 @@ export function lookUp(
   let isDone = false;
 
   const page = async (count: number): Promise<Found[]> => {
+    const isFirst = own === null;
     if (own === null) {
       await requireBuilt(router, lookup.index, present, { signal: attempt.signal });
       own = await ownEntries;
     }
-    const entries: [entry: EncodedKey, row: EncodedKey][] = [];
+    const entries: [entry: EncodedKey, row: EncodedKey | null][] = [];
     while (entries.length < count && !isDone) {
       const next = await committed.next();
       if (next.done === true) isDone = true;
-      else entries.push([encodeKey(next.value.key), rowKeyIn(next.value.value)]);
+      else entries.push([encodeKey(next.value.key), rowKeyIn(lookup.space.name, next.value.value)]);
     }
+    // The transaction does not wait for the checks, because it may hold a reservation.
+    if (isFirst) void checkLookup(router, lookup, entries.length === 0);
     const last = entries.at(-1)?.[0];
     const isReached = ([entry]: Found): boolean => isDone || (last !== undefined && !comesBefore(last, entry));
     const reached = own.filter(isReached);
     own = own.filter((found) => !isReached(found));
     const fetched = entries
-      .filter(([, key]) => !changed.has(key))
+      .filter((found): found is [EncodedKey, EncodedKey] => found[1] !== null && !changed.has(found[1]))
       .map(async ([entry, key]): Promise<Found> => [entry, { key, ...(await tx.committedValue(decodeParts(key))) }]);
     return [...(await Promise.all(fetched)), ...reached].sort(([a], [b]) => (comesBefore(a, b) ? -1 : 1));
   };

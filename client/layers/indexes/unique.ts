@@ -7,9 +7,9 @@ import type { Transaction } from '../../transaction/transaction.ts';
 import { knownEntriesOf, uniqueViolation } from './entries.ts';
 
 /** The row that the entry points to. */
-export async function holderOf(tx: Transaction, { key }: IndexEntry): Promise<EncodedKey | null> {
+export async function holderOf(tx: Transaction, { index, key }: IndexEntry): Promise<EncodedKey | null> {
   const entry = await tx.entry(key);
-  return entry === undefined ? null : rowKeyIn(entry.value);
+  return rowKeyIn(index.space, entry?.value);
 }
 
 /** The entry alone is no proof: its row may give up the value in this transaction, or have been changed without the definition. */

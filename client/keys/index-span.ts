@@ -1,0 +1,103 @@
+/** Converts the arguments of a lookup to a range of index entries. */
+import { inspect } from '../inspect.ts';
+import { invalid, refuseUnknown } from '../options.ts';
+import { DtpError } from '../wire/errors.ts';
+import { isPlainObject, type Index, type IndexBounds } from './indexes.ts';
+import type { EncodedKey } from './keys.ts';
+import { partTypeAt, type PartType } from './part-types.ts';
+
+/** How a lookup was called. `either` is the index itself as a function, which takes an object in the last place as bounds. */
+export type LookupForm = 'equals' | 'range' | 'either';
+
+/** The entries with `from <= key < to`. */
+export interface IndexSpan {
+  readonly from: EncodedKey;
+  readonly to: EncodedKey;
+  /** The start of all entries with the given parts. */
+  readonly prefix: EncodedKey;
+  /** The range before it was limited to the type of its bounds. Cursors name this one, as those of 0.3.0 do. */
+  readonly unlimited: { readonly from: EncodedKey; readonly to: EncodedKey };
+  /** The name of the type that the range is limited to. */
+  readonly boundType: string | undefined;
+  /** `unnamed` is an object such as `{}`, and `unset` one such as `{ end: undefined }`. */
+  readonly bounds: 'none' | 'unnamed' | 'unset' | 'set';
+  readonly form: LookupForm;
+  /** The index is unique, and `from` is the key of the entry for exactly the given parts. */
+  readonly isOfOneValue: boolean;
+}
+
+const boundNames: Record<keyof IndexBounds, true> = {
+  start: true,
+  after: true,
+  end: true,
+  through: true,
+  startsWith: true,
+};
+const names = Object.keys(boundNames) as (keyof IndexBounds)[];
+
+/** @throws DtpError `invalid-argument`, `key-unsupported` or `key-too-large`. */
+export function spanOf(index: Index, form: LookupForm, args: readonly unknown[]): IndexSpan {
+  const last = args.at(-1);
+  const hasBounds = form !== 'equals' && isBounds(last);
+  if (form === 'equals' && args.length === 0) throw invalid(`equals of the ${index.label}`, 'a value', undefined);
+  if (form === 'range' && args.length > 0 && !hasBounds)
+    throw invalid(`range of the ${index.label}`, 'bounds such as { start, end } as the last argument', last);
+  const parts = hasBounds ? args.slice(0, -1) : args;
+  const bounds = hasBounds ? last : {};
+  refuseUnknown(bounds, boundNames, `the bounds of ${index.label}`);
+  const { start, after, end, through, startsWith } = bounds;
+  const encode = (bound: unknown): EncodedKey => index.encode([...parts, bound]);
+  // Without a first part, the family is left open.
+  const prefix = parts.length === 0 ? index.encode([]).slice(0, -1) : index.encode(parts);
+  const [lower, upper] = [[prefix], [`${prefix}\xff`]];
+  if (start !== undefined) lower.push(encode(start));
+  if (after !== undefined) lower.push(`${encode(after)}\xff`);
+  if (end !== undefined) upper.push(encode(end));
+  if (through !== undefined) upper.push(`${encode(through)}\xff`);
+  if (startsWith !== undefined) {
+    if (typeof startsWith !== 'string') throw invalid('startsWith', 'a string', startsWith);
+    const stem = encode(startsWith).slice(0, parts.length === 0 ? -2 : -1);
+    lower.push(stem);
+    upper.push(`${stem}\xff`);
+  }
+  const narrowest = (): IndexSpan['unlimited'] => ({
+    from: lower.sort().at(-1) as EncodedKey,
+    to: upper.sort()[0] as EncodedKey,
+  });
+  const unlimited = narrowest();
+  const values = names.map((name) => bounds[name]).filter((bound) => bound !== undefined);
+  // An upper bound of Infinity means "no limit", also for bigints.
+  const typed = values.filter((bound) => bound !== Infinity || bound === start || bound === after);
+  const [type, ...others] = typed.map((bound) => partTypeAt(encode(bound), prefix.length) as PartType);
+  if (others.some((other) => other !== type)) {
+    const message = `The bounds ${inspect(bounds)} of the ${index.label} have different types. Give all in the type that the index holds.`;
+    throw new DtpError('invalid-argument', message, { argument: 'bounds', value: bounds });
+  }
+  if (values.length > 0) lower.push(prefix + (type ?? (partTypeAt(encode(0n), prefix.length) as PartType)).from);
+  if (type !== undefined) upper.push(prefix + type.to);
+  const withoutValue = names.some((name) => name in bounds) ? 'unset' : 'unnamed';
+  return {
+    ...narrowest(),
+    prefix,
+    unlimited,
+    boundType: type?.name,
+    bounds: hasBounds ? (values.length > 0 ? 'set' : withoutValue) : 'none',
+    form,
+    isOfOneValue: index.isUnique && !hasBounds && parts.length > 0,
+  };
+}
+
+/** An instance of a class without any bound, such as an ObjectId or a Decimal, is meant as a value. */
+function isBounds(given: unknown): given is IndexBounds {
+  if (!isPlainObject(given)) return false;
+  const prototype: unknown = Object.getPrototypeOf(given);
+  return prototype === null || Object.getPrototypeOf(prototype) === null || names.some((name) => name in given);
+}
+
+/** The error of a call that must not take bounds without a value for the whole index. */
+export function unboundedError({ label, space, name }: Index, method: string): DtpError {
+  const message =
+    `${method}: the lookup in the ${label} has an object in which no bound has a value, so it would match every row. ` +
+    'Use .equals(value) for a value from a request, and leave the object out to select all rows.';
+  return new DtpError('invalid-argument', message, { argument: 'selector', space, index: name });
+}

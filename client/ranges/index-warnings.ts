@@ -1,0 +1,178 @@
+/**
+ * Reports the two ways in which a lookup can miss rows: a writer did not know the index, or a bound has another type than the values.
+ *
+ * Nodes know nothing about indexes, so only a reader can notice every kind of writer, including older releases. Lookups therefore
+ * check a sample of the rows from time to time. `reindex` checks all of them.
+ */
+import type { Router } from '../connection/routing.ts';
+import { inspect } from '../inspect.ts';
+import { rowKeyIn, type Index } from '../keys/indexes.ts';
+import { decodeParts } from '../keys/key-parts.ts';
+import type { EncodedKey, Key } from '../keys/keys.ts';
+import { partTypeAt } from '../keys/part-types.ts';
+import { inSpace, spaceNameOf, spaceOf, type LookupDefinition } from '../keys/space.ts';
+import { decodeOf } from '../keys/stored.ts';
+import { DtpError } from '../wire/errors.ts';
+import { limits } from '../wire/limits.ts';
+import { each } from '../wire/messages/flat.ts';
+import { unpackRows, type Cell } from '../wire/messages/packed-rows.ts';
+import { RangeFlag } from '../wire/messages/range-messages.ts';
+import type { Version } from '../wire/messages/transaction.ts';
+import { wallMsOf } from '../wire/instants.ts';
+import { dueMsOf } from '../wire/values/expiry.ts';
+import { present, type Moment } from './instant.ts';
+import { asking } from './page-call.ts';
+import { Pager } from './pages.ts';
+import { firstKeyIn, readAt } from './point-read.ts';
+import { select } from './selector.ts';
+
+/** Of each page of keys. The newest rows show what the programs that run now do. */
+const sampleRows = 20;
+const intervalMsMax = 60_000;
+/** A row and its entries expire in separate commits, so a row that is about to expire proves nothing. */
+const expiryMarginMs = 10_000;
+/** A lookup that finds nothing waits for the checks. */
+const calls = { timeoutMs: 1_000 };
+/** Bounds memory use if an application derives space names from its data. */
+const spacesMax = 1_000;
+
+/** A check that is repeated at intervals that double, until it has found something. */
+class Check {
+  #firstMs: number | undefined;
+  #dueMs = -Infinity;
+  #isOver = false;
+
+  /** Never rejects: the lookup reports failures of the cluster. */
+  async runIfDue(router: Router, find: () => Promise<string | undefined>): Promise<void> {
+    const nowMs = router.nowMs();
+    if (this.#isOver || nowMs < this.#dueMs) return;
+    this.#firstMs ??= nowMs;
+    this.#dueMs = Infinity;
+    try {
+      this.report(router, await find());
+    } catch (error) {
+      // Each refusal is an entry in the audit log.
+      this.#isOver ||= error instanceof DtpError && error.code === 'not-allowed';
+    }
+    this.#dueMs = nowMs + Math.min(intervalMsMax, nowMs - this.#firstMs);
+  }
+
+  report(router: Router, warning: string | undefined): void {
+    if (warning === undefined || this.#isOver) return;
+    this.#isOver = true;
+    router.environment.warn?.(warning);
+  }
+}
+
+interface UsedIndex {
+  readonly label: string;
+  readonly coverage: Check;
+  readonly boundType: Check;
+  /** The remaining keys of the space, plain and in families. */
+  readonly scans: (Pager | undefined)[];
+}
+
+/** By handle, space and name: the indexes that the handle has read or written. */
+const usedIndexes = new WeakMap<Router, Map<string, Map<string, UsedIndex>>>();
+
+export function noteUse(router: Router, { space, name, label }: Index): UsedIndex | undefined {
+  const spaces = usedIndexes.get(router) ?? new Map<string, Map<string, UsedIndex>>();
+  usedIndexes.set(router, spaces);
+  if (!spaces.has(space) && spaces.size < spacesMax) spaces.set(space, new Map());
+  const indexes = spaces.get(space);
+  if (indexes?.has(name) === false)
+    indexes.set(name, { label, coverage: new Check(), boundType: new Check(), scans: [] });
+  return indexes?.get(name);
+}
+
+/** After a `reindex` or a drop, earlier findings are out of date. */
+export function forgetUse(router: Router, space: string, name: string): void {
+  usedIndexes.get(router)?.get(space)?.delete(name);
+}
+
+/** Call it for every write. It sends no request: it knows only the indexes that this handle has used. */
+export function warnIfBypassed(router: Router, key: Key): void {
+  const indexes = usedIndexes.get(router)?.get(spaceNameOf(key) as string);
+  for (const [name, { label, coverage }] of indexes ?? []) {
+    if (spaceOf(key)?.indexes.some((index) => index.name === name) === true) continue;
+    coverage.report(
+      router,
+      `The key ${inspect(key)} is written without the ${label}, so that index is not updated. ${advice}`,
+    );
+  }
+}
+
+const advice =
+  'Write its rows only with keys of the space that defines the index, and repair it with db.reindex(space).';
+
+/** Call it after the first page of a lookup of current data. It resolves at once unless the page is empty, and never rejects. */
+export async function checkLookup(router: Router, lookup: LookupDefinition, isEmpty: boolean): Promise<void> {
+  const used = noteUse(router, lookup.index);
+  const sampling = used?.coverage.runIfDue(router, () => findUncovered(router, lookup, used));
+  if (!isEmpty) return;
+  if (lookup.boundType !== undefined) await used?.boundType.runIfDue(router, () => findOtherType(router, lookup));
+  await sampling;
+}
+
+async function findOtherType(
+  router: Router,
+  { index, prefix, boundType }: LookupDefinition,
+): Promise<string | undefined> {
+  // Bytes are left out, because they may be the key of the row.
+  const entry = await firstKeyIn(router, { from: `${prefix}\x02`, to: `${prefix}\xff` }, calls);
+  const type = entry === undefined ? undefined : partTypeAt(entry, prefix.length);
+  if (type === undefined || type.name === boundType) return undefined;
+  return (
+    `The ${index.label} has values of type ${type.name}, which a bound of type ${boundType} never selects. ` +
+    'Give bounds of the type that the index function returns; a Date counts as a number.'
+  );
+}
+
+/** Each call takes the next page of keys, from the highest down, because new rows tend to have high keys. */
+async function findUncovered(
+  router: Router,
+  lookup: LookupDefinition,
+  { scans }: UsedIndex,
+): Promise<string | undefined> {
+  const { name } = lookup.space;
+  const samples = [[name], { startsWith: [[name]] }].map(async (selector, i) => {
+    const { range } = select(selector, router.view.partitions);
+    const flags = RangeFlag.keysOnly | RangeFlag.reverse;
+    if (scans[i]?.isDone !== false)
+      scans[i] = new Pager(router, asking(router, calls), { range, moment: present, flags, isUrgent: true });
+    const scan = scans[i];
+    scan.moment = present;
+    const { rows, at, line } = await scan.next(limits.pageRowsMax);
+    const newest = [...each<[EncodedKey, Version, Cell]>(unpackRows(rows), 3)]
+      .sort((a, b) => b[1] - a[1])
+      .slice(0, sampleRows);
+    return Promise.all(
+      newest.map(async ([row]) => ((await isCovered(router, lookup, row, { at, line })) ? [] : [row])),
+    );
+  });
+  const [row] = (await Promise.all(samples)).flat(2);
+  if (row === undefined) return undefined;
+  return (
+    `Lookups in the ${lookup.index.label} miss the row ${inspect(decodeParts(row))}, and perhaps others: ` +
+    `a command or program has written it without this index. ${advice}`
+  );
+}
+
+async function isCovered(
+  router: Router,
+  { space, index }: LookupDefinition,
+  row: EncodedKey,
+  moment: Moment,
+): Promise<boolean> {
+  const { value, version } = await readAt(router, row, moment, calls);
+  if (value === null || (dueMsOf(value, version) ?? Infinity) < wallMsOf(moment.at) + expiryMarginMs) return true;
+  let entries: EncodedKey[];
+  try {
+    entries = [...index.entriesOf(row, decodeOf(inSpace(space, decodeParts(row)), value)).keys()];
+  } catch {
+    // The schema or the index function rejects the value, so the entries that it should have are not known.
+    return true;
+  }
+  const stored = await Promise.all(entries.slice(0, sampleRows).map((entry) => readAt(router, entry, moment, calls)));
+  return stored.every((entry) => rowKeyIn(space.name, decodeOf(index.stateKey, entry.value)) === row);
+}
