@@ -20,7 +20,7 @@ import type { Router } from '../connection/routing.ts';
 import { encodeBody, estimatedBytes } from '../wire/messages/codec.ts';
 import type { Timer } from '../wire/environment.ts';
 import { DtpError } from '../wire/errors.ts';
-import { addNames, fieldsOf } from '../wire/messages/fields.ts';
+import { addNames, fieldsOf, namesOf } from '../wire/messages/fields.ts';
 import { AbortReason, Gathered, Tag, type Aborted, type Failed, type Message } from '../wire/messages/messages.ts';
 import { formatTxnId, type TxnId, type Version } from '../wire/messages/transaction.ts';
 import type { Session } from '../wire/transport/session.ts';
@@ -166,6 +166,7 @@ export class Commit implements Exchange {
       [Tag.commit, request, deadlineMs, number, this.#epoch, this.#protocol, lease, this.#wantsReservation, this.#body, operations];
     const waitsAfterMs = this.#committer.trace?.slowMs;
     if (waitsAfterMs !== undefined) message = addNames(message, { waitsAfterMs });
+    if (this.#order.joinedRunMs !== undefined) message = addNames(message, { joinedRunMs: this.#order.joinedRunMs });
     return this.#order.wantsResults === true ? addNames(message, { results: true }) : message;
   }
 
@@ -190,7 +191,8 @@ export class Commit implements Exchange {
       }
       case Tag.aborted: {
         const { lease } = fieldsOf(answer);
-        return this.#committer.aborted(answer, lease === 0 ? null : new Reservation(lease, peer, this.#order));
+        const hasPlace = lease !== 0 || namesOf(answer)['yielded'] === true;
+        return this.#committer.aborted(answer, hasPlace ? new Reservation(lease, peer, this.#order) : null);
       }
       case Tag.failed:
         if (this.#stage === 'resolving' && !this.#isAsGoodAsUnsent(answer)) return this.#later(() => this.#resolve());

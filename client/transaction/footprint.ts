@@ -90,6 +90,8 @@ export interface Order {
   readonly partitions: number[];
   /** The answer is to include the results of the operations. */
   readonly wantsResults?: boolean;
+  /** Set for a transaction that locks rows in other systems: how long its function ran. Without changes, it asks for a turn. See turn.ts. */
+  readonly joinedRunMs?: number;
   /** The lowest feature level of a node that can coordinate it. */
   readonly level?: number;
 }

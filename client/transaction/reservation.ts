@@ -7,6 +7,7 @@ import { Tag } from '../wire/messages/messages.ts';
 import type { Session } from '../wire/transport/session.ts';
 
 export class Reservation {
+  /** 0 if the client has yet to ask this peer for its turn. See turn.ts. */
   readonly lease: number;
   readonly peer: Peer;
   readonly #session: Session | null;
@@ -33,7 +34,7 @@ export class Reservation {
 
   /** Releases the reservation, so that the next transaction in the queue can proceed. */
   giveUp(): void {
-    if (this.#alive) this.peer.send([Tag.giveUp, this.lease]);
+    if (this.#alive && this.lease !== 0) this.peer.send([Tag.giveUp, this.lease]);
   }
 
   get #alive(): boolean {

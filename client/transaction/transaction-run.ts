@@ -22,33 +22,18 @@ import { inspect } from '../inspect.ts';
 import type { EncodedKey, Key } from '../keys/keys.ts';
 import { DrawnNumbers, type Numbers } from './numbers.ts';
 import { invalid, maxAttemptsOf, protocolOf, type TransactionOptions } from '../options.ts';
+import type { Phase } from './phase.ts';
 import { AttemptLists, type Lister } from '../ranges/attempt-lists.ts';
 import { Reading, type Reader } from './reading.ts';
 import type { Router } from '../connection/routing.ts';
 import { decodeOf } from '../keys/stored.ts';
 import type { Transaction, TransactionParts } from './transaction.ts';
-import type { Timer } from '../wire/environment.ts';
+import { joinedAttempts, TurnRequest } from './turn.ts';
 import { BoundCrossed, DtpError } from '../wire/errors.ts';
 import { fieldsOf } from '../wire/messages/fields.ts';
 import { AbortReason, Tag, type Aborted } from '../wire/messages/messages.ts';
 import type { Value, Version } from '../wire/messages/transaction.ts';
 import type { Results } from '../wire/messages/results.ts';
-
-/**
- * Where a run is. `running`: the function is. `committing`: its changes are. `checking`: it threw, and whether what it read
- * was true is being asked. `pausing`: before the next attempt. `draining`: the function has returned, and calls that it did not await
- * are finishing. `completing`: the hooks before the commit run. `concluding`: the hooks after the outcome run; `settle` ends the call
- * with that outcome, and is null before a retry.
- */
-type Phase =
-  | { at: 'running' }
-  | { at: 'draining'; lateKey: Key | undefined }
-  | { at: 'completing' }
-  | { at: 'concluding'; settle: (() => void) | null }
-  | { at: 'committing'; commit: Commit }
-  | { at: 'checking'; commit: Commit; thrown: unknown }
-  | { at: 'pausing'; timer: Timer }
-  | { at: 'over' };
 
 /** What is chained to it runs behind all that is due already. */
 const nextMicrotask = Promise.resolve();
@@ -82,6 +67,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
   readonly #protocol: number | null;
   readonly #numbers: DrawnNumbers;
   #attempts = 0;
+  #attemptAtMs = 0;
   #phase: Phase = { at: 'over' };
   #footprint!: Footprint;
   #lists: AttemptLists | null = null;
@@ -164,6 +150,10 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
     return at === 'running' || at === 'draining' || at === 'completing';
   }
 
+  get #runMs(): number {
+    return Math.ceil(this.router.nowMs() - this.#attemptAtMs);
+  }
+
   currentAttempt(): Attempt<Tx> {
     return (this.#hooks ??= new Attempt(this, this.#attempts));
   }
@@ -221,6 +211,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
   /** `fresh`: what came with the reservation; null at first, when what is cached will do. */
   #attempt(fresh: readonly (string | Version | Value)[] | null): void {
     this.#attempts++;
+    this.#attemptAtMs = this.router.nowMs();
     this.router.countAttempt(this.#attempts);
     this.#phase = { at: 'running' };
     this.#aside = [];
@@ -337,7 +328,10 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
 
   #commit(what: 'all' | 'reads'): Commit {
     this.#hooks?.seal();
-    const order = this.#footprint.order(what);
+    // The last attempt waits in line, because it cannot run again.
+    const mayYield = this.#hooks !== null && joinedAttempts.has(this.#hooks) && this.#attempts < this.#maxAttempts;
+    let order = this.#footprint.order(what);
+    if (mayYield && order.writes.length > 0) order = { ...order, joinedRunMs: this.#runMs };
     const reservation = this.#reservation?.serves(order) === true ? this.#reservation : null;
     if (reservation === null) this.#giveUpReservation();
     this.#reservation = null;
@@ -422,11 +416,26 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
 
   #startOver(reason: AbortReason, fresh: readonly (string | Version | Value)[] | null): void {
     this.#conflicts = reason === AbortReason.conflict ? this.#conflicts + 1 : 0;
+    if (this.#reservation?.lease === 0 && this.#awaitsTurn(this.#reservation)) return;
     // With a reservation it is first in line. But a key may be locked by one that nobody can end before its coordinator is found to
     // be gone.
     const failures = this.#reservation === null ? this.#attempts : this.#conflicts - conflictsInHaste;
     if (failures <= 0) return this.#attempt(fresh ?? []);
     this.#phase = { at: 'pausing', timer: this.router.later(pauseMs(this, reason, failures), () => this.#attempt(fresh ?? [])) };
+  }
+
+  /** Blind writers of the key try without a reservation first, because reservations would make them run one at a time. */
+  #awaitsTurn(refusal: Reservation): boolean {
+    const key = this.#contended;
+    this.#reservation = null;
+    if (key === null || (!this.#footprint.hasRead(key) && this.#attempts < conflictsInHaste)) return false;
+    const request = new TurnRequest(this, refusal, { key, runMs: this.#runMs }, (reservation, fresh) => {
+      this.#reservation = reservation;
+      this.#attempt(fresh ?? []);
+    });
+    this.#phase = { at: 'pausing', timer: request };
+    request.start();
+    return true;
   }
 
   commitFails(error: DtpError): void {

@@ -108,6 +108,62 @@ describe('a joined transaction', () => {
     });
   });
 
+  it.each([
+    ['one row', () => 'n', 0],
+    ['one row and slow functions', () => 'n', 100],
+    ['separate rows and slow functions', (caller) => `row ${caller}`, 100],
+  ])('serves the callers of a hot key in turn, with %s', async (_, rowOf, workMs) => {
+    await simulate({ nodes: 1 }, async ({ db, cluster, sleep, now }) => {
+      const database = cluster.database('billing');
+      const billing = database.participant(db);
+      let [attemptsMax, slowestMs] = [0, 0];
+      const call = async (caller) => {
+        const startMs = now();
+        let attempts = 0;
+        await db.transaction(async (tx) => {
+          attemptsMax = Math.max(attemptsMax, ++attempts);
+          tx.set('n', ((await tx.get('n')) ?? 0) + 1);
+          await (await tx.join(billing)).add(rowOf(caller), 1);
+          await sleep(workMs);
+        });
+        slowestMs = Math.max(slowestMs, now() - startMs);
+      };
+      await Promise.all(
+        Array.from({ length: 8 }, async (_, caller) => {
+          for (let i = 0; i < 4; i++) await call(caller);
+        }),
+      );
+      expect(await db.get('n')).toBe(32);
+      expect(attemptsMax).toBeLessThanOrEqual(4);
+      expect(slowestMs).toBeLessThan(1_000 + 30 * workMs);
+    });
+  });
+
+  it('runs again only after the earlier branch has been rolled back', async () => {
+    await simulate({ nodes: 1 }, async ({ db, now }) => {
+      const held = new Set();
+      const seen = [];
+      const failsUntilMs = now() + 2_000;
+      const seats = {
+        name: 'seats',
+        begin: async (branch) => ({
+          handle: seen.push(held.size),
+          prepare: async () => void held.add(branch),
+          release() {},
+        }),
+        commit: async () => {},
+        rollback: async (branch) =>
+          now() < failsUntilMs ? Promise.reject(new Error('busy')) : void held.delete(branch),
+        pending: async () => [],
+      };
+      await db.transaction(async (tx) => {
+        await tx.get('credit');
+        if ((await tx.join(seats)) === 1) await db.set('credit', 1);
+      });
+      expect(seen).toEqual([0, 0]);
+    });
+  });
+
   it('names its misuse, and commits nothing', async () => {
     await simulate({}, async ({ db, cluster, sleep }) => {
       const database = cluster.database('billing');

@@ -1,6 +1,7 @@
 /** `tx.join`: the branches of one attempt, which are prepared together before its commit. */
 import type { Attempt } from '../../transaction/attempt.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
+import { joinedAttempts } from '../../transaction/turn.ts';
 import type { Handle } from '../handle.ts';
 import { HeldMessages } from './held-messages.ts';
 import { JoinedBranch } from './joined-branch.ts';
@@ -37,5 +38,6 @@ function beginJoint(attempt: Attempt<Transaction>): Map<string, JoinedBranch> {
     for (const branch of branches.values()) branch.openSpare(tx);
   });
   joined.set(attempt, branches);
+  joinedAttempts.add(attempt);
   return branches;
 }

@@ -1,4 +1,5 @@
 /** One branch, from `tx.join` until it is finished or handed to recovery. records.ts explains the protocol. */
+import { backoffMs } from '../../connection/retry.ts';
 import type { Router } from '../../connection/routing.ts';
 import { routerOf } from '../../router-of.ts';
 import type { Attempt, Outcome } from '../../transaction/attempt.ts';
@@ -156,10 +157,14 @@ export class JoinedBranch {
       return recovery.takeOver(name);
     }
     const decision = outcome.kind === 'committed' && this.#isInCommit ? 'commit' : 'rollback';
-    const isFinished = await this.#finish(name, branch, decision).then(
-      (ending) => ending === undefined || ending === decision,
-      () => false,
-    );
+    const isFinished = await this.#finish(name, branch, decision)
+      .catch((error: unknown) =>
+        outcome.kind === 'retry' ? this.#insistOnRollback(name, error) : Promise.reject(error as Error),
+      )
+      .then(
+        (ending) => ending === undefined || ending === decision,
+        () => false,
+      );
     // The write of the open record must not overtake its deletion.
     const retire = (): void => (isFinished ? cleanup.add(name, decision, this.#queues) : recovery.takeOver(name));
     void opened.then(retire, retire);
@@ -176,6 +181,21 @@ export class JoinedBranch {
       await this.#release(branch);
     }
     return this.#within(this.participant[decision](name));
+  }
+
+  /** The next attempt waits for this, or it would meet the locks or the reservation of this one. */
+  async #insistOnRollback(name: string, firstError: unknown): Promise<Ending> {
+    const { environment } = this.#router;
+    for (let failures = 1; this.#attempt.remainingMs > 0 && !this.#router.closed; failures++) {
+      const pauseMs = backoffMs(environment, failures);
+      await new Promise<void>((resolve) => (environment.background ?? environment).after(pauseMs, resolve));
+      try {
+        return await this.#within(this.participant.rollback(name));
+      } catch {
+        // Recovery takes over at the deadline, and reports a lasting failure.
+      }
+    }
+    throw firstError;
   }
 
   async #release(branch: Branch): Promise<void> {

@@ -9,7 +9,7 @@
  * Server-side operations need none of that: they are applied to the values of the moment they are first in line.
  */
 import { EventKind } from '../../../client/wire/messages/events.ts';
-import { fieldsOf, namesOf } from '../../../client/wire/messages/fields.ts';
+import { addNames, fieldsOf, namesOf } from '../../../client/wire/messages/fields.ts';
 import { limits } from '../../../client/wire/limits.ts';
 import { AbortReason, Tag, type Commit } from '../../../client/wire/messages/messages.ts';
 import { ABORT, formatTxnId, type Key, type Version } from '../../../client/wire/messages/transaction.ts';
@@ -29,7 +29,7 @@ import type { CommitsOptions } from './commits-options.ts';
 import { CongestionWindow } from './congestion-window.ts';
 import { inabilities, moved, type Refusal } from './coordination.ts';
 import type { CommitLoad } from './single-coordinator.ts';
-import { KeyQueue, meet } from './key-queue.ts';
+import { KeyQueue, meet, placeFor } from './key-queue.ts';
 import { Numbers } from './numbers.ts';
 import { bodyBytesMax, isReadOnly, tooLargeToRecord, type CommitSteps, type PendingCommit } from './pending-commit.ts';
 import { RangeReservations } from './range-reservations.ts';
@@ -191,10 +191,15 @@ export class Commits {
       if (held !== null) this.#leave(held);
       return client.send([Tag.failed, request, ...admitted.refusal]);
     }
-    const { protocolNumber, protocol, body, place } = admitted;
+    const { protocolNumber, protocol, body } = admitted;
+    const { joinedRunMs } = namesOf(message);
+    const isJoined = typeof joinedRunMs === 'number' && joinedRunMs >= 0;
+    const isAsking = isJoined && operations === null && body.writeKeys.length === 0 && body.readKeys.length === 1;
+    const place = isAsking ? placeFor([], body.readKeys, admitted.place.onTurn) : admitted.place;
     const commit: PendingCommit = {
       client, request, number, epoch, deadlineAtMs: nowMs() + Math.min(deadlineMs, limits.deadlineMsMax), protocolNumber, protocol,
-      wantTurn, turns: returned?.turns ?? 0, runMs: returned?.runMs ?? 0,
+      wantTurn, turns: returned?.turns ?? 0, runMs: Math.max(returned?.runMs ?? 0, isJoined ? joinedRunMs : 0),
+      joined: isAsking ? 'asking' : isJoined ? 'locking' : null,
       operations: operations !== null && operations.length > 0 ? operations : null,
       wantsResults: operations !== null && namesOf(message)['results'] === true,
       bytes, body, place, mayFollow: body.readKeys.length + body.ranges.length === 0 && this.#batches.takes(place.keys),
@@ -264,7 +269,7 @@ export class Commits {
     }
     if (held !== null) this.#leave(held);
     // Reads alone are in nobody's way, so they don't stand in line either.
-    if (isReadOnly(commit)) this.#readOnly.confirm(commit, false);
+    if (isReadOnly(commit) && commit.joined !== 'asking') this.#readOnly.confirm(commit, false);
     // Whoever has the turn may be the one who waits for an expiry.
     else if (commit.body.dueMs > 0) this.#run(commit);
     else this.#enterQueue(commit);
@@ -273,7 +278,16 @@ export class Commits {
   #enterQueue(commit: PendingCommit): void {
     if (!this.#pending.has(commit)) return;
     const behind = this.#queue.enter(commit.place);
-    if (behind !== null) this.#trace.note(EventKind.queued, commit, 0, 0, 0, behind);
+    if (behind === null) return;
+    this.#trace.note(EventKind.queued, commit, 0, 0, 0, behind);
+    this.#yieldToReservation(commit);
+  }
+
+  #yieldToReservation(commit: PendingCommit): void {
+    const key = this.#reservations.keyToYield(commit);
+    if (key === undefined) return;
+    this.#answers.tell(commit, addNames([Tag.aborted, commit.request, AbortReason.conflict, key, null, 0, null], { yielded: true }));
+    this.#leave(commit);
   }
 
   /** It is first in line. It waits for locks of others on this replica; then all replicas are asked. */
@@ -282,7 +296,7 @@ export class Commits {
     if (this.#waitForLock(commit) || this.#waitForBatch(commit, this.#followsUnder(commit))) return;
     if (this.#rangeTurns.wait(commit, this.#runAgain)) return this.#congestion.leave(commit);
     this.#rangeTurns.take(commit);
-    const staleKey = this.#staleKeyOf(commit) ?? this.#changedKeyIn(commit);
+    const staleKey = commit.joined === 'asking' ? (commit.place.keys[0] as Key) : this.#staleKeyOf(commit) ?? this.#changedKeyIn(commit);
     // This replica knows better, and nobody has a lock here: what it has itself is as good a guess as what a majority has.
     if (staleKey !== null) {
       return this.#lost(commit, { reason: AbortReason.stale, key: staleKey }, this.#knownEntries(commit.place.keys));
@@ -426,6 +440,7 @@ export class Commits {
       commit.state = 'leased';
       const lease = this.#reservations.give(commit);
       this.#answers.tell(commit, [Tag.aborted, commit.request, reason, key, null, lease, freshValues(keys, entries)]);
+      if (commit.joined !== null) for (const other of [...this.#pending]) this.#yieldToReservation(other);
     };
     if (known !== null) return offer(known);
     reads.get(keys, Math.min(commit.deadlineAtMs, nowMs() + 4 * turnLeaseMs), offer, abort);

@@ -42,6 +42,11 @@ export interface PendingCommit {
   readonly turns: number;
   /** How long the client took to run with the last one; 0 if there was none. */
   readonly runMs: number;
+  /**
+   * For a transaction that locks rows in other systems. `locking`: it holds such locks now, so it never waits for the reservation of
+   * another joined transaction. `asking`: it holds none, changes nothing, and only waits for a reservation. See client/transaction/turn.ts.
+   */
+  readonly joined: 'locking' | 'asking' | null;
   readonly operations: Operations | null;
   /** The client has asked for the results of the operations. */
   readonly wantsResults: boolean;

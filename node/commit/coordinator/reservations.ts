@@ -8,6 +8,7 @@
  * client that keeps retrying succeeds, and one that does not delays the others only in proportion to its previous run.
  */
 import { TransientMap } from '../../../client/wire/transient.ts';
+import type { Key } from '../../../client/wire/messages/transaction.ts';
 import type { Client } from '../client.ts';
 import type { PendingCommit } from './pending-commit.ts';
 
@@ -63,6 +64,18 @@ export class Reservations {
     this.#reservations.set(++this.#last, { commit, givenAtMs: now, untilMs: now + leaseMs, isOver: false });
     this.counters.turnsOffered++;
     return this.#last;
+  }
+
+  /** A key on which a commit that holds locks in other systems would wait for a reservation whose client may need those locks. */
+  keyToYield({ joined, state, answered, place }: PendingCommit): Key | undefined {
+    if (joined !== 'locking' || state !== 'waiting' || answered) return undefined;
+    for (const { commit, isOver } of this.#reservations.values()) {
+      if (isOver || commit.joined === null) continue;
+      const held = new Map(commit.place.keys.map((key, i) => [key, commit.place.exclusive[i]]));
+      const key = place.keys.find((each, i) => held.has(each) && (held.get(each) === true || place.exclusive[i]));
+      if (key !== undefined) return key;
+    }
+    return undefined;
   }
 
   /** Null if this client has no such lease. */
