@@ -51,7 +51,7 @@ room(
   '^node/runtime/(directory-lock|file-lock|sync-directory|port/probe-address|port/listen-address|exit-codes)[.]ts$',
 );
 // Commands rewrite the keyrings of backups too.
-room('keyrings', '^node/encryption/keyring-file[.]ts$', 'client/wire', 'claims');
+room('keyrings', '^node/encryption/(keyring-file|find-data)[.]ts$', 'client/wire', 'claims');
 room('invariant', '^node/invariant[.]ts$', 'client/wire');
 room('standstill', '^node/standstill[.]ts$');
 const ground = ['client/wire', 'invariant'];
@@ -137,7 +137,7 @@ const all = [
 ];
 room('node', '^node/(?!(config|invariant|main|standstill)[.]ts$)[^/]+$', ...all, 'standstill');
 room('salvage', '^node/salvage/', ...all);
-room('encryption', '^node/encryption/(?!keyring-file[.]ts$)', ...storage, 'claims', 'keyrings');
+room('encryption', '^node/encryption/(?!(keyring-file|find-data)[.]ts$)', ...storage, 'claims', 'keyrings');
 const hosting = [...logic, 'node', 'claims', 'client/config', 'keyrings', 'encryption'];
 room('embedded', '^node/embedded/', ...hosting);
 room('main', '^node/(main[.]ts$|process/)', ...hosting, 'embedded', 'admin', 'http');
@@ -149,7 +149,7 @@ room('output', '^client/cli/output/output[.]ts$');
 // it.
 room(
   'client/cli',
-  '^client/cli/(?!output/output[.]ts$|(main|commands)[.]ts$|backup/|interchange/|recovery/)',
+  '^client/cli/(?!output/output[.]ts$|(main|commands)[.]ts$|backup/|interchange/|recovery/|security/rekey)',
   'client/layers',
   'client/index',
   'client/config',
@@ -163,7 +163,7 @@ room(
 );
 // Commands that move rows in bulk leave them encoded.
 const commands = ['client/cli', ...rooms['client/cli'].imports, 'client/backup'];
-room('client/cli/bulk', '^client/cli/(backup|interchange)/', ...commands, 'client');
+room('client/cli/bulk', '^client/cli/(backup/|interchange/|security/rekey)', ...commands, 'client');
 // Recovery reads the data directories of stopped nodes.
 room(
   'client/cli/recovery',

@@ -8,7 +8,7 @@ import { Cipher, keyBytes, overheadBytes, type RandomBytes } from '../formats/en
 import { decodeKeyring, encodeKeyring, KeyError, keyringName, type MasterKeys } from '../formats/encryption/keyring.ts';
 import { presentRelease } from '../wire/release.ts';
 import { isRowFile } from './backup.ts';
-import { damaged } from './fault.ts';
+import { BackupFault, damaged } from './fault.ts';
 import type { ByteRange, Folder } from './folder.ts';
 import { accessName, contentOf, draftName, manifestName, textOf } from './manifest.ts';
 
@@ -39,6 +39,7 @@ export class EncryptedFolder implements Folder {
   readonly path: string;
   readonly #inner: Folder;
   readonly #context: Context;
+  #hasCurrentKey = false;
   /** Null for a backup in plain text; undefined until that is known. */
   #cipher: Cipher | null | undefined;
   #keyring = '';
@@ -55,6 +56,11 @@ export class EncryptedFolder implements Folder {
 
   get isEncrypted(): boolean {
     return Boolean(this.#cipher);
+  }
+
+  /** Whether the backup, once it was read, is encrypted with the current master key. */
+  get hasCurrentKey(): boolean {
+    return this.#hasCurrentKey;
   }
 
   folder(path: string): EncryptedFolder {
@@ -123,14 +129,24 @@ export class EncryptedFolder implements Folder {
     return (await this.#inner.names()).includes(keyringName) === this.#context.encrypts;
   }
 
-  /** Removes an unfinished backup that must not be resumed, because it would be encrypted only in part. */
+  /** Removes an unfinished backup that must not be resumed: it would be encrypted in part, or with a former key. */
   async discardMismatchedDraft(): Promise<void> {
     const names = await this.names();
     const isDraft = names.includes(draftName) && !names.includes(manifestName);
-    if (!isDraft || (await this.matchesNewBackups())) return;
+    // A crash may also have left only a keyring, which the next backup would take over.
+    if (!isDraft && names.length > 0) return;
+    if ((await this.matchesNewBackups()) && !(await this.#needsFormerKey())) return;
     const files = names.filter((name) => isRowFile(name) || name === accessName);
     // A crash before the last step leaves a damaged draft, which starts over too.
     for (const name of [...files, keyringName, draftName]) await this.#inner.remove(name);
+  }
+
+  async #needsFormerKey(): Promise<boolean> {
+    // The damage is reported, and the draft started over, when it is read.
+    const cipher = await this.#load().catch((error: Error) =>
+      error instanceof BackupFault ? null : Promise.reject(error),
+    );
+    return cipher !== null && !this.#hasCurrentKey;
   }
 
   async #readManifest(name: string): Promise<Buffer | null> {
@@ -172,7 +188,9 @@ export class EncryptedFolder implements Folder {
     this.#context.hasSeenKeyring = true;
     const keys = await masterKeys();
     try {
-      this.#cipher = new Cipher(decodeKeyring(text, keys, `${this.path}/${keyringName}`).dataKeys, randomBytes);
+      const { dataKeys, isCurrent } = decodeKeyring(text, keys, `${this.path}/${keyringName}`);
+      this.#cipher = new Cipher(dataKeys, randomBytes);
+      this.#hasCurrentKey = isCurrent;
     } catch (error) {
       const isDamage = error instanceof KeyError && error.code === 'corrupt-keyring';
       throw isDamage ? damaged(`${this.path}/${keyringName} is damaged`) : error;

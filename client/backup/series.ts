@@ -66,6 +66,8 @@ export interface SeriesOptions extends Omit<TakeOptions, 'since' | 'at'> {
   /** Keep this many of the newest backups, and those they depend on. By default all are kept. */
   readonly keep?: number | undefined;
   readonly fullEvery?: number | undefined;
+  /** If it returns false, the next backup is a full one. */
+  readonly mayBuildOn?: (base: Backup) => boolean;
 }
 
 export async function extendSeries(
@@ -86,7 +88,8 @@ export async function extendSeries(
   try {
     const last = isFull ? undefined : await pickBackup(folder);
     const hasFormat = last?.manifest.format === (options.format ?? last?.manifest.format);
-    const since = last && last.chain.length < fullEvery && hasFormat ? last : undefined;
+    const since =
+      last && last.chain.length < fullEvery && hasFormat && options.mayBuildOn?.(last) !== false ? last : undefined;
     await since?.checkAsBase();
     taken = await takeBackup(cluster, working, { ...options, since });
   } catch (error) {

@@ -164,7 +164,7 @@ const ofCommands: Readonly<Record<string, Partial<Record<Ending, string>>>> = {
     diverged: 'with --verify: a log was changed or damaged',
   },
   keygen: { refused: 'the file exists' },
-  rekey: { absent: 'a node or a file still needs another key', refused: `${withCluster.refused}; or nothing is encrypted` },
+  rekey: { absent: 'a node or a file still needs another key, or is in plain text', refused: `${withCluster.refused}; or nothing is encrypted` },
   saga: { absent: 'a saga is stuck' },
   explain: { absent: 'no trace of the transaction was found' },
 };
@@ -183,7 +183,7 @@ const endingsOfNodes: Readonly<Record<NodeEnding, string>> = {
   stopped: 'stopped on request, or drained',
   usage: 'invalid command line',
   configuration: 'invalid configuration, or resource limits (ulimit) too low',
-  address: 'an address is in use, or does not belong to this machine',
+  address: 'an address is in use, or does not belong to this machine; or the source of the encryption key does not answer',
   fatal: 'a node stopped itself, because an invariant was broken',
   directory: 'a data directory is in use, belongs to another node, can\'t be created, or has files that this user can\'t access;\n'
     + '      the encryption key is missing or wrong; or the node was removed or replaced',

@@ -70,10 +70,28 @@ export function encryptionByVariables(): EncryptionSettings | undefined {
   return key && { key, former: sourceIn('DTP_FORMER_ENCRYPTION_KEY'), directory: process.cwd() };
 }
 
-/** Rejects with KeyError. */
-export async function fetchMasterKeys({ key, former = [], directory }: EncryptionSettings): Promise<MasterKeys> {
-  const [current, ...others] = await Promise.all([key, ...[former].flat()].map((each) => fetchKey(each, directory)));
-  return { current: current as Buffer, former: others };
+/**
+ * Rejects with KeyError. The source is asked twice, because data that is encrypted with a key that cannot be fetched
+ * again is lost. `isProven` skips that for a key that opens stored data already, or that will only decrypt.
+ */
+export async function fetchMasterKeys(
+  { key, former = [], directory }: EncryptionSettings,
+  isProven: (key: Buffer) => boolean = () => false,
+): Promise<MasterKeys> {
+  const fetched = await Promise.all([key, ...[former].flat()].map((each) => fetchKey(each, directory)));
+  const [current, ...others] = fetched as [Buffer, ...Buffer[]];
+  if (!isProven(current)) await checkRepeats(key, directory, current);
+  return { current, former: others };
+}
+
+async function checkRepeats(source: KeySource, directory: string, key: Buffer): Promise<void> {
+  const [name, input] = await inputOf(source, directory);
+  const again = parseMasterKey(input);
+  if ('key' in again && again.key.equals(key)) return;
+  throw unusable(
+    `${name} was ${'key' in again ? 'another key' : 'no key'} at the second request, so the data could not be read ` +
+      'again. The source must fetch a stored key, not create one. dtp keygen creates a key to store.',
+  );
 }
 
 /** Null if the key does not come from a file. */
@@ -85,9 +103,10 @@ async function fetchKey(source: KeySource, directory: string): Promise<Buffer> {
   const [name, input] = await inputOf(source, directory);
   const parsed = input.length > inputBytesMax ? { message: 'holds far more than a key' } : parseMasterKey(input);
   if ('key' in parsed) return parsed.key;
-  throw unusable(
-    `${name} ${parsed.message}. A key is 32 random bytes: raw, in hex or in base64. dtp keygen creates a new one.`,
-  );
+  const advice = 'A key is 32 random bytes: raw, in hex or in base64. dtp keygen creates a new one.';
+  // A pipeline prints a service's error page with exit code 0, and an agent creates its file before it fills it.
+  const isLate = 'command' in source || ('file' in source && input.length === 0);
+  throw (isLate ? unavailable : unusable)(`${name} ${parsed.message}. ${advice}`);
 }
 
 async function inputOf(source: KeySource, directory: string): Promise<[name: string, input: Uint8Array]> {
@@ -126,7 +145,7 @@ async function read(file: string): Promise<Buffer> {
     for await (const chunk of createReadStream(file, { end: inputBytesMax })) chunks.push(chunk as Buffer);
   } catch (error) {
     const { code = '', message } = error as NodeJS.ErrnoException;
-    throw unusable(`the file ${file} ${fileProblems[code] ?? `cannot be read (${message})`}.`);
+    throw unavailable(`the file ${file} ${fileProblems[code] ?? `cannot be read (${message})`}.`);
   }
   return Buffer.concat(chunks);
 }
@@ -136,7 +155,7 @@ function run([program = '', ...args]: readonly string[], cwd: string): Promise<B
   return new Promise((resolve, reject) => {
     const child = execFile(program, args, options, (error, stdout, stderr) => {
       if (error === null) return resolve(stdout);
-      reject(unusable(`the command ${program} ${problemOf(error, String(stderr))}.`));
+      reject(unavailable(`the command ${program} ${problemOf(error, String(stderr))}.`));
     });
     // A command that asks for input fails at once.
     child.stdin?.end();
@@ -161,4 +180,6 @@ function problemOf(
   return `failed with ${ending}${lastLine === '' ? '' : ` (${lastLine})`}`;
 }
 
-const unusable = (problem: string): KeyError => new KeyError('unusable-key', `no usable encryption key: ${problem}`);
+const unusable = (problem: string, isTemporary = false): KeyError =>
+  new KeyError('unusable-key', `no usable encryption key: ${problem}`, { isTemporary });
+const unavailable = (problem: string): KeyError => unusable(problem, true);

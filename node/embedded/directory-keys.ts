@@ -1,7 +1,7 @@
 /** The master keys with which a handle has opened a directory, or the fact that it has none. */
 import { fetchMasterKeys, type EncryptionSettings } from '../../client/config/key-source.ts';
 import type { MasterKeys } from '../../client/formats/encryption/keyring.ts';
-import { checkKeys, DirectoryEncryption, isEncryptedDirectory } from '../encryption/directory-encryption.ts';
+import { checkKeys, DirectoryEncryption, isEncryptedDirectory, isKeyOf } from '../encryption/directory-encryption.ts';
 import type { Log } from '../runtime/runtime.ts';
 import type { StoreLabel } from '../store/meta.ts';
 import { explain, failure } from './failures.ts';
@@ -74,7 +74,8 @@ export class DirectoryKeys {
 
   async #fetch(): Promise<void> {
     try {
-      this.#masterKeys = this.#settings && (await fetchMasterKeys(this.#settings));
+      const isProven = (key: Buffer): boolean => isKeyOf(this.#directory, key);
+      this.#masterKeys = this.#settings && (await fetchMasterKeys(this.#settings, isProven));
     } catch (error) {
       throw explain(this.#location, error);
     }

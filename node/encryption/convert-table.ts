@@ -19,10 +19,16 @@ import { syncDirectory } from '../runtime/sync-directory.ts';
 import { TableCopies } from '../runtime/table-copies.ts';
 import { finishCopy, slicesOf } from '../store/encryption/encrypt-rows.ts';
 import { EncryptedTable, isEncrypted } from '../store/encryption/encrypted-table.ts';
-import { cipherIn, ensureCipherIn, hasKeyring, writeKeyring } from './keyring-file.ts';
+import {
+  cipherIn,
+  ensureCipherIn,
+  hasKeyring,
+  needsConversion,
+  stageName,
+  tableName,
+  writeKeyring,
+} from './keyring-file.ts';
 
-const stageName = '.encrypting';
-const tableName = 'data.mdb';
 const lockName = 'lock.mdb';
 /** Left free beside the copy, for the journal and the first checkpoint. */
 const reserveBytes = 8 * 1_024 * 1_024;
@@ -35,10 +41,6 @@ export interface ConversionOptions {
   readonly hasJournal: boolean;
   readonly onProgress?: (rows: number) => void;
 }
-
-/** Whether `convertTable` has anything to do. */
-export const needsConversion = (directory: string): boolean =>
-  !hasKeyring(directory) || fs.existsSync(join(directory, stageName));
 
 /** Leaves a keyring, and either no table or an encrypted one. After an error, the table is as it was. */
 export async function convertTable(directory: string, options: ConversionOptions): Promise<void> {

@@ -6,10 +6,9 @@
  *     data/keyring.json                      for the table and the journal
  *     recovery-points/<name>/keyring.json    a copy of that one
  */
-import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { join, relative } from 'node:path';
-import { dataKeysMax, keyBytes, type Cipher } from '../../client/formats/encryption/cipher.ts';
+import type { Cipher } from '../../client/formats/encryption/cipher.ts';
 import { KeyError, keyIdOf, type MasterKeys } from '../../client/formats/encryption/keyring.ts';
 import type { EncryptionStatus } from '../../client/formats/encryption/options.ts';
 import { checkRights } from '../runtime/rights.ts';
@@ -18,8 +17,17 @@ import { keptPoints } from '../runtime/staging.ts';
 import { syncDirectory } from '../runtime/sync-directory.ts';
 import { isCopyUnderWay } from '../runtime/table-copies.ts';
 import { readFacts, type StoreLabel } from '../store/meta.ts';
-import { convertTable, needsConversion } from './convert-table.ts';
-import { ensureCipherIn, findKeyrings, hasKeyring, readKeyring, rewrapKeyring, writeKeyring } from './keyring-file.ts';
+import { convertTable } from './convert-table.ts';
+import { findData } from './find-data.ts';
+import {
+  ensureCipherIn,
+  hasKeyring,
+  needsConversion,
+  readKeyring,
+  rewrapKeyring,
+  withNewKey,
+  writeKeyring,
+} from './keyring-file.ts';
 
 const progressIntervalMs = 10_000;
 
@@ -38,6 +46,15 @@ export interface DirectoryOptions {
 export const isEncryptedDirectory = (directory: string): boolean =>
   hasKeyring(directory) || hasKeyring(join(directory, 'data'));
 
+/** Whether the node's table is encrypted with this master key. */
+export function isKeyOf(directory: string, current: Buffer): boolean {
+  try {
+    return readKeyring(join(directory, 'data'), { current, former: [] }) !== null;
+  } catch {
+    return false;
+  }
+}
+
 /** Throws KeyError unless these keys, or none, can open the directory. It only reads, and needs no lock. */
 export function checkKeys(
   directory: string,
@@ -55,7 +72,7 @@ export class DirectoryEncryption implements NodeEncryption {
   readonly wasConverted: boolean;
   readonly #options: DirectoryOptions;
   #masterKeys: MasterKeys;
-  readonly #plainText: string[];
+  #plainText: string[] = [];
   #otherKey: string[] = [];
   #rekeying: Promise<unknown> = Promise.resolve();
 
@@ -80,7 +97,6 @@ export class DirectoryEncryption implements NodeEncryption {
     this.tableCipher = ensureCipherIn(join(directory, 'data'), masterKeys);
     this.cipher = ensureCipherIn(directory, masterKeys);
     this.#adopt(masterKeys);
-    this.#plainText = plainTextIn(directory);
     if (this.#plainText.length > 0) log.warn({ paths: this.#plainText }, 'old data in this directory is not encrypted');
   }
 
@@ -110,29 +126,29 @@ export class DirectoryEncryption implements NodeEncryption {
   /** After a crash in between, the node needs both master keys for its next start. */
   #adopt(masterKeys: MasterKeys): void {
     const { directory, log } = this.#options;
+    // `dtp rekey --path` may have changed the files already, but not the keys that this process writes with.
+    const isNew = !masterKeys.current.equals(this.#masterKeys.current);
     const isChanged = [
-      renew(join(directory, 'data'), this.tableCipher, masterKeys),
-      renew(directory, this.cipher, masterKeys),
+      renew(join(directory, 'data'), this.tableCipher, masterKeys, isNew),
+      renew(directory, this.cipher, masterKeys, isNew),
     ].includes(true);
     this.#masterKeys = masterKeys;
-    const failed = findKeyrings(directory)
-      .map((each) => rewrapKeyring(each, masterKeys))
-      .filter(({ outcome }) => outcome === 'failed');
+    const { encrypted, plain, unreadable } = findData(directory);
+    const rewrapped = encrypted.map((each) => rewrapKeyring(each, masterKeys));
+    const failed = [...rewrapped.filter(({ outcome }) => outcome === 'failed'), ...unreadable];
+    this.#plainText = plain.map((each) => nameOf(directory, each));
     this.#otherKey = failed.map((each) => relative(directory, each.directory));
     for (const { problem } of failed) log.warn({ problem }, 'old data in this directory needs another encryption key');
     if (isChanged) log.info({ keyId: keyIdOf(masterKeys.current) }, 'encryption key replaced');
   }
 }
 
-/**
- * With a new master key comes a new data key, so that the old master key and an old copy of the keyring do not reveal
- * what is written from now on. Returns whether the master key was new.
- */
-function renew(directory: string, cipher: Cipher, masterKeys: MasterKeys): boolean {
-  if (isCurrent(directory, masterKeys)) return false;
-  const added = cipher.keys.length < dataKeysMax ? [randomBytes(keyBytes)] : [];
-  writeKeyring(directory, [...cipher.keys, ...added], masterKeys.current);
-  for (const key of added) cipher.addKey(key);
+/** Adds a data key if `isForced`, or if the keyring has another master key. Returns whether it did. */
+function renew(directory: string, cipher: Cipher, masterKeys: MasterKeys, isForced: boolean): boolean {
+  if (!isForced && isCurrent(directory, masterKeys)) return false;
+  const keys = withNewKey(cipher.keys);
+  writeKeyring(directory, keys, masterKeys.current);
+  for (const key of keys.slice(cipher.keys.length)) cipher.addKey(key);
   return true;
 }
 
@@ -146,14 +162,9 @@ function isCurrent(directory: string, masterKeys: MasterKeys): boolean {
   }
 }
 
-/** Recovery points that could not be converted, and the data that restores have moved aside. */
-function plainTextIn(directory: string): string[] {
-  const isPlain = (...path: string[]): boolean =>
-    fs.existsSync(join(directory, ...path, 'data.mdb')) && needsConversion(join(directory, ...path));
-  const points = keptPoints(directory).map((name) => join('recovery-points', name));
-  const replaced = fs.readdirSync(directory).filter((name) => name.startsWith('replaced-') && isPlain(name, 'data'));
-  return [...points.filter((point) => isPlain(point)), ...replaced];
-}
+/** For the status. A table that a restore has moved aside is named with the journal beside it. */
+const nameOf = (directory: string, found: string): string =>
+  relative(directory, found).replace(/^(replaced-[^/\\]+)[/\\]data$/, '$1');
 
 /** A recovery point that cannot be converted does not keep the node from starting. The status lists it. */
 async function convertPoint(point: string, options: DirectoryOptions): Promise<void> {

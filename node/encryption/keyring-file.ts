@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { join } from 'node:path';
-import { Cipher, keyBytes } from '../../client/formats/encryption/cipher.ts';
+import { Cipher, dataKeysMax, keyBytes } from '../../client/formats/encryption/cipher.ts';
 import {
   decodeKeyring,
   encodeKeyring,
@@ -13,10 +13,15 @@ import {
 } from '../../client/formats/encryption/keyring.ts';
 import { syncDirectory } from '../runtime/sync-directory.ts';
 
-/** Enough for a data directory with its nodes' recovery points, and for folders of backup series. */
-const searchDepthMax = 4;
+export const tableName = 'data.mdb';
+/** Beside a table, while a copy of it is written (convert-table.ts). */
+export const stageName = '.encrypting';
 
 export const hasKeyring = (directory: string): boolean => fs.existsSync(join(directory, keyringName));
+
+/** Whether the table here may be in plain text. */
+export const needsConversion = (directory: string): boolean =>
+  !hasKeyring(directory) || fs.existsSync(join(directory, stageName));
 
 /** Null if the directory has none. Throws KeyError. */
 export function readKeyring(directory: string, masterKeys: MasterKeys | undefined): Keyring | null {
@@ -63,39 +68,22 @@ export function writeKeyring(directory: string, dataKeys: readonly Buffer[], mas
     if (name.startsWith(`.${keyringName}.`)) fs.rmSync(join(directory, name), { force: true });
 }
 
-/** The directories with a keyring, this one included. Follows symbolic links, and skips hidden directories. */
-export function findKeyrings(directory: string, depthLeft = searchDepthMax, seen = new Set<string>()): string[] {
-  let entries: fs.Dirent[];
-  try {
-    const real = fs.realpathSync(directory);
-    if (seen.has(real)) return [];
-    seen.add(real);
-    entries = fs.readdirSync(directory, { withFileTypes: true });
-  } catch (error) {
-    // A link to a file, a recovery point that is being removed, or lost+found.
-    if (['ENOTDIR', 'ENOENT', 'EACCES'].includes((error as NodeJS.ErrnoException).code ?? '')) return [];
-    throw error;
-  }
-  const below = entries
-    .filter((entry) => depthLeft > 0 && !entry.isFile() && !entry.name.startsWith('.'))
-    .map(({ name }) => join(directory, name))
-    .sort()
-    .flatMap((each) => findKeyrings(each, depthLeft - 1, seen));
-  return hasKeyring(directory) ? [directory, ...below] : below;
-}
-
 export interface Rewrapped {
   readonly directory: string;
   readonly outcome: 'changed' | 'unchanged' | 'failed';
   readonly problem?: string;
 }
 
+/** With a new master key comes a new data key, so the old one and an old keyring reveal nothing written afterwards. */
+export const withNewKey = (dataKeys: readonly Buffer[]): Buffer[] =>
+  dataKeys.length < dataKeysMax ? [...dataKeys, randomBytes(keyBytes)] : [...dataKeys];
+
 /** Encrypts the keyring with the current master key, unless it is already. */
 export function rewrapKeyring(directory: string, masterKeys: MasterKeys): Rewrapped {
   try {
     const keyring = readKeyring(directory, masterKeys);
     if (keyring === null || keyring.isCurrent) return { directory, outcome: 'unchanged' };
-    writeKeyring(directory, keyring.dataKeys, masterKeys.current);
+    writeKeyring(directory, withNewKey(keyring.dataKeys), masterKeys.current);
     return { directory, outcome: 'changed' };
   } catch (error) {
     const { message, syscall } = error as NodeJS.ErrnoException;

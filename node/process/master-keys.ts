@@ -4,7 +4,7 @@ import { ClusterFile } from '../../client/config/cluster-file.ts';
 import { encryptionByVariables, fetchMasterKeys, keyFileOf } from '../../client/config/key-source.ts';
 import { KeyError, type MasterKeys } from '../../client/formats/encryption/keyring.ts';
 import type { ClusterConfig } from '../config.ts';
-import { checkKeys, DirectoryEncryption } from '../encryption/directory-encryption.ts';
+import { checkKeys, DirectoryEncryption, isKeyOf } from '../encryption/directory-encryption.ts';
 import { labelOf } from '../membership/store-label.ts';
 import type { Log } from '../runtime/runtime.ts';
 
@@ -14,8 +14,8 @@ export interface Keys {
   readonly keyFile: string | null;
 }
 
-/** Undefined without encryption. Rejects with KeyError. */
-export async function keysOf(file: ClusterFile | null): Promise<Keys | undefined> {
+/** Undefined without encryption. `directory` is the node's. Rejects with KeyError. */
+export async function keysOf(file: ClusterFile | null, directory?: string): Promise<Keys | undefined> {
   const settings = file?.encryption ?? encryptionByVariables();
   if (settings === undefined) return undefined;
   // The configuration is read again, so that a new key may come from another source.
@@ -24,7 +24,8 @@ export async function keysOf(file: ClusterFile | null): Promise<Keys | undefined
     if (now === undefined) throw new KeyError('missing-key', `${file?.file} no longer sets "encryption".`);
     return fetchMasterKeys(now);
   };
-  return { masterKeys: await fetchMasterKeys(settings), fetchKeys, keyFile: keyFileOf(settings) };
+  const isProven = (key: Buffer): boolean => directory !== undefined && isKeyOf(directory, key);
+  return { masterKeys: await fetchMasterKeys(settings, isProven), fetchKeys, keyFile: keyFileOf(settings) };
 }
 
 interface Place {

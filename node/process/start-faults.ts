@@ -64,6 +64,12 @@ const keyAdvice: Record<KeyError['code'], string> = {
   'corrupt-keyring': `Nothing was changed. ${howToReplace}`,
 };
 
+/** Service managers retry `address`, so a node comes up by itself when its key service or volume does. */
+function endingOf({ code, isTemporary }: KeyError): Ending {
+  if (isTemporary) return 'address';
+  return code === 'corrupt-keyring' ? 'disk' : 'directory';
+}
+
 /** The meaning of these codes depends on the files' owner. */
 const refusals = new Set(['EACCES', 'EPERM', 'EROFS']);
 
@@ -76,8 +82,7 @@ export function end(ending: Ending, line: string): never {
 export function startFault(error: unknown, url: string, directory: string): readonly [Ending, string] {
   for (let cause = error; cause instanceof Error; cause = cause.cause) {
     if (cause instanceof TableDamaged) return ['disk', `${directory}: ${damagedTable(cause.message)}`];
-    if (cause instanceof KeyError)
-      return [cause.code === 'corrupt-keyring' ? 'disk' : 'directory', `${cause.message} ${keyAdvice[cause.code]}`];
+    if (cause instanceof KeyError) return [endingOf(cause), `${cause.message} ${keyAdvice[cause.code]}`];
     if (cause instanceof FileRefused) return ['directory', cause.message];
     const { code = cause.name, syscall = '', path: place = directory } = cause as NodeJS.ErrnoException;
     const [ending, words = cause.message] = startFaults[`${code} ${syscall}`] ?? startFaults[code] ?? [];

@@ -5,6 +5,7 @@ export const nodeExitCodes = {
   stopped: 0,
   usage: 64,
   configuration: 65,
+  /** The address or the source of the encryption key is not available. It may be later. */
   address: 69,
   /** An invariant was violated: the node stopped rather than vote incorrectly. */
   fatal: 70,

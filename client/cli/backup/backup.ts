@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Option, type Command } from 'commander';
 import { DirectoryLocked, lockDirectory } from '../../../node/runtime/directory-lock.ts';
+import type { Backup } from '../../backup/backup.ts';
 import type { RawCluster } from '../../backup/cluster.ts';
 import type { Folder } from '../../backup/folder.ts';
 import { backupFormats, draftName, type BackupFormat } from '../../backup/manifest.ts';
@@ -16,6 +17,7 @@ import {
 } from '../../backup/series.ts';
 import { takeBackup } from '../../backup/take.ts';
 import { fetchMasterKeys } from '../../config/key-source.ts';
+import { KeyError } from '../../formats/encryption/keyring.ts';
 import { DtpError } from '../../index.ts';
 import type { ConnectionOptions } from '../connection.ts';
 import { duration } from '../output/duration.ts';
@@ -24,7 +26,7 @@ import { onEndOfShell } from '../parent.ts';
 import type { Terminal } from '../output/terminal.ts';
 import { encryptionFor } from '../security/encryption-settings.ts';
 import { atOption, intervalMs, wholeNumber } from './arguments.ts';
-import { backupFolder, checkNotEncrypted } from './backup-keys.ts';
+import { backupFolder, checkNotEncrypted, unprotectedIn } from './backup-keys.ts';
 import { withBulkOptions, withCluster } from './bulk.ts';
 import { DiskFolder, fileFault } from './disk-folder.ts';
 import { backupAsJson, backupInWords, inspectBackups } from './inspect.ts';
@@ -94,7 +96,10 @@ export function registerBackup(program: Command, terminal: Terminal): void {
       return inspectBackups(backupFolder(directory, options), options, terminal);
     const settings = options.unencrypted === true ? undefined : encryptionFor(options);
     // An unusable key is reported before the directory is created.
-    if (settings !== undefined) await fetchMasterKeys(settings);
+    await (settings && fetchMasterKeys(settings))?.catch((error: unknown) => {
+      if (options.every === undefined || !isTransient(error)) throw error;
+      note(error.message, options, terminal);
+    });
     const folder = new DiskFolder(directory);
     await folder.make();
     // The lock is released when the process exits.
@@ -143,8 +148,15 @@ async function takeOne(directory: string, options: BackupOptions, terminal: Term
   const { at, format, every, keep, json } = options;
   const folder = backupFolder(directory, options, encrypts(options));
   if (at !== undefined) await checkInstant(folder, at);
-  const since = options.since === undefined ? undefined : await openBase(backupFolder(options.since, options));
   const onNote = (text: string): void => note(text, options, terminal);
+  const mayBuildOn = (base: Backup): boolean => {
+    const path = encrypts(options) ? unprotectedIn(base)?.folder.path : undefined;
+    if (path !== undefined)
+      onNote(`This will be a full backup, because ${path} is not encrypted with the current key.`);
+    return path === undefined;
+  };
+  const base = options.since === undefined ? undefined : await openBase(backupFolder(options.since, options));
+  const since = base !== undefined && mayBuildOn(base) ? base : undefined;
   const isSingle = (every ?? keep ?? options.fullEvery) === undefined;
   const last = (await namesInSeries(folder)).at(-1);
   // A new chain lets the backups in plain text age out of a series.
@@ -154,7 +166,7 @@ async function takeOne(directory: string, options: BackupOptions, terminal: Term
     await (isSingle ? folder : folder.folder(unfinishedName)).discardMismatchedDraft();
     return isSingle
       ? { backup: await takeBackup(cluster, folder, { since, at, format, onProgress, onNote }), removed: [] }
-      : extendSeries(cluster, folder, { keep, fullEvery, format, onProgress, onNote });
+      : extendSeries(cluster, folder, { keep, fullEvery, mayBuildOn, format, onProgress, onNote });
   });
   if (json === true) return terminal.out(JSON.stringify({ ...backupAsJson(backup), removed }));
   terminal.out(backupInWords(backup));
@@ -207,6 +219,7 @@ async function keepTaking(
 }
 
 function isTransient(error: unknown): error is Error {
+  if (error instanceof KeyError) return error.isTemporary;
   if (error instanceof DtpError) return error.retryable || error.code === 'history-gone';
   return error instanceof InputError && error.ending === 'output';
 }

@@ -15,7 +15,7 @@ export function backupAsJson({
   return {
     backup: folder.path,
     format,
-    encrypted: folder.isEncrypted === true,
+    encrypted: chain.every((each) => each.folder.isEncrypted === true),
     cluster,
     instant,
     time,
@@ -26,9 +26,12 @@ export function backupAsJson({
   };
 }
 
-export function backupInWords({ folder, manifest: { cluster, time, since, sums, written, access } }: Backup): string {
+export function backupInWords({ folder, chain, manifest }: Backup): string {
+  const { cluster, time, since, sums, written, access } = manifest;
   const kind = since === null ? 'full' : `incremental, ${written.values} changed and ${written.deletions} deleted`;
-  const encrypted = folder.isEncrypted === true ? ', encrypted' : '';
+  const plain = chain.find((each) => each.folder.isEncrypted !== true)?.folder.path;
+  const protection = plain === undefined ? ', encrypted' : `, based on plain text in ${plain}`;
+  const encrypted = folder.isEncrypted === true ? protection : '';
   const content = `${counted(sums.keys, 'key')}${access === 'included' ? ' and the users' : ''}`;
   return `${folder.path}: ${content} of "${cluster}" as of ${time}; ${kind}${encrypted}, ${size(written.bytes)}`;
 }

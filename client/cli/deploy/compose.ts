@@ -68,7 +68,8 @@ function service(deployment: Deployment, { id, url }: { id: string; url: string 
     stop_grace_period: '30s',
     cap_drop: ['ALL'],
     security_opt: ['no-new-privileges:true'],
-    ulimits: { nofile: 65_536 },
+    // A core dump would hold keys and values in plain text.
+    ulimits: { nofile: 65_536, core: 0 },
     ports: [`127.0.0.1:${hostPort}:${port}`],
     volumes: [`${id}:${dataFolder}`, ...[...new Set([clusterFileName, ...own, ...keyFilesOf(deployment)])].map(bind)],
     healthcheck: { test: ['CMD', 'node', '-e', probe], interval: '10s', timeout: '5s', start_period: '30m' },

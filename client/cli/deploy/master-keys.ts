@@ -31,6 +31,16 @@ export function keyFilesOf(deployment: Deployment): string[] {
   return [...new Set(names)];
 }
 
+/** The key files and key programs that the machines provide. They may be on volumes of their own. */
+export function keyPathsOf(deployment: Deployment): string[] {
+  return sourcesOf(deployment)
+    .flatMap((source) => {
+      if ('file' in source) return [source.file];
+      return 'command' in source ? source.command.slice(0, 1) : [];
+    })
+    .filter((each) => path.posix.isAbsolute(each));
+}
+
 export function keyWarnings(deployment: Deployment): string[] {
   const [current] = keyFilesOf(deployment);
   const isExternal = !sourcesOf(deployment).every(isDeployed);

@@ -7,7 +7,7 @@ import { zoneOf } from '../../wire/placement/placement.ts';
 import type { Member } from '../../wire/placement/view.ts';
 import { InputError } from '../exit-codes.ts';
 import { configurationText, type Content } from '../local/configuration-text.ts';
-import { keyFilesOf } from './master-keys.ts';
+import { keyFilesOf, keyPathsOf } from './master-keys.ts';
 import { defaultPort, hostOf, shellWord, type Deployment, type GeneratedFile, type Target } from './target.ts';
 
 const program = '/opt/dtp/node_modules/dtp-cluster/dist/client/cli/main.js';
@@ -42,7 +42,7 @@ export const systemd: Target = {
     const files = [...machines].flatMap(([host, own]) => {
       const ids = own.map(({ id }) => id);
       return [
-        { name: `dtp-${cluster}@.service`, content: unit(cluster, installed.dataDirectory) },
+        { name: `dtp-${cluster}@.service`, content: unit(cluster, installed.dataDirectory, keyPathsOf(deployment)) },
         { name: 'install.sh', content: installScript(cluster, ids, installed.dataDirectory) },
         { name: clusterFileName, content: installed.text },
         ...(installed.copiesTls ? ids.flatMap((id, at) => certificatesOf(deployment, id).slice(at === 0 ? 0 : 1)) : []),
@@ -113,16 +113,17 @@ function dataWarnings({ file, config }: Deployment, dataDirectory: string): stri
   ];
 }
 
-function unit(cluster: string, dataDirectory: string): string {
+function unit(cluster: string, dataDirectory: string, keyPaths: readonly string[]): string {
   const { usage, configuration, fatal, directory, disk } = nodeExitCodes;
-  const data = JSON.stringify(dataDirectory.replaceAll('%', '%%'));
+  const quoted = (each: string): string => JSON.stringify(each.replaceAll('%', '%%'));
+  const data = quoted(dataDirectory);
   return `# Written by dtp init --for systemd. Put your own changes into a drop-in: systemctl edit dtp-${cluster}@
 [Unit]
 Description=dtp-cluster node %i of ${cluster}
 Wants=network-online.target time-sync.target
 After=network-online.target time-sync.target
-RequiresMountsFor=${data}
-# At boot, the node's address or host name may take minutes to become available.
+RequiresMountsFor=${[data, ...new Set(keyPaths.map(quoted))].join(' ')}
+# At boot, the node's address, its host name or its key service may take minutes to become available.
 StartLimitIntervalSec=0
 
 [Service]
@@ -142,6 +143,8 @@ RestartPreventExitStatus=${[usage, configuration, fatal, directory, disk].join('
 KillMode=mixed
 TimeoutStopSec=30
 LimitNOFILE=65536
+# A core dump would hold keys and values in plain text.
+LimitCORE=0
 NoNewPrivileges=yes
 ProtectSystem=strict
 ProtectHome=read-only

@@ -4,8 +4,11 @@ import type { NodeStatus } from '../../index.ts';
 /** One line, or none if no node encrypts its data. */
 export function describeEncryption(nodes: readonly NodeStatus[]): string[] {
   const byKey = new Map<string, string[]>();
-  for (const { id, encryption } of nodes)
-    if (encryption !== undefined) byKey.set(encryption.keyId, [...(byKey.get(encryption.keyId) ?? []), id]);
+  for (const { id, encryption } of nodes) {
+    if (encryption === undefined) continue;
+    const name = encryption.plainText.length === 0 ? id : `${id} (only in part)`;
+    byKey.set(encryption.keyId, [...(byKey.get(encryption.keyId) ?? []), name]);
+  }
   const groups = [...byKey].map(([keyId, ids]) => `${ids.join(', ')} with key ${keyId}`);
   return groups.length === 0 ? [] : [`Encrypted at rest: ${groups.join('; ')}`];
 }

@@ -1,32 +1,24 @@
 /** `dtp rekey`: puts a new master key into use, on running nodes or in stored files. */
 import { Option, type Command } from 'commander';
-import { findKeyrings, rewrapKeyring } from '../../../node/encryption/keyring-file.ts';
 import { rekey } from '../../admin/rekey.ts';
 import { fetchMasterKeys } from '../../config/key-source.ts';
 import { DtpError, type Database, type NodeStatus } from '../../index.ts';
 import { routerOf } from '../../router-of.ts';
-import { keyIdOf } from '../../formats/encryption/keyring.ts';
+import { KeyError, keyIdOf } from '../../formats/encryption/keyring.ts';
 import { untilComplete, withConnectionOptions, withDatabase, type ConnectionOptions } from '../connection.ts';
 import { exitCodes, InputError } from '../exit-codes.ts';
 import type { Terminal } from '../output/terminal.ts';
 import { encryptionFor } from './encryption-settings.ts';
+import { rekeyFiles, type Result } from './rekey-files.ts';
 
 interface Options extends ConnectionOptions {
   readonly node?: string;
   readonly path?: string[];
 }
 
-interface Result {
-  /** A node's ID, or a directory. */
-  readonly name: string;
-  readonly outcome: 'changed' | 'unchanged' | 'not-encrypted' | 'failed';
-  readonly keyId?: string;
-  readonly problem?: string | undefined;
-}
-
 const statusMs = 1_000;
-/** A node allows its key command 20 s. */
-const rekeyMsMin = 30_000;
+/** A node allows its key command 20 s, and runs it twice. */
+const rekeyMsMin = 50_000;
 
 const help = `
 First give the nodes the new key as "encryption.key", and the old one as "encryption.former". Each node reads its
@@ -64,11 +56,12 @@ export function registerRekey(program: Command, terminal: Terminal, finish: (cod
 
 function inWords({ name, outcome, keyId, problem }: Result): string {
   if (outcome === 'failed') return `${name}: not changed: ${problem}`;
-  if (outcome === 'not-encrypted') return `${name}: not encrypted`;
+  if (outcome === 'not-encrypted') return `${name}: not encrypted: ${problem}`;
   return `${name}: ${outcome === 'changed' ? 'now' : 'already'} uses key ${keyId}${problem ? `, but ${problem}` : ''}`;
 }
 
-async function rekeyNodes(db: Database, { node, timeout }: Options): Promise<Result[]> {
+async function rekeyNodes(db: Database, options: Options): Promise<Result[]> {
+  const { node, timeout } = options;
   const all = await untilComplete(
     () => db.status({ timeoutMs: statusMs }),
     (nodes) => nodes.every(({ reachable }) => reachable),
@@ -83,7 +76,28 @@ async function rekeyNodes(db: Database, { node, timeout }: Options): Promise<Res
     );
   const results: Result[] = [];
   for (const each of nodes) results.push(await rekeyNode(db, each, Math.max(timeout, rekeyMsMin)));
-  return results;
+  if (!results.some(({ outcome }) => outcome === 'unchanged')) return results;
+  const replaced = nodes.filter((_, i) => results[i]?.outcome === 'changed').map(({ encryption }) => encryption?.keyId);
+  const oldKeys = [...replaced, ...(await formerKeyIds(options))];
+  const problem =
+    'that is an old key. Give it the new one in its own configuration. If its key is in an environment variable, or ' +
+    'was passed as a value, restart it.';
+  return results.map((each) =>
+    each.outcome === 'unchanged' && oldKeys.includes(each.keyId) ? { ...each, problem } : each,
+  );
+}
+
+/** Empty if this machine does not have the keys, which only the nodes need. */
+async function formerKeyIds(options: Options): Promise<string[]> {
+  const settings = encryptionFor(options);
+  if (settings?.former === undefined) return [];
+  try {
+    const { current, former } = await fetchMasterKeys(settings, () => true);
+    return former.filter((key) => !key.equals(current)).map(keyIdOf);
+  } catch (error) {
+    if (error instanceof KeyError) return [];
+    throw error;
+  }
 }
 
 async function rekeyNode(db: Database, status: NodeStatus, timeoutMs: number): Promise<Result> {
@@ -93,35 +107,17 @@ async function rekeyNode(db: Database, status: NodeStatus, timeoutMs: number): P
       'it does not answer. At its next start it changes by itself, if "encryption.former" has the old key.';
     return { name, outcome: 'failed', problem };
   }
-  if (encryption === undefined) return { name, outcome: 'not-encrypted' };
+  if (encryption === undefined) return { name, outcome: 'not-encrypted', problem: 'restart it with a key' };
   try {
-    const { keyId, otherKey } = await rekey(routerOf(db), name, { timeoutMs });
-    const problem = otherKey.length === 0 ? undefined : `${otherKey.join(', ')} still needs an earlier key`;
+    const { keyId, otherKey, plainText } = await rekey(routerOf(db), name, { timeoutMs });
+    const remains = [
+      ...otherKey.map((path) => `${path} still needs an earlier key`),
+      ...plainText.map((path) => `${path} is in plain text`),
+    ];
+    const problem = remains.length === 0 ? undefined : remains.join(', and ');
     return { name, outcome: keyId === encryption.keyId ? 'unchanged' : 'changed', keyId, problem };
   } catch (error) {
     if (!(error instanceof DtpError) || error.code === 'not-allowed') throw error;
     return { name, outcome: 'failed', problem: error.message };
   }
-}
-
-async function rekeyFiles(paths: readonly string[], options: Options): Promise<Result[]> {
-  const settings = encryptionFor(options);
-  if (settings === undefined) {
-    const advice = 'Set DTP_ENCRYPTION_KEY_FILE and DTP_FORMER_ENCRYPTION_KEY_FILE, or pass a configuration.';
-    throw new InputError(`--path needs the new key and the old one. ${advice}`, 'key');
-  }
-  const masterKeys = await fetchMasterKeys(settings);
-  const directories = paths.flatMap((path) => {
-    const found = findKeyrings(path);
-    if (found.length === 0) throw new InputError(`${path} holds nothing encrypted that this user can read.`, 'refused');
-    return found;
-  });
-  return directories.map((directory) => {
-    const { outcome, problem } = rewrapKeyring(directory, masterKeys);
-    return {
-      name: directory,
-      outcome,
-      ...(outcome === 'failed' ? { problem } : { keyId: keyIdOf(masterKeys.current) }),
-    };
-  });
 }

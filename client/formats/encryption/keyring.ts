@@ -19,10 +19,13 @@ export interface MasterKeys {
 export class KeyError extends Error {
   override readonly name = 'KeyError';
   readonly code: 'unusable-key' | 'missing-key' | 'wrong-key' | 'corrupt-keyring';
+  /** The source may give the key later, as a key service or a volume does after a boot. */
+  readonly isTemporary: boolean;
 
-  constructor(code: KeyError['code'], message: string) {
+  constructor(code: KeyError['code'], message: string, { isTemporary = false } = {}) {
     super(message);
     this.code = code;
+    this.isTemporary = isTemporary;
   }
 }
 

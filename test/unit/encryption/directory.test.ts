@@ -88,6 +88,30 @@ describe('a directory in plain text', () => {
   });
 });
 
+describe('a key that cannot be fetched again', () => {
+  it('converts nothing, creates nothing and replaces no key', async () => {
+    const file = `${newPath()}.key`;
+    // Each request gets the next line, and the last line stays.
+    const script = 'head -n 1 "$0"; [ "$(wc -l < "$0")" = 1 ] || { tail -n +2 "$0" > "$0.new"; mv "$0.new" "$0"; }';
+    const answer = (...keys) => fs.writeFileSync(file, keys.map((key) => `${key.toString('hex')}\n`).join(''));
+    const options = { encryption: { key: { command: ['sh', '-c', script, file] } } };
+    const [plain, absent] = [await create({}), newPath()];
+    const before = contentOf(plain);
+    for (const directory of [plain, absent]) {
+      answer(first, second);
+      expect((await failureOf(open(directory, options))).message).toContain('another key at the second request');
+    }
+    expect([contentOf(plain), fs.existsSync(absent)]).toEqual([before, false]);
+
+    answer(first);
+    const db = await opened(plain, options);
+    answer(second, keyNamed('third'));
+    expect((await failureOf(rekey(routerOf(db), 'n1'))).message).toContain('another key at the second request');
+    await db.close();
+    await expectData(plain, withKey(first));
+  });
+});
+
 describe('an encrypted directory', () => {
   it('shows no value, and is not changed by an open without its key', async () => {
     const directory = await create(withKey(first));
@@ -134,7 +158,7 @@ describe('an encrypted directory', () => {
       const counts = ['data', 'recovery-points/point', '.'].map(
         (name) => readKeyring(path.join(each, 'n1', name), { current: second, former: [] }).dataKeys.length,
       );
-      expect(counts).toEqual([2, 1, 2]);
+      expect(counts).toEqual([2, 2, 2]);
     }
   });
 });
