@@ -1,6 +1,12 @@
 /** A store for express-rate-limit: one counter per client, which expires at the end of its window. */
 import type { Database } from '../index.ts';
 import { databaseOf, expiryAfter, keyOf, type AdapterOptions, type DatabaseSource } from './items.ts';
+import { checkAdapterOptions } from './options.ts';
+
+export interface RateLimitStoreOptions extends AdapterOptions {
+  /** Each hit starts the window again, so a client must pause for a whole window. */
+  resetExpiryOnChange?: boolean | undefined;
+}
 
 export interface Hits {
   totalHits: number;
@@ -19,9 +25,13 @@ export class RateLimitStore {
   readonly #db: Promise<Database>;
   /** By client: the hits that wait for the commit in progress, and will share the next one. */
   readonly #waiting = new Map<string, Waiter[]>();
+  readonly #resetsExpiry: boolean;
   #windowMs = 60_000;
 
-  constructor(db: DatabaseSource, { prefix = 'rate-limit' }: AdapterOptions = {}) {
+  constructor(db: DatabaseSource, options: RateLimitStoreOptions = {}) {
+    checkAdapterOptions('RateLimitStore', options, { prefix: 'string', resetExpiryOnChange: 'boolean' });
+    const { prefix = 'rate-limit', resetExpiryOnChange = false } = options;
+    this.#resetsExpiry = resetExpiryOnChange;
     this.#db = databaseOf(db);
     this.prefix = prefix;
   }
@@ -70,8 +80,12 @@ export class RateLimitStore {
         const db = await this.#db;
         batch = waiting.splice(0);
         const { length } = batch;
-        const { value, expiresAt } = await db.add(keyOf([this.prefix], client), length, expiryAfter(this.#windowMs));
-        batch.forEach((waiter, i) => waiter.resolve({ totalHits: value - length + i + 1, resetTime: expiresAt }));
+        const [key, expiry] = [keyOf([this.prefix], client), expiryAfter(this.#windowMs)];
+        const { value, expiresAt } = await db.add(key, length, expiry);
+        const isRenewed =
+          this.#resetsExpiry && expiresAt !== undefined && value > length && (await db.expire(key, expiry));
+        const resetTime = isRenewed ? new Date(Date.now() + this.#windowMs) : expiresAt;
+        batch.forEach((waiter, i) => waiter.resolve({ totalHits: value - length + i + 1, resetTime }));
       } catch (error) {
         for (const waiter of batch ?? waiting.splice(0)) waiter.reject(error);
       }

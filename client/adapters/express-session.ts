@@ -1,22 +1,53 @@
 /** A session store for express-session. */
 import session, { type SessionData } from 'express-session';
 import { Items, type AdapterOptions, type DatabaseSource } from './items.ts';
+import { checkAdapterOptions } from './options.ts';
 
 export interface SessionStoreOptions extends AdapterOptions {
   /** How long an unused session is kept if its cookie has no expiry. The default is one day. */
   ttlMs?: number | undefined;
+  /** `ttlMs` in seconds. A function decides for each session, whatever its cookie says. */
+  ttl?: number | ((data: SessionData) => number) | undefined;
+  /** A request that does not change its session does not extend it. */
+  disableTouch?: boolean | undefined;
+  /** Sessions never expire. */
+  disableTTL?: boolean | undefined;
+  /** The default is `JSON`. */
+  serializer?: Serializer | undefined;
 }
+
+interface Serializer {
+  stringify(data: SessionData): string;
+  parse(text: string): SessionData | Promise<SessionData>;
+}
+
+const optionTypes: Record<keyof SessionStoreOptions, string> = {
+  prefix: 'string',
+  ttlMs: 'number',
+  ttl: 'number or function',
+  disableTouch: 'boolean',
+  disableTTL: 'boolean',
+  serializer: 'object',
+};
 
 type Callback<T = void> = (error: unknown, result?: T) => void;
 
 export class SessionStore extends session.Store {
   readonly #items: Items;
   readonly #ttlMs: number;
+  readonly #options: SessionStoreOptions;
+  readonly #serializer: Serializer;
 
-  constructor(db: DatabaseSource, { prefix = 'express-session', ttlMs = 86_400_000 }: SessionStoreOptions = {}) {
+  constructor(db: DatabaseSource, options: SessionStoreOptions = {}) {
     super();
+    const { prefix = 'express-session', ttl, serializer } = options;
+    // As in other stores, a `ttl` of 0 means the default.
+    const { ttlMs = typeof ttl === 'number' && ttl !== 0 ? ttl * 1_000 : 86_400_000 } = options;
     if (typeof ttlMs !== 'number' || !(ttlMs > 0))
       throw new TypeError(`ttlMs must be a positive number of milliseconds, not ${String(ttlMs)}.`);
+    checkAdapterOptions('SessionStore', options, optionTypes);
+    this.#options = { ...options };
+    this.#serializer = serializer ?? JSON;
     this.#items = new Items(db, [prefix]);
     this.#ttlMs = ttlMs;
   }
@@ -24,18 +55,21 @@ export class SessionStore extends session.Store {
   override get(id: string, callback: Callback<SessionData | null>): void {
     reply(callback, async () => {
       const item = await this.#items.get(id);
-      return item === undefined ? null : parse(item.value);
+      return item === undefined ? null : this.#serializer.parse(item.value as string);
     });
   }
 
-  /** A session is stored as JSON, because it and its cookie are class instances. */
+  /** A session is stored as text, because it and its cookie are class instances. */
   override set(id: string, data: SessionData, callback?: Callback): void {
-    reply(callback, () => this.#items.set(id, JSON.stringify(data), this.#lifeMs(data)));
+    reply(callback, () => this.#items.set(id, this.#serializer.stringify(data), this.#lifeMs(data)));
   }
 
   /** Never recreates a session that was destroyed meanwhile, nor undoes a change by another request. */
   override touch(id: string, data: SessionData, callback?: Callback): void {
-    reply(callback, async () => void (await this.#items.renew(id, this.#lifeMs(data))));
+    const { disableTouch, disableTTL } = this.#options;
+    reply(callback, async () => {
+      if (disableTouch !== true && disableTTL !== true) await this.#items.renew(id, this.#lifeMs(data));
+    });
   }
 
   override destroy(id: string, callback?: Callback): void {
@@ -45,7 +79,8 @@ export class SessionStore extends session.Store {
   override all(callback: Callback<Record<string, SessionData>>): void {
     reply(callback, async () => {
       const sessions: [string, SessionData][] = [];
-      for await (const [id, json] of this.#items.entries()) sessions.push([id, parse(json)]);
+      for await (const [id, text] of this.#items.entries())
+        sessions.push([id, await this.#serializer.parse(text as string)]);
       return Object.fromEntries(sessions);
     });
   }
@@ -58,13 +93,13 @@ export class SessionStore extends session.Store {
     reply(callback, () => this.#items.clear());
   }
 
-  #lifeMs({ cookie }: SessionData): number {
+  #lifeMs(data: SessionData): number {
+    const { ttl, disableTTL } = this.#options;
+    if (disableTTL === true) return Infinity;
+    if (typeof ttl === 'function') return ttl(data) * 1_000;
+    const { cookie } = data;
     return cookie?.expires ? new Date(cookie.expires).getTime() - Date.now() : this.#ttlMs;
   }
-}
-
-function parse(json: unknown): SessionData {
-  return JSON.parse(json as string) as SessionData;
 }
 
 function reply<T>(callback: Callback<T> | undefined, work: () => Promise<T>): void {

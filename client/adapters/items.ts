@@ -39,6 +39,7 @@ export function databaseOf(source: DatabaseSource): Promise<Database> {
 
 /** The start of the name that a key can hold. */
 function headOf(name: string): string {
+  if (typeof name !== 'string') throw new TypeError(`The key of an item must be a string, not of type ${typeof name}.`);
   const head = name.slice(0, nameLengthMax);
   return head.slice(0, unpairedSurrogate.exec(head)?.index);
 }

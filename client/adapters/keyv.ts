@@ -2,6 +2,14 @@
 import { EventEmitter } from 'node:events';
 import type { Database } from '../index.ts';
 import { databaseOf, Items, type AdapterOptions, type DatabaseSource } from './items.ts';
+import { checkAdapterOptions } from './options.ts';
+
+export interface KeyvStoreOptions extends AdapterOptions {
+  /** For a store that is used directly. Keyv replaces it with its own. */
+  namespace?: string | undefined;
+  /** The default time to live, in milliseconds. Without it, items do not expire. */
+  ttl?: number | undefined;
+}
 
 /** Keyv writes its namespace into the store, so each Keyv needs its own. */
 export class KeyvStore extends EventEmitter {
@@ -10,10 +18,15 @@ export class KeyvStore extends EventEmitter {
   namespace: string | undefined;
   readonly #db: Promise<Database>;
   readonly #prefix: string;
+  readonly #ttl: number | undefined;
   readonly #namespaces = new Map<string, Items>();
 
-  constructor(db: DatabaseSource, { prefix = 'keyv' }: AdapterOptions = {}) {
+  constructor(db: DatabaseSource, options: KeyvStoreOptions = {}) {
     super();
+    checkAdapterOptions('KeyvStore', options, { prefix: 'string', namespace: 'string', ttl: 'number' });
+    const { prefix = 'keyv', namespace, ttl } = options;
+    this.namespace = namespace;
+    this.#ttl = ttl;
     this.#db = databaseOf(db);
     this.#prefix = prefix;
   }
@@ -31,7 +44,7 @@ export class KeyvStore extends EventEmitter {
   }
 
   set(key: string, value: unknown, ttl?: number | null): Promise<void> {
-    return this.#items().set(key, value, ttl || undefined);
+    return this.#items().set(key, value, (ttl ?? this.#ttl) || undefined);
   }
 
   delete(key: string): Promise<boolean> {

@@ -24,6 +24,7 @@ import {
 import type { Database, KeyPart } from '../index.ts';
 import { readBlob, writeBlob, type BlobReference } from './blobs.ts';
 import { databaseOf, type AdapterOptions, type DatabaseSource } from './items.ts';
+import { checkAdapterOptions } from './options.ts';
 
 export interface CheckpointSaverOptions extends AdapterOptions {
   serde?: SerializerProtocol | undefined;
@@ -51,7 +52,9 @@ export class CheckpointSaver extends BaseCheckpointSaver {
   readonly #db: Promise<Database>;
   readonly #prefix: string;
 
-  constructor(db: DatabaseSource, { prefix = 'langgraph', serde }: CheckpointSaverOptions = {}) {
+  constructor(db: DatabaseSource, options: CheckpointSaverOptions = {}) {
+    checkAdapterOptions('CheckpointSaver', options, { prefix: 'string', serde: 'object' });
+    const { prefix = 'langgraph', serde } = options;
     super(serde);
     this.#db = databaseOf(db);
     this.#prefix = prefix;

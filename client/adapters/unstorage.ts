@@ -1,22 +1,42 @@
 /** A driver for unstorage, the storage of Nuxt and Nitro. */
 import type { Driver, StorageValue } from 'unstorage';
 import { Items, type AdapterOptions, type DatabaseSource } from './items.ts';
+import { checkAdapterOptions } from './options.ts';
 
 export interface DriverOptions extends AdapterOptions {
   /** The default time to live, in seconds as everywhere in unstorage. Without it, items do not expire. */
   ttl?: number | undefined;
+  /** Stores each key as `base:key`, so that several mounts can share a prefix. */
+  base?: string | undefined;
+  /** Writes have no effect. */
+  readOnly?: boolean | undefined;
+  /** `clear` has no effect. */
+  noClear?: boolean | undefined;
 }
 
+const optionTypes: Record<keyof DriverOptions, string> = {
+  prefix: 'string',
+  ttl: 'number or string',
+  base: 'string',
+  readOnly: 'boolean',
+  noClear: 'boolean',
+};
+
 export function driver(db: DatabaseSource, options: DriverOptions = {}): Driver<DriverOptions> {
+  checkAdapterOptions('The unstorage driver', options, optionTypes);
+  const root = options.base ? options.base.replace(/:?$/, ':') : '';
+  const writes = options.readOnly !== true;
   const items = new Items(db, [options.prefix ?? 'unstorage']);
   const stops = new Set<() => Promise<void>>();
-  const get = async (key: string): Promise<StorageValue> => ((await items.get(key))?.value ?? null) as StorageValue;
-  const set = (key: string, value: unknown, { ttl = options.ttl }: DriverOptions = {}): Promise<void> =>
-    items.set(key, value, ttl ? ttl * 1_000 : undefined);
+  const get = async (key: string): Promise<StorageValue> =>
+    ((await items.get(root + key))?.value ?? null) as StorageValue;
+  const set = async (key: string, value: unknown, { ttl = options.ttl }: DriverOptions = {}): Promise<void> => {
+    if (writes) await items.set(root + key, value, ttl ? ttl * 1_000 : undefined);
+  };
   return {
     name: 'dtp-cluster',
     options,
-    hasItem: (key) => items.has(key),
+    hasItem: (key) => items.has(root + key),
     getItem: async (key) => {
       const value = await get(key);
       return value instanceof Uint8Array ? Buffer.from(value).toString() : value;
@@ -27,15 +47,21 @@ export function driver(db: DatabaseSource, options: DriverOptions = {}): Driver<
     },
     setItem: set,
     setItemRaw: (key, value, each) => set(key, value instanceof ArrayBuffer ? new Uint8Array(value) : value, each),
-    removeItem: async (key) => void (await items.delete(key)),
+    removeItem: async (key) => {
+      if (writes) await items.delete(root + key);
+    },
     getMeta: async (key) => {
-      const expiresAt = (await items.get(key))?.expiresAt;
+      const expiresAt = (await items.get(root + key))?.expiresAt;
       return expiresAt === undefined ? {} : { ttl: Math.max(0, Math.ceil((expiresAt.getTime() - Date.now()) / 1_000)) };
     },
-    getKeys: (base) => items.names(base),
-    clear: (base) => items.clear(base),
+    getKeys: async (base = '') => (await items.names(root + base)).map((name) => name.slice(root.length)),
+    clear: async (base = '') => {
+      if (writes && options.noClear !== true) await items.clear(root + base);
+    },
     watch: async (callback) => {
-      const stop = await items.watch((key, isDeleted) => void callback(isDeleted ? 'remove' : 'update', key));
+      const stop = await items.watch((name, isDeleted) => {
+        if (name.startsWith(root)) void callback(isDeleted ? 'remove' : 'update', name.slice(root.length));
+      });
       stops.add(stop);
       return () => {
         stops.delete(stop);

@@ -9,7 +9,7 @@
  */
 import { decodeKey, type Key } from '../keys/keys.ts';
 import { NodeCall } from './node-call.ts';
-import type { OperationOptions } from '../options.ts';
+import { checkOptions, invalid, timeoutMsOf, type OperationOptions } from '../options.ts';
 import { pause } from '../connection/retry.ts';
 import type { Router } from '../connection/routing.ts';
 import { DtpError } from '../wire/errors.ts';
@@ -73,8 +73,12 @@ export interface VerifyOptions {
   readonly partitions?: readonly number[] | undefined;
   /** Is told how many replicas of partitions have been read so far, and of how many. */
   readonly onProgress?: ((read: number, of: number) => void) | undefined;
+  /** A node that takes longer for one request counts as unreachable. Default: 60,000. */
+  readonly timeoutMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
 }
+
+const optionNames: Record<keyof VerifyOptions, true> = { partitions: true, onProgress: true, timeoutMs: true, signal: true };
 
 /** Between the two looks: a write that is committed at one replica has come to all that are up long before. */
 const secondLookMs = 1_000;
@@ -110,7 +114,12 @@ export class Verifier {
 
   constructor(router: Router, options: VerifyOptions) {
     this.#router = router;
-    this.#options = options;
+    checkOptions(options, optionNames, 'the options of verify');
+    const { partitions: wanted = [], onProgress } = options;
+    if (typeof wanted?.[Symbol.iterator] !== 'function' || ![...wanted].every(Number.isInteger))
+      throw invalid('partitions', 'an array of partition numbers', wanted);
+    if (onProgress !== undefined && typeof onProgress !== 'function') throw invalid('onProgress', 'a function', onProgress);
+    this.#options = { ...options, timeoutMs: timeoutMsOf(options.timeoutMs, questionTimeoutMs) };
     const { partitions } = router.view;
     this.#partitions = [...new Set(options.partitions ?? Array.from({ length: partitions }, (_, partition) => partition))].filter(
       (partition) => partition >= 0 && partition < partitions,
@@ -252,7 +261,7 @@ export class Verifier {
 
   /** Null if the node doesn't answer: it counts as unreachable from then on. */
   async #ask<A extends Audited | AuditedKeys>(id: string, message: (request: number) => Message, tag: A[0]): Promise<A | null> {
-    const options: OperationOptions = { timeoutMs: questionTimeoutMs, signal: this.#options.signal };
+    const options: OperationOptions = { timeoutMs: this.#options.timeoutMs, signal: this.#options.signal };
     for (;;) {
       try {
         return await new NodeCall<A>(this.#router, options, id, message, tag, null).begin();

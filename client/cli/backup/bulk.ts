@@ -1,7 +1,7 @@
 /** Helpers shared by the commands that transfer many keys. */
 import type { Command } from 'commander';
 import { RawCluster } from '../../backup/cluster.ts';
-import { DtpError, limits } from '../../index.ts';
+import { DtpError, limits, type Database } from '../../index.ts';
 import { routerOf } from '../../router-of.ts';
 import { withConnectionOptions, withDatabase, type ConnectionOptions } from '../connection.ts';
 import { InputError } from '../exit-codes.ts';
@@ -19,11 +19,11 @@ export function withBulkOptions(command: Command): Command {
 export function withCluster<T>(
   options: ConnectionOptions & { signal?: AbortSignal },
   terminal: Terminal,
-  work: (cluster: RawCluster, show: Show) => Promise<T>,
+  work: (cluster: RawCluster, show: Show, db: Database) => Promise<T>,
 ): Promise<T> {
   const { signal } = options;
   return withDatabase(options, (db) =>
-    withProgress(terminal, options, (show) => work(new RawCluster(routerOf(db), { signal }), show)),
+    withProgress(terminal, options, (show) => work(new RawCluster(routerOf(db), { signal }), show, db)),
   );
 }
 

@@ -13,6 +13,7 @@ import { isFeatureKey } from '../../wire/placement/feature-range.ts';
 import type { ConnectionOptions } from '../connection.ts';
 import { exitCodes, InputError } from '../exit-codes.ts';
 import { entryOf } from '../interchange/entry.ts';
+import { BypassedIndexes } from '../data/bypassed-indexes.ts';
 import { formatKey } from '../data/keys.ts';
 import { isOutputTaken } from '../output/output.ts';
 import type { Show } from '../output/progress.ts';
@@ -39,6 +40,7 @@ interface Job {
   readonly options: Options;
   readonly terminal: Terminal;
   readonly show: Show;
+  readonly bypassed: BypassedIndexes;
 }
 
 const help = `
@@ -74,10 +76,11 @@ export function registerRestoreKeys(program: Command, terminal: Terminal, finish
     if ((directory ?? options.at) === undefined)
       throw new InputError('specify a backup, or a recent time: --at 2m', 'usage');
     const backup = directory === undefined ? null : await pickBackup(backupFolder(directory, options), options.at);
-    const tally = await withCluster(options, terminal, (cluster, show) =>
+    const tally = await withCluster(options, terminal, (cluster, show, db) =>
       cluster.during({}, (now) => {
-        const job = { cluster, now, bounds, options, terminal, show };
-        return backup === null ? fromHistory(job) : fromBackup(backup, job);
+        const job = { cluster, now, bounds, options, terminal, show, bypassed: new BypassedIndexes() };
+        const restored = backup === null ? fromHistory(job) : fromBackup(backup, job);
+        return restored.finally(() => job.bypassed.warn(db, 'write', options.json, terminal));
       }),
     );
     const time = backup?.manifest.time ?? new Date(wallMsOf(options.at as number)).toISOString();
@@ -116,7 +119,7 @@ async function fromBackup(backup: Backup, job: Job): Promise<Tally> {
 function restoreRows(
   source: Backup | RawSnapshot,
   at: number,
-  { cluster, now, bounds, options, terminal, show }: Job,
+  { cluster, now, bounds, options, terminal, show, bypassed }: Job,
 ): Promise<Tally> {
   const { dryRun = false, overwrite = false, deleteNew = false, json = false } = options;
   const repairs: Comparison[] = [
@@ -125,7 +128,9 @@ function restoreRows(
     ...(deleteNew ? (['extra'] as const) : []),
   ];
   const onKey = (comparison: Comparison, pair: Pair): void => {
-    if (repairs.includes(comparison)) terminal.out(describeChange(actions[comparison] as string, pair, json));
+    if (!repairs.includes(comparison)) return;
+    bypassed.add(decodeKey(keyOf(pair)));
+    if (dryRun) terminal.out(describeChange(actions[comparison] as string, pair, json));
   };
   const onProgress = async (done: number): Promise<void> => {
     show({ what: dryRun ? 'comparing' : 'restoring', done, total: null, unit: 'keys' });
@@ -139,7 +144,7 @@ function restoreRows(
     'resume with --at ' +
     `${at}${'manifest' in source ? '' : ' while that time is in the history window, or from a backup'}`;
   terminal.note(json ? JSON.stringify({ instant: at }) : `If this command is interrupted, ${howToResume}.`);
-  return reconcile(cluster, pairs, { now: now.at, repairs, onProgress }).catch((error: unknown) =>
+  return reconcile(cluster, pairs, { now: now.at, repairs, onKey, onProgress }).catch((error: unknown) =>
     partlyDone(error, howToResume),
   );
 }

@@ -2,6 +2,7 @@
 import { DtpError, type Selector } from '../../index.ts';
 import { withDatabase, type ConnectionOptions } from '../connection.ts';
 import { InputError } from '../exit-codes.ts';
+import { BypassedIndexes } from './bypassed-indexes.ts';
 import { parseKey } from './keys.ts';
 import { hintAtOthers, type RangeOptions } from './ranges.ts';
 import { machineReadable, type Terminal } from '../output/terminal.ts';
@@ -24,12 +25,23 @@ export async function deleteRange(selector: Selector, options: DeleteOptions, te
     );
   }
   await withDatabase(options, async (db) => {
+    const bounds = [prefix, startsWith, start, options.end].flatMap((word) =>
+      word === undefined ? [] : [parseKey(word)],
+    );
+    await new BypassedIndexes(bounds.map((key) => (typeof key === 'string' ? [key] : key))).warn(
+      db,
+      'delete',
+      json,
+      terminal,
+    );
     let deleted = 0;
     const onProgress = (count: number): void => {
       deleted = count;
       if (!json) terminal.passing(`${keysText(count)} deleted`);
     };
     const count = await db.deleteAll(selector, { dryRun, everything, onProgress }).catch((error: unknown) => {
+      if (error instanceof DtpError && error.details['argument'] === 'selector')
+        throw new InputError(error.message.replace('{ everything: true }', '--everything'), 'usage');
       if (deleted === 0 || !(error instanceof DtpError)) throw error;
       // The exit code of the failed transaction would imply that nothing was deleted.
       const message = `${keysText(deleted)} deleted, then a transaction failed; run the command again. Cause: ${error.message}`;

@@ -1,6 +1,7 @@
 /** `dtp delete`: removes keys, all of them or none. */
 import type { Command } from 'commander';
 import { withConnectionOptions, withDatabase } from '../connection.ts';
+import { BypassedIndexes } from './bypassed-indexes.ts';
 import { deleteRange, type DeleteOptions } from './delete-range.ts';
 import { exitCodes, InputError } from '../exit-codes.ts';
 import { formatKey, parseKey } from './keys.ts';
@@ -22,7 +23,7 @@ export function registerDelete(program: Command, terminal: Terminal, finish: (co
     .description('Remove one or more keys in one transaction. An absent key is not an error. Exit code 0 means that the change is durable on a quorum.')
     .argument('[key...]', 'the keys to remove, each a word or a JSON tuple')
     .option('--dry-run', 'only count the keys of the range')
-    .option('--everything', 'required if the range may contain every key, as --prefix [] does')
+    .option('--everything', 'confirm a range that may contain every key, or keys of another type than its bounds')
     .addHelpText('after', help);
   withConnectionOptions(command).action(async (words: string[], options: DeleteOptions) => {
     const selector = selectorOf(options);
@@ -31,6 +32,7 @@ export function registerDelete(program: Command, terminal: Terminal, finish: (co
     if (options.dryRun === true || options.everything === true) throw new InputError('--dry-run and --everything need a range', 'usage');
     const keys = words.map(parseKey);
     const transaction = await withDatabase(options, async (db) => {
+      await new BypassedIndexes(keys).warn(db, 'delete', options.json, terminal);
       const [first] = keys;
       if (keys.length === 1 && first !== undefined) return (await db.delete(first)).transaction;
       const tx = await db.transaction((current) => {

@@ -4,6 +4,7 @@ import type { Expiry, Key } from '../../index.ts';
 import { withConnectionOptions, withDatabase } from '../connection.ts';
 import type { ConnectionOptions } from '../connection.ts';
 import { exitCodes, InputError } from '../exit-codes.ts';
+import { BypassedIndexes } from './bypassed-indexes.ts';
 import { formatKey, parseKey } from './keys.ts';
 import { machineReadable } from '../output/terminal.ts';
 import type { Terminal } from '../output/terminal.ts';
@@ -66,6 +67,7 @@ async function set(words: readonly string[], options: SetOptions, terminal: Term
   if (options.string === true && options.bytes === true) throw new InputError('use either --string or --bytes', 'usage');
   const writes = options.file === undefined ? writesOf(words, options) : await writesFrom(options.file, words, options);
   const transaction = await withDatabase(options, async (db) => {
+    await new BypassedIndexes(writes.map(({ key }) => key)).warn(db, 'write', options.json, terminal);
     const [first] = writes;
     if (writes.length === 1 && first !== undefined) return (await db.set(first.key, first.value, options.expire)).transaction;
     const tx = await db.transaction((current) => {

@@ -11,6 +11,7 @@ import { DiskFolder, fileFault, makeScratch, writeAtomically } from '../backup/d
 import type { ConnectionOptions } from '../connection.ts';
 import { InputError } from '../exit-codes.ts';
 import { escapeControls } from '../output/escape-controls.ts';
+import { BypassedIndexes } from '../data/bypassed-indexes.ts';
 import { formatKey } from '../data/keys.ts';
 import type { Show } from '../output/progress.ts';
 import type { Terminal } from '../output/terminal.ts';
@@ -61,7 +62,8 @@ const onlyForJson = ['plainJson', 'longDecimals'] as const;
 
 export function runImport(source: string, options: ImportOptions, terminal: Terminal): Promise<void> {
   const { dryRun = false, overwrite = false, json = false } = options;
-  return withCluster(options, terminal, async (cluster, show) => {
+  return withCluster(options, terminal, async (cluster, show, db) => {
+    const bypassed = new BypassedIndexes();
     const content = await read(source, options, show).catch((error: unknown) =>
       Promise.reject(fileFault(error, source, 'read')),
     );
@@ -69,7 +71,11 @@ export function runImport(source: string, options: ImportOptions, terminal: Term
     for (const warning of warnings) terminal.note(json ? JSON.stringify({ warning }) : escapeControls(warning));
     const onNote = (note: string): void => terminal.note(json ? JSON.stringify({ note }) : note);
     const loaded = options.bulk === true ? await importInBulk(cluster, content, { dryRun, show, onNote }) : null;
-    const { missing, different, same, expired, overtaken } = loaded ?? (await write(cluster, content, options, show));
+    const { missing, different, same, expired, overtaken } =
+      loaded ??
+      (await write(cluster, content, options, show, bypassed).finally(() =>
+        bypassed.warn(db, 'write', json, terminal),
+      ));
     if (dryRun) for (const row of first) terminal.out(formatTypedJson(entryOf(row)));
     if (json)
       return terminal.out(
@@ -154,7 +160,13 @@ async function* pairsOf(cluster: RawCluster, { sorter, types }: Content): AsyncG
   for await (const pairs of cluster.lookUp(sorter.sorted())) yield types === undefined ? pairs : pairs.map(aligned);
 }
 
-async function write(cluster: RawCluster, content: Content, options: ImportOptions, show: Show): Promise<Tally> {
+async function write(
+  cluster: RawCluster,
+  content: Content,
+  options: ImportOptions,
+  show: Show,
+  bypassed: BypassedIndexes,
+): Promise<Tally> {
   const { dryRun = false, overwrite = false, keepExisting = false } = options;
   const { at: now } = await cluster.origin();
   const pass = async (what: string, how: Pick<ReconcileOptions, 'repairs' | 'onKey'>): Promise<Tally> => {
@@ -164,9 +176,13 @@ async function write(cluster: RawCluster, content: Content, options: ImportOptio
     return { ...tally, expired: tally.expired + tally.extra };
   };
   const conflicts: (Row | undefined)[] = [];
+  const repairs: ReconcileOptions['repairs'] = overwrite ? ['missing', 'different'] : ['missing'];
   const found = await pass('comparing', {
     repairs: [],
-    onKey: (standing, [row]) => standing === 'different' && (conflicts[0] ??= row),
+    onKey: (standing, [row]) => {
+      if (standing === 'different') conflicts[0] ??= row;
+      if (row !== undefined && repairs.includes(standing)) bypassed.add(decodeKey(row.key));
+    },
   });
   if (dryRun) return found;
   const [conflict] = conflicts;
@@ -178,5 +194,5 @@ async function write(cluster: RawCluster, content: Content, options: ImportOptio
       'refused',
     );
   }
-  return pass('importing', { repairs: overwrite ? ['missing', 'different'] : ['missing'] }).catch(partlyDone);
+  return pass('importing', { repairs }).catch(partlyDone);
 }

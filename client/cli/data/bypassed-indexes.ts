@@ -1,0 +1,41 @@
+/** Index functions exist only in the application, so a command cannot update indexes. It can find them, and says so. */
+import { featurePrefix, type Database, type Key } from '../../index.ts';
+import { escapeControls } from '../output/escape-controls.ts';
+import type { Terminal } from '../output/terminal.ts';
+
+/** Each costs one request. Keys with more first parts than this are not organized in spaces. */
+const spacesMax = 1_000;
+const timeoutMs = 2_000;
+
+/** Collects the spaces of the keys that a command changes. */
+export class BypassedIndexes {
+  readonly #spaces = new Set<string>();
+
+  constructor(keys: readonly Key[] = []) {
+    for (const key of keys) this.add(key);
+  }
+
+  /** A plain string is skipped: each would count as a space of its own. */
+  add(key: Key): void {
+    const [name] = typeof key === 'string' ? [] : key.flat();
+    if (typeof name === 'string' && this.#spaces.size < spacesMax) this.#spaces.add(name);
+  }
+
+  /** Never rejects, because the user may lack the right to read the indexes. Lookups then report the rows that they miss. */
+  async warn(db: Database, change: 'write' | 'delete', isJson: boolean | undefined, terminal: Terminal): Promise<void> {
+    const effect =
+      change === 'write'
+        ? 'lookups can miss the written rows, and a unique index does not protect their values'
+        : 'the indexed values of deleted rows stay in the database';
+    const check = async (space: string): Promise<void> => {
+      const states = await db.list(featurePrefix('index', space), { keysOnly: true, timeoutMs }).toArray();
+      if (states.length === 0) return;
+      const names = states.map(({ key }) => String(key[1])).join(', ');
+      const warning =
+        `The space ${JSON.stringify(space)} has indexes (${names}), which this command does not update. ` +
+        `Until the application calls db.reindex for that space, ${effect}.`;
+      terminal.note(isJson === true ? JSON.stringify({ warning }) : escapeControls(warning));
+    };
+    await Promise.allSettled([...this.#spaces].map(check));
+  }
+}
