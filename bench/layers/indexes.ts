@@ -63,7 +63,7 @@ export async function measureLookups(
     };
     const lookUp = async (method: 'first' | 'list'): Promise<void> => {
       const id = anyId();
-      const lookup = table.by.email(userOf(id).email);
+      const lookup = table.by.email.equals(userOf(id).email);
       const row = method === 'first' ? await db.first(lookup) : (await db.list(lookup).toArray())[0];
       if (row?.key[1] !== id) throw new Error(`the lookup of row ${id} failed`);
     };

@@ -1,7 +1,7 @@
 /** `db.auditLog`: who did what. */
 import { types } from 'node:util';
 import type { Router } from '../connection/routing.ts';
-import { flagOf, invalid, refuseUnknown } from '../options.ts';
+import { checkOptions, flagOf, invalid } from '../options.ts';
 import { auditOutcomes } from '../formats/audit/format.ts';
 import { readEntries, type AuditEntriesOptions, type AuditEntry } from './entries.ts';
 import { isChainHead, verifyAuditLog, type AuditVerification, type AuditVerifyOptions } from './verify.ts';
@@ -39,7 +39,7 @@ export class AuditLog {
 
   /** The entries of all nodes, oldest first. Their hashes are not checked. With `follow`, the signal ends the iteration. */
   async *entries(options: AuditEntriesOptions = {}): AsyncIterableIterator<AuditEntry> {
-    refuseUnknown(options, entriesOptionNames, 'the options of entries');
+    checkOptions(options, entriesOptionNames, 'the options of entries');
     const { since, until, user, action, outcome, follow, onGap } = options;
     checkDates({ since, until });
     flagOf('follow', follow);
@@ -53,7 +53,7 @@ export class AuditLog {
 
   /** Checks all hashes, and compares each node's log with the chain heads that the others have recorded. */
   async verify(options: AuditVerifyOptions = {}): Promise<AuditVerification> {
-    refuseUnknown(options, verifyOptionNames, 'the options of verify');
+    checkOptions(options, verifyOptionNames, 'the options of verify');
     const { since, heads = [] } = options;
     checkDates({ since });
     if (!Array.isArray(heads) || !heads.every(isChainHead))
