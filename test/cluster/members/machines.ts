@@ -107,8 +107,9 @@ export class Machine {
 }
 
 /**
- * Expects the command to exit with code 73 and one line, without creating, changing or rewriting any file on the
- * machine.
+ * Expects the command to exit with code 73 and one line, without creating any file on the machine or writing any data.
+ * The node must read its table to learn that it is refused, and LMDB registers every reader in `lock.mdb`. That file holds
+ * no data, and LMDB resets it whenever the first process opens the table.
  */
 export async function expectTurnedAway(machine: Machine, why: RegExp): Promise<void> {
   const before = contentOf(machine.folder);
@@ -126,6 +127,7 @@ function contentOf(folder: string): string[] {
     .sort()
     .map((name) => {
       const file = path.join(folder, name);
+      if (path.basename(name) === 'lock.mdb') return name;
       const facts = statSync(file);
       return `${name} ${facts.mtimeMs} ${facts.isFile() ? createHash('sha1').update(readFileSync(file)).digest('hex') : ''}`;
     });
