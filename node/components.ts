@@ -32,6 +32,7 @@ export function componentsOf(
     // First, so that locks released further down do not start queued commits that are bound to fail.
     queuedCommits: { peerDown: () => commits.failUnavailable() },
     levels: parts.levels,
+    clockReadings: parts.clockReadings,
     timeline: parts.timeline,
     bootstrap: { viewChanged: () => bootstrap.lookAtView(), peerDown: (node) => bootstrap.peerDown(node) },
     gate: { peerDown: (node) => gate.forget(node) },

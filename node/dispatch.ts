@@ -52,7 +52,9 @@ const ofRejoin = ({
   [Tag.attested]: (from, message) => resync.onAttested(from, message),
 });
 
-const ofMembership = ({ levels, notices, views, rebalancer, peers, commits }: Parts): PeerHandlers => ({
+const ofMembership = ({ levels, notices, views, rebalancer, peers, commits, clockReadings }: Parts): PeerHandlers => ({
+  [Tag.clockWanted]: (from, message) => clockReadings.onWanted(from, message),
+  [Tag.clockIs]: (from, message) => clockReadings.onAnswer(from, message),
   [Tag.stopping]: (from) => {
     peers.leaves(from);
     commits.failUnavailable();

@@ -44,6 +44,7 @@ import { levelOfLists } from './store/identity/stored-placement.ts';
 import { TraceRecorder } from './commit/trace-recorder.ts';
 import { HybridClock } from './commit/clock.ts';
 import type { ListedRange } from './commit/body.ts';
+import { lowerOverflowedLimits } from './commit/replica/overflowed-timestamps.ts';
 import { mayHaveChanged } from './commit/replica/range-locks.ts';
 import { Ledger } from './commit/replica/ledger.ts';
 
@@ -116,6 +117,7 @@ export class Node {
     };
     this.#store.open(owner, (suffix, value) => ledger.restore(suffix, value), (error) => {
       if (error !== undefined) return ready(error);
+      lowerOverflowedLimits({ clock: this.#clock, readWatermarks: ledger.readWatermarks, store: this.#store });
       this.#loopback.during(() => this.#begin(ready));
     });
   }

@@ -15,6 +15,7 @@ import { Reporter } from './moves/reporter.ts';
 import { RebalanceCoordinator } from './moves/rebalance-coordinator.ts';
 import type { ViewAdoption } from './moves/views.ts';
 import type { Loopback } from './membership/outbox.ts';
+import { ClockReadings } from './membership/clock-readings.ts';
 import { Levels } from './membership/levels.ts';
 import { Peers } from './membership/peers.ts';
 import { PlacementAgreement, type PlacementAgreementOptions } from './membership/placement-agreement.ts';
@@ -103,6 +104,7 @@ export interface Surroundings {
 
 export interface Parts extends RangeParts, AccessParts, BackupParts {
   readonly levels: Levels;
+  readonly clockReadings: ClockReadings;
   readonly placement: PlacementAgreement;
   readonly notices: Notices;
   readonly timeline: ClusterTimeline;
@@ -183,7 +185,7 @@ export function assemble(given: Surroundings): Parts {
     ...common, ...given.history, levels, gate, pacer, pageRowsMax, hedgeMs: timing.readHedgeDelayMs,
     freeBytes: () => runtime.disk.freeBytes?.() ?? 0,
   });
-  const basis = { levels, placement, peers, gate, pacer, core, ...ranges };
+  const basis = { clockReadings: new ClockReadings({ ...common, levels }), levels, placement, peers, gate, pacer, core, ...ranges };
   const healers = healersOf(given, common, pacer);
   const servants = servantsOf(given, common, { ...basis, ...healers });
   const rejoining = rejoiningOf(given, common, { ...basis, ...healers, ...servants });

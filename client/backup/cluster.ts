@@ -9,7 +9,6 @@ import { Pager } from '../ranges/pages.ts';
 import type { Router } from '../connection/routing.ts';
 import { DtpError } from '../wire/errors.ts';
 import { dueMsOf, ExpiryKind, withExpiry, withoutExpiry } from '../wire/values/expiry.ts';
-import { wallMsOf } from '../wire/instants.ts';
 import { keyBehind, keyRange } from '../wire/placement/key-range.ts';
 import { prefixesKey } from '../formats/ledger/rows.ts';
 import { Tag } from '../wire/messages/messages.ts';
@@ -70,6 +69,11 @@ export class RawCluster {
 
   get putsPerCommitMax(): number {
     return limits.transactionKeysMax - this.#absentKeys.length;
+  }
+
+  /** The time by the nodes' clocks of a timestamp that `origin` or `hold` has returned. */
+  wallMsAt(version: Version): number {
+    return this.#router.wallMsAt(version);
   }
 
   newId(): string {
@@ -182,7 +186,7 @@ export class RawCluster {
     };
     for await (const rows of backupRows()) {
       for (const { key, version, value } of rows)
-        if ((dueMsOf(value, version) ?? Infinity) <= wallMsOf(at)) expired.push(key);
+        if ((dueMsOf(value, version) ?? Infinity) <= this.wallMsAt(at)) expired.push(key);
       while (expired.length >= expiriesPerRequest) await send();
     }
     if (expired.length > 0) await send();

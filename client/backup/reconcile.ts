@@ -1,6 +1,5 @@
 /** Makes the keys of a running cluster match a backup, a snapshot or a file. A second run writes nothing. */
 import { dueMsOf } from '../wire/values/expiry.ts';
-import { wallMsOf } from '../wire/instants.ts';
 import type { Version } from '../wire/messages/transaction.ts';
 import { isTupleKey } from '../wire/placement/tuple-keys.ts';
 import type { Put } from './batch-call.ts';
@@ -45,7 +44,7 @@ export async function reconcile(
 ): Promise<Tally> {
   const { now, repairs, onKey, onMalformed, onProgress } = options;
   const tally = { same: 0, missing: 0, different: 0, extra: 0, expired: 0 };
-  const nowMs = wallMsOf(now);
+  const nowMs = cluster.wallMsAt(now);
   let malformed = 0;
   async function* puts(): AsyncGenerator<Put[]> {
     let keys = 0;

@@ -5,7 +5,6 @@
  * readable.
  */
 import { DtpError } from '../wire/errors.ts';
-import { wallMsOf } from '../wire/instants.ts';
 import { presentRelease } from '../wire/release.ts';
 import type { Version } from '../wire/messages/transaction.ts';
 import { Backup, checkOrigin, isRowFile } from './backup.ts';
@@ -147,7 +146,7 @@ async function begin(
     id: cluster.newId(),
     ...origin,
     instant: instant.at,
-    time: new Date(wallMsOf(instant.at)).toISOString(),
+    time: new Date(cluster.wallMsAt(instant.at)).toISOString(),
     since: since === undefined ? null : { id: since.id, path: folder.pathTo(since.folder) },
     // Format 2 adds only the changes to the base's sums.
     sums: format === 2 && since !== undefined ? { ...since.manifest.sums } : noSums(),

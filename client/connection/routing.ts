@@ -13,6 +13,8 @@ import { Gathered, Tag, type Gather, type Lead } from '../wire/messages/messages
 import type { Placement } from '../wire/placement/placement.ts';
 import type { Key } from '../wire/messages/transaction.ts';
 import type { View } from '../wire/placement/view.ts';
+import { wallMsOf } from '../wire/instants.ts';
+import { timeOfVersion, type VersionLead } from '../wire/version-lead.ts';
 
 /** What became of the writes and transactions of a database handle so far. */
 export interface ClientStats {
@@ -35,6 +37,8 @@ export class Router {
   readonly stats = { attempts: 0, retries: 0, lost: 0, resolved: 0 } satisfies ClientStats;
   /** Why the cluster refuses the login; null if it does not. */
   lockout: string | null = null;
+  /** From the latest page of a list or watch; null unless versions are ahead of the nodes' clocks. */
+  versionLead: VersionLead | null = null;
   readonly #timers: CallTimers;
   readonly #connections: Connections;
 
@@ -47,6 +51,16 @@ export class Router {
         reject(error);
       });
     });
+  }
+
+  /** How far versions are ahead of the nodes' clocks. */
+  get clockLeadMs(): number {
+    return this.versionLead === null ? 0 : wallMsOf(this.versionLead[1]) - this.versionLead[2];
+  }
+
+  /** The time by the nodes' clocks at which this version was current. */
+  wallMsAt(version: number): number {
+    return timeOfVersion(version, this.versionLead);
   }
 
   private constructor(settings: Settings, environment: Environment, done: (error: DtpError | null) => void) {

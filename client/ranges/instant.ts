@@ -11,6 +11,8 @@ export type ReadTimestamp = number | Date | 'now';
 export interface Moment {
   readonly at: number;
   readonly line: string | null;
+  /** `at` was converted from a Date. A node corrects it if versions are ahead of the clocks. */
+  readonly isDate?: boolean;
 }
 
 export const present: Moment = { at: NEWEST, line: null };
@@ -30,5 +32,5 @@ export function momentOf(argument: string, instant: ReadTimestamp | undefined, e
       )
     : instant;
   if (!Number.isSafeInteger(at) || at < 0) throw invalid(argument, 'a version or a Date', instant);
-  return { at, line: null };
+  return types.isDate(instant) ? { at, line: null, isDate: true } : { at, line: null };
 }

@@ -10,10 +10,11 @@ import { backoffMs, errorOf, remedyFor } from '../connection/retry.ts';
 import type { Router } from '../connection/routing.ts';
 import type { Timer } from '../wire/environment.ts';
 import { DtpError } from '../wire/errors.ts';
-import { fieldsOf, type Fields } from '../wire/messages/fields.ts';
+import { fieldsOf, namesOf, type Fields } from '../wire/messages/fields.ts';
 import { Tag, type Failed } from '../wire/messages/messages.ts';
 import type { Ranged, RangeMessage, Watch } from '../wire/messages/range-messages.ts';
 import type { View } from '../wire/placement/view.ts';
+import { isVersionLead } from '../wire/version-lead.ts';
 
 export type Page = Omit<Fields<Ranged>, 'request'>;
 
@@ -118,7 +119,11 @@ export class PageCall extends Call<Page> implements Exchange {
 
   answered(answer: Answer): void {
     this.trace?.answered(this, answer);
-    if (answer[0] === Tag.ranged) return this.succeed(fieldsOf(answer));
+    if (answer[0] === Tag.ranged) {
+      const { lead } = namesOf(answer);
+      this.router.versionLead = isVersionLead(lead) ? lead : null;
+      return this.succeed(fieldsOf(answer));
+    }
     if (answer[0] === Tag.failed) return this.#failed(answer);
     this.fail(new DtpError('bad-message', `Node ${this.#peer?.id} sent an answer that does not match the request.`));
   }

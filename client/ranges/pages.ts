@@ -2,7 +2,6 @@
 import type { EncodedKey } from '../keys/keys.ts';
 import type { Router } from '../connection/routing.ts';
 import { keyRange, type KeyRange } from '../wire/placement/key-range.ts';
-import { wallMsOf } from '../wire/instants.ts';
 import { limits } from '../wire/limits.ts';
 import { Tag } from '../wire/messages/messages.ts';
 import { summaryOf } from '../wire/messages/packed-rows.ts';
@@ -84,7 +83,8 @@ export class Pager {
   /** Uses the nodes' time plus the elapsed time, so the client's wall clock does not matter. */
   #mayHaveExpired({ rows, at }: Page): boolean {
     if (this.#presentAskedMs === null) return false;
-    return summaryOf(rows).firstDueMs <= wallMsOf(at) + presentLagMs + this.#router.nowMs() - this.#presentAskedMs;
+    const elapsedMs = this.#router.nowMs() - this.#presentAskedMs;
+    return summaryOf(rows).firstDueMs <= this.#router.wallMsAt(at) + presentLagMs + elapsedMs;
   }
 
   /** A node deletes a page's expired keys only when current data is requested. */
@@ -130,9 +130,10 @@ export class Pager {
   }
 
   #question({ from, to, first, end }: KeyRange, limit: number, moreFlags = 0): PageRequest {
-    const { at, line } = this.moment;
+    const { at, line, isDate = false } = this.moment;
     const isLong = this.#rows >= limits.pageRowsMax && this.#scan.isUrgent !== true;
-    const flags = this.#scan.flags | moreFlags | (isLong ? RangeFlag.bulk | RangeFlag.hold : 0);
+    const flags =
+      this.#scan.flags | moreFlags | (isLong ? RangeFlag.bulk | RangeFlag.hold : 0) | (isDate ? RangeFlag.date : 0);
     return {
       route: this.#route,
       isWatch: false,

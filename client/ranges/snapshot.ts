@@ -9,7 +9,6 @@ import type { Parts, TypedKey, ValuesOf } from '../keys/space.ts';
 import { entryOf, type VersionedValue } from '../transaction/transaction.ts';
 import type { Timer } from '../wire/environment.ts';
 import { DtpError } from '../wire/errors.ts';
-import { wallMsOf } from '../wire/instants.ts';
 import { endOfKeys, keyRange } from '../wire/placement/key-range.ts';
 import { RangeFlag } from '../wire/messages/range-messages.ts';
 import { momentOf, type ReadTimestamp, type Moment } from './instant.ts';
@@ -59,7 +58,7 @@ export class Snapshot {
   /** Created by `db.snapshot`. */
   constructor(router: Router, { at, line, holdMs }: Page) {
     this.at = at;
-    this.time = new Date(wallMsOf(at));
+    this.time = new Date(router.wallMsAt(at));
     this.#router = router;
     this.#moment = { at, line };
     this.#renewal = this.#renewEvery(Math.max(renewalMsMin, holdMs / renewalsPerHold));

@@ -12,7 +12,7 @@ import type { KeyRange } from '../wire/placement/key-range.ts';
 import { limits } from '../wire/limits.ts';
 import { Tag } from '../wire/messages/messages.ts';
 import { noPackedRows, RowReader } from '../wire/messages/packed-rows.ts';
-import { EXPIRED, NEWEST } from '../wire/messages/range-messages.ts';
+import { EXPIRED, NEWEST, RangeFlag } from '../wire/messages/range-messages.ts';
 import type { Version } from '../wire/messages/transaction.ts';
 import { xxh32 } from '../wire/placement/xxh32.ts';
 import { Cursors } from './cursor.ts';
@@ -221,7 +221,7 @@ export class Watch<Value = unknown, K = readonly KeyPart[]> implements AsyncIter
 
   async #nextPage(): Promise<Page> {
     const { from, to, first, end } = this.#range;
-    const { at: since, line } = this.#fetched;
+    const { at: since, line, isDate = false } = this.#fetched;
     const { signal, timeoutMs } = this.#options;
     // Without a timeline ID, no node has validated the position yet. With a timeout, only the watch's own request can
     // report the cause.
@@ -249,7 +249,7 @@ export class Watch<Value = unknown, K = readonly KeyPart[]> implements AsyncIter
         end,
         since,
         this.#resume,
-        this.#flags,
+        this.#flags | (isDate ? RangeFlag.date : 0),
         line,
       ],
     });

@@ -9,8 +9,9 @@ export const presentRelease = { version: '0.4.0', protocolVersion, level: 4 } as
   version: string;
 };
 
-/** Messages with this tag or a higher one need feature level 3. */
+/** Messages with one of these tags or a higher one need that feature level. */
 export const firstTagOfLevel3 = 160;
+export const firstTagOfLevel4 = 200;
 
 /** Assumed for a node that reports no release. */
 export const firstRelease = { version: '0.1.0', protocolVersion: 1, level: 1 } as const satisfies Release & {

@@ -180,7 +180,7 @@ export class Sweeper {
       outbox,
       nowMs,
     } = this.#options;
-    const byMs = clock.wallMs - pass.lagMs;
+    const byMs = Math.max(0, clock.wallMs - pass.lagMs);
     const isLate = pass === this.#late;
     const dues: Due[] = [];
     const passedMax = this.#hasCallers ? passedBesideOthers : passedPerStep;

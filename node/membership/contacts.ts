@@ -19,6 +19,8 @@ const recentMs = 3_000;
 /** In a smaller cluster there is nothing to save. */
 const membersMin = 6;
 
+const routineTags: ReadonlySet<Tag> = new Set([Tag.marks, Tag.claims, Tag.clockWanted, Tag.clockIs]);
+
 export class Contacts {
   readonly #options: ContactsOptions;
   #neighbours: ReadonlySet<string> = new Set();
@@ -40,7 +42,7 @@ export class Contacts {
   }
 
   sent(to: string, tag: Tag): void {
-    if (tag !== Tag.marks && tag !== Tag.claims) this.#addressed.add(to);
+    if (!routineTags.has(tag)) this.#addressed.add(to);
   }
 
   /** A node that has just connected may have missed messages. */

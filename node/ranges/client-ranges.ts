@@ -2,16 +2,19 @@
 import type { ErrorCode } from '../../client/wire/errors.ts';
 import { ticksPerMs } from '../../client/wire/instants.ts';
 import { limits } from '../../client/wire/limits.ts';
+import { addNames } from '../../client/wire/messages/fields.ts';
 import { Tag } from '../../client/wire/messages/messages.ts';
 import { noPackedRows, summaryOf, unpackRows } from '../../client/wire/messages/packed-rows.ts';
 import {
   NEWEST,
   RangeFlag,
   type PackedRows,
+  type Ranged,
   type RangeMessage,
   type Watch,
 } from '../../client/wire/messages/range-messages.ts';
 import type { Key, Version } from '../../client/wire/messages/transaction.ts';
+import { versionAtTime } from '../../client/wire/version-lead.ts';
 import type { Client } from '../commit/client.ts';
 import type { HybridClock } from '../commit/clock.ts';
 import type { Expirer } from '../commit/reads/expirer.ts';
@@ -26,7 +29,7 @@ import type { Watches } from './watches.ts';
 
 export interface ClientRangesOptions {
   readonly topology: Topology;
-  readonly clock: Pick<HybridClock, 'wall' | 'wallMs'>;
+  readonly clock: Pick<HybridClock, 'wall' | 'wallMs' | 'lead'>;
   readonly scans: Pick<Scans, 'read' | 'verify' | 'pendingCount'>;
   readonly watches: Pick<Watches, 'add' | 'count'>;
   readonly horizon: Pick<Horizon, 'hold' | 'holdMs' | 'windowMs'>;
@@ -56,7 +59,7 @@ export class ClientRanges {
 
   onRange(
     client: Client,
-    [, request, deadlineMs, epoch, from, to, first, end, at, rowsWanted, flags, timeline]: RangeMessage,
+    [, request, deadlineMs, epoch, from, to, first, end, wantedAt, rowsWanted, flags, timeline]: RangeMessage,
   ): void {
     const {
       scans,
@@ -69,6 +72,7 @@ export class ClientRanges {
       clock: { wallMs },
     } = this.#options;
     const failed: ScanFailed = (code, why) => client.send([Tag.failed, request, code, why]);
+    const at = this.#versionOf(wantedAt, flags);
     const rejection = this.#rejection(epoch, timeline, at);
     if (rejection !== null) return failed(...rejection);
     const has = (flag: number): boolean => (flags & flag) !== 0;
@@ -106,10 +110,11 @@ export class ClientRanges {
 
   onWatch(
     client: Client,
-    [, request, deadlineMs, epoch, from, to, first, end, since, resume, flags, timeline]: Watch,
+    [, request, deadlineMs, epoch, from, to, first, end, wantedSince, resume, flags, timeline]: Watch,
   ): void {
     const { scans, watches, nowMs } = this.#options;
     const failed: ScanFailed = (code, why) => client.send([Tag.failed, request, code, why]);
+    const since = this.#versionOf(wantedSince, flags);
     const rejection = this.#rejection(epoch, timeline, since);
     if (rejection !== null) return failed(...rejection);
     const range = { from, to, first, end };
@@ -125,23 +130,19 @@ export class ClientRanges {
     );
   }
 
+  #versionOf(timestamp: number, flags: number): Version {
+    return (flags & RangeFlag.date) === 0 ? timestamp : versionAtTime(timestamp, this.#options.clock.lead);
+  }
+
   #responder(client: Client, request: number, isCount: boolean): (page: Page<PackedRows>) => void {
-    const { timeline, horizon } = this.#options;
+    const { timeline, horizon, clock } = this.#options;
     const asked = timeline.current as string;
     return ({ rows, upTo, next }) => {
       if (timeline.current !== asked)
-        client.send([Tag.failed, request, 'not-ready', 'the cluster was restored during the request']);
-      else
-        client.send([
-          Tag.ranged,
-          request,
-          upTo,
-          asked,
-          isCount ? noPackedRows : rows,
-          summaryOf(rows).count,
-          next,
-          horizon.holdMs,
-        ]);
+        return client.send([Tag.failed, request, 'not-ready', 'the cluster was restored during the request']);
+      const [sent, { count }, { lead }] = [isCount ? noPackedRows : rows, summaryOf(rows), clock];
+      const answer: Ranged = [Tag.ranged, request, upTo, asked, sent, count, next, horizon.holdMs];
+      client.send(lead === null ? answer : addNames(answer, { lead }));
     };
   }
 

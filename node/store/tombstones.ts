@@ -26,6 +26,8 @@ export class Tombstones {
   #keptTotal = 0;
   /** Partitions whose record could not be read back: what became of keys that are absent there is not known any more. */
   readonly damaged = new Set<number>();
+  /** Partitions whose stored timestamp is above 2^53, and counts as 0 (commit/replica/overflowed-timestamps.ts). */
+  readonly overflowed = new Set<number>();
 
   /** Takes back what the table has. */
   constructor(table: Pick<Table, 'range'>, partitions: number) {
@@ -39,7 +41,8 @@ export class Tombstones {
         this.damaged.add(partition);
         continue;
       }
-      this.#collected[partition] = value.readDoubleLE(0);
+      if (value.readDoubleLE(0) > Number.MAX_SAFE_INTEGER) this.overflowed.add(partition);
+      else this.#collected[partition] = value.readDoubleLE(0);
       this.#kept[partition] = value.readUInt32LE(8);
       this.#keptTotal += value.readUInt32LE(8);
     }

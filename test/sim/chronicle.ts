@@ -9,6 +9,7 @@ import { fieldsOf } from '../../client/wire/messages/fields.ts';
 import { wallMsOf } from '../../client/wire/instants.ts';
 import { Tag, type Commit } from '../../client/wire/messages/messages.ts';
 import { ABORT, type Value } from '../../client/wire/messages/transaction.ts';
+import { dueMsOf, ExpiryKind, hasExpiry, withExpiry, withoutExpiry } from '../../client/wire/values/expiry.ts';
 import { Kind, type JournalRecord } from '../../node/store/records.ts';
 import { Commits, contentOf, membersOf, type Seen, type Write } from '../../node/testing/checker/commits.ts';
 import { checkReadings, writeInWords, type Reading } from './checker/instants.ts';
@@ -24,6 +25,26 @@ import type { World } from '../../node/testing/world/world.ts';
 /** Limits the report, because one lost version affects every later list. */
 const examplesMax = 5;
 
+/** How far a node's estimate of the other clocks may be off: the tolerance, and their drift between two readings. */
+const clockErrorMs = 5_000;
+
+interface Acknowledged extends Omit<Write, 'commit'> {
+  /** Bounds on all wall clocks between the request and its answer. */
+  readonly clocksMs: { readonly least: number; readonly most: number };
+}
+
+/** A coordinator may replace a duration by the time of expiry, if it counts from a time that some clock showed. */
+function isFixedExpiryOf(stored: Value, { value, clocksMs }: Acknowledged): boolean {
+  if (stored === null || value?.[1] !== ExpiryKind.after || !hasExpiry(value)) return false;
+  const dueMs = dueMsOf(stored, 0) ?? NaN;
+  const startMs = dueMs - ((dueMsOf(value, 0) as number) - wallMsOf(0));
+  return (
+    Buffer.compare(stored, withExpiry(withoutExpiry(value), ExpiryKind.at, dueMs)) === 0 &&
+    startMs >= clocksMs.least - clockErrorMs &&
+    startMs <= clocksMs.most + clockErrorMs
+  );
+}
+
 const bytesOf = (value: Value): Buffer | null => value && Buffer.from(value);
 
 export class Chronicle implements Rule {
@@ -38,14 +59,14 @@ export class Chronicle implements Rule {
   readonly #world: World;
   readonly #confirmed: Seen[] = [];
   /** The sets and deletes that were acknowledged, with the version that the client was told. */
-  readonly #acknowledged: Omit<Write, 'commit'>[] = [];
+  readonly #acknowledged: Acknowledged[] = [];
   /** By voter and transaction. */
   readonly #bodies = new Map<string, Uint8Array>();
   /** The clock of each transaction's slowest voter. */
   readonly #clocksMs = new Map<string, number>();
   readonly #committed = new Set<string>();
   /** By process, connection and request. */
-  readonly #requests = new Map<string, Commit>();
+  readonly #requests = new Map<string, { commit: Commit; atMs: number }>();
   /** By coordinator, number and version. */
   readonly #acknowledgedMs = new Map<string, number>();
 
@@ -77,7 +98,7 @@ export class Chronicle implements Rule {
 
   received({ process, connection, message, directory }: Observed): void {
     if (message[0] !== Tag.commit || directory.level === 1) return;
-    this.#requests.set(`${process} ${connection} ${fieldsOf(message).request}`, message);
+    this.#requests.set(`${process} ${connection} ${fieldsOf(message).request}`, { commit: message, atMs: this.nowMs });
   }
 
   sent({ atMs, from, to, process, connection, message }: Observed): void {
@@ -85,11 +106,14 @@ export class Chronicle implements Rule {
     const { request, version } = fieldsOf(message);
     const asked = this.#requests.get(`${process} ${connection} ${request}`);
     if (asked === undefined) return;
-    const { number, body } = fieldsOf(asked);
+    const { number, body } = fieldsOf(asked.commit);
     if (version === 0) this.#confirmed.push({ name: `request ${request} of ${to} to ${process}`, ...contentOf(body) });
     if (version === 0) return;
     this.#acknowledgedMs.set(`${from} ${number} ${version}`, atMs);
-    for (const [key, value] of contentOf(body).writes) this.#acknowledged.push({ key, version, value });
+    const { least, most } = this.clocksMs;
+    // No clock runs at twice the correct speed.
+    const clocksMs = { least: least - 2 * (this.nowMs - asked.atMs), most };
+    for (const [key, value] of contentOf(body).writes) this.#acknowledged.push({ key, version, value, clocksMs });
   }
 
   /** Precondition: everything is decided. */
@@ -104,9 +128,11 @@ export class Chronicle implements Rule {
 
   /** At the version that its client was told, a key holds what that client wrote. */
   #checkAcknowledged(): string[] {
-    return this.#acknowledged.flatMap(({ key, version, value }) => {
+    return this.#acknowledged.flatMap((acknowledged) => {
+      const { key, version, value } = acknowledged;
       const write = this.commits.writeAt(key, version);
       if (write?.version !== version || isDeepStrictEqual(bytesOf(write.value), bytesOf(value))) return [];
+      if (isFixedExpiryOf(write.value, acknowledged)) return [];
       const what = `${words.key(key)}=${words.value(value)} was acknowledged at ${words.version(version)}`;
       return [`shared-version: ${what}, which is the version of ${writeInWords(write)}`];
     });

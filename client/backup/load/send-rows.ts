@@ -3,7 +3,6 @@ import { BlockWriter } from '../../formats/blocks/block.ts';
 import { digestAt, leafAt, LeafDigest, leafDigestBytes, type Layout } from '../../formats/blocks/leaves.ts';
 import { TransferSize } from '../../formats/blocks/transfer-size.ts';
 import { DtpError } from '../../wire/errors.ts';
-import { wallMsOf } from '../../wire/instants.ts';
 import { Tag } from '../../wire/messages/messages.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
 import { slotOf } from '../../wire/placement/table-order.ts';
@@ -116,7 +115,7 @@ export async function sendRows(
     unreportedBytes = 0;
     onProgress(counts.keys + counts.expired + counts.malformed);
   };
-  const nowMs = wallMsOf(version);
+  const nowMs = router.wallMsAt(version);
   for await (const batch of source) {
     for (const { key, value } of batch) {
       if (!isTupleKey(key)) counts.malformed++;

@@ -2,7 +2,6 @@
 import { lstatSync } from 'node:fs';
 import type { Command } from 'commander';
 import { allKeys } from '../../backup/rows.ts';
-import { wallMsOf } from '../../wire/instants.ts';
 import { isFeatureKey } from '../../wire/placement/feature-range.ts';
 import { atOption, boundsOf } from '../backup/arguments.ts';
 import { counted, withBulkOptions, withCluster } from '../backup/bulk.ts';
@@ -55,7 +54,7 @@ export function registerExport(program: Command, terminal: Terminal): void {
         }
         if (file === '-') return print(textOf(read, file, options), terminal);
         await writeAtomically(file, textOf(read, file, options));
-        const time = new Date(wallMsOf(instant.at)).toISOString();
+        const time = new Date(cluster.wallMsAt(instant.at)).toISOString();
         if (options.json === true) terminal.out(JSON.stringify({ file, keys, instant: instant.at, time }));
         else terminal.out(`${file}: ${counted(keys, 'key')} as of ${time}`);
       }),

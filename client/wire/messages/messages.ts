@@ -157,6 +157,10 @@ const clusterMessages = {
   stopping: message(104),
   /** A node's answer to `stopping`: nothing that it has started needs the receiver any more. */
   farewell: message(113),
+  /** Asks for the receiver's clock. `askedAtMs` is returned. `wasSet`: the sender's own clock was set, and should be read again. */
+  clockWanted: message(200, ['askedAtMs', finite], ['wasSet', bool]),
+  /** `wallMs`: since 1970. `timestamp`: the latest one that the sender knows. */
+  clockIs: message(201, ['askedAtMs', finite], ['wallMs', finite], ['timestamp', uint]),
   /** Pushed to clients: the node has adopted this view. The format is that of a welcome. */
   view: message(114, ['view', map]),
   viewWanted: message(115, request),

@@ -3,11 +3,13 @@ import type { ErrorCode } from '../../../client/wire/errors.ts';
 import { fieldsOf } from '../../../client/wire/messages/fields.ts';
 import { limits } from '../../../client/wire/limits.ts';
 import type { Commit } from '../../../client/wire/messages/messages.ts';
+import { isReserved } from '../../../client/wire/placement/reserved-keys.ts';
 import { objectionToEpoch } from '../../membership/client-view.ts';
 import { groupDown, groupDownAmong } from '../../membership/reachable.ts';
 import type { Topology } from '../../membership/topology.ts';
 import type { Store } from '../../store/store.ts';
 import { parseBody, type ParsedBody } from '../body.ts';
+import type { HybridClock } from '../clock.ts';
 import type { CommitProtocol } from '../protocols/protocol.ts';
 import { protocols } from '../protocols/registry.ts';
 import { placeFor, type Place } from './key-queue.ts';
@@ -16,6 +18,7 @@ import { bodyBytesMax, tooLarge } from './pending-commit.ts';
 
 export interface CommitAdmissionOptions {
   readonly topology: Topology;
+  readonly clock: Pick<HybridClock, 'fault'>;
   readonly store: Pick<Store, 'admission' | 'ownIdentity'>;
   /** Whether a node is up and will stay up for the duration of a transaction. */
   readonly isStaying: (node: string) => boolean;
@@ -102,7 +105,15 @@ export class CommitAdmission {
       groupDown(topology, isStaying, place.keys) ??
       (body.ranges.length === 0 ? null : groupDownAmong(topology, isStaying, body.partitions));
     if (down !== null) return refused('unavailable', down);
-    const obstacle = body.writeKeys.length + operands.length > 0 ? this.writeObstacle : null;
+    const writes = body.writeKeys.length + operands.length > 0;
+    const obstacle = writes ? (this.writeObstacle ?? this.#clockObstacle(place)) : null;
     return obstacle === null ? { protocolNumber, protocol, body, place } : refused('unavailable', obstacle);
+  }
+
+  /** System keys are exempt, so that a cluster still starts and can be administered. */
+  #clockObstacle({ keys }: Place): string | null {
+    const { clock, topology } = this.#options;
+    const { fault } = clock;
+    return fault === null || keys.every(isReserved) ? null : `on node ${topology.self} ${fault}`;
   }
 }

@@ -28,6 +28,7 @@ import { CommitTrace } from './commit-trace.ts';
 import type { CommitsOptions } from './commits-options.ts';
 import { CongestionWindow } from './congestion-window.ts';
 import { inabilities, moved, type Refusal } from './coordination.ts';
+import { fixExpiries } from './fixed-expiries.ts';
 import type { CommitLoad } from './single-coordinator.ts';
 import { KeyQueue, meet, placeFor } from './key-queue.ts';
 import { Numbers } from './numbers.ts';
@@ -381,6 +382,7 @@ export class Commits {
 
   #start(commit: PendingCommit): void {
     const { clock, topology } = this.#options;
+    fixExpiries(commit, clock, topology.partitionOf);
     const { number, protocolNumber, protocol, bytes, body, isAlone, isRecorded, deadlineAtMs } = commit;
     if (topology.hasMoved(body.partitions, commit.epoch)) return this.#lost(commit, moved);
     if (isRecorded && bytes.length + (this.#options.recorder?.extraBytes(body) ?? 0) > bodyBytesMax) {

@@ -30,6 +30,7 @@ import {
   accept, isAboutTransaction, journalOf, newRecord, promise, readAccepted, readBallot, readOutcome, readPrepared, transitions, vote,
   type OwnVote, type TransactionRecord, type TxnRecord,
 } from './record.ts';
+import { isOverflowed, isOverflowedVote } from './overflowed-timestamps.ts';
 import { ReadWatermarks } from './read-watermarks.ts';
 import { RetainedOutcomes } from './retention.ts';
 import { HeuristicOutcomes } from './heuristic-outcomes.ts';
@@ -74,6 +75,7 @@ export class Ledger implements JournalOwner {
   }
 
   replay(record: JournalRecord): void {
+    if (isOverflowedVote(record)) return;
     if (record[0] === Kind.ceiling) this.readWatermarks.raiseToCeiling(record[1]);
     this.#apply(record);
   }
@@ -218,7 +220,7 @@ export class Ledger implements JournalOwner {
 
   /** Takes back what `persist` gave, before the replay. */
   restore(suffix: string, value: Buffer): void {
-    if (suffix === 'clock') return this.#clock.observe(Number(value.toString()));
+    if (suffix === 'clock') return isOverflowed(Number(String(value))) ? undefined : this.#clock.observe(Number(String(value)));
     const isKnown = [this.readWatermarks, this.histories, this.heuristicOutcomes].some((part) => part.restore(suffix, value));
     invariant(isKnown || this.#retained.restore(suffix, value, this.#nowMs()), 'unknown state in the store', suffix);
   }

@@ -114,7 +114,7 @@ export class Participant {
       if (this.#ledger.find({ node, incarnation, number: other }) !== undefined) return this.#voteNo(from, id, Vote.superseded, 0);
       if (this.#ledger.hasForgotten({ node, incarnation, number: other })) return this.#voteNo(from, id, Vote.unsure, 0);
     }
-    if (parsed.dueMs > 0 && this.#clock.wallMs < parsed.dueMs) return this.#voteNo(from, id, Vote.superseded, 0);
+    if (parsed.dueMs > 0 && this.#clock.ownWallMs < parsed.dueMs) return this.#voteNo(from, id, Vote.superseded, 0);
     if (this.#recorder?.allows(parsed) === false) return this.#voteNo(from, id, Vote.conflict, 0);
     const objection = this.#ledger.objection(parsed);
     if (objection?.vote === Vote.stale) return this.#voteNo(from, id, Vote.stale, objection.version, objection.key);

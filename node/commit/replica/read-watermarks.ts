@@ -40,6 +40,18 @@ export class ReadWatermarks {
     this.#least = Math.max(this.#least, ceiling);
   }
 
+  get all(): number[] {
+    return [this.ceiling, this.#least, ...this.#timestamps];
+  }
+
+  /** Only for overflowed-timestamps.ts. */
+  lowerTo(timestamp: number): void {
+    this.#timestamps.fill(timestamp);
+    this.#least = timestamp;
+    this.ceiling = timestamp;
+    this.#changed = true;
+  }
+
   /** What changed since the last call, as table puts. */
   persist(): [suffix: string, value: Buffer][] {
     const ceiling = Math.max(this.ceiling, this.#least);

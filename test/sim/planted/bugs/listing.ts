@@ -192,7 +192,7 @@ export const listingBugs: readonly PlantedBug[] = [
     faults: ['clock-jump'],
     wrong: 'Replicas delete expired keys by the clock of the requesting node.',
     patches: [
-      { module: 'node/commit/replica/participant.ts', find: 'this.$clock.wallMs < $parsed.dueMs', replace: 'false' },
+      { module: 'node/commit/replica/participant.ts', find: 'this.$clock.ownWallMs < $parsed.dueMs', replace: 'false' },
     ],
   },
   {
