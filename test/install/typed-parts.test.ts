@@ -20,13 +20,18 @@ await db.set(order(17), { item: 1, tags: [] });
 space<Order>('order', { by: { tag: (o) => o.tags } });
 // @ts-expect-error
 line.by.size(1);
+// @ts-expect-error
+line.by.count.equals({ start: 1 });
+// @ts-expect-error
+line.by.count.range(1);
+[line.by.count(1), line.by.count({ end: 1 }), line.by.count.range(), line.by.count.range(1, { end: 2 })];
 space<Order>('order', { by: { tag: (o) => new Set(o.tags), both: (o) => [o.item, o.tags.length] } });
 
 const item: string | undefined = (await db.get(order(17)))?.item;
 const numbers: number[] = [];
 for await (const { key: [, id], value } of db.list(order)) numbers.push(id, value.tags.length);
 for await (const { key } of db.list(order, { keysOnly: true })) numbers.push(key[1]);
-for await (const { key, value } of db.list(order.by.item('tea'))) numbers.push(key[1], value.item.length);
+for await (const { key, value } of db.list(order.by.item.equals('tea'))) numbers.push(key[1], value.item.length);
 for await (const { key } of db.list(order.family('bob'))) numbers.push(key[0][1].length);
 for await (const { key } of db.list({ after: order(1) })) await db.set(key, { item: key[1].toFixed(), tags: [] });
 for await (const { changes } of db.watch(order)) numbers.push(...changes.map(({ key }) => key[1]));
