@@ -5,6 +5,7 @@
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import path from 'node:path';
+import { embeddedNodeId } from '../wire/embedded.ts';
 import { ClusterFile, clusterFileName, dataDirectoryDefault, type ConfiguredTls } from './cluster-file.ts';
 import { ClusterFileError } from './fault.ts';
 import { addressesNotedIn } from './known-members.ts';
@@ -131,6 +132,12 @@ export function addressesBy(file: ClusterFile): string[] {
 }
 
 export function noConfiguration(): ClusterFileError {
+  if (existsSync(path.join(dataDirectoryDefault, embeddedNodeId, 'embedded.json'))) {
+    return new ClusterFileError(
+      `There is no cluster in ${process.cwd()}, but ./${dataDirectoryDefault} holds an embedded database. ` +
+        `To use it, pass --data ./${dataDirectoryDefault}, or in a program call open('./${dataDirectoryDefault}').`,
+    );
+  }
   return new ClusterFileError(
     `There is no cluster in ${process.cwd()}: ` +
       `no ${clusterFileName} here or above, and no nodes in ${nodesVariable}. To start one here: npx dtp up. ` +

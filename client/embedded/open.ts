@@ -17,7 +17,7 @@ export interface OpenOptions extends Omit<ConnectOptions, 'nodes'> {
   create?: boolean | undefined;
   /** Turns the audit log of a directory or of `':memory:'` on or off. A directory keeps the setting. */
   audit?: AuditOption | boolean | undefined;
-  /** Encrypts the directory, also one that was in plain text until now. Every process that opens it needs the key. */
+  /** Encrypts the directory, also an existing one. Every process that opens it needs the key. No effect with addresses. */
   encryption?: EncryptionOptions | undefined;
   /** Receives the log of the node while it runs in this process. By default nothing is logged. */
   onLog?: ((event: LogEvent) => void) | undefined;
@@ -52,7 +52,7 @@ export async function open(location: string | URL | readonly string[], options: 
     const create = flagOf('create', createOption ?? true);
     const audit = auditSettingsOf(auditOption);
     if (onLog !== undefined && typeof onLog !== 'function') throw invalid('onLog', 'a function', onLog);
-    const encryption = encryptionOption(encryptionGiven, { isCluster: typeof parsed !== 'string' });
+    const encryption = encryptionOption(encryptionGiven, { isCluster: false });
     if (typeof parsed !== 'string') return await connect({ ...connectOptions, nodes: parsed });
     return await openEmbedded({ location: parsed, create, audit, encryption, onLog }, connectOptions);
   } catch (error) {

@@ -4,9 +4,9 @@
  */
 import * as fs from 'node:fs';
 import { dirname, join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { auditBytes, type AuditSettings } from '../../client/formats/audit/settings.ts';
+import { startTimer } from '../../client/wire/real-clock.ts';
 import { syncDirectory } from '../runtime/sync-directory.ts';
 import { explain, failure } from './failures.ts';
 import { lockForApplication } from './precedence.ts';
@@ -46,7 +46,7 @@ export async function storeAuditSettings(directory: string, settings: AuditSetti
       }
       const what = 'the database is open with other audit settings';
       if (waitedMs >= waitMsMax) throw failure(location, 'in-use', what, 'Close it everywhere, then open it again.');
-      await sleep(pollMs);
+      await new Promise<void>((resume) => startTimer(resume, pollMs));
     }
   } catch (error) {
     throw explain(location, error);

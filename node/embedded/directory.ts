@@ -10,15 +10,23 @@ import { startTimer } from '../../client/wire/real-clock.ts';
 import { labelOf } from '../membership/store-label.ts';
 import type { DirectoryLock } from '../runtime/directory-lock.ts';
 import { RealDisk } from '../runtime/real-disk.ts';
-import type { Log, LogFile, Put } from '../runtime/runtime.ts';
+import type { Log, Put } from '../runtime/runtime.ts';
 import { clearStage, isInterrupted } from '../runtime/staging.ts';
 import { readAuditSettings, storeAuditSettings } from './audit-settings.ts';
 import { DirectoryKeys } from './directory-keys.ts';
-import { clusterMemberFailure, failure } from './failures.ts';
+import { clusterMemberFailure, failure, replacedFailure } from './failures.ts';
 import type { EmbeddedDisk } from './guarded-disk.ts';
 import { HostedNode } from './hosted-node.ts';
 import { InlineWrites } from './inline-writes.ts';
-import { checkFreeSpace, nodeDirectoryOf, prepareDirectory, readIdentity, segmentBytes } from './layout.ts';
+import {
+  checkFreeSpace,
+  checkHasTable,
+  nodeDirectoryOf,
+  noteStarted,
+  prepareDirectory,
+  readIdentity,
+  segmentBytes,
+} from './layout.ts';
 import { lockForApplication } from './precedence.ts';
 import { configFor, type Identity } from './settings.ts';
 import { dialDirectory, listenInDirectory } from './socket.ts';
@@ -35,18 +43,21 @@ const segmentsAtStartMax = 6;
 const storeSettings = { journalSegmentBytes: segmentBytes, checkpointIntervalMs: 3_000 };
 
 /** The handles of a thread share one node. Other threads and other copies of this module use the socket. */
-const supervisors = new Map<string, Supervisor>();
+const supervisors = new Map<string, { readonly storage: DirectoryStorage; readonly supervisor: Supervisor }>();
 /** LMDB cannot reopen a halted table in the same process. */
 const haltedTables = new Map<string, DtpError>();
 
 export async function attach(options: AttachOptions): Promise<Attachment> {
+  // The native module for file locks needs a function that Deno lacks, and calling it ends the process.
+  if ('Deno' in globalThis) {
+    const advice = "Open ':memory:', or serve the directory with dtp node --data on Node.js and open its address.";
+    throw failure(options.location, 'not-supported', 'Deno cannot open a directory', advice);
+  }
   const keys = await DirectoryKeys.fetch(options.location, options.encryption);
   const storage = new DirectoryStorage(options.location, prepareDirectory(options.location, options.create), keys);
   await keys.check({ mayFetch: false });
   if (options.audit !== undefined) await storeAuditSettings(nodeDirectoryOf(options.location), options.audit);
-  const supervisor = supervisors.get(storage.id) ?? new Supervisor(storage, () => supervisors.delete(storage.id));
-  supervisors.set(storage.id, supervisor);
-  const attachment = await supervisor.attach(options);
+  const attachment = await supervisorOf(storage).attach(options);
   try {
     // The directory may have been encrypted meanwhile.
     await keys.check({ mayFetch: true });
@@ -58,10 +69,22 @@ export async function attach(options: AttachOptions): Promise<Attachment> {
   }
 }
 
+function supervisorOf(storage: DirectoryStorage): Supervisor {
+  const shared = supervisors.get(storage.id);
+  if (shared?.storage.isReplaced === false) return shared.supervisor;
+  const supervisor = new Supervisor(storage, () => {
+    if (supervisors.get(storage.id)?.storage === storage) supervisors.delete(storage.id);
+  });
+  supervisors.set(storage.id, { storage, supervisor });
+  return supervisor;
+}
+
 class DirectoryStorage implements Storage {
   readonly location: string;
   /** The same for all paths that lead to this directory, and different for a new directory at the same path. */
   readonly id: string;
+  /** The node found its files replaced. The directory itself may be the same, so `id` need not show that. */
+  isReplaced = false;
   readonly #directory: string;
   readonly #identity: Identity;
   readonly #keys: DirectoryKeys;
@@ -94,6 +117,7 @@ class DirectoryStorage implements Storage {
     if (lock.warning !== undefined) log.warn({ directory: this.#directory }, lock.warning);
     try {
       const node = await this.#startNode(log);
+      noteStarted(this.#directory, log);
       return { node, released: this.#serve(node, lock, log) };
     } catch (error) {
       this.#noteHalt(error as DtpError);
@@ -108,12 +132,13 @@ class DirectoryStorage implements Storage {
     if (note !== null && note.view.members.length > 1) throw clusterMemberFailure(location, note.view.members);
     if (isInterrupted(this.#directory))
       throw failure(location, 'damaged', 'a restore was interrupted', 'Run it again.');
+    checkHasTable(location);
     checkFreeSpace(location);
     clearStage(this.#directory);
     const config = configFor(this.#identity, note?.url ?? embeddedUrl, storeSettings);
     const guard = (): void => this.#checkNotReplaced();
     const encryption = await this.#keys.open(labelOf(config.view, embeddedNodeId), log, guard);
-    const disk = new CheckedDisk(this.#directory, guard, encryption?.tableCipher);
+    const disk = new DirectoryDisk(this.#directory, encryption?.tableCipher);
     const options = {
       location,
       disk,
@@ -137,7 +162,7 @@ class DirectoryStorage implements Storage {
     const stopListening = await listenInDirectory(this.#directory, handlers).catch(
       warn('the socket cannot be created, so no other process can open this database'),
     );
-    await node.stopping;
+    this.isReplaced ||= (await node.stopping)?.details['reason'] === 'replaced';
     await stopListening?.().catch(warn('the socket cannot be closed'));
     this.#noteHalt(await node.closed);
     await lock.release().catch(warn('the lock cannot be released'));
@@ -156,39 +181,19 @@ class DirectoryStorage implements Storage {
 
   /** An open handle must neither create an empty database nor write into another one. */
   #checkNotReplaced(): void {
-    if (this.#currentId() === this.id) return;
-    const what = 'the directory was deleted, moved or replaced while the database was open';
-    throw failure(this.location, 'replaced', what, 'Close this handle, and open the database again.');
+    if (this.isReplaced || this.#currentId() !== this.id) throw replacedFailure(this.location);
   }
 }
 
-/** The journal opens, renames and removes its files by path. */
-class CheckedDisk extends RealDisk implements EmbeddedDisk {
+class DirectoryDisk extends RealDisk implements EmbeddedDisk {
   readonly #tableFile: string;
-  readonly #check: () => void;
 
-  constructor(directory: string, check: () => void, cipher: Cipher | undefined) {
+  constructor(directory: string, cipher: Cipher | undefined) {
     super(directory, new InlineWrites(), cipher);
     this.#tableFile = join(directory, 'data', 'data.mdb');
-    this.#check = check;
   }
 
   lackOfRoomFor(puts: readonly Put[]): Error | null {
     return lackOfRoomFor(this.#tableFile, puts);
-  }
-
-  override openLog(name: string, sizeBytes: number): LogFile {
-    this.#check();
-    return super.openLog(name, sizeBytes);
-  }
-
-  override renameLog(from: string, to: string): void {
-    this.#check();
-    super.renameLog(from, to);
-  }
-
-  override removeLog(name: string): void {
-    this.#check();
-    super.removeLog(name);
   }
 }

@@ -6,6 +6,7 @@ import type { Member } from '../../client/wire/placement/view.ts';
 
 const codes = {
   'not-a-directory': 'invalid-argument',
+  'not-supported': 'not-supported',
   'not-found': 'invalid-argument',
   permission: 'invalid-argument',
   'network-file-system': 'invalid-argument',
@@ -54,7 +55,14 @@ const halted: Explanation = [
   'Check the disk, and restart this process.',
 ];
 const mismatch: Explanation = ['damaged', 'the data does not belong to its embedded.json', restoreAdvice];
+const replaced: Explanation = [
+  'replaced',
+  'the directory was deleted, moved or replaced while the database was open',
+  'Close this handle, and open the database again.',
+];
 const tooManyFiles: Explanation = ['limit', 'too many files are open', 'Raise the limit (ulimit -n).'];
+
+export const replacedFailure = (location: string): DtpError => failure(location, ...replaced);
 
 /** By the `code` of an error, or else its name. */
 const explanations: Readonly<Record<string, Explanation>> = {
@@ -78,6 +86,7 @@ const explanations: Readonly<Record<string, Explanation>> = {
   'corrupt-table': damaged,
   'corrupt-value': damaged,
   'corrupt-keyring': damaged,
+  displaced: replaced,
   TableHalted: halted,
   restart: halted,
   'write-failed': ['io-error', 'the disk refuses writes', 'Check the disk and its free space.'],

@@ -58,6 +58,10 @@ export class GuardedDisk implements Disk {
     await this.#closeTable?.();
   }
 
+  displacement(): string | null {
+    return this.#disk.displacement?.() ?? null;
+  }
+
   logs(): string[] {
     return this.#disk.logs();
   }

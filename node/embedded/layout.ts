@@ -9,13 +9,17 @@ import { dirname, join } from 'node:path';
 import { networkFileSystem } from '../../client/config/network-file-system.ts';
 import { hasData } from '../../client/config/view-note.ts';
 import { embeddedNodeId } from '../../client/wire/embedded.ts';
+import { hasTableIn } from '../runtime/in-place.ts';
 import { checkRights, nearest } from '../runtime/rights.ts';
+import type { Log } from '../runtime/runtime.ts';
 import { syncDirectory } from '../runtime/sync-directory.ts';
 import { explain, failure, restoreAdvice } from './failures.ts';
 import { newIdentity, type Identity } from './settings.ts';
 import { freeBytesAt } from './table-room.ts';
 
 const identityFile = 'embedded.json';
+/** Present until a node has started in the directory. Without it, a missing table is a loss. */
+const unusedFile = 'unused';
 /** The default of a cluster, because the number cannot change when the database grows into one. */
 const partitions = 1_024;
 /** A journal segment is allocated in full, so this is most of the size of a new directory. */
@@ -58,6 +62,26 @@ export function prepareDirectory(location: string, mayCreate: boolean): Identity
   }
 }
 
+/** A node would start with an empty table, and hide the loss. */
+export function checkHasTable(location: string): void {
+  const directory = nodeDirectoryOf(location);
+  // In this order, because another process may be starting its node.
+  if (fs.existsSync(join(directory, unusedFile)) || hasTableIn(join(directory, 'data'))) return;
+  const advice = `${restoreAdvice} To start with an empty database, delete ${directory}.`;
+  throw failure(location, 'damaged', `${join(directory, 'data', 'data.mdb')} is missing or empty`, advice);
+}
+
+/** Call when a node has opened its store. Never throws. */
+export function noteStarted(directory: string, log: Pick<Log, 'warn'>): void {
+  try {
+    if (!fs.existsSync(join(directory, unusedFile))) return;
+    fs.rmSync(join(directory, unusedFile));
+    syncDirectory(directory);
+  } catch (error) {
+    log.warn({ error: (error as Error).message }, 'a loss of all files of this database would go unnoticed');
+  }
+}
+
 export function checkFreeSpace(location: string): void {
   const freeBytes = freeBytesAt(nearest(location));
   if (freeBytes >= freeBytesMin) return;
@@ -83,7 +107,9 @@ function checkOwner(location: string, directory: string): void {
   const user = process.geteuid?.();
   if (owner === undefined || user === undefined || owner === user) return;
   const what = `this database belongs to user ${owner}, and this process runs as user ${user}`;
-  throw failure(location, 'permission', what, `Run as that user, or change the owner: chown -R ${user} ${directory}`);
+  // The application could not open a database that was given to root.
+  const handOver = user === 0 ? '' : ` If no program of that user needs it: sudo chown -R ${user} ${directory}`;
+  throw failure(location, 'permission', what, `Run as that user, for example with sudo -u '#${owner}'.${handOver}`);
 }
 
 function checkNoOtherNode(location: string): void {
@@ -123,6 +149,7 @@ function create(location: string): void {
     // Quotas and file size limits do not show in the free space.
     fs.writeFileSync(file, Buffer.alloc(segmentBytes));
     fs.writeFileSync(file, `${JSON.stringify(newIdentity(partitions))}\n`, { flush: true });
+    fs.writeFileSync(join(draft, unusedFile), '', { flush: true });
     syncDirectory(draft);
     fs.renameSync(draft, nodeDirectoryOf(location));
   } catch (error) {

@@ -6,11 +6,12 @@ import { embeddedNodeId, embeddedUrl } from '../../client/wire/embedded.ts';
 import type { DtpError } from '../../client/wire/errors.ts';
 import type { ClusterConfig } from '../config.ts';
 import { readAuditSettings } from '../embedded/audit-settings.ts';
-import { nodeDirectoryOf, prepareDirectory, readIdentity } from '../embedded/layout.ts';
+import { checkHasTable, nodeDirectoryOf, noteStarted, prepareDirectory, readIdentity } from '../embedded/layout.ts';
 import { configFor, type Identity } from '../embedded/settings.ts';
 import { listenInDirectory } from '../embedded/socket.ts';
 import type { Guard } from '../runtime/port/guarded-port.ts';
 import type { Runtime } from '../runtime/runtime.ts';
+import { isInterrupted } from '../runtime/staging.ts';
 import { end, orElse } from './start-faults.ts';
 
 export interface EmbeddedArguments {
@@ -31,7 +32,16 @@ export function embeddedIdentity(dataDirectory: string, id: string, args: Embedd
     if (args.embedded) return prepareDirectory(location, args.restore === undefined && !args.isDryRun);
     return id === embeddedNodeId ? readIdentity(nodeDirectoryOf(location)) : null;
   };
-  return orElse(find, (error) => {
+  const findIntact = (): Identity | null => {
+    const identity = find();
+    const directory = nodeDirectoryOf(location);
+    // Other members, or the restore, supply what is missing.
+    const isRestored = args.restore !== undefined || isInterrupted(directory);
+    if (identity !== null && !isRestored && (readViewNote(directory)?.view.members.length ?? 1) === 1)
+      checkHasTable(location);
+    return identity;
+  };
+  return orElse(findIntact, (error) => {
     const { code, message } = error as DtpError;
     return end(code === 'disk-full' ? 'disk' : 'directory', message);
   });
@@ -63,6 +73,7 @@ export function withDirectorySocket(runtime: Runtime, directory: string, guard: 
   return {
     ...runtime,
     listen(url, onConnection, done, port) {
+      noteStarted(directory, runtime.log);
       let socket: Promise<(() => Promise<void>) | void> | undefined;
       const onListening = (error?: Error): void => {
         if (error === undefined) socket = listenInDirectory(directory, { onConnection, isTls }).catch(warn);

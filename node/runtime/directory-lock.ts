@@ -67,6 +67,8 @@ export async function lockName(what: string, platform: NodeJS.Platform = process
  * short one, and looks for it in the kernel's list instead.
  */
 async function bindAbstract(name: string): Promise<Server[] | null> {
+  // Bun refuses a name of the full length.
+  if (process.versions['bun'] !== undefined) return bind(`\0${name}`).then((server) => server && [server]);
   const padded = await bind(`\0${name}`.padEnd(socketNameBytes, '\0'));
   if (padded === null) return null;
   const short = await bind(`\0${name}`);

@@ -17,6 +17,7 @@
 import { statSync } from 'node:fs';
 import { constants } from 'node:os';
 import { dirname, join } from 'node:path';
+import { promisify } from 'node:util';
 import { open } from 'lmdb';
 import type { RootDatabase } from 'lmdb';
 import { beginPoolWork } from './ending.ts';
@@ -179,14 +180,14 @@ export class LmdbTable implements Table {
     }
     const database = this.#database;
     let previous: Promise<boolean> | null = null;
-    const committed = database.batch(() => {
+    const committed = despiteFakeTimers(() => database.batch(() => {
       for (const [key, value] of puts) {
         const put = value === null ? database.remove(key) : database.put(key, value);
         // The puts of a turn share a promise, which is rejected beside the batch's own.
         if (put !== previous) put.catch(() => {});
         previous = put;
       }
-    });
+    }));
     const ended = beginPoolWork();
     committed.then(
       () => {
@@ -251,6 +252,21 @@ export class LmdbTable implements Table {
       this.#database.close().then(closed, closed);
     };
     if (!this.#isCopying) this.#close();
+  }
+}
+
+/** lmdb-js starts a batch with the global `setImmediate`, which never calls back under the fake timers of an application's tests. */
+function despiteFakeTimers<T>(enqueue: () => T): T {
+  const installed: unknown = globalThis.setImmediate;
+  // Only the function of Node.js has its promisified variant behind a getter.
+  if (typeof installed === 'function' && 'get' in (Object.getOwnPropertyDescriptor(installed, promisify.custom) ?? {})) return enqueue();
+  let start = (): void => {};
+  Reflect.set(globalThis, 'setImmediate', (action: () => void) => void (start = action));
+  try {
+    return enqueue();
+  } finally {
+    Reflect.set(globalThis, 'setImmediate', installed);
+    start();
   }
 }
 

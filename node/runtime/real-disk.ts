@@ -8,6 +8,7 @@ import * as fs from 'node:fs';
 import { dirname, join } from 'node:path';
 import { AuditFiles } from './audit-files.ts';
 import type { Cipher } from '../../client/formats/encryption/cipher.ts';
+import { checkTableNotLost, noteTableCreated, watchPlace } from './in-place.ts';
 import { LmdbTable } from './lmdb-table.ts';
 import { RealLogFile, type InlinePolicy } from './log-file.ts';
 import { checkRights } from './rights.ts';
@@ -23,7 +24,8 @@ export class RealDisk implements Disk {
   readonly #copies: TableCopies;
   readonly #inline: InlinePolicy | undefined;
   readonly #open = new Set<string>();
-  #tableIsOpen = false;
+  /** Null unless the table is open. */
+  #isTableInPlace: (() => boolean) | null = null;
 
   /** Makes the directory if need be. Throws `FileRefused`, or what the file system throws. */
   constructor(directory: string, inline?: InlinePolicy, cipher?: Cipher) {
@@ -33,7 +35,10 @@ export class RealDisk implements Disk {
     this.auditFiles = new AuditFiles(directory);
     this.#journal = join(directory, 'journal');
     this.#data = join(directory, 'data');
+    const isNew = !fs.existsSync(this.#data);
     makeDirectory(this.#journal);
+    // Prevents `git add .` from publishing the database.
+    if (isNew) fs.writeFileSync(join(directory, '.gitignore'), '*\n');
     makeDirectory(this.#data);
     this.#copies = new TableCopies(join(directory, 'recovery-points'));
   }
@@ -41,6 +46,11 @@ export class RealDisk implements Disk {
   freeBytes(): number {
     const { bavail, bsize } = fs.statfsSync(this.#data);
     return bavail * bsize;
+  }
+
+  displacement(): string | null {
+    if (this.#isTableInPlace?.() !== false) return null;
+    return `${join(this.#data, 'data.mdb')} or its directory was deleted, moved or replaced while it was open`;
   }
 
   logs(): string[] {
@@ -52,30 +62,43 @@ export class RealDisk implements Disk {
   }
 
   openLog(name: string, sizeBytes: number): LogFile {
-    this.#refuseOpen(name);
+    this.#checkMayChange(name);
+    const path = this.#path(name);
     this.#open.add(name);
-    return new RealLogFile(this.#path(name), sizeBytes, () => this.#open.delete(name), this.#inline);
+    const file = new RealLogFile(path, sizeBytes, () => this.#open.delete(name), this.#inline);
+    const isInPlace = fs.existsSync(path) ? watchPlace(path) : () => false;
+    const loss = (): Error | undefined => {
+      const why = this.displacement() ?? (isInPlace() ? null : `${path} was deleted or replaced while it was open`);
+      return why === null ? undefined : new Error(why);
+    };
+    // Checked after the write, so that nothing is acknowledged that began after a deletion.
+    return { write: (position, chunks, done) => file.write(position, chunks, (error) => done(error ?? loss())), close: () => file.close() };
   }
 
   renameLog(from: string, to: string): void {
-    this.#refuseOpen(from);
-    this.#refuseOpen(to);
+    this.#checkMayChange(from);
+    this.#checkMayChange(to);
     fs.renameSync(this.#path(from), this.#path(to));
     syncDirectory(this.#journal);
   }
 
   removeLog(name: string): void {
-    this.#refuseOpen(name);
+    this.#checkMayChange(name);
     fs.rmSync(this.#path(name));
     syncDirectory(this.#journal);
   }
 
   openTable(): Table {
-    if (this.#tableIsOpen) throw new Error('the table is open already');
+    if (this.#isTableInPlace !== null) throw new Error('the table is open already');
+    checkTableNotLost(this.#data);
     const table = new LmdbTable(this.#data, this.#copies, () => {
-      this.#tableIsOpen = false;
+      this.#isTableInPlace = null;
     }, { isEncrypted: this.cipher !== undefined });
-    this.#tableIsOpen = true;
+    const file = join(this.#data, 'data.mdb');
+    // Re-encryption replaces the file of an encrypted table.
+    const isInPlace = watchPlace(this.cipher === undefined ? file : this.#data);
+    this.#isTableInPlace = this.cipher === undefined ? isInPlace : () => isInPlace() && fs.existsSync(file);
+    noteTableCreated(this.#data);
     syncDirectory(this.#data);
     return table;
   }
@@ -88,7 +111,10 @@ export class RealDisk implements Disk {
     this.#copies.remove(name, done);
   }
 
-  #refuseOpen(name: string): void {
+  /** The path of a replaced directory leads to the files of another database. */
+  #checkMayChange(name: string): void {
+    const displacement = this.displacement();
+    if (displacement !== null) throw new Error(displacement);
     if (this.#open.has(name)) throw new Error(`the log file ${name} is open`);
   }
 

@@ -55,7 +55,7 @@ export function realRuntime({ directory, log, listenAt, guard, dashboard, encryp
     portStatus: () => [...listeners].at(-1)?.status?.(),
     checkRestart: restartProblem && ((done) => void restartProblem().then(done)),
     fatal(reason, details = {}) {
-      const isDamage = String(details['code']).startsWith('corrupt-');
+      const isDamage = String(details['code']).startsWith('corrupt-') || details['code'] === 'displaced';
       log.fatal({ ...details, ...(isDamage && { directory }) }, reason);
       // No system can end a process of which a thread waits for a disk: then nobody shall at least be kept waiting by its address.
       for (const listener of listeners) listener.close();

@@ -124,6 +124,8 @@ export interface Disk {
   removeLog(name: string): void;
   /** The data table, created if it is not there. At most one is open at a time. */
   openTable(): Table;
+  /** Why writes would not reach the next start, if the open table's file was deleted, moved or replaced. Otherwise null. */
+  displacement?(): string | null;
   /** How much more it takes; told by disks that know it. */
   freeBytes?(): number;
   /** The copies of the table that are kept, sorted by name. One that a crash cut is not among them. */

@@ -33,6 +33,8 @@ export interface OpeningOptions {
   readonly label: StoreLabel;
   readonly partitionOf: (key: Key) => number;
   readonly diskHealth: DiskHealth;
+  /** Runs the action once the journal has a durable record. */
+  readonly whenJournaled: (action: () => void) => void;
 }
 
 /** What was found on the disk, and the store's components built from it. */
@@ -59,7 +61,7 @@ export interface Opened {
 /** Throws StoreError if the table or the journal is damaged, or is not the expected one. */
 export function openParts(
   table: InventoriedTable,
-  { runtime, options, label, partitionOf, diskHealth }: OpeningOptions,
+  { runtime, options, label, partitionOf, diskHealth, whenJournaled }: OpeningOptions,
   proposal: Replicas | null,
   isViewLearned: boolean,
 ): Opened {
@@ -74,7 +76,12 @@ export function openParts(
   const identity = nextIdentity(facts, () => runtime.randomUint32(), asNumber(survey.end));
   const isBootstrapping = facts === null || (facts.isBootstrapping && facts.lost === null);
   const isRewritten = facts !== null && (facts.isRewritten || facts.lost?.isFinal === true);
-  const ownIdentity = new OwnIdentity(identity, { isBootstrapping, isRewritten }, syncState, tableWriter);
+  const ownIdentity = new OwnIdentity(
+    identity,
+    { isBootstrapping, isRewritten, whenJournaled },
+    syncState,
+    tableWriter,
+  );
   const format = new DirectoryFormat({
     found: atLevel(facts?.format ?? firstFormat, isViewLearned ? levelOfChanges : 1),
     label: (current) => labelPut(label, identity.storeId, current),

@@ -80,7 +80,8 @@ export class Store {
     this.#options = options;
     this.#label = label;
     this.diskHealth = new DiskHealth(runtime, () => this.#diskHealthChanged());
-    this.#opening = { runtime, options, label, partitionOf, diskHealth: this.diskHealth };
+    const whenJournaled = (action: () => void): void => (this.#journal.durable.offset > 0 ? action() : this.whenDurable(action));
+    this.#opening = { runtime, options, label, partitionOf, diskHealth: this.diskHealth, whenJournaled };
     this.admission = new Admission({
       diskHealth: this.diskHealth, log: runtime.log, isFull: () => this.full, defer: (action) => runtime.defer(action),
     });
@@ -214,6 +215,8 @@ export class Store {
 
   /** Has written what was appended and nobody waits for, and looks after writes that don't end. To be called now and then. */
   flush(): void {
+    const displacement = this.#runtime.disk.displacement?.() ?? null;
+    if (displacement !== null) this.#runtime.fatal(`${displacement}. No write was acknowledged since then.`, { code: 'displaced' });
     this.#journal.flush();
     this.diskHealth.tick();
     this.#opened.tableWriter.tick();
@@ -383,7 +386,10 @@ export class Store {
       diskHealth: this.diskHealth,
       format: this.#opened.format,
       untrimmed: (error) => runtime.log.warn({ error: String(error) }, 'journal files can’t be removed'),
-      written: () => this.#relieve(),
+      written: () => {
+        this.#checkpoints.noteNewSegment();
+        this.#relieve();
+      },
     }, this.#options, survey);
     this.#checkpoints = new CheckpointSchedule({
       runtime,

@@ -4,6 +4,7 @@ import { invariant } from '../../invariant.ts';
 import type { Runtime } from '../../runtime/runtime.ts';
 import { takeCheckpoint, type CheckpointParts } from './checkpoint.ts';
 import { CheckpointPacing } from './checkpoint-pacing.ts';
+import { journalPut } from '../meta.ts';
 import { Scratch } from '../scratch.ts';
 import type { JournalOwner, Rest, StoreOptions, StoreStats } from '../types.ts';
 
@@ -44,6 +45,10 @@ export class CheckpointSchedule {
   #whenAtRest: AtRest[] = [];
   /** Bytes of journal written when the records carried by the last one were. What the start has found counts as written since. */
   #carriedAtBytes: number;
+  /** The first segment that counts, as the table has it while no checkpoint is running. */
+  #firstSegment: number;
+  /** The table knows that the journal has reached this segment. */
+  #notedSegment: number;
   #beganAtMs = 0;
   #endedAtMs: number | null = null;
   #checkpoints = 0;
@@ -54,6 +59,8 @@ export class CheckpointSchedule {
     this.#environment = environment;
     const { runtime, options: { checkpointIntervalMs, checkpointSliceKeys }, parts } = environment;
     this.#carriedAtBytes = -parts.journal.liveBytes;
+    this.#firstSegment = parts.journal.oldest;
+    this.#notedSegment = parts.journal.segment - 1;
     this.#spread = new CheckpointPacing(runtime, checkpointIntervalMs, () => (environment.isFull() ? 1 : this.#filled));
     const pause = (written: number, next: () => void): void => this.#spread.pause(written, next);
     this.#parts = { ...parts, sliceKeys: checkpointSliceKeys, scratch: new Scratch(), pause };
@@ -68,6 +75,18 @@ export class CheckpointSchedule {
   /** The owner's state may have changed. */
   appended(): void {
     this.#appended = true;
+  }
+
+  /**
+   * Call after each write of the journal. No later segment refers to the newest one, so only the table can show that its file is missing.
+   * A running checkpoint records the journal's position itself.
+   */
+  noteNewSegment(): void {
+    const { journal, write } = this.#environment.parts;
+    const { sequence, offset } = journal.durable;
+    if (sequence <= this.#notedSegment || this.#state !== 'none' || this.#isEnding) return;
+    this.#notedSegment = sequence;
+    write([journalPut({ first: this.#firstSegment, sequence, offset })], () => {});
   }
 
   /** To be called when something was taken in, and now and then. */
@@ -150,6 +169,7 @@ export class CheckpointSchedule {
     invariant(this.#state === 'none' || this.#state === 'asked', 'a checkpoint begins before the one before it has ended');
     this.#beganAtMs = this.#nowMs;
     this.#state = 'running';
+    this.#firstSegment = parts.journal.segment;
     this.#appended = false;
     this.#timer?.cancel();
     const whenAtRest = this.#whenAtRest.splice(0);

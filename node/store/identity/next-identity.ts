@@ -65,6 +65,10 @@ export function surveyFor(disk: Disk, facts: Facts | null): Survey {
   if (facts === null && survey.segments.length > 0) {
     throw new StoreError('corrupt-table', `the data directory has a journal, but its table is missing or empty. ${replaceNode}`);
   }
+  // In 0.3.0 only checkpoints record the position of the journal. But every store writes to its journal before its bootstrap ends.
+  if (facts?.journal.first === 1 && !hasLostData && !facts.isBootstrapping && facts.rebornAt === 0 && survey.segments.length === 0) {
+    throw new StoreError('corrupt-journal', `the files of the journal are missing or empty. ${replaceNode}`);
+  }
   return survey;
 }
 

@@ -9,17 +9,22 @@ import type { TableWriter } from '../checkpoint/table-writer.ts';
 interface Beginning {
   readonly isBootstrapping: boolean;
   readonly isRewritten: boolean;
+  /** Runs the action once the journal has a durable record. */
+  readonly whenJournaled: (action: () => void) => void;
 }
 
 export class OwnIdentity {
   readonly current: OpenedIdentity;
   readonly #syncState: SyncState;
   readonly #table: TableWriter;
+  readonly #whenJournaled: Beginning['whenJournaled'];
   #isBootstrapping: boolean;
   #restartsBootstrapping: boolean;
   #isRewritten: boolean;
 
-  constructor(identity: OpenedIdentity, { isBootstrapping, isRewritten }: Beginning, syncState: SyncState, table: TableWriter) {
+  constructor(identity: OpenedIdentity, beginning: Beginning, syncState: SyncState, table: TableWriter) {
+    const { isBootstrapping, isRewritten, whenJournaled } = beginning;
+    this.#whenJournaled = whenJournaled;
     this.current = identity;
     this.#isBootstrapping = isBootstrapping;
     this.#restartsBootstrapping = isBootstrapping;
@@ -43,7 +48,10 @@ export class OwnIdentity {
     invariant(this.#isBootstrapping, 'a store that was not new is taken for in sync as if it were');
     this.#isBootstrapping = false;
     this.#syncState.dismiss();
-    this.#table.write([removalOf('unfounded'), this.#syncState.put()], () => (this.#restartsBootstrapping = false));
+    // From then on an empty journal counts as lost (next-identity.ts).
+    this.#whenJournaled(() => {
+      this.#table.write([removalOf('unfounded'), this.#syncState.put()], () => (this.#restartsBootstrapping = false));
+    });
   }
 
   /**

@@ -1,4 +1,5 @@
 /** `open` within one process: locations, options, sharing, and the directories that it refuses. */
+import { execFileSync } from 'node:child_process';
 import * as fs from 'node:fs';
 import { homedir } from 'node:os';
 import path from 'node:path';
@@ -108,6 +109,24 @@ describe('a directory', () => {
     expect(await (await opened(directory, { create: false })).get('key')).toBe('value');
   });
 
+  it('is ignored by Git', async () => {
+    const directory = newPath();
+    await (await opened(directory)).set('key', 1);
+    const git = (...words) => execFileSync('git', words, { cwd: path.dirname(directory), encoding: 'utf8' });
+    git('init', '--quiet');
+    expect(git('status', '--porcelain')).toBe('');
+  });
+
+  it('works under fake timers', async () => {
+    const directory = newPath();
+    vi.useFakeTimers();
+    onTestFinished(() => vi.useRealTimers());
+    const db = await opened(directory);
+    await db.set('key', 1);
+    await db.close();
+    expect(await (await opened(directory)).get('key')).toBe(1);
+  });
+
   it('says what to do about a damaged row', async () => {
     const directory = newPath();
     const first = await opened(directory);
@@ -172,7 +191,6 @@ describe('a directory', () => {
     fs.rmSync(directory, { recursive: true });
     const db = await opened(directory);
     await db.set('other', 'new');
-    await old.restart('n1');
     await vi.waitFor(() => expect(old.get('key')).rejects.toMatchObject({ details: { reason: 'replaced' } }), 60_000);
     await db.close();
     expect(await (await opened(directory)).getMany(['key', 'other'])).toEqual([undefined, 'new']);
@@ -227,5 +245,14 @@ describe('open changes nothing, and explains', () => {
     onTestFinished(() => spy.mockRestore());
     await expect(open(directory)).rejects.toThrow(`belongs to user ${process.getuid()}`);
     expect(contentOf(directory)).toEqual(before);
+  });
+
+  it('a database of another user to root, without advising to take it over', async () => {
+    const directory = newPath();
+    await existing(directory);
+    if (process.getuid() === 0) fs.chownSync(path.join(directory, 'n1'), 1, 1);
+    const spy = vi.spyOn(process, 'geteuid').mockReturnValue(0);
+    onTestFinished(() => spy.mockRestore());
+    expect((await failureOf(open(directory))).details.advice).toMatch(/^Run as that user, .* sudo -u '#\d+'\.$/);
   });
 });

@@ -1,0 +1,48 @@
+/**
+ * Notices files that were deleted or replaced, while a node had them open or before it started.
+ *
+ * The system goes on accepting writes to a file that has no name any more, and discards them when the file is closed.
+ */
+import * as fs from 'node:fs';
+import { join } from 'node:path';
+import { TableDamaged } from './runtime.ts';
+import { syncDirectory } from './sync-directory.ts';
+
+/** Present beside a table that was created completely. Its name matches no pattern for logs or database files. */
+const createdName = 'created';
+
+/** Call with a path that this process has open, or has a file open in: the system then gives its inode to no other file. */
+export function watchPlace(path: string): () => boolean {
+  const { dev, ino } = fs.statSync(path, { bigint: true });
+  return () => {
+    try {
+      const now = fs.statSync(path, { bigint: true });
+      return now.ino === ino && now.dev === dev;
+    } catch (error) {
+      // Other errors, such as a changed permission, do not show that the file is gone.
+      return !['ENOENT', 'ENOTDIR'].includes((error as NodeJS.ErrnoException).code ?? '');
+    }
+  };
+}
+
+export const hasTableIn = (directory: string): boolean =>
+  (fs.statSync(join(directory, 'data.mdb'), { throwIfNoEntry: false })?.size ?? 0) > 0;
+
+/** Throws `TableDamaged` if the directory once had a table and has none now. LMDB would create an empty one. */
+export function checkTableNotLost(directory: string): void {
+  if (hasTableIn(directory) || !fs.existsSync(join(directory, createdName))) return;
+  throw new TableDamaged(`${join(directory, 'data.mdb')} is missing or empty`);
+}
+
+/** Call when the table is open. */
+export function noteTableCreated(directory: string): void {
+  if (fs.existsSync(join(directory, createdName))) return;
+  try {
+    // LMDB does not flush a new file, and the note must not outlive it in a power loss.
+    fs.writeFileSync(join(directory, 'data.mdb'), '', { flag: 'r+', flush: true });
+    syncDirectory(directory);
+    fs.writeFileSync(join(directory, createdName), '');
+  } catch {
+    // A full disk must not prevent the start. The next one tries again.
+  }
+}
