@@ -82,7 +82,7 @@ describe('a directory in plain text', () => {
       await expectData(directory, withKey(first));
       expect([filesWith(directory, secrets), fs.readdirSync(path.join(directory, 'n1/data')).sort()]).toEqual([
         [],
-        ['data.mdb', 'keyring.json', 'lock.mdb'],
+        ['created', 'data.mdb', 'keyring.json', 'lock.mdb'],
       ]);
     }
   });
@@ -135,7 +135,7 @@ describe('an encrypted directory', () => {
     // A lost keyring must not be replaced by a new one.
     fs.rmSync(path.join(directory, 'n1/data/keyring.json'));
     expect((await failureOf(open(directory, withKey(first)))).message).toContain('keyring.json is missing');
-    expect(fs.readdirSync(path.join(directory, 'n1/data')).sort()).toEqual(['data.mdb', 'lock.mdb']);
+    expect(fs.readdirSync(path.join(directory, 'n1/data')).sort()).toEqual(['created', 'data.mdb', 'lock.mdb']);
   });
 
   it('takes a new key while it is open, or at the next start, with its recovery points', async () => {
@@ -164,7 +164,7 @@ describe('an encrypted directory', () => {
 });
 
 it.each([
-  ['ws://127.0.0.1:1', withKey(first).encryption],
+  ['ws://127.0.0.1:1', first.toString('hex')],
   ['./unused', first.toString('hex')],
   ['./unused', { key: first.toString('hex') }],
 ])('open refuses an option that it cannot honor, and does not repeat it: case %#', async (location, encryption) => {

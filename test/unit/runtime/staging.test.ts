@@ -56,7 +56,7 @@ describe('staging a recovery point', () => {
     expect(readdirSync(join(directory, 'journal'))).toEqual([]);
     expect(readdirSync(aside as string).sort()).toEqual(['data', 'journal']);
     expect(readFileSync(join(aside as string, 'journal', 'old.log'), 'utf8')).toBe('x');
-    expect(readdirSync(directory).sort()).toEqual(['data', 'journal', 'recovery-points', 'replaced-now']);
+    expect(readdirSync(directory).sort()).toEqual(['.gitignore', 'data', 'journal', 'recovery-points', 'replaced-now']);
   });
 
   it('can be given up', async () => {

@@ -8,6 +8,7 @@ describe('a checkpoint', () => {
   it('moves the overlay to the table in sorted slices of bounded size', () => {
     const { store, owner, runtime } = openStore();
     for (const key of keys) owner.commit(key, 1, `value of ${key}`);
+    runtime.advance(10);
     runtime.batches.length = 0;
     runtime.advance(1_000);
     expect(store.stats).toMatchObject({ checkpoints: 1, checkpointKeys: 100, overlayBytes: 0 });

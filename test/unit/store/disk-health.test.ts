@@ -241,9 +241,10 @@ describe('a table that the disk refuses', () => {
   it('stops the node where only a start can help', () => {
     for (const hangsFor of [50_000, 70_000]) {
       const { owner, runtime, store } = openStore();
-      runtime.tableError = error;
       owner.commit('a', 1, 'x');
-      runtime.advance(1_010);
+      runtime.advance(10);
+      runtime.tableError = error;
+      runtime.advance(1_000);
       expect(store.diskHealth.status.tableFailures).toBe(1);
       runtime.hangs = true;
       runtime.leap(100);
