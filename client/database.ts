@@ -35,12 +35,12 @@ import { Ledger } from './ledger/ledger.ts';
 import { Participants } from './layers/join/participants.ts';
 import { closeAfterCleanup } from './layers/join/registry.ts';
 import { Queues } from './layers/queue/admin.ts';
-import type { EnqueueOptions } from './layers/queue/enqueue.ts';
+import { enqueueAlone, type EnqueueOptions } from './layers/queue/enqueue.ts';
 import type { Handler } from './layers/queue/job.ts';
 import type { Queue } from './layers/queue/queue.ts';
 import { Relay, type Publish, type RelayOptions } from './layers/queue/relay.ts';
 import { removeSchedule, setSchedule, type ScheduleOptions } from './layers/queue/schedules.ts';
-import { QueueWorker, type Worker, type WorkOptions } from './layers/queue/worker.ts';
+import { work, type Worker, type WorkOptions } from './layers/queue/worker.ts';
 import { sagaResult, unfinishedSagas, type SagaResultOptions, type UnfinishedSaga } from './layers/saga/results.ts';
 import { runSaga } from './layers/saga/runner.ts';
 import type { Saga } from './layers/saga/saga.ts';
@@ -281,13 +281,13 @@ export class Database {
   }
 
   /** `tx.enqueue` in a transaction of its own. Resolves to the id of the job. */
-  enqueue<Input>(queue: Queue<unknown, Input>, message: NoInfer<Input>, options?: EnqueueOptions): Promise<string> {
-    return this.transaction((tx) => tx.enqueue(queue, message, options));
+  enqueue<Input>(queue: Queue<unknown, Input>, message: NoInfer<Input>, options?: EnqueueOptions & TransactionOptions): Promise<string> {
+    return enqueueAlone(this, queue, message, options);
   }
 
   /** Runs the handler for each message of the queue, until `stop`. A job is complete when the handler returns or calls `job.done`. */
   work<Message>(queue: Queue<Message, unknown>, handler: Handler<Message>, options?: WorkOptions): Worker {
-    return new QueueWorker(this, queue, handler, options);
+    return work(this, queue, handler, options);
   }
 
   /** Creates or changes a recurring job, and resolves to its next occurrence. The queue's workers enqueue each occurrence once. */
@@ -296,8 +296,8 @@ export class Database {
   }
 
   /** Removes a schedule, and resolves to whether it existed. Jobs that it has enqueued stay. */
-  unschedule(queue: Queue<unknown, unknown>, name: string): Promise<boolean> {
-    return removeSchedule(this, queue, name);
+  unschedule(queue: Queue<unknown, unknown>, name: string, options?: TransactionOptions): Promise<boolean> {
+    return removeSchedule(this, queue, name, options);
   }
 
   /** Forwards the queue to a broker, in commit order and at least once, until `stop`. */
@@ -321,8 +321,8 @@ export class Database {
   }
 
   /** The sagas that are running or compensating: all, or those of one name. */
-  unfinishedSagas(saga?: Saga<unknown, unknown> | string): AsyncIterableIterator<UnfinishedSaga> {
-    return unfinishedSagas(this, saga);
+  unfinishedSagas(saga?: Saga<unknown, unknown> | string, options?: OperationOptions): AsyncIterableIterator<UnfinishedSaga> {
+    return unfinishedSagas(this, saga, options);
   }
 
   /** What every node says of itself. Nodes that don't answer within the timeout are told as `reachable: false`. */

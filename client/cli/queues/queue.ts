@@ -39,6 +39,13 @@ function statusLines(queues: readonly QueueStatus[], terminal: Terminal): string
   const { paint } = terminal;
   return [
     ...table(head, rows, { paint }),
+    ...queues
+      .filter(({ stuck }) => stuck > 0)
+      .map(({ name, stuck }) =>
+        escapeControls(
+          `Queue ${name} has messages that its workers' schema does not accept: ${stuck}. Their onError names them.`,
+        ),
+      ),
     ...(schedules.length > 0 ? ['', ...table(scheduleHead, schedules, { paint })] : []),
   ];
 }

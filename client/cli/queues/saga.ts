@@ -19,7 +19,9 @@ export function registerSaga(program: Command, terminal: Terminal, finish: (code
   const command = program
     .command('saga')
     .summary('list unfinished sagas')
-    .description('List unfinished sagas, stuck ones first. A saga is stuck if a compensation keeps failing.')
+    .description(
+      'List unfinished sagas, stuck ones first. A saga is stuck if a compensation keeps failing, or no worker can run its step.',
+    )
     .argument('[name]', 'only sagas of this name; needs only the permission for it')
     .option('--stuck', 'only stuck sagas');
   withConnectionOptions(command).action(

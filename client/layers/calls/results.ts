@@ -14,6 +14,7 @@ import { GetCall } from '../../transaction/single.ts';
 import { entryOf, type Bounds, type Transaction } from '../../transaction/transaction.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Value, Version } from '../../wire/messages/transaction.ts';
+import { kindOf } from '../../wire/values/value-kinds.ts';
 import type { Handle } from '../handle.ts';
 import { writeInOrder } from '../indexes/write-order.ts';
 import { untilDeadline } from './writes.ts';
@@ -33,6 +34,9 @@ export interface AddOptions<N extends number | bigint> extends Bounds<N>, Expiry
 export type Widened<N> = N extends bigint ? bigint : number;
 
 const addOptionNames = { min: true, max: true, ...expiryNames, ...operationOptionNames };
+
+/** The keys of the objects that `tx.result` has returned, by attempt. */
+const promised = new WeakMap<object, Map<unknown, Key>>();
 
 /** The properties of the returned object throw until the transaction has committed. */
 export function resultAfterCommit<N>(router: Router, tx: Transaction, key: Key): OperationResult<N> {
@@ -76,9 +80,35 @@ export function resultAfterCommit<N>(router: Router, tx: Transaction, key: Key):
       return known().exact;
     },
   };
+  promised.set(attempt, (promised.get(attempt) ?? new Map<unknown, Key>()).set(result, key));
   // Getters would be printed as [Getter].
   const print = (): unknown => (typeof state === 'function' ? `[${state().message}]` : state);
   return Object.defineProperty(result, inspectInFull.custom, { value: print });
+}
+
+/**
+ * Copies a value so that the transaction can store it: each `tx.result` in it is replaced by what the key will hold. That reads
+ * the key. The version is not known before the commit, and is left out.
+ */
+export async function withPredictedResults(tx: Transaction, given: unknown): Promise<unknown> {
+  const keys = promised.get(tx.attempt());
+  if (keys === undefined) return given;
+  const replace = async (value: unknown, ancestors: readonly unknown[]): Promise<unknown> => {
+    const key = keys.get(value);
+    if (key !== undefined) {
+      const entry = await tx.entry(key);
+      return { value: entry?.value, expiresAt: entry?.expiresAt, exact: true };
+    }
+    if (typeof value !== 'object' || value === null || ancestors.includes(value)) return value;
+    const inner = <T>(items: Iterable<T>): Promise<T[]> =>
+      Promise.all([...items].map((item) => replace(item, [...ancestors, value]) as Promise<T>));
+    const kind = kindOf(value);
+    if (kind === 'object') return Object.fromEntries(await inner(Object.entries(value)));
+    if (kind === 'map') return new Map(await inner(value as Map<unknown, unknown>));
+    if (kind === 'set') return new Set(await inner(value as Set<unknown>));
+    return kind === 'array' ? inner(value as unknown[]) : value;
+  };
+  return replace(given, []);
 }
 
 export async function add<N extends number | bigint>(

@@ -2,7 +2,7 @@
 import { invalid, refuseUnknown } from '../../options.ts';
 import { yearMs } from './enqueue.ts';
 import { checkName, checkRange } from './queue.ts';
-import type { Publish, RelayedMessage } from './relay.ts';
+import { blame, type Publish, type RelayedMessage } from './relay.ts';
 
 export interface EncodeOptions<Message> {
   /** By default JSON, with a bigint as a decimal string, bytes as base64, a Set as an array and a Map as an array of pairs. */
@@ -10,7 +10,7 @@ export interface EncodeOptions<Message> {
 }
 
 export interface RedisStreamOptions<Message> extends EncodeOptions<Message> {
-  /** How long Redis remembers an id in order to drop repetitions. By default an hour. */
+  /** How long Redis remembers a message in order to drop repetitions. By default an hour. */
   deduplicateMs?: number | undefined;
 }
 
@@ -50,19 +50,37 @@ export function redisStream<Message>(
   refuseUnknown(options, { encode: true, deduplicateMs: true }, 'the options of redisStream');
   if (typeof client?.call !== 'function') throw invalid('client', 'an ioredis client or a function', typeof client);
   checkName('stream', stream);
-  const { encode = toJson } = options;
+  const encode = encoderOf(options);
   const deduplicateMs = checkRange('deduplicateMs', options.deduplicateMs ?? 3_600_000, 1, yearMs);
   // The hash tag keeps the ids in the stream's slot of a Redis cluster.
   const idPrefix = /\{[^}]+\}/.test(stream) ? `${stream}:id:` : `{${stream}}:id:`;
-  return (messages) => {
-    const keys = [stream, ...messages.map(({ id }) => idPrefix + id)];
-    const fields = messages.flatMap(({ id, message }) => [id, Buffer.from(encode(message))]);
-    const args = [appendScript, String(keys.length), ...keys, String(deduplicateMs), ...fields];
-    return typeof client === 'function' ? client(['EVAL', ...args]) : client.call('EVAL', ...args);
+  const fieldsOf = ({ id, message }: RelayedMessage<Message>): (string | Buffer)[] => {
+    try {
+      return [id, Buffer.from(encode(message))];
+    } catch (error) {
+      throw blame(error, id);
+    }
+  };
+  return (messages, context) => {
+    context?.signal.throwIfAborted();
+    const keys = [stream, ...messages.map(({ id, deduplicationId = id }) => idPrefix + deduplicationId)];
+    const args = [appendScript, String(keys.length), ...keys, String(deduplicateMs), ...messages.flatMap(fieldsOf)];
+    // ioredis 5 applies its keyPrefix only if the command's name is in lower case.
+    return typeof client === 'function' ? client(['EVAL', ...args]) : client.call('eval', ...args);
   };
 }
 
-/** Publishes each message to NATS JetStream. Its id, percent-encoded, is the `Nats-Msg-Id`. */
+/** A header cannot hold line breaks, and loses leading and trailing spaces. The encoding also leaves no colon in the id. */
+function natsIdOf({ id, deduplicationId = id }: RelayedMessage): string {
+  return (deduplicationId === id ? [id] : [id, deduplicationId]).map(encodeURIComponent).join(':');
+}
+
+function encoderOf<Message>({ encode = toJson }: EncodeOptions<Message>): (message: Message) => string | Uint8Array {
+  if (typeof encode !== 'function') throw invalid('encode', 'a function', encode);
+  return encode;
+}
+
+/** Publishes each message to NATS JetStream. The `Nats-Msg-Id` up to its first colon is the message's id, percent-encoded. */
 export function jetStream<Message>(
   client: JetStreamClient,
   subject: string | ((message: RelayedMessage<Message>) => string),
@@ -73,14 +91,17 @@ export function jetStream<Message>(
   if (typeof client?.publish !== 'function' || 'subscribe' in client)
     throw invalid('client', 'a JetStream client, as jetstream(connection) returns it,', typeof client);
   if (typeof subject !== 'function') checkName('subject', subject);
-  const { encode = toJson } = options;
+  const encode = encoderOf(options);
   return async (messages, { signal }) => {
     // One at a time: after a rejected message, no later one may be stored.
     for (const each of messages) {
       signal.throwIfAborted();
-      const name = typeof subject === 'function' ? subject(each) : subject;
-      // A header cannot hold line breaks, and loses leading and trailing spaces.
-      await client.publish(name, Buffer.from(encode(each.message)), { msgID: encodeURIComponent(each.id) });
+      try {
+        const name = typeof subject === 'function' ? subject(each) : subject;
+        await client.publish(name, Buffer.from(encode(each.message)), { msgID: natsIdOf(each) });
+      } catch (error) {
+        throw blame(error, each.id);
+      }
     }
   };
 }

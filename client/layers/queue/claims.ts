@@ -7,7 +7,7 @@ import type { Transaction } from '../transaction.ts';
 import type { Consumer } from './consumer.ts';
 import type { Holds } from './holds.ts';
 import type { Lane } from './lanes.ts';
-import { emptyHead, kindOf, lowest, timeOf } from './rows.ts';
+import { crashesOf, emptyHead, kindOf, lowest, timeOf } from './rows.ts';
 import type { Envelope, LaneHead, LaneName, Place, Settings } from './rows.ts';
 
 export interface Claim extends Place {
@@ -22,7 +22,8 @@ export interface ClaimRequest {
   readonly count: number;
   /** The lease's unfinished positions in this lane. */
   readonly held: readonly string[];
-  readonly takesSuspect: boolean;
+  /** Returns a test for one pass over the lane: whether the worker can take this message beside those it has accepted. */
+  readonly admission: () => (envelope: Envelope) => boolean;
   /** Called before each attempt to commit. After an unknown outcome, the lease may own these messages. */
   readonly onAttempt: (claims: readonly Claim[]) => void;
   /** Called when the transaction runs again, which means that another worker uses this lane. */
@@ -43,8 +44,8 @@ const releasesPerTransaction = 128;
 /** This many messages of the largest size fit into a transaction. */
 const largeReleasesPerTransaction = 4;
 
-/** A message that was present at two lost leases may be the cause. A worker holds one at a time, so that only the cause is blamed. */
-export const isSuspect = ({ lostLeases = 0 }: Envelope): boolean => lostLeases >= 2;
+/** A message that was present at two crashes may be the cause. A worker holds one at a time, so that the others can finish. */
+export const isSuspect = (envelope: Envelope): boolean => crashesOf(envelope) >= 2;
 
 /** Resolves to undefined if the lease has ended. */
 export async function claim(consumer: Consumer, lane: Lane, request: ClaimRequest): Promise<Claim[] | undefined> {
@@ -102,7 +103,7 @@ async function findFree(
   { priority, lane }: LaneName,
   head: LaneHead,
   start: string,
-  { holds, lease, count, held, takesSuspect }: ClaimRequest,
+  { holds, lease, count, held, admission }: ClaimRequest,
 ): Promise<Found> {
   const { db, keys, clock } = consumer;
   const all = Object.values(head.claims).flat();
@@ -119,7 +120,7 @@ async function findFree(
     found.next ??= position;
     found.waitMs = Math.min(found.waitMs, waitMs);
   };
-  let hasRoomForSuspect = takesSuspect;
+  const admits = admission();
   let untilMs: number | undefined;
   for await (const { key, value: envelope, version } of list) {
     if (untilMs === undefined) {
@@ -138,11 +139,10 @@ async function findFree(
       leave(position, waitMs);
       continue;
     }
-    if (holds.isHeld(envelope) || (isSuspect(envelope) && !hasRoomForSuspect)) {
+    if (holds.isHeld(envelope) || !admits(envelope)) {
       found.skipped ??= position;
       continue;
     }
-    if (isSuspect(envelope)) hasRoomForSuspect = false;
     found.claims.push({ priority, lane, position, lease, envelope, version });
   }
   await holds.check(found.claims.map(({ envelope }) => envelope));

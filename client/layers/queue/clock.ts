@@ -117,10 +117,17 @@ export class ClusterClock {
     const claimedMs = this.nowMs - toleranceMs;
     const isSettled = this.#router.nowMs() - this.#confirmedAtMs < reuseMs || this.calendarMs < claimedMs;
     if (this.#ownMs >= claimedMs || isSettled) return this.calendarMs;
-    const key = keys.clockProbe(nextSerial(this.#router));
-    await db.set(key, true, { expireAt: new Date(claimedMs) });
-    if ((await db.get(key)) === undefined) this.#confirmedAtMs = this.#router.nowMs();
+    if (await this.hasPassed(db, keys, claimedMs)) this.#confirmedAtMs = this.#router.nowMs();
     else this.#distrustedAtMs = this.#router.nowMs();
     return this.calendarMs;
+  }
+
+  /** Whether a majority of the nodes' clocks has reached this time. */
+  async hasPassed(db: Handle<unknown>, keys: QueueKeys, timeMs: number): Promise<boolean> {
+    const key = keys.clockProbe(nextSerial(this.#router));
+    await db.set(key, true, { expireAt: new Date(timeMs) });
+    if ((await db.get(key)) === undefined) return true;
+    await db.delete(key);
+    return false;
   }
 }

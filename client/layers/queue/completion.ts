@@ -11,6 +11,8 @@ import { advanceChain, retireId } from './remove.ts';
 
 export type Effects<R> = (tx: Transaction) => R | PromiseLike<R>;
 
+export const noEffects = (): void => {};
+
 interface Pending {
   readonly claim: Claim;
   readonly resolve: (result: Promise<void> | undefined) => void;
@@ -19,7 +21,10 @@ interface Pending {
 const batchSizeMax = 256;
 /** With two, one batch is prepared while the other is flushed. Jobs that end meanwhile join the next batch. */
 const batchesInFlightMax = 2;
-/** Repeating the commit is cheaper than repeating the handler, but a commit that can never succeed must fail the job. */
+/**
+ * Repeating the commit is cheaper than repeating the handler, but writes that can never commit must fail the job. Rounds in which the
+ * cluster does not answer are not counted.
+ */
 const roundsMax = 5;
 
 export class Completions {
@@ -43,7 +48,7 @@ export class Completions {
 
   /** Jobs without writes that end at about the same time share a transaction. */
   withoutEffects(claim: Claim): Promise<void> {
-    if (claim.envelope.orderBy !== undefined) return this.withEffects(claim, () => {});
+    if (claim.envelope.orderBy !== undefined) return this.withEffects(claim, noEffects);
     if (this.#pending.length === 0) this.#consumer.router.environment.defer(this.#flushAsWorker);
     return new Promise((resolve) => void this.#pending.push({ claim, resolve }));
   }
@@ -54,6 +59,8 @@ export class Completions {
     let mayBeCommitted = wasSent;
     let result: R;
     let runs = 0;
+    let roundsLeft = roundsMax;
+    let hasReachedEffects = false;
     const complete = async (tx: Transaction): Promise<R> => {
       // The first run saves a round trip, and leaves the check to the commit.
       const isPresumed = ++runs === 1 && !wasSent;
@@ -68,6 +75,7 @@ export class Completions {
       else tx.delete(key);
       retireId(tx, keys, claim.envelope);
       if (claim.envelope.orderBy !== undefined) await advanceChain(tx, router, keys, claim.envelope.orderBy);
+      hasReachedEffects = (effects as Effects<unknown>) !== noEffects;
       const returned = await effects(tx);
       // A repetition that fails must not replace the result of a commit whose outcome is unknown.
       tx.attempt().afterOutcome(({ kind }) => void (kind === 'unknown' && (result = returned)));
@@ -78,10 +86,14 @@ export class Completions {
         return await db.transaction(complete, options);
       } catch (error) {
         mayBeCommitted ||= isUnknown(error);
+        if (hasReachedEffects) roundsLeft--;
+        if (isCallersLimit(error, options)) roundsLeft = 0;
+        hasReachedEffects = false;
         const goesOn = isTransient(error) && this.#isCurrent(claim) && options?.signal?.aborted !== true;
-        if (goesOn && (mayBeCommitted || round < roundsMax)) await this.#consumer.backOff(round);
+        if (goesOn && (mayBeCommitted || roundsLeft > 0)) await this.#consumer.backOff(round);
         else if (mayBeCommitted && !isUnknown(error) && (isTransient(error) || router.closed))
           throw new TransactionOutcomeUnknown('The job may have been completed.', {}, { cause: error });
+        else if (this.#consumer.hasEnded && codeOf(error) === 'cancelled') throw leaseLost('the worker has ended');
         else throw error;
       }
     }
@@ -108,11 +120,16 @@ export class Completions {
       });
       for (const { resolve } of batch) resolve(undefined);
     } catch (error) {
-      for (const { claim, resolve } of batch) resolve(this.withEffects(claim, () => {}, undefined, isUnknown(error)));
+      for (const { claim, resolve } of batch) resolve(this.withEffects(claim, noEffects, undefined, isUnknown(error)));
     }
     this.#batchesInFlight--;
     this.#flush();
   }
 }
 
-const isUnknown = (error: unknown): boolean => error instanceof DtpError && error.code === 'outcome-unknown';
+const codeOf = (error: unknown): string | undefined => (error instanceof DtpError ? error.code : undefined);
+const isUnknown = (error: unknown): boolean => codeOf(error) === 'outcome-unknown';
+
+/** Another round would exceed the `timeoutMs` or `maxAttempts` that the caller of `done` has set. */
+const isCallersLimit = (error: unknown, options: TransactionOptions | undefined): boolean =>
+  options?.timeoutMs !== undefined || (options?.maxAttempts !== undefined && codeOf(error) === 'conflict');

@@ -1,6 +1,6 @@
 /** What workers and relays share: background loops that survive errors, timers, and error reports. */
+import { AsyncResource } from 'node:async_hooks';
 import type { Router } from '../../connection/routing.ts';
-import { inspect } from '../../inspect.ts';
 import { invalid } from '../../options.ts';
 import { routerOf } from '../../router-of.ts';
 import type { Timer } from '../../wire/environment.ts';
@@ -8,10 +8,12 @@ import { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
 import type { Transaction } from '../transaction.ts';
 import { clockOf, type ClusterClock } from './clock.ts';
+import { errorText } from './error-text.ts';
+import { limited, type LimitedHandle } from './limited.ts';
 import { checkQueue, type QueueName } from './queue.ts';
 import { QueueKeys } from './rows.ts';
 
-/** `jobId` is set if the error is the failure of a job. */
+/** `jobId` is the id of the job, saga or relayed message at fault, if there is one. */
 export type ErrorListener = (error: unknown, jobId?: string) => void;
 
 const pauseMsMin = 50;
@@ -20,31 +22,26 @@ const pauseMsMax = 2_000;
 const waitMsMax = 60_000;
 const warningIntervalMs = 60_000;
 
-export const messageOf = (error: unknown): string =>
-  typeof error === 'string'
-    ? error
-    : typeof (error as Error)?.message === 'string'
-      ? (error as Error).message
-      : inspect(error);
-
 /** Whether the cluster may be able to do the same thing later. */
 export const isTransient = (error: unknown): boolean =>
   error instanceof DtpError && (error.retryable || !error.definite);
 
 export class Consumer {
-  readonly db: Handle<Transaction>;
+  /** Its calls are cancelled when the consumer ends. */
+  readonly db: LimitedHandle<Transaction>;
   readonly router: Router;
   readonly keys: QueueKeys;
   readonly clock: ClusterClock;
   readonly #onError: ErrorListener | undefined;
   readonly #ending = new AbortController();
+  readonly #context = new AsyncResource('DTP_CONSUMER');
   readonly #sleepers = new Set<() => void>();
   #warnedAtMs = -Infinity;
 
   constructor(db: Handle<Transaction>, queue: QueueName, onError?: ErrorListener) {
     checkQueue(queue);
     if (onError !== undefined && typeof onError !== 'function') throw invalid('onError', 'a function', onError);
-    this.db = db;
+    this.db = limited(db, { signal: this.signal });
     this.router = routerOf(db);
     if (this.router.closed) throw new DtpError('closed', 'The database handle is closed.');
     this.keys = new QueueKeys(queue);
@@ -63,6 +60,11 @@ export class Consumer {
   end(): void {
     this.#ending.abort();
     for (const wake of this.#sleepers) wake();
+  }
+
+  /** Calls the application in a fresh copy of the async context in which the consumer was started, so that `enterWith` cannot leak. */
+  inOwnContext<R>(fn: () => R): R {
+    return this.#context.runInAsyncScope(() => new AsyncResource('DTP_JOB')).runInAsyncScope(fn);
   }
 
   random(): number {
@@ -91,6 +93,13 @@ export class Consumer {
     return this.timer(ms).elapsed;
   }
 
+  /** Waits for the promise, but at most this long. It must not reject. */
+  async waitFor(promise: Promise<unknown>, ms: number): Promise<void> {
+    const { elapsed, wake } = this.timer(ms);
+    await Promise.race([promise, elapsed]);
+    wake();
+  }
+
   backOff(failures: number): Promise<void> {
     return this.sleep(Math.min(pauseMsMax, pauseMsMin * 2 ** failures) * (0.5 + this.random() / 2));
   }
@@ -116,8 +125,9 @@ export class Consumer {
   /** Without a listener, errors become process warnings, at most one a minute. */
   report(error: unknown, jobId?: string): void {
     try {
-      if (this.#onError === undefined) return this.#warn(error, jobId);
-      Promise.resolve(this.#onError(error, jobId)).catch((thrown: unknown) => this.#warn(thrown));
+      const onError = this.#onError;
+      if (onError === undefined) return this.#warn(error, jobId);
+      Promise.resolve(this.inOwnContext(() => onError(error, jobId))).catch((thrown: unknown) => this.#warn(thrown));
     } catch (thrown) {
       this.#warn(thrown);
     }
@@ -127,7 +137,7 @@ export class Consumer {
     if (this.router.nowMs() - this.#warnedAtMs < warningIntervalMs) return;
     this.#warnedAtMs = this.router.nowMs();
     const subject = jobId === undefined ? `Queue ${this.keys.name}` : `Job ${jobId} of ${this.keys.name} failed`;
-    this.router.environment.warn?.(`${subject}: ${messageOf(error)} (pass onError to receive all errors)`);
+    this.router.environment.warn?.(`${subject}: ${errorText(error)} (pass onError to receive all errors)`);
   }
 }
 

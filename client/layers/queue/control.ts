@@ -1,63 +1,80 @@
-/** Follows a queue's settings, leases and schedules, and enqueues the jobs of schedules when they are due. */
+/** Follows a queue's settings, leases and schedules, and the cluster's time. */
 import type { Row } from '../../ranges/rows.ts';
-import { Wakeup, type Consumer } from './consumer.ts';
+import { wallMsOf } from '../../wire/instants.ts';
+import type { Consumer } from './consumer.ts';
 import { OverdueLeases } from './overdue-leases.ts';
 import type { Settings } from './rows.ts';
-import { calendarTime, fireSchedule, type StoredSchedule } from './schedules.ts';
+import { Scheduler } from './scheduler.ts';
+import type { StoredSchedule } from './schedules.ts';
+
+/** Nodes answer an idle watch this often anyway. */
+const heartbeatMs = 1_000;
+/** A smaller difference between two readings of the time is not a step of the clocks. */
+const stepMs = 500;
 
 export class Control {
   isPaused = false;
+  /** Counts the steps of the cluster's time. Each makes the timers for due times wrong. */
+  clockSteps = 0;
   readonly #consumer: Consumer;
   readonly #onChange: (leaseEnded: boolean) => void;
-  /** The next occurrence of each schedule. */
-  readonly #schedules = new Map<string, number>();
-  readonly #scheduleChanged: Wakeup;
+  readonly #scheduler: Scheduler;
   readonly #leases: OverdueLeases;
+  /** Both times of the clock at its last step, relative to the local timers. */
+  #offsets = [0, 0];
+  #readAtMs = -Infinity;
 
   /** `leaseEnded` is also true when changes may have been missed. */
   constructor(consumer: Consumer, onChange: (leaseEnded: boolean) => void) {
     this.#consumer = consumer;
     this.#onChange = onChange;
-    this.#scheduleChanged = new Wakeup(consumer);
+    this.#scheduler = new Scheduler(consumer);
     this.#leases = new OverdueLeases(consumer);
     void consumer.loop(() => this.#follow());
-    void consumer.loop(() => this.#fireSchedules());
   }
 
   async #follow(): Promise<void> {
-    const { db, keys, clock, signal } = this.#consumer;
+    const { db, keys, clock } = this.#consumer;
     const list = db.list(keys.control());
     const rows = await list.toArray();
     clock.observe(list.at);
     this.isPaused = false;
-    this.#schedules.clear();
+    this.#scheduler.reset();
     for (const row of rows) this.#apply(row);
+    this.#noticeStep();
     this.#onChange(true);
-    for await (const { changes, version } of db.watch(keys.control(), { from: list.at, signal })) {
-      if (changes.length === 0) clock.observe(version);
+    for await (const { changes, version } of db.watch(keys.control(), { from: list.at, heartbeatMs })) {
       for (const change of changes) this.#apply(change);
-      this.#onChange(changes.some(({ key, deleted }) => deleted && key[1] === 'lease'));
+      if (changes.length > 0) this.#onChange(changes.some(({ key, deleted }) => deleted && key[1] === 'lease'));
+      await this.#checkTime(version);
+      if (this.#noticeStep()) this.#onChange(false);
     }
   }
 
   #apply({ key: [, kind, name], value, version }: Row): void {
     if (kind === 'lease') this.#leases.observe(name as string, version, value as number | undefined);
     if (kind === 'settings') this.isPaused = (value as Settings | undefined)?.paused === true;
-    if (kind !== 'schedule') return;
-    if (value === undefined) this.#schedules.delete(name as string);
-    else this.#schedules.set(name as string, (value as StoredSchedule).nextAt);
-    this.#scheduleChanged.notify();
+    if (kind === 'schedule') this.#scheduler.observe(name as string, value as StoredSchedule | undefined);
   }
 
-  async #fireSchedules(): Promise<void> {
-    const { db, keys, clock } = this.#consumer;
-    const due = [...this.#schedules].filter(([, nextAt]) => nextAt <= clock.calendarMs);
-    const nowMs = due.length > 0 ? await calendarTime(db, keys) : 0;
-    for (const [name, nextAt] of due) {
-      const next = nextAt <= nowMs ? await fireSchedule(this.#consumer, name, nowMs) : nextAt;
-      if (this.#schedules.get(name) === nextAt) this.#schedules.set(name, next);
+  /** A watch can lag, so its timestamp is only a reason to ask for the time. */
+  async #checkTime(version: number): Promise<void> {
+    const { db, keys, clock, router } = this.#consumer;
+    if (Math.abs(wallMsOf(version) - clock.nowMs) > stepMs && router.nowMs() - this.#readAtMs >= heartbeatMs) {
+      this.#readAtMs = router.nowMs();
+      const list = db.list(keys.control('settings'), { keysOnly: true });
+      await list.toArray();
+      clock.observe(list.at);
     }
-    const earliest = [...this.#schedules.values()].reduce((a, b) => Math.min(a, b), Infinity);
-    await this.#scheduleChanged.wait(earliest - clock.calendarMs);
+  }
+
+  #noticeStep(): boolean {
+    const { clock, router } = this.#consumer;
+    const offsets = [clock.nowMs, clock.calendarMs].map((ms) => ms - router.nowMs());
+    if (offsets.every((offset, i) => Math.abs(offset - (this.#offsets[i] as number)) <= stepMs)) return false;
+    this.#offsets = offsets;
+    this.clockSteps++;
+    this.#scheduler.wake();
+    return true;
   }
 }

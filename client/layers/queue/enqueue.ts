@@ -1,9 +1,12 @@
 /** Adds messages to a queue, as part of a transaction. */
 import type { Router } from '../../connection/routing.ts';
 import type { Key } from '../../keys/keys.ts';
-import { invalid, refuseUnknown } from '../../options.ts';
+import { invalid, operationOptionNames, refuseUnknown, type TransactionOptions } from '../../options.ts';
+import { routerOf } from '../../router-of.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
+import type { Handle } from '../handle.ts';
 import { clockOf } from './clock.ts';
+import { splitOptions } from './limited.ts';
 import { checkName, checkQueue, checkRange, encodeMessage, type Queue } from './queue.ts';
 import { idOf, nextLane, nextSerial, positionAt, QueueKeys, timeMax } from './rows.ts';
 import type { Chain, Envelope, Settings } from './rows.ts';
@@ -56,6 +59,18 @@ export function enqueue(
   return idOf(envelope);
 }
 
+/** `db.enqueue`. */
+export async function enqueueAlone(
+  db: Handle,
+  queue: Queue<unknown, unknown>,
+  message: unknown,
+  options: EnqueueOptions & TransactionOptions = {},
+): Promise<string> {
+  refuseUnknown(options, { ...optionNames, ...operationOptionNames }, 'the options of enqueue');
+  const [common, own] = splitOptions(options);
+  return db.transaction((tx) => enqueue(tx, routerOf(db), queue, message, own), common);
+}
+
 function fieldsOf(options: EnqueueOptions): Partial<Envelope> {
   refuseUnknown(options, optionNames, 'the options of enqueue');
   const { priority = 0, orderBy, id, deduplicateMs, runAt } = options;
@@ -65,6 +80,7 @@ function fieldsOf(options: EnqueueOptions): Partial<Envelope> {
     ...(runAt !== undefined && { runAt: checkRunAt(runAt) }),
     ...(priority !== 0 && { priority: checkPriority(priority) }),
     ...(orderBy !== undefined && { orderBy: checkName('orderBy', isNumeric ? String(orderBy) : orderBy) }),
+    ...(isNumeric && { orderByValue: orderBy as number | bigint }),
     ...(id !== undefined && { id: checkName('id', id) }),
     ...(deduplicateMs !== undefined && { deduplicateMs: checkRange('deduplicateMs', deduplicateMs, 0, yearMs) }),
   };

@@ -1,11 +1,12 @@
 /** What happens to a message whose handler failed or whose worker died: another attempt, or a dead letter. */
 import type { Transaction } from '../transaction.ts';
 import { release, type Claim } from './claims.ts';
-import { messageOf, type Consumer } from './consumer.ts';
+import type { Consumer } from './consumer.ts';
 import { putInLane } from './enqueue.ts';
+import { errorText, shortened } from './error-text.ts';
 import { PermanentError } from './queue.ts';
-import { advanceChain } from './remove.ts';
-import { idOf, readHeads, type AttemptError, type Envelope, type Place } from './rows.ts';
+import { advanceChain, unmarkStuck } from './remove.ts';
+import { crashesOf, idOf, readHeads, type AttemptError, type Envelope, type Place } from './rows.ts';
 
 export interface RetrySettings {
   readonly maxAttempts: number;
@@ -18,8 +19,11 @@ export interface Failure {
   /** Already counts this failure. */
   readonly envelope: Envelope;
   readonly error: AttemptError;
-  /** The error is permanent, or the message has reached `maxLostLeases`. */
-  readonly isFinal: boolean;
+  /**
+   * `counted`: it counts towards `maxAttempts`. `final`: the error is permanent, or the job has crashed its process too often.
+   * `postponed`: the job is not at fault. `lost`: its lease ended.
+   */
+  readonly kind: 'counted' | 'final' | 'postponed' | 'lost';
 }
 
 /** Decides within the transaction that records the failure. Sagas have a policy of their own. */
@@ -29,17 +33,18 @@ export type FailurePolicy = (
   settings: RetrySettings,
 ) => Promise<'retry' | 'dead' | 'drop'>;
 
-export const retryThenDeadLetter: FailurePolicy = (_tx, { envelope, isFinal }, { maxAttempts }) =>
-  Promise.resolve(isFinal || (envelope.failures ?? 0) >= maxAttempts ? 'dead' : 'retry');
+export const isExhausted = ({ envelope, kind }: Failure, maxAttempts: number): boolean =>
+  kind === 'final' || (kind === 'counted' && (envelope.failures ?? 0) >= maxAttempts);
+
+export const retryThenDeadLetter: FailurePolicy = (_tx, failure, { maxAttempts }) =>
+  Promise.resolve(isExhausted(failure, maxAttempts) ? 'dead' : 'retry');
 
 const errorsKept = 10;
-const messageLengthMax = 500;
 const stackLengthMax = 1_500;
-
-/** Cutting can split a surrogate pair, which a value cannot hold. */
-const shortened = (text: string, length: number): string => Buffer.from(text.slice(0, length)).toString();
-
-export const errorText = (error: unknown): string => shortened(messageOf(error), messageLengthMax);
+/** A postponed job waits for a repair or a deployment, and should run soon after it. */
+const postponeMsMax = 60_000;
+/** Ends the marker of a stuck message if a worker that does not know such markers has finished it. */
+const stuckMarkerMs = 3_600_000;
 
 export class Failures {
   readonly #consumer: Consumer;
@@ -52,21 +57,31 @@ export class Failures {
     this.#policy = policy;
   }
 
+  /** Whether one more crash makes the message a dead letter. It must then run alone. One crash never proves a job guilty. */
+  isOnLastChance(envelope: Envelope): boolean {
+    return crashesOf(envelope) >= Math.max(1, this.#settings.maxLostLeases - 1);
+  }
+
   /** Does nothing if the claim has ended, so it can be repeated. */
-  record(claim: Claim, thrown: unknown): Promise<void> {
+  record(claim: Claim, thrown: unknown, isAtFault: boolean): Promise<void> {
     const { db, keys, router, clock } = this.#consumer;
     const key = keys.message(claim, claim.position);
+    const { failures = 0, postponements = 0 } = claim.envelope;
+    const counts = isAtFault ? { failures: failures + 1, postponements: 0 } : { postponements: postponements + 1 };
+    const kind = !isAtFault ? 'postponed' : thrown instanceof PermanentError ? 'final' : 'counted';
     return db.transaction(async (tx) => {
       if ((await tx.entry(key))?.version !== claim.version) return;
-      const failures = (claim.envelope.failures ?? 0) + 1;
-      const failure = this.#failure({ ...claim.envelope, failures }, thrown, thrown instanceof PermanentError);
+      unmarkStuck(tx, keys, claim.envelope);
+      const failure = this.#failure({ ...claim.envelope, ...counts }, thrown, kind);
       if (await this.#gaveUp(tx, claim, failure)) return;
+      if (!isAtFault) tx.set(keys.stuck(claim.envelope.serial), true, { expireInMs: stuckMarkerMs });
       const { backoffMs, backoffMaxMs } = this.#settings;
       const delayMs = Math.min(
         backoffMaxMs,
-        backoffMs * 2 ** Math.min(failures - 1, 50) * (1 + this.#consumer.random() / 4),
+        isAtFault ? Infinity : postponeMsMax,
+        backoffMs * 2 ** Math.min(isAtFault ? failures : postponements, 50) * (1 + this.#consumer.random() / 4),
       );
-      const dueAt = (await clock.delayStartMs(keys)) + delayMs;
+      const dueAt = (await clock.delayStartMs(keys, { signal: this.#consumer.signal })) + delayMs;
       tx.delete(key);
       // The backoff counts from this commit, not from the original one.
       const envelope = { ...failure.envelope, dueAt };
@@ -84,32 +99,37 @@ export class Failures {
       // The lease may have claimed more before it ended. Now its claims are final.
       for (const head of await readHeads(db, keys)) {
         await release(this.#consumer, head, lease, head.claims[lease] ?? [], (tx, place, envelope) =>
-          this.#recordLostLease(tx, place, envelope),
+          this.#recordLostLease(tx, place, envelope, lease),
         );
       }
     }
   }
 
-  async #recordLostLease(tx: Transaction, place: Place, envelope: Envelope): Promise<void> {
-    const lostLeases = (envelope.lostLeases ?? 0) + 1;
+  async #recordLostLease(tx: Transaction, place: Place, envelope: Envelope, lease: string): Promise<void> {
+    const { lostLeases = 0, excusedLeases = 0 } = envelope;
+    const leases = [...(envelope.lostBy ?? []), lease];
+    const excuses = await tx.getMany(leases.map((each) => this.#consumer.keys.excuse(each)));
+    const lostBy = leases.filter((_lease, i) => excuses[i] === undefined);
+    const before = { ...envelope, excusedLeases: excusedLeases + leases.length - lostBy.length };
+    const after = { ...before, lostLeases: lostLeases + 1, lostBy: lostBy.slice(-errorsKept) };
     const reason = 'The worker’s lease expired: its process died, blocked its event loop, or lost the cluster.';
-    const failure = this.#failure({ ...envelope, lostLeases }, reason, lostLeases >= this.#settings.maxLostLeases);
+    const failure = this.#failure(
+      after,
+      reason,
+      lostBy.includes(lease) && this.isOnLastChance(before) ? 'final' : 'lost',
+    );
     if (await this.#gaveUp(tx, place, failure)) return;
     tx.set(this.#consumer.keys.message(place, place.position), failure.envelope);
   }
 
-  #failure(envelope: Envelope, thrown: unknown, isFinal: boolean): Failure {
+  #failure(envelope: Envelope, thrown: unknown, kind: Failure['kind']): Failure {
     const stack = (thrown as Error | undefined)?.stack;
     const error = {
       at: new Date(this.#consumer.clock.calendarMs),
       message: errorText(thrown),
       ...(typeof stack === 'string' && { stack: shortened(stack, stackLengthMax) }),
     };
-    return {
-      envelope: { ...envelope, errors: [...(envelope.errors ?? []), error].slice(-errorsKept) },
-      error,
-      isFinal,
-    };
+    return { envelope: { ...envelope, errors: [...(envelope.errors ?? []), error].slice(-errorsKept) }, error, kind };
   }
 
   async #gaveUp(tx: Transaction, place: Place, failure: Failure): Promise<boolean> {

@@ -1,10 +1,10 @@
 /** One attempt at a message, from the call of the handler to the record of its outcome. */
-import { invalid, type TransactionOptions } from '../../options.ts';
+import { checkOperationOptions, invalid, type TransactionOptions } from '../../options.ts';
 import type { Timer } from '../../wire/environment.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Transaction } from '../transaction.ts';
 import type { Claim } from './claims.ts';
-import type { Completions, Effects } from './completion.ts';
+import { noEffects, type Completions, type Effects } from './completion.ts';
 import type { Consumer } from './consumer.ts';
 import type { Failures } from './failures.ts';
 import { leaseLost } from './lease.ts';
@@ -32,10 +32,13 @@ export interface Job<Message = unknown> {
 
 export type Handler<Message> = (job: Job<Message>) => unknown;
 
+/** How long the cluster has to show that it is not the reason for a timeout. */
+const probeMs = 1_000;
+
 export interface JobContext<Message> {
   readonly consumer: Consumer;
   readonly queue: Queue<Message, unknown>;
-  readonly handler: Handler<Message>;
+  readonly handler: (job: Job<Message>, run: JobRun<Message>) => unknown;
   readonly timeoutMs: number;
   readonly completions: Completions;
   readonly failures: Failures;
@@ -74,6 +77,10 @@ class DeliveredJob<Message> implements Job<Message> {
 
 export class JobRun<Message> {
   readonly claim: Claim;
+  /** Whether a failure at this point is the job's own. Otherwise the job is postponed, however often that happens. */
+  isAtFault = true;
+  /** The id that `onError` gets. */
+  subject: string;
   readonly #context: JobContext<Message>;
   #controller: AbortController | undefined;
   #timer: Timer | undefined;
@@ -82,11 +89,18 @@ export class JobRun<Message> {
   #isRevoked = false;
   #completion: Promise<unknown> | undefined;
   #hasEffects = false;
+  #effectsRunning = 0;
+  #isOver = false;
   #state: 'open' | 'completing' | 'completed' | 'failed' = 'open';
 
   constructor(context: JobContext<Message>, claim: Claim) {
     this.#context = context;
     this.claim = claim;
+    this.subject = idOf(claim.envelope);
+  }
+
+  get consumer(): Consumer {
+    return this.#context.consumer;
   }
 
   /** Created on demand: an AbortController costs as much as the rest of a short job. */
@@ -105,31 +119,45 @@ export class JobRun<Message> {
 
   /** Resolves when the outcome is recorded. Never rejects. */
   async run(): Promise<void> {
-    const { consumer, timeoutMs, failures } = this.#context;
-    const failure = await new Promise<{ error: unknown } | undefined>((resolve) => {
-      const expire = (): void => {
-        const error = new DtpError('deadline-exceeded', `The handler did not finish within timeoutMs (${timeoutMs}).`);
-        this.#abort(error);
-        resolve({ error });
-      };
-      this.#timer = timeoutMs === Infinity ? undefined : consumer.router.later(timeoutMs, expire);
-      const finish = (outcome?: { error: unknown }): void => {
-        this.#timer?.cancel();
-        resolve(outcome);
-      };
-      this.#handle().then(
-        () => finish(),
-        (error: unknown) => finish({ error }),
-      );
+    const { consumer, failures } = this.#context;
+    const failure = await new Promise<{ error: unknown; isAtFault: boolean } | undefined>((resolve) => {
+      const fail = (error: unknown): void => resolve({ error, isAtFault: this.isAtFault });
+      this.#startTimer(fail);
+      consumer.inOwnContext(() => this.#handle()).then(() => resolve(undefined), fail);
     });
+    this.#isOver = true;
+    this.#timer?.cancel();
     if (failure === undefined) return;
-    consumer.report(failure.error, idOf(this.claim.envelope));
+    consumer.report(failure.error, this.subject);
     if (this.#state === 'completed') return;
     this.#state = 'failed';
     await consumer.persist(
-      () => failures.record(this.claim, failure.error),
+      () => failures.record(this.claim, failure.error, failure.isAtFault),
       () => !this.#isRevoked,
     );
+  }
+
+  /** The time limit is for the application's code. While the job only waits for the cluster to commit, the timer starts again. */
+  #startTimer(fail: (error: DtpError) => void): void {
+    const { consumer, timeoutMs } = this.#context;
+    if (timeoutMs === Infinity || consumer.hasEnded) return;
+    const expire = async (): Promise<void> => {
+      const waitsForCluster = this.#state === 'completing' && !(await this.#hangsInEffects());
+      if (this.#isOver) return;
+      if (waitsForCluster) return this.#startTimer(fail);
+      const error = new DtpError('deadline-exceeded', `The handler did not finish within timeoutMs (${timeoutMs}).`);
+      fail(error);
+      this.#abort(error);
+    };
+    this.#timer = consumer.router.later(timeoutMs, () => void expire());
+  }
+
+  /** The function of `done` may itself be waiting for a read. */
+  async #hangsInEffects(): Promise<boolean> {
+    const { db, keys } = this.#context.consumer;
+    if (this.#effectsRunning === 0) return false;
+    const probe = db.get(keys.control('lease', this.claim.lease), { timeoutMs: probeMs });
+    return (await probe.catch(() => undefined)) !== undefined && this.#effectsRunning > 0;
   }
 
   done<R>(fn?: Effects<R>, options?: TransactionOptions): Promise<R> {
@@ -142,10 +170,11 @@ export class JobRun<Message> {
   async #handle(): Promise<void> {
     const { queue, handler, onHandled } = this.#context;
     try {
-      const { body, trace: traceContext } = this.claim.envelope;
-      const job = new DeliveredJob(this, decodeMessage(queue, body));
-      if (!jobChannel.hasSubscribers) await handler(job);
-      else await traceJob({ queue: queue.name, id: job.id, attempt: job.attempt, traceContext }, () => handler(job));
+      const traceContext = this.claim.envelope.trace;
+      const job = new DeliveredJob(this, this.#message());
+      if (!jobChannel.hasSubscribers) await handler(job, this);
+      else
+        await traceJob({ queue: queue.name, id: job.id, attempt: job.attempt, traceContext }, () => handler(job, this));
     } catch (error) {
       await this.#completion?.catch(() => {});
       throw error;
@@ -154,6 +183,17 @@ export class JobRun<Message> {
     const completion = this.#completion ?? this.done();
     if (!this.#hasEffects) onHandled(this);
     await completion;
+  }
+
+  /** Another version of the program may have a schema that accepts the message. */
+  #message(): Message {
+    const { envelope } = this.claim;
+    try {
+      return decodeMessage(this.#context.queue, idOf(envelope), envelope.body);
+    } catch (error) {
+      this.isAtFault = !(error instanceof DtpError && error.code === 'value-invalid');
+      throw error;
+    }
   }
 
   #complete<R>(fn: Effects<R> | undefined, options: TransactionOptions | undefined): Promise<R> {
@@ -170,21 +210,33 @@ export class JobRun<Message> {
   async #commit<R>(fn: Effects<R> | undefined, options: TransactionOptions | undefined): Promise<R> {
     const { completions } = this.#context;
     if (fn !== undefined && typeof fn !== 'function') throw invalid('fn', 'a function', fn);
+    checkOperationOptions(options);
     // A handler that returns because of its signal has not done the work.
     if (this.#abortedBy !== undefined)
       throw this.#abortedBy.code === 'lease-lost' ? this.#abortedBy : leaseLost('its timeoutMs has passed');
     if (this.#state === 'failed') throw leaseLost('its handler has failed');
     this.#state = 'completing';
     try {
-      const result = await (fn === undefined
+      const result = await (fn === undefined && options === undefined
         ? completions.withoutEffects(this.claim)
-        : completions.withEffects(this.claim, fn, options));
+        : completions.withEffects<unknown>(this.claim, fn === undefined ? noEffects : this.#counted(fn), options));
       this.#state = 'completed';
       return result as R;
     } catch (error) {
       this.#state = 'open';
       throw error;
     }
+  }
+
+  #counted<R>(fn: Effects<R>): Effects<R> {
+    return async (tx) => {
+      this.#effectsRunning++;
+      try {
+        return await fn(tx);
+      } finally {
+        this.#effectsRunning--;
+      }
+    };
   }
 
   #abort(reason: DtpError): void {

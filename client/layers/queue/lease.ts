@@ -1,6 +1,7 @@
 /**
  * A consumer's proof of life: an expiring key that it renews, with the lease's length as its value.
- * A lost lease never returns; the consumer takes a new one.
+ * A lost lease never returns; the consumer takes a new one. If its process was healthy, it also excuses the old one, so that the
+ * loss does not count against the jobs.
  */
 import type { Timer } from '../../wire/environment.ts';
 import { DtpError } from '../../wire/errors.ts';
@@ -9,6 +10,9 @@ import { checkRange } from './queue.ts';
 import { nextSerial } from './rows.ts';
 
 const renewalsPerLease = 3;
+/** A timer that is late by this part of the lease shows a blocked event loop, which a job may have caused. */
+const blockedShare = 1 / 4;
+const excuseMs = 86_400_000;
 
 export const leaseMsOf = (given = 30_000): number => checkRange('leaseMs', given, 100, 86_400_000);
 
@@ -22,32 +26,55 @@ export class Lease {
   readonly #consumer: Consumer;
   readonly #leaseMs: number;
   readonly #onChange: () => void;
+  readonly #holdsJobs: () => boolean;
   readonly #wakeup: Wakeup;
   #deadline: Timer | undefined;
+  /** The last renewal that was sent. The key may exist although `id` is undefined. */
+  #renewal: { readonly id: string; readonly outcome: Promise<boolean> } | undefined;
+  #wasBlocked = false;
+  #isSurrendering = false;
 
-  constructor(consumer: Consumer, leaseMs: number, onChange: () => void) {
+  constructor(consumer: Consumer, leaseMs: number, onChange: () => void, holdsJobs: () => boolean = () => false) {
     this.#consumer = consumer;
     this.#leaseMs = leaseMs;
     this.#onChange = onChange;
+    this.#holdsJobs = holdsJobs;
     this.#wakeup = new Wakeup(consumer);
     consumer.signal.addEventListener('abort', () => this.lose(this.id));
-    void consumer.loop(() => this.#renew());
+    void consumer.loop(
+      () => this.#renew(),
+      () => !this.#isSurrendering,
+    );
   }
 
   lose(id: string | undefined): void {
     if (id === undefined || id !== this.id) return;
+    if (!this.#wasBlocked && this.#holdsJobs()) void this.#consumer.persist(() => this.#excuse(id));
     this.id = undefined;
     this.#deadline?.cancel();
     this.#wakeup.notify();
     this.#onChange();
   }
 
-  /** Ends the consumer. If the cluster cannot be reached, the key expires instead. */
+  /** Deletes the key. If the cluster cannot be reached, the key expires instead. Never rejects. */
   async surrender(): Promise<void> {
-    const { id } = this;
     const { db, keys } = this.#consumer;
-    this.#consumer.end();
-    if (id !== undefined) await db.delete(keys.control('lease', id)).catch(() => {});
+    this.#isSurrendering = true;
+    if (this.#renewal === undefined) return;
+    const { id, outcome } = this.#renewal;
+    // A first renewal that commits after the deletion would create the key again.
+    await outcome.catch(() => {});
+    if (this.#holdsJobs()) await this.#excuse(id).catch(() => {});
+    await db.delete(keys.control('lease', id)).catch(() => {});
+  }
+
+  #excuse(id: string): Promise<unknown> {
+    const { db, keys } = this.#consumer;
+    return db.set(keys.excuse(id), true, { expireInMs: excuseMs });
+  }
+
+  #noteTimer(dueAtMs: number): void {
+    this.#wasBlocked ||= this.#consumer.router.nowMs() - dueAtMs > blockedShare * this.#leaseMs;
   }
 
   async #renew(): Promise<void> {
@@ -56,19 +83,27 @@ export class Lease {
     const id = this.id ?? nextSerial(router);
     const key = keys.control('lease', id);
     let sentAtMs = 0;
-    const isAlive = await db.transaction(async (tx) => {
+    const outcome = db.transaction(async (tx) => {
       if (!isNew && (await tx.get(key)) === undefined) return false;
       sentAtMs = router.nowMs();
       tx.set(key, this.#leaseMs, { expireInMs: this.#leaseMs });
       return true;
     });
-    if (!isAlive) return this.lose(id);
+    this.#renewal = { id, outcome };
+    if (!(await outcome)) return this.lose(id);
     if (this.#consumer.hasEnded || (!isNew && this.id !== id)) return;
     this.id = id;
+    const endMs = sentAtMs + this.#leaseMs;
+    if (router.nowMs() < endMs) this.#wasBlocked = false;
     // A consumer that is cut off must notice the expiry by itself.
     this.#deadline?.cancel();
-    this.#deadline = router.later(Math.max(0, sentAtMs + this.#leaseMs - router.nowMs()), () => this.lose(id));
+    this.#deadline = router.later(Math.max(0, endMs - router.nowMs()), () => {
+      this.#noteTimer(endMs);
+      this.lose(id);
+    });
     if (isNew) this.#onChange();
-    await this.#wakeup.wait(sentAtMs + this.#leaseMs / renewalsPerLease - router.nowMs());
+    const renewAtMs = Math.max(router.nowMs(), sentAtMs + this.#leaseMs / renewalsPerLease);
+    await this.#wakeup.wait(renewAtMs - router.nowMs());
+    this.#noteTimer(renewAtMs);
   }
 }

@@ -78,7 +78,11 @@ export function encodeMessage({ name, validator }: Queue<unknown, unknown>, mess
   );
 }
 
-export function decodeMessage<Message>({ name, validator }: Queue<Message, unknown>, body: Uint8Array): Message {
+export function decodeMessage<Message>(
+  { name, validator }: Queue<Message, unknown>,
+  id: string,
+  body: Uint8Array,
+): Message {
   const stored = decodeValue(body);
-  return (validator === undefined ? stored : validator.read([name], stored)) as Message;
+  return (validator === undefined ? stored : validator.read([name, id], stored)) as Message;
 }

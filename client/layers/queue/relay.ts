@@ -13,18 +13,23 @@ import { Consumer, Wakeup, type ErrorListener } from './consumer.ts';
 import { Control } from './control.ts';
 import { Holds } from './holds.ts';
 import { Lease, leaseMsOf } from './lease.ts';
-import { checkRange, decodeMessage, type Queue } from './queue.ts';
+import { checkName, checkRange, decodeMessage, type Queue } from './queue.ts';
 import { advanceChain, retireId } from './remove.ts';
-import { idOf, type Envelope } from './rows.ts';
-import { graceMsOf, limitOf, type StopOptions, type Worker } from './worker.ts';
+import { idOf, type Envelope, type Settings } from './rows.ts';
+import { cleanUpMs, graceMsOf, limitOf, type StopOptions, type Worker } from './worker.ts';
 
 export interface RelayedMessage<Message = unknown> {
-  /** The same in every delivery, so that the broker or its consumers can drop repetitions. */
+  /** The id that `enqueue` returned. If the caller chose it, other messages may have it too. */
   readonly id: string;
+  /** Unique to this message, and the same in every delivery. Drop repetitions by it. A relay always sets it. */
+  readonly deduplicationId?: string;
   /** Present if the producer was traced. Pass the fields to the broker as headers. */
   readonly traceContext?: Envelope['trace'];
   readonly message: Message;
+  /** The ordering key as text. */
   readonly orderBy: string | undefined;
+  /** The ordering key as it was given, if that was a number or bigint. */
+  readonly orderByValue?: number | bigint;
 }
 
 /** Must store the messages in the given order, and resolve only when the broker has accepted all of them. */
@@ -66,6 +71,20 @@ const batchSizeMax = 150;
 const batchBytesMax = 1_024 * 1_024;
 /** A long wait is split, because the cluster's time can jump. */
 const recheckMs = 60_000;
+
+/** After this many failures of a batch, its messages are published one at a time, which shows the one at fault. */
+const batchFailuresMax = 3;
+
+const blamed = new WeakMap<object, string>();
+
+/** Records which message caused the error, for `onError`. Returns the error unchanged. */
+export function blame(error: unknown, id: string): unknown {
+  if (typeof error === 'object' && error !== null) blamed.set(error, id);
+  return error;
+}
+
+const isPausedIn = async (tx: Transaction, { keys }: Consumer): Promise<boolean> =>
+  (await tx.get<Settings | undefined>(keys.control('settings')))?.paused === true;
 
 function entryOf({ key, value, version }: Row<Envelope>): Entry {
   const { serial, committed = version, restored, dueAt, runAt, orderBy, body } = value;
@@ -171,7 +190,10 @@ export class Relay<Message> implements Worker {
     const graceMs = graceMsOf(options);
     this.#wakeup.notify();
     const grace = new Promise<void>((resolve) => (this.#endGrace ??= resolve));
-    this.#stopped ??= Promise.race([this.#relaying, grace]).then(() => this.#lease.surrender());
+    this.#stopped ??= Promise.race([this.#relaying, grace]).then(async () => {
+      await this.#consumer.waitFor(this.#lease.surrender(), cleanUpMs);
+      this.#consumer.end();
+    });
     void this.#consumer.sleep(graceMs).then(this.#endGrace);
     return this.#stopped;
   }
@@ -185,6 +207,7 @@ export class Relay<Message> implements Worker {
     const lease = this.#lease.id;
     if (lease === undefined || this.#control.isPaused) return this.#wakeup.wait();
     const isLeader = await db.transaction(async (tx) => {
+      if (await isPausedIn(tx, this.#consumer)) return false;
       const leader = await tx.get<string | undefined>(keys.control('relay'));
       if (leader !== undefined && (await tx.get(keys.control('lease', leader))) !== undefined) return leader === lease;
       tx.set(keys.control('relay'), lease);
@@ -225,21 +248,24 @@ export class Relay<Message> implements Worker {
       fetch.isWaiting = false;
       this.#wakeup.notify();
     };
+    let { clockSteps } = this.#control;
     try {
       while (isActive()) {
         if (fetch.failure !== undefined) throw fetch.failure.error;
         if (backlog.hasDates) await clock.confirm(db, keys);
+        if (clockSteps !== this.#control.clockSteps) [clockSteps, backlog.wakeAtMs] = [this.#control.clockSteps, 0];
         const batch = backlog.take(this.#batchSize, clock, router.nowMs());
         if (!fetch.isWaiting && backlog.size < this.#batchSize) void fetchMore();
-        if (batch.length > 0) await this.#forwardBatch(batch, backlog, isActive);
-        else await this.#wakeup.wait(backlog.wakeAtMs - router.nowMs());
+        if (batch.length === 0) await this.#wakeup.wait(backlog.wakeAtMs - router.nowMs());
+        else if (!(await this.#forwardBatch(batch, backlog, isActive))) return;
       }
     } finally {
       await watch.close();
     }
   }
 
-  async #forwardBatch(batch: readonly Entry[], backlog: Backlog, isActive: () => boolean): Promise<void> {
+  /** Resolves to false if the relay must not continue. */
+  async #forwardBatch(batch: readonly Entry[], backlog: Backlog, isActive: () => boolean): Promise<boolean> {
     const { moved } = backlog;
     const { db, keys, router } = this.#consumer;
     const messageKeys = batch.map(({ serial, key }) => moved.get(serial) ?? key);
@@ -248,24 +274,21 @@ export class Relay<Message> implements Worker {
       if (envelopes.every((envelope, i) => envelope?.serial === batch[i]?.serial)) return envelopes as Envelope[];
       throw new DtpError('conflict', `Another consumer took messages from the relay of queue ${keys.name}.`);
     };
-    const envelopes = await db.transaction(read);
+    // The watch of the settings can lag behind a pause.
+    const [envelopes, isPaused] = await db.transaction((tx) => Promise.all([read(tx), isPausedIn(tx, this.#consumer)]));
+    if (isPaused) return false;
     await this.#holds.check(envelopes);
     // Later messages wait behind a held one, to keep the commit order.
     const free = envelopes.findIndex((envelope) => this.#holds.isHeld(envelope));
     if (free > 0) {
-      await this.#forwardBatch(batch.slice(0, free), backlog, isActive);
-      return isActive() ? this.#forwardBatch(batch.slice(free), backlog, isActive) : undefined;
+      const goesOn = await this.#forwardBatch(batch.slice(0, free), backlog, isActive);
+      return goesOn && this.#forwardBatch(batch.slice(free), backlog, isActive);
     }
     while (envelopes.some((envelope) => this.#holds.isHeld(envelope))) {
-      if (!isActive() || this.#consumer.hasEnded) return;
+      if (!isActive() || this.#consumer.hasEnded) return false;
       await this.#wakeup.wait();
     }
-    let isPublished = false;
-    await this.#consumer.persist(async () => {
-      await this.#publishInTime(envelopes);
-      isPublished = true;
-    }, isActive);
-    if (!isPublished) return;
+    if (!(await this.#publishAll(envelopes, isActive))) return false;
     const promoted = await db
       .transaction(async (tx) => {
         await read(tx);
@@ -285,22 +308,56 @@ export class Relay<Message> implements Worker {
       });
     for (const { serial } of batch) moved.delete(serial);
     for (const next of promoted) if (next !== undefined) moved.set(next.serial, next.key);
+    return true;
   }
 
-  async #publishInTime(envelopes: readonly Envelope[]): Promise<void> {
-    const messages = envelopes.map((envelope) => ({
-      id: idOf(envelope),
-      ...(envelope.trace && { traceContext: envelope.trace }),
-      message: decodeMessage(this.#queue, envelope.body),
-      orderBy: envelope.orderBy,
-    }));
+  /** Resolves to false if the relay became inactive first. */
+  async #publishAll(envelopes: readonly Envelope[], isActive: () => boolean): Promise<boolean> {
+    const consumer = this.#consumer;
+    let accepted = 0;
+    for (let failures = 0; accepted < envelopes.length && isActive() && !consumer.hasEnded;) {
+      const some = failures < batchFailuresMax ? envelopes : envelopes.slice(accepted, accepted + 1);
+      try {
+        await this.#publishInTime(some.map((envelope) => this.#messageOf(envelope)));
+        accepted += some.length;
+      } catch (error) {
+        const id = some.length === 1 ? idOf(some[0] as Envelope) : blamed.get(error as object);
+        if (!consumer.hasEnded) consumer.report(error, id);
+        await consumer.backOff(failures++);
+      }
+    }
+    return accepted === envelopes.length;
+  }
+
+  #messageOf(envelope: Envelope): RelayedMessage<Message> {
+    const { serial, trace, body, orderBy, orderByValue } = envelope;
+    const id = idOf(envelope);
+    try {
+      return {
+        // A producer can write any row of its queue, and a broker's client may take a list for several arguments.
+        id: checkName('id', id, 512),
+        deduplicationId: serial,
+        ...(trace && { traceContext: trace }),
+        message: decodeMessage(this.#queue, id, body),
+        orderBy,
+        ...(orderByValue !== undefined && { orderByValue }),
+      };
+    } catch (error) {
+      throw blame(error, id);
+    }
+  }
+
+  async #publishInTime(messages: readonly RelayedMessage<Message>[]): Promise<void> {
     const controller = new AbortController();
     const timer = this.#consumer.timer(this.#timeoutMs);
     try {
-      const published = Promise.resolve(this.#publish(messages, { signal: controller.signal })).then(() => true);
+      const publish = (): unknown => this.#publish(messages, { signal: controller.signal });
+      const published = Promise.resolve(this.#consumer.inOwnContext(publish)).then(() => true);
       if ((await Promise.race([published, timer.elapsed])) === true) return;
       controller.abort(
-        new DtpError('deadline-exceeded', `The broker did not accept a batch within ${this.#timeoutMs} ms.`),
+        this.#consumer.hasEnded
+          ? new DtpError('cancelled', 'The relay was stopped.')
+          : new DtpError('deadline-exceeded', `The broker did not accept a batch within ${this.#timeoutMs} ms.`),
       );
       throw controller.signal.reason;
     } finally {

@@ -6,14 +6,16 @@ import { deduplicateMsDefault, putInLane } from './enqueue.ts';
 import type { Chain, Envelope, QueueKeys } from './rows.ts';
 
 /** Starts the deduplication period of the caller's id. */
-export function retireId(
-  tx: Transaction,
-  keys: QueueKeys,
-  { id, deduplicateMs = deduplicateMsDefault }: Envelope,
-): void {
+export function retireId(tx: Transaction, keys: QueueKeys, envelope: Envelope): void {
+  const { id, deduplicateMs = deduplicateMsDefault } = envelope;
+  unmarkStuck(tx, keys, envelope);
   if (id === undefined) return;
   if (deduplicateMs === 0) tx.delete(keys.usedId(id));
   else tx.set(keys.usedId(id), true, { expireInMs: deduplicateMs });
+}
+
+export function unmarkStuck(tx: Transaction, keys: QueueKeys, { postponements = 0, serial }: Envelope): void {
+  if (postponements > 0) tx.delete(keys.stuck(serial));
 }
 
 /** The first `count` messages of an ordering key are deleted. Moves the next one into a lane, and returns its new key. */

@@ -48,6 +48,8 @@ export interface Envelope {
   readonly dueAt?: number;
   readonly runAt?: number;
   readonly orderBy?: string;
+  /** The ordering key as it was given, if that was not a string. */
+  readonly orderByValue?: number | bigint;
   readonly scheduledFor?: number;
   /** The version of the original commit, if the message has moved since. */
   readonly committed?: number;
@@ -55,6 +57,12 @@ export interface Envelope {
   readonly restored?: readonly [times: number, committed: number];
   readonly failures?: number;
   readonly lostLeases?: number;
+  /** How many of the lost leases are known not to have been crashes. */
+  readonly excusedLeases?: number;
+  /** The last lost leases that are not excused. Their workers may still excuse them. */
+  readonly lostBy?: readonly string[];
+  /** Attempts since the last failure that ended for a reason outside the job, such as a schema that does not accept it. */
+  readonly postponements?: number;
   readonly errors?: readonly AttemptError[];
   /** The branches of the transaction that wrote the message. It is not delivered while one of them has a hold row. */
   readonly heldBy?: readonly string[];
@@ -85,6 +93,7 @@ export interface Settings {
 
 export const idOf = ({ id, serial }: Envelope): string => id ?? serial;
 export const attemptsOf = ({ failures = 0, lostLeases = 0 }: Envelope): number => failures + lostLeases;
+export const crashesOf = ({ lostLeases = 0, excusedLeases = 0 }: Envelope): number => lostLeases - excusedLeases;
 export const shardOf = (text: string): number => xxh32(encodeKey([text])) % shards;
 
 /** Short, because the time that a node spends on a job grows with the length of its key. */
@@ -157,6 +166,16 @@ export class QueueKeys {
     return [this.family('hold'), branch];
   }
 
+  /** An expiring marker of a message that was postponed, so that those can be counted. */
+  stuck(...serial: [string] | []): Parts {
+    return [this.family('stuck'), ...serial];
+  }
+
+  /** An expiring marker of a lease that ended although its process was healthy. */
+  excuse(lease: string): Parts {
+    return [this.family('excuse'), lease];
+  }
+
   clockProbe(serial: string): Parts {
     return [this.family('clock'), serial];
   }
@@ -203,6 +222,8 @@ export const lowest = (a: string | undefined, b: string): string => (a !== undef
 
 /** A producer fills one lane at a time, so that its messages stay in order and a worker can claim many at once. */
 const messagesPerLane = 256;
+/** After a larger step back of its clock, a producer starts a new series, so that its serials show the right time again. */
+const stepBackMsMax = 60_000;
 const producers = new WeakMap<Router, { tag: string; count: number; lastMs: number; turn: number }>();
 
 function producerOf(router: Router) {
@@ -217,8 +238,9 @@ function producerOf(router: Router) {
 }
 
 export function nextSerial(router: Router): string {
-  const producer = producerOf(router);
   const nowMs = Math.floor(router.environment.clock.wallMs());
+  if (nowMs < producerOf(router).lastMs - stepBackMsMax) producers.delete(router);
+  const producer = producerOf(router);
   if (nowMs > producer.lastMs || ++producer.count === 36 ** 3) {
     producer.lastMs = Math.max(nowMs, producer.lastMs + 1);
     producer.count = 0;

@@ -1,20 +1,22 @@
 /** Claims messages and runs the handler for them, up to a number at a time. */
+import assert from 'node:assert';
 import { invalid, refuseUnknown } from '../../options.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
 import type { Transaction } from '../transaction.ts';
-import { claim, isSuspect, release, type Claim } from './claims.ts';
+import { claim, isSuspect, release, type Claim, type ClaimRequest } from './claims.ts';
 import { Completions } from './completion.ts';
 import { Consumer, Wakeup, type ErrorListener } from './consumer.ts';
 import { Control } from './control.ts';
 import { yearMs } from './enqueue.ts';
 import { Failures, retryThenDeadLetter } from './failures.ts';
 import { Holds } from './holds.ts';
+import { isolationOf, type Isolation, type Member } from './isolation.ts';
 import { JobRun, type Handler, type JobContext } from './job.ts';
-import { Lanes } from './lanes.ts';
+import { Lanes, type Lane } from './lanes.ts';
 import { Lease, leaseMsOf } from './lease.ts';
 import { checkRange, type Queue } from './queue.ts';
-import type { LaneName } from './rows.ts';
+import type { Envelope, LaneName } from './rows.ts';
 
 export interface WorkOptions {
   /** Handlers that run at once. By default 1. */
@@ -25,7 +27,7 @@ export interface WorkOptions {
   timeoutMs?: number | undefined;
   /** A job becomes a dead letter after this many failures. By default 10; `Infinity` for no limit. */
   maxAttempts?: number | undefined;
-  /** A job becomes a dead letter after this many of its workers died or hung. By default 5. */
+  /** A job becomes a dead letter after this many of its workers died or hung, the last while it ran alone. By default 5. */
   maxLostLeases?: number | undefined;
   /** The delay after the first failure, which doubles with each further one. By default 1,000. */
   backoffMs?: number | undefined;
@@ -69,6 +71,8 @@ const prefetchWindowMs = 100;
 const prefetchIdleMs = 500;
 /** After a conflict over a lane, the worker picks lanes at random for this long. */
 const spreadMs = 1_000;
+/** After the grace period, `stop` waits this long for the cluster. What it cannot return is recovered when the lease has expired. */
+export const cleanUpMs = 2_000;
 
 export const limitOf = (name: string, value: number, min = 1): number =>
   value === Infinity ? value : checkRange(name, value, min, timerMsMax);
@@ -76,6 +80,16 @@ export const limitOf = (name: string, value: number, min = 1): number =>
 export function graceMsOf(options: StopOptions): number {
   refuseUnknown(options, { graceMs: true }, 'the options of stop');
   return limitOf('graceMs', options.graceMs ?? 30_000, 0);
+}
+
+export function work<Message>(
+  db: Handle<Transaction>,
+  queue: Queue<Message, unknown>,
+  handler: Handler<Message>,
+  options?: WorkOptions,
+): Worker {
+  if (typeof handler !== 'function') throw invalid('handler', 'a function', handler);
+  return new QueueWorker(db, queue, (job) => handler(job), options);
 }
 
 export class QueueWorker<Message> implements Worker {
@@ -88,12 +102,22 @@ export class QueueWorker<Message> implements Worker {
   readonly #lanes: Lanes;
   readonly #holds: Holds;
   readonly #claiming: Promise<void>;
+  readonly #isolation: Isolation;
+  readonly #member: Member = { isBusy: () => this.#running.size > 0, onChange: () => this.#turnChanged() };
+  /** The claim that has the turn to run alone. */
+  #isolated: Claim | undefined;
+  /** Where the job is for which this worker has taken the turn. */
+  #turnLane: Lane | undefined;
+  #isClaiming = false;
   /** All claims of the current lease that are not finished or released. */
   readonly #held = new Set<Claim>();
+  /** The held claims that have not started. */
   #prefetched: Claim[] = [];
+  /** The runs whose outcome is not yet recorded. Their claims are held, unless they were revoked. */
   readonly #running = new Set<JobRun<Message>>();
-  /** The runs that count towards the concurrency. */
+  /** Those of the running ones that count towards the concurrency. */
   readonly #handling = new Set<JobRun<Message>>();
+  /** The runs that stop counting in the next turn of the event loop. */
   readonly #handled: JobRun<Message>[] = [];
   #pace = { startMs: 0, finished: 0, before: 0 };
   #progressAtMs = 0;
@@ -105,12 +129,11 @@ export class QueueWorker<Message> implements Worker {
   constructor(
     db: Handle<Transaction>,
     queue: Queue<Message, unknown>,
-    handler: Handler<Message>,
+    handler: JobContext<Message>['handler'],
     options: WorkOptions = {},
     policy = retryThenDeadLetter,
   ) {
     refuseUnknown(options, workOptionNames, 'the options of the worker');
-    if (typeof handler !== 'function') throw invalid('handler', 'a function', handler);
     const consumer = new Consumer(db, queue, options.onError);
     const retries = {
       maxAttempts: limitOf('maxAttempts', options.maxAttempts ?? 10),
@@ -126,7 +149,14 @@ export class QueueWorker<Message> implements Worker {
     const onHandled = (run: JobRun<Message>): void => this.#freeSlot(run);
     this.#context = { consumer, queue, handler, timeoutMs, completions, failures, onHandled };
     this.#wakeup = new Wakeup(consumer);
-    this.#lease = new Lease(consumer, leaseMsOf(options.leaseMs), () => this.#leaseChanged());
+    const holdsJobs = (): boolean => this.#held.size > 0 || this.#isClaiming;
+    this.#lease = new Lease(consumer, leaseMsOf(options.leaseMs), () => this.#leaseChanged(), holdsJobs);
+    this.#isolation = isolationOf(consumer);
+    this.#isolation.add(this.#member);
+    consumer.signal.addEventListener('abort', () => {
+      this.#leaseChanged();
+      this.#isolation.remove(this.#member);
+    });
     this.#lanes = new Lanes(consumer, () => this.#wakeup.notify());
     this.#holds = new Holds(consumer, () => {
       this.#lanes.revisitSkipped();
@@ -160,6 +190,7 @@ export class QueueWorker<Message> implements Worker {
 
   async #stop(grace: Promise<void>): Promise<void> {
     this.#wakeup.notify();
+    if (this.#isolated === undefined) this.#endTurn();
     const drain = async (): Promise<void> => {
       await this.#claiming;
       await this.#release(this.#prefetched.splice(0));
@@ -167,16 +198,30 @@ export class QueueWorker<Message> implements Worker {
     };
     await Promise.race([drain(), grace]);
     for (const run of this.#running) run.revoke('the worker was stopped');
-    // One try only. What it cannot release is recovered when the lease has ended.
-    await this.#releaseOnce([...this.#held]).catch(() => {});
-    await this.#lease.surrender();
+    const cleanUp = this.#releaseOnce([...this.#held])
+      .catch(() => {})
+      .then(() => this.#lease.surrender());
+    await this.#consumer.waitFor(cleanUp, cleanUpMs);
+    this.#consumer.end();
+  }
+
+  #turnChanged(): void {
+    this.#lanes.revisitSkipped();
+    this.#startJobs();
+    this.#wakeup.notify();
+  }
+
+  #endTurn(): void {
+    this.#isolated = undefined;
+    this.#lanes.revisitSkipped();
+    this.#isolation.end(this.#member);
   }
 
   #leaseChanged(): void {
     for (const run of this.#running) run.revoke(this.#consumer.hasEnded ? 'the worker has ended' : 'its lease expired');
     this.#held.clear();
     this.#prefetched = [];
-    this.#lanes.revisitSkipped();
+    this.#endTurn();
     this.#wakeup.notify();
   }
 
@@ -186,35 +231,76 @@ export class QueueWorker<Message> implements Worker {
     if (this.#prefetched.length > 0 && (this.#control.isPaused || idleMs >= prefetchIdleMs))
       return this.#release(this.#prefetched.splice(0));
     const lease = this.#lease.id;
+    if (
+      lease !== undefined &&
+      this.#isolated === undefined &&
+      this.#freeSlots > 0 &&
+      this.#isolation.isGranted(this.#member)
+    )
+      return this.#useTurn(lease);
     const ahead = this.#recentlyFinished();
     const count = Math.min(claimSizeMax, this.#freeSlots + ahead - this.#prefetched.length);
     const releaseInMs = this.#prefetched.length > 0 ? prefetchIdleMs - idleMs : Infinity;
-    if (lease === undefined || this.#control.isPaused || count <= 0 || this.#prefetched.length > ahead / 2)
+    const isHeldBack = this.#control.isPaused || this.#isolation.isTaken;
+    if (lease === undefined || isHeldBack || count <= 0 || this.#prefetched.length > ahead / 2)
       return this.#wakeup.wait(releaseInMs);
     const lane = await this.#lanes.choose(router.nowMs() - this.#conflictAtMs < spreadMs);
     if (lane === undefined) return this.#wakeup.wait(Math.min(releaseInMs, this.#lanes.msUntilDue));
 
+    const holdsSuspect = [...this.#held].some(({ envelope }) => isSuspect(envelope));
+    let needsTurn = false;
+    const admission = (): ((envelope: Envelope) => boolean) => {
+      let takesSuspect = !holdsSuspect;
+      return (envelope) => {
+        if (this.#context.failures.isOnLastChance(envelope)) {
+          needsTurn = true;
+          return false;
+        }
+        if (!isSuspect(envelope)) return true;
+        const isAdmitted = takesSuspect;
+        takesSuspect = false;
+        return isAdmitted;
+      };
+    };
+    const claims = await this.#claim(lane, { lease, count, admission });
+    if (lease === this.#lease.id) this.#accept(claims);
+    const isTurnFree = !this.#isolation.isTaken && this.#isolated === undefined;
+    if (!needsTurn || !isTurnFree || this.#stopped !== undefined || lease !== this.#lease.id) return;
+    this.#turnLane = lane;
+    this.#isolation.take(this.#member, this.#consumer);
+  }
+
+  /** The job is claimed only now, so that a crash of the jobs before it cannot be blamed on it. */
+  async #useTurn(lease: string): Promise<void> {
+    try {
+      const [next] = await this.#claim(this.#turnLane as Lane, { lease, count: 1, admission: () => () => true });
+      if (next === undefined || lease !== this.#lease.id) return;
+      // Another worker may have taken the job meanwhile.
+      if (this.#stopped !== undefined || !this.#context.failures.isOnLastChance(next.envelope))
+        return this.#accept([next]);
+      this.#held.add(next);
+      this.#isolated = next;
+      this.#start(next);
+    } finally {
+      if (this.#isolated === undefined) this.#endTurn();
+    }
+  }
+
+  async #claim(lane: Lane, wish: Pick<ClaimRequest, 'lease' | 'count' | 'admission'>): Promise<readonly Claim[]> {
     let attempted: readonly Claim[] = [];
     const onAttempt = (claims: readonly Claim[]): void => void (attempted = claims);
-    const onConflict = (): void => void (this.#conflictAtMs = router.nowMs());
-    const held = [...this.#held];
-    const takesSuspect = !held.some(({ envelope }) => isSuspect(envelope));
-    const request = {
-      holds: this.#holds,
-      lease,
-      count,
-      held: positionsIn(lane, held),
-      takesSuspect,
-      onAttempt,
-      onConflict,
-    };
+    const onConflict = (): void => void (this.#conflictAtMs = this.#consumer.router.nowMs());
+    const request = { ...wish, holds: this.#holds, held: positionsIn(lane, [...this.#held]), onAttempt, onConflict };
+    this.#isClaiming = true;
     try {
       const claims = await claim(this.#consumer, lane, request);
-      if (claims === undefined) this.#lease.lose(lease);
-      else if (lease === this.#lease.id) this.#accept(claims);
+      if (claims === undefined) this.#lease.lose(wish.lease);
+      return claims ?? [];
     } catch (error) {
       if (error instanceof DtpError && !error.definite) await this.#release(attempted);
       throw error;
+    } finally {
+      this.#isClaiming = false;
     }
   }
 
@@ -242,15 +328,21 @@ export class QueueWorker<Message> implements Worker {
   }
 
   #startJobs(): void {
-    while (this.#freeSlots > 0 && this.#stopped === undefined && !this.#control.isPaused) {
+    while (this.#freeSlots > 0 && this.#stopped === undefined && !this.#control.isPaused && !this.#isolation.isTaken) {
       const next = this.#prefetched.shift();
       if (next === undefined) return;
-      const run = new JobRun(this.#context, next);
-      this.#running.add(run);
-      this.#handling.add(run);
-      this.#progressAtMs = this.#consumer.router.nowMs();
-      void run.run().then(() => this.#finished(run));
+      this.#start(next);
     }
+  }
+
+  #start(next: Claim): void {
+    assert(this.#held.has(next) && next.lease === this.#lease.id, 'a job starts without a claim of the current lease');
+    assert(this.#handling.size < this.#concurrency, 'a job starts beyond the concurrency');
+    const run = new JobRun(this.#context, next);
+    this.#running.add(run);
+    this.#handling.add(run);
+    this.#progressAtMs = this.#consumer.router.nowMs();
+    void run.run().then(() => this.#finished(run));
   }
 
   #finished(run: JobRun<Message>): void {
@@ -259,6 +351,8 @@ export class QueueWorker<Message> implements Worker {
     this.#forget(run.claim);
     this.#recentlyFinished();
     this.#pace.finished++;
+    if (run.claim === this.#isolated) this.#endTurn();
+    this.#isolation.jobEnded();
     this.#startJobs();
     this.#wakeup.notify();
     if (this.#running.size === 0) this.#onIdle?.();

@@ -1,12 +1,13 @@
 /** Reads the progress and results of sagas, from any process. */
-import { refuseUnknown } from '../../options.ts';
+import { checkOperationOptions, invalid, refuseUnknown, type OperationOptions } from '../../options.ts';
 import { routerOf } from '../../router-of.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
+import { limited } from '../queue/limited.ts';
 import { checkName } from '../queue/queue.ts';
 import { namesOf } from '../queue/rows.ts';
 import { limitOf } from '../queue/worker.ts';
-import { resultKey, sagaKeys, stateKey, type SagaOutline, type SagaResult, type SagaState } from './state.ts';
+import { isStuck, resultKey, sagaKeys, stateKey, type SagaOutline, type SagaResult, type SagaState } from './state.ts';
 
 export interface SagaResultOptions {
   /** Ends the wait, but not the saga. By default there is no limit. */
@@ -17,7 +18,7 @@ export interface SagaResultOptions {
 export interface UnfinishedSaga {
   readonly saga: string;
   readonly id: string;
-  /** `stuck`: a compensation has failed at least three times. It is still being retried. */
+  /** `stuck`: something that is retried without a limit, such as a compensation or a missing step, has failed three times. */
   readonly status: 'running' | 'compensating' | 'stuck';
   readonly step: string;
   readonly startedAt: Date;
@@ -27,8 +28,6 @@ export interface UnfinishedSaga {
   /** Why the saga compensates. */
   readonly cause: { readonly failedStep: string; readonly error: string } | null;
 }
-
-const stuckAfterFailures = 3;
 
 const nameOf = (saga: SagaOutline | string): string => checkName('saga', typeof saga === 'string' ? saga : saga?.name);
 
@@ -42,9 +41,12 @@ export async function sagaResult(
   const name = nameOf(saga);
   const key = resultKey(name, checkName('id', id));
   const timeoutMs = limitOf('timeoutMs', options.timeoutMs ?? Infinity);
+  const { signal: given } = options;
+  if (given !== undefined && typeof given?.addEventListener !== 'function')
+    throw invalid('signal', 'an AbortSignal', given);
   const timeout = new AbortController();
   const timer = timeoutMs === Infinity ? undefined : routerOf(db).later(timeoutMs, () => timeout.abort());
-  const signal = options.signal === undefined ? timeout.signal : AbortSignal.any([timeout.signal, options.signal]);
+  const signal = given === undefined ? timeout.signal : AbortSignal.any([timeout.signal, given]);
   const wait = async (): Promise<SagaResult | undefined> => {
     const watch = db.watch<SagaResult>(key, { signal });
     await watch.ready;
@@ -78,11 +80,17 @@ export async function sagaResult(
   }
 }
 
-export async function* unfinishedSagas(db: Handle, saga?: SagaOutline | string): AsyncIterableIterator<UnfinishedSaga> {
-  for (const name of saga === undefined ? await namesOf(db, 'saga') : [nameOf(saga)]) {
-    for await (const { key, value } of db.list<SagaState>(sagaKeys(name).under('state'))) {
+export async function* unfinishedSagas(
+  db: Handle,
+  saga?: SagaOutline | string,
+  options: OperationOptions = {},
+): AsyncIterableIterator<UnfinishedSaga> {
+  checkOperationOptions(options);
+  const { signal, timeoutMs } = options;
+  for (const name of saga === undefined ? await namesOf(limited(db, options), 'saga') : [nameOf(saga)]) {
+    for await (const { key, value } of db.list<SagaState>(sagaKeys(name).under('state'), { signal, timeoutMs })) {
       const { startedAt, failures, lastError, cause = null } = value;
-      const status = cause === null ? 'running' : failures >= stuckAfterFailures ? 'stuck' : 'compensating';
+      const status = isStuck(value) ? 'stuck' : cause === null ? 'running' : 'compensating';
       const step = value.steps[value.step] as string;
       yield { saga: name, id: key[1] as string, status, step, startedAt, failures, lastError, cause };
     }

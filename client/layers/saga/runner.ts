@@ -1,10 +1,14 @@
 /** Executes sagas. Each action or compensation is a job, whose completion stores the progress and enqueues the next one. */
+import { createHash } from 'node:crypto';
 import { refuseUnknown } from '../../options.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { decodeValue, encodeValue } from '../../wire/values/values.ts';
+import { withPredictedResults } from '../calls/results.ts';
 import type { Handle } from '../handle.ts';
-import { errorText, type FailurePolicy } from '../queue/failures.ts';
-import type { Job } from '../queue/job.ts';
+import { isTransient } from '../queue/consumer.ts';
+import { errorText } from '../queue/error-text.ts';
+import { isExhausted, type FailurePolicy } from '../queue/failures.ts';
+import type { Job, JobRun } from '../queue/job.ts';
 import { decodeMessage } from '../queue/queue.ts';
 import { attemptsOf } from '../queue/rows.ts';
 import { QueueWorker, workOptionNames, type Worker, type WorkOptions } from '../queue/worker.ts';
@@ -23,46 +27,81 @@ export function runSaga(db: Handle<Transaction>, saga: AnySaga, options: WorkOpt
   checkSaga(saga);
   refuseUnknown(options, workOptionNames, 'the options of runSaga');
   const settings = { ...options, backoffMaxMs: options.backoffMaxMs ?? backoffMaxMsDefault };
-  return new QueueWorker(db, queueOf(saga.name), (job) => runStep(db, saga, job), settings, policyOf(saga));
+  return new QueueWorker(db, queueOf(saga.name), (job, run) => runStep(saga, job, run), settings, policyOf(saga));
 }
 
 function currentStep(saga: AnySaga, { steps, step }: SagaState): SagaStep<unknown> | undefined {
   return saga.steps.find(({ name }) => name === steps[step]);
 }
 
-async function runStep(db: Handle<Transaction>, saga: AnySaga, job: Job<string>): Promise<void> {
+/** Only the action or compensation itself can fail. A missing step, another schema or a failed commit postpones the saga. */
+async function runStep(saga: AnySaga, job: Job<string>, run: JobRun<string>): Promise<void> {
   const sagaId = job.message;
-  const state = await db.get<SagaState | undefined>(stateKey(saga.name, sagaId));
+  run.subject = sagaId;
+  run.isAtFault = false;
+  const state = await run.consumer.db.get<SagaState | undefined>(stateKey(saga.name, sagaId));
   // A worker that lost its claim during a pause must not run a later step.
   if (state?.job !== job.id) return;
-  const step = currentStep(saga, state);
-  if (step === undefined) throw new Error(`This version of saga ${saga.name} has no step ${state.steps[state.step]}.`);
+  const name = state.steps[state.step] as string;
+  const isAction = state.cause === undefined;
   let completion: Promise<unknown> | undefined;
-  const done = <R>(fn: (tx: Transaction) => R | PromiseLike<R>): Promise<R> => {
+  const done: StepContext<unknown>['done'] = (fn, options) => {
     const committed = job.done(async (tx) => {
       const result = await fn(tx);
-      store(
-        tx,
-        saga,
-        sagaId,
-        state.cause === undefined ? afterAction(state, result) : { ...state, step: state.step - 1 },
-      );
+      const next = isAction
+        ? afterAction(state, await withPredictedResults(tx, result))
+        : { ...state, step: state.step - 1 };
+      store(tx, saga, sagaId, next);
       return result;
-    });
+    }, options);
     completion = committed;
+    // The action may have had effects before this call, so it must not be given up because the cluster did not commit.
+    committed.catch((error: unknown) => void (run.isAtFault &&= !isTransient(error)));
     return committed;
   };
+  if (isAction && Object.hasOwn(state.results, name)) return void (await done(() => state.results[name]));
+  const step = currentStep(saga, state);
+  if (step === undefined) throw new Error(`This version of saga ${saga.name} has no step ${name}.`);
+  const id = `${saga.name}/${sagaId}/${name}`;
   const context: StepContext<unknown> = {
     sagaId,
-    id: `${saga.name}/${sagaId}/${step.name}`,
-    input: decodeMessage(saga, state.input),
+    id,
+    idempotencyKey: idempotencyKeyOf(id, state),
+    input: decodeMessage(saga, sagaId, state.input),
     results: decodeValue(encodeValue(state.results)) as SagaState['results'],
     attempt: job.attempt,
     signal: job.signal,
     done,
   };
-  const result = await (state.cause === undefined ? step.action(context) : step.compensate?.(context));
-  await (completion ?? done(() => result));
+  job.signal.throwIfAborted();
+  run.isAtFault = true;
+  const result = await (isAction ? step.action(context) : step.compensate?.(context));
+  if (completion !== undefined) return void (await completion);
+  // An action that returns because of its signal has not done the work.
+  const hasSucceeded = isAction && !job.signal.aborted;
+  run.isAtFault = false;
+  try {
+    await done(() => result);
+  } catch (error) {
+    if (hasSucceeded)
+      await run.consumer.persist(() => run.consumer.db.transaction((tx) => keepResult(tx, saga, job, result)));
+    throw error;
+  }
+}
+
+/** It does not depend on the job, so a step that runs again after a restore has its old key. */
+function idempotencyKeyOf(id: string, { serial, cause }: SagaState): string {
+  // An earlier attempt under 0.3.0 can only have used the id.
+  if (serial === undefined && cause === undefined) return id;
+  const direction = cause === undefined ? 'action' : 'compensation';
+  return createHash('sha256').update(`${serial} ${direction} ${id}`).digest('hex').slice(0, 32);
+}
+
+/** Records a success whose claim was lost. Otherwise the next attempt could fail, and the saga would not compensate this step. */
+async function keepResult(tx: Transaction, saga: AnySaga, job: Job<string>, result: unknown): Promise<void> {
+  const key = stateKey(saga.name, job.message);
+  const state = await tx.get<SagaState | undefined>(key);
+  if (state?.job === job.id) tx.set(key, { ...afterAction(state, result), step: state.step });
 }
 
 function afterAction(state: SagaState, result: unknown): SagaState {
@@ -92,18 +131,23 @@ function store(tx: Transaction, saga: AnySaga, id: string, state: SagaState): vo
 
 /** An action that has run out of attempts starts the compensation. A compensation is retried forever. */
 function policyOf(saga: AnySaga): FailurePolicy {
-  return async (tx, { envelope, error, isFinal }, { maxAttempts }) => {
+  return async (tx, failure, settings) => {
+    const { envelope, error, kind } = failure;
     const id = decodeValue(envelope.body) as string;
     const state = await tx.get<SagaState | undefined>(stateKey(saga.name, id));
     if (state === undefined) return 'drop';
     const step = currentStep(saga, state);
-    const isExhausted = isFinal || (envelope.failures ?? 0) >= (step?.maxAttempts ?? maxAttempts);
-    if (state.cause === undefined && step !== undefined && isExhausted) {
+    const maxAttempts = step?.maxAttempts ?? settings.maxAttempts;
+    const mustCompensate =
+      isExhausted(failure, maxAttempts) && !Object.hasOwn(state.results, state.steps[state.step] as string);
+    if (state.cause === undefined && step !== undefined && mustCompensate) {
       const first = step.compensateOnFailure === true ? state.step : state.step - 1;
       store(tx, saga, id, { ...state, step: first, cause: { failedStep: step.name, error: error.message } });
       return 'drop';
     }
-    tx.set(stateKey(saga.name, id), { ...state, failures: attemptsOf(envelope), lastError: error.message });
+    const failures = attemptsOf(envelope) + (envelope.postponements ?? 0);
+    const unlimitedJob = kind === 'postponed' || maxAttempts === Infinity ? state.job : undefined;
+    tx.set(stateKey(saga.name, id), { ...state, failures, lastError: error.message, unlimitedJob });
     return 'retry';
   };
 }

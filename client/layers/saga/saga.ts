@@ -1,6 +1,6 @@
 /** The description of a saga: its name and its steps. It needs no connection. */
 import { Validator, type Schema } from '../../keys/schema.ts';
-import { flagOf, invalid, refuseUnknown } from '../../options.ts';
+import { flagOf, invalid, refuseUnknown, type TransactionOptions } from '../../options.ts';
 import { yearMs } from '../queue/enqueue.ts';
 import { checkName, checkRange } from '../queue/queue.ts';
 import { limitOf } from '../queue/worker.ts';
@@ -11,13 +11,15 @@ export interface StepContext<Input> {
   readonly sagaId: string;
   /** Identifies this step of this saga, in all attempts of its action and its compensation. */
   readonly id: string;
+  /** For other services. It is the same in all attempts, and differs between the action and the compensation. */
+  readonly idempotencyKey: string;
   readonly input: Input;
   /** The results of the finished actions, by step name. */
   readonly results: Readonly<Record<string, unknown>>;
   readonly attempt: number;
   readonly signal: AbortSignal;
   /** Finishes the action or compensation. The writes of `fn` commit exactly once. In an action, `fn` returns the step's result. */
-  done<R>(fn: (tx: Transaction) => R | PromiseLike<R>): Promise<R>;
+  done<R>(fn: (tx: Transaction) => R | PromiseLike<R>, options?: TransactionOptions): Promise<R>;
 }
 
 export interface SagaStep<Input> {

@@ -20,23 +20,34 @@ export interface StartSagaOptions {
 export interface SagaState {
   /** The id of the job for the current step. */
   readonly job: string;
+  /** Tells this saga from others that have had its id. Absent if 0.3.0 started it. */
+  readonly serial?: string;
   readonly input: Uint8Array;
   readonly startedAt: Date;
   /** The names of the steps at the start. A later version of the program may have others. */
   readonly steps: readonly string[];
   /** The index of the step whose action or compensation is next. */
   readonly step: number;
+  /** If the current action has a result, it has succeeded and only the move to the next step is missing. */
   readonly results: Readonly<Record<string, unknown>>;
   /** Set while the saga compensates. */
   readonly cause?: { readonly failedStep: string; readonly error: string };
   /** Of the current action or compensation. */
   readonly failures: number;
   readonly lastError: string | null;
+  /** Equals `job` if the current action is retried without a limit. */
+  readonly unlimitedJob?: string | undefined;
 }
 
 export type SagaResult =
   | { readonly status: 'completed'; readonly results: Readonly<Record<string, unknown>> }
   | { readonly status: 'compensated'; readonly failedStep: string; readonly error: string };
+
+const stuckAfterFailures = 3;
+
+/** Whether something that is retried without a limit keeps failing, so that the saga needs an operator. */
+export const isStuck = ({ failures, cause, job, unlimitedJob }: SagaState): boolean =>
+  failures >= stuckAfterFailures && (cause !== undefined || unlimitedJob === job);
 
 export const sagaKeys = (name: string): QueueKeys => new QueueKeys({ feature: 'saga', name });
 export const stateKey = (name: string, id: string): readonly KeyPart[] => [
@@ -68,6 +79,7 @@ export function startSaga(
   const { name } = saga;
   const id = options.id === undefined ? nextSerial(router) : checkName('id', options.id);
   const state: Omit<SagaState, 'job'> = {
+    serial: nextSerial(router),
     input: encodeMessage(saga, input),
     startedAt: new Date(router.environment.clock.wallMs()),
     steps: saga.steps.map((step) => step.name),

@@ -174,7 +174,7 @@ describe('a queue', () => {
       db.work(typed, (job) => seen.push(job.message), { maxAttempts: 1, ...quiet });
       await sleep(1_000);
       expect(seen).toEqual([{ to: 'old', copies: 1 }]);
-      expect((await db.queues.status(jobs)).deadLetters).toBe(1);
+      expect(await db.queues.status(jobs)).toMatchObject({ depth: 1, stuck: 1, deadLetters: 0 });
     }));
 
   it('needs only the permission for itself', () => {

@@ -118,7 +118,7 @@ describe('a saga', () => {
       const lacking = db.runSaga(saga('trip', [old.steps[2], old.steps[0]]), fast);
       await sleep(1_000);
       expect(await collect(db.unfinishedSagas())).toMatchObject([
-        { status: 'running', lastError: expect.stringContaining('no step hotel') },
+        { status: 'stuck', lastError: expect.stringContaining('no step hotel') },
       ]);
       await lacking.stop();
       db.runSaga(saga('trip', [{ name: 'new', action: () => log.push('new') }, ...old.steps]));

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { queue } from '../../../client/index.ts';
-import { occurrenceAfter } from '../../../client/layers/queue/schedules.ts';
+import { occurrenceAfter } from '../../../client/layers/queue/cron.ts';
 import { routerOf } from '../../../client/router-of.ts';
 import { scenario, skewClock, upTo } from './helpers.ts';
 

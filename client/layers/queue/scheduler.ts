@@ -1,0 +1,168 @@
+/** Enqueues the jobs of a queue's schedules. One transaction enqueues a job and advances its schedule, so any number of consumers may try. */
+import { DtpError } from '../../wire/errors.ts';
+import type { Transaction } from '../transaction.ts';
+import { Wakeup, type Consumer } from './consumer.ts';
+import { occurrenceAfter } from './cron.ts';
+import { addMessage, checkPriority } from './enqueue.ts';
+import { errorText } from './error-text.ts';
+import { nextSerial } from './rows.ts';
+import { calendarTime, type StoredSchedule } from './schedules.ts';
+
+const missedAfterMs = 60_000;
+/** With these limits, a transaction stays below its limits of keys and bytes. */
+const jobsPerSchedule = 4;
+const schedulesPerTransaction = 100;
+const bodyBytesPerTransaction = 448 * 1_024;
+/** A schedule that this consumer cannot use is reported again after this time. It does not hold up the others. */
+const unusableMs = 60_000;
+
+export class Scheduler {
+  readonly #consumer: Consumer;
+  readonly #schedules = new Map<string, StoredSchedule>();
+  readonly #wakeup: Wakeup;
+  /** The time at which the schedules were last compared with the clock. */
+  #checkedAtMs = Infinity;
+
+  constructor(consumer: Consumer) {
+    this.#consumer = consumer;
+    this.#wakeup = new Wakeup(consumer);
+    void consumer.loop(() => this.#step());
+  }
+
+  reset(): void {
+    this.#schedules.clear();
+    this.#checkedAtMs = Infinity;
+  }
+
+  observe(name: string, schedule: StoredSchedule | undefined): void {
+    if (schedule === undefined) this.#schedules.delete(name);
+    else if (Number.isFinite(schedule?.nextAt)) this.#schedules.set(name, schedule);
+    else this.#unusable(name, 'It has no next occurrence.');
+    this.wake();
+  }
+
+  wake(): void {
+    this.#wakeup.notify();
+  }
+
+  async #step(): Promise<void> {
+    const { db, keys, clock } = this.#consumer;
+    if (this.#schedules.size === 0) return this.#wakeup.wait();
+    if (clock.calendarMs < this.#checkedAtMs - missedAfterMs) await this.#rewind(await calendarTime(db, keys));
+    this.#checkedAtMs = clock.calendarMs;
+    const dueAt = (nowMs: number): string[] =>
+      [...this.#schedules].filter(([, { nextAt }]) => nextAt <= nowMs).map(([name]) => name);
+    if (dueAt(clock.calendarMs).length > 0) {
+      const nowMs = await calendarTime(db, keys);
+      await this.#update(dueAt(nowMs), (tx, name, schedule) => this.#fire(tx, name, schedule, nowMs));
+    }
+    const earliest = [...this.#schedules.values()].reduce((least, { nextAt }) => Math.min(least, nextAt), Infinity);
+    await this.#wakeup.wait(earliest - clock.calendarMs);
+  }
+
+  /** After the clocks were ahead, the stored occurrence is not the next one. */
+  async #rewind(nowMs: number): Promise<void> {
+    const { db, keys, clock } = this.#consumer;
+    const isAhead = (schedule: StoredSchedule): boolean => {
+      try {
+        return (
+          schedule.nextAt > nowMs + missedAfterMs && occurrenceAfter(schedule, nowMs + missedAfterMs) < schedule.nextAt
+        );
+      } catch {
+        // It is reported when it is due.
+        return false;
+      }
+    };
+    const names = [...this.#schedules].filter(([, schedule]) => isAhead(schedule)).map(([name]) => name);
+    if (names.length === 0 || (await clock.hasPassed(db, keys, nowMs + missedAfterMs))) return;
+    await this.#update(names, (_tx, _name, schedule) =>
+      isAhead(schedule)
+        ? { ...schedule, nextAt: occurrenceAfter(schedule, nowMs), rewoundFrom: schedule.nextAt }
+        : schedule,
+    );
+  }
+
+  /** Returns the schedule after the occurrences that it has enqueued. */
+  #fire(tx: Transaction, name: string, schedule: StoredSchedule, nowMs: number): StoredSchedule {
+    const { keys, router } = this.#consumer;
+    const { body, missed, priority, rewoundFrom = -Infinity } = schedule;
+    let { nextAt } = schedule;
+    if (nextAt > nowMs) return schedule;
+    // If the clocks return to the time from which they were set back, the occurrences up to there have already run.
+    if (
+      nextAt < Math.min(rewoundFrom, nowMs - missedAfterMs) &&
+      occurrenceAfter(schedule, nowMs + missedAfterMs) >= rewoundFrom
+    )
+      nextAt = rewoundFrom;
+    for (let jobs = 0; nextAt <= nowMs && jobs < jobsPerSchedule; jobs++) {
+      const isMissed = missed !== 'all' && nextAt < nowMs - missedAfterMs;
+      if (!isMissed || missed === 'once') {
+        const id = `${name}@${new Date(nextAt).toISOString()}`;
+        const envelope = { serial: nextSerial(router), body, id, scheduledFor: nextAt };
+        addMessage(tx, router, keys, priority === 0 ? envelope : { ...envelope, priority });
+      }
+      nextAt = occurrenceAfter(schedule, isMissed ? nowMs - missedAfterMs : nextAt);
+    }
+    return { ...schedule, nextAt };
+  }
+
+  async #update(
+    names: readonly string[],
+    change: (tx: Transaction, name: string, schedule: StoredSchedule) => StoredSchedule,
+  ): Promise<void> {
+    const { db, keys } = this.#consumer;
+    for (const batch of this.#batchesOf(names.filter((name) => this.#isUsable(name)))) {
+      const known = batch.map((name) => this.#schedules.get(name));
+      const updated = await db.transaction(async (tx) => {
+        const stored = await tx.getMany<StoredSchedule | undefined>(
+          batch.map((name) => keys.control('schedule', name)),
+        );
+        return batch.map((name, i) => {
+          const schedule = stored[i] && change(tx, name, stored[i]);
+          if (schedule?.nextAt === Infinity) return void tx.delete(keys.control('schedule', name));
+          if (schedule !== stored[i]) tx.set(keys.control('schedule', name), schedule);
+          return schedule;
+        });
+      });
+      // The watch may already have reported something newer.
+      for (const [i, name] of batch.entries())
+        if (this.#schedules.get(name) === known[i]) this.observe(name, updated[i]);
+    }
+  }
+
+  #batchesOf(names: readonly string[]): string[][] {
+    const batches: string[][] = [];
+    let bytes = Infinity;
+    for (const name of names) {
+      const { length } = (this.#schedules.get(name) as StoredSchedule).body;
+      if (bytes + length > bodyBytesPerTransaction || batches.at(-1)?.length === schedulesPerTransaction) {
+        batches.push([]);
+        bytes = 0;
+      }
+      batches.at(-1)?.push(name);
+      bytes += length;
+    }
+    return batches;
+  }
+
+  /** Another version of Node.js may know a time zone that this one lacks, and a producer can write any row of its queue. */
+  #isUsable(name: string): boolean {
+    const schedule = this.#schedules.get(name);
+    if (schedule === undefined) return false;
+    try {
+      occurrenceAfter(schedule, schedule.nextAt);
+      checkPriority(schedule.priority);
+      if (typeof schedule.body?.length !== 'number') throw new Error('It has no message.');
+      return true;
+    } catch (error) {
+      this.#unusable(name, error);
+      this.#schedules.set(name, { ...schedule, nextAt: this.#consumer.clock.calendarMs + unusableMs });
+      return false;
+    }
+  }
+
+  #unusable(name: string, cause: unknown): void {
+    const message = `Schedule ${name} of queue ${this.#consumer.keys.name} cannot run; declare it again. ${errorText(cause)}`;
+    this.#consumer.report(new DtpError('invalid-argument', message, { argument: 'schedule' }, { cause }));
+  }
+}
