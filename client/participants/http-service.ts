@@ -3,6 +3,7 @@
  * transaction together with a change of the reservation's state, and only from the state that allows it.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { DtpError } from '../wire/errors.ts';
 import { sameInAllCopies } from '../wire/same-class.ts';
 
 export type Action = 'try' | 'confirm' | 'cancel' | 'pending';
@@ -70,6 +71,17 @@ export function tccService<Tx, Payload = unknown, Result = unknown>(
   store: ReservationStore<Tx>,
   handlers: TccHandlers<Tx, Payload, Result>,
 ): TccService {
+  if (typeof store?.update !== 'function' || typeof store.pending !== 'function')
+    throw new DtpError('invalid-argument', 'tccService() takes a store, such as postgresStore(pool, name).');
+  // A missing handler would show only after the first reservation, which could then never end.
+  for (const name of ['try', 'confirm', 'cancel', 'onError'] as const) {
+    const type = typeof handlers?.[name];
+    if (type !== 'function' && (name !== 'onError' || type !== 'undefined'))
+      throw new DtpError('invalid-argument', `tccService() needs a function as the handler ${name}.`, {
+        argument: name,
+      });
+  }
+
   async function reserve(branch: string, payload: Payload): Promise<Answer> {
     try {
       const reservation = await store.update(

@@ -2,6 +2,8 @@
 import { checkName } from '../layers/join/participant.ts';
 import type { Handle } from '../layers/handle.ts';
 import type { Transaction } from '../layers/transaction.ts';
+import { DtpError } from '../wire/errors.ts';
+import { withNestedTransactions } from './handler-client.ts';
 import type { Reservation, ReservationStore } from './http-service.ts';
 
 /** A confirmation that is repeated after this time is reported as damage. A try that arrives after it is cancelled by recovery. */
@@ -55,8 +57,11 @@ const definition = `
 
 /** Keeps reservations in the PostgreSQL table `dtp_reservations`, which it creates. Handlers run at READ COMMITTED. */
 export function postgresStore(pool: { connect(): Promise<BorrowedClient> }, name: string): ReservationStore<SqlClient> {
+  if (typeof pool?.connect !== 'function')
+    throw new DtpError('invalid-argument', 'postgresStore() takes a pg.Pool, not a connection string.');
   const scope = `${checkName(name)}/`;
-  let hasTable = false;
+  /** With its schema, because a handler may change the search path. */
+  let table: string | undefined;
   const ignore = (): void => {};
 
   async function locked<T>(key: string, work: (client: SqlClient) => Promise<T>): Promise<T> {
@@ -78,27 +83,25 @@ export function postgresStore(pool: { connect(): Promise<BorrowedClient> }, name
     }
   }
 
-  async function createTable(): Promise<void> {
-    await locked('', async (client) => {
-      const { rowCount } = await client.query(
-        "SELECT FROM pg_tables WHERE tablename = 'dtp_reservations' AND schemaname = ANY (current_schemas(false))",
-      );
-      if (rowCount === 0) await client.query(definition);
+  function createTable(): Promise<string> {
+    const select =
+      "SELECT relnamespace::regnamespace::text AS schema FROM pg_class WHERE oid = to_regclass('dtp_reservations')";
+    return locked('', async (client) => {
+      if ((await client.query(select)).rowCount === 0) await client.query(definition);
+      return `${String((await client.query(select)).rows[0]?.['schema'])}.dtp_reservations`;
     });
-    hasTable = true;
   }
 
   return {
     async update(branch, change) {
-      if (!hasTable) await createTable();
+      table ??= await createTable();
       return locked(scope + branch, async (client) => {
-        const [row] = (await client.query('SELECT data FROM dtp_reservations WHERE branch = $1', [scope + branch]))
-          .rows;
+        const [row] = (await client.query(`SELECT data FROM ${table} WHERE branch = $1`, [scope + branch])).rows;
         const current = row && (JSON.parse(row['data'] as string) as Reservation);
-        const next = await change(client, current);
+        const next = await withNestedTransactions(client, (guarded) => change(guarded, current));
         if (next === current || next === undefined) return current;
         await client.query(
-          `INSERT INTO dtp_reservations VALUES ($1, $2, $3, now())
+          `INSERT INTO ${table} VALUES ($1, $2, $3, now())
            ON CONFLICT (branch) DO UPDATE SET state = $2, data = $3, changed = now()`,
           [scope + branch, next.state, JSON.stringify(next)],
         );
@@ -106,12 +109,12 @@ export function postgresStore(pool: { connect(): Promise<BorrowedClient> }, name
       });
     },
     async pending(prefix) {
-      if (!hasTable) await createTable();
+      table ??= await createTable();
       // Recovery calls this regularly, so old rows need no timer.
       return locked('pending', async (client) => {
         const isOld = `changed < now() - interval '${retentionDays} days'`;
-        await client.query(`DELETE FROM dtp_reservations WHERE state IN ('confirmed', 'cancelled') AND ${isOld}`);
-        const select = "SELECT branch FROM dtp_reservations WHERE state = 'tried' AND starts_with(branch, $1)";
+        await client.query(`DELETE FROM ${table} WHERE state IN ('confirmed', 'cancelled') AND ${isOld}`);
+        const select = `SELECT branch FROM ${table} WHERE state = 'tried' AND starts_with(branch, $1)`;
         const { rows } = await client.query(select, [scope + prefix]);
         return rows.map((row) => String(row['branch']).slice(scope.length));
       });

@@ -1,7 +1,7 @@
 /** `dtp-cluster/participants/http`: an HTTP service as a participant, by try, confirm and cancel. */
 import { checkName, messageOf, missingAwait, participantError, usedTooLate } from '../layers/join/participant.ts';
 import type { Branch, BranchContext, Ending, Participant } from '../layers/join/participant.ts';
-import { refuseUnknown } from '../options.ts';
+import { invalid, refuseUnknown } from '../options.ts';
 import { DtpError } from '../wire/errors.ts';
 import { TryRefused, type Action } from './http-service.ts';
 
@@ -38,6 +38,9 @@ export function http<Payload = unknown, Result = unknown>(
   const base = URL.canParse(String(url)) ? new URL(url) : null;
   if (base === null || !['http:', 'https:'].includes(base.protocol) || base.username !== '' || base.password !== '')
     throw new DtpError('invalid-argument', 'http() takes an http:// or https:// URL. Pass a login in headers.');
+  if (options.fetch !== undefined && typeof options.fetch !== 'function')
+    throw invalid('fetch', 'a function', options.fetch);
+  if (typeof options.headers !== 'function') headersOf(options.headers);
   return new HttpParticipant(base, options);
 }
 
@@ -111,7 +114,10 @@ class HttpParticipant<Payload, Result> implements Participant<JoinedService<Payl
     const { headers, fetch: send = fetch } = this.#options;
     const request = {
       method: 'POST',
-      headers: { 'content-type': 'application/json', ...(typeof headers === 'function' ? await headers() : headers) },
+      headers: {
+        'content-type': 'application/json',
+        ...headersOf(typeof headers === 'function' ? await headers() : headers),
+      },
       body: JSON.stringify(body),
       redirect: 'error',
       signal: signal ?? AbortSignal.timeout(requestTimeoutMs),
@@ -128,24 +134,40 @@ class HttpParticipant<Payload, Result> implements Participant<JoinedService<Payl
     const answer = parseObject(text);
     if (action === 'try' && status === 409 && answer?.['state'] === 'refused')
       throw new TryRefused(String(answer['message']), answer['details']);
+    const cause =
+      status === 200
+        ? undefined
+        : new Error(`Status ${status} from ${url.origin}: ${JSON.stringify(text.slice(0, 500))}`);
     if (status === 401 || status === 403) {
       const advice = 'Pass valid credentials in the headers option.';
-      throw participantError('not-allowed', this.name, `${action} was answered with status ${status}.`, advice);
+      throw participantError('not-allowed', this.name, `${action} was answered with status ${status}.`, advice, cause);
     }
     if (status >= 500 || status === 429) {
       const advice = "Check the service's log.";
-      throw participantError('unavailable', this.name, `${action} was answered with status ${status}.`, advice);
+      throw participantError('unavailable', this.name, `${action} was answered with status ${status}.`, advice, cause);
     }
     if (status !== 200 || answer === undefined || (expected !== undefined && answer['state'] !== expected))
-      throw this.#badAnswer(action, `status ${status} and an unexpected body`);
+      throw this.#badAnswer(action, `status ${status} and an unexpected body`, cause);
     return answer;
   }
 
-  #badAnswer(action: Action, what: string): DtpError {
+  #badAnswer(action: Action, what: string, cause?: unknown): DtpError {
     const advice =
       'Check the URL, and that the service implements try, confirm, cancel and pending as tccService does.';
-    return participantError('bad-message', this.name, `${action} was answered with ${what}.`, advice);
+    return participantError('bad-message', this.name, `${action} was answered with ${what}.`, advice, cause);
   }
+}
+
+/** Also takes what `fetch` takes: a `Headers` object, or pairs. The value is never shown, because it holds credentials. */
+function headersOf(given: unknown): Record<string, string> {
+  if (given === undefined || given === null) return {};
+  if (typeof given !== 'object' || given instanceof Promise)
+    throw new DtpError('invalid-argument', 'headers must be an object, or a function that returns one.', {
+      argument: 'headers',
+    });
+  return Symbol.iterator in given
+    ? Object.fromEntries(given as Iterable<[string, string]>)
+    : (given as Record<string, string>);
 }
 
 function parseObject(text: string): Record<string, unknown> | undefined {

@@ -4,7 +4,7 @@ import type { PoolConnection, QueryOptions } from 'mysql2/promise';
 import { DtpError } from '../wire/errors.ts';
 import type { Guard } from './sql-driver.ts';
 
-/** It has the type of a pool's connection so that libraries accept it. It supports `query`, `execute` and the escape methods. */
+/** It has the type of a pool's connection so that libraries accept it. It supports `query`, `execute` (also with callbacks) and the escape methods. */
 export type JoinedMysql = PoolConnection & {
   /** A callback pool whose only connection is this one, for libraries such as Kysely. */
   asPool(): CallbackPool;
@@ -12,6 +12,12 @@ export type JoinedMysql = PoolConnection & {
 
 /** XAER_RMFAIL. Inside an XA transaction, the server refuses every statement that would commit or roll back. */
 const notInThisState = 1399;
+
+/** MariaDB's state after a deadlock. A stored procedure may have caught the deadlock's own error. The state is never translated. */
+export function isMarkedForRollback(error: unknown): boolean {
+  const { errno, message } = (error ?? {}) as { errno?: unknown; message?: string };
+  return errno === notInThisState && message?.includes('ROLLBACK ONLY') === true;
+}
 
 type Callback = (error: unknown, result?: unknown, fields?: unknown) => void;
 
@@ -24,24 +30,24 @@ class JoinedConnection {
     this.#guard = guard;
   }
 
-  query(sql: string | QueryOptions, values?: unknown): Promise<unknown[]> {
-    return this.#run(() => this.#connection.query(sql as QueryOptions, values as never));
+  query(sql: string | QueryOptions, values?: unknown, done?: unknown): Promise<unknown[]> | undefined {
+    return this.#send('query', sql, values, done);
   }
 
-  execute(sql: string | QueryOptions, values?: unknown): Promise<unknown[]> {
-    return this.#run(() => this.#connection.execute(sql as QueryOptions, values as never));
+  execute(sql: string | QueryOptions, values?: unknown, done?: unknown): Promise<unknown[]> | undefined {
+    return this.#send('execute', sql, values, done);
   }
 
-  beginTransaction(): Promise<unknown> {
-    return this.query('BEGIN');
+  beginTransaction(done?: unknown): unknown {
+    return this.query('BEGIN', done);
   }
 
-  commit(): Promise<unknown> {
-    return this.query('COMMIT');
+  commit(done?: unknown): unknown {
+    return this.query('COMMIT', done);
   }
 
-  rollback(): Promise<unknown> {
-    return this.query('ROLLBACK');
+  rollback(done?: unknown): unknown {
+    return this.query('ROLLBACK', done);
   }
 
   escape(value: unknown): string {
@@ -61,22 +67,33 @@ class JoinedConnection {
 
   asPool(): unknown {
     const query = (sql: string, values: unknown, done?: Callback): void => {
-      const callback = typeof values === 'function' ? (values as Callback) : done;
-      if (callback === undefined)
+      if (typeof values !== 'function' && done === undefined)
         throw new DtpError('invalid-argument', 'A joined connection does not support streams.');
-      this.query(sql, callback === values ? undefined : values).then(
-        ([result, fields]) => callback(null, result, fields),
-        callback,
-      );
+      void this.query(sql, values, done);
     };
     const connection = { query, release: () => {} };
     return { query, getConnection: (done: Callback) => done(null, connection), end: (done?: Callback) => done?.(null) };
   }
 
+  /** With a callback, it behaves like the callback interface of mysql2. */
+  #send(
+    method: 'query' | 'execute',
+    sql: string | QueryOptions,
+    values: unknown,
+    done: unknown,
+  ): Promise<unknown[]> | undefined {
+    const callback = (typeof values === 'function' ? values : done) as Callback | undefined;
+    const given = (callback === values ? undefined : values) as never;
+    const result = this.#run<unknown[]>(() => this.#connection[method as 'query'](sql as QueryOptions, given));
+    if (typeof callback !== 'function') return result;
+    result.then(([rows, fields]) => callback(null, rows, fields), callback);
+    return undefined;
+  }
+
   #run<T>(statement: () => Promise<T>): Promise<T> {
     return this.#guard.run(() =>
       statement().catch((error: unknown) => {
-        if ((error as { errno?: unknown }).errno !== notInThisState) throw error;
+        if ((error as { errno?: unknown }).errno !== notInThisState || isMarkedForRollback(error)) throw error;
         throw this.#guard.refuseEnding('a statement (BEGIN, COMMIT, ROLLBACK, LOCK TABLES or a schema change)', error);
       }),
     );

@@ -1,10 +1,11 @@
 /** `dtp-cluster/participants/mysql`: MySQL or MariaDB as a participant, by XA transactions. */
 import type { Connection as CallbackConnection, Pool as CallbackPool } from 'mysql2';
-import type { Pool, PoolConnection, RowDataPacket } from 'mysql2/promise';
+import type { Pool, PoolConnection, ResultSetHeader, RowDataPacket } from 'mysql2/promise';
 import { messageOf, participantError, type Decision, type Participant } from '../layers/join/participant.ts';
 import { DtpError } from '../wire/errors.ts';
-import { joinedMysql, type JoinedMysql } from './mysql-client.ts';
-import { identityPrefix, literal, markerTableDenied, poolExhausted } from './sql-driver.ts';
+import { isMarkedForRollback, joinedMysql, type JoinedMysql } from './mysql-client.ts';
+import { ReservePool } from './mysql-pool.ts';
+import { identityPrefix, literal, markerLockTimeoutMs, markerTableDenied, poolExhausted } from './sql-driver.ts';
 import type { Guard, SqlConnection, SqlDriver } from './sql-driver.ts';
 import { SqlParticipant, sqlSettingsOf, type SqlOptions, type SqlSettings } from './sql-participant.ts';
 
@@ -31,6 +32,7 @@ const errors = {
   noDatabase: 1046,
   tableDenied: 1142,
   noSuchTable: 1146,
+  incompleteRollback: 1196,
   lockTimeout: 1205,
   deadlock: 1213,
   privilegeNeeded: 1227,
@@ -43,14 +45,20 @@ const transientErrors = [errors.deadlock, 1020, 1613, 1614];
 
 const errnoOf = (error: unknown): number => (error as { errno?: number } | null)?.errno ?? 0;
 
+/** Strings, quoted names, and the comments that the server does not execute. */
+const inertText = /'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"|`[^`]*`|\/\*(?!M?!).*?\*\/|(?:#|--\s)[^\n]*/gs;
+const lockWithoutWaiting = /\b(?:for\s+update|for\s+share|in\s+share\s+mode)\W+(?:nowait|wait\s+0)\b/i;
+
 class MysqlDriver implements SqlDriver<JoinedMysql> {
   readonly settings: SqlSettings;
   /** With its database once it is known, so that a later USE does not matter. */
   table: string;
   readonly #pool: Pool;
+  readonly #reserve: ReservePool;
 
   constructor(pool: Pool, settings: SqlSettings) {
     this.#pool = pool;
+    this.#reserve = new ReservePool(pool);
     this.settings = settings;
     this.table = settings.table;
   }
@@ -59,10 +67,15 @@ class MysqlDriver implements SqlDriver<JoinedMysql> {
     return new MysqlConnection(await this.#pool.getConnection(), this);
   }
 
+  async connectForRecovery(): Promise<MysqlConnection> {
+    return new MysqlConnection(await this.#reserve.connect(), this);
+  }
+
   isTransient(error: unknown): boolean {
     // MariaDB reports NOWAIT as a lock timeout, but the application has asked for that error.
-    if (errnoOf(error) === errors.lockTimeout) return !/\bnowait\W*$/i.test((error as { sql?: string }).sql ?? '');
-    return transientErrors.includes(errnoOf(error));
+    if (errnoOf(error) === errors.lockTimeout)
+      return !lockWithoutWaiting.test(((error as { sql?: string }).sql ?? '').replaceAll(inertText, ' '));
+    return transientErrors.includes(errnoOf(error)) || isMarkedForRollback(error);
   }
 
   explain(error: unknown): DtpError | undefined {
@@ -88,7 +101,8 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
   readonly #connection: PoolConnection;
   readonly #driver: MysqlDriver;
   readonly #name: string;
-  #hasOwnLockTimeout = false;
+  /** The assignments that undo this participant's changes of the session, by variable. */
+  readonly #undo = new Map<string, string>();
   #isReturned = false;
 
   constructor(connection: PoolConnection, driver: MysqlDriver) {
@@ -105,6 +119,7 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
     }
     if (database && !this.#driver.table.includes('.'))
       this.#driver.table = `${this.#connection.escapeId(database)}.${this.#driver.table}`;
+    await this.#useMarkerSettings();
     // A branch must not be prepared by a user who could never recover it.
     await this.prepared();
     return this.#onMarkers(async () => {
@@ -116,12 +131,16 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
     });
   }
 
-  async begin(branch: string, lockTimeoutMs: number): Promise<void> {
+  async begin(branch: string, lockTimeoutMs: number, limitMs: number): Promise<void> {
     const { isolation } = this.#driver.settings;
     const seconds = Math.max(1, Math.round(lockTimeoutMs / 1_000));
-    this.#hasOwnLockTimeout = true;
-    await this.#send(
-      `SET @dtp_lock_timeout = @@innodb_lock_wait_timeout, SESSION innodb_lock_wait_timeout = ${seconds}`,
+    const idleSeconds = `CAST(LEAST(@@wait_timeout, ${Math.ceil(limitMs / 1_000)}) AS UNSIGNED)`;
+    await this.#restoreSession();
+    // The named lock lets another connection find this one, also through a proxy.
+    this.#undo.set('lock', `@dtp_lock = RELEASE_LOCK(${literal(branch)})`);
+    await this.#override(
+      { innodb_lock_wait_timeout: seconds, wait_timeout: idleSeconds },
+      `@dtp_lock = GET_LOCK(${literal(branch)}, 0)`,
     );
     if (isolation !== undefined) await this.#send(`SET TRANSACTION ISOLATION LEVEL ${isolation}`);
     await this.#send(`XA START ${literal(branch)}`);
@@ -140,17 +159,34 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
   async abort(branch: string): Promise<void> {
     // After a deadlock the branch is already marked for rollback, and XA END fails.
     await this.#send(`XA END ${literal(branch)}`).catch(() => {});
-    await this.#send(`XA ROLLBACK ${literal(branch)}`);
+    await this.#reportLeftovers(branch, await this.#send(`XA ROLLBACK ${literal(branch)}`));
   }
 
   async finish(branch: string, decision: Decision): Promise<boolean> {
     try {
-      await this.#send(`XA ${decision.toUpperCase()} ${literal(branch)}`);
+      await this.#reportLeftovers(branch, await this.#send(`XA ${decision.toUpperCase()} ${literal(branch)}`));
       return true;
     } catch (error) {
       if (errnoOf(error) === errors.unknownXid || errnoOf(error) === errors.xaRolledBack) return false;
       throw error;
     }
+  }
+
+  /** The server frees a branch a moment after the named lock. If the user may not end the connection, `wait_timeout` does. */
+  async detach(branch: string): Promise<void> {
+    const name = literal(branch);
+    const [[holder] = []] = await this.#rows(`SELECT IS_USED_LOCK(${name})`);
+    const isKilled = holder !== undefined && (await this.#send(`KILL ${Number(holder)}`).then(Boolean, () => false));
+    if (isKilled) await this.#send(`DO GET_LOCK(${name}, 2), RELEASE_LOCK(${name}), SLEEP(0.1)`);
+  }
+
+  interrupt(branch: string): void {
+    const kill = async (): Promise<void> => {
+      const other = await this.#driver.connectForRecovery();
+      await other.detach(branch).finally(() => other.release());
+    };
+    // Otherwise the statement runs to its end, and is rolled back then.
+    kill().catch(() => {});
   }
 
   async prepared(): Promise<string[]> {
@@ -166,6 +202,9 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
 
   async hasMarker(branch: string): Promise<boolean> {
     const select = `SELECT 1 FROM ${this.#driver.table} WHERE branch = ${literal(branch)}`;
+    await this.#useMarkerSettings();
+    // At READ UNCOMMITTED, the marker of a running branch would be visible.
+    await this.#send('SET TRANSACTION ISOLATION LEVEL READ COMMITTED');
     return (await this.#onMarkers(() => this.#rows(select))).length === 1;
   }
 
@@ -174,14 +213,15 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
     const { table } = this.#driver;
     const names = branches.map((branch) => `SELECT _binary${literal(branch)} AS name`).join(' UNION ALL ');
     const join = `(${names}) AS names STRAIGHT_JOIN ${table} FORCE INDEX (PRIMARY) ON branch = names.name`;
+    await this.#useMarkerSettings();
     await this.#onMarkers(() => this.#connection.query(`DELETE ${table} FROM ${join}`));
   }
 
   release(): void {
     if (this.#isReturned) return;
     this.#isReturned = true;
-    if (!this.#hasOwnLockTimeout) return this.#connection.release();
-    this.#send('SET SESSION innodb_lock_wait_timeout = @dtp_lock_timeout').then(
+    if (this.#undo.size === 0) return this.#connection.release();
+    this.#restoreSession().then(
       () => this.#connection.release(),
       () => this.#connection.destroy(),
     );
@@ -190,6 +230,36 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
   destroy(): void {
     if (!this.#isReturned) this.#connection.destroy();
     this.#isReturned = true;
+  }
+
+  /** Changes variables of the session until `release`. */
+  async #override(values: Record<string, number | string>, ...more: string[]): Promise<void> {
+    const fresh = Object.keys(values).filter((name) => !this.#undo.has(name));
+    for (const name of fresh) this.#undo.set(name, `SESSION ${name} = @dtp_${name}`);
+    const changes = Object.entries(values).map(([name, value]) => `SESSION ${name} = ${value}`);
+    await this.#send(`SET ${[...fresh.map((name) => `@dtp_${name} = @@${name}`), ...changes, ...more].join()}`);
+  }
+
+  async #restoreSession(): Promise<void> {
+    const assignments = [...this.#undo.values()];
+    this.#undo.clear();
+    if (assignments.length > 0) await this.#send(`SET ${assignments.join()}`);
+  }
+
+  async #useMarkerSettings(): Promise<void> {
+    const seconds = markerLockTimeoutMs / 1_000;
+    if (this.#undo.has('lock_wait_timeout')) return;
+    await this.#override({ lock_wait_timeout: seconds, innodb_lock_wait_timeout: seconds, sql_safe_updates: 0 });
+  }
+
+  /** The server only warns if a rollback leaves changes behind. */
+  async #reportLeftovers(branch: string, { warningStatus }: ResultSetHeader): Promise<void> {
+    const warnings = warningStatus > 0 ? await this.#rows('SHOW WARNINGS') : [];
+    if (!warnings.some(([, code]) => Number(code) === errors.incompleteRollback)) return;
+    const problem = `branch ${branch} was rolled back, but its changes of a table without transactions, such as MyISAM, remain.`;
+    const advice =
+      'A retry repeats them. Correct the data, and convert the table with ALTER TABLE ... ENGINE = InnoDB.';
+    process.emitWarning(`Participant "${this.#name}": ${problem} ${advice}`, 'DtpWarning');
   }
 
   get #definition(): string {
@@ -214,9 +284,11 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
   }
 
   /** For the statements of every branch. The promise interface of mysql2 would capture a stack trace for each. */
-  #send(sql: string): Promise<void> {
+  #send(sql: string): Promise<ResultSetHeader> {
     const connection = this.#connection.connection as unknown as CallbackConnection;
-    return new Promise((resolve, reject) => connection.query(sql, (error) => (error ? reject(error) : resolve())));
+    return new Promise((resolve, reject) =>
+      connection.query<ResultSetHeader>(sql, (error, result) => (error ? reject(error) : resolve(result))),
+    );
   }
 
   /** Arrays of text, whatever row format and type conversion the application has configured for its pool. */

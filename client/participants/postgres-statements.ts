@@ -8,7 +8,7 @@ const tokenPattern = String.raw`--|/\*|e?'|"|\$(?:${word})?\$|${word}(?:\$[\w$\u
 /** The first command that starts or ends a transaction, in upper case. Savepoint commands are allowed. */
 export function transactionCommandIn(text: string): string | undefined {
   if (!mayControl.test(text)) return undefined;
-  for (const [first = '', second, third] of statementStarts(text)) {
+  for (const [first = '', second, third] of statementStarts(text, 3)) {
     if (first === 'rollback' && (second === 'to' || third === 'to')) continue;
     if (['abort', 'begin', 'commit', 'end', 'rollback', 'start'].includes(first)) return first.toUpperCase();
     if (first === 'prepare' && second === 'transaction') return 'PREPARE TRANSACTION';
@@ -16,8 +16,13 @@ export function transactionCommandIn(text: string): string | undefined {
   return undefined;
 }
 
-/** The first three tokens of each statement, in lower case. */
-function* statementStarts(text: string): Generator<string[]> {
+/** The statements in lower case, without comments and with single spaces between their tokens. */
+export function statementsOf(text: string): string[] {
+  return [...statementStarts(text, Infinity)].filter((tokens) => tokens.length > 0).map((tokens) => tokens.join(' '));
+}
+
+/** The first tokens of each statement, in lower case. */
+function* statementStarts(text: string, count: number): Generator<string[]> {
   const tokens = new RegExp(tokenPattern, 'gi');
   let start: string[] = [];
   for (let match = tokens.exec(text); match !== null; match = tokens.exec(text)) {
@@ -26,7 +31,7 @@ function* statementStarts(text: string): Generator<string[]> {
     if (token === ';') {
       yield start;
       start = [];
-    } else if (token !== '--' && token !== '/*' && start.length < 3) start.push(token.toLowerCase());
+    } else if (token !== '--' && token !== '/*' && start.length < count) start.push(token.toLowerCase());
   }
   yield start;
 }

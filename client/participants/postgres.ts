@@ -3,7 +3,9 @@ import type pg from 'pg';
 import { messageOf, participantError, type Decision, type Participant } from '../layers/join/participant.ts';
 import { DtpError } from '../wire/errors.ts';
 import { joinedPostgres, type JoinedPostgres } from './postgres-client.ts';
-import { identityPrefix, literal, markerTableDenied, poolExhausted } from './sql-driver.ts';
+import { Markers, type MarkerTables } from './postgres-markers.ts';
+import { cancelStatement, ReservePool } from './postgres-pool.ts';
+import { literal, poolExhausted } from './sql-driver.ts';
 import type { Guard, SqlConnection, SqlDriver } from './sql-driver.ts';
 import { SqlParticipant, sqlSettingsOf, type SqlOptions, type SqlSettings } from './sql-participant.ts';
 
@@ -11,7 +13,7 @@ export type { JoinedPostgres, SqlOptions };
 
 /**
  * @example
- * const billing = postgres(new pg.Pool(), { name: 'billing' });
+ * const billing = postgres(new pg.Pool().on('error', console.error), { name: 'billing' });
  * await db.transaction(async (tx) => {
  *   const sql = await tx.join(billing);
  *   await sql.query('update customers set orders = orders + 1 where id = $1', [17]);
@@ -21,6 +23,8 @@ export function postgres(pool: pg.Pool, options: SqlOptions): Participant<Joined
   if (typeof pool?.connect !== 'function' || typeof pool.totalCount !== 'number')
     throw new DtpError('invalid-argument', 'postgres() takes a pg.Pool, not a client or a connection string.');
   const settings = sqlSettingsOf(options);
+  // Recovery leaves idle connections in the pool. Without a listener, a restart of the server would end the process.
+  if (pool.listenerCount?.('error') === 0) pool.on('error', ignore);
   return new SqlParticipant(new PostgresDriver(pool, settings), settings);
 }
 
@@ -29,6 +33,8 @@ const codes = {
   serializationFailure: '40001',
   deadlock: '40P01',
   lockNotAvailable: '55P03',
+  transactionFailed: '25P02',
+  noSchema: '3F000',
   insufficientPrivilege: '42501',
   undefinedObject: '42704',
   outOfMemory: '53200',
@@ -39,14 +45,23 @@ const codeOf = (error: unknown): unknown => (error as pg.DatabaseError | null)?.
 
 class PostgresDriver implements SqlDriver<JoinedPostgres> {
   readonly settings: SqlSettings;
-  /** With its schema once it is known, so that a connection's `search_path` does not matter. */
-  table: string;
+  readonly tables: MarkerTables;
   readonly #pool: pg.Pool;
+  readonly #reserve: ReservePool;
 
   constructor(pool: pg.Pool, settings: SqlSettings) {
     this.#pool = pool;
     this.settings = settings;
-    this.table = settings.table;
+    this.tables = { own: settings.table, others: new Map() };
+    this.#reserve = new ReservePool(pool);
+  }
+
+  get otherIdentities(): string[] {
+    return [...this.tables.others.values()];
+  }
+
+  async connectForRecovery(): Promise<SqlConnection<JoinedPostgres>> {
+    return new PostgresConnection(await this.#reserve.connect(), this);
   }
 
   async connect(): Promise<SqlConnection<JoinedPostgres>> {
@@ -63,6 +78,10 @@ class PostgresDriver implements SqlDriver<JoinedPostgres> {
     if (error instanceof DtpError) return error;
     const { name } = this.settings;
     if (messageOf(error) === 'timeout exceeded when trying to connect') return this.noConnection(error);
+    if (codeOf(error) === codes.noSchema) {
+      const advice = 'Create the schema, or name an existing one with the option table: "schema.dtp_branches".';
+      return participantError('invalid-argument', name, 'there is no schema for the marker table.', advice, error);
+    }
     if (codeOf(error) === codes.tooManyConnections) {
       const advice = 'Raise max_connections or use smaller pools.';
       return participantError('overloaded', name, 'the server accepts no more connections.', advice, error);
@@ -90,12 +109,16 @@ class PostgresConnection implements SqlConnection<JoinedPostgres> {
   readonly #client: pg.PoolClient;
   readonly #driver: PostgresDriver;
   readonly #name: string;
+  readonly #markers: Markers;
+  /** The session's role when the branch began. */
+  #role = 'none';
   #isReturned = false;
 
   constructor(client: pg.PoolClient, driver: PostgresDriver) {
     this.#client = client.on('error', ignore);
     this.#driver = driver;
     this.#name = driver.settings.name;
+    this.#markers = new Markers(client, this.#name, driver.tables);
   }
 
   async setUp(): Promise<string> {
@@ -106,37 +129,42 @@ class PostgresConnection implements SqlConnection<JoinedPostgres> {
         'Run "ALTER SYSTEM SET max_prepared_transactions = 100" (as many as max_connections) and restart it.';
       throw participantError('not-supported', this.#name, problem, advice);
     }
-    return this.#onMarkers(async () => {
-      const table = (await this.#findTable()) ?? (await this.#createTable());
-      this.#driver.table = table;
-      const identityRow = `FROM ${table} WHERE branch >= '${identityPrefix}' AND branch < '${identityPrefix}z'`;
-      const select = `SELECT current_database() || '/' || substr(branch, ${identityPrefix.length + 1}) AS id ${identityRow}`;
-      const found = await this.#client.query(select);
-      if (found.rows.length > 0) return found.rows[0].id as string;
-      const random = `'${identityPrefix}' || substr(md5(random()::text || clock_timestamp()::text), 1, 16)`;
-      await this.#exclusively(`INSERT INTO ${table} SELECT ${random} WHERE NOT EXISTS (SELECT ${identityRow})`);
-      return (await this.#client.query(select)).rows[0].id as string;
-    });
+    return this.#markers.setUp();
   }
 
-  async begin(branch: string, lockTimeoutMs: number): Promise<void> {
+  async begin(branch: string, lockTimeoutMs: number, limitMs: number): Promise<void> {
     const { isolation } = this.#driver.settings;
     const begin = isolation === undefined ? 'BEGIN' : `BEGIN ISOLATION LEVEL ${isolation}`;
-    const mark = `INSERT INTO ${this.#driver.table} VALUES (${literal(branch)})`;
-    await this.#onMarkers(() => this.#client.query(`${begin}; SET LOCAL lock_timeout = ${lockTimeoutMs}; ${mark}`));
+    // A stricter limit of the session stays.
+    const limit = (name: string): string => {
+      const currentMs = `nullif(extract(epoch FROM current_setting('${name}')::interval) * 1000, 0)`;
+      return `set_config('${name}', least(${currentMs}, ${limitMs})::int::text, true)`;
+    };
+    const limits = `${limit('statement_timeout')}, ${limit('idle_in_transaction_session_timeout')}`;
+    const settings = `SET LOCAL lock_timeout = ${lockTimeoutMs}; SELECT current_setting('role') AS role, ${limits}`;
+    const [, , { rows }] = (await this.#markers.insert(`${begin}; ${settings}`, branch)) as [
+      unknown,
+      unknown,
+      pg.QueryResult,
+    ];
+    this.#role = rows[0].role as string;
   }
 
   handle(guard: Guard): JoinedPostgres {
     return joinedPostgres(this.#client, guard);
   }
 
+  /** The current role becomes the owner, who alone may finish the branch. Deferred triggers still run under the function's role. */
   async prepare(branch: string): Promise<void> {
-    const { command } = await this.#client.query(`PREPARE TRANSACTION ${literal(branch)}`);
-    // After a failed statement the server rolls back instead, and reports no error.
-    if (command === 'PREPARE') return;
-    const problem = 'a statement failed and its error was caught, but PostgreSQL has aborted the whole transaction.';
-    const advice = 'Let the error propagate, or run the statement inside a savepoint.';
-    throw participantError('invalid-argument', this.#name, problem, advice);
+    const restoreRole = `SELECT pg_catalog.set_config('role', ${this.#client.escapeLiteral(this.#role)}, false)`;
+    try {
+      await this.#client.query(`SET CONSTRAINTS ALL IMMEDIATE; ${restoreRole}; PREPARE TRANSACTION ${literal(branch)}`);
+    } catch (error) {
+      if (codeOf(error) !== codes.transactionFailed) throw error;
+      const problem = 'a statement failed and its error was caught, but PostgreSQL has aborted the whole transaction.';
+      const advice = 'Let the error propagate, or run the statement inside a savepoint.';
+      throw participantError('invalid-argument', this.#name, problem, advice, error);
+    }
   }
 
   async abort(): Promise<void> {
@@ -144,15 +172,36 @@ class PostgresConnection implements SqlConnection<JoinedPostgres> {
   }
 
   async finish(branch: string, decision: Decision): Promise<boolean> {
+    const statement = `${decision.toUpperCase()} PREPARED ${literal(branch)}`;
     try {
-      await this.#client.query(`${decision.toUpperCase()} PREPARED ${literal(branch)}`);
+      await this.#client.query(statement).catch((error: unknown) => {
+        if (codeOf(error) !== codes.insufficientPrivilege) throw error;
+        return this.#runAsOwner(branch, statement, error);
+      });
       return true;
     } catch (error) {
       if (codeOf(error) === codes.undefinedObject) return false;
       if (codeOf(error) !== codes.insufficientPrivilege) throw error;
-      const problem = `the database user may not finish branch ${branch}, which another user prepared.`;
-      throw participantError('not-allowed', this.#name, problem, 'Connect as that user or as a superuser.', error);
+      const problem = `the database user may not finish branch ${branch}, which another role prepared.`;
+      const advice = 'Connect as that role, or without a pooler as a member of it. pg_prepared_xacts shows the owner.';
+      throw participantError('not-allowed', this.#name, problem, advice, error);
     }
+  }
+
+  /** Membership in the owning role is not enough for PostgreSQL: it must be the current role. */
+  async #runAsOwner(branch: string, statement: string, denial: unknown): Promise<unknown> {
+    const columns = "owner::text, current_setting('role') AS role, pg_backend_pid()::text AS pid";
+    const { rows } = await this.#client.query(
+      `SELECT ${columns} FROM pg_prepared_xacts WHERE gid = ${literal(branch)}`,
+    );
+    const [found] = rows as { owner: string; role: string; pid: string }[];
+    if (found === undefined) return this.#client.query(statement);
+    // Behind a pooler, the role could stay on a session that serves another client next.
+    if (found.pid !== String((this.#client as { processID?: number }).processID)) throw denial;
+    const setRole = (role: string): Promise<unknown> =>
+      this.#client.query("SELECT set_config('role', $1, false)", [role]);
+    await setRole(found.owner);
+    return this.#client.query(statement).finally(() => setRole(found.role));
   }
 
   async prepared(): Promise<string[]> {
@@ -160,15 +209,16 @@ class PostgresConnection implements SqlConnection<JoinedPostgres> {
     return rows.map(({ gid }) => gid as string);
   }
 
-  async hasMarker(branch: string): Promise<boolean> {
-    const select = `SELECT FROM ${this.#driver.table} WHERE branch = $1`;
-    return (await this.#onMarkers(() => this.#client.query(select, [branch]))).rowCount === 1;
+  hasMarker(branch: string): Promise<boolean> {
+    return this.#markers.has(branch);
   }
 
-  /** At a serializable default, this scan would cause serialization failures in running branches. */
-  async deleteMarkers(branches: readonly string[]): Promise<void> {
-    const remove = `DELETE FROM ${this.#driver.table} WHERE branch IN (${branches.map(literal).join()})`;
-    await this.#onMarkers(() => this.#client.query(`BEGIN ISOLATION LEVEL READ COMMITTED; ${remove}; COMMIT`));
+  deleteMarkers(branches: readonly string[]): Promise<void> {
+    return this.#markers.delete(branches);
+  }
+
+  interrupt(): void {
+    cancelStatement(this.#client);
   }
 
   release(): void {
@@ -182,35 +232,5 @@ class PostgresConnection implements SqlConnection<JoinedPostgres> {
     if (this.#isReturned) return;
     this.#isReturned = true;
     this.#client.release(true);
-  }
-
-  get #definition(): string {
-    return `CREATE TABLE IF NOT EXISTS ${this.#driver.table} (branch text COLLATE "C" PRIMARY KEY)`;
-  }
-
-  async #findTable(): Promise<string | undefined> {
-    const name = "format('%s.%I', relnamespace::regnamespace, relname)";
-    const select = `SELECT ${name} AS name FROM pg_class WHERE oid = to_regclass($1)`;
-    return (await this.#client.query(select, [this.#driver.table])).rows[0]?.name as string | undefined;
-  }
-
-  async #createTable(): Promise<string> {
-    await this.#exclusively(this.#definition);
-    return (await this.#findTable()) as string;
-  }
-
-  /** Programs that start together would otherwise collide in the catalog, or insert two identities. */
-  async #exclusively(statement: string): Promise<void> {
-    const lock = "SELECT pg_advisory_xact_lock(hashtext('dtp-cluster set-up'))";
-    await this.#client.query(`BEGIN ISOLATION LEVEL READ COMMITTED; ${lock}; ${statement}; COMMIT`);
-  }
-
-  async #onMarkers<T>(work: () => Promise<T>): Promise<T> {
-    try {
-      return await work();
-    } catch (error) {
-      if (codeOf(error) !== codes.insufficientPrivilege) throw error;
-      throw markerTableDenied(this.#name, this.#driver.table, this.#definition, error);
-    }
   }
 }

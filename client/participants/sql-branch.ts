@@ -79,7 +79,7 @@ export class SqlBranch<Handle> implements Branch<Handle>, Guard {
   async finish(decision: Decision): Promise<Ending> {
     if ((this.#state === 'active' || this.#state === 'ended') && decision === 'rollback') {
       this.#state = 'ended';
-      // Closing the connection rolls back too, and does not wait for a running statement.
+      // With a running statement, `release` interrupts it and closes the connection, which rolls back too.
       if (this.#running === 0) await this.#connection.abort(this.#name).then(() => this.#finished(), ignore);
       return 'rollback';
     }
@@ -90,6 +90,7 @@ export class SqlBranch<Handle> implements Branch<Handle>, Guard {
   }
 
   release(): void {
+    if (this.#running > 0 && this.#state !== 'released') this.#connection.interrupt?.(this.#name);
     if (this.#state === 'finished') this.#connection.release();
     else this.#connection.destroy();
     this.#state = 'released';

@@ -5,6 +5,10 @@ import type { DtpError } from '../wire/errors.ts';
 
 export interface SqlDriver<Handle> {
   connect(): Promise<SqlConnection<Handle>>;
+  /** For work outside a branch. It never waits for the pool, whose connections may all be waiting for the locks of a prepared branch. */
+  connectForRecovery(): Promise<SqlConnection<Handle>>;
+  /** The identities of the database's other marker tables, which programs with another search path use. */
+  readonly otherIdentities?: readonly string[];
   /** A deadlock, a serialization failure or a lock timeout. */
   isTransient(error: unknown): boolean;
   /** An error that says what to do, for the failures that two-phase commit adds. */
@@ -17,17 +21,21 @@ export interface SqlDriver<Handle> {
 export interface SqlConnection<Handle> {
   /** Checks the server's settings, creates the marker table if necessary, and resolves to the identity of the database. */
   setUp(): Promise<string>;
-  /** Starts the transaction and inserts its marker. */
-  begin(branch: string, lockTimeoutMs: number): Promise<void>;
+  /** Starts the transaction and inserts its marker. The server gives up on a statement or a silent client after `limitMs`. */
+  begin(branch: string, lockTimeoutMs: number, limitMs: number): Promise<void>;
   handle(guard: Guard): Handle;
   prepare(branch: string): Promise<void>;
   /** Rolls back a branch that is not prepared. */
   abort(branch: string): Promise<void>;
   /** Finishes a prepared branch. False if the server does not know the name. */
   finish(branch: string, decision: Decision): Promise<boolean>;
+  /** Closes the connection to which the prepared branch is attached, if it can. */
+  detach?(branch: string): Promise<void>;
   prepared(): Promise<string[]>;
   hasMarker(branch: string): Promise<boolean>;
   deleteMarkers(branches: readonly string[]): Promise<void>;
+  /** Asks the server to end the running statement, which would outlive the connection. `destroy` follows. */
+  interrupt?(branch: string): void;
   /** Returns the connection to the pool. Only the first call of `release` or `destroy` has an effect. */
   release(): void;
   destroy(): void;
@@ -42,6 +50,11 @@ export interface Guard {
 
 /** The marker row that holds the random identity of the database starts with this. */
 export const identityPrefix = 'identity:';
+
+/** The longest wait for a lock on the marker table outside a branch. A schema change there can be queued behind a prepared branch. */
+export const markerLockTimeoutMs = 2_000;
+/** A connection for recovery outside the application's pool is closed after this time without work. */
+export const reserveIdleMs = 1_000;
 
 /** Transaction commands take no parameters, so branch names are checked and not escaped. */
 export function literal(branch: string): string {

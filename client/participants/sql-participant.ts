@@ -14,6 +14,9 @@ import type { SqlConnection, SqlDriver } from './sql-driver.ts';
 
 const isolationLevels = ['read committed', 'repeatable read', 'serializable'] as const;
 
+/** The server's own limits are for a client that is gone. A live client acts first, and has this long to finish its branch. */
+const graceMs = 5_000;
+
 export interface SqlOptions {
   /** Identifies the database in all programs: 1 to 24 letters, digits, hyphens and underscores. */
   name: string;
@@ -67,7 +70,7 @@ export class SqlParticipant<Handle> implements Participant<Handle> {
     try {
       if (context.signal.aborted) throw usedTooLate(this.name);
       this.#identity ??= await connection.setUp();
-      await connection.begin(branch, waitMs);
+      await connection.begin(branch, waitMs, Math.ceil(context.remainingMs()) + graceMs);
       return new SqlBranch(this.name, branch, this.#driver, connection, context);
     } catch (error) {
       destroy();
@@ -88,49 +91,73 @@ export class SqlParticipant<Handle> implements Participant<Handle> {
   }
 
   /** Also reads the identity again, in case the pool now leads to another database. */
-  pending(prefix: string): Promise<string[]> {
-    return this.#use(async (connection) => {
+  async pending(prefix: string): Promise<string[]> {
+    const prepared = await this.#use(async (connection) => {
       this.#identity = await connection.setUp();
-      return (await connection.prepared()).filter((branch) => branch.startsWith(prefix));
+      return connection.prepared();
+    }).catch((error: unknown) => {
+      if (!(error instanceof DtpError && error.code === 'not-ready')) throw error;
+      this.#identity = undefined;
+      return this.#use((connection) => connection.prepared());
     });
+    return prepared.filter((branch) => branch.startsWith(prefix));
   }
 
   async identity(): Promise<string> {
     return (this.#identity ??= await this.#use((connection) => connection.setUp()));
   }
 
+  otherIdentities(): readonly string[] {
+    return this.#driver.otherIdentities ?? [];
+  }
+
   async forget(branches: readonly string[]): Promise<void> {
-    if (branches.length > 0) await this.#use((connection) => connection.deleteMarkers(branches));
+    if (branches.length === 0) return;
+    await this.#use(async (connection) => {
+      this.#identity ??= await connection.setUp();
+      await connection.deleteMarkers(branches);
+    });
   }
 
   #finish(branch: string, decision: Decision): Promise<Ending> {
     return this.#use(async (connection) => {
       const wasFound = await connection.finish(branch, decision);
-      // MySQL reports an unknown name as long as the connection that prepared the branch is open.
+      // MySQL reports an unknown name as long as the connection that prepared the branch is open. Its host may be dead.
       if (!wasFound && (await connection.prepared()).includes(branch)) {
-        const problem = `branch ${branch} is still attached to the connection that prepared it.`;
-        throw participantError('not-ready', this.name, problem, 'It can be finished once that connection has closed.');
+        await connection.detach?.(branch);
+        if (!(await connection.finish(branch, decision)) && (await connection.prepared()).includes(branch)) {
+          const problem = `branch ${branch} is still attached to the connection that prepared it.`;
+          throw participantError(
+            'not-ready',
+            this.name,
+            problem,
+            'It can be finished once that connection has closed.',
+          );
+        }
       }
+      // Only now, because the branch may be what keeps the marker table locked.
+      this.#identity ??= await connection.setUp();
       return (await connection.hasMarker(branch)) ? 'commit' : 'rollback';
     });
   }
 
   async #use<T>(work: (connection: SqlConnection<Handle>) => Promise<T>): Promise<T> {
-    const connection = await this.#connect();
+    const connection = await this.#connect(this.#driver.connectForRecovery());
     try {
-      this.#identity ??= await connection.setUp();
       const result = await work(connection);
       connection.release();
       return result;
     } catch (error) {
       connection.destroy();
-      throw this.#driver.explain(error) ?? error;
+      if (!this.#driver.isTransient(error)) throw this.#driver.explain(error) ?? error;
+      const advice = 'Look for a schema change or maintenance that holds or awaits a lock on it.';
+      throw participantError('not-ready', this.name, 'its marker table is locked.', advice, error);
     }
   }
 
-  async #connect(): Promise<SqlConnection<Handle>> {
+  async #connect(connecting: Promise<SqlConnection<Handle>>): Promise<SqlConnection<Handle>> {
     try {
-      return await this.#driver.connect();
+      return await connecting;
     } catch (error) {
       if (error instanceof DtpError) throw error;
       const problem = `no connection could be opened (${messageOf(error)}).`;
@@ -163,7 +190,7 @@ export class SqlParticipant<Handle> implements Participant<Handle> {
         context.signal.removeEventListener('abort', onAbort);
       };
       context.signal.addEventListener('abort', onAbort);
-      this.#connect().then((connection) => {
+      this.#connect(this.#driver.connect()).then((connection) => {
         stopWatching();
         if (hasGivenUp) connection.release();
         else resolve(connection);

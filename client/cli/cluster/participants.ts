@@ -5,6 +5,8 @@ import type { Command } from 'commander';
 import type { BranchReport, Database, Participant, RecoveryReport } from '../../index.ts';
 import { parseBranchName } from '../../layers/join/branch-name.ts';
 import { isParticipant, messageOf } from '../../layers/join/participant.ts';
+import type { FinishedBranch } from '../../layers/join/recovery.ts';
+import { register } from '../../layers/join/registry.ts';
 import { withConnectionOptions, withDatabase, type ConnectionOptions } from '../connection.ts';
 import { exitCodes, InputError } from '../exit-codes.ts';
 import { duration } from '../output/duration.ts';
@@ -14,17 +16,19 @@ import { needsAttention } from '../../layers/join/survey.ts';
 interface Options extends ConnectionOptions {
   readonly from?: string;
   readonly recover?: boolean;
+  readonly watch?: boolean;
   readonly forget?: readonly string[];
 }
 
 const help = `
 The module is JavaScript that exports your participants, for example:
-  export const billing = postgres(new pg.Pool(), { name: 'billing' });
+  export const billing = postgres(new pg.Pool().on('error', console.error), { name: 'billing' });
 Without it, only the cluster's records are listed, and branches that have no record are missing.
 
 Examples:
   dtp participants --from participants.mjs
-  dtp participants --from participants.mjs --recover`;
+  dtp participants --from participants.mjs --recover
+  dtp participants --from participants.mjs --recover --watch`;
 
 export function registerParticipants(program: Command, terminal: Terminal, finish: (code: number) => void): void {
   const command = program
@@ -33,6 +37,7 @@ export function registerParticipants(program: Command, terminal: Terminal, finis
     .description('List the open branches of transactions that joined other databases, with their age and the reason.')
     .option('--from <module>', 'the module that exports the participants (default: DTP_PARTICIPANTS)')
     .option('--recover', 'commit or roll back each branch as the cluster decided')
+    .option('--watch', 'with --recover: keep recovering until stopped, without disturbing running transactions')
     .option('--forget <branches...>', 'delete the records of branches that you have settled by hand')
     .addHelpText('after', help);
   withConnectionOptions(command).action(async (options: Options) => {
@@ -49,7 +54,10 @@ async function run(options: Options, terminal: Terminal): Promise<number> {
   const file = options.from ?? (process.env['DTP_PARTICIPANTS'] || undefined);
   if (file === undefined && (options.recover === true || options.forget !== undefined))
     throw new InputError('--recover and --forget need the participants: name their module with --from', 'usage');
+  if (options.watch === true && (options.recover !== true || options.forget !== undefined))
+    throw new InputError('--watch needs --recover, and does not go with --forget', 'usage');
   const participants = file === undefined ? [] : await load(file);
+  if (options.watch === true) return withDatabase(options, (db) => watch(db, participants, options, terminal));
   const report = await withDatabase(options, async (db): Promise<BranchReport | RecoveryReport> => {
     for (const branch of options.forget ?? []) await forget(db, participants, branch);
     return options.recover === true ? db.participants.recover(...participants) : db.participants.list(...participants);
@@ -62,6 +70,29 @@ async function run(options: Options, terminal: Terminal): Promise<number> {
   return report.failures.length > 0 || report.open.some(needsAttention) ? exitCodes.absent : exitCodes.done;
 }
 
+/** Runs the background recovery of an application, which retries after failures and reports lasting ones as warnings. */
+async function watch(
+  db: Database,
+  participants: readonly Participant[],
+  { json }: Options,
+  terminal: Terminal,
+): Promise<number> {
+  const keepAlive = setInterval(() => {}, 2 ** 30);
+  const stopped = new Promise((resolve) => ['SIGINT', 'SIGTERM'].forEach((signal) => process.once(signal, resolve)));
+  for (const participant of participants) {
+    register(db, participant).recovery.onFinished = (finished) =>
+      terminal.out(json === true ? JSON.stringify(finished) : lineOf(finished));
+  }
+  if (json !== true) terminal.note(`Recovering ${participants.map(({ name }) => name).join(', ')} until stopped.`);
+  await stopped;
+  clearInterval(keepAlive);
+  return exitCodes.done;
+}
+
+function lineOf({ branch, decision }: FinishedBranch): string {
+  return `${decision === 'commit' ? 'Committed' : 'Rolled back'} ${branch}`;
+}
+
 async function load(file: string): Promise<Participant[]> {
   const module = (await import(pathToFileURL(path.resolve(file)).href).catch((error: unknown) => {
     throw new InputError(`${file} cannot be loaded: ${messageOf(error)}`);
@@ -69,6 +100,8 @@ async function load(file: string): Promise<Participant[]> {
   // A CommonJS module, or a default export, may hold them in an object or an array.
   const exported = [...Object.values(module), ...Object.values(module['default'] ?? {})].flat();
   const participants = [...new Set(exported.filter(isParticipant))];
+  const twice = participants.find(({ name }, i) => participants.findIndex((other) => other.name === name) !== i);
+  if (twice !== undefined) throw new InputError(`${file} exports two participants named "${twice.name}"`);
   if (participants.length === 0) throw new InputError(`${file} exports no participant; see dtp help participants`);
   return participants;
 }
@@ -86,8 +119,7 @@ function printJson(report: BranchReport | RecoveryReport, terminal: Terminal): v
 }
 
 function print(report: BranchReport | RecoveryReport, terminal: Terminal): void {
-  for (const { branch, decision } of 'finished' in report ? report.finished : [])
-    terminal.out(`${decision === 'commit' ? 'Committed' : 'Rolled back'} ${branch}`);
+  for (const finished of 'finished' in report ? report.finished : []) terminal.out(lineOf(finished));
   for (const { participant, error } of report.failures)
     terminal.note(terminal.paint('red', `"${participant}" could not be checked. ${messageOf(error)}`));
   if (report.open.length === 0) return report.failures.length === 0 ? terminal.out('No open branches.') : undefined;

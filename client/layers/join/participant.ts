@@ -24,6 +24,8 @@ export interface Participant<Handle = unknown> {
   pending(prefix: string): Promise<string[]>;
   /** A string that distinguishes this system from others. It is called after every `begin`, so cache it. */
   identity?(): Promise<string>;
+  /** Further identities of the same system whose branches this participant can finish too. It is called after `pending`. */
+  otherIdentities?(): readonly string[];
   /** Deletes whatever the system keeps to report the ending of these committed branches. */
   forget?(branches: readonly string[]): Promise<void>;
 }

@@ -18,10 +18,11 @@ import { select } from '../../ranges/selector.ts';
 import { routerOf } from '../../router-of.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { wallMsOf } from '../../wire/instants.ts';
+import { limits } from '../../wire/limits.ts';
 import { RangeFlag } from '../../wire/messages/range-messages.ts';
 import type { Handle } from '../handle.ts';
 import type { QueueName } from '../queue/queue.ts';
-import { shortTimeline } from './branch-name.ts';
+import { parseBranchName, shortTimeline } from './branch-name.ts';
 import { holdKeys } from './held-messages.ts';
 import { participantError, type Decision } from './participant.ts';
 
@@ -44,6 +45,9 @@ export interface StoredRecord extends BranchRecord {
   readonly unchangedMs: number;
 }
 
+/** Above the deadline of any transaction or spare record. */
+const timeoutMsMax = 2 * limits.deadlineMsMax;
+
 export function recordKey(participant: string, branch: string): Key {
   return [featureFamily('participant', participant), branch];
 }
@@ -60,11 +64,21 @@ export async function listRecords(db: Handle, participant?: string): Promise<Sto
       : [featureFamily('participant', participant)],
   );
   const rows = await listing.toArray();
-  return rows.map(({ key, value, version }) => ({
-    ...value,
-    branch: String(key.at(-1)),
-    unchangedMs: wallMsOf(listing.at ?? version) - wallMsOf(version),
-  }));
+  // Recovery may have more rights than the writer of a row, so a row speaks only for a branch of its own participant.
+  const isRecord = ({ key: [family, branch, more] }: (typeof rows)[number]): boolean =>
+    typeof branch === 'string' &&
+    more === undefined &&
+    Array.isArray(family) &&
+    family.length === 3 &&
+    family[2] === parseBranchName(branch)?.participant;
+  return rows
+    .filter(isRecord)
+    .map(({ key, value, version }) => ({
+      ...value,
+      timeoutMs: typeof value?.timeoutMs === 'number' ? Math.min(value.timeoutMs, timeoutMsMax) || 0 : 0,
+      branch: String(key.at(-1)),
+      unchangedMs: wallMsOf(listing.at ?? version) - wallMsOf(version),
+    }));
 }
 
 export class Records {

@@ -20,6 +20,8 @@ const retryMsMin = 250;
 const retryMsMax = 4_000;
 /** Another cluster that shares the database finishes its own branches within this time. */
 const foreignMs = 90_000;
+/** About ten minutes of retries. */
+const failuresPerWarning = 150;
 const concurrency = 16;
 
 export interface FinishedBranch {
@@ -37,6 +39,7 @@ export interface Pass {
 }
 
 export class Recovery {
+  onFinished: ((branch: FinishedBranch) => void) | undefined;
   readonly #router: Router;
   readonly #records: Records;
   readonly #cleanup: Cleanup;
@@ -72,11 +75,18 @@ export class Recovery {
   async pass(isUrgent: boolean): Promise<Pass> {
     const participant = this.#participant();
     const handedOver = new Set(this.#handedOver);
-    const { findings, failure } = await survey(this.#router, participant.name, this.#records, participant, true);
-    if (failure !== undefined) throw failure.error;
+    const { findings, failure, isBlocked } = await survey(
+      this.#router,
+      participant.name,
+      this.#records,
+      participant,
+      true,
+    );
+    if (failure !== undefined && isBlocked !== true) throw failure.error;
     const nowMs = this.#router.nowMs();
     this.#firstSeen = new Map(findings.map(({ branch }) => [branch, this.#firstSeen.get(branch) ?? nowMs]));
     const due = findings.filter((finding) => {
+      if (failure !== undefined && finding.prepared !== true) return false;
       if (!isUrgent) this.#warnIfStuck(finding, nowMs);
       const waitMs = this.#waitMs(finding, nowMs);
       if (waitMs === Infinity) return false;
@@ -94,9 +104,11 @@ export class Recovery {
       }
     };
     await Promise.all(Array.from({ length: concurrency }, work));
+    if (failure !== undefined && pass.finished.length === 0) throw failure.error;
     for (const branch of handedOver) if (!pass.errors.has(branch)) this.#handedOver.delete(branch);
     // The caller of an urgent pass gets a report instead.
     if (!isUrgent) for (const branch of pass.damaged) this.#warnOfDamage(branch);
+    for (const branch of pass.finished) this.onFinished?.(branch);
     await this.#cleanup.flush();
     return pass;
   }
@@ -151,7 +163,8 @@ export class Recovery {
     if (this.#router.closed) return;
     this.#failures = errors.length === 0 ? 0 : this.#failures + 1;
     // The first failures are expected, for example while a database restarts.
-    if (this.#failures === 3) this.#warn(`recovery keeps failing and will be retried: ${messageOf(errors[0])}`);
+    if (this.#failures % failuresPerWarning === 3)
+      this.#warn(`recovery keeps failing and will be retried: ${messageOf(errors[0])}`);
     const jitter = this.#router.environment.randomUint32() % jitterMs;
     const retryMs = Math.min(retryMsMax, retryMsMin * 2 ** (this.#failures - 1));
     this.#schedule(this.#failures === 0 ? intervalMs + jitter : retryMs);

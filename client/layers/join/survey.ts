@@ -1,5 +1,6 @@
 /** Compares a participant's prepared branches with the cluster's records, and says why each branch is open. Changes nothing. */
 import type { Router } from '../../connection/routing.ts';
+import { DtpError } from '../../wire/errors.ts';
 import { branchPrefix, parseBranchName } from './branch-name.ts';
 import { messageOf, type Participant } from './participant.ts';
 import { decisionOf, type Records, type StoredRecord } from './records.ts';
@@ -36,6 +37,8 @@ export interface Survey {
   readonly findings: Finding[];
   /** Why the participant or the cluster could not be read. The findings are incomplete then, and must not be acted on. */
   readonly failure?: { readonly error: unknown };
+  /** The failure is only that the identity is locked, perhaps behind a prepared branch. The findings of those can be acted on. */
+  readonly isBlocked?: boolean;
 }
 
 interface Facts {
@@ -43,6 +46,7 @@ interface Facts {
   /** Null if the cluster could not be read. */
   readonly timeline: string | null;
   readonly identity?: string | undefined;
+  readonly otherIdentities: readonly string[];
   readonly prepared: ReadonlySet<string> | null;
   readonly records: readonly StoredRecord[];
 }
@@ -58,6 +62,7 @@ export async function survey(
   let failure: Survey['failure'];
   let prepared: Set<string> | null = null;
   let identity: string | undefined;
+  let isBlocked = false;
   const pending = async (from: Participant): Promise<Set<string>> =>
     new Set(await within(router, name, from.pending(branchPrefix)));
   try {
@@ -65,9 +70,11 @@ export async function survey(
     if (participant?.identity !== undefined) identity = await within(router, name, participant.identity());
   } catch (error) {
     failure = { error };
-    if (needsAll) return { findings: [], failure };
+    isBlocked = prepared !== null && error instanceof DtpError && error.code === 'not-ready';
+    if (needsAll && !isBlocked) return { findings: [], failure };
   }
-  let facts: Facts = { name, timeline: null, identity, prepared, records: [] };
+  const otherIdentities = participant?.otherIdentities?.() ?? [];
+  let facts: Facts = { name, timeline: null, identity, otherIdentities, prepared, records: [] };
   try {
     facts = { ...facts, records: await records.list(), timeline: await records.timeline() };
     const recorded = new Set(facts.records.filter(({ state }) => state !== 'finished').map(({ branch }) => branch));
@@ -78,11 +85,12 @@ export async function survey(
     }
   } catch (error) {
     failure ??= { error };
+    isBlocked = false;
   }
   const findings = findingsOf(facts, router.environment.clock.wallMs());
   if (failure === undefined) return { findings };
   const suffix = ` The check failed: ${messageOf(failure.error)}`;
-  return { findings: findings.map((finding) => ({ ...finding, reason: finding.reason + suffix })), failure };
+  return { findings: findings.map((finding) => ({ ...finding, reason: finding.reason + suffix })), failure, isBlocked };
 }
 
 function findingsOf(facts: Facts, nowMs: number): Finding[] {
@@ -109,7 +117,8 @@ function diagnose(
     return ['other-name', `It was found through "${facts.name}". Recover it with the participant "${participant}".`];
   if (facts.timeline === null) return ['unknown', 'Its decision cannot be read.'];
   if (timeline !== facts.timeline) {
-    const known = record === undefined ? 'has no record of it' : `has a record of it that says ${record.state}`;
+    const known =
+      record === undefined ? 'has no record of it' : `has a record of it that says ${printable(record.state)}`;
     const origin =
       'It belongs to another cluster, or to this one before a restore, and is never finished automatically.';
     return ['other-timeline', `${origin} This cluster ${known}.`];
@@ -120,15 +129,24 @@ function diagnose(
       : 'aborted, but the branch was committed';
     return ['damaged', `The transaction ${what}. Correct the data, then run dtp participants --forget.`];
   }
-  if (record?.identity !== undefined && facts.identity !== undefined && record.identity !== facts.identity) {
-    const advice = 'Use each name for one database only.';
-    return ['other-database', `It began in ${record.identity}, but "${participant}" is ${facts.identity}. ${advice}`];
+  const identities = [facts.identity, ...facts.otherIdentities];
+  if (record?.identity !== undefined && facts.identity !== undefined && !identities.includes(record.identity)) {
+    const advice = 'Use each name for one database and one marker table only.';
+    return [
+      'other-database',
+      `It began in ${printable(record.identity)}, but "${participant}" is ${facts.identity}. ${advice}`,
+    ];
   }
   if (isCommit) return ['committing', 'The transaction committed. The participant has not confirmed that yet.'];
   if (record?.state !== 'open') return ['aborting', 'The transaction aborted. The branch must be rolled back.'];
   return record.unchangedMs < (record.timeoutMs ?? 0)
     ? ['running', 'The transaction is undecided, and its deadline has not passed.']
     : ['abandoned', 'The transaction passed its deadline without a decision. Recovery aborts it.'];
+}
+
+/** Any user with the participant's rights can write a record, and an operator's terminal shows it. */
+function printable(field: unknown): string {
+  return typeof field === 'string' ? field.slice(0, 200).replaceAll(/\p{C}/gu, '?') : '?';
 }
 
 /** A finished branch whose record only awaits deletion is not open. */

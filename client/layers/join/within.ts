@@ -8,7 +8,7 @@ const callTimeoutMs = 10_000;
 export function within<T>(router: Router, participant: string, call: Promise<T>): Promise<T> {
   return new Promise((resolve, reject) => {
     const expire = (): void => {
-      const advice = 'Check that it is reachable and that its pool has a free connection.';
+      const advice = 'Check that it is reachable and not overloaded.';
       reject(participantError('deadline-exceeded', participant, `no answer within ${callTimeoutMs} ms.`, advice));
     };
     // Not the router's timer: a branch must give up its connection even after the handle is closed.

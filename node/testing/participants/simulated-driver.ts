@@ -40,15 +40,23 @@ export class SimulatedDriver implements SqlDriver<SimulatedConnection> {
   async connect(): Promise<SqlConnection<SimulatedConnection>> {
     if (this.#inUse < this.#size) this.#inUse++;
     else await new Promise<void>((resolve) => this.#waiting.push(resolve));
+    return this.#open(() => this.#free());
+  }
+
+  connectForRecovery(): Promise<SqlConnection<SimulatedConnection>> {
+    return this.#open(() => {});
+  }
+
+  async #open(free: () => void): Promise<SqlConnection<SimulatedConnection>> {
     try {
       const session = await this.#link.call(() => {
         const opened = this.#link.server.open();
         this.#sessions.add(opened);
         return opened;
       });
-      return this.#connection(session);
+      return this.#connection(session, free);
     } catch (error) {
-      this.#free();
+      free();
       throw error;
     }
   }
@@ -81,7 +89,7 @@ export class SimulatedDriver implements SqlDriver<SimulatedConnection> {
     else next();
   }
 
-  #connection(session: Session): SqlConnection<SimulatedConnection> {
+  #connection(session: Session, free: () => void): SqlConnection<SimulatedConnection> {
     const link = this.#link;
     const { server } = link;
     const call = <T>(action: () => T | Promise<T>, step?: DatabaseStep): Promise<T> =>
@@ -96,7 +104,7 @@ export class SimulatedDriver implements SqlDriver<SimulatedConnection> {
     const close = (): void => {
       if (!this.#sessions.has(session)) return;
       this.#close(session);
-      this.#free();
+      free();
     };
     return {
       setUp: () => call(() => link.identity),

@@ -1,0 +1,120 @@
+/** The marker table in PostgreSQL. sql-participant.ts explains the markers. */
+import type pg from 'pg';
+import { identityPrefix, literal, markerLockTimeoutMs, markerTableDenied } from './sql-driver.ts';
+
+/** The names have their schemas once they are known, so that a connection's `search_path` does not matter. */
+export interface MarkerTables {
+  own: string;
+  /** Tables of the same name that programs with another `search_path` use, each with its identity. */
+  others: ReadonlyMap<string, string>;
+}
+
+type Row = Readonly<Record<string, string | undefined>>;
+
+const insufficientPrivilege = '42501';
+const otherTablesMax = 64;
+const qualifiedName = "format('%s.%I', relnamespace::regnamespace, relname)";
+const isIdentity = `branch >= '${identityPrefix}' AND branch < '${identityPrefix}z'`;
+const identity = `current_database() || '/' || substr(branch, ${identityPrefix.length + 1})`;
+
+export class Markers {
+  readonly #client: pg.PoolClient;
+  readonly #participant: string;
+  readonly #tables: MarkerTables;
+
+  constructor(client: pg.PoolClient, participant: string, tables: MarkerTables) {
+    this.#client = client;
+    this.#participant = participant;
+    this.#tables = tables;
+  }
+
+  /** Creates the table if necessary, and resolves to its identity. */
+  async setUp(): Promise<string> {
+    const table = (await this.#find()) ?? (await this.#exclusively(this.#definition).then(() => this.#find()));
+    this.#tables.own = table as string;
+    const select = `SELECT ${identity} AS id FROM ${table} WHERE ${isIdentity}`;
+    let [found] = await this.#run(select);
+    if (found === undefined) {
+      const random = `'${identityPrefix}' || substr(md5(random()::text || clock_timestamp()::text), 1, 16)`;
+      await this.#exclusively(`INSERT INTO ${table} SELECT ${random} WHERE NOT EXISTS (${select})`);
+      [found] = await this.#run(select);
+    }
+    await this.#findOthers();
+    return found?.['id'] as string;
+  }
+
+  /** Sends the statements that begin the branch together with its marker, and resolves to the results of all. */
+  insert(begin: string, branch: string): Promise<unknown[]> {
+    return this.#query(`${begin}; INSERT INTO ${this.#tables.own} VALUES (${literal(branch)})`);
+  }
+
+  async has(branch: string): Promise<boolean> {
+    for (const table of this.#all)
+      if ((await this.#run(`SELECT branch FROM ${table} WHERE branch = ${literal(branch)}`)).length > 0) return true;
+    return false;
+  }
+
+  async delete(branches: readonly string[]): Promise<void> {
+    let left = branches.length;
+    for (const table of this.#all) {
+      const remove = `DELETE FROM ${table} WHERE branch IN (${branches.map(literal).join()}) RETURNING branch`;
+      if (left > 0) left -= (await this.#run(remove, 'WRITE')).length;
+    }
+  }
+
+  get #all(): string[] {
+    return [this.#tables.own, ...this.#tables.others.keys()];
+  }
+
+  get #definition(): string {
+    return `CREATE TABLE IF NOT EXISTS ${this.#tables.own} (branch text COLLATE "C" PRIMARY KEY)`;
+  }
+
+  get #oid(): string {
+    return `to_regclass(${this.#client.escapeLiteral(this.#tables.own)})`;
+  }
+
+  async #find(): Promise<string | undefined> {
+    return (await this.#run(`SELECT ${qualifiedName} AS name FROM pg_class WHERE oid = ${this.#oid}`))[0]?.['name'];
+  }
+
+  /** A trigger or policy would run with this user's rights. So a table counts only if its owner has them, or owns our table too. */
+  async #findOthers(): Promise<void> {
+    const tables = await this.#run(`
+      SELECT ${qualifiedName} AS name
+      FROM pg_class, (SELECT relname AS own_name, relowner AS own_owner FROM pg_class WHERE oid = ${this.#oid}) AS own
+      WHERE relname = own_name AND oid <> ${this.#oid} AND relkind = 'r' AND relpersistence = 'p'
+        AND (relowner = own_owner OR pg_has_role(relowner, current_user, 'MEMBER'))
+        AND has_schema_privilege(relnamespace, 'USAGE') AND has_table_privilege(oid, 'SELECT') AND has_table_privilege(oid, 'DELETE')
+        AND EXISTS (SELECT FROM pg_attribute WHERE attrelid = pg_class.oid AND attname = 'branch' AND atttypid = 'text'::regtype)
+      ORDER BY oid LIMIT ${otherTablesMax}`);
+    const selects = tables.map(({ name = '' }) => {
+      return `SELECT ${this.#client.escapeLiteral(name)} AS name, ${identity} AS id FROM ${name} WHERE ${isIdentity}`;
+    });
+    const rows = selects.length === 0 ? [] : await this.#run(selects.join(' UNION ALL '));
+    this.#tables.others = new Map(rows.map(({ name = '', id = '' }) => [name, id]));
+  }
+
+  /** Programs that start together would otherwise collide in the catalog, or insert two identities. */
+  #exclusively(statement: string): Promise<Row[]> {
+    return this.#run(`SELECT pg_advisory_xact_lock(hashtext('dtp-cluster set-up')); ${statement}`, 'WRITE');
+  }
+
+  /** Overrides the session's defaults. At a serializable one, a scan would cause serialization failures in running branches. */
+  async #run(statement: string, access: 'ONLY' | 'WRITE' = 'ONLY'): Promise<Row[]> {
+    const limits = `SET LOCAL statement_timeout = ${5 * markerLockTimeoutMs}; SET LOCAL lock_timeout = ${markerLockTimeoutMs}`;
+    const results = await this.#query(
+      `BEGIN ISOLATION LEVEL READ COMMITTED READ ${access}; ${limits}; ${statement}; COMMIT`,
+    );
+    return results.at(-2)?.rows ?? [];
+  }
+
+  async #query(statements: string): Promise<pg.QueryResult<Row>[]> {
+    try {
+      return (await this.#client.query(statements)) as unknown as pg.QueryResult<Row>[];
+    } catch (error) {
+      if ((error as pg.DatabaseError).code !== insufficientPrivilege) throw error;
+      throw markerTableDenied(this.#participant, this.#tables.own, this.#definition, error);
+    }
+  }
+}
