@@ -115,7 +115,9 @@ describe.each([
       setTimeout(() => controller.abort(), 100);
       await sql.query(kind.sleep);
     };
-    await expect(run(kind.make(kind.pool({ size: 1 })), use, { signal: controller.signal })).rejects.toThrow(/abort/);
+    await expect(run(kind.make(kind.pool({ size: 1 })), use, { signal: controller.signal })).rejects.toThrow(
+      'AbortSignal',
+    );
     const lock = () => kind.rows(`SELECT n FROM counters WHERE id = ${id} FOR UPDATE NOWAIT`);
     await eventually('the row is free', () => lock().then(Boolean, () => false), 3_000);
     expect(await valueIn(kind)).toBe(0);

@@ -52,6 +52,7 @@ export class Recovery {
   #timer: Timer | null = null;
   #nextAtMs = Infinity;
   #isRunning = false;
+  #hasSurveyed = false;
   #failures = 0;
 
   constructor(router: Router, records: Records, cleanup: Cleanup, participant: () => Participant) {
@@ -84,6 +85,9 @@ export class Recovery {
     );
     if (failure !== undefined && isBlocked !== true) throw failure.error;
     const nowMs = this.#router.nowMs();
+    // A program that starts may have crashed a moment ago.
+    const isFirst = !isUrgent && !this.#hasSurveyed;
+    this.#hasSurveyed = true;
     this.#firstSeen = new Map(findings.map(({ branch }) => [branch, this.#firstSeen.get(branch) ?? nowMs]));
     const due = findings.filter((finding) => {
       if (failure !== undefined && finding.prepared !== true) return false;
@@ -93,7 +97,8 @@ export class Recovery {
       if (waitMs <= 0 || handedOver.has(finding.branch)) return true;
       if (isUrgent && (finding.prepared === true || finding.state !== 'running')) return true;
       // Under load there is always a young branch. It must not turn the interval into a busy loop.
-      if (finding.prepared === true && (finding.record?.unchangedMs ?? 0) >= finishingMs) this.#schedule(waitMs);
+      const isLikelyLeft = isFirst || (finding.record?.unchangedMs ?? 0) >= finishingMs;
+      if (finding.prepared === true && isLikelyLeft) this.#schedule(waitMs);
       return false;
     });
     const pass: Pass = { finished: [], damaged: [], errors: new Map() };
