@@ -2,11 +2,15 @@
  * The lint rules that need no type information; .oxlintrc.json has the others. eslint-suppressions.json lists the violations in
  * files that predate the linter. It may only get shorter: run `npx eslint . --prune-suppressions` after fixing some.
  */
+import { readFileSync } from 'node:fs';
 import { builtinModules } from 'node:module';
 import eslint from '@eslint/js';
 import vitest from '@vitest/eslint-plugin';
 import { defineConfig, globalIgnores } from 'eslint/config';
 import tseslint from 'typescript-eslint';
+
+/** The files that predate the linter. They keep their long lines. */
+const olderFiles = readFileSync(new URL('.prettierignore', import.meta.url), 'utf8').match(/(?<=^\/).+/gm);
 
 const nodeGlobals = [
   'process', 'console', 'URL', 'Buffer', 'setTimeout', 'clearTimeout', 'setInterval', 'clearInterval', 'AbortController', 'AbortSignal',
@@ -78,6 +82,7 @@ export default defineConfig(
       'no-warning-comments': ['error', { terms: ['todo', 'fixme', 'xxx', 'hack', 'oxlint'], location: 'anywhere' }],
     },
   },
+  { files: olderFiles, rules: { 'max-len': 'off' } },
   {
     files: ['**/*.{js,mjs,cjs}'],
     languageOptions: { globals: Object.fromEntries(nodeGlobals.map((name) => [name, 'readonly'])) },

@@ -23,7 +23,7 @@ describe('the tree', () => {
   it('has a list of suppressions that only gets shorter', () => {
     const files = JSON.parse(readText('eslint-suppressions.json')) as Record<string, Record<string, { count: number }>>;
     const counts = Object.values(files).flatMap((rules) => Object.values(rules).map(({ count }) => count));
-    expect(counts.reduce((sum, count) => sum + count, 0)).toBeLessThanOrEqual(1_561);
+    expect(counts.reduce((sum, count) => sum + count, 0)).toBeLessThanOrEqual(103);
   });
 
   it('gives a reason for each dependency', () => {

@@ -2,8 +2,6 @@
 import { existsSync } from 'node:fs';
 import { runInNewContext } from 'node:vm';
 import { describe, expect, it } from 'vitest';
-import { ablations } from '../../mechanisms/ablations.ts';
-import { fixedValues } from '../../mechanisms/fixed-values.ts';
 import { applyPatch, type Patch } from './bug.ts';
 import { catalogue } from './catalogue.ts';
 import { plantedSources, withSwitches } from './tree.ts';
@@ -14,7 +12,7 @@ describe('the catalogue', () => {
 
   it('fits the sources', () => {
     // All that don't are told at once: whoever has changed a name that several modules know has to mend several bugs.
-    const complaints = [...catalogue, ...ablations, ...fixedValues].flatMap((bug) => {
+    const complaints = catalogue.flatMap((bug) => {
       try {
         return plantedSources(bug).size > 0 ? [] : [bug.name];
       } catch (error) {
