@@ -39,7 +39,7 @@ export const auditBugs: readonly PlantedBug[] = [
     trial: 'auditedCrashes',
     wrong: 'A node announces entries that are not durable, so a crash looks like a forgery.',
     patches: [
-      { module: chain, in: 'append', find: 'this.$last = $link;', replace: 'this.$last = this.durable = $link;' },
+      { module: chain, in: '#enqueue', find: 'this.$last = $link;', replace: 'this.$last = this.durable = $link;' },
     ],
   },
   {
