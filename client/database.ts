@@ -96,8 +96,8 @@ export async function connect(options: ConnectOptions = {}): Promise<Database> {
  * number of callers at once.
  *
  * Every method rejects with a DtpError, whose `code` is one of `errorCodes`. Where `error.definite` is true, nothing was
- * written. TransactionOutcomeUnknown (`outcome-unknown`) is the one exception: no majority answered in time, so it
- * may have been written or not. Common to all: `key-unsupported` and `key-too-large` before anything is sent;
+ * written. After `outcome-unknown` a write may have committed, and after `result-unknown` it has committed, so do not
+ * simply repeat the call. Common to all: `key-unsupported` and `key-too-large` before anything is sent;
  * `deadline-exceeded`, `unreachable` (no replica is connected) and `unavailable` (no majority is) when the time is up; `overloaded`
  * when more requests are under way than the bounds allow; `cancelled` by the signal; `closed` after `close`.
  */
