@@ -43,9 +43,8 @@ import { Store, type JournalOwner } from './store/store.ts';
 import { levelOfLists } from './store/identity/stored-placement.ts';
 import { TraceRecorder } from './commit/trace-recorder.ts';
 import { HybridClock } from './commit/clock.ts';
-import type { ListedRange } from './commit/body.ts';
 import { lowerOverflowedLimits } from './commit/replica/overflowed-timestamps.ts';
-import { mayHaveChanged } from './commit/replica/range-locks.ts';
+import { mayHaveChanged, type StaleCheck } from './commit/replica/range-locks.ts';
 import { Ledger } from './commit/replica/ledger.ts';
 
 export class Node {
@@ -107,7 +106,7 @@ export class Node {
     this.#topology = new Topology(record === null ? this.#firstView() : viewOfRecord(record), this.#id);
     const common = { topology: this.#topology, store: this.#store, nowMs: this.#nowMs, outcomeRetentionMs };
     const views = (this.#views = new ViewAdoption({ ...common, stored }));
-    const isStale = (range: ListedRange): boolean => mayHaveChanged(this.#store, this.#topology, range);
+    const isStale: StaleCheck = (range, allowance) => mayHaveChanged(this.#store, this.#topology, range, allowance);
     const ledger = (this.#ledger = new Ledger({ ...common, clock: this.#clock, isStale }));
     const owner: JournalOwner = {
       replay: (each) => (each[0] === Kind.view ? views.replay(each) : ledger.replay(each)),
@@ -146,6 +145,7 @@ export class Node {
     this.#clients.close('the node is stopping');
     this.#parts?.peers.stop();
     this.#parts?.expiry.stop();
+    this.#parts?.turnBudget.stop();
     this.#parts?.ledgerService.stop();
     this.#parts?.pacer.stop();
     this.#runtime.log.info({}, 'stopping');

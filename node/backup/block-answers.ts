@@ -17,6 +17,7 @@ import type { Topology } from '../membership/topology.ts';
 import type { DataLosses, VoteGate } from '../membership/vote-gate.ts';
 import type { ClosedTimestamps } from '../ranges/closed-timestamps.ts';
 import { goneInWords } from '../ranges/scans.ts';
+import type { TurnBudget } from '../ranges/turn-budget.ts';
 import type { Store } from '../store/store.ts';
 import { readLeaves, readRows, type LeafBlock, type LeafSource } from './leaf-reads.ts';
 
@@ -26,6 +27,7 @@ export interface BlockAnswersOptions {
   readonly ledger: Pick<Ledger, 'locks' | 'undecided' | 'parse'>;
   readonly closedTimestamps: Pick<ClosedTimestamps, 'raise' | 'whenDurable'>;
   readonly gate: Pick<VoteGate, 'toldBy' | 'isOpenTo'>;
+  readonly turnBudget: Pick<TurnBudget, 'run'>;
   readonly outbox: Outbox;
   readonly pageRowsMax: number;
   readonly nowMs: () => number;
@@ -119,12 +121,12 @@ export class BlockAnswers {
   }
 
   #whenDecided(question: Question, writers: Writer[], then: () => void): void {
-    const { ledger, during } = this.#options;
+    const { ledger, turnBudget, pageRowsMax, during } = this.#options;
     const isOver = (): boolean => !this.#questions.has(question);
     if (isOver()) return;
     const writer = writers.find(({ key, holder }) => ledger.locks.holderOf(key, false) === holder);
     question.waitsFor = writer?.holder.id ?? null;
-    if (writer === undefined) return then();
+    if (writer === undefined) return turnBudget.run(() => void (isOver() || then()), listPagesPerAnswer * pageRowsMax);
     ledger.locks.whenFree(writer.key, false, () => during(() => this.#whenDecided(question, writers, then)), isOver);
   }
 

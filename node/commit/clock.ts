@@ -10,7 +10,7 @@
  * clock, a little slower than real time: their differences remain durations, and the time of day catches up.
  */
 import type { Clock } from '../../client/wire/environment.ts';
-import { instantAt, ticksPerMs } from '../../client/wire/instants.ts';
+import { instantAt, ticksPerMs, wallMsOf } from '../../client/wire/instants.ts';
 import { clockToleranceMs, leadingRate, type VersionLead } from '../../client/wire/version-lead.ts';
 import { ClusterTime } from './cluster-time.ts';
 
@@ -95,6 +95,11 @@ export class HybridClock {
   get wall(): number {
     const wall = instantAt(this.clusterTime.nowMs);
     return wall < timestampEnd ? wall : 0;
+  }
+
+  /** How far timestamps are ahead of the time of day. */
+  get leadMs(): number {
+    return Math.max(0, Math.floor(wallMsOf(this.#last) - this.clusterTime.nowMs));
   }
 
   /** Why the time of day is unusable, or null. */

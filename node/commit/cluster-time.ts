@@ -49,6 +49,12 @@ export class ClusterTime {
     return Math.abs(agreedMs - ownMs) <= clockToleranceMs ? ownMs : Math.ceil(agreedMs);
   }
 
+  /** How far this node's clock is ahead of `nowMs`, or behind it. 0 within the tolerance. */
+  get skewMs(): number {
+    const skewMs = Math.round(this.#clock.wallMs() - this.nowMs);
+    return Math.abs(skewMs) < clockToleranceMs ? 0 : skewMs;
+  }
+
   /**
    * As `nowMs`, but never too early. A machine that was suspended sees the same jump as one whose clock was set forward,
    * and there it is the readings that are wrong.

@@ -9,6 +9,7 @@ import type { ErrorCode } from '../../client/wire/errors.ts';
 import type { Body } from '../../client/wire/messages/transaction.ts';
 import type { HybridClock } from '../commit/clock.ts';
 import type { Expirer } from '../commit/reads/expirer.ts';
+import { invariant } from '../invariant.ts';
 import type { OwnCommits } from '../reserved/own-commits.ts';
 import type { Due } from '../store/history/due-queue.ts';
 
@@ -62,6 +63,8 @@ export class Expiry implements Expirer {
   /** `done` is called in a later event-loop iteration. */
   delete(dues: readonly Due[], deadlineMs: number, done: (ending: Ending) => void): void {
     const { ownCommits, after, randomUint32 } = this.#options;
+    // Without a time of expiry the replicas would delete the keys unconditionally.
+    invariant(dues.length > 0 && dues.every(({ dueMs }) => dueMs > 0), 'an expiry without a time');
     const end = (ending: Ending): void => {
       after(ending === 'deleted' ? 0 : 1 + (randomUint32() % backoffMsMax), () => this.#isStopped || done(ending));
     };

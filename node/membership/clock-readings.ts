@@ -101,13 +101,13 @@ export class ClockReadings {
   }
 
   #publish(): void {
-    const { topology, clock, outbox, log, nowMs } = this.#options;
+    const { topology, clock, outbox, log } = this.#options;
     const peers = [...this.#peers];
     if (!peers.some(([node, { isOutdated }]) => isOutdated && outbox.isUp(node)))
       this.#confirmedOffsetMs = this.#ownOffsetMs;
     const offsetsMs = peers.map(([, { offsetMs }]) => offsetMs);
     clock.clusterTime.setReadings(offsetsMs, topology.view.replicationFactor, this.#confirmedOffsetMs);
-    const aheadMs = Math.round(nowMs() + clock.clusterTime.ownOffsetMs - clock.clusterTime.nowMs);
+    const aheadMs = clock.clusterTime.skewMs;
     const isSkewed = Math.abs(aheadMs) >= loggedSkewMs;
     if (isSkewed && !this.#isSkewed) log.warn({ aheadMs }, 'the clock differs from those of the other nodes');
     this.#isSkewed = isSkewed;

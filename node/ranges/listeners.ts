@@ -11,9 +11,11 @@ import { newestIn } from '../store/history/pages.ts';
 import type { Note } from '../store/history/note.ts';
 import { firstWhere } from '../store/history/sorted.ts';
 import type { Store } from '../store/store.ts';
+import type { TurnBudget } from './turn-budget.ts';
 
 export interface ListenersOptions {
   readonly store: Pick<Store, 'past' | 'versions'>;
+  readonly turnBudget: Pick<TurnBudget, 'run'>;
   readonly outbox: Outbox;
   readonly nowMs: () => number;
   readonly during: (work: () => void) => void;
@@ -42,9 +44,11 @@ export class Listeners {
   }
 
   onListen(node: string, [, request, waitMs, from, to, first, end, since]: Listen): void {
-    const { store, nowMs } = this.#options;
+    const { store, turnBudget, nowMs } = this.#options;
     const listener = { node, request, from, to, first, end, since, untilMs: nowMs() + waitMs };
-    if (!this.#notifies(listener, newestIn(store, listener, since))) this.#listeners.push(listener);
+    turnBudget.run(() => {
+      if (!this.#notifies(listener, newestIn(store, listener, since))) this.#listeners.push(listener);
+    });
   }
 
   tick(): void {

@@ -8,19 +8,22 @@ import { MalformedKeys } from './malformed-keys.ts';
 import { ScanAnswers, type ScanAnswersOptions } from './scan-answers.ts';
 import { Scans, type ScansOptions } from './scans.ts';
 import { HistoryTransfer, type HistoryTransferOptions } from './history-transfer.ts';
+import { TurnBudget, type TurnBudgetOptions } from './turn-budget.ts';
 import { Watches, type WatchesOptions } from './watches.ts';
 
 export type RangePartsOptions = ClosedTimestampsOptions &
   HorizonOptions &
-  ListenersOptions &
+  Omit<ListenersOptions, 'turnBudget'> &
+  TurnBudgetOptions &
   RangeGuardOptions &
   ScansOptions &
   HistoryTransferOptions &
-  Omit<ScanAnswersOptions, 'closedTimestamps'> &
+  Omit<ScanAnswersOptions, 'closedTimestamps' | 'turnBudget'> &
   Omit<WatchesOptions, 'scans'> & { readonly log: Pick<Log, 'warn'> };
 
 export interface RangeParts {
   readonly closedTimestamps: ClosedTimestamps;
+  readonly turnBudget: TurnBudget;
   readonly horizon: Horizon;
   readonly scans: Scans;
   readonly scanAnswers: ScanAnswers;
@@ -33,12 +36,19 @@ export interface RangeParts {
 export function rangePartsOf(options: RangePartsOptions): RangeParts {
   const closedTimestamps = new ClosedTimestamps(options);
   const scans = new Scans(options);
+  const turnBudget = new TurnBudget(options);
   return {
     closedTimestamps,
+    turnBudget,
     scans,
-    scanAnswers: new ScanAnswers({ ...options, closedTimestamps, malformedKeys: new MalformedKeys(options.log) }),
+    scanAnswers: new ScanAnswers({
+      ...options,
+      closedTimestamps,
+      turnBudget,
+      malformedKeys: new MalformedKeys(options.log),
+    }),
     horizon: new Horizon(options),
-    listeners: new Listeners(options),
+    listeners: new Listeners({ ...options, turnBudget }),
     watches: new Watches({ ...options, scans }),
     historyTransfer: new HistoryTransfer(options),
     rangeGuard: new RangeGuard(options),

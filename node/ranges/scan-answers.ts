@@ -13,6 +13,7 @@ import { TransientSet } from '../../client/wire/transient.ts';
 import type { HybridClock } from '../commit/clock.ts';
 import type { Ledger } from '../commit/replica/ledger.ts';
 import { writersIn, type Writer } from '../commit/replica/range-locks.ts';
+import { invariant } from '../invariant.ts';
 import type { Outbox } from '../membership/outbox.ts';
 import type { Topology } from '../membership/topology.ts';
 import type { DataLosses, VoteGate } from '../membership/vote-gate.ts';
@@ -22,6 +23,7 @@ import { newestIn, readPage, type Source } from '../store/history/pages.ts';
 import type { SyncState } from '../store/sync-state.ts';
 import type { ClosedTimestamps } from './closed-timestamps.ts';
 import type { MalformedKeys } from './malformed-keys.ts';
+import type { TurnBudget } from './turn-budget.ts';
 
 export interface ScanAnswersOptions {
   readonly topology: Pick<Topology, 'self' | 'epoch' | 'isMine'>;
@@ -34,6 +36,7 @@ export interface ScanAnswersOptions {
   readonly clock: Pick<HybridClock, 'last' | 'now'>;
   readonly closedTimestamps: Pick<ClosedTimestamps, 'raise' | 'whenDurable'>;
   readonly gate: Pick<VoteGate, 'toldBy' | 'isOpenTo'>;
+  readonly turnBudget: Pick<TurnBudget, 'run'>;
   readonly malformedKeys?: Pick<MalformedKeys, 'omitFrom'>;
   readonly pageRowsMax?: number;
   readonly outbox: Outbox;
@@ -167,13 +170,26 @@ export class ScanAnswers {
       return locks.whenFree(writer.key, false, () => during(() => this.#whenDecided(question, writers, then)), isOver);
     }
     question.waitsFor = null;
-    then();
+    this.#inTurn(question, then);
+  }
+
+  /** Waiting loses nothing: the writes that the answer needs are applied, and `#answer` checks the rest again. */
+  #inTurn(question: Question, read: () => void): void {
+    const { turnBudget, nowMs } = this.#options;
+    let hasWaited = false;
+    turnBudget.run(() => {
+      if (!this.#questions.has(question)) return;
+      if (hasWaited && nowMs() > question.untilMs) this.#decline(question, 'too many reads were waiting');
+      else read();
+    });
+    hasWaited = true;
   }
 
   #answer(question: Question): void {
     const { topology, store, clock, malformedKeys } = this.#options;
     if (this.#declines(question)) return;
     const { request, range, at, since, unsure } = question;
+    invariant(at <= clock.last, 'an answer at a timestamp that is not closed', at, clock.last);
     const gone = this.#goneAt(range, since ?? at);
     const leftOut = new Set([...unsure, ...gone]);
     const wanted = question.blockedBehind < at ? { ...question, at: question.blockedBehind } : question;
@@ -183,6 +199,7 @@ export class ScanAnswers {
       return malformedKeys?.omitFrom(page) ?? page;
     };
     const { rows, upTo, next } = store.past.families.page(wanted, isMine, read);
+    invariant(upTo <= at, 'a page beyond its closed timestamp', upTo, at);
     // Checked last, because this very read may have found damage.
     const lacking = [...this.#outOfSyncIn(range), ...this.#goneAt(range, since ?? at)];
     if (lacking.some((partition) => !leftOut.has(partition))) return this.#decline(question, 'it has found damage');

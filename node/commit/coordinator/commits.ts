@@ -15,7 +15,7 @@ import { AbortReason, Tag, type Commit } from '../../../client/wire/messages/mes
 import { ABORT, formatTxnId, type Key, type Version } from '../../../client/wire/messages/transaction.ts';
 import { TransientSet } from '../../../client/wire/transient.ts';
 import { groupDown } from '../../membership/reachable.ts';
-import { changedKey } from '../../store/history/pages.ts';
+import { changedKey, newAllowance } from '../../store/history/pages.ts';
 import type { Client } from '../client.ts';
 import { localEntries } from '../reads/local-entries.ts';
 import { damageOfOnlyNode } from '../reads/lone-damage.ts';
@@ -329,8 +329,10 @@ export class Commits {
   }
 
   #changedKeyIn({ body: { ranges } }: PendingCommit): Key | null {
+    if (ranges.length === 0) return null;
+    const allowance = newAllowance();
     for (const range of ranges) {
-      const key = changedKey(this.#options.store, range, range.at);
+      const key = changedKey(this.#options.store, range, range.at, allowance);
       if (key) return key;
     }
     return null;

@@ -2,6 +2,7 @@
 import type { Vote } from '../../../client/wire/messages/messages.ts';
 import type { Key } from '../../../client/wire/messages/transaction.ts';
 import type { Views } from '../../membership/topology.ts';
+import type { Allowance } from '../../store/history/pages.ts';
 import type { Store } from '../../store/store.ts';
 import type { SyncState } from '../../store/sync-state.ts';
 import type { ListedRange } from '../body.ts';
@@ -28,5 +29,5 @@ export interface LedgerOptions {
   readonly nowMs: () => number;
   readonly outcomeRetentionMs: number;
   /** Whether the range may have changed on this replica since it was listed. By default always true. */
-  readonly isStale?: (range: ListedRange) => boolean;
+  readonly isStale?: (range: ListedRange, allowance: Allowance) => boolean;
 }

@@ -9,7 +9,7 @@ import { contains, type KeyRange } from '../../../client/wire/placement/key-rang
 import { Vote } from '../../../client/wire/messages/messages.ts';
 import type { Key } from '../../../client/wire/messages/transaction.ts';
 import type { Topology } from '../../membership/topology.ts';
-import { hasChanged, type Source } from '../../store/history/pages.ts';
+import { hasChanged, newAllowance, type Allowance, type Source } from '../../store/history/pages.ts';
 import type { ListedRange, ParsedBody } from '../body.ts';
 import type { Objection } from './ledger-types.ts';
 import type { TxnRecord } from './record.ts';
@@ -18,6 +18,8 @@ export interface Writer {
   readonly key: Key;
   readonly holder: TxnRecord;
 }
+
+export type StaleCheck = (range: ListedRange, allowance: Allowance) => boolean;
 
 interface Votes {
   readonly undecided: ReadonlySet<TxnRecord>;
@@ -31,9 +33,9 @@ const waitingMax = 10_000;
 export class RangeLocks {
   readonly #ranges = new Map<TxnRecord, { readonly ranges: readonly KeyRange[]; readonly waiting: (() => void)[] }>();
   readonly #votes: Votes;
-  readonly #isStale: (range: ListedRange) => boolean;
+  readonly #isStale: StaleCheck;
 
-  constructor(votes: Votes, isStale: (range: ListedRange) => boolean) {
+  constructor(votes: Votes, isStale: StaleCheck) {
     this.#votes = votes;
     this.#isStale = isStale;
   }
@@ -43,10 +45,12 @@ export class RangeLocks {
   }
 
   objection(ranges: readonly ListedRange[]): Objection | null {
+    if (ranges.length === 0) return null;
+    const allowance = newAllowance();
     for (const range of ranges) {
       const [writer] = writersIn(this.#votes, range, Number.POSITIVE_INFINITY);
       if (writer !== undefined) return { vote: Vote.conflict, ...writer };
-      if (this.#isStale(range)) return { vote: Vote.stale, key: null, version: 0 };
+      if (this.#isStale(range, allowance)) return { vote: Vote.stale, key: null, version: 0 };
     }
     return null;
   }
@@ -98,12 +102,17 @@ export function writersIn(votes: Votes, range: KeyRange, timestamp: number): Wri
 }
 
 /** Whether this replica's part of the range may have changed since it was listed. */
-export function mayHaveChanged(store: Source, topology: Pick<Topology, 'own'>, range: ListedRange): boolean {
+export function mayHaveChanged(
+  store: Source,
+  topology: Pick<Topology, 'own'>,
+  range: ListedRange,
+  allowance?: Allowance,
+): boolean {
   const own = topology.own.filter((partition) => partition >= range.first && partition < range.end);
   if (own.length === 0) return false;
   const { past } = store;
   return (
-    hasChanged(store, range, range.at) ||
+    hasChanged(store, range, range.at, allowance) ||
     !past.isIndexed ||
     own.some((each) => past.unindexed.has(each) || past.history.readableFrom(each) > range.at)
   );

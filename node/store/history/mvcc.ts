@@ -57,6 +57,8 @@ export class Mvcc implements VersionListener {
   readonly unindexed: ReadonlySet<number>;
   /** An upper bound on all versions on this node, whatever their source. */
   newest: Version = 0;
+  /** The keys and changes that range reads have looked at, with large values counted as several (ranges/turn-budget.ts). */
+  rowsVisited = 0;
   /** Called for each change. */
   onChange: (change: Note) => void = () => {};
   readonly #options: MvccOptions;

@@ -10,11 +10,22 @@ import type { Mvcc } from './mvcc.ts';
 import type { Note } from './note.ts';
 
 export interface Source {
-  readonly past: Pick<Mvcc, 'history' | 'index' | 'isIndexed' | 'unindexed'>;
+  readonly past: Pick<Mvcc, 'history' | 'index' | 'isIndexed' | 'unindexed'> & { rowsVisited: number };
   readonly versions: Pick<Versions, 'entryFound'>;
 }
 
 const changesPassedMax = 5_000;
+const bytesCountedAsRow = 1_024;
+
+/** What the validation of one transaction may still look at, over all its ranges. */
+export interface Allowance {
+  changes: number;
+  keys: number;
+}
+
+export function newAllowance(): Allowance {
+  return { changes: 10 * changesPassedMax, keys: 4 * limits.transactionRowsMax };
+}
 
 export function bytesOfRow(key: Key, cell: Cell): number {
   return 2 * key.length + 16 + (cell instanceof Uint8Array ? cell.length : 0);
@@ -26,11 +37,8 @@ export function readPage(source: Source, wanted: PageWanted, isMine: (partition:
   return since === null ? rowsAt(source, wanted, isMine) : changesUpTo(source, wanted, since, isMine);
 }
 
-function rowsAt(
-  { past: { index, history }, versions }: Source,
-  wanted: PageWanted,
-  isMine: (partition: number) => boolean,
-): Page {
+function rowsAt({ past, versions }: Source, wanted: PageWanted, isMine: (partition: number) => boolean): Page {
+  const { index, history } = past;
   const { range, at, limit, isReverse, withValues, skippedMax = limits.pageRowsMax } = wanted;
   const rows: Rows = [];
   let [live, passed, bytes, last] = [0, 0, 0, ''];
@@ -39,6 +47,7 @@ function rowsAt(
     const isFull = live >= limit || passed++ >= limit + skippedMax || bytes >= limits.pageBytesTarget;
     if (isFull) return { rows, upTo: at, next: isReverse ? last : key };
     last = key;
+    past.rowsVisited++;
     const head =
       partition >= range.first &&
       partition < range.end &&
@@ -49,17 +58,19 @@ function rowsAt(
     const cell = cellOf(entry.value, entry.version, withValues);
     rows.push(key, entry.version, cell);
     bytes += bytesOfRow(key, entry.value);
+    past.rowsVisited += (entry.value?.length ?? 0) / bytesCountedAsRow;
     if (cell !== null) live++;
   }
   return { rows, upTo: at, next: null };
 }
 
 function changesUpTo(
-  { past: { history } }: Source,
+  { past }: Source,
   wanted: PageWanted,
   since: Version,
   isMine: (partition: number) => boolean,
 ): Page {
+  const { history } = past;
   const { range, resume, limit, withValues } = wanted;
   const notes: Note[] = [];
   let [upTo, passed, last] = [wanted.at, 0, 0];
@@ -72,6 +83,7 @@ function changesUpTo(
     if (contains(range, key, partition) && isMine(partition) && (version > since + 1 || key >= (resume ?? '')))
       notes.push(note);
   }
+  past.rowsVisited += passed;
   const rows: Rows = [];
   let bytes = 0;
   for (const { key, version, value: noted } of notes.sort(inOrderOfWatches)) {
@@ -108,6 +120,7 @@ export function newestIn(source: Source, range: KeyRange, since: Version): Versi
   if (bound <= since) return since;
   let [newest, passed] = [since, 0];
   for (const { key, partition, version } of source.past.history.changesAfter(since, range)) {
+    source.past.rowsVisited++;
     if (++passed > changesPassedMax) return bound;
     if (contains(range, key, partition)) newest = version;
   }
@@ -115,26 +128,35 @@ export function newestIn(source: Source, range: KeyRange, since: Version): Versi
 }
 
 /** Checks the changes since then or, if there are too many, the keys. Also true if there are too many of both. */
-export function hasChanged(source: Source, range: KeyRange, since: Version): boolean {
-  const key = changedKey(source, range, since);
-  return key === undefined ? hasNewerKey(source, range, since) : key !== null;
+export function hasChanged(source: Source, range: KeyRange, since: Version, allowance = newAllowance()): boolean {
+  const key = changedKey(source, range, since, allowance);
+  return key === undefined ? hasNewerKey(source, range, since, allowance) : key !== null;
 }
 
 /** The first key changed since then; null for none; undefined if that is too costly to determine. */
-export function changedKey(source: Source, range: KeyRange, since: Version): Key | null | undefined {
+export function changedKey(
+  source: Source,
+  range: KeyRange,
+  since: Version,
+  allowance: Allowance,
+): Key | null | undefined {
   if (latestBound(source, range) <= since) return null;
   let passed = 0;
   for (const { key, partition } of source.past.history.changesAfter(since, range)) {
     if (contains(range, key, partition)) return key;
-    if (++passed > changesPassedMax) return undefined;
+    if (++passed > changesPassedMax || --allowance.changes < 0) return undefined;
   }
   return null;
 }
 
-function hasNewerKey({ past: { index }, versions }: Source, range: KeyRange, since: Version): boolean {
-  let passed = 0;
+function hasNewerKey(
+  { past: { index }, versions }: Source,
+  range: KeyRange,
+  since: Version,
+  allowance: Allowance,
+): boolean {
   for (const { key, partition, row } of index.keys(range, false)) {
-    if (++passed > 4 * limits.transactionRowsMax) return true;
+    if (--allowance.keys < 0) return true;
     if (contains(range, key, partition) && (versions.entryFound(partition, key, row)?.version ?? 0) > since)
       return true;
   }

@@ -15,6 +15,7 @@ import type { Random } from './random.ts';
 import type { Scheduler } from './scheduler.ts';
 import { TableImage } from './table-image.ts';
 import type { Trace } from './trace.ts';
+import { TurnWork } from './turn-work.ts';
 
 export interface DiskOptions {
   readonly flush: Latency;
@@ -49,6 +50,7 @@ export class SimDisk {
   readonly random: Random;
   readonly trace: Trace;
   readonly faults: DiskFaults = { full: false, readOnly: false, delayMs: 0, logFailureChance: 0, tableFailureChance: 0 };
+  readonly turnWork: TurnWork;
   readonly #options: DiskOptions;
   /** Only the open handle of a log changes its bytes. */
   readonly logs: Map<string, Buffer> = new Map();
@@ -69,6 +71,7 @@ export class SimDisk {
   constructor(name: string, scheduler: Scheduler, random: Random, trace: Trace, options: DiskOptions) {
     this.name = name;
     this.scheduler = scheduler;
+    this.turnWork = new TurnWork(scheduler);
     this.random = random;
     this.trace = trace;
     this.#options = options;

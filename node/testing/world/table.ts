@@ -31,14 +31,15 @@ export class SimTable implements Table {
 
   get(key: Buffer): Buffer | undefined {
     this.#endLoan();
+    this.#disk.turnWork.rowRead();
     return this.#disk.table.get(key);
   }
 
   range(from: Buffer, to: Buffer, isReverse = false, isLent = false): Iterable<{ readonly key: Buffer; readonly value: Buffer }> {
     if (isLent) return this.#lend(this.range(from, to, isReverse));
     this.#endLoan();
-    if (isReverse) return { [Symbol.iterator]: () => this.#disk.table.reverseRange(from, to) };
-    return { [Symbol.iterator]: () => this.#disk.table.range(from, to) };
+    if (isReverse) return { [Symbol.iterator]: () => this.#disk.turnWork.counted(this.#disk.table.reverseRange(from, to)) };
+    return { [Symbol.iterator]: () => this.#disk.turnWork.counted(this.#disk.table.range(from, to)) };
   }
 
   write(puts: readonly Put[], done: (error?: Error) => void): void {

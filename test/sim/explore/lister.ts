@@ -72,6 +72,7 @@ export class Lister {
     this.#options = options;
     this.#scans = new Scans({ ...shared, hedgeMs: Number.POSITIVE_INFINITY });
     this.#answers = new ScanAnswers({
+      turnBudget: { run: (read) => read() },
       ...shared,
       gate: new VoteGate(topology.self, ledger.histories.identities),
       closedTimestamps: {

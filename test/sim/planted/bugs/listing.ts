@@ -157,7 +157,7 @@ export const listingBugs: readonly PlantedBug[] = [
     workload: 'phantoms',
     faults: [],
     wrong: 'Range validation ignores commits made since the list.',
-    patches: [{ module: rangeLocks, find: 'hasChanged($store, $range, $range.at)', replace: 'false' }],
+    patches: [{ module: rangeLocks, find: 'hasChanged($store, $range, $range.at, $allowance)', replace: 'false' }],
   },
   {
     name: 'range-leaves-no-watermark',
