@@ -6,7 +6,16 @@
  * and file times are not used, because a checkout may be moved or copied.
  */
 import { createHash } from 'node:crypto';
-import { existsSync, readdirSync, readFileSync, rmdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  copyFileSync,
+  existsSync,
+  readdirSync,
+  readFileSync,
+  rmdirSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import path from 'node:path';
 import { packageFile, readJson, root, run, say, seconds } from './steps.mjs';
 
@@ -106,6 +115,8 @@ export async function build() {
     tookMs += await compile('-p', '.');
     tookMs += await compile('-p', 'client/dashboard/page');
     removeLeftovers();
+    // npm packs no lock file under its own name. The image of `dtp init --for` installs from this copy.
+    copyFileSync(path.join(root, 'package-lock.json'), path.join(dist, 'node', 'image-lock.json'));
     tookMs += await run('bundling', process.execPath, [path.join('.ci', 'bundle.mjs')]);
     tookMs += await run('bundling', process.execPath, [path.join('.ci', 'bundle-dashboard.mjs')]);
   } catch (error) {

@@ -1,11 +1,11 @@
 /** `dtp dashboard`: connects like any other command, and serves the dashboard to a browser on this machine. */
-import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import type { Command } from 'commander';
 import { withConnectionOptions, withDatabase, type ConnectionOptions } from '../cli/connection.ts';
 import { InputError } from '../cli/exit-codes.ts';
 import type { Terminal } from '../cli/output/terminal.ts';
 import type { Database } from '../index.ts';
+import { openBrowser } from './browser.ts';
 import { linkMinutes, LocalServer } from './local-server.ts';
 
 interface Options extends ConnectionOptions {
@@ -60,23 +60,10 @@ async function serve(db: Database, options: Options, terminal: Terminal): Promis
     const another = input === undefined ? '' : ' Enter prints another.';
     terminal.note(`This link logs in once, within ${linkMinutes} minutes.${another} Ctrl-C stops the dashboard.`);
   }
-  if (options.open) openBrowser(url, () => terminal.note('No browser could be started. Open the link yourself.'));
+  const onFailure = (): void => terminal.note('No browser could be started. Open the link yourself.');
+  const removeRedirect = options.open ? openBrowser(url, onFailure) : undefined;
   await stopped;
+  removeRedirect?.();
   input?.close();
   server.close();
-}
-
-function openBrowser(url: string, onFailure: () => void): void {
-  const openers: Partial<Record<NodeJS.Platform, string[]>> = {
-    darwin: ['open'],
-    win32: ['rundll32', 'url.dll,FileProtocolHandler'],
-  };
-  const [program = 'xdg-open', ...words] = process.env['BROWSER']
-    ? [process.env['BROWSER']]
-    : (openers[process.platform] ?? []);
-  // The browser must not inherit the login.
-  const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('DTP_')));
-  const child = spawn(program, [...words, url], { stdio: 'ignore', detached: true, env });
-  child.on('error', onFailure).on('exit', (code) => code === 0 || onFailure());
-  child.unref();
 }

@@ -16,9 +16,12 @@ export const imageFiles: readonly GeneratedFile[] = [
 FROM node:22-bookworm-slim
 WORKDIR /opt/dtp-cluster
 COPY --from=${packageContext} package.json ./
-RUN npm pkg delete devDependencies overrides scripts && npm install --ignore-scripts --no-audit --no-fund
+COPY --from=${packageContext} dist/node/image-lock.json ./package-lock.json
+RUN npm pkg delete scripts && npm ci --omit=dev --ignore-scripts --no-audit --no-fund
 COPY --from=${packageContext} dist ./dist
-RUN chmod -R a+rX dist package.json && chmod a+x dist/client/cli/main.js
+# The dashboard shows sections of the manual, and dtp init reads the alert rules.
+COPY --from=${packageContext} docs ./docs
+RUN chmod -R a+rX dist docs package.json && chmod a+x dist/client/cli/main.js
 RUN ln -s /opt/dtp-cluster/dist/client/cli/main.js /usr/local/bin/dtp
 # Any user may run the node. It creates a private directory in here.
 RUN install -d -m 1777 ${dataFolder}

@@ -5,6 +5,7 @@ import { presentRelease } from '../../wire/release.ts';
 import { withScheme } from '../../wire/transport/scheme.ts';
 import { InputError } from '../exit-codes.ts';
 import { configFolder, dataFolder, imageFiles, nameInFolder, packageContext } from './image.ts';
+import { updateScript } from './kubernetes-update.ts';
 import { keyFilesOf } from './master-keys.ts';
 import {
   defaultPort,
@@ -63,24 +64,26 @@ export const kubernetes: Target = {
       }),
     };
     const resources = [service(naming), budget(deployment, naming), statefulSet(deployment, naming, image)];
-    const comment = 'Written by dtp init --for kubernetes. Apply this folder with: kubectl apply -k .';
+    const comment = 'Written by dtp init --for kubernetes. Apply this folder with: kubectl apply -k . && sh update.sh';
     const context = shellWord(`${packageContext}=${relativePath(folder, packageFolder())}`);
     const forwarded = file.nodes.map((_, at) => withScheme(`ws://127.0.0.1:${port + at}`, config.tls !== undefined));
     return {
       files: [
         { name: 'kustomization.yaml', content: yamlText(comment, kustomization) },
         { name: 'cluster.yaml', content: yamlText(comment, ...resources) },
+        { name: 'update.sh', content: updateScript(name, namespace) },
         ...imageFiles,
       ],
       steps: [
         `docker build --build-context ${context} --tag ${image} .`,
         ...(options.image === undefined ? [] : [`docker push ${image}`]),
         'kubectl apply -k .',
-        `kubectl --namespace ${namespace} rollout status statefulset/${name}`,
+        'sh update.sh',
         ...file.nodes.map(({ id }, at) => `kubectl --namespace ${namespace} port-forward ${id} ${port + at}:${port} &`),
         `export DTP_NODES=${forwarded.join()}`,
       ],
       warnings: [
+        'Kubernetes does not replace the pods by itself: run sh update.sh after each kubectl apply.',
         `Each pod needs a machine of its own, so this cluster needs ${file.nodes.length}.`,
         ...(options.image === undefined ? [`Load ${image} into those machines, or name a registry with --image.`] : []),
       ],
@@ -142,7 +145,8 @@ function budget({ config }: Deployment, naming: Naming): object {
     apiVersion: 'policy/v1',
     kind: 'PodDisruptionBudget',
     metadata: metadataOf(naming),
-    spec: { maxUnavailable, selector: { matchLabels: labelsOf(naming) } },
+    // Otherwise pods that cannot start could not be replaced while too many are down.
+    spec: { maxUnavailable, unhealthyPodEvictionPolicy: 'AlwaysAllow', selector: { matchLabels: labelsOf(naming) } },
   };
 }
 
@@ -180,8 +184,10 @@ function statefulSet(deployment: Deployment, naming: Naming, image: string): obj
     spec: {
       serviceName: name,
       replicas: deployment.file.nodes.length,
-      // The bootstrap needs all nodes at once. Updates still replace one pod at a time.
+      // The bootstrap needs all nodes at once.
       podManagementPolicy: 'Parallel',
+      // With `Parallel`, a rolling update deletes a pod although another is down. update.sh respects the budget.
+      updateStrategy: { type: 'OnDelete' },
       // Clients avoid a node that has just returned.
       minReadySeconds: 5,
       selector: labelSelector,

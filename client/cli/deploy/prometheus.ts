@@ -19,8 +19,13 @@ export function prometheusFiles({ folder, file, config }: Deployment, discovery?
   };
   const comment = 'Written by dtp init --for. Use it as it is, or merge it into your Prometheus configuration.';
   const content = { global: { evaluation_interval: '15s' }, rule_files: [rulesFile], scrape_configs: [job] };
+  // With several clusters in one Prometheus, the general rule sees only the absence of all.
+  const rules = readFileSync(path.join(packageFolder(), 'docs', rulesFile), 'utf8').replace(
+    'absent(up{job=~"dtp.*"})',
+    () => `absent(up{job="${job.job_name}"})`,
+  );
   return [
     { name: scrapeFile, content: yamlText(comment, content) },
-    { name: rulesFile, content: readFileSync(path.join(packageFolder(), 'docs', rulesFile)) },
+    { name: rulesFile, content: rules },
   ];
 }
