@@ -116,7 +116,8 @@ export function checkOptions(options: object | undefined, known: object, what: s
 /** For a method without options, declared with `...extra: []`. Other arguments pass, such as the index that `forEach` adds. */
 export function refuseOptions([options]: readonly unknown[], method: string): void {
   const name = options !== undefined && isRecord(options) ? Object.keys(options)[0] : undefined;
-  if (name !== undefined) throw new DtpError('invalid-argument', `${method} takes no options, so ${name} would have no effect.`, { argument: name });
+  if (name === undefined) return;
+  throw new DtpError('invalid-argument', `${method} takes no options, so ${name} would have no effect.`, { argument: name });
 }
 
 /** @throws DtpError `invalid-argument` for an option that no operation has. */

@@ -17,7 +17,7 @@ export interface Role {
   readonly read: readonly Prefix[];
   /** Prefixes that the role may write. This does not include reading. */
   readonly write: readonly Prefix[];
-  /** Allows status, traces, verification, repair, recovery points and restarts. These reveal keys, including indexed fields, but no other values. */
+  /** Allows status, traces, verification, repair, recovery points and restarts. These reveal keys and indexed fields only. */
   readonly operate: boolean;
   /** Grants all rights. */
   readonly admin: boolean;

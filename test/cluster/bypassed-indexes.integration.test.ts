@@ -21,7 +21,7 @@ it(
     writeFileSync(file, '[{"id":2,"email":"b"}]');
     const warns = (...words) => {
       const { status, stderr } = spawnSync(process.execPath, [main, ...words, '--data', data], { encoding: 'utf8' });
-      expect(status, stderr).toBe(0);
+      expect({ status, stderr }).toMatchObject({ status: 0 });
       return /has indexes \(email\).*db\.reindex/.test(stderr);
     };
     expect([
