@@ -88,17 +88,14 @@ export function resultAfterCommit<N>(router: Router, tx: Transaction, key: Key):
 
 /**
  * Copies a value so that the transaction can store it: each `tx.result` in it is replaced by what the key will hold. That reads
- * the key. The version is not known before the commit, and is left out.
+ * the key. The version and the expiry depend on the commit, and are left out.
  */
 export async function withPredictedResults(tx: Transaction, given: unknown): Promise<unknown> {
   const keys = promised.get(tx.attempt());
   if (keys === undefined) return given;
   const replace = async (value: unknown, ancestors: readonly unknown[]): Promise<unknown> => {
     const key = keys.get(value);
-    if (key !== undefined) {
-      const entry = await tx.entry(key);
-      return { value: entry?.value, expiresAt: entry?.expiresAt, exact: true };
-    }
+    if (key !== undefined) return { value: entryOf(key, 0, await tx.pendingValue(key))?.value, exact: true };
     if (typeof value !== 'object' || value === null || ancestors.includes(value)) return value;
     const inner = <T>(items: Iterable<T>): Promise<T[]> =>
       Promise.all([...items].map((item) => replace(item, [...ancestors, value]) as Promise<T>));

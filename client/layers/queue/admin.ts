@@ -105,12 +105,12 @@ export class Queues {
       this.#count(db, keys.stuck()),
       this.#countRunning(db, keys),
     ]);
-    const nowMs = wallMsOf(controlRows.at as number);
+    const at = controlRows.at as number;
     const rowsOf = (kind: string): typeof control => control.filter(({ key }) => key[1] === kind);
     const { paused = false, priorities = [] } = (rowsOf('settings')[0]?.value ?? {}) as Settings;
     const names = [0, ...priorities].flatMap((priority) => laneNumbers.map((lane) => ({ priority, lane })));
-    const lanes = await Promise.all(names.map((name) => this.#inspectLane(db, keys, name, nowMs)));
-    const oldest = Math.min(...lanes.map(({ dueSince }) => dueSince));
+    const lanes = await Promise.all(names.map((name) => this.#inspectLane(db, keys, name, at)));
+    const oldest = Math.max(...lanes.map(({ ageMs }) => ageMs));
     return {
       name: keys.name,
       depth,
@@ -118,7 +118,7 @@ export class Queues {
       running,
       deadLetters,
       stuck,
-      oldestAgeMs: oldest === Infinity ? null : Math.max(0, Math.round(nowMs - oldest)),
+      oldestAgeMs: oldest === -Infinity ? null : Math.max(0, Math.round(oldest)),
       workers: rowsOf('lease').length,
       paused,
       schedules: rowsOf('schedule').map(({ key, value }) => {
@@ -217,16 +217,20 @@ export class Queues {
     db: LimitedHandle<unknown>,
     keys: QueueKeys,
     name: LaneName,
-    nowMs: number,
-  ): Promise<{ delayed: number; dueSince: number }> {
+    at: number,
+  ): Promise<{ delayed: number; ageMs: number }> {
     const [first] = await db.list<Envelope>(keys.lane(name), { limit: 1 }).toArray();
-    if (first === undefined) return { delayed: 0, dueSince: Infinity };
+    if (first === undefined) return { delayed: 0, ageMs: -Infinity };
     const { runAt, dueAt = runAt, serial } = first.value;
-    if (dueAt === undefined) return { delayed: 0, dueSince: timeOf(serial) };
+    const calendarMs = routerOf(db).wallMsAt(at);
+    const ageMs = calendarMs - timeOf(serial);
+    if (dueAt === undefined) return { delayed: 0, ageMs };
+    // Delays count in timestamps, which can be ahead of the time of day.
+    const nowMs = first.value.dueAt === undefined ? calendarMs : wallMsOf(at);
     const delayed = await this.#count(db, {
       prefix: keys.lane(name),
       start: keys.message(name, positionAt(nowMs + 1)),
     });
-    return { delayed, dueSince: dueAt <= nowMs ? Math.max(dueAt, timeOf(serial)) : Infinity };
+    return { delayed, ageMs: dueAt <= nowMs ? Math.min(nowMs - dueAt, ageMs) : -Infinity };
   }
 }

@@ -1,8 +1,8 @@
 /**
  * The time by which messages come due. It is taken from the cluster's timestamps, so the clock of a producer or worker does not matter.
  *
- * Timestamps follow the fastest node clock and never go back. After a clock was ahead, they stand still until the clocks catch up.
- * Delays must pass even then, and dates must not arrive early.
+ * Timestamps never go back. After a clock was ahead, they stay ahead of the time of day until the clocks catch up, and on nodes of
+ * 0.3.0 they stand still. Delays must pass even then, and dates must not arrive early.
  */
 import type { Router } from '../../connection/routing.ts';
 import type { OperationOptions } from '../../options.ts';
@@ -32,6 +32,8 @@ export function clockOf(router: Router): ClusterClock {
 export class ClusterClock {
   readonly #router: Router;
   #offsetMs: number;
+  /** How far the last observed timestamp was ahead of the nodes' clocks. */
+  #leadMs = 0;
   /** Versions rise and offsets fall: a sample is dropped if a later one gives a later time. With running clocks, one or two remain. */
   #samples: { readonly version: number; readonly offsetMs: number }[] = [];
   #reading = { atMs: -Infinity, offsetMs: 0, errorMs: 0 };
@@ -52,9 +54,16 @@ export class ClusterClock {
     return this.#router.nowMs() + this.#offsetMs;
   }
 
+  /** The time of day as the nodes report it. */
+  get reportedMs(): number {
+    return this.nowMs - this.#leadMs;
+  }
+
   /** The time for `runAt` and schedules. Call `confirm` before acting on it. */
   get calendarMs(): number {
-    return this.#router.nowMs() - this.#distrustedAtMs < distrustMs ? Math.min(this.#ownMs, this.nowMs) : this.nowMs;
+    return this.#router.nowMs() - this.#distrustedAtMs < distrustMs
+      ? Math.min(this.#ownMs, this.reportedMs)
+      : this.reportedMs;
   }
 
   /** No delay that ends later has passed. */
@@ -66,6 +75,7 @@ export class ClusterClock {
   observe(version: number | undefined): void {
     if (version === undefined) return;
     this.#offsetMs = wallMsOf(version) - this.#router.nowMs();
+    this.#leadMs = wallMsOf(version) - this.#router.wallMsAt(version);
     this.observeCommit(version);
   }
 
@@ -114,7 +124,7 @@ export class ClusterClock {
    * expires only if a majority of its replicas' clocks agree.
    */
   async confirm(db: Handle<unknown>, keys: QueueKeys): Promise<number> {
-    const claimedMs = this.nowMs - toleranceMs;
+    const claimedMs = this.reportedMs - toleranceMs;
     const isSettled = this.#router.nowMs() - this.#confirmedAtMs < reuseMs || this.calendarMs < claimedMs;
     if (this.#ownMs >= claimedMs || isSettled) return this.calendarMs;
     if (await this.hasPassed(db, keys, claimedMs)) this.#confirmedAtMs = this.#router.nowMs();

@@ -60,7 +60,8 @@ export class Control {
   /** A watch can lag, so its timestamp is only a reason to ask for the time. */
   async #checkTime(version: number): Promise<void> {
     const { db, keys, clock, router } = this.#consumer;
-    if (Math.abs(wallMsOf(version) - clock.nowMs) > stepMs && router.nowMs() - this.#readAtMs >= heartbeatMs) {
+    const differences = [wallMsOf(version) - clock.nowMs, router.wallMsAt(version) - clock.reportedMs];
+    if (differences.some((ms) => Math.abs(ms) > stepMs) && router.nowMs() - this.#readAtMs >= heartbeatMs) {
       this.#readAtMs = router.nowMs();
       const list = db.list(keys.control('settings'), { keysOnly: true });
       await list.toArray();

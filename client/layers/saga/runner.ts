@@ -17,6 +17,8 @@ import type { Saga, SagaStep, StepContext } from './saga.ts';
 import { checkSaga, queueOf, resultKey, stateKey, type SagaResult, type SagaState } from './state.ts';
 
 type AnySaga = Saga<unknown, unknown>;
+/** The results of actions that have succeeded in this worker and are not yet known to be stored, by job. */
+type Unstored = Map<string, { readonly result: unknown }>;
 
 /** Leaves room in the state for error messages. */
 const stateBytesMax = 500 * 1_024;
@@ -27,7 +29,14 @@ export function runSaga(db: Handle<Transaction>, saga: AnySaga, options: WorkOpt
   checkSaga(saga);
   refuseUnknown(options, workOptionNames, 'the options of runSaga');
   const settings = { ...options, backoffMaxMs: options.backoffMaxMs ?? backoffMaxMsDefault };
-  return new QueueWorker(db, queueOf(saga.name), (job, run) => runStep(saga, job, run), settings, policyOf(saga));
+  const unstored: Unstored = new Map();
+  return new QueueWorker(
+    db,
+    queueOf(saga.name),
+    (job, run) => runStep(saga, job, run, unstored),
+    settings,
+    policyOf(saga),
+  );
 }
 
 function currentStep(saga: AnySaga, { steps, step }: SagaState): SagaStep<unknown> | undefined {
@@ -35,8 +44,9 @@ function currentStep(saga: AnySaga, { steps, step }: SagaState): SagaStep<unknow
 }
 
 /** Only the action or compensation itself can fail. A missing step, another schema or a failed commit postpones the saga. */
-async function runStep(saga: AnySaga, job: Job<string>, run: JobRun<string>): Promise<void> {
+async function runStep(saga: AnySaga, job: Job<string>, run: JobRun<string>, unstored: Unstored): Promise<void> {
   const sagaId = job.message;
+  const earlier = unstored.get(job.id);
   run.subject = sagaId;
   run.isAtFault = false;
   const state = await run.consumer.db.get<SagaState | undefined>(stateKey(saga.name, sagaId));
@@ -59,7 +69,8 @@ async function runStep(saga: AnySaga, job: Job<string>, run: JobRun<string>): Pr
     committed.catch((error: unknown) => void (run.isAtFault &&= !isTransient(error)));
     return committed;
   };
-  if (isAction && Object.hasOwn(state.results, name)) return void (await done(() => state.results[name]));
+  const success = Object.hasOwn(state.results, name) ? { result: state.results[name] } : earlier;
+  if (isAction && success !== undefined) return void (await done(() => success.result));
   const step = currentStep(saga, state);
   if (step === undefined) throw new Error(`This version of saga ${saga.name} has no step ${name}.`);
   const id = `${saga.name}/${sagaId}/${name}`;
@@ -77,16 +88,22 @@ async function runStep(saga: AnySaga, job: Job<string>, run: JobRun<string>): Pr
   run.isAtFault = true;
   const result = await (isAction ? step.action(context) : step.compensate?.(context));
   if (completion !== undefined) return void (await completion);
-  // An action that returns because of its signal has not done the work.
-  const hasSucceeded = isAction && !job.signal.aborted;
   run.isAtFault = false;
-  try {
-    await done(() => result);
-  } catch (error) {
-    if (hasSucceeded)
-      await run.consumer.persist(() => run.consumer.db.transaction((tx) => keepResult(tx, saga, job, result)));
-    throw error;
-  }
+  // An action that returns because of its signal has not done the work.
+  if (!isAction || job.signal.aborted) return void (await done(() => result));
+  unstored.set(job.id, { result });
+  const committed = done(() => result);
+  const isCommitted = await new Promise<boolean>((resolve) => {
+    job.signal.addEventListener('abort', () => resolve(false));
+    committed.then(
+      () => resolve(true),
+      () => resolve(false),
+    );
+  });
+  const { consumer } = run;
+  if (!isCommitted) await consumer.persist(() => consumer.db.transaction((tx) => keepResult(tx, saga, job, result)));
+  unstored.delete(job.id);
+  await committed;
 }
 
 /** It does not depend on the job, so a step that runs again after a restore has its old key. */

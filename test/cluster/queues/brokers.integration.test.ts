@@ -60,6 +60,21 @@ it('a Redis stream receives every message once and in order', async () => {
   await relayAll(redisStream(redis, 'events'), crash);
   expect((await redis.xrange('events', '-', '+')).map(([, [, id, , message]]) => [id, message])).toEqual(expected);
 
+  // The rights that the manual lists.
+  const rights = ['~staging:shop', '~staging:{shop}:id:*', '+eval', '+exists', '+xadd', '+set'];
+  await redis.acl('SETUSER', 'relay', 'on', 'nopass', ...rights);
+  const login = { username: 'relay', password: 'any', keyPrefix: 'staging:', enableReadyCheck: false };
+  const restricted = new Redis(port, '127.0.0.1', login);
+  onTestFinished(() => restricted.disconnect());
+  const sharingAnId = ['1', '2', '1'].map((deduplicationId) => ({
+    id: 'a',
+    deduplicationId,
+    message: 1,
+    orderBy: undefined,
+  }));
+  await redisStream(restricted, 'shop')(sharingAnId, { signal: new AbortController().signal });
+  expect(await redis.xlen('staging:shop')).toBe(2);
+
   const byFunction = redisStream(([command, ...args]) => redis.call(command as string, ...args), 'other', {
     encode: String,
   });
@@ -90,7 +105,7 @@ it('a JetStream stream receives every message once and in order', async () => {
   await relayAll(jetStream(jetstream(nats), 'events'), crash);
   expect((await manager.streams.info('events')).state.messages).toBe(numbers.length);
   const stored = await Promise.all(numbers.map((n) => manager.streams.getMessage('events', { seq: n + 1 })));
-  expect(stored.map((each) => [decodeURIComponent(each?.header.get('Nats-Msg-Id') ?? ''), each?.string()])).toEqual(
-    expected,
-  );
+  expect(
+    stored.map((each) => [decodeURIComponent(each?.header.get('Nats-Msg-Id').split(':')[0] ?? ''), each?.string()]),
+  ).toEqual(expected);
 });

@@ -6,7 +6,7 @@ import { forever, quiet, scenario, upTo } from './helpers.ts';
 const [jobs, events] = [queue('jobs'), queue('events')];
 const hourMs = 3_600_000;
 
-/** A node's clock is an hour ahead during one commit. The cluster's timestamps then stand still for an hour. */
+/** A node's clock is an hour ahead during one commit. The cluster's timestamps then stay ahead. */
 async function stallTime({ db, cluster }) {
   cluster.shiftClock('n1', hourMs);
   await db.set('ahead', true);
@@ -37,7 +37,7 @@ it('a delay does not depend on the clock of its producer', () =>
     for (const seen of consumers) expect(Object.values(seen)).toEqual(upTo(3).map(() => between(1_000, 1_300)));
   }));
 
-describe('while the cluster’s time stands still', () => {
+describe('while the cluster’s timestamps are ahead', () => {
   it('delays pass, not early and at least half as fast', () =>
     scenario(async (simulation) => {
       const { db, sleep } = simulation;
@@ -85,7 +85,7 @@ describe('while the cluster’s time stands still', () => {
       const startMs = now();
       db.runSaga(trip, options);
       expect(await db.sagaResult(trip, id, { timeoutMs: 5_000 })).toMatchObject({ status: 'compensated' });
-      expect([attempts, now() - startMs]).toEqual([[1, 2, 3], between(1_700, 2_500)]);
+      expect([attempts, now() - startMs]).toEqual([[1, 2, 3], between(1_100, 1_500)]);
     }));
 });
 
@@ -104,3 +104,56 @@ it('one node whose clock is ahead starts no dated job early, and takes no lease 
     },
     { nodes: 3 },
   ));
+
+describe('when all clocks step', () => {
+  const step = ({ cluster }, ms) => ['n1', 'c1'].forEach((host) => cluster.shiftClock(host, ms));
+
+  it('idle consumers notice that dates and schedules have come', () =>
+    scenario(async (simulation) => {
+      const { db, sleep, date } = simulation;
+      const ticks = [];
+      await db.schedule(queue('ticks'), 'hourly', { cron: '@hourly', message: null });
+      db.work(queue('ticks'), ({ id }) => ticks.push(id), quiet);
+      const consumers = consume(simulation);
+      await send(db, 'dated', { runAt: new Date(date().getTime() + hourMs / 2) });
+      await sleep(500);
+      step(simulation, hourMs);
+      await sleep(3_000);
+      expect([...consumers.map(Object.keys), ticks.length]).toEqual([['dated'], ['dated'], 1]);
+    }));
+
+  it('schedules, dates and delays work again after a year ahead, and nothing runs early', () =>
+    scenario(async (simulation) => {
+      const { db, sleep, date } = simulation;
+      const [ticks, yearMs] = [[], 365 * 24 * hourMs];
+      await db.schedule(queue('ticks'), 'often', { cron: '*/2 * * * * *', message: null, missed: 'skip' });
+      db.work(queue('ticks'), (job) => ticks.push([job.scheduledFor, job.enqueuedAt]), { concurrency: 50, ...quiet });
+      const consumers = consume(simulation);
+      step(simulation, yearMs);
+      await sleep(3_000);
+      step(simulation, -yearMs);
+      await sleep(3_000);
+      await send(db, 'dated', { runAt: new Date(date().getTime() + 3_000) });
+      await send(db, 'delayed', { delayMs: 1_000 });
+      ticks.length = 0;
+      await sleep(4_000);
+      for (const seen of consumers)
+        expect(seen).toEqual({ dated: between(8_990, 9_600), delayed: between(7_000, 9_300) });
+      expect(ticks.flat().map((time) => date() - time)).toEqual(upTo(4).map(() => between(0, 4_500)));
+    }));
+
+  it('a schedule does not catch up on what it ran before they were behind', () =>
+    scenario(async (simulation) => {
+      const { db, sleep } = simulation;
+      const ids = [];
+      await db.schedule(jobs, 'billing', { cron: '@daily', message: null, missed: 'all' });
+      db.work(jobs, ({ id }) => ids.push(id), quiet);
+      await sleep(500);
+      step(simulation, -100.5 * 24 * hourMs);
+      await sleep(4_000);
+      const { schedules } = await db.queues.status(jobs);
+      step(simulation, 100.5 * 24 * hourMs);
+      await sleep(13_000);
+      expect([schedules[0].next.getUTCFullYear(), ids]).toEqual([2024, []]);
+    }));
+});

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { queue } from '../../../client/index.ts';
+import { jetStream, queue, redisStream } from '../../../client/index.ts';
 import { routerOf } from '../../../client/router-of.ts';
 import { forever, isEmpty, quiet, scenario, skewClock, upTo } from './helpers.ts';
 
@@ -47,6 +47,56 @@ describe('a relay', () => {
       expect([...broker.values()]).toEqual(upTo(180));
       expect(repeated).toBeGreaterThan(0);
       expect((await db.queues.status(events)).depth).toBe(0);
+    }));
+
+  it('publishes nothing from a paused queue, whichever node is slow at its start', () =>
+    scenario(
+      async ({ db, cluster, sleep }) => {
+        await db.transaction((tx) => upTo(3).map((i) => tx.enqueue(events, i)));
+        await db.queues.pause(events);
+        await sleep(1_000);
+        for (const node of cluster.nodes) {
+          cluster.pause(node, 300);
+          const relay = db.relay(events, () => {});
+          await sleep(500);
+          await relay.stop();
+        }
+        expect((await db.queues.status(events)).depth).toBe(3);
+      },
+      { nodes: 3 },
+    ));
+
+  it('tells messages with the same id apart, and passes on the id and a numeric ordering key', () =>
+    scenario(async ({ db, until }) => {
+      const [seen, natsIds, redisCalls] = [[], [], []];
+      const nats = jetStream({ publish: (_subject, _payload, { msgID }) => natsIds.push(msgID) }, 'events');
+      const redis = redisStream({ call: (...command) => redisCalls.push(command) }, 'events');
+      db.relay(events, (messages, context) => {
+        seen.push(...messages);
+        return Promise.all([nats(messages, context), redis(messages, context)]);
+      });
+      for (const orderBy of [7, 7n]) {
+        await db.enqueue(events, 1, { id: 'a:b', deduplicateMs: 0, orderBy });
+        await until(() => isEmpty(db, events));
+      }
+      expect(seen).toMatchObject([7, 7n].map((orderByValue) => ({ id: 'a:b', orderBy: '7', orderByValue })));
+      expect([new Set(natsIds).size, decodeURIComponent(natsIds[1].split(':')[0])]).toEqual([2, 'a:b']);
+      const [[command, , , , firstKey], [, , , , secondKey, , id]] = redisCalls;
+      expect([command, firstKey === secondKey, id]).toEqual(['eval', false, 'a:b']);
+    }));
+
+  it('finds the message of a batch that the broker refuses', () =>
+    scenario(async ({ db, until }) => {
+      await db.transaction((tx) => ['a', 'bad', 'c'].map((id) => tx.enqueue(events, id, { id })));
+      const refusal = new Error('too large');
+      const [accepted, reports] = [[], []];
+      const publish = (messages) => {
+        if (messages.some(({ id }) => id === 'bad')) throw refusal;
+        accepted.push(...messages.map(({ id }) => id));
+      };
+      db.relay(events, publish, { onError: (...report) => reports.push(report) });
+      await until(() => reports.length === 4);
+      expect([accepted, reports[3]]).toEqual([['a'], [refusal, 'bad']]);
     }));
 
   it('respects delays and pauses, and hands over when it stops', () =>

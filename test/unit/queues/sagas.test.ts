@@ -126,6 +126,45 @@ describe('a saga', () => {
       expect(log).toEqual(['flight', 'hotel', 'car']);
     }));
 
+  it('has one idempotency key for each action and compensation, also if its id is used again', () =>
+    scenario(async ({ db, sleep }) => {
+      const keys = [];
+      const call = ({ idempotencyKey, attempt }) => {
+        keys.push(idempotencyKey);
+        if (attempt === 1) throw new Error('once');
+      };
+      const steps = [
+        { name: 'charge', action: call, compensate: call },
+        { name: 'ship', action: failing(new PermanentError('sold out')) },
+      ];
+      const order = saga('order', steps, { keepResultMs: 1_000 });
+      db.runSaga(order, fast);
+      await db.sagaResult(order, await start(db, order, { id: 'größe' }));
+      await sleep(1_500);
+      await db.sagaResult(order, await start(db, order, { id: 'größe' }));
+      expect(keys.map((key) => keys.indexOf(key))).toEqual([0, 0, 2, 2, 4, 4, 6, 6]);
+      expect(keys.join('')).toMatch(/^[0-9a-f]{256}$/);
+    }));
+
+  it('stores the tx.result that a step returns, wherever it is in the result', () =>
+    scenario(async ({ db }) => {
+      await db.set('stock', 3);
+      const take = (tx) => {
+        tx.add('stock', -1, { min: 0 });
+        return { left: [tx.result('stock')] };
+      };
+      const order = saga('order', [{ name: 'take', action: (step) => step.done(take) }]);
+      db.runSaga(order, { ...fast, concurrency: 4 });
+      const ends = await Promise.all([1, 2, 3, 4].map(async () => db.sagaResult(order, await start(db, order))));
+      expect(ends.map(({ status, results }) => results?.take.left[0].value ?? status).sort()).toEqual([
+        0,
+        1,
+        2,
+        'compensated',
+      ]);
+      expect(await db.get('stock')).toBe(0);
+    }));
+
   it('refuses steps that make no sense', () => {
     const action = () => {};
     for (const steps of [

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { queue } from '../../../client/index.ts';
 import { occurrenceAfter } from '../../../client/layers/queue/cron.ts';
+import { QueueKeys } from '../../../client/layers/queue/rows.ts';
 import { routerOf } from '../../../client/router-of.ts';
 import { scenario, skewClock, upTo } from './helpers.ts';
 
@@ -50,6 +51,9 @@ describe('a schedule', () => {
   it.each([
     ['a skipped time at the change', '30 2 * * *', '2027-03-27T12:00Z', ['28T01:00', '29T00:30']],
     ['a repeated time once', '30 2 * * *', '2027-10-30T12:00Z', ['31T00:30', '01T01:30']],
+    ['each of two times after a gap', '30 2,14 * * *', '2027-03-27T14:00Z', ['28T01:00', '28T12:30']],
+    ['each of two times once', '30 2,14 * * *', '2027-10-30T14:00Z', ['31T00:30', '31T13:30']],
+    ['a range of hours once each', '0 15 1-3 * * *', '2027-10-30T14:00Z', ['30T23:15', '31T00:15', '31T02:15']],
     ['an hourly job in both repeated hours', '0 * * * *', '2027-10-30T23:30Z', ['31T00:00', '31T01:00', '31T02:00']],
     ['an hourly job once across the gap', '0 * * * *', '2027-03-27T23:30Z', ['28T00:00', '28T01:00', '28T02:00']],
   ])('runs %s when daylight saving changes', (_what, cron, from, expected) => {
@@ -73,6 +77,34 @@ describe('a schedule', () => {
         }
     },
   );
+
+  it.each(['America/Nuuk', 'America/Santiago', 'Australia/Lord_Howe', 'Asia/Beirut'])(
+    'runs a time near midnight once a day for a year in %s',
+    (timeZone) => {
+      for (const cron of ['30 23 * * *', '30 0 * * *']) {
+        let time = occurrenceAfter({ cron, timeZone }, Date.parse('2027-01-01'));
+        const hours = upTo(365).map(() => -(time - (time = occurrenceAfter({ cron, timeZone }, time))) / 3_600_000);
+        expect([Math.min(...hours) >= 23, Math.max(...hours) <= 25, new Set(hours).size > 1]).toEqual([
+          true,
+          true,
+          true,
+        ]);
+      }
+    },
+  );
+
+  it('enqueues many that are due together in few commits, past one that cannot run', () =>
+    scenario(async ({ db, until }) => {
+      const options = { cron: '*/2 * * * * *', message: 1 };
+      await Promise.all(['broken', ...upTo(120)].map((name) => db.schedule(jobs, `${name}`, options)));
+      const key = new QueueKeys(jobs).control('schedule', 'broken');
+      await db.set(key, { ...(await db.get(key)), timeZone: 'Mars/Olympus' });
+      const [ids, errors, before] = [new Set(), [], db.stats.attempts];
+      db.work(jobs, ({ id }) => ids.add(id), { concurrency: 200, onError: (error) => errors.push(error.message) });
+      await until(() => ids.size === 120, 2_500);
+      expect(db.stats.attempts - before).toBeLessThan(20);
+      expect(errors).toEqual([expect.stringContaining('Schedule broken of queue jobs')]);
+    }));
 
   it('names what is wrong with it', () =>
     scenario(async ({ db }) => {
