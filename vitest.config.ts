@@ -1,7 +1,7 @@
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { defineConfig } from 'vitest/config';
-import { readParts } from './.ci/parts.mjs';
+import { readParts, readSlowFiles } from './.ci/parts.mjs';
 
 const root = path.dirname(fileURLToPath(import.meta.url));
 /** test/sim/planted/failing-test.ts sets the variable, to run tests against a build with planted bugs. */
@@ -32,7 +32,7 @@ const asBuilt = {
   name: 'as-built',
   enforce: 'pre' as const,
   resolveId(source: string, importer?: string) {
-    const isBuilt = /^test(:long|:integration)?$/.test(process.env['npm_lifecycle_event'] ?? '');
+    const isBuilt = /^test(:\w+)?$/.test(process.env['npm_lifecycle_event'] ?? '');
     if (!isBuilt || importer === undefined || !source.startsWith('.')) return null;
     const module = path.relative(root, path.resolve(path.dirname(importer), source));
     if (!/^(client|node|bench|test\/sim)\/.*(?<!\.test)\.ts$/.test(module)) return null;
@@ -46,19 +46,21 @@ const processes = ['test/{cluster,install}/**/*.test.ts', 'test/compat/**/*.test
 const integrationTests = 'test/**/*.integration.test.ts';
 const notQuick = [integrationTests, '**/*.long.test.ts'];
 
-const quick = [
+const slowFiles = readSlowFiles();
+const suite = process.env['DTP_CLUSTER_SUITE'];
+/** The slow files run when they are named, which `npm run test:slow` does. */
+const exclude = [...everywhere.exclude, ...notQuick, ...(suite === 'quick' ? slowFiles : [])];
+
+const quickOrSlow = [
   {
     plugins: [asBuilt],
     // One process for many files: loading a node, and compiling it until it runs fast, takes longer than most of them.
     test: {
       ...everywhere, ...limits, name: 'unit', isolate: false,
-      include: ['test/**/*.test.ts'], exclude: [...everywhere.exclude, ...notQuick, ...apart, ...processes],
+      include: ['test/**/*.test.ts'], exclude: [...exclude, ...apart, ...processes],
     },
   },
-  {
-    plugins: [asBuilt],
-    test: { ...everywhere, ...limits, name: 'apart', include: [...apart, ...processes], exclude: [...everywhere.exclude, ...notQuick] },
-  },
+  { plugins: [asBuilt], test: { ...everywhere, ...limits, name: 'apart', include: [...apart, ...processes], exclude } },
 ];
 
 const integration = [{ plugins: [asBuilt], test: { ...everywhere, ...limits, name: 'integration', include: [integrationTests] } }];
@@ -74,12 +76,10 @@ const long = (chosen ?? []).map((name, groupOrder) => ({
   },
 }));
 
-const suite = process.env['DTP_CLUSTER_SUITE'];
-
 export default defineConfig({
   test: {
     // Tests are bound by the processor, and everything that they start runs beside them.
     maxWorkers: 2,
-    projects: suite === 'long' ? long : suite === 'integration' ? integration : quick,
+    projects: suite === 'long' ? long : suite === 'integration' ? integration : quickOrSlow,
   },
 });

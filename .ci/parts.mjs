@@ -2,10 +2,10 @@
  * The parts of `npm run test:long`: slow tests, and tests that find more with more inputs. Each part takes at most half
  * an hour on two cores and can be run by name.
  *
- * Files named `*.long.test.ts` run only here. Files that import test/effort.ts also run in `npm test`, and try more
+ * Files named `*.long.test.ts` run only here. Files that import test/effort.ts also run in CI, and try more
  * inputs here.
  */
-import { readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 
@@ -62,4 +62,12 @@ export function readParts() {
     parts.get(part.name).files.push(file);
   }
   return parts;
+}
+
+/** The files of `npm run test:slow`. */
+export function readSlowFiles() {
+  const files = readFileSync(path.join(root, 'test', 'slow-tests.txt'), 'utf8').match(/^test\/\S+/gm);
+  const missing = files.filter((file) => !existsSync(path.join(root, file)));
+  if (missing.length > 0) throw new Error(`test/slow-tests.txt names files that do not exist: ${missing.join(', ')}`);
+  return files;
 }

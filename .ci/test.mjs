@@ -2,6 +2,7 @@
  * Runs the tests with vitest's own progress on the terminal, and ends with one line that counts them: `N passed, N failed`.
  * Arguments go to vitest.
  *
+ *   --slow             runs the files of test/slow-tests.txt, which otherwise run only if an argument names them
  *   --integration      runs the files named *.integration.test.ts
  *   --long [part...]   runs these parts of what takes long (parts.mjs), or all of them
  */
@@ -10,7 +11,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { readParts } from './parts.mjs';
+import { readParts, readSlowFiles } from './parts.mjs';
 
 const root = path.dirname(path.dirname(fileURLToPath(import.meta.url)));
 const directory = mkdtempSync(path.join(os.tmpdir(), 'dtp-cluster-tests-'));
@@ -60,8 +61,11 @@ function chooseParts(args) {
 
 const [first, ...others] = process.argv.slice(2);
 const isLong = first === '--long';
-const suite = isLong ? 'long' : first === '--integration' ? 'integration' : 'quick';
-const { names, rest } = isLong ? chooseParts(others) : { names: [], rest: suite === 'quick' ? process.argv.slice(2) : others };
+const isIntegration = first === '--integration';
+const args = first === '--slow' ? [...readSlowFiles(), ...others] : isIntegration ? others : process.argv.slice(2);
+const { names, rest } = isLong ? chooseParts(others) : { names: [], rest: args };
+const namesFiles = rest.some((arg) => !arg.startsWith('-'));
+const suite = isLong ? 'long' : isIntegration ? 'integration' : namesFiles ? 'named' : 'quick';
 const env = {
   ...process.env,
   DTP_CLUSTER_SUITE: suite,

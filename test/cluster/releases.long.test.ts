@@ -158,7 +158,7 @@ describe('dtp upgrade', () => {
     const { cluster } = await up(made);
     const status = await cluster.dtp('status');
     expect(status.stdout).toMatch(
-      /^The cluster is at level 1, and could be at level 3: the level rises automatically in 2[34] h/m,
+      /^The cluster is at level 1, and could be at level 4: the level rises automatically in 2[34] h/m,
     );
     const [open] = lines((await cluster.dtp('upgrade', '--json')).stdout);
     const nodes = config.nodes.map(({ id }) => ({ id, version: '0.4.0', level: 4 }));
@@ -166,7 +166,7 @@ describe('dtp upgrade', () => {
 
     const finished = await cluster.dtp('upgrade', '--finish');
     expect(finished).toMatchObject({ code: 0, stderr: '' });
-    expect(finished.stdout).toContain('The cluster is at level 3');
+    expect(finished.stdout).toContain('The cluster is at level 4');
     await eventually(
       'all nodes have the new level',
       async () => !(await cluster.dtp('status')).stdout.includes('level 1'),

@@ -18,7 +18,7 @@ function runsOn(nodes: number): { seed: number; nodes: number }[] {
   return fitting.slice(0, effort('seeds for each size of cluster')).map(({ seed }) => ({ seed: Number(seed), nodes }));
 }
 
-// Only the long suite runs these. In `npm test`, the covering seeds of sim.test.ts have the sizes up to seven.
+// Only the long suite runs these. In CI, the covering seeds of sim.test.ts have the sizes up to seven.
 const sizes = [3, 5, 7, 12];
 
 it.each(sizes.flatMap(runsOn))('seed $seed passes on $nodes nodes', async ({ seed, nodes }) => {

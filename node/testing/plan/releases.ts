@@ -10,6 +10,7 @@ import type { Random } from '../world/random.ts';
 export const releases = {
   first: { protocolVersion: 1, level: 1 },
   second: { protocolVersion: 2, level: 2 },
+  third: { protocolVersion: 2, level: 3 },
   present: { protocolVersion, level: presentRelease.level },
   next: { protocolVersion, level: presentRelease.level + 1 },
 } as const satisfies Record<string, Release>;
@@ -40,6 +41,7 @@ const drawn: readonly Mixture[] = ['present', 'present', 'both'];
 const exchanges: readonly (readonly ReleaseName[])[] = [
   ['first', 'present'],
   ['second', 'present'],
+  ['third', 'present'],
   ['present', 'next'],
   releaseNames,
 ];

@@ -1,4 +1,4 @@
-/** Runs files of `npm test` against a build in which a planted bug is switched on. */
+/** Runs test files against a build in which a planted bug is switched on. */
 import { spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
@@ -29,7 +29,7 @@ export async function firstFailingTest(tree: Tree, bug: string, files: readonly 
   const env = {
     ...process.env,
     npm_lifecycle_event: 'test',
-    DTP_CLUSTER_SUITE: 'quick',
+    DTP_CLUSTER_SUITE: 'named',
     DTP_CLUSTER_PARTS: undefined,
     DTP_CLUSTER_BUILD: tree.directory,
     NODE_EXTRA_CA_CERTS: undefined,

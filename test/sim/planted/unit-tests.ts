@@ -1,4 +1,4 @@
-/** unit-tests.json lists files of `npm test`, each with the planted bugs that make it fail. */
+/** unit-tests.json lists files of `npm test` and `npm run test:slow`, each with the planted bugs that make it fail. */
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { project } from './known-runs.ts';
