@@ -19,6 +19,7 @@ import { newestView, propose } from './admin/members.ts';
 import type { ChangeRequest } from './admin/change-request.ts';
 import { InquiryCall } from './admin/inquiry.ts';
 import { keepPoint, pointsInquiry, removePoint, type NodeRecoveryPoints, type RecoveryPoint } from './admin/recovery-points.ts';
+import { reencrypt, type ReencryptOptions } from './admin/reencrypt.ts';
 import { restart } from './admin/restart.ts';
 import { OperatorDecisionCall, type Settled } from './admin/operator-decision.ts';
 import { heal, Verifier, type Verification, type VerifyOptions } from './admin/verify.ts';
@@ -394,11 +395,15 @@ export class Database {
     return heal(this.#router, options);
   }
 
+  /** Rewrites the data of encrypted nodes with new data keys while they serve. Resolves when no node needs an earlier key. */
+  reencrypt(options?: ReencryptOptions): Promise<void> {
+    return reencrypt(this.#router, options);
+  }
+
   /**
    * Asks a node to stop, and to be started again, as the program that is installed by then. `dtp up`, `dtp node` and service managers
    * do that for a node that ends with exit code 75; one that nobody looks after stays away. Resolves when it is about to stop, to what it
    * says of itself; when it is back, its `incarnation` is a later one.
-   *
    * Rejects also with `wrong-version` if the node's release can't be asked to, and with `outcome-unknown` if the node is lost.
    */
   async restart(node: string, options?: OperationOptions): Promise<NodeStatus> {

@@ -2,7 +2,8 @@
 /// <reference types="node" preserve="true" />
 export { connect, Database } from './database.ts';
 export { open, type OpenOptions } from './embedded/open.ts';
-export type { EncryptionOptions, EncryptionStatus, KeySource } from './formats/encryption/options.ts';
+export type { EncryptionOptions, EncryptionStatus, KeySource, ReencryptionStatus } from './formats/encryption/options.ts';
+export type { ReencryptOptions } from './admin/reencrypt.ts';
 export type { LogEvent } from './wire/embedded.ts';
 export type { Key, KeyPart } from './keys/keys.ts';
 export type { ConnectOptions, OperationOptions, TransactionOptions, WriteOptions } from './options.ts';

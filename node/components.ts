@@ -71,6 +71,7 @@ export function componentsOf(
     authorizer: parts.authorizer,
     loginMonitor: parts.loginMonitor,
     auditLog: parts.auditLog,
+    keyRequests: parts.keyRequests,
     store: { tick: () => store.flush() },
     watermarks: { peerUp: () => watermarks.peerUp(), tick: every(marksIntervalMs, () => watermarks.tick()) },
     notices: parts.notices,

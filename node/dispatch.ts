@@ -186,7 +186,7 @@ const ofOperators = (
     timeline,
     proposals,
     userAdmin,
-    rekey,
+    keyRequests,
   }: Parts,
   trace: TraceRecorder,
   restart: () => void,
@@ -195,7 +195,8 @@ const ofOperators = (
     client.send([Tag.statusIs, request, status.report]);
     restart();
   },
-  [Tag.rekey]: (client, [, request]) => rekey(client, request),
+  [Tag.rekey]: (client, [, request]) => keyRequests.onRekey(client, request),
+  [Tag.reencrypt]: (client, [, request]) => keyRequests.onRekey(client, request, { reencrypts: true }),
   [Tag.raiseLevel]: (client, [, request]) => levels.finish(() => client.send([Tag.statusIs, request, status.report])),
   [Tag.drawLine]: (client, [, request, seen]) =>
     timeline.startNew(seen, () => client.send([Tag.statusIs, request, status.report])),

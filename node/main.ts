@@ -158,7 +158,7 @@ async function guardOf(file: ClusterFile | null, written: ClusterConfig | null, 
 /** Undefined without encryption. Ends the process, before it has touched the directory, unless the keys fit. */
 async function checkedKeys(file: ClusterFile | null, directory: string, id: string, args: Arguments): Promise<Keys | undefined> {
   try {
-    const keys = await keysOf(file);
+    const keys = await keysOf(file, directory);
     // A restore replaces the table, whose keyring may be what is damaged.
     checkKeys(directory, keys?.masterKeys, { isTableReplaced: args.restore !== undefined });
     return keys;

@@ -31,7 +31,7 @@ import { Exchange } from './anti-entropy/exchange.ts';
 import { Bootstrap } from './rejoin/bootstrap.ts';
 import { Pacer } from './anti-entropy/pacer.ts';
 import { PassedPartitions } from './anti-entropy/passed-partitions.ts';
-import { rekeyHandler } from './admin/rekey.ts';
+import { KeyRequests } from './admin/rekey.ts';
 import { RecoveryPoints } from './admin/recovery-points.ts';
 import { Scrub } from './anti-entropy/scrub.ts';
 import { ResyncAnswers } from './rejoin/resync-answers.ts';
@@ -136,7 +136,7 @@ export interface Parts extends RangeParts, AccessParts, BackupParts {
   readonly collection: TombstoneCollection;
   readonly scrub: Scrub;
   readonly recoveryPoints: RecoveryPoints;
-  readonly rekey: ReturnType<typeof rekeyHandler>;
+  readonly keyRequests: KeyRequests;
   readonly auditLog: AuditLog;
   readonly audits: Audits;
   readonly auditRelay: AuditRelay;
@@ -348,7 +348,7 @@ function moversOf(
 /** What operators ask. */
 function administrationOf(
   { runtime, clients, startedAtMs, writtenView }: Surroundings, common: Common,
-  parts: Omit<Parts, 'status' | 'series' | 'metrics' | 'audits' | 'auditRelay' | 'recoveryPoints' | 'exchangeWithAll' | 'rekey'>,
+  parts: Omit<Parts, 'status' | 'series' | 'metrics' | 'audits' | 'auditRelay' | 'recoveryPoints' | 'exchangeWithAll' | 'keyRequests'>,
 ) {
   const { topology, store, during } = common;
   const { peers, exchange, pacer } = parts;
@@ -364,6 +364,8 @@ function administrationOf(
     ...common, pacer, exchangeSoon: exchangeWithAll, status: () => status.report,
     after: (delayMs, action) => runtime.after(delayMs, action),
   });
-  const rekey = rekeyHandler(runtime, () => status.report);
-  return { exchangeWithAll, rekey, status, series, metrics, audits, auditRelay: new AuditRelay({ ...common, audits }), recoveryPoints };
+  const keyRequests = new KeyRequests({
+    runtime, store, during, endAuditFiles: (done) => parts.auditLog.endFiles(done), report: () => status.report,
+  });
+  return { exchangeWithAll, keyRequests, status, series, metrics, audits, auditRelay: new AuditRelay({ ...common, audits }), recoveryPoints };
 }

@@ -99,6 +99,7 @@ export const permissions = {
   [Tag.loadBlock]: admin('load the cluster'),
   [Tag.inspectLoad]: admin('load the cluster'),
   [Tag.rekey]: admin('replace the encryption key'),
+  [Tag.reencrypt]: admin('re-encrypt the data'),
   [Tag.raiseLevel]: admin('finish an upgrade'),
   [Tag.propose]: unless(addsItself, admin('change the members')),
   [Tag.accessWanted]: admin('see users and roles'),

@@ -110,6 +110,7 @@ export const actions: { readonly [K in ClientTag]: Action<MessageOf<K>> } = {
   [Tag.loadBlock]: transfer('load-rows'),
   [Tag.inspectLoad]: inspection('inspect-load'),
   [Tag.rekey]: change('replace-key'),
+  [Tag.reencrypt]: change('reencrypt'),
   [Tag.raiseLevel]: change('finish-upgrade'),
   [Tag.propose]: change('change-members', ({ proposal }) => proposalDetails(proposal as UncheckedProposal)),
   [Tag.accessWanted]: transfer('read-users'),

@@ -99,6 +99,12 @@ export class AuditLog {
     };
   }
 
+  /** See `OpenFiles.endAuditFiles`. */
+  endFiles(done: (error?: Error) => void, [chain, ...others] = Object.values(this.#chains)): void {
+    if (chain === undefined) return done();
+    chain.endFile((error) => (error === undefined ? this.endFiles(done, others) : done(error)));
+  }
+
   /** Records the login. Returns null if this node records no events. */
   opened(
     session: Session,

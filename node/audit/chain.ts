@@ -168,6 +168,15 @@ export class Chain {
     return this.#files.page(from, this.#isWriting || this.error !== null ? this.#end : null);
   }
 
+  /** Calls back when all entries so far are durable in files that are not written again. */
+  endFile(done: Done): void {
+    this.whenDurable((error) => {
+      if (error === undefined && this.#isWriting) return this.endFile(done);
+      if (error === undefined && this.#end.offset > 0) this.#leaveFile();
+      done(error);
+    });
+  }
+
   /** Writes what is queued, unless that fails, and closes the file. */
   close(done: () => void): void {
     this.#onClosed = done;

@@ -57,15 +57,11 @@ export class DirectoryKeys {
     await this.check({ mayFetch: true });
     const [settings, masterKeys] = [this.#settings, this.#masterKeys];
     if (settings === undefined || masterKeys === undefined) return undefined;
-    const fetchKeys = async (): Promise<MasterKeys> => {
-      const fetched = await fetchMasterKeys(settings);
-      guard();
-      return fetched;
-    };
     return DirectoryEncryption.open({
       directory: this.#directory,
       masterKeys,
-      fetchKeys,
+      fetchKeys: () => fetchMasterKeys(settings),
+      guard,
       label,
       isViewTold: false,
       log,

@@ -50,7 +50,12 @@ export class GuardedRuntime implements Runtime {
     this.encryption = encryption && {
       cipher: encryption.cipher,
       status: () => encryption.status(),
-      rekey: (done) => encryption.rekey((error) => this.enter(() => done(error))),
+      rekey: (reencrypts, done) => encryption.rekey(reencrypts, (error) => this.enter(() => done(error))),
+      resume: (_guarded, files) =>
+        encryption.resume(disk, {
+          renewJournal: (done) => this.enter(() => files.renewJournal(done)),
+          endAuditFiles: (done) => this.enter(() => files.endAuditFiles(done)),
+        }),
     };
     this.#onFailure = onFailure;
     this.disk = new GuardedDisk(disk, {

@@ -1,18 +1,19 @@
 /**
  * The encryption of a node's directory: checks the key, converts what is still in plain text, and replaces the master
- * key.
+ * key and the data keys.
  *
  *     keyring.json                           for files that outlive a restore; it also marks the node as encrypted
  *     data/keyring.json                      for the table and the journal
  *     recovery-points/<name>/keyring.json    a copy of that one
  */
 import * as fs from 'node:fs';
-import { join, relative } from 'node:path';
+import { join, relative, sep } from 'node:path';
 import type { Cipher } from '../../client/formats/encryption/cipher.ts';
 import { KeyError, keyIdOf, type MasterKeys } from '../../client/formats/encryption/keyring.ts';
 import type { EncryptionStatus } from '../../client/formats/encryption/options.ts';
+import { RealDisk } from '../runtime/real-disk.ts';
 import { checkRights } from '../runtime/rights.ts';
-import type { Log, NodeEncryption, Table } from '../runtime/runtime.ts';
+import type { Disk, Log, NodeEncryption, OpenFiles, Table } from '../runtime/runtime.ts';
 import { keptPoints } from '../runtime/staging.ts';
 import { syncDirectory } from '../runtime/sync-directory.ts';
 import { isCopyUnderWay } from '../runtime/table-copies.ts';
@@ -28,6 +29,8 @@ import {
   withNewKey,
   writeKeyring,
 } from './keyring-file.ts';
+import { auditFilesIn, isPlainAuditFile, reencryptAuditFile } from './reencrypt-audit.ts';
+import { hasOnly, newestKeyOf, Reencryption, requestReencryption } from './reencryption.ts';
 
 const progressIntervalMs = 10_000;
 
@@ -41,6 +44,8 @@ export interface DirectoryOptions {
   readonly label: StoreLabel;
   readonly isViewTold: boolean;
   readonly log: Log;
+  /** Throws if the directory must not be changed any more. */
+  readonly guard?: () => void;
 }
 
 export const isEncryptedDirectory = (directory: string): boolean =>
@@ -74,6 +79,9 @@ export class DirectoryEncryption implements NodeEncryption {
   #masterKeys: MasterKeys;
   #plainText: string[] = [];
   #otherKey: string[] = [];
+  #earlierDataKeys: string[] = [];
+  #hasPlainAuditLog = false;
+  readonly #reencryption: Reencryption;
   #rekeying: Promise<unknown> = Promise.resolve();
 
   /** Rejects with KeyError, StoreError, or an error of the file system. A call after a crash finishes the work. */
@@ -96,7 +104,18 @@ export class DirectoryEncryption implements NodeEncryption {
     this.wasConverted = wasConverted;
     this.tableCipher = ensureCipherIn(join(directory, 'data'), masterKeys);
     this.cipher = ensureCipherIn(directory, masterKeys);
-    this.#adopt(masterKeys);
+    this.#reencryption = new Reencryption({
+      directory,
+      log,
+      tableCipher: this.tableCipher,
+      auditCipher: this.cipher,
+      masterKeys: () => this.#masterKeys,
+      guard: options.guard ?? (() => {}),
+      onChange: () => this.#survey(),
+    });
+    this.#adopt(masterKeys, false);
+    this.#convertAuditLog();
+    this.#survey();
     if (this.#plainText.length > 0) log.warn({ paths: this.#plainText }, 'old data in this directory is not encrypted');
   }
 
@@ -106,16 +125,27 @@ export class DirectoryEncryption implements NodeEncryption {
       keyId: keyIdOf(this.#masterKeys.current),
       plainText: this.#plainText.filter(exists),
       otherKey: this.#otherKey.filter(exists),
+      earlierDataKeys: this.#earlierDataKeys.filter(exists),
+      ...(this.#reencryption.status && { reencryption: this.#reencryption.status }),
     };
   }
 
-  rekey(done: (error?: Error) => void): void {
+  resume(disk: Disk, files: OpenFiles): void {
+    if (disk instanceof RealDisk && disk.encryptedTable) this.#reencryption.resume(disk.encryptedTable, files);
+  }
+
+  rekey(reencrypts: boolean, done: (error?: Error) => void): void {
     const attempt = this.#rekeying.then(async () => {
       const { current, former } = await this.#options.fetchKeys();
       // Its keyring might be copied with the old key after the others were rewritten.
       if (isCopyUnderWay(join(this.#options.directory, 'recovery-points')))
         throw new Error('a recovery point is being created. Try again when it is complete.');
-      this.#adopt({ current, former: [...former, this.#masterKeys.current] });
+      this.#options.guard?.();
+      // One that is under way, or has failed, keeps its data keys and the work that it has done with them.
+      const addsKeys = reencrypts && this.#reencryption.status === undefined;
+      this.#adopt({ current, former: [...former, this.#masterKeys.current] }, addsKeys);
+      this.#survey();
+      if (reencrypts) requestReencryption(this.#options.directory);
     });
     this.#rekeying = attempt.then(
       () => queueMicrotask(done),
@@ -124,22 +154,56 @@ export class DirectoryEncryption implements NodeEncryption {
   }
 
   /** After a crash in between, the node needs both master keys for its next start. */
-  #adopt(masterKeys: MasterKeys): void {
+  #adopt(masterKeys: MasterKeys, addsKeys: boolean): void {
     const { directory, log } = this.#options;
     // `dtp rekey --path` may have changed the files already, but not the keys that this process writes with.
-    const isNew = !masterKeys.current.equals(this.#masterKeys.current);
+    const isNew = addsKeys || !masterKeys.current.equals(this.#masterKeys.current);
     const isChanged = [
       renew(join(directory, 'data'), this.tableCipher, masterKeys, isNew),
       renew(directory, this.cipher, masterKeys, isNew),
     ].includes(true);
     this.#masterKeys = masterKeys;
-    const { encrypted, plain, unreadable } = findData(directory);
-    const rewrapped = encrypted.map((each) => rewrapKeyring(each, masterKeys));
-    const failed = [...rewrapped.filter(({ outcome }) => outcome === 'failed'), ...unreadable];
-    this.#plainText = plain.map((each) => nameOf(directory, each));
-    this.#otherKey = failed.map((each) => relative(directory, each.directory));
-    for (const { problem } of failed) log.warn({ problem }, 'old data in this directory needs another encryption key');
     if (isChanged) log.info({ keyId: keyIdOf(masterKeys.current) }, 'encryption key replaced');
+  }
+
+  /** Gives all other keyrings the current master key, and notes what the current keys do not protect. */
+  #survey(): void {
+    const { directory, log } = this.#options;
+    const { encrypted, plain, unreadable } = findData(directory);
+    const rewrapped = encrypted.map((each) => rewrapKeyring(each, this.#masterKeys));
+    const failed = [...rewrapped.filter(({ outcome }) => outcome === 'failed'), ...unreadable];
+    for (const { problem } of failed) log.warn({ problem }, 'old data in this directory needs another encryption key');
+    this.#otherKey = failed.map((each) => relative(directory, each.directory));
+    const plainTables = plain.filter((each) => !this.#isBeingRewritten(each)).map((each) => nameOf(directory, each));
+    this.#plainText = [...plainTables, ...(this.#hasPlainAuditLog ? ['audit'] : [])];
+    this.#earlierDataKeys = rewrapped
+      .filter((each) => each.outcome !== 'failed' && this.#hasEarlierKeys(each.directory))
+      .map((each) => nameOf(directory, each.directory) || 'audit');
+  }
+
+  /** An encrypted table looks like one in plain text while it is copied: its keyring is missing, or it has a draft. */
+  #isBeingRewritten(table: string): boolean {
+    const [{ status }, path] = [this.#reencryption, relative(this.#options.directory, table)];
+    return path.startsWith(`recovery-points${sep}.`) || (status?.problem === undefined && status?.path === path);
+  }
+
+  #hasEarlierKeys(place: string): boolean {
+    const cipher = place === this.#options.directory ? this.cipher : this.tableCipher;
+    try {
+      return !hasOnly(readKeyring(place, this.#masterKeys)?.dataKeys ?? [], newestKeyOf(cipher));
+    } catch {
+      return true;
+    }
+  }
+
+  /** Before the audit log opens its files. A failure does not keep the node from starting; the status lists it. */
+  #convertAuditLog(): void {
+    const { directory } = this.#options;
+    try {
+      for (const file of auditFilesIn(directory).filter(isPlainAuditFile)) reencryptAuditFile(file, this.cipher, 0);
+    } catch {
+      this.#hasPlainAuditLog = true;
+    }
   }
 }
 

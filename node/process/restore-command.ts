@@ -8,7 +8,9 @@ import { checkMajorities, MajorityLost } from '../admin/restore-majority.ts';
 import { isAlone, LossNotAccepted, pointFor, restore, type Restored } from '../admin/restore.ts';
 import type { ClusterConfig } from '../config.ts';
 import { convertTable } from '../encryption/convert-table.ts';
-import { ensureCipherIn, readKeyring } from '../encryption/keyring-file.ts';
+import { ensureCipherIn, readKeyring, withNewKey } from '../encryption/keyring-file.ts';
+import { reencryptStoredTable } from '../encryption/reencrypt-table.ts';
+import { requestReencryption } from '../encryption/reencryption.ts';
 import { surveyMembers } from './restore-survey.ts';
 import { lockDirectory, lockName } from '../runtime/directory-lock.ts';
 import type { NodeEnding as Ending } from '../runtime/exit-codes.ts';
@@ -100,13 +102,27 @@ function cautionAbout(unchecked: readonly string[]): string[] {
       ];
 }
 
-/** An encrypted node keeps no table in plain text, so an older recovery point is converted before it is put in place. */
-async function encryptStaged(staging: Staging, label: StoreLabel, masterKeys: MasterKeys): Promise<void> {
+/** The copy gets a new data key: the recovery point may be in plain text, or have a key that was retired since. */
+async function encryptStaged(
+  staging: Staging,
+  label: StoreLabel,
+  masterKeys: MasterKeys,
+  directory: string,
+): Promise<void> {
+  const earlier = readKeyring(staging.tableDirectory, masterKeys)?.dataKeys;
   await convertTable(staging.tableDirectory, {
     masterKeys,
     hasJournal: false,
     check: (table) => readFacts(table, label) !== null,
   });
+  try {
+    if (earlier !== undefined)
+      await reencryptStoredTable(staging.tableDirectory, withNewKey(earlier), () => masterKeys.current);
+  } catch (error) {
+    // A restore must not need room for a second copy. The node has the new key, and finishes this when it has room.
+    if ((error as NodeJS.ErrnoException).code !== 'ENOSPC') throw error;
+    requestReencryption(directory);
+  }
   staging.useCipher(ensureCipherIn(staging.tableDirectory, masterKeys));
 }
 
@@ -132,7 +148,7 @@ export async function restoreFrom(from: string, how: RestoreArguments): Promise<
     if (!isInterrupted(directory)) staging.discard();
     return refuse(error);
   };
-  if (masterKeys !== undefined) await encryptStaged(staging, point, masterKeys).catch(abandon);
+  if (masterKeys !== undefined) await encryptStaged(staging, point, masterKeys, directory).catch(abandon);
   const { keys, movedTo, isFinal } = await new Promise<Restored>((resolve, reject) => {
     restore(staging, point, { ...how, isOwnCluster }, (error, restored) =>
       restored === undefined ? reject(error) : resolve(restored),

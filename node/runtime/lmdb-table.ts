@@ -130,7 +130,7 @@ class Cursor implements Iterator<Entry> {
 
 export class LmdbTable implements Table {
   readonly #database: RootDatabase<Buffer, Buffer>;
-  readonly #file: string;
+  #file: string;
   readonly #copies: TableCopies;
   readonly #onClosed: () => void;
   #isCopying = false;
@@ -159,6 +159,15 @@ export class LmdbTable implements Table {
       // It is closed or has halted, which those learn who read or write.
       return undefined;
     }
+  }
+
+  get rowCount(): number {
+    return (reading(() => this.#database.getStats()) as { entryCount: number }).entryCount;
+  }
+
+  /** Its files were renamed while it was open. */
+  movedTo(directory: string): void {
+    this.#file = join(directory, 'data.mdb');
   }
 
   get(key: Buffer, allocate?: Allocate): Buffer | undefined {

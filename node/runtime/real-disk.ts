@@ -11,6 +11,7 @@ import type { Cipher } from '../../client/formats/encryption/cipher.ts';
 import { checkTableNotLost, noteTableCreated, watchPlace } from './in-place.ts';
 import { LmdbTable } from './lmdb-table.ts';
 import { RealLogFile, type InlinePolicy } from './log-file.ts';
+import { ReplaceableTable } from './replaceable-table.ts';
 import { checkRights } from './rights.ts';
 import type { Disk, KeptCopy, LogFile, Table } from './runtime.ts';
 import { syncDirectory } from './sync-directory.ts';
@@ -19,6 +20,8 @@ import { TableCopies } from './table-copies.ts';
 export class RealDisk implements Disk {
   readonly auditFiles: AuditFiles;
   readonly cipher: Cipher | undefined;
+  /** The table that was opened last, if the disk is encrypted. */
+  encryptedTable: ReplaceableTable | undefined;
   readonly #journal: string;
   readonly #data: string;
   readonly #copies: TableCopies;
@@ -91,9 +94,11 @@ export class RealDisk implements Disk {
   openTable(): Table {
     if (this.#isTableInPlace !== null) throw new Error('the table is open already');
     checkTableNotLost(this.#data);
-    const table = new LmdbTable(this.#data, this.#copies, () => {
+    const onClosed = (): void => {
       this.#isTableInPlace = null;
-    }, { isEncrypted: this.cipher !== undefined });
+    };
+    this.encryptedTable = this.cipher && new ReplaceableTable(this.#data, this.#copies, onClosed);
+    const table = this.encryptedTable ?? new LmdbTable(this.#data, this.#copies, onClosed);
     const file = join(this.#data, 'data.mdb');
     // Re-encryption replaces the file of an encrypted table.
     const isInPlace = watchPlace(this.cipher === undefined ? file : this.#data);

@@ -51,8 +51,18 @@ export interface NodeEncryption {
   /** For files beside the store. Its keys survive a restore. */
   readonly cipher: Cipher;
   status(): EncryptionStatus;
-  /** Fetches the master key again, and encrypts all data keys with it. */
-  rekey(done: (error?: Error) => void): void;
+  /** Fetches the master key again, and encrypts all data keys with it. `reencrypts` also requests a re-encryption. */
+  rekey(reencrypts: boolean, done: (error?: Error) => void): void;
+  /** Starts or continues a requested re-encryption in the background. The store must be open. */
+  resume(disk: Disk, files: OpenFiles): void;
+}
+
+/** The files that a node is writing, as a re-encryption needs them. */
+export interface OpenFiles {
+  /** Calls back when none of the journal's present files exists any more. */
+  renewJournal(done: (error?: Error) => void): void;
+  /** Calls back when all entries of the audit log so far are in files that it will not write again. */
+  endAuditFiles(done: (error?: Error) => void): void;
 }
 
 export interface ProcessUsage {

@@ -112,6 +112,8 @@ export interface StoreStats {
 
 /** What the table holds between two checkpoints. */
 export interface Rest {
+  /** See `Journal.retireFiles`. */
+  readonly journal: { retireFiles(done: () => void): void };
   readonly table: Table;
   readonly label: StoreLabel & { readonly storeId: string; readonly incarnation: number };
   /** Of all data rows in the table. */

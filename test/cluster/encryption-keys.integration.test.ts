@@ -74,8 +74,9 @@ it.each([
 
 it('writes a systemd unit that waits for the volume of the key, and dumps no core', async () => {
   const { at, dtp, configure } = newFolder();
-  configure({ file: '/mnt/my keys/master.key' });
+  configure({ file: at('my keys/master.key') });
   await dtp('init --for systemd');
   const unit = fs.readFileSync(at('deploy/systemd/machines/127.0.0.1/dtp-shop@.service'), 'utf8');
-  expect(unit).toMatch(/^RequiresMountsFor=".*" "\/mnt\/my keys\/master.key"$[^]*^LimitCORE=0$/m);
+  expect(/^RequiresMountsFor=.*$/m.exec(unit)[0]).toContain(` "${at('my keys/master.key')}"`);
+  expect(unit).toMatch(/^LimitCORE=0$/m);
 });

@@ -16,6 +16,8 @@ export interface Result {
   readonly name: string;
   readonly outcome: 'changed' | 'unchanged' | 'not-encrypted' | 'failed';
   readonly keyId?: string;
+  /** With `--reencrypt`: whether no earlier data key is left. */
+  readonly reencrypted?: boolean;
   readonly problem?: string | undefined;
 }
 

@@ -66,6 +66,13 @@ export class Cipher {
     this.#writing = null;
   }
 
+  /** Forgets the data keys before this one. It takes their places, so that the numbers of all keys stay. */
+  retireKeysBefore(number: number): void {
+    this.#keys.fill(this.#keys[number] as Buffer, 0, number);
+    this.#sessions.clear();
+    this.#lastRead = null;
+  }
+
   /** `place` says where the result is stored. It is authenticated, and `decrypt` needs it again. */
   encrypt(plain: Uint8Array, place: Uint8Array): Buffer {
     const { ccm, nonce, stored } = this.#prepare(plain, place);

@@ -24,4 +24,19 @@ export interface EncryptionStatus {
   readonly plainText: readonly string[];
   /** Paths in the node's directory that need a master key which the node does not have. */
   readonly otherKey: readonly string[];
+  /** Paths in the node's directory that an earlier data key may still decrypt. Nodes of 0.3.0 do not report it. */
+  readonly earlierDataKeys?: readonly string[];
+  /** Present while the node re-encrypts its data, and after that has failed. */
+  readonly reencryption?: ReencryptionStatus;
+}
+
+export interface ReencryptionStatus {
+  /** The part of the node's directory that is being rewritten: `data`, `audit` or a recovery point. */
+  readonly path: string;
+  /** Rows of a table, or files of the audit log. */
+  readonly done: number;
+  /** Null while unknown. */
+  readonly total: number | null;
+  /** Why it has stopped. The node tries again at its next start, or when it is asked again. */
+  readonly problem?: string;
 }

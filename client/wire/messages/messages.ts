@@ -323,6 +323,8 @@ const operatorMessages = {
   raiseLevel: message(106, request),
   /** The node fetches its master key again, and encrypts its data keys with it. The answer is `statusIs`. */
   rekey: message(190, request),
+  /** As `rekey`, and the node begins to rewrite its data with new data keys. */
+  reencrypt: message(205, request),
   /** A restore starts: if the timeline ID is still `line`, the cluster draws a new one. The answer is `statusIs` in either case. */
   drawLine: message(150, request, ['line', name]),
   /** Requests the progress of a membership change. The answer is `statusIs`, with only `epoch` and `membership`. */

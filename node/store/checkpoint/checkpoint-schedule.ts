@@ -189,10 +189,10 @@ export class CheckpointSchedule {
   #hold([first, ...others]: readonly AtRest[]): void {
     if (this.#onEnd !== null || first === undefined) return this.#goOn();
     this.#state = 'held';
-    const { parts: { versions }, label, whenBlocksWritten } = this.#environment;
+    const { parts: { versions, journal }, label, whenBlocksWritten } = this.#environment;
     whenBlocksWritten(() => {
       if (this.#onEnd !== null) return this.#goOn();
-      first({ table: versions.table, label: label(), digest: versions.tableDigests.whole() }, () => this.#hold(others));
+      first({ journal, table: versions.table, label: label(), digest: versions.tableDigests.whole() }, () => this.#hold(others));
     });
   }
 

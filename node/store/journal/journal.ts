@@ -62,6 +62,7 @@ export class Journal {
   #underWay: Batch | null = null;
   /** The actions that are just being run, of records that are durable. */
   #running: (() => void)[] | null = null;
+  readonly #betweenWrites: (() => void)[] = [];
   #scheduled = false;
   #closed = false;
   #retry: Timer | null = null;
@@ -135,6 +136,13 @@ export class Journal {
     if (last !== undefined) this.#force(last);
   }
 
+  /** Calls back between two writes. The next checkpoint that begins then removes all files that exist then. */
+  retireFiles(done: () => void): void {
+    if (this.#underWay !== null) return void this.#betweenWrites.push(() => this.retireFiles(done));
+    this.#segments.retireFiles();
+    done();
+  }
+
   /** Lets go of the segments before this one. */
   trim(before: number): void {
     try {
@@ -201,6 +209,7 @@ export class Journal {
     this.flushes++;
     this.bytesWritten += bytesWritten;
     this.backlogBytes -= bytes;
+    if (this.#betweenWrites.length > 0) for (const action of this.#betweenWrites.splice(0)) action();
     // The disk goes on with what has gathered while this batch's actions run.
     this.#write();
     this.#running = actions;

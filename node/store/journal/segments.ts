@@ -131,6 +131,13 @@ export class Segments {
     if (this.#current !== null) this.#leave(0);
   }
 
+  /** No write may be under way. Goes on in a new file, and has the present ones removed instead of used again. */
+  retireFiles(): void {
+    this.abandon();
+    for (const { sequence } of this.#spares.splice(0)) this.#doomed.add(segmentName(sequence));
+    this.#closed.forEach((file, i) => (this.#closed[i] = { ...file, fileBytes: 0 }));
+  }
+
   /**
    * Lets go of the segments before this one. The table says already that they don't count, so a crash in between leaves none that do.
    * Throws what the disk throws; what is left is tried again the next time.

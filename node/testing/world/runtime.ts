@@ -62,7 +62,7 @@ export class SimRuntime implements Runtime {
   useEncryption(cipher: Cipher): void {
     Object.assign(this.disk, { cipher });
     const status = { keyId: 'simulated', plainText: [], otherKey: [] };
-    this.encryption = { cipher, status: () => status, rekey: (done) => this.defer(() => done()) };
+    this.encryption = { cipher, status: () => status, rekey: (_reencrypts, done) => this.defer(() => done()), resume: () => {} };
   }
 
   randomUint32(): number {

@@ -52,7 +52,7 @@ describe('a directory in plain text', () => {
 
     const db = await opened(directory, withKey(first));
     expect(filesWith(directory, secrets)).toEqual([]);
-    expect((await db.status())[0].encryption).toEqual({ keyId: keyIdOf(first), plainText: [], otherKey: [] });
+    expect((await db.status())[0].encryption).toMatchObject({ keyId: keyIdOf(first), plainText: [], otherKey: [] });
     await db.close();
     await expectData(directory, withKey(first));
   });
@@ -147,7 +147,12 @@ describe('an encrypted directory', () => {
     fs.writeFileSync(file, 'weak');
     expect(await failureOf(rekey(routerOf(db), 'n1'))).toMatchObject({ code: 'change-refused' });
     fs.writeFileSync(file, second);
-    expect(await rekey(routerOf(db), 'n1')).toEqual({ keyId: keyIdOf(second), plainText: [], otherKey: [] });
+    expect(await rekey(routerOf(db), 'n1')).toEqual({
+      keyId: keyIdOf(second),
+      plainText: [],
+      otherKey: [],
+      earlierDataKeys: ['audit', 'data', 'recovery-points/point'],
+    });
     await db.set(['key', 1], 'replaced');
     await db.close();
     await expectData(stopped, withKey(second, first));

@@ -34,3 +34,15 @@ export function filesWith(directory, secrets) {
     .filter((name) => holdsAny(name, readFileSync(path.join(directory, name)), secrets))
     .sort();
 }
+
+/**
+ * The files that have anything which was encrypted in one of these sessions. Every ciphertext begins with the ID of its
+ * session, so this also finds what lies in free pages and in reused journal files.
+ */
+export function filesOfSessions(directory, sessions) {
+  const forms = sessions.flatMap((id) => [id, id.toString('base64')]);
+  return readdirSync(directory, { recursive: true })
+    .filter((name) => statSync(path.join(directory, name)).isFile())
+    .filter((name) => forms.some((form) => readFileSync(path.join(directory, name)).includes(form)))
+    .sort();
+}

@@ -129,6 +129,7 @@ export const samples: { readonly [K in Tag]: MessageOf<K> } = {
   [Tag.clockWanted]: [Tag.clockWanted, 1.5, true],
   [Tag.clockIs]: [Tag.clockIs, 1.5, 1_800_000_000_000.5, timestamp],
   [Tag.rekey]: [Tag.rekey, 1],
+  [Tag.reencrypt]: [Tag.reencrypt, 1],
   [Tag.backupLeaves]: [Tag.backupLeaves, 1, 3_000, 'ab12', timestamp, 0, 16, Uint8Array.of(2, 0, 0)],
   [Tag.backupRows]: [Tag.backupRows, 1, 3_000, 'ab12', timestamp, 16, highKey],
   [Tag.backupBlock]: [Tag.backupBlock, 1, 16, Uint8Array.of(2, 0, 0), [17], bytes, null],

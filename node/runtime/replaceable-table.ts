@@ -1,0 +1,265 @@
+/**
+ * A table that can be copied into a new file while it is in use, and then goes on in that file. Rewriting rows in place
+ * would leave their former bytes in LMDB's free pages.
+ *
+ * The copy reads the rows in key order. A write to a key that the copy has passed is repeated there once it is durable
+ * in the table, so the two never differ behind that position. Renaming the copy over the table is the commit point;
+ * until then a crash or an error leaves the table as it was.
+ */
+import * as fs from 'node:fs';
+import { open } from 'node:fs/promises';
+import { join } from 'node:path';
+import { LmdbTable } from './lmdb-table.ts';
+import { TableDamaged, type Allocate, type CopySteps, type Put, type Table } from './runtime.ts';
+import { syncDirectory } from './sync-directory.ts';
+import type { TableCopies } from './table-copies.ts';
+
+interface Row {
+  readonly key: Buffer;
+  readonly value: Buffer;
+}
+
+export interface Rewrite {
+  /** The directory for the copy, on the table's file system. It is removed afterwards. */
+  readonly stage: string;
+  /** Returns the rows as the copy stores them. Writes that begin during the copy are stored unchanged. */
+  readonly change: (rows: readonly Row[]) => Put[];
+  /** Called before each change of the directory. It may throw to end the copy. */
+  readonly onProgress: (rows: number, total: number) => void;
+}
+
+interface Copy {
+  readonly table: LmdbTable;
+  /** The first key that was not read yet; null after the last. */
+  next: Buffer | null;
+  error: Error | null;
+}
+
+/** Small enough not to hold the event loop for more than a few milliseconds. */
+const slice = { rowsMax: 1_000, bytesMax: 1_024 * 1_024 } as const;
+/** The node needs room for its own writes meanwhile. */
+const reserveBytes = 32 * 1_024 * 1_024;
+const tableEnd = Buffer.alloc(16, 0xff);
+
+export class ReplaceableTable implements Table {
+  readonly #directory: string;
+  readonly #copies: TableCopies;
+  readonly #onClosed: () => void;
+  readonly #closing = new AbortController();
+  readonly #tasks = new Set<Promise<unknown>>();
+  #table: LmdbTable;
+  /** The open iterations of `#table`. */
+  #readers = { count: 0 };
+  #copy: Copy | null = null;
+  #writes = 0;
+  /** Not null while new writes have to wait. */
+  #held: (() => void)[] | null = null;
+  #isCopying = false;
+  /** After a rename, no write may be acknowledged until the directory is flushed. */
+  #isNameDurable = true;
+  #onChange: (() => void) | null = null;
+
+  /** Throws what `LmdbTable` throws. */
+  constructor(directory: string, copies: TableCopies, onClosed: () => void = () => {}) {
+    this.#directory = directory;
+    this.#copies = copies;
+    this.#onClosed = onClosed;
+    this.#table = this.#open(directory);
+  }
+
+  get usedBytes(): number | undefined {
+    return this.#table.usedBytes;
+  }
+
+  get(key: Buffer, allocate?: Allocate): Buffer | undefined {
+    return this.#table.get(key, allocate);
+  }
+
+  *range(from: Buffer, to: Buffer, isReverse?: boolean, isLent?: boolean): Iterable<Row> {
+    const readers = this.#readers;
+    readers.count++;
+    try {
+      yield* this.#table.range(from, to, isReverse, isLent);
+    } finally {
+      readers.count--;
+      this.#onChange?.();
+    }
+  }
+
+  write(puts: readonly Put[], done: (error?: Error) => void): void {
+    if (this.#held !== null) return void this.#held.push(() => this.write(puts, done));
+    try {
+      this.#flushName();
+    } catch (error) {
+      return queueMicrotask(() => done(error as Error));
+    }
+    const end = (): void => {
+      this.#writes--;
+      this.#onChange?.();
+    };
+    this.#table.write(puts, (error) => {
+      if (error === undefined) this.#repeat(puts, end);
+      else end();
+      done(error);
+    });
+    this.#writes++;
+  }
+
+  copy(name: string, note: (bytes: number) => string, steps: CopySteps): void {
+    const done = (error?: Error): void => {
+      this.#isCopying = false;
+      this.#onChange?.();
+      steps.done(error);
+    };
+    this.#table.copy(name, note, { ...steps, done });
+    this.#isCopying = true;
+  }
+
+  close(done: () => void): void {
+    this.#closing.abort();
+    this.#onChange?.();
+    const close = (): void =>
+      this.#table.close(() => {
+        this.#onClosed();
+        done();
+      });
+    if (this.#tasks.size === 0) close();
+    else void Promise.allSettled(this.#tasks).then(close);
+  }
+
+  /** Runs a task that must end before the table's directory is released. The signal asks it to. */
+  whileOpen(task: (signal: AbortSignal) => Promise<void>): Promise<void> {
+    const running = task(this.#closing.signal).finally(() => this.#tasks.delete(running));
+    this.#tasks.add(running);
+    return running;
+  }
+
+  /** Resolves when the new file is durable, and nothing reads the old one. One at a time, and within `whileOpen`. */
+  async rewrite(how: Rewrite): Promise<void> {
+    const [former, readers] = [this.#table, this.#readers];
+    how.onProgress(0, former.rowCount);
+    checkRoom(this.#directory, former.usedBytes ?? 0);
+    // Freeing a large file takes long. With this handle, that happens in the thread pool.
+    const file = await open(join(this.#directory, 'data.mdb'));
+    try {
+      await this.#replace(how);
+      await this.#until(() => readers.count === 0);
+      this.#flushName();
+    } finally {
+      if (this.#table !== former) await closed(former);
+      await file.close();
+    }
+  }
+
+  async #replace(how: Rewrite): Promise<void> {
+    const remove = (): Promise<void> => fs.promises.rm(how.stage, { recursive: true, force: true });
+    await remove();
+    fs.mkdirSync(how.stage);
+    let table: LmdbTable | undefined;
+    try {
+      table = this.#open(how.stage);
+      const copy: Copy = { table, next: Buffer.of(0), error: null };
+      await this.#betweenWrites(() => (this.#copy = copy));
+      for (let rows = 0; copy.next !== null && copy.error === null;) {
+        rows += await this.#copySlice(copy, copy.next, how);
+        how.onProgress(rows, Math.max(rows, this.#table.rowCount));
+      }
+      while (this.#table !== table) {
+        await this.#until(() => !this.#isCopying);
+        await this.#betweenWrites(() => this.#isCopying || this.#switchTo(copy, how));
+      }
+    } finally {
+      this.#copy = null;
+      if (table !== undefined && this.#table !== table) await closed(table);
+      await remove();
+    }
+  }
+
+  async #copySlice(copy: Copy, from: Buffer, how: Rewrite): Promise<number> {
+    this.#closing.signal.throwIfAborted();
+    const rows: Row[] = [];
+    let [bytes, next]: [number, Buffer | null] = [0, null];
+    for (const row of this.#table.range(from, tableEnd)) {
+      if (rows.length === slice.rowsMax || bytes >= slice.bytesMax) {
+        next = row.key;
+        break;
+      }
+      rows.push(row);
+      bytes += row.value.length;
+    }
+    checkRoom(how.stage, 2 * bytes);
+    copy.next = next;
+    await new Promise<void>((written) => writeTo(copy, how.change(rows), written));
+    return rows.length;
+  }
+
+  #repeat(puts: readonly Put[], done: () => void): void {
+    const copy = this.#copy;
+    const passed = copy && puts.filter(([key]) => copy.next === null || key.compare(copy.next) < 0);
+    if (copy === null || passed === null || passed.length === 0) return done();
+    // The writer may use its buffers again before the copy has stored them.
+    writeTo(
+      copy,
+      passed.map(([key, value]): Put => [Buffer.from(key), value && Buffer.from(value)]),
+      done,
+    );
+  }
+
+  #switchTo({ table, error }: Copy, { stage, onProgress }: Rewrite): void {
+    if (error !== null) throw error;
+    const { rowCount } = this.#table;
+    if (table.rowCount !== rowCount)
+      throw new TableDamaged(`it has ${rowCount} rows, but a scan found ${table.rowCount}`);
+    onProgress(rowCount, rowCount);
+    const move = (name: string): void => fs.renameSync(join(stage, name), join(this.#directory, name));
+    move('data.mdb');
+    table.movedTo(this.#directory);
+    [this.#table, this.#readers, this.#copy, this.#isNameDurable] = [table, { count: 0 }, null, false];
+    // Other processes register their reads in the lock file. The first one to open the table resets it.
+    move('lock.mdb');
+  }
+
+  #flushName(): void {
+    if (this.#isNameDurable) return;
+    syncDirectory(this.#directory);
+    this.#isNameDurable = true;
+  }
+
+  async #betweenWrites(action: () => unknown): Promise<void> {
+    const held: (() => void)[] = (this.#held = []);
+    try {
+      await this.#until(() => this.#writes === 0);
+      action();
+    } finally {
+      this.#held = null;
+      for (const write of held) write();
+    }
+  }
+
+  async #until(condition: () => boolean): Promise<void> {
+    const { signal } = this.#closing;
+    while (!signal.aborted && !condition()) await new Promise<void>((changed) => (this.#onChange = changed));
+    this.#onChange = null;
+    signal.throwIfAborted();
+  }
+
+  #open(directory: string): LmdbTable {
+    return new LmdbTable(directory, this.#copies, () => {}, { isEncrypted: true });
+  }
+}
+
+function writeTo(copy: Copy, puts: readonly Put[], done: () => void): void {
+  if (copy.error !== null) return done();
+  copy.table.write(puts, (error) => {
+    copy.error ??= error ?? null;
+    done();
+  });
+}
+
+const closed = (table: Table): Promise<void> => new Promise((resolve) => table.close(resolve));
+
+function checkRoom(directory: string, bytes: number): void {
+  const { blocks, bavail, bsize } = fs.statfsSync(directory);
+  if (blocks === 0 || bavail * bsize >= bytes + reserveBytes) return;
+  throw Object.assign(new Error('the disk has no room for a second copy of the table'), { code: 'ENOSPC' });
+}

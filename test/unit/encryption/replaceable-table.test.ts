@@ -1,0 +1,82 @@
+import fs from 'node:fs';
+import path from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { ReplaceableTable } from '../../../node/runtime/replaceable-table.ts';
+import { TableCopies } from '../../../node/runtime/table-copies.ts';
+import { failureOf, newPath } from '../embedded/helpers.ts';
+
+const keyOf = (i) => Buffer.from(`k${String(i).padStart(5, '0')}`);
+const rowsOf = (rows) => new Map([...rows].map(({ key, value }) => [String(key), String(value)]));
+const all = (table) => table.range(Buffer.of(0), Buffer.of(0xff));
+const closed = (table) => new Promise((resolve) => table.close(resolve));
+
+async function filled() {
+  const directory = newPath();
+  fs.mkdirSync(directory);
+  const open = () => new ReplaceableTable(directory, new TableCopies(path.join(directory, 'copies')));
+  const [table, expected] = [open(), new Map()];
+  const write = (entries) =>
+    new Promise((resolve) => {
+      for (const [i, value] of entries)
+        value === null ? expected.delete(`${keyOf(i)}`) : expected.set(`${keyOf(i)}`, value);
+      table.write(
+        entries.map(([i, value]) => [keyOf(i), value === null ? null : Buffer.from(value)]),
+        resolve,
+      );
+    });
+  await write(Array.from({ length: 3_500 }, (_, i) => [2 * i, 'before']));
+  const stage = path.join(directory, 'stage');
+  const change = (rows) => rows.map(({ key, value }) => [key, Buffer.from(String(value).replace('before', 'after'))]);
+  const rewrite = (onProgress = () => {}) => table.whileOpen(() => table.rewrite({ stage, change, onProgress }));
+  return { directory, stage, open, table, expected, write, rewrite };
+}
+
+it('keeps the writes that are made during a rewrite, and leaves no former row in its file', async () => {
+  const { directory, open, table, expected, write, rewrite } = await filled();
+  let [isDone, step] = [false, 0];
+  const writer = async () => {
+    while (!isDone)
+      await write(Array.from({ length: 20 }, () => [(++step * 2_741) % 7_200, step % 3 ? `${step}` : null]));
+  };
+  const writers = [writer(), writer()];
+  await rewrite();
+  await rewrite();
+  isDone = true;
+  await Promise.all(writers);
+  await closed(table);
+  const reopened = open();
+  onTestFinished(() => closed(reopened));
+  expect(rowsOf(all(reopened))).toEqual(
+    new Map([...expected].map(([key, value]) => [key, value.replace('before', 'after')])),
+  );
+  expect(fs.readFileSync(path.join(directory, 'data.mdb')).includes('before')).toBe(false);
+});
+
+it('lets an iteration end on the file on which it began', async () => {
+  const { table, expected, write, rewrite } = await filled();
+  onTestFinished(() => closed(table));
+  const iterator = all(table)[Symbol.iterator]();
+  const first = iterator.next().value;
+  let isDone = false;
+  const rewriting = rewrite().then(() => (isDone = true));
+  while (String(table.get(keyOf(0))) !== 'after') await write([[1, null]]);
+  for (let i = 0; i < 5; i++) await write([[1, null]]);
+  expect([isDone, rowsOf([first, ...iterator])]).toEqual([false, expected]);
+  await rewriting;
+});
+
+it('is unchanged if a rewrite fails, or is ended by closing', async () => {
+  const { stage, open, table, expected, write, rewrite } = await filled();
+  const failure = new Error('stop');
+  const failAtTheEnd = (rows, total) => {
+    if (rows === total) throw failure;
+  };
+  expect(await failureOf(rewrite(failAtTheEnd))).toBe(failure);
+  await write([[1, 'later']]);
+  let closing;
+  const error = await failureOf(rewrite((rows) => rows > 0 && (closing ??= closed(table))));
+  await closing;
+  const reopened = open();
+  onTestFinished(() => closed(reopened));
+  expect([error.name, fs.existsSync(stage), rowsOf(all(reopened))]).toEqual(['AbortError', false, expected]);
+});
