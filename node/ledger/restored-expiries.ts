@@ -2,7 +2,6 @@
  * Records the expiries that a restored ledger has missed. A restore leaves out the keys that have expired since the
  * backup, and those that expire during it are deleted before the ledger records again.
  */
-import { wallMsOf } from '../../client/wire/instants.ts';
 import type { Key, Version } from '../../client/wire/messages/transaction.ts';
 import type { ClusterRows } from './cluster-rows.ts';
 import type { Recorder } from './recorder.ts';
@@ -15,6 +14,9 @@ export interface ExpiredKeys {
   readonly keys: readonly Key[];
 }
 
+/** Replicas refuse an expiry that is not due by their clocks, and `upTo` may be ahead of those. The keys are absent anyway. */
+const longAgoMs = 1;
+
 /** Repeating it with the same `upTo` adds nothing, because it deletes the keys again, which gives them a later version. */
 export function* recordExpiries(rows: ClusterRows, recorder: Recorder, { upTo, keys }: ExpiredKeys): Task<void> {
   const covered = [...new Set(keys)].filter(recorder.covers);
@@ -26,6 +28,6 @@ export function* recordExpiries(rows: ClusterRows, recorder: Recorder, { upTo, k
   yield* rows.commit(
     missed.flatMap((key) => [key, 0]),
     missed.flatMap((key) => [key, null]),
-    wallMsOf(upTo),
+    longAgoMs,
   );
 }
