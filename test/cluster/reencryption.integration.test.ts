@@ -110,7 +110,7 @@ it('does not bring a retired key back with a restore, and fails while the replac
   const db = await opened(directory, options);
   await db.reencrypt();
   await db.close();
-  expect(await dtp(directory, 'restore', '--node', 'n1', '--from', moved, '--accept-loss')).toMatchObject({ code: 0 });
+  expect(await dtp(directory, 'restore', '--from', moved, '--accept-loss')).toMatchObject({ code: 0 });
   const restored = await opened(directory, options);
   await restored.set('new', 1);
   await expectRows(restored);
