@@ -26,7 +26,8 @@ export interface SweeperOptions {
   readonly topology: Topology;
   readonly store: Pick<Store, 'past'>;
   readonly ledger: Pick<Ledger, 'locks' | 'rangeLocks'>;
-  readonly clock: Pick<HybridClock, 'wallMs'>;
+  /** A commit is refused as a whole, so the slowest replica must not add keys that only other clocks have reached. */
+  readonly clock: Pick<HybridClock, 'ownWallMs'>;
   readonly outbox: Pick<Outbox, 'isUp'>;
   readonly expiry: Pick<Expiry, 'delete'>;
   readonly pacer: Pick<Pacer, 'hasForegroundWork' | 'whenFree' | 'spent' | 'waited'>;
@@ -87,7 +88,7 @@ export class Sweeper {
       this.#credit = options.nowMs() < this.#behindUntilMs ? this.#credit + 1 : Math.min(this.#credit + 1, creditMax);
       // An entry that is already overdue is left to the late pass, or the prompt pass would rescan the same entries
       // repeatedly.
-      if (place < this.#prompt.from && dueMs > options.clock.wallMs) this.#prompt.from = place;
+      if (place < this.#prompt.from && dueMs > options.clock.ownWallMs) this.#prompt.from = place;
       if (place < (this.#late.left ?? this.#late.from)) this.#late.left = place;
     };
   }
@@ -132,14 +133,14 @@ export class Sweeper {
   }
 
   #givesWay({ dueMs }: Due): boolean {
-    return this.#hasCallers && this.#options.clock.wallMs - dueMs > onTimeMs;
+    return this.#hasCallers && this.#options.clock.ownWallMs - dueMs > onTimeMs;
   }
 
   /** The key limit of a commit that starts with this entry. */
   #keysMax(first: Due): number {
     const atFullSpeed = Math.min(
       limits.transactionKeysMax,
-      keysPerCommit + (this.#options.clock.wallMs - first.dueMs) / behindMsPerKey,
+      keysPerCommit + (this.#options.clock.ownWallMs - first.dueMs) / behindMsPerKey,
     );
     return this.#givesWay(first) ? Math.min(atFullSpeed, Math.max(keysBesideOthers, this.#credit)) : atFullSpeed;
   }
@@ -180,7 +181,7 @@ export class Sweeper {
       outbox,
       nowMs,
     } = this.#options;
-    const byMs = Math.max(0, clock.wallMs - pass.lagMs);
+    const byMs = Math.max(0, clock.ownWallMs - pass.lagMs);
     const isLate = pass === this.#late;
     const dues: Due[] = [];
     const passedMax = this.#hasCallers ? passedBesideOthers : passedPerStep;
@@ -216,7 +217,7 @@ export class Sweeper {
     const entriesMax = windowEntries[this.#hasCallers ? 'besideOthers' : 'alone'];
     const { from } = this.#prompt;
     const places: string[] = [];
-    for (const place of store.past.due.places(from, Math.max(0, clock.wallMs - onTimeMs)))
+    for (const place of store.past.due.places(from, Math.max(0, clock.ownWallMs - onTimeMs)))
       if (places.push(place) >= entriesMax) break;
     if (places.length === 0) return;
     this.#prompt.from = `${places.at(-1) as string}\0`;

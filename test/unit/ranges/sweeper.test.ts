@@ -20,7 +20,7 @@ function replica(self: string, keys: number, hasForegroundWork = false) {
     for (let i = from; i < to; i++) store.install(partitionOf(`k${i}`), `k${i}`, ++version, value);
   };
   write(0, keys, 1);
-  const [members, free, clock] = [['n1', 'n2', 'n3'], { holderOf: () => null }, { wallMs: 0 }];
+  const [members, free, clock] = [['n1', 'n2', 'n3'], { holderOf: () => null }, { ownWallMs: 0 }];
   const paced: (() => void)[] = [];
   const pacer = {
     hasForegroundWork,
@@ -34,7 +34,7 @@ function replica(self: string, keys: number, hasForegroundWork = false) {
     store,
     clock,
     pacer,
-    nowMs: () => clock.wallMs,
+    nowMs: () => clock.ownWallMs,
     ledger: { locks: free, rangeLocks: free },
     outbox: { isUp: () => true },
     topology: {
@@ -55,7 +55,7 @@ function replica(self: string, keys: number, hasForegroundWork = false) {
     },
   } as unknown as SweeperOptions);
   const takenBy = (wallMs: number): number => {
-    clock.wallMs = wallMs;
+    clock.ownWallMs = wallMs;
     sweeper.tick();
     return taken;
   };
