@@ -151,7 +151,7 @@ describe('an encrypted directory', () => {
       keyId: keyIdOf(second),
       plainText: [],
       otherKey: [],
-      earlierDataKeys: ['audit', 'data', 'recovery-points/point'],
+      earlierDataKeys: ['data', 'recovery-points/point'],
     });
     await db.set(['key', 1], 'replaced');
     await db.close();

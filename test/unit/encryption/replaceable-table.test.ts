@@ -17,8 +17,10 @@ async function filled() {
   const [table, expected] = [open(), new Map()];
   const write = (entries) =>
     new Promise((resolve) => {
-      for (const [i, value] of entries)
-        value === null ? expected.delete(`${keyOf(i)}`) : expected.set(`${keyOf(i)}`, value);
+      for (const [i, value] of entries) {
+        if (value === null) expected.delete(`${keyOf(i)}`);
+        else expected.set(`${keyOf(i)}`, value);
+      }
       table.write(
         entries.map(([i, value]) => [keyOf(i), value === null ? null : Buffer.from(value)]),
         resolve,
@@ -73,9 +75,9 @@ it('is unchanged if a rewrite fails, or is ended by closing', async () => {
   };
   expect(await failureOf(rewrite(failAtTheEnd))).toBe(failure);
   await write([[1, 'later']]);
-  let closing;
-  const error = await failureOf(rewrite((rows) => rows > 0 && (closing ??= closed(table))));
-  await closing;
+  const closings = [];
+  const error = await failureOf(rewrite((rows) => rows > 0 && closings.push(closed(table))));
+  await Promise.all(closings);
   const reopened = open();
   onTestFinished(() => closed(reopened));
   expect([error.name, fs.existsSync(stage), rowsOf(all(reopened))]).toEqual(['AbortError', false, expected]);
