@@ -1,4 +1,4 @@
-/** Enqueues the jobs of a queue's schedules. One transaction enqueues a job and advances its schedule, so any number of consumers may try. */
+/** Enqueues the jobs of a queue's schedules. One transaction enqueues a job and advances its schedule, so all consumers may try. */
 import { DtpError } from '../../wire/errors.ts';
 import type { Transaction } from '../transaction.ts';
 import { Wakeup, type Consumer } from './consumer.ts';

@@ -1,5 +1,5 @@
 /** Executes sagas. Each action or compensation is a job, whose completion stores the progress and enqueues the next one. */
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { refuseUnknown } from '../../options.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { decodeValue, encodeValue } from '../../wire/values/values.ts';
@@ -111,7 +111,7 @@ function idempotencyKeyOf(id: string, { serial, cause }: SagaState): string {
   // An earlier attempt under 0.3.0 can only have used the id.
   if (serial === undefined && cause === undefined) return id;
   const direction = cause === undefined ? 'action' : 'compensation';
-  return createHash('sha256').update(`${serial} ${direction} ${id}`).digest('hex').slice(0, 32);
+  return hash('sha256', `${serial} ${direction} ${id}`).slice(0, 32);
 }
 
 /** Records a success whose claim was lost. Otherwise the next attempt could fail, and the saga would not compensate this step. */
