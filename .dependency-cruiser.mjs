@@ -45,6 +45,10 @@ room('client/adapters', '^client/adapters/', 'client/index');
 // A node's port needs only the dashboard's HTTP side and its types, which import nothing of the client.
 room('dashboard/site', '^client/dashboard/(site|model|worker-messages)[.]ts$');
 
+// Nodes and commands share one diagnosis, so it uses only those text formats of the commands that import nothing.
+room('text', '^client/cli/(output/(duration|escape-controls|size)|data/dates)[.]ts$');
+room('diagnosis', '^client/diagnosis/', 'client/wire', 'client', 'client/admin', 'dashboard/site', 'text');
+
 // A process's exclusive resources (its data directory and address) and its exit codes.
 room(
   'claims',
@@ -116,9 +120,19 @@ room(
   'reserved',
   'moves',
 );
-room('metrics', '^node/metrics/(?!(histogram|requests|series)[.]ts$)', ...rooms.status.imports, 'status');
+// The survey reads the rows of the layers with their own key layouts.
+room('survey', '^node/survey/', ...logic, 'ranges', 'ledger', 'access', 'client', 'client/layers');
+room(
+  'metrics',
+  '^node/metrics/(?!(histogram|requests|series)[.]ts$)',
+  ...rooms.status.imports,
+  'status',
+  'survey',
+  'diagnosis',
+);
 const all = [
   'metrics',
+  'survey',
   ...coordinator,
   'ranges',
   'expiry',
@@ -149,7 +163,8 @@ room('output', '^client/cli/output/output[.]ts$');
 // it.
 room(
   'client/cli',
-  '^client/cli/(?!output/output[.]ts$|(main|commands)[.]ts$|backup/|interchange/|recovery/|security/rekey)',
+  '^client/cli/(?!(output/(output|duration|escape-controls|size)|data/dates)[.]ts$|' +
+    '(main|commands)[.]ts$|backup/|interchange/|recovery/|security/rekey)',
   'client/layers',
   'client/index',
   'client/config',
@@ -157,6 +172,8 @@ room(
   'claims',
   'keyrings',
   'output',
+  'text',
+  'diagnosis',
   'router-of',
   'client/admin',
   'client/wire',

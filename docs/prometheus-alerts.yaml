@@ -3,12 +3,16 @@
 groups:
   - name: dtp-cluster
     rules:
+      # Service discovery drops a target that has no address, and its `up` then disappears.
       - alert: DtpClusterUnreachable
-        expr: max by (job) (up{job=~"dtp.*"}) == 0
+        expr: >-
+          max by (job) (up{job=~"dtp.*"}) == 0
+          or (max by (job) (max_over_time(up{job=~"dtp.*"}[1h])) unless max by (job) (up{job=~"dtp.*"}))
+          or absent(up{job=~"dtp.*"})
         for: 1m
         labels: { severity: page }
         annotations:
-          summary: No node of {{ $labels.job }} can be scraped
+          summary: No node of {{ or $labels.job "any cluster" }} can be scraped
           runbook: docs/runbook.md#no-node-responds
 
       # Reported by the other members, so it follows membership changes.
@@ -132,3 +136,97 @@ groups:
         annotations:
           summary: The certificate of {{ $labels.node }} of {{ $labels.cluster }} expires within 14 days
           runbook: docs/runbook.md#a-certificate-expires
+
+      - alert: DtpAuditLogUnwritable
+        expr: dtp_audit_log_writable == 0
+        for: 30s
+        labels: { severity: page }
+        annotations:
+          summary: '{{ $labels.node }} of {{ $labels.cluster }} cannot write its audit log, and refuses audited requests'
+          runbook: docs/runbook.md#the-audit-log-fails
+
+      - alert: DtpAuditLogTampered
+        expr: dtp_audit_log_tampered_files > 0
+        labels: { severity: page }
+        annotations:
+          summary: 'Another program changed the audit log of {{ $labels.node }} of {{ $labels.cluster }}'
+          runbook: docs/runbook.md#the-audit-log-fails
+
+      - alert: DtpBranchesDamaged
+        expr: max by (cluster, participant) (dtp_branches_damaged) > 0
+        labels: { severity: page }
+        annotations:
+          summary: '{{ $value }} branches in {{ with $labels.participant }}participant {{ . }}{{ else }}a participant{{ end }} of {{ $labels.cluster }} ended against the decision'
+          runbook: docs/runbook.md#a-branch-stays-open
+
+      - alert: DtpBranchesOpen
+        expr: max by (cluster, participant) (dtp_branches_overdue) > 0
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: '{{ $value }} branches hold locks in {{ with $labels.participant }}participant {{ . }}{{ else }}a participant{{ end }} of {{ $labels.cluster }}'
+          runbook: docs/runbook.md#a-branch-stays-open
+
+      - alert: DtpSagasStuck
+        expr: max by (cluster, saga) (dtp_sagas_stuck) > 0
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $value }} runs of {{ with $labels.saga }}saga {{ . }}{{ else }}a saga{{ end }} of {{ $labels.cluster }} are stuck'
+          runbook: docs/runbook.md#a-saga-is-stuck
+
+      - alert: DtpSagaWaiting
+        expr: max by (cluster, saga) (dtp_saga_wait_seconds) > 900
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'A step of {{ with $labels.saga }}saga {{ . }}{{ else }}a saga{{ end }} of {{ $labels.cluster }} has been due for {{ $value | humanizeDuration }}'
+          runbook: docs/runbook.md#work-waits-for-a-worker
+
+      - alert: DtpQueueWaiting
+        expr: max by (cluster, queue) (dtp_queue_wait_seconds) > 900
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'A message of {{ with $labels.queue }}queue {{ . }}{{ else }}a queue{{ end }} of {{ $labels.cluster }} has been due for {{ $value | humanizeDuration }}'
+          runbook: docs/runbook.md#work-waits-for-a-worker
+
+      - alert: DtpMessagesStuck
+        expr: max by (cluster, queue) (dtp_queue_stuck_messages) > 0
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'No worker accepts {{ $value }} messages of {{ with $labels.queue }}queue {{ . }}{{ else }}a queue{{ end }} of {{ $labels.cluster }}'
+          runbook: docs/runbook.md#work-waits-for-a-worker
+
+      - alert: DtpDeadLetters
+        expr: max by (cluster, queue) (dtp_queue_dead_letters) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: 'There are {{ $value }} dead letters in {{ with $labels.queue }}queue {{ . }}{{ else }}a queue{{ end }} of {{ $labels.cluster }}'
+          runbook: docs/runbook.md#a-queue-has-dead-letters
+
+      - alert: DtpLedgerBacklog
+        expr: max by (cluster) (dtp_ledger_unsealed_seconds) > 300
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'The ledger of {{ $labels.cluster }} has not sealed a change for {{ $value | humanizeDuration }}'
+          runbook: docs/runbook.md#the-ledger-is-not-sealed
+
+      - alert: DtpBackupOverdue
+        expr: max by (cluster) (dtp_backup_age_seconds) > 26 * 3600
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.cluster }} has had no backup for {{ $value | humanizeDuration }}'
+          runbook: docs/runbook.md#there-is-no-recent-backup
+
+      # The lasting problems that have no rule of their own.
+      - alert: DtpProblem
+        expr: max by (cluster, problem) (dtp_problem{problem=~"encryption|history|loading|logins|survey-incomplete|tls|transactions-in-doubt"}) > 0
+        for: 1h
+        labels: { severity: ticket }
+        annotations:
+          summary: 'dtp status has reported the problem "{{ $labels.problem }}" for an hour in {{ $labels.cluster }}'
+          runbook: docs/runbook.md#another-problem-lasts

@@ -15,6 +15,7 @@ type Subscriber = { [N in keyof Parts]: keyof Parts[N] & keyof Component extends
 /** Sending watermarks more often frees memory sooner, and writes a little more journal. */
 const marksIntervalMs = 100;
 const claimsIntervalMs = 1_000;
+const sampleIntervalMs = 1_000;
 
 export function componentsOf(
   parts: Parts,
@@ -76,6 +77,7 @@ export function componentsOf(
     watermarks: { peerUp: () => watermarks.peerUp(), tick: every(marksIntervalMs, () => watermarks.tick()) },
     notices: parts.notices,
     series: parts.series,
+    status: { tick: every(sampleIntervalMs, () => parts.status.sample()) },
     closedIncarnations: {
       tick: every(claimsIntervalMs, () => {
         if (store.admission.refusal === null) closedIncarnations.tick();

@@ -127,9 +127,10 @@ const ofBackups = ({ backupReads, blockAnswers }: Parts): PeerHandlers => ({
   [Tag.unscannedBlock]: (from, message) => backupReads.onUnscanned(from, message),
 });
 
-const ofBackupCommands = ({ backupReads, loadRequests }: Parts): ClientHandlers => ({
+const ofBackupCommands = ({ backupReads, lastBackup, loadRequests }: Parts): ClientHandlers => ({
   [Tag.backupLeaves]: (client, message) => backupReads.onRequest(client, message),
   [Tag.backupRows]: (client, message) => backupReads.onRequest(client, message),
+  [Tag.backupTaken]: (client, message) => lastBackup.onTaken(client, message),
   [Tag.setLoadMark]: (client, message) => loadRequests.onSetMark(client, message),
   [Tag.loadBlock]: (client, message) => loadRequests.onBlock(client, message),
   [Tag.inspectLoad]: (client, message) => loadRequests.onInspect(client, message),
@@ -182,6 +183,8 @@ const ofOperators = (
     auditLog,
     recoveryPoints,
     status,
+    surveyor,
+    authorizer,
     levels,
     timeline,
     proposals,
@@ -207,7 +210,11 @@ const ofOperators = (
   [Tag.settle]: (client, message) => operatorDecision.onSettle(client, message),
   [Tag.status]: (client, message) =>
     client.send([Tag.statusIs, message[1], status.answer(namesOf(message)['activity'])]),
-  [Tag.progressWanted]: (client, [, request]) => client.send([Tag.statusIs, request, status.ofChange]),
+  [Tag.progressWanted]: (client, message) => {
+    if (namesOf(message)['survey'] !== true) return client.send([Tag.statusIs, message[1], status.ofChange]);
+    const rights = authorizer.rightsOf(client);
+    surveyor.refresh(() => client.send([Tag.statusIs, message[1], { survey: surveyor.latest(rights) }]));
+  },
   [Tag.explain]: (client, [, request, node, incarnation, number]) =>
     client.send([Tag.explained, request, trace.of({ node, incarnation, number })]),
   [Tag.recent]: (client, [, request, count]) =>

@@ -147,6 +147,7 @@ export class Node {
     this.#parts?.expiry.stop();
     this.#parts?.turnBudget.stop();
     this.#parts?.ledgerService.stop();
+    this.#parts?.surveyor.stop();
     this.#parts?.pacer.stop();
     this.#runtime.log.info({}, 'stopping');
     // What was sent leaves at the end of this turn.

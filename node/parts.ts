@@ -50,6 +50,7 @@ import { ClusterTimeline } from './reserved/cluster-timeline.ts';
 import { Notices } from './reserved/notices.ts';
 import { OwnCommits } from './reserved/own-commits.ts';
 import type { Runtime } from './runtime/runtime.ts';
+import { Surveyor } from './survey/surveyor.ts';
 import { slotOf } from './store/hash.ts';
 import type { Store } from './store/store.ts';
 import { PeerIdentities } from './rejoin/peer-identities.ts';
@@ -140,6 +141,7 @@ export interface Parts extends RangeParts, AccessParts, BackupParts {
   readonly auditLog: AuditLog;
   readonly audits: Audits;
   readonly auditRelay: AuditRelay;
+  readonly surveyor: Surveyor;
   readonly status: Status;
   readonly requests: RequestCounters;
   readonly series: Series;
@@ -194,7 +196,9 @@ export function assemble(given: Surroundings): Parts {
   const movers = moversOf(given, common, { ...basis, ...servants, ...rejoining });
   healers.exchange.takeErrandsFrom(rejoining.resync, movers.learner);
   const clientRanges = new ClientRanges({ ...common, ...basis, expiry: servants.expiry, timeline: reserved.timeline, pageRowsMax });
-  const backups = backupPartsOf({ ...common, ...basis, ...reserved, ownCommits: new OwnCommits({ ...common, ...servants }), pageRowsMax });
+  const backups = backupPartsOf({
+    ...common, ...basis, ...reserved, startedAtMs: given.startedAtMs, ownCommits: new OwnCommits({ ...common, ...servants }), pageRowsMax,
+  });
   const ledgerService = new LedgerService({
     ...common, ...basis, ...servants, ...reserved, pageRowsMax, randomUint32: () => runtime.randomUint32(),
     ownCommits: new OwnCommits({ topology, commits: servants.commits }),
@@ -202,7 +206,8 @@ export function assemble(given: Surroundings): Parts {
   const auditLog = new AuditLog({
     ...common, ...reserved, runtime, levels, commits: servants.commits, login: given.login, settings: given.audit ?? undefined,
   });
-  const features = { clientRanges, ledgerService, auditLog, ...backups };
+  const surveyor = new Surveyor({ ...common, ...ranges, ...reserved, pageRowsMax });
+  const features = { surveyor, clientRanges, ledgerService, auditLog, ...backups };
   const parts = { ...features, ...basis, ...healers, ...servants, ...rejoining, ...reserved, ...movers };
   return { ...parts, ...administrationOf(given, common, parts) };
 }
@@ -359,7 +364,7 @@ function administrationOf(
   const series = new Series({ runtime, requests: parts.requests, flushLatency: store.diskHealth.latency.journal });
   const sources = { ...common, ...parts, runtime, recoveryPoints, clients, startedAtMs, writtenView, series };
   const status = new Status(sources);
-  const metrics = new Metrics(sources);
+  const metrics = new Metrics({ ...sources, status });
   const audits = new Audits({
     ...common, pacer, exchangeSoon: exchangeWithAll, status: () => status.report,
     after: (delayMs, action) => runtime.after(delayMs, action),

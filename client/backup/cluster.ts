@@ -16,6 +16,7 @@ import { limits } from '../wire/limits.ts';
 import { levelOfBackupBlocks } from '../wire/messages/backup-messages.ts';
 import { unpackRows } from '../wire/messages/packed-rows.ts';
 import { RangeFlag } from '../wire/messages/range-messages.ts';
+import { levelOfBackupRecord } from '../wire/messages/survey.ts';
 import type { Key, Version } from '../wire/messages/transaction.ts';
 import { BatchCall, type Put } from './batch-call.ts';
 import { drawLine } from './new-timeline.ts';
@@ -190,6 +191,13 @@ export class RawCluster {
       while (expired.length >= expiriesPerRequest) await send();
     }
     if (expired.length > 0) await send();
+  }
+
+  /** Lets the nodes report the age of the last backup. Below feature level 4 they cannot, and it does nothing. */
+  async recordBackup(atMs: number): Promise<void> {
+    const nodes = await statusOfMembers(this.#router, this.#options);
+    if (nodes.some(({ level }) => (level?.cluster ?? 1) >= levelOfBackupRecord))
+      await this.calls.askAny(0, (request) => [Tag.backupTaken, request, atMs], Tag.statusIs);
   }
 
   /** A cluster that has never had logins refuses requests for its users. */

@@ -1,9 +1,11 @@
 /** Reads queues, their dead letters, and the branches that are in doubt in other databases. */
 import { escapeControls } from '../cli/output/escape-controls.ts';
+import { commandWith } from '../diagnosis/problem.ts';
 import type { Database, QueueStatus } from '../index.ts';
 import { needsAttention } from '../layers/join/survey.ts';
+import { emptySurvey, type Survey } from '../wire/messages/survey.ts';
 import type { BranchRow, Features, QueueDetails, QueueRow } from './model.ts';
-import { clip, commandWith, problemOf, valueLine } from './text.ts';
+import { clip, problemOf, valueLine } from './text.ts';
 
 const branchesMax = 100;
 const deadLettersMax = 20;
@@ -27,6 +29,23 @@ export async function readFeatures(db: Database): Promise<Features> {
     branchesOf(db).catch(problemOf),
   ]);
   return { atMs: Date.now(), queues, branches };
+}
+
+/** Stands in for a node's survey if the nodes are of 0.3.0, or the user lacks the operate right. */
+export function surveyIn({ queues, branches }: Features): Survey {
+  const open = 'error' in branches ? [] : branches;
+  const participants = [...new Set(open.map(({ participant }) => participant))].map((name) => {
+    const own = open.filter(({ participant }) => participant === name);
+    const damaged = own.filter(({ state }) => state === 'damaged').length;
+    return { name, damaged, overdue: own.length - damaged };
+  });
+  const figures = ('error' in queues ? [] : queues).map(({ name, deadLetters }) => ({
+    name,
+    deadLetters,
+    waitMs: 0,
+    stuck: 0,
+  }));
+  return { ...emptySurvey, queues: figures, participants };
 }
 
 export async function readQueue(db: Database, name: string): Promise<QueueDetails> {

@@ -1,19 +1,22 @@
 /** The live stream of one login. It polls the nodes once a second for all its pages, and only while one is open. */
 import { statusInquiry, statusOfMembers } from '../admin/status.ts';
+import { surveyOf } from '../admin/survey.ts';
+import { formatKey } from '../cli/data/keys.ts';
 import { tuningRows } from '../cli/output/tuning-text.ts';
 import type { Router } from '../connection/routing.ts';
+import { allClear, availabilityOf, diagnose } from '../diagnosis/diagnose.ts';
 import type { Database } from '../index.ts';
 import { routerOf } from '../router-of.ts';
 import type { ActivityCursor } from '../wire/messages/activity.ts';
 import { addNames } from '../wire/messages/fields.ts';
-import { allClear, availabilityOf, clusterAttention, featureAttention, type ClusterState } from './attention.ts';
+import type { Survey } from '../wire/messages/survey.ts';
 import { Charts } from './charts.ts';
-import { readFeatures } from './features.ts';
+import { readFeatures, surveyIn } from './features.ts';
 import type { AttentionItem, Features, Overview, Problem, Update } from './model.ts';
-import type { NodeReport } from './node-report.ts';
+import type { NodeReport } from '../diagnosis/node-report.ts';
 import { NodeTable } from './nodes.ts';
 import { Operations } from './operations.ts';
-import { ReplicaGroups } from './replicas.ts';
+import { ReplicaGroups } from '../diagnosis/replicas.ts';
 import type { Subscriber } from './site.ts';
 import { problemOf } from './text.ts';
 import type { Traces } from './traces.ts';
@@ -26,6 +29,7 @@ const featuresIntervalMsMin = 15_000;
 /** Counting deep queues is expensive, so the pause is at least this multiple of the time that it took. */
 const featuresPauseFactor = 100;
 const featuresIntervalMsMax = 600_000;
+const surveyIntervalMs = 15_000;
 
 export class Feed {
   readonly #db: Database;
@@ -44,7 +48,8 @@ export class Feed {
   #features: Features | undefined;
   #sentFeatures: Features | undefined;
   #featuresDueAtMs = 0;
-  #inDoubtSinceMs: number | null = null;
+  #survey: Survey | null = null;
+  #surveyDueAtMs = 0;
 
   constructor(db: Database, traces: Traces) {
     this.#db = db;
@@ -63,6 +68,7 @@ export class Feed {
   /** Reads queues and branches with the next poll, unless they are being read. */
   refreshFeatures(): void {
     if (this.#featuresDueAtMs !== Infinity) this.#featuresDueAtMs = 0;
+    if (this.#surveyDueAtMs !== Infinity) this.#surveyDueAtMs = 0;
   }
 
   async #poll(): Promise<void> {
@@ -84,7 +90,8 @@ export class Feed {
         setTimeout(resume, Math.max(0, startedAtMs + intervalMs - performance.now())).unref(),
       );
     }
-    this.#last = this.#inDoubtSinceMs = null;
+    this.#last = this.#survey = null;
+    if (this.#surveyDueAtMs !== Infinity) this.#surveyDueAtMs = 0;
     this.#isPolling = false;
   }
 
@@ -102,22 +109,31 @@ export class Feed {
       performance.now() + Math.min(featuresIntervalMsMax, Math.max(featuresIntervalMsMin, pauseMs));
   }
 
+  async #readSurvey(nodes: readonly NodeReport[]): Promise<void> {
+    this.#surveyDueAtMs = Infinity;
+    this.#survey = await surveyOf(this.#router, nodes);
+    this.#surveyDueAtMs = performance.now() + (this.#survey?.error === null ? surveyIntervalMs : 2 * intervalMs);
+  }
+
   async #update(): Promise<Update> {
     let overview: Overview | Problem;
-    let state: ClusterState | undefined;
-    let attention: AttentionItem[] = [];
+    let nodes: readonly NodeReport[] = [];
     try {
-      state = this.#stateOf(await this.#ask());
-      overview = this.#overviewOf(state);
-      attention = clusterAttention(state);
+      nodes = await this.#ask();
+      overview = this.#overviewOf(nodes);
+      if (performance.now() >= this.#surveyDueAtMs) void this.#readSurvey(nodes);
     } catch (error) {
       // Usually the user lacks the operate right, and then must not see earlier figures either.
       overview = problemOf(error);
       this.#charts = new Charts();
       this.#cursors.clear();
+      this.#survey = null;
     }
-    if (this.#features !== undefined) attention.push(...featureAttention(this.#features));
-    if (attention.length === 0 && state !== undefined && !('error' in overview)) attention.push(allClear(state));
+    const survey = this.#survey ?? (this.#features === undefined ? null : surveyIn(this.#features));
+    const attention = diagnose({ nodes, groups: this.#currentGroups, survey, formatKey }).map(
+      (problem): AttentionItem => ({ ...problem, details: problem.details.filter((line) => line !== problem.title) }),
+    );
+    if (attention.length === 0 && !('error' in overview)) attention.push(allClear({ nodes }));
     const features = this.#features === this.#sentFeatures ? undefined : this.#features;
     this.#sentFeatures = this.#features;
     const atMs = Date.now();
@@ -137,17 +153,15 @@ export class Feed {
     return statusOfMembers(this.#router, { timeoutMs }, { ...statusInquiry, message });
   }
 
-  #stateOf(nodes: readonly NodeReport[]): ClusterState {
+  get #currentGroups(): ReplicaGroups {
     const router = this.#router;
     if (this.#groups?.view !== router.view)
       this.#groups = new ReplicaGroups(router.view, (each) => router.groupOf(each));
-    const isInDoubt = nodes.some(({ transactions }) => (transactions?.inDoubt ?? 0) > 0);
-    this.#inDoubtSinceMs = isInDoubt ? (this.#inDoubtSinceMs ?? performance.now()) : null;
-    return { nodes, groups: this.#groups, inDoubtForMs: performance.now() - (this.#inDoubtSinceMs ?? Infinity) };
+    return this.#groups;
   }
 
-  #overviewOf(state: ClusterState): Overview {
-    const { nodes, groups } = state;
+  #overviewOf(nodes: readonly NodeReport[]): Overview {
+    const groups = this.#currentGroups;
     const nowMs = Date.now();
     for (const { id, activity } of nodes) {
       if (activity === undefined) continue;
@@ -157,7 +171,7 @@ export class Feed {
     const transactions = this.#transactions.update(nodes, nowMs);
     this.#traces.keep(transactions.slowest.map(({ transaction }) => transaction));
     return {
-      availability: availabilityOf(state),
+      availability: availabilityOf(nodes, groups),
       ...this.#nodes.update(nodes, groups, nowMs),
       operations: this.#operations.update(nodes, nowMs),
       transactions,

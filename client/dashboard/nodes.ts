@@ -2,9 +2,9 @@
 import { duration } from '../cli/output/duration.ts';
 import { stateOf } from '../cli/output/status-text.ts';
 import type { NodeRow, Overview } from './model.ts';
-import { isRunning, type NodeReport } from './node-report.ts';
-import type { ReplicaGroups } from './replicas.ts';
-import { plural } from './text.ts';
+import { isRunning, type NodeReport } from '../diagnosis/node-report.ts';
+import type { ReplicaGroups } from '../diagnosis/replicas.ts';
+import { plural } from '../diagnosis/problem.ts';
 
 const levels = { red: 'critical', yellow: 'warning', green: 'ok' } as const;
 const eventWindowMs = 300_000;

@@ -2,7 +2,7 @@
 import { progressIn } from '../admin/change-wait.ts';
 import type { Work } from '../index.ts';
 import type { Operation } from './model.ts';
-import type { NodeReport } from './node-report.ts';
+import type { NodeReport } from '../diagnosis/node-report.ts';
 
 /** Partitions are switched in slices that are several seconds apart. */
 const rateWindowMs = 20_000;

@@ -35,21 +35,6 @@ export function valueText(value: unknown): string {
   return clip(escapeControlsInLines(inspect(value, options)), valueCharactersMax);
 }
 
-/** Quotes a user's text for a POSIX shell. */
-export function shellWord(text: string): string {
-  return /^[\w.:@/-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
-}
-
-/** A `dtp` command whose arguments are a user's text, which must not be taken for an option either. */
-export function commandWith(command: string, ...words: string[]): string {
-  const separator = words.some((word) => word.startsWith('-')) ? ['--'] : [];
-  return ['npx dtp', command, ...separator, ...words.map(shellWord)].join(' ');
-}
-
 export function problemOf(error: unknown): Problem {
   return { error: clip(escapeControls(error instanceof Error ? error.message : String(error)), 1_000) };
-}
-
-export function plural(count: number, noun: string, nouns = `${noun}s`): string {
-  return `${count.toLocaleString('en-US')} ${count === 1 ? noun : nouns}`;
 }

@@ -1,7 +1,7 @@
 /** Waiting transactions, and the slowest commits and most contended keys of the last minute, from all nodes. */
 import { activityWindowMs, type ContendedKey, type SlowCommit, type WaitingCommit } from '../wire/messages/activity.ts';
 import type { Transactions } from './model.ts';
-import type { NodeReport } from './node-report.ts';
+import type { NodeReport } from '../diagnosis/node-report.ts';
 import { clip, encodedKeyText } from './text.ts';
 
 const rowsMax = 5;

@@ -21,6 +21,7 @@ import type { Store } from '../store/store.ts';
 import { Backlog } from './backlog.ts';
 import { permissions, withFairTurn, type ClientTag, type ClusterFacts, type PermissionCheck } from './permissions.ts';
 import { UserQuota } from './quota.ts';
+import { allRights, type Rights } from './rights.ts';
 import { Users, type Identity } from './users.ts';
 import { AuthenticatedClient, type ClientSession } from './authenticated-client.ts';
 
@@ -121,6 +122,11 @@ export class Authorizer {
     this.#clients.delete(caller);
     client.closed();
     this.#departed.set(client, this.#options.runtime.clock.monotonicMs() + limits.deadlineMsMax);
+  }
+
+  /** A client without a login is admitted only where it may do everything. */
+  rightsOf(caller: Caller): Rights {
+    return this.#clients.get(caller)?.rights ?? allRights;
   }
 
   nameOf(caller: Caller): string | undefined {

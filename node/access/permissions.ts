@@ -65,6 +65,7 @@ export const permissions = {
   [Tag.watch]: range,
   [Tag.backupLeaves]: backUp,
   [Tag.backupRows]: backUp,
+  [Tag.backupTaken]: backUp,
   // A lease belongs to one session (commit/coordinator/reservations.ts).
   [Tag.giveUp]: anyLogin,
   [Tag.resolve]: unless(hasTicket, admin('ask for the outcome of a transaction without its ticket')),

@@ -9,6 +9,7 @@ import type { LoginMonitor } from '../access/login-monitor.ts';
 import type { Exchange } from '../anti-entropy/exchange.ts';
 import type { Scrub } from '../anti-entropy/scrub.ts';
 import type { TombstoneCollection } from '../anti-entropy/tombstone-collection.ts';
+import type { BackupStatus } from '../../client/wire/messages/survey.ts';
 import type { Clients } from '../clients/clients.ts';
 import type { CommitCore } from '../commit/core.ts';
 import type { CoordinatorAffinity } from '../commit/coordinator/affinity.ts';
@@ -35,7 +36,8 @@ export interface StatusOptions extends ChangeStatusSources, ActivityOptions {
   readonly ledger: Ledger;
   readonly clients: Clients;
   readonly loginMonitor: LoginMonitor;
-  readonly auditLog: { readonly status: object | undefined };
+  readonly auditLog: { readonly status: { readonly error: string | null; readonly tamperedFiles: number } | undefined };
+  readonly lastBackup: { readonly status: BackupStatus | undefined };
   readonly levels: Levels;
   readonly placement: PlacementAgreement;
   readonly timeline: ClusterTimeline;
@@ -62,9 +64,16 @@ export interface StatusOptions extends ChangeStatusSources, ActivityOptions {
 
 export class Status {
   readonly #options: StatusOptions;
+  #inDoubtSinceMs: number | null = null;
 
   constructor(options: StatusOptions) {
     this.#options = options;
+  }
+
+  /** Call it about once a second. */
+  sample(): void {
+    const { core, nowMs } = this.#options;
+    this.#inDoubtSinceMs = core.inDoubtCount > 0 ? (this.#inDoubtSinceMs ?? nowMs()) : null;
   }
 
   /** Only the progress of a membership change. It omits the digest in particular, which reads all partitions. */
@@ -74,13 +83,13 @@ export class Status {
 
   /** The dashboard sends `cursors`, and gets the recent activity too. */
   answer(cursors: unknown): Record<string, unknown> {
-    return cursors === undefined ? this.report : { ...this.#summary, activity: activityOf(this.#options, cursors) };
+    return cursors === undefined ? this.report : { ...this.summary, activity: activityOf(this.#options, cursors) };
   }
 
   get report(): Record<string, unknown> {
     const { store, peers } = this.#options;
     return {
-      ...this.#summary,
+      ...this.summary,
       messages: peers.sent,
       frames: peers.frames,
       /** Equal on nodes that replicate the same partitions and hold the same versions. */
@@ -90,14 +99,16 @@ export class Status {
   }
 
   /** Omits what is long or costly, and of no use to the dashboard. */
-  get #summary(): Record<string, unknown> {
+  get summary(): Record<string, unknown> {
     const { topology, store, clients, levels, timeline, peers, exchange, collection, scrub, nowMs, startedAtMs } =
       this.#options;
     const { dataBytes } = store;
+    const freeBytes = freeBytesOf(this.#options.runtime);
     const port = this.#options.runtime.portStatus?.();
     const encryption = this.#encryption;
     const { status: access } = this.#options.loginMonitor;
     const { status: audit } = this.#options.auditLog;
+    const { status: backup } = this.#options.lastBackup;
     return {
       id: topology.self,
       incarnation: store.incarnation,
@@ -125,6 +136,8 @@ export class Status {
       /** Not null while a bulk load has closed the cluster (backup/loading.ts). */
       loading: this.#options.loading.status,
       clients: clients.size,
+      ...(Number.isFinite(clients.max) && { clientsMax: clients.max }),
+      ...(backup !== undefined && { backup }),
       ...(port !== undefined && { port }),
       ...(access !== undefined && { access }),
       ...(encryption !== undefined && { encryption }),
@@ -140,7 +153,12 @@ export class Status {
       ...(store.past.isKept && { history: this.#history }),
       scrub: { ...scrub.counters },
       ...(dataBytes !== undefined && { dataBytes }),
-      disk: { ...store.diskHealth.status, refusal: store.admission.refusal },
+      disk: {
+        ...store.diskHealth.status,
+        refusal: store.admission.refusal,
+        damagedRows: store.stats.damagedRows,
+        ...(freeBytes !== undefined && { freeBytes }),
+      },
     };
   }
 
@@ -206,6 +224,7 @@ export class Status {
     return {
       inFlight: commits.pendingCount,
       inDoubt: this.#options.core.inDoubtCount,
+      inDoubtForMs: this.#inDoubtSinceMs === null ? 0 : Math.round(this.#options.nowMs() - this.#inDoubtSinceMs),
       locks: ledger.locks.size + ledger.rangeLocks.size,
       records: ledger.recordCount,
       outcomesKeptMs: Math.round(ledger.outcomesKeptMs),
@@ -234,5 +253,14 @@ export class Status {
         at: atMs,
         node,
       }));
+  }
+}
+
+/** The other figures matter most when the disk fails. */
+export function freeBytesOf({ disk }: Pick<Runtime, 'disk'>): number | undefined {
+  try {
+    return disk.freeBytes?.();
+  } catch {
+    return undefined;
   }
 }

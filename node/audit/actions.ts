@@ -68,6 +68,7 @@ export const actions: { readonly [K in ClientTag]: Action<MessageOf<K>> } = {
   [Tag.watch]: ranged('watch'),
   [Tag.backupLeaves]: transfer('back-up'),
   [Tag.backupRows]: transfer('back-up'),
+  [Tag.backupTaken]: transfer('back-up'),
   [Tag.giveUp]: ordinary('write'),
   [Tag.resolve]: {
     name: 'query-outcome',

@@ -6,7 +6,7 @@
 import { ticksPerMs } from '../../client/wire/instants.ts';
 import { AbortReason } from '../../client/wire/messages/messages.ts';
 import { presentRelease } from '../../client/wire/release.ts';
-import type { StatusOptions } from '../admin/status.ts';
+import { freeBytesOf, type StatusOptions } from '../admin/status.ts';
 import type { Topology } from '../membership/topology.ts';
 import { changeStatusOf } from '../moves/change-status.ts';
 import type { Runtime } from '../runtime/runtime.ts';
@@ -34,7 +34,9 @@ const abortReasons: Record<AbortReason, string> = {
 export function familiesOf(sources: MetricSources, isReady: boolean): Family[] {
   return [
     gauge('dtp_node_ready', '1 if /readyz reports the node as ready.', Number(isReady)),
-    ...[ofNode, ofRequests, ofTransactions, ofMembers, ofReplicas, ofStorage].flatMap((part) => part(sources)),
+    ...[ofNode, ofRequests, ofTransactions, ofMembers, ofReplicas, ofStorage, ofSafeguards].flatMap((part) =>
+      part(sources),
+    ),
   ];
 }
 
@@ -189,11 +191,14 @@ function ofStorage({ store, runtime, expiry }: MetricSources): Family[] {
   ];
 }
 
-/** The other metrics matter most when the disk fails. */
-function freeBytesOf({ disk }: Pick<Runtime, 'disk'>): number | undefined {
-  try {
-    return disk.freeBytes?.();
-  } catch {
-    return undefined;
-  }
+function ofSafeguards({ auditLog: { status: audit }, lastBackup: { status: backup } }: MetricSources): Family[] {
+  return [
+    gauge('dtp_audit_log_writable', '0 while the audit log cannot be written.', audit && Number(audit.error === null)),
+    gauge('dtp_audit_log_tampered_files', 'Audit files that another program changed or deleted.', audit?.tamperedFiles),
+    gauge(
+      'dtp_backup_age_seconds',
+      'The age of the last backup; the uptime if none is recorded.',
+      backup && backup.ageMs / 1_000,
+    ),
+  ];
 }

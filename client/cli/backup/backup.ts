@@ -164,9 +164,14 @@ async function takeOne(directory: string, options: BackupOptions, terminal: Term
   const { backup, removed } = await withCluster(options, terminal, async (cluster, onProgress) => {
     await checkEncryption(cluster, options);
     await (isSingle ? folder : folder.folder(unfinishedName)).discardMismatchedDraft();
-    return isSingle
+    const taken = isSingle
       ? { backup: await takeBackup(cluster, folder, { since, at, format, onProgress, onNote }), removed: [] }
-      : extendSeries(cluster, folder, { keep, fullEvery, mayBuildOn, format, onProgress, onNote });
+      : await extendSeries(cluster, folder, { keep, fullEvery, mayBuildOn, format, onProgress, onNote });
+    await cluster.recordBackup(Date.parse(taken.backup.manifest.time)).catch((error: unknown) => {
+      if (!(error instanceof DtpError)) throw error;
+      onNote(`The backup is complete, but the cluster could not record its time: ${error.message}`);
+    });
+    return taken;
   });
   if (json === true) return terminal.out(JSON.stringify({ ...backupAsJson(backup), removed }));
   terminal.out(backupInWords(backup));

@@ -2,7 +2,7 @@
 import type { NodeStatus } from '../../index.ts';
 import { Placement } from '../../wire/placement/placement.ts';
 import type { View } from '../../wire/placement/view.ts';
-import { describeOutOfSync } from '../output/status-text.ts';
+import { describeOutOfSync } from '../../diagnosis/node-text.ts';
 
 /**
  * Returns the members whose absence leaves a group without a majority. The status does not list partitions, so a node

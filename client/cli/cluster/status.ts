@@ -1,5 +1,10 @@
 /** `dtp status`: what every node says of itself, side by side. */
 import type { Command } from 'commander';
+import { surveyOf } from '../../admin/survey.ts';
+import { diagnose } from '../../diagnosis/diagnose.ts';
+import { ReplicaGroups } from '../../diagnosis/replicas.ts';
+import { routerOf } from '../../router-of.ts';
+import { formatKey } from '../data/keys.ts';
 import { untilComplete, withConnectionOptions, withDatabase } from '../connection.ts';
 import type { ConnectionOptions } from '../connection.ts';
 import { exitCodes } from '../exit-codes.ts';
@@ -16,16 +21,22 @@ export function registerStatus(program: Command, terminal: Terminal, finish: (co
   const command = program
     .command('status')
     .summary('show the state of all nodes')
-    .description('Show each node: its share of the data, its transactions in progress, and its replication lag. Exits with 1 if a node does not answer.')
+    .description('Show each node: its share of the data, its transactions in progress, and its replication lag. Then list the cluster’s problems. Exits with 1 if a node does not answer.')
     .option('--tuning', 'show the values that the nodes adapt by themselves instead')
     .addHelpText('after', columnsHelp);
   withConnectionOptions(command).action(async (options: Options) => finish(await status(options, terminal)));
 }
 
 async function status(options: Options, terminal: Terminal): Promise<number> {
-  const nodes = await withDatabase(options, (db) => untilComplete(() => db.status({ timeoutMs: answerMs }), (all) => all.every((node) => node.reachable)));
+  const state = await withDatabase(options, async (db) => {
+    const nodes = await untilComplete(() => db.status({ timeoutMs: answerMs }), (all) => all.every((node) => node.reachable));
+    const router = routerOf(db);
+    const groups = new ReplicaGroups(router.view, (partition) => router.groupOf(partition));
+    return { nodes, groups, formatKey, survey: options.tuning === true ? null : await surveyOf(router, nodes) };
+  });
+  const { nodes, survey } = state;
   const answering = nodes.filter((node) => node.reachable);
-  if (options.json === true) terminal.out(JSON.stringify({ nodes }));
-  else for (const line of (options.tuning === true ? describeTuning : describeStatus)(nodes, terminal)) terminal.out(line);
+  if (options.json === true) terminal.out(JSON.stringify({ nodes, survey, problems: diagnose(state) }));
+  else for (const line of options.tuning === true ? describeTuning(nodes, terminal) : describeStatus(nodes, terminal, state)) terminal.out(line);
   return answering.length === nodes.length ? exitCodes.done : exitCodes.absent;
 }

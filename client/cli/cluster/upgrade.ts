@@ -7,7 +7,7 @@ import type { ConnectionOptions } from '../connection.ts';
 import { exitCodes } from '../exit-codes.ts';
 import { table } from '../output/terminal.ts';
 import type { Terminal } from '../output/terminal.ts';
-import { describeUpgrade } from '../output/upgrade-text.ts';
+import { describeUpgrade } from '../../diagnosis/upgrade-text.ts';
 
 interface UpgradeOptions extends ConnectionOptions {
   readonly finish?: boolean;

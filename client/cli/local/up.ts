@@ -27,7 +27,7 @@ import type { Plan, PlanOptions } from './plan.ts';
 import { withProgress } from '../output/progress.ts';
 import { Restarts, restartInWords } from './restarts.ts';
 import { describeLack, lackingIn } from '../cluster/serving.ts';
-import { describeOutOfSync } from '../output/status-text.ts';
+import { describeOutOfSync } from '../../diagnosis/node-text.ts';
 import type { Terminal } from '../output/terminal.ts';
 import { isBootstrapped, pollStatus, type PollTarget } from './poll-status.ts';
 import { grow } from './up-growth.ts';

@@ -1,7 +1,6 @@
 /** Formats output about users, roles and logins. */
-import type { AccessChange, NewToken, NodeStatus } from '../../index.ts';
+import type { AccessChange, NewToken } from '../../index.ts';
 import type { ConnectionOptions } from '../connection.ts';
-import { duration } from './duration.ts';
 import type { Terminal } from './terminal.ts';
 
 /** Collects a repeatable option. `earlier` is false after the option's `--no-` form. */
@@ -27,38 +26,4 @@ export function printAccessChange(
     `Not confirmed by ${unconfirmed.join(', ')}: down, disconnected from the other nodes, or this login is not ` +
       'valid there. dtp status lists the nodes that still use outdated users and roles.',
   );
-}
-
-/** Returns the login warnings of `dtp status`. */
-export function describeLogins(nodes: readonly NodeStatus[]): string[] {
-  const answering = nodes.filter(({ reachable }) => reachable);
-  const at = (isMeant: (node: NodeStatus) => boolean, say: (ids: string) => string): string[] =>
-    answering.some(isMeant)
-      ? [
-          say(
-            answering
-              .filter(isMeant)
-              .map(({ id }) => id)
-              .join(', '),
-          ),
-        ]
-      : [];
-  if (answering.every(({ access }) => access === undefined)) return [];
-  const newest = Math.max(...answering.map(({ access }) => access?.version ?? 0));
-  return [
-    ...at(
-      ({ access }) => access?.login !== 'required',
-      (ids) => `No login is required at ${ids}: anyone who can connect may read and write all keys`,
-    ),
-    ...at(
-      ({ access }) => (access?.version ?? 0) < newest,
-      (ids) => `The newest users and roles are not in force at ${ids}`,
-    ),
-    ...answering.flatMap(({ id, access }) =>
-      (access?.unsecured ?? []).map(
-        ({ address, lacks, sessions, agoMs }) =>
-          `${id} accepted ${address} without ${lacks}: ${sessions > 0 ? `${sessions} connected` : `last ${duration(agoMs)} ago`}`,
-      ),
-    ),
-  ];
 }

@@ -1,5 +1,5 @@
 /** The audit log for people. Every text in an entry may come from an attacker, so none is printed as it is. */
-import type { AuditedNode, AuditEntry, AuditVerification, FormerAuditLog, NodeStatus } from '../../index.ts';
+import type { AuditedNode, AuditEntry, AuditVerification, FormerAuditLog } from '../../index.ts';
 import { escapeControls } from './escape-controls.ts';
 import { machineReadable, type Terminal } from './terminal.ts';
 
@@ -56,18 +56,4 @@ export function verificationInWords({ intact, complete, problems, nodes, former 
     );
   lines.push(complete ? 'The audit log is intact.' : 'The logs that could be read are intact.');
   return lines.map(escapeControls);
-}
-
-/** The warnings of `dtp status`. */
-export function remarkOnAuditLog(nodes: readonly NodeStatus[]): string[] {
-  const answering = nodes.filter(({ reachable }) => reachable);
-  const stateOf = (node: NodeStatus): { error: string | null } | undefined =>
-    node['audit'] as { error: string | null } | undefined;
-  const without = answering.filter((node) => stateOf(node) === undefined).map(({ id }) => id);
-  const failing = answering.flatMap((node) => {
-    const error = stateOf(node)?.error;
-    return error ? `${node.id} cannot write its audit log, and refuses administrative actions: ${error}` : [];
-  });
-  const isMixed = without.length > 0 && without.length < answering.length;
-  return isMixed ? [...failing, `Requests to ${without.join(', ')} are not recorded in the audit log`] : failing;
 }

@@ -1,16 +1,14 @@
 /** What `dtp status` shows of what the nodes tell: tables for all of them, and a line for whatever an operator should know of. */
 import { upgradeIn } from '../../index.ts';
 import type { NodeRelease, NodeStatus } from '../../index.ts';
-import { describeLogins } from './access-text.ts';
-import { remarkOnAuditLog } from './audit-text.ts';
-import { describeChange, describeDifferences } from './change-text.ts';
-import { formatDate } from '../data/dates.ts';
+import { diagnose, type ClusterState } from '../../diagnosis/diagnose.ts';
+import { describeEncryption } from '../../diagnosis/encryption-text.ts';
+import { describeHistory } from '../../diagnosis/history-text.ts';
+import { cell, dig, diskFaultOf, isRefusing } from '../../diagnosis/node-text.ts';
+import { describeBackup } from '../../diagnosis/notices.ts';
+import { formatKey } from '../data/keys.ts';
 import { duration } from './duration.ts';
-import { describeEncryption, remarkOnEncryption } from './encryption-text.ts';
-import { describePorts } from './port-text.ts';
-import { describeHistory, remarkOnHistory } from './history-text.ts';
 import { table, widthOf, wrap, type Look } from './terminal.ts';
-import { describeUpgrade } from './upgrade-text.ts';
 
 export const columnsHelp = `
 Columns:
@@ -69,26 +67,7 @@ export function stateOf(node: NodeStatus): ['red' | 'yellow' | 'green', string] 
   return typeof dig(node, ['doubtful', 'partitions']) === 'number' ? ['yellow', 'healing'] : ['green', 'up'];
 }
 
-/** Each in its own words, in order of how much they matter. */
-const remarks: readonly ((nodes: readonly NodeStatus[]) => string[])[] = [
-  (nodes) => nodes.filter(({ reachable }) => !reachable).map(({ id, reason }) => `${id} does not answer: ${reason ?? 'no reason is known'}`),
-  (nodes) => nodes.flatMap((node) => (diskFaultOf(node) === null ? [] : [`${node.id} ${isRefusing(node) ? 'does not vote' : 'continues as long as its memory and its journal have room'}: ${diskFaultOf(node)}`])),
-  describeLoading,
-  describeGaps,
-  describeChange,
-  describeEpochs,
-  (nodes) => nodes.flatMap(describeOutOfSync),
-  describeBlocked,
-  describePorts,
-  remarkOnEncryption,
-  describeLogins,
-  remarkOnAuditLog,
-  (nodes) => describeUpgrade(upgradeIn(nodes)).map((line) => `${line}; see dtp upgrade`),
-  describeDifferences,
-  remarkOnHistory,
-];
-
-export function describeStatus(nodes: readonly NodeStatus[], look: Look): string[] {
+export function describeStatus(nodes: readonly NodeStatus[], look: Look, more: Omit<ClusterState, 'nodes'> = {}): string[] {
   const answering = nodes.filter(({ reachable }) => reachable);
   const rows = (columns: readonly Column[], of: readonly NodeStatus[], width = look.columns): string[] =>
     table(columns.map(({ title }) => title), of.map((node) => columns.map(({ cell }) => cell(node, look))), { ...look, columns: width });
@@ -97,9 +76,9 @@ export function describeStatus(nodes: readonly NodeStatus[], look: Look): string
   const lines = fits ? whole : rows([...nodeColumns, ...releaseColumns], nodes);
   if (answering.length > 0 && !fits) lines.push('', ...rows([idColumn, ...partitionColumns], answering));
   if (answering.length > 0) lines.push('', ...rows(transactionColumns, answering));
-  const facts = [describePlacement, describeHistory, describeEncryption].flatMap((describe) => describe(answering));
+  const facts = [describePlacement, describeHistory, describeEncryption, describeBackup].flatMap((describe) => describe(answering));
   lines.push(...facts.flatMap((line) => ['', wrap(line, look.columns)]));
-  const said = remarks.flatMap((remark) => remark(nodes));
+  const said = diagnose({ nodes, formatKey, ...more }).flatMap(({ details }) => details);
   return said.length === 0 ? lines : [...lines, '', ...said.map((line) => look.paint('yellow', wrap(line, look.columns)))];
 }
 
@@ -115,95 +94,6 @@ function describePlacement(nodes: readonly NodeStatus[]): string[] {
     const ids = nodes.filter((node) => kindOf(node) === kind).map(({ id }) => id);
     return ids.length === 0 ? [] : [`Placement${ids.length === nodes.length ? '' : ` at ${ids.join(', ')}`}: ${words}`];
   });
-}
-
-/** Why a node's disk takes no writes; null if it does, or nothing is known. */
-export function diskFaultOf(node: NodeStatus): string | null {
-  const state = dig(node, ['disk', 'state']);
-  if (state === undefined || state === 'sound') return null;
-  const forMs = duration(dig(node, ['disk', 'forMs']));
-  return `its ${cell(dig(node, ['disk', 'part']))} can’t be written${forMs === '' ? '' : ` for ${forMs}`}: ${cell(dig(node, ['disk', 'problem']))}`;
-}
-
-/** Does it turn new work away? With a table alone that fails it has room for some more. */
-export function isRefusing(node: NodeStatus): boolean {
-  return dig(node, ['disk', 'refusal']) !== null;
-}
-
-export function describeLoading(nodes: readonly NodeStatus[]): string[] {
-  const node = nodes.find((each) => dig(each, ['loading', 'phase']) !== undefined);
-  if (node === undefined) return [];
-  const backup = dig(node, ['loading', 'backup']);
-  const what = typeof backup === 'string' ? `the restore of the backup of ${backup}` : 'a restore or a bulk import';
-  return [`The cluster is closed to clients until ${what} has finished. If that command was interrupted, run it again`];
-}
-
-/** All members of a cluster have one view, but for a moment. */
-function describeEpochs(nodes: readonly NodeStatus[]): string[] {
-  const epochs = new Map<unknown, string[]>();
-  for (const node of nodes) {
-    const epoch = dig(node, ['epoch']);
-    if (epoch !== undefined) epochs.set(epoch, [...(epochs.get(epoch) ?? []), node.id]);
-  }
-  return epochs.size < 2 ? [] : [`The nodes have different views: ${[...epochs].map(([epoch, ids]) => `${ids.join(', ')} at epoch ${String(epoch)}`).join('; ')}`];
-}
-
-/** A node that may have forgotten something, and what it does not speak for until others have told it again. */
-export function describeOutOfSync(node: NodeStatus): string[] {
-  const partitions = dig(node, ['doubtful', 'partitions']);
-  if (typeof partitions !== 'number') return [];
-  const since = dig(node, ['doubtful', 'since']);
-  const sinceText = typeof since === 'number' ? ` since ${formatDate(new Date(since), { milliseconds: false })}` : '';
-  return [`${node.id} is out of sync (doubtful) in ${partitions} ${partitions === 1 ? 'partition' : 'partitions'}${sinceText}: ${String(dig(node, ['doubtful', 'why']))}. It neither votes nor serves reads there until it has resynced from the other replicas`];
-}
-
-const blockedShownMax = 5;
-
-/** Each blocked transaction once, however many nodes wait for it: those that wait longest, and how many more there are at least, as no node tells of all. */
-export function describeBlocked(nodes: readonly NodeStatus[]): string[] {
-  const lines = new Map<string, string>();
-  for (const node of nodes) {
-    const first = dig(node, ['transactions', 'blocked', 'first']);
-    for (const blocked of Array.isArray(first) ? first : []) {
-      const { transaction, protocol, waitsFor, sinceMs, keys } = blocked as Record<string, unknown>;
-      const away = Array.isArray(waitsFor) ? waitsFor.join(', ') : '';
-      const coordinator = String(transaction).slice(0, String(transaction).indexOf(':'));
-      const wayOut = away === coordinator ? `; if ${away} never comes back: dtp resolve ${String(transaction)} --commit or --abort` : '';
-      if (!lines.has(String(transaction))) lines.set(String(transaction), `${String(transaction)} (${String(protocol)}) is blocked and locks ${String(keys)} keys of ${node.id}: it has been waiting for ${away} for ${duration(sinceMs)}${wayOut}`);
-    }
-  }
-  const shown = [...lines.values()].slice(0, blockedShownMax);
-  const counts = nodes.map((node) => Number(dig(node, ['transactions', 'blocked', 'count']) ?? 0));
-  const unseen = Math.max(lines.size, ...counts) - shown.length;
-  return unseen > 0 ? [...shown, `${unseen} or more others are blocked too`] : shown;
-}
-
-const namedMax = 5;
-
-/** Who is not connected to whom: a line for each node that others miss. */
-export function describeGaps(nodes: readonly NodeStatus[]): string[] {
-  const missing = new Map<string, string[]>();
-  for (const node of nodes) for (const peer of downPeers(node)) missing.set(peer, [...(missing.get(peer) ?? []), node.id]);
-  return [...missing].map(([peer, ids]) => {
-    const more = ids.length > namedMax ? ` and ${ids.length - namedMax} more` : '';
-    return `${ids.slice(0, namedMax).join(', ')}${more} ${ids.length === 1 ? 'has' : 'have'} no connection to ${peer}`;
-  });
-}
-
-/** Peers that a node is not connected to. */
-function downPeers(node: NodeStatus): string[] {
-  const peers = dig(node, ['peers']);
-  if (!Array.isArray(peers)) return [];
-  return peers.filter((peer) => dig(peer, ['up']) === false).map((peer) => String(dig(peer, ['id'])));
-}
-
-/** Nodes of another version may tell other things: what is not there is left empty. */
-function dig(value: unknown, path: readonly string[]): unknown {
-  return path.reduce((inner, name) => (typeof inner === 'object' && inner !== null ? (inner as Record<string, unknown>)[name] : undefined), value);
-}
-
-function cell(value: unknown): string | number {
-  return typeof value === 'number' ? value : value === undefined || value === null ? '' : String(value);
 }
 
 function ago(ms: unknown): string {

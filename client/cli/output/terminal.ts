@@ -5,6 +5,8 @@ import { escapeControlsInLines } from './escape-controls.ts';
 import { TransientLine } from './transient-line.ts';
 import { formatTypedJson } from '../data/typed-json.ts';
 
+export { size } from './size.ts';
+
 type Style = 'bold' | 'dim' | 'red' | 'yellow' | 'green' | 'cyan';
 
 export interface Terminal {
@@ -55,14 +57,6 @@ export function readable(value: unknown, { colors }: Pick<Terminal, 'colors'>): 
 
 /** A value, or a result with a value in it, for programs. */
 export const machineReadable = formatTypedJson;
-
-const sizes: readonly (readonly [bytes: number, name: string])[] = [[1_024 ** 4, 'TiB'], [1_024 ** 3, 'GiB'], [1_024 ** 2, 'MiB'], [1_024, 'KiB']];
-
-/** A number of bytes, in the largest unit of which there is at least one. */
-export function size(bytes: number): string {
-  const [unit, name] = sizes.find(([each]) => bytes >= each) ?? [1, 'bytes'];
-  return `${name === 'bytes' ? bytes : (bytes / unit).toFixed(bytes < 10 * unit ? 1 : 0)} ${name}`;
-}
 
 const width = (text: string): number => stripVTControlCharacters(text).length;
 

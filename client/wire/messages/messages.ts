@@ -329,6 +329,8 @@ const operatorMessages = {
   drawLine: message(150, request, ['line', name]),
   /** Requests the progress of a membership change. The answer is `statusIs`, with only `epoch` and `membership`. */
   progressWanted: message(151, request),
+  /** A backup of the state at this time is complete. It needs feature level 4. The answer is an empty `statusIs`. */
+  backupTaken: message(218, request, ['atMs', uint]),
 };
 
 export const declarations = {

@@ -1,8 +1,10 @@
 /** The dashboard in a real browser, against three nodes with TLS and logins. The cases share them and run in order. */
 import { once } from 'node:events';
+import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { connect as connectTcp } from 'node:net';
 import path from 'node:path';
+import { fileURLToPath } from 'node:url';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
 import { featurePrefix, open, PermanentError, queue, type Database } from '../../../client/index.ts';
@@ -161,9 +163,7 @@ it('shows dead letters and participants in doubt', async () => {
   );
   await eventually('the page has read both', async () => {
     await page.getByLabel('Refresh Queues').click();
-    return /1 branch in other databases ended against the decision[^]*Queue mails has 1 dead letter/.test(
-      await textOf('.attention'),
-    );
+    return /1 branch that ended against the decision[^]*Queue mails has 1 dead letter/.test(await textOf('.attention'));
   });
   expect(await textOf('.branches')).toMatch(/billing[^]*damaged/);
   await page.locator('.queues').getByRole('button', { name: 'mails' }).click();
@@ -304,4 +304,22 @@ it('shows an embedded database that an application has open', async () => {
   await screenshot(page, 'embedded');
   dtp.child.kill('SIGTERM');
   expect((await dtp.ended).code).toBe(0);
+});
+
+it('dtp dashboard logs the browser in through a private file, and not through its arguments', async () => {
+  const [program, written] = ['browser', 'arguments'].map((name) => path.join(cluster.directory, name));
+  writeFileSync(program, '#!/bin/sh\necho "$@" > new && mv new arguments\n', { mode: 0o755 });
+  await (await open(path.join(cluster.directory, 'opened'))).close();
+  const dtp = new Dtp(['dashboard', '--data', 'opened'], cluster.directory, undefined, { BROWSER: program });
+  await eventually('the browser has started', () => existsSync(written) || dtp.child.exitCode !== null);
+  const target = readFileSync(written, 'utf8').trim();
+  expect(target).toMatch(/^file:[^#]*$/);
+  expect(statSync(fileURLToPath(target)).mode & 0o077).toBe(0);
+  const tab = await browser.newPage();
+  await tab.goto(target);
+  await tab.getByText('Nothing needs attention').waitFor();
+  await tab.close();
+  dtp.child.kill('SIGTERM');
+  await dtp.ended;
+  expect(existsSync(fileURLToPath(target))).toBe(false);
 });

@@ -60,6 +60,30 @@ tests:
       - { series: 'dtp_request_errors_total{cluster="good", code="not-allowed"}', values: '0+1x90' }
       - { series: 'dtp_certificate_expiry_timestamp_seconds{cluster="bad"}', values: '1000000x90' }
       - { series: 'dtp_certificate_expiry_timestamp_seconds{cluster="good"}', values: '2000000x90' }
+      - { series: 'dtp_audit_log_writable{cluster="bad"}', values: '0x90' }
+      - { series: 'dtp_audit_log_writable{cluster="good"}', values: '1x90' }
+      - { series: 'dtp_audit_log_tampered_files{cluster="bad"}', values: '1x90' }
+      - { series: 'dtp_audit_log_tampered_files{cluster="good"}', values: '0x90' }
+      - { series: 'dtp_branches_damaged{cluster="bad"}', values: '1x90' }
+      - { series: 'dtp_branches_damaged{cluster="good"}', values: '0x90' }
+      - { series: 'dtp_branches_overdue{cluster="bad"}', values: '2x90' }
+      - { series: 'dtp_branches_overdue{cluster="good"}', values: '0x88 2x1' }
+      - { series: 'dtp_sagas_stuck{cluster="bad"}', values: '1x90' }
+      - { series: 'dtp_sagas_stuck{cluster="good"}', values: '0x90' }
+      - { series: 'dtp_saga_wait_seconds{cluster="bad"}', values: '901x90' }
+      - { series: 'dtp_saga_wait_seconds{cluster="good"}', values: '899x90' }
+      - { series: 'dtp_queue_wait_seconds{cluster="bad"}', values: '901x90' }
+      - { series: 'dtp_queue_wait_seconds{cluster="good"}', values: '899x90' }
+      - { series: 'dtp_queue_stuck_messages{cluster="bad"}', values: '1x90' }
+      - { series: 'dtp_queue_stuck_messages{cluster="good"}', values: '0x85 1x4' }
+      - { series: 'dtp_queue_dead_letters{cluster="bad"}', values: '1x90' }
+      - { series: 'dtp_queue_dead_letters{cluster="good"}', values: '0x90' }
+      - { series: 'dtp_ledger_unsealed_seconds{cluster="bad"}', values: '301x90' }
+      - { series: 'dtp_ledger_unsealed_seconds{cluster="good"}', values: '299x90' }
+      - { series: 'dtp_backup_age_seconds{cluster="bad"}', values: '94000x90' }
+      - { series: 'dtp_backup_age_seconds{cluster="good"}', values: '93000x90' }
+      - { series: 'dtp_problem{cluster="bad", problem="encryption"}', values: '1x90' }
+      - { series: 'dtp_problem{cluster="good", problem="none"}', values: '1x90' }
     promql_expr_test:
       - expr: ALERTS{alertstate="firing", cluster="good"}
         eval_time: 90m
@@ -77,3 +101,32 @@ tests:
           - { value: 1, labels: '{alertname="DtpCommitsSlow"}' }
           - { value: 1, labels: '{alertname="DtpNodeOverloaded"}' }
           - { value: 1, labels: '{alertname="DtpCertificateExpiring"}' }
+          - { value: 1, labels: '{alertname="DtpAuditLogUnwritable"}' }
+          - { value: 1, labels: '{alertname="DtpAuditLogTampered"}' }
+          - { value: 1, labels: '{alertname="DtpBranchesDamaged"}' }
+          - { value: 1, labels: '{alertname="DtpBranchesOpen"}' }
+          - { value: 1, labels: '{alertname="DtpSagasStuck"}' }
+          - { value: 1, labels: '{alertname="DtpSagaWaiting"}' }
+          - { value: 1, labels: '{alertname="DtpQueueWaiting"}' }
+          - { value: 1, labels: '{alertname="DtpMessagesStuck"}' }
+          - { value: 1, labels: '{alertname="DtpDeadLetters"}' }
+          - { value: 1, labels: '{alertname="DtpLedgerBacklog"}' }
+          - { value: 1, labels: '{alertname="DtpBackupOverdue"}' }
+          - { value: 1, labels: '{alertname="DtpProblem"}' }
+
+  # The targets of one cluster disappear, and later those of the other.
+  - interval: 1m
+    input_series:
+      - { series: 'up{job="dtp-a", instance="1"}', values: '1x5 stale' }
+      - { series: 'up{job="dtp-b", instance="2"}', values: '1x20 stale' }
+    promql_expr_test:
+      - expr: ALERTS
+        eval_time: 5m
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 10m
+        exp_samples:
+          - { value: 1, labels: 'ALERTS{alertstate="firing", alertname="DtpClusterUnreachable", severity="page", job="dtp-a"}' }
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 3h
+        exp_samples:
+          - { value: 1, labels: 'ALERTS{alertstate="firing", alertname="DtpClusterUnreachable", severity="page"}' }

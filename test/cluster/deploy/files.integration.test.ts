@@ -1,5 +1,5 @@
 /** What `dtp init --for` writes, and what it refuses. running.long.test.ts starts the clusters. */
-import { readdirSync, statSync } from 'node:fs';
+import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { ClusterFile } from '../../../client/config/cluster-file.ts';
@@ -65,8 +65,9 @@ it('kubernetes: the manifests fit the API schemas, and the Secret has no key of 
   expect(validResources(manifests)).toMatchObject({
     Service: { metadata: { name: 'no' } },
     PodDisruptionBudget: { spec: { maxUnavailable: 1 } },
-    StatefulSet: { spec: { replicas: 5, serviceName: 'no' } },
+    StatefulSet: { spec: { replicas: 5, serviceName: 'no', updateStrategy: { type: 'OnDelete' } } },
   });
+  expect(project.read('deploy/kubernetes/prometheus-alerts.yaml')).toContain('absent(up{job="dtp-No"})');
   expect(() => validResources(manifests.replace('replicas: 5', 'replicas: five'))).toThrow(/replicas/);
   const { namespace, secretGenerator } = parse(project.read('deploy/kubernetes/kustomization.yaml'));
   expect(namespace).toBe('2024');
@@ -76,6 +77,18 @@ it('kubernetes: the manifests fit the API schemas, and the Secret has no key of 
   const { view } = configOf(new ClusterFile(project.path('deploy/kubernetes/cluster.config.json')));
   expect(view).toMatchObject({ cluster: 'No', partitions: 64, replicationFactor: 3 });
   expect(view.members[4]?.url).toBe('ws://no-4.no.2024.svc.cluster.local:7101');
+});
+
+it('the image has the manual, and installs the locked dependencies', async () => {
+  const project = newProject();
+  await project.init('compose');
+  const dockerfile = project.read('deploy/compose/Dockerfile');
+  const copies = Object.fromEntries(
+    [...dockerfile.matchAll(/^COPY \S+ (\S+) (\S+)/gm)].map(([, from, to]) => [to, from]),
+  );
+  expect(readdirSync(copies['./docs'])).toContain('runbook.md');
+  expect(readFileSync(copies['./package-lock.json'], 'utf8')).toBe(readFileSync('package-lock.json', 'utf8'));
+  expect(dockerfile).toContain('npm ci --omit=dev');
 });
 
 it('a second run follows the configuration, keeps the keys, and replaces edited files only with --force', async () => {

@@ -2,6 +2,8 @@
 import { readFileSync } from 'node:fs';
 import { beforeAll, expect, it } from 'vitest';
 import { parse } from 'yaml';
+import { connect, queue, saga } from '../../../client/index.ts';
+import { featureFamily } from '../../../client/keys/feature-keys.ts';
 import { eventually, useClusters } from '../harness.ts';
 import { grafanaQueries, runTool, useProjects } from './folders.ts';
 
@@ -11,19 +13,32 @@ const read = (file: string): string => readFileSync(file, 'utf8');
 const { rules } = parse(read('docs/prometheus-alerts.yaml')).groups[0];
 const namesIn = (text: string): string[] => [...new Set(text.match(/\b(dtp|process)_[a-z_]+\b/g))];
 let scraped = '';
+let status = '';
 let contentType: string | null;
 
 beforeAll(async () => {
   const cluster = await newCluster({ nodes: 2 });
   await cluster.dtp('certs');
   const tls = { certificate: 'certs/{id}.pem', key: 'certs/{id}.key', authority: 'certs/authority.pem' };
-  cluster.writeConfig({ tls, login: 'optional', partitions: 4 });
+  cluster.writeConfig({ tls, login: 'optional', partitions: 4, audit: {} });
   await cluster.start();
+  const db = await connect({ nodes: [cluster.node('n1').url] });
+  await db.ledger.add(['account']);
+  await db.transaction((tx) => {
+    tx.enqueue(queue('"mails" \\'), 1);
+    tx.startSaga(saga('order', [{ name: 'step', action: () => {} }]), 1);
+    tx.set([featureFamily('participant', 'pg'), 'branch'], { state: 'open' });
+  });
+  await db.close();
+  await cluster.dtp('backup', 'backup');
+  status = (await cluster.dtp('status')).stdout;
   await eventually('n1 has sent messages to n2', async () => {
     const response = await fetch(`${cluster.node('n1').url.replace('ws', 'http')}/metrics`);
     contentType = response.headers.get('content-type');
     scraped = await response.text();
-    return scraped.includes('dtp_peer_round_trip_seconds') && scraped.includes('dtp_messages_sent_total');
+    return ['dtp_peer_round_trip_seconds', 'dtp_messages_sent_total', 'dtp_sagas_stuck'].every((name) =>
+      scraped.includes(name),
+    );
   });
   await cluster.stop();
 });
@@ -32,6 +47,10 @@ it('promtool finds no fault in the metrics of a real node', () => {
   expect(contentType).toBe('text/plain; version=0.0.4; charset=utf-8');
   expect(runTool(['promtool', 'check', 'metrics'], { input: scraped })).toEqual({ code: 0, output: '' });
   expect(runTool(['promtool', 'check', 'metrics'], { input: scraped.replaceAll('_total', '') }).code).not.toBe(0);
+});
+
+it('dtp backup records its time', () => {
+  expect(status).toMatch(/^Last backup: 2/m);
 });
 
 it('the manual lists exactly the metrics that a node has', () => {

@@ -106,6 +106,7 @@ export const matrix: { readonly [Name in keyof typeof Tag]?: readonly Case[] } =
   ],
   backupLeaves: just([Tag.backupLeaves, 0, 1_000, 'another', 1, 0, 0, Uint8Array.of(1, 0, 0)], ['archivist', 'admin']),
   backupRows: just([Tag.backupRows, 0, 1_000, 'another', 1, 0, null], ['archivist', 'admin']),
+  backupTaken: just([Tag.backupTaken, 0, 1], ['archivist', 'admin']),
   watch: ofRanges(watching),
   resolve: [
     ['own number with its ticket', resolving(500, ({ ticket }) => ticket), all.filter((who) => who !== 'node')],

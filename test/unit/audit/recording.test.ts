@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
-import { entryInWords, remarkOnAuditLog } from '../../../client/cli/output/audit-text.ts';
+import { entryInWords } from '../../../client/cli/output/audit-text.ts';
+import { diagnose } from '../../../client/diagnosis/diagnose.ts';
 import { TokenLogin } from '../../../client/wire/auth/login.ts';
 import { Tag, tagNames } from '../../../client/wire/messages/messages.ts';
 import { actionOf } from '../../../node/audit/actions.ts';
@@ -123,7 +124,8 @@ it('does nothing before its entry is durable, and nothing if it cannot be writte
   expect(refused.slice(2)).toEqual(['unavailable', expect.stringContaining('cannot write its audit log')]);
   faults.readOnly = true;
   await expect(settle(db.removeRecoveryPoint('n1', 'any'))).rejects.toMatchObject({ code: 'disk-failed' });
-  expect(remarkOnAuditLog([...(await settle(db.status())), { id: 'n2', reachable: true }])).toEqual([
+  const problems = diagnose({ nodes: [...(await settle(db.status())), { id: 'n2', reachable: true }] });
+  expect(problems.filter(({ id }) => id.startsWith('audit')).flatMap(({ details }) => details)).toEqual([
     expect.stringMatching(/^n1 cannot write its audit log/),
     'Requests to n2 are not recorded in the audit log',
   ]);

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
-import { collect, describeLogins } from '../../../client/cli/output/access-text.ts';
+import { collect } from '../../../client/cli/output/access-text.ts';
+import { describeLogins } from '../../../client/diagnosis/login-text.ts';
 import type { AccessStatus } from '../../../client/wire/messages/access-messages.ts';
 
 it('--role may follow --no-role', () => expect(collect('ops', collect('shop', false))).toEqual(['shop', 'ops']));

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { describeHistory, remarkOnHistory } from '../../../client/cli/output/history-text.ts';
+import { describeHistory, remarkOnHistory } from '../../../client/diagnosis/history-text.ts';
 import { family } from '../../../client/formats/ledger/rows.ts';
 import { parseExpiry, parseInstant } from '../../../client/cli/data/times.ts';
 import type { NodeHistory, NodeStatus } from '../../../client/index.ts';

@@ -1,6 +1,6 @@
 /** The state of an upgrade as derived from the status of nodes of several releases, and finishing it. */
 import { describe, expect, it } from 'vitest';
-import { describeUpgrade } from '../../../client/cli/output/upgrade-text.ts';
+import { describeUpgrade } from '../../../client/diagnosis/upgrade-text.ts';
 import { describe as describeCommand } from '../../../client/cli/cluster/upgrade.ts';
 import { upgradeIn, type NodeLevel, type NodeStatus } from '../../../client/index.ts';
 import { Tag } from '../../../client/wire/messages/messages.ts';

@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { listKeys, readKey } from '../../../client/dashboard/keys.ts';
-import { commandWith } from '../../../client/dashboard/text.ts';
+import { commandWith } from '../../../client/diagnosis/problem.ts';
 import { open, type Database } from '../../../client/index.ts';
 
 let db: Database;

@@ -1,10 +1,10 @@
 /** What the dashboard derives from the nodes' reports. */
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { clusterAttention } from '../../../client/dashboard/attention.ts';
+import { diagnose } from '../../../client/diagnosis/diagnose.ts';
 import { Charts } from '../../../client/dashboard/charts.ts';
 import { Operations } from '../../../client/dashboard/operations.ts';
-import { ReplicaGroups } from '../../../client/dashboard/replicas.ts';
+import { ReplicaGroups } from '../../../client/diagnosis/replicas.ts';
 import { readManual } from '../../../dist/client/dashboard/manual.js';
 
 const ids = ['n1', 'n2', 'n3', 'n4'];
@@ -14,15 +14,13 @@ const groups = new ReplicaGroups({ partitions: 4, replicationFactor: 3 }, (parti
 );
 const down = { reachable: false, reason: 'connection refused' };
 
-function attentionTo(changes: Record<string, object>, inDoubtForMs = 0) {
+function attentionTo(changes: Record<string, object>) {
   const peers = ids.map((id) => ({ id, up: changes[id] !== down }));
   const nodes = ids.map((id) => ({
     id,
     ...(changes[id] === down ? down : { reachable: true, peers, ...changes[id] }),
   }));
-  return clusterAttention({ nodes, groups, inDoubtForMs }).map(
-    ({ level, title, meaning }) => `${level}: ${title}. ${meaning}`,
-  );
+  return diagnose({ nodes, groups }).map(({ level, title, meaning }) => `${level}: ${title}. ${meaning}`);
 }
 
 describe('attention', () => {
@@ -50,23 +48,37 @@ describe('attention', () => {
       { n2: down, n3: { doubtful: { partitions: 1 } } },
       [/n2 is down. Calls fail in up to 2 of 4/, /^critical: n3 is resyncing/],
     ],
-    [{ n2: { reachable: false, reason: 'no answer' } }, [/^warning: The dashboard gets no answer from n2/]],
+    [{ n2: { reachable: false, reason: 'no answer' } }, [/^warning: There is no answer from n2/]],
     [{ n1: { peers: [{ id: 'n2', up: false }] } }, [/^warning: Running nodes are not connected/]],
     [{ n4: down, n1: { transactions: { blocked } } }, [/n4 is down/, /^critical: Transactions are blocked/]],
     [{ n1: { loading: { phase: 'loading' } } }, [/^critical: A restore or bulk import has closed the cluster/]],
+    [{ n1: { lag: { sameVersionDiffers: 1 } } }, [/^critical: Replicas contradict/]],
+    [{ n1: { lag: { lastAgreementMs: 1e6 } } }, [/^warning: Replicas lag/]],
+    [{ n1: { lag: { lastAgreementMs: 1e6 } }, n2: down }, [/n2 is down/]],
+    [{ n1: { disk: { damagedRows: 1 } } }, [/corrupt data/]],
+    [{ n1: { clients: 95, clientsMax: 100 } }, [/client limit/]],
+    [{ n1: { encryption: { keyId: 'a' } } }, [/Encryption at rest is incomplete/]],
+    [
+      { n1: { audit: { error: 'EIO', tamperedFiles: 1 } } },
+      [/^critical.*cannot be written/, /^critical.*was changed/, /keep no audit log/],
+    ],
+    [{ n1: { backup: { atMs: null, ageMs: 1e8 } } }, [/no recent backup/]],
+    [{ n1: { backup: { atMs: null, ageMs: 1e8 } }, n2: { backup: { atMs: 1, ageMs: 1 } } }, []],
     [{ n1: { port: { isExposed: true, tls: null } } }, [/^warning: TLS needs attention/]],
   ])('for %j', (changes, expected) => {
     expect(attentionTo(changes)).toEqual(expected.map((pattern) => expect.stringMatching(pattern)));
   });
 
   it('ignores a brief recovery', () => {
-    expect([attentionTo({}, 1_000), attentionTo({}, 3_000)]).toEqual([[], [expect.stringContaining('in doubt')]]);
+    const after = (inDoubtForMs: number) => attentionTo({ n1: { transactions: { inDoubtForMs } } });
+    expect([after(1_000), after(3_000)]).toEqual([[], [expect.stringContaining('in doubt')]]);
   });
 
   it('links only to sections that the manual has', async () => {
-    const links = readFileSync(new URL('../../../client/dashboard/attention.ts', import.meta.url), 'utf8').match(
-      /[\w-]+\.md#[\w-]+/g,
-    );
+    const links = readdirSync('client/diagnosis')
+      .map((name) => readFileSync(`client/diagnosis/${name}`, 'utf8'))
+      .join()
+      .match(/[\w-]+\.md#[\w-]+/g);
     expect(links.length).toBeGreaterThan(10);
     for (const link of links)
       expect([link, (await readManual(link))?.markdown]).toEqual([link, expect.stringMatching(/\S/)]);

@@ -1,28 +1,8 @@
 /** `/metrics` of simulated nodes. */
 import { describe, expect, it } from 'vitest';
 import { localChannel } from '../../../client/wire/transport/channel.ts';
-import { Node } from '../../../node/node.ts';
-import type { PortOptions, Runtime, WebRequest } from '../../../node/runtime/runtime.ts';
-import type { ClusterShape } from '../../../node/testing/plan/shape.ts';
-import { Stage } from '../../sim/access/stage.ts';
 import { seriesOf } from './series.ts';
-
-async function open(shape: Partial<ClusterShape>) {
-  const ports = new Map<string, PortOptions>();
-  const stage = await Stage.open(shape, (runtime: Runtime, config, id) => {
-    const listen = runtime.listen.bind(runtime);
-    runtime.listen = (url, onConnection, done, port) => {
-      ports.set(id, port as PortOptions);
-      return listen(url, onConnection, done, port);
-    };
-    return new Node(runtime, config, id);
-  });
-  const scrape = (id: string, request: Partial<WebRequest> = {}) =>
-    (ports.get(id) as PortOptions).answer({ method: 'GET', path: '/metrics', origin: undefined, ...request });
-  const total = (name: string, request?: Partial<WebRequest>) =>
-    stage.cluster.ids.reduce((sum, id) => sum + (seriesOf(scrape(id, request).text)[name] as number), 0);
-  return { stage, scrape, total };
-}
+import { open } from './stage.ts';
 
 describe('without logins', () => {
   it('counts each response to a client once, and shows no key', async () => {

@@ -5,7 +5,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { inspect } from 'node:util';
 import { afterAll, afterEach, describe, expect, it, vi } from 'vitest';
-import { describePorts } from '../../../client/cli/output/port-text.ts';
+import { describePorts } from '../../../client/diagnosis/port-text.ts';
 import { ClusterFile } from '../../../client/config/cluster-file.ts';
 import { completeTls, dialingBy } from '../../../client/config/tls-options.ts';
 import { connect, type TlsOptions } from '../../../client/index.ts';

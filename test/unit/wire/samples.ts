@@ -142,6 +142,7 @@ export const samples: { readonly [K in Tag]: MessageOf<K> } = {
   [Tag.blockLoaded]: [Tag.blockLoaded, 1],
   [Tag.inspectLoad]: [Tag.inspectLoad, 1, true, 16, Uint8Array.of(2, 0, 0)],
   [Tag.loadState]: [Tag.loadState, 1, 'store-1 7 5', 1, timestamp, bytes, 16, [0, 1], 0, false, timestamp, timestamp, 2, [17]],
+  [Tag.backupTaken]: [Tag.backupTaken, 1, 1_700_000_000_000],
   [Tag.progressWanted]: [Tag.progressWanted, 1],
   [Tag.drawLine]: [Tag.drawLine, 1, 'ab'.repeat(16)],
   [Tag.view]: [Tag.view, { epoch: 2 }],

@@ -1,12 +1,12 @@
 /** Formats the history line of `dtp status`, and its warnings about conditions that degrade lists and expiry. */
-import { familyName, type NodeHistory } from '../../admin/history-status.ts';
-import type { NodeStatus } from '../../index.ts';
-import { wallMsOf } from '../../wire/instants.ts';
-import { isLedgerKey } from '../../formats/ledger/rows.ts';
-import { formatDate } from '../data/dates.ts';
-import { duration } from './duration.ts';
-import { formatKey } from '../data/keys.ts';
-import { size } from './terminal.ts';
+import { familyName, type NodeHistory } from '../admin/history-status.ts';
+import type { NodeStatus } from '../admin/status.ts';
+import { wallMsOf } from '../wire/instants.ts';
+import { isLedgerKey } from '../formats/ledger/rows.ts';
+import { formatDate } from '../cli/data/dates.ts';
+import { duration } from '../cli/output/duration.ts';
+import type { Key } from '../keys/keys.ts';
+import { size } from '../cli/output/size.ts';
 
 const clockLeadMsMax = 1_000;
 
@@ -25,7 +25,7 @@ export function describeHistory(nodes: readonly NodeStatus[]): string[] {
   return [`History: since ${since}, up to ${room} per node; ${watches} ${watches === 1 ? 'watch' : 'watches'}`];
 }
 
-export function remarkOnHistory(nodes: readonly NodeStatus[]): string[] {
+export function remarkOnHistory(nodes: readonly NodeStatus[], formatKey: (key: Key) => string = String): string[] {
   const all = historiesOf(nodes);
   // The ledger's families of pending rows count their tombstones for a few minutes, and no user can split them.
   const large = all.flatMap(({ largeFamilies }) => largeFamilies);

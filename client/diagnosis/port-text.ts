@@ -1,6 +1,6 @@
 /** Formats the TLS warnings of `dtp status`. */
-import type { NodeStatus } from '../../index.ts';
-import type { PortStatus } from '../../wire/messages/port-status.ts';
+import type { NodeStatus } from '../admin/status.ts';
+import type { PortStatus } from '../wire/messages/port-status.ts';
 
 function remarksOn({ isExposed, tls }: PortStatus): string[] {
   if (tls === null) return isExposed ? ['other machines may reach the port, and there is no TLS (dtp certs)'] : [];

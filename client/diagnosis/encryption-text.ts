@@ -1,5 +1,5 @@
 /** Formats what `dtp status` says about encryption at rest. */
-import type { NodeStatus } from '../../index.ts';
+import type { NodeStatus } from '../admin/status.ts';
 
 /** Empty if no node encrypts its data. */
 export function describeEncryption(nodes: readonly NodeStatus[]): string[] {

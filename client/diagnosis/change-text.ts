@@ -1,0 +1,32 @@
+/** Formats the warnings about membership changes. */
+import { progressIn } from '../admin/change-wait.ts';
+import { newestOf, type NodeStatus } from '../admin/status.ts';
+
+/** The change in progress and what it is waiting for. */
+export function describeChange(nodes: readonly NodeStatus[]): string[] {
+  const { moves = null, waitsFor = [] } = progressIn(nodes) ?? {};
+  const states = Object.entries(newestOf(nodes)?.members ?? {}).map(
+    ([id, state]) => `${id} is ${state === 'dead' ? 'being removed as dead' : state}`,
+  );
+  const isCleaning = states.length > 0 || nodes.some(({ membership }) => membership?.isSteward);
+  if (moves === null && !isCleaning) return [];
+  const stage =
+    moves === null
+      ? 'All partitions are in their new places, and former replicas are kept for a while'
+      : `A change of members is under way: ${moves.done} of ${moves.total} moves are done`;
+  return [[stage, ...states].join('; '), ...waitsFor.map((what) => `It waits for ${what}`)];
+}
+
+/** Lists each configuration difference once, with the nodes that have it. */
+export function describeDifferences(nodes: readonly NodeStatus[]): string[] {
+  const textOf = ({ membership }: NodeStatus): string => membership?.differences.join('; ') ?? '';
+  const lines = [...new Set(nodes.map(textOf))]
+    .filter((text) => text !== '')
+    .map((text) => {
+      const ids = nodes.filter((node) => textOf(node) === text).map(({ id }) => id);
+      return `The configuration that ${ids.join(', ')} started with differs: ${text}`;
+    });
+  return lines.length === 0
+    ? []
+    : [...lines, 'This is harmless; dtp change --write-config updates the file for the next start'];
+}

@@ -1,0 +1,39 @@
+/** The fields of a node's status that the diagnosis and the dashboard read. Nodes of earlier releases lack some of them. */
+import type { NodeStatus } from '../admin/status.ts';
+import type { Activity } from '../wire/messages/activity.ts';
+import type { BackupStatus } from '../wire/messages/survey.ts';
+
+export interface NodeReport extends NodeStatus {
+  readonly activity?: Activity;
+  readonly incarnation?: number;
+  readonly uptimeMs?: number;
+  readonly founded?: boolean;
+  readonly doubtful?: { readonly partitions: number } | null;
+  readonly lag?: {
+    readonly partitionsBehind: number;
+    readonly lastAgreementMs: number | null;
+    readonly sameVersionDiffers?: number;
+  };
+  readonly disk?: { readonly freeBytes?: number | undefined; readonly damagedRows?: number };
+  readonly clients?: number;
+  readonly clientsMax?: number;
+  readonly audit?: { readonly error: string | null; readonly tamperedFiles?: number };
+  readonly backup?: BackupStatus;
+  readonly peers?: readonly { readonly id: string; readonly up: boolean }[];
+  readonly transactions?: {
+    readonly inFlight: number;
+    readonly inDoubt: number;
+    /** For how long some transaction has been in doubt without a break. */
+    readonly inDoubtForMs?: number;
+    readonly locks: number;
+    readonly blocked: {
+      readonly count: number;
+      readonly first: readonly { transaction: string; waitsFor: readonly string[]; sinceMs: number }[];
+    };
+  };
+}
+
+/** A node that does not answer this client still serves the cluster if other nodes are connected to it. */
+export function isRunning(node: NodeReport, all: readonly NodeReport[]): boolean {
+  return node.reachable || all.some(({ peers }) => peers?.some(({ id, up }) => id === node.id && up));
+}

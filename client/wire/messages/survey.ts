@@ -1,0 +1,51 @@
+/** What a node finds in the rows of queues, sagas, participants and the ledger (node/survey/). */
+
+/** A count stops at about this number. */
+export const surveyCountMax = 10_000;
+
+interface Named {
+  /** Null for the total of those whose rows the user may not read. */
+  readonly name: string | null;
+}
+
+export interface QueueFigures extends Named {
+  /** How long the oldest due message has waited for a worker. 0 while the queue is paused. */
+  readonly waitMs: number;
+  readonly deadLetters: number;
+  /** Messages that the schema of no running worker accepts. */
+  readonly stuck: number;
+}
+
+export interface SagaFigures extends Named {
+  /** How long the oldest due step has waited for a worker. */
+  readonly waitMs: number;
+  readonly stuck: number;
+}
+
+export interface ParticipantFigures extends Named {
+  /** Branches that their own transaction should have finished by now. */
+  readonly overdue: number;
+  /** Branches that ended against the decision. */
+  readonly damaged: number;
+}
+
+export interface Survey {
+  readonly queues: readonly QueueFigures[];
+  readonly sagas: readonly SagaFigures[];
+  readonly participants: readonly ParticipantFigures[];
+  /** The age of the ledger's oldest unsealed change, which may be 0 if it is under ten seconds. Null without a ledger. */
+  readonly unsealedMs: number | null;
+  /** Why figures are missing, or null. */
+  readonly error: string | null;
+}
+
+export const emptySurvey: Survey = { queues: [], sagas: [], participants: [], unsealedMs: null, error: null };
+
+export interface BackupStatus {
+  /** The time of the newest backup's snapshot; null if none is recorded. */
+  readonly atMs: number | null;
+  /** The node's uptime if none is recorded. */
+  readonly ageMs: number;
+}
+
+export const levelOfBackupRecord = 4;
