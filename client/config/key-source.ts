@@ -43,16 +43,8 @@ export function isEncryptionOptions(options: unknown, how = { allowsValue: false
 }
 
 /** Checks the option of `open`. The messages never repeat it, because it may hold a key. */
-export function encryptionOption(
-  given: unknown,
-  { isCluster }: { isCluster: boolean },
-): EncryptionSettings | undefined {
+export function encryptionOption(given: unknown): EncryptionSettings | undefined {
   if (given === undefined) return undefined;
-  if (isCluster)
-    throw new DtpError(
-      'invalid-argument',
-      'encryption applies to a directory. A cluster sets it in its configuration.',
-    );
   if (isEncryptionOptions(given, { allowsValue: true })) return { ...given, directory: process.cwd() };
   const message = `encryption must have key, and may have former. Each is { "value": theKey }, ${sourceExamples}.`;
   throw new DtpError('invalid-argument', message);

@@ -134,7 +134,9 @@ export abstract class Call<R> implements Abortable {
     if (this.inFlight) {
       const told = `The commit was sent, and ${event} before its outcome was known: it may have taken effect or not.`;
       const failure = this.router.embeddedFailure;
-      return new TransactionOutcomeUnknown(this.subject + told + (failure === null ? '' : ` ${failure.message}`), details, options);
+      const answer = this.obstacle === null || this.obstacle === 'unreachable' ? null : errorOf(this.obstacle);
+      const reason = failure?.message ?? (answer?.code === 'outcome-unknown' ? `The node reported ${answer.message}.` : null);
+      return new TransactionOutcomeUnknown(this.subject + told + (reason === null ? '' : ` ${reason}`), details, options);
     }
     const { obstacle } = this;
     if (why !== 'deadline-exceeded' || obstacle === null) {

@@ -52,7 +52,7 @@ export async function open(location: string | URL | readonly string[], options: 
     const create = flagOf('create', createOption ?? true);
     const audit = auditSettingsOf(auditOption);
     if (onLog !== undefined && typeof onLog !== 'function') throw invalid('onLog', 'a function', onLog);
-    const encryption = encryptionOption(encryptionGiven, { isCluster: false });
+    const encryption = encryptionOption(encryptionGiven);
     if (typeof parsed !== 'string') return await connect({ ...connectOptions, nodes: parsed });
     return await openEmbedded({ location: parsed, create, audit, encryption, onLog }, connectOptions);
   } catch (error) {

@@ -209,7 +209,10 @@ export class Commit implements Exchange {
 
   #failed(answer: Failed, peer: Peer): void {
     const remedy = remedyFor(answer);
-    if (remedy === 'unknown') return this.#resolve();
+    if (remedy === 'unknown') {
+      this.obstacle = answer;
+      return this.#resolve();
+    }
     // A new number is at hand, so a void one never explains a missed deadline.
     this.obstacle = fieldsOf(answer).code === 'number-void' ? null : answer;
     this.#stage = 'routing';

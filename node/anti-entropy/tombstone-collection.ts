@@ -34,11 +34,12 @@ import type { Outbox } from '../membership/outbox.ts';
 import type { Topology } from '../membership/topology.ts';
 import type { Log } from '../runtime/runtime.ts';
 import type { Store } from '../store/store.ts';
+import { collectAlone } from './lone-collection.ts';
 
 /** What the exchange finds out about a peer's copy of a partition goes here: see `vanished` and `passed`. */
 export interface TombstoneCollectionOptions {
   readonly topology: Topology;
-  readonly store: Pick<Store, 'versions' | 'syncState' | 'head' | 'markOutOfSync' | 'sweep' | 'full' | 'atRest'>;
+  readonly store: Pick<Store, 'versions' | 'syncState' | 'head' | 'markOutOfSync' | 'sweep' | 'full' | 'atRest' | 'past'>;
   readonly ledger: {
     /**
      * From now on there is no vote for a write to the partition at or below the timestamp; in force after a crash once a checkpoint is
@@ -101,6 +102,7 @@ export class TombstoneCollection {
   readonly #options: TombstoneCollectionOptions;
   #round: Round | null = null;
   #nextAtMs: number;
+  #hasTicked = false;
   /** Where the last round ended, for what it had no room for. */
   #from = 0;
   /** By partition, the snapshot that was answered for since this node's start: only what was told to a leader may be collected. */
@@ -121,6 +123,8 @@ export class TombstoneCollection {
 
   tick(): void {
     const { nowMs, intervalMs } = this.#options;
+    if (!this.#hasTicked) this.#collectAtStart();
+    this.#hasTicked = true;
     this.#sweep();
     if (this.#round === null) {
       if (nowMs() >= this.#nextAtMs) this.#begin();
@@ -131,6 +135,13 @@ export class TombstoneCollection {
     } else if (nowMs() - this.#round.sinceMs >= roundMsMax) {
       this.#end(this.#round);
     }
+  }
+
+  #collectAtStart(): void {
+    const { topology, store } = this.#options;
+    if (topology.view.members.length > 1) return;
+    const at = Math.min(store.past.history.horizon, store.past.newest);
+    this.counters.tombstonesCollected += collectAlone(this.#options, topology.partitionsWhere((each) => this.#isSteady(each)), at);
   }
 
   viewChanged(): void {

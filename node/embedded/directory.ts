@@ -18,16 +18,9 @@ import { clusterMemberFailure, failure, replacedFailure } from './failures.ts';
 import type { EmbeddedDisk } from './guarded-disk.ts';
 import { HostedNode } from './hosted-node.ts';
 import { InlineWrites } from './inline-writes.ts';
-import {
-  checkFreeSpace,
-  checkHasTable,
-  nodeDirectoryOf,
-  noteStarted,
-  prepareDirectory,
-  readIdentity,
-  segmentBytes,
-} from './layout.ts';
+import { checkHasTable, nodeDirectoryOf, noteStarted, prepareDirectory, readIdentity } from './layout.ts';
 import { lockForApplication } from './precedence.ts';
+import { makeRoomToStart, watchRoom } from './reserve.ts';
 import { configFor, type Identity } from './settings.ts';
 import { dialDirectory, listenInDirectory } from './socket.ts';
 import { Supervisor, type Storage } from './supervisor.ts';
@@ -40,7 +33,7 @@ const segmentsAtStartMax = 6;
  * All calls wait while a takeover replays the journal. That holds the commits of up to one and a half checkpoint intervals, and takes
  * about a quarter of the time that they took.
  */
-const storeSettings = { journalSegmentBytes: segmentBytes, checkpointIntervalMs: 3_000 };
+const storeSettings = { checkpointIntervalMs: 3_000 };
 
 /** The handles of a thread share one node. Other threads and other copies of this module use the socket. */
 const supervisors = new Map<string, { readonly storage: DirectoryStorage; readonly supervisor: Supervisor }>();
@@ -48,11 +41,7 @@ const supervisors = new Map<string, { readonly storage: DirectoryStorage; readon
 const haltedTables = new Map<string, DtpError>();
 
 export async function attach(options: AttachOptions): Promise<Attachment> {
-  // The native module for file locks needs a function that Deno lacks, and calling it ends the process.
-  if ('Deno' in globalThis) {
-    const advice = "Open ':memory:', or serve the directory with dtp node --data on Node.js and open its address.";
-    throw failure(options.location, 'not-supported', 'Deno cannot open a directory', advice);
-  }
+  checkRuntime(options.location);
   const keys = await DirectoryKeys.fetch(options.location, options.encryption);
   const storage = new DirectoryStorage(options.location, prepareDirectory(options.location, options.create), keys);
   await keys.check({ mayFetch: false });
@@ -67,6 +56,14 @@ export async function attach(options: AttachOptions): Promise<Attachment> {
     await attachment.detach();
     throw error;
   }
+}
+
+/** The native module for file locks calls a function that some runtimes lack, which ends the process. */
+function checkRuntime(location: string): void {
+  const isOldBun = /^1\.[0-4]\./.test(process.versions['bun'] ?? '');
+  if (!isOldBun && !('Deno' in globalThis)) return;
+  const advice = "Open ':memory:', or serve the directory with dtp node --data on Node.js and open its address.";
+  throw failure(location, 'not-supported', `${isOldBun ? 'Bun before 1.5' : 'Deno'} cannot lock a directory`, advice);
 }
 
 function supervisorOf(storage: DirectoryStorage): Supervisor {
@@ -133,9 +130,9 @@ class DirectoryStorage implements Storage {
     if (isInterrupted(this.#directory))
       throw failure(location, 'damaged', 'a restore was interrupted', 'Run it again.');
     checkHasTable(location);
-    checkFreeSpace(location);
     clearStage(this.#directory);
-    const config = configFor(this.#identity, note?.url ?? embeddedUrl, storeSettings);
+    const journalSegmentBytes = makeRoomToStart(this.#directory);
+    const config = configFor(this.#identity, note?.url ?? embeddedUrl, { ...storeSettings, journalSegmentBytes });
     const guard = (): void => this.#checkNotReplaced();
     const encryption = await this.#keys.open(labelOf(config.view, embeddedNodeId), log, guard);
     const disk = new DirectoryDisk(this.#directory, encryption?.tableCipher);
@@ -186,10 +183,12 @@ class DirectoryStorage implements Storage {
 }
 
 class DirectoryDisk extends RealDisk implements EmbeddedDisk {
+  readonly shortage: () => string | null;
   readonly #tableFile: string;
 
   constructor(directory: string, cipher: Cipher | undefined) {
     super(directory, new InlineWrites(), cipher);
+    this.shortage = watchRoom(directory);
     this.#tableFile = join(directory, 'data', 'data.mdb');
   }
 

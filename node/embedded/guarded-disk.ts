@@ -3,9 +3,11 @@
  * A node process leaves that to its exit.
  */
 import { runLater } from '../../client/wire/real-clock.ts';
+import { invariant } from '../invariant.ts';
 import type { Disk, KeptCopy, LogFile, LogFolder, Put, Table } from '../runtime/runtime.ts';
+import type { Reserving } from '../store/admission.ts';
 
-export interface EmbeddedDisk extends Disk {
+export interface EmbeddedDisk extends Disk, Reserving {
   /** The error with which a write to the table fails without being tried; null if there is room for it. */
   lackOfRoomFor?(puts: readonly Put[]): Error | null;
 }
@@ -55,7 +57,12 @@ export class GuardedDisk implements Disk {
     await Promise.all(this.#pending.journal);
     if (isTableHalted) return;
     await Promise.all(this.#pending.table);
+    invariant(this.pending.length === 0, 'a write began after the node had stopped');
     await this.#closeTable?.();
+  }
+
+  shortage(): string | null {
+    return this.#disk.shortage?.() ?? null;
   }
 
   displacement(): string | null {

@@ -24,7 +24,7 @@ const unusedFile = 'unused';
 const partitions = 1_024;
 /** A journal segment is allocated in full, so this is most of the size of a new directory. */
 export const segmentBytes = 2 * 1_024 * 1_024;
-const freeBytesMin = 2 * segmentBytes;
+export const freeBytesMin = 2 * segmentBytes;
 
 export const nodeDirectoryOf = (location: string): string => join(location, embeddedNodeId);
 
@@ -82,7 +82,7 @@ export function noteStarted(directory: string, log: Pick<Log, 'warn'>): void {
   }
 }
 
-export function checkFreeSpace(location: string): void {
+function checkFreeSpace(location: string): void {
   const freeBytes = freeBytesAt(nearest(location));
   if (freeBytes >= freeBytesMin) return;
   const what = `the disk is full (${freeBytes} bytes are free, and ${freeBytesMin} are needed)`;

@@ -8,6 +8,7 @@ import type { Attachment, AttachOptions, LogEvent } from '../../client/wire/embe
 import type { Connection } from '../../client/wire/environment.ts';
 import type { DtpError } from '../../client/wire/errors.ts';
 import { clock, startTimer } from '../../client/wire/real-clock.ts';
+import { invariant } from '../invariant.ts';
 import type { Log } from '../runtime/runtime.ts';
 import { explain, failure } from './failures.ts';
 import type { HostedNode } from './hosted-node.ts';
@@ -41,6 +42,7 @@ export class Supervisor {
   #node: HostedNode | null = null;
   #starting: Promise<void> | null = null;
   #released = Promise.resolve();
+  #isRetired = false;
   #failure: DtpError | null = null;
   #failedAtMs = Number.NEGATIVE_INFINITY;
 
@@ -52,6 +54,7 @@ export class Supervisor {
 
   async attach({ timeoutMs, onLog }: Pick<AttachOptions, 'timeoutMs' | 'onLog'>): Promise<Attachment> {
     const user: User = { onLog, connections: new Set() };
+    invariant(!this.#isRetired, 'a handle is attached to a supervisor whose last handle has closed');
     this.#users.add(user);
     const timeout = new AbortController();
     const cancelTimeout = startTimer(() => timeout.abort(this.#noResponse(timeoutMs)), timeoutMs);
@@ -105,6 +108,7 @@ export class Supervisor {
     try {
       const started = await this.#storage.start(this.#log);
       if (started === null) return;
+      invariant(this.#node === null, 'a second node was started on one storage');
       this.#failure = null;
       this.#node = started.node;
       this.#released = started.released.then(() => void (this.#node = null));
@@ -125,6 +129,7 @@ export class Supervisor {
 
   async #detach(user: User): Promise<void> {
     const isLast = this.#users.size === 1;
+    this.#isRetired ||= isLast;
     if (isLast) this.#onUnused();
     else this.#users.delete(user);
     for (const connection of user.connections) connection.abort('the database handle was closed');

@@ -4,16 +4,22 @@
  * Closed timestamps are kept in memory. The journal holds a ceiling above all of them, to which a restart raises the
  * read watermarks and the clock. The ceiling is written ahead of time, so only the first read after a pause waits for a
  * flush, and nothing is written while there are no reads.
+ *
+ * A cluster's only node also closes its newest version at each start. So it can serve reads at that version without a write.
  */
 import { ticksPerMs } from '../../client/wire/instants.ts';
 import type { Version } from '../../client/wire/messages/transaction.ts';
 import type { HybridClock } from '../commit/clock.ts';
 import type { Ledger } from '../commit/replica/ledger.ts';
+import type { Topology } from '../membership/topology.ts';
 import { Kind } from '../store/records.ts';
 import type { Store } from '../store/store.ts';
 
 export interface ClosedTimestampsOptions {
-  readonly store: Pick<Store, 'whenDurable'> & { readonly admission: Pick<Store['admission'], 'refusal'> };
+  readonly topology: Pick<Topology, 'view'>;
+  readonly store: Pick<Store, 'whenDurable' | 'past' | 'versions'> & {
+    readonly admission: Pick<Store['admission'], 'refusal'>;
+  };
   readonly ledger: Pick<Ledger, 'readWatermarks' | 'enter'>;
   readonly clock: Pick<HybridClock, 'observe' | 'last'>;
   readonly during: (work: () => void) => void;
@@ -31,6 +37,19 @@ export class ClosedTimestamps {
     this.#options = options;
     this.#durableCeiling = options.ledger.readWatermarks.ceiling;
     options.clock.observe(this.#durableCeiling);
+    const { topology, clock, store } = options;
+    if (this.#isAlone) this.raise(0, topology.view.partitions, Math.max(clock.last, store.past.newest));
+  }
+
+  /** The latest timestamp at which a read of the newest data can be served. Finite only while a sole node's disk rejects writes. */
+  get servableUpTo(): Version {
+    const { store } = this.#options;
+    if (!this.#isAlone || store.admission.refusal === null) return Number.POSITIVE_INFINITY;
+    return Math.max(this.#durableCeiling, store.past.newest, store.versions.tombstones.collectedMax);
+  }
+
+  get #isAlone(): boolean {
+    return this.#options.topology.view.members.length === 1;
   }
 
   /**
@@ -58,7 +77,8 @@ export class ClosedTimestamps {
         }),
       );
     }
-    if (at <= this.#durableCeiling || store.admission.refusal !== null) then(at <= this.#durableCeiling);
+    if (at <= this.#durableCeiling) then(true);
+    else if (store.admission.refusal !== null) then(this.#isAlone && at <= this.servableUpTo);
     else this.#waiting.push({ at, then });
   }
 

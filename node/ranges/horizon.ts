@@ -2,8 +2,10 @@
  * How far back this node keeps history: to its clock reading one window ago, or to a timestamp that a reader holds.
  *
  * The window is measured in elapsed process time. So a clock jump discards nothing at once, and after a restart
- * consumers have a whole window to resume.
+ * consumers have a whole window to resume. Only what was already a window old before the restart is discarded at once.
+ * That bounds the history of a program whose runs are all shorter than the window.
  */
+import { ticksPerMs } from '../../client/wire/instants.ts';
 import { Tag } from '../../client/wire/messages/messages.ts';
 import type { Hold } from '../../client/wire/messages/range-messages.ts';
 import type { Version } from '../../client/wire/messages/transaction.ts';
@@ -13,11 +15,13 @@ import type { Outbox } from '../membership/outbox.ts';
 import type { Topology } from '../membership/topology.ts';
 import { Standstill } from '../standstill.ts';
 import type { Store } from '../store/store.ts';
+import type { ClosedTimestamps } from './closed-timestamps.ts';
 
 export interface HorizonOptions extends HistorySettings {
   readonly topology: Pick<Topology, 'active'>;
   readonly store: Pick<Store, 'past'>;
   readonly clock: Pick<HybridClock, 'now'>;
+  readonly closedTimestamps: Pick<ClosedTimestamps, 'servableUpTo'>;
   readonly outbox: Outbox;
   readonly nowMs: () => number;
   readonly freeBytes: () => number;
@@ -42,7 +46,7 @@ export class Horizon {
   readonly #samples: Timed[] = [];
   readonly #holds: Timed[] = [];
   readonly #standstill = new Standstill();
-  #windowBegin: Version = 0;
+  #windowBegin: Version;
   #backup = { untilMs: 0, bytesMax: 0 };
   #lastHold = { atMs: Number.NEGATIVE_INFINITY, timestamp: 0, isBackup: false };
 
@@ -50,6 +54,8 @@ export class Horizon {
     this.#options = options;
     this.windowMs = options.windowMs;
     this.holdMs = Math.min(holdMsMax, Math.max(holdMsMin, options.windowMs));
+    const { history } = options.store.past;
+    this.#windowBegin = history.horizon = Math.max(0, Math.min(history.horizonAtStart, this.#windowAgo));
     // A backup may have raised the limit before the restart, and will renew its hold.
     this.#backup = { untilMs: options.nowMs() + this.holdMs, bytesMax: 2 * options.store.past.history.bytes };
   }
@@ -94,12 +100,21 @@ export class Horizon {
     const atMs = nowMs();
     const isOlder = (timed: Timed | undefined, ms: number): boolean => timed !== undefined && atMs - timed.atMs >= ms;
     const samples = this.#samples;
+    // The clock was set back.
+    while ((samples.at(-1)?.timestamp ?? 0) > clock.now) samples.pop();
+    if (this.#windowBegin > clock.now) this.#windowBegin = Math.max(0, this.#windowAgo);
     if (samples.length === 0 || isOlder(samples.at(-1), windowMs / samplesPerWindow))
       samples.push({ atMs, timestamp: clock.now });
     while (isOlder(samples[0], windowMs)) this.#windowBegin = (samples.shift() as Timed).timestamp;
     while (isOlder(this.#holds[0], this.holdMs)) this.#holds.shift();
-    history.horizon = Math.min(this.#windowBegin, clock.now, ...this.#holds.map(({ timestamp }) => timestamp));
+    const held = Math.min(...this.#holds.map(({ timestamp }) => timestamp));
+    history.horizon = Math.min(this.#windowBegin, held, this.#options.closedTimestamps.servableUpTo);
+    history.horizonAtStart = Math.max(0, Math.min(this.#windowAgo, held));
     history.bytesMax = Math.max(bytesMax, atMs < this.#backup.untilMs ? this.#backup.bytesMax : 0);
+  }
+
+  get #windowAgo(): Version {
+    return this.#options.clock.now - this.windowMs * ticksPerMs;
   }
 
   /** No reader can renew its hold while this node stands still, for example because it waits for its disk. */

@@ -12,7 +12,7 @@ import { TurnBudget, type TurnBudgetOptions } from './turn-budget.ts';
 import { Watches, type WatchesOptions } from './watches.ts';
 
 export type RangePartsOptions = ClosedTimestampsOptions &
-  HorizonOptions &
+  Omit<HorizonOptions, 'closedTimestamps'> &
   Omit<ListenersOptions, 'turnBudget'> &
   TurnBudgetOptions &
   RangeGuardOptions &
@@ -47,7 +47,7 @@ export function rangePartsOf(options: RangePartsOptions): RangeParts {
       turnBudget,
       malformedKeys: new MalformedKeys(options.log),
     }),
-    horizon: new Horizon(options),
+    horizon: new Horizon({ ...options, closedTimestamps }),
     listeners: new Listeners({ ...options, turnBudget }),
     watches: new Watches({ ...options, scans }),
     historyTransfer: new HistoryTransfer(options),

@@ -34,7 +34,7 @@ export interface ScanAnswersOptions {
   };
   readonly ledger: Pick<Ledger, 'locks' | 'undecided' | 'parse'>;
   readonly clock: Pick<HybridClock, 'last' | 'now'>;
-  readonly closedTimestamps: Pick<ClosedTimestamps, 'raise' | 'whenDurable'>;
+  readonly closedTimestamps: Pick<ClosedTimestamps, 'raise' | 'whenDurable' | 'servableUpTo'>;
   readonly gate: Pick<VoteGate, 'toldBy' | 'isOpenTo'>;
   readonly turnBudget: Pick<TurnBudget, 'run'>;
   readonly malformedKeys?: Pick<MalformedKeys, 'omitFrom'>;
@@ -112,7 +112,8 @@ export class ScanAnswers {
     this.#whenDecided(question, writersIn(ledger, range, Number.POSITIVE_INFINITY), () => {
       // If the requester's clock is a whole window behind, the oldest readable timestamp would be gone before the next page.
       const least = at < store.past.history.horizon ? clock.now : at;
-      question.at = newestIn(store, range, this.#readableFrom(this.#goneAt(range, least), least));
+      const newest = newestIn(store, range, this.#readableFrom(this.#goneAt(range, least), least));
+      question.at = Math.min(newest, this.#options.closedTimestamps.servableUpTo);
       this.#closeTimestamp(question);
     });
   }

@@ -1,10 +1,16 @@
 /** Whether the store takes in new work: at once, when there is room, or not until its disk is sound again; and who waits for that. */
-import type { Log } from '../runtime/runtime.ts';
+import type { Disk, Log } from '../runtime/runtime.ts';
 import { SpaceQueue } from './space-queue.ts';
 import type { DiskHealth } from './disk-health.ts';
 
+export interface Reserving {
+  /** Why the remaining space is kept for the node's own needs, and not for new commits. Otherwise null. */
+  shortage?(): string | null;
+}
+
 export interface AdmissionOptions {
   readonly diskHealth: DiskHealth;
+  readonly disk: Disk & Reserving;
   readonly log: Log;
   /** No room is left. */
   readonly isFull: () => boolean;
@@ -35,6 +41,11 @@ export class Admission {
     const words = diskHealth.of('journal') ?? (isFull() ? diskHealth.of('table') : null);
     if (words !== null) this.#refusing = true;
     return words;
+  }
+
+  /** Why no new commit may begin, although the journal still serves reads and recovery; undefined if one may. */
+  get shortage(): string | undefined {
+    return this.#options.disk.shortage?.() ?? undefined;
   }
 
   /** Runs the action when there is no refusal, now if there is none. */

@@ -83,7 +83,8 @@ export class Store {
     const whenJournaled = (action: () => void): void => (this.#journal.durable.offset > 0 ? action() : this.whenDurable(action));
     this.#opening = { runtime, options, label, partitionOf, diskHealth: this.diskHealth, whenJournaled };
     this.admission = new Admission({
-      diskHealth: this.diskHealth, log: runtime.log, isFull: () => this.full, defer: (action) => runtime.defer(action),
+      disk: runtime.disk, diskHealth: this.diskHealth, log: runtime.log, isFull: () => this.full,
+      defer: (action) => runtime.defer(action),
     });
   }
 

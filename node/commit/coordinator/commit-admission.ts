@@ -79,6 +79,12 @@ export class CommitAdmission {
     return this.#validateKeys(message, protocolNumber, protocol, onTurn);
   }
 
+  /** The node's own keys may use the remaining space, because lists need them. */
+  #shortageFor({ keys }: Place): string | null {
+    const { shortage } = this.#options.store.admission;
+    return shortage === undefined || keys.every(isReserved) ? null : shortage;
+  }
+
   #validateKeys(
     message: Commit,
     protocolNumber: number,
@@ -106,7 +112,7 @@ export class CommitAdmission {
       (body.ranges.length === 0 ? null : groupDownAmong(topology, isStaying, body.partitions));
     if (down !== null) return refused('unavailable', down);
     const writes = body.writeKeys.length + operands.length > 0;
-    const obstacle = writes ? (this.writeObstacle ?? this.#clockObstacle(place)) : null;
+    const obstacle = writes ? (this.writeObstacle ?? this.#clockObstacle(place) ?? this.#shortageFor(place)) : null;
     return obstacle === null ? { protocolNumber, protocol, body, place } : refused('unavailable', obstacle);
   }
 

@@ -246,13 +246,14 @@ export class Commits {
 
   tick(): void {
     const now = this.#options.nowMs();
+    const obstacles = [this.#admission.writeObstacle ?? []].flat();
     this.#turnAwayMoved();
     for (const commit of [...this.#pending]) {
       if (now < commit.deadlineAtMs || commit.answered) continue;
       const { state, request } = commit;
       const unknown = state === 'running' ? 'no decision' : state === 'applying' ? 'no majority has applied it' : null;
       if (unknown === null) this.#answers.timedOut(commit);
-      else this.#answers.tell(commit, [Tag.failed, request, 'outcome-unknown', `${unknown} before the deadline`]);
+      else this.#answers.tell(commit, [Tag.failed, request, 'outcome-unknown', [`${unknown} before the deadline`, ...obstacles].join(': ')]);
     }
     for (const commit of this.#reservations.tick()) this.#leave(commit);
     const outOfNumbers = [...this.#numbers.revokeLagging(), ...this.#numbers.aged(now, this.#options.outcomeRetentionMs)];

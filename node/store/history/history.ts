@@ -31,6 +31,8 @@ interface Stored {
   readonly floors: readonly (readonly [partition: number, floor: Version])[];
   readonly runs: readonly RunFacts[];
   readonly nextRun: number;
+  /** Absent in the tables of 0.3.0. */
+  readonly horizonAtStart?: Version;
 }
 
 const rowKey = metaKey('history');
@@ -43,6 +45,8 @@ const work = { change: 1 / 16, replaced: 1 / 2 } as const;
 export class History {
   /** The oldest timestamp that may be read, and the limit on the history's size in the table (ranges/horizon.ts). */
   horizon: Version = 0;
+  /** The horizon with which the next start begins. Checkpoints store it. */
+  horizonAtStart: Version;
   bytesMax = Number.POSITIVE_INFINITY;
   /** An upper bound on the versions of all changes. */
   latest: Version;
@@ -57,15 +61,22 @@ export class History {
   #floorMax: Version;
   readonly #latestIn: Float64Array;
   #hasRisen = false;
+  #storedHorizon: Version;
 
   /** Throws StoreError. */
   constructor(options: HistoryOptions) {
     const row = options.versions.table.get(rowKey);
     const none: Stored = { floor: 0, floors: [], runs: [], nextRun: 0 };
-    const { floor, floors, runs, nextRun } =
-      row === undefined ? none : (JSON.parse(bookkeepingValue(rowKey, row).toString()) as Stored);
+    const {
+      floor,
+      floors,
+      runs,
+      nextRun,
+      horizonAtStart = 0,
+    } = row === undefined ? none : (JSON.parse(bookkeepingValue(rowKey, row).toString()) as Stored);
     this.#options = options;
     this.#floor = floor;
+    this.horizonAtStart = this.#storedHorizon = horizonAtStart;
     this.#floors = new Float64Array(options.partitions);
     for (const [partition, own] of floors) this.#floors[partition] = own;
     this.#floorMax = Math.max(floor, ...this.#floors);
@@ -114,7 +125,7 @@ export class History {
 
   /** Whether a checkpoint would change anything. */
   get isDue(): boolean {
-    return this.#active.bytes > 0 || this.#hasRisen || this.#isOldestOver;
+    return this.#active.bytes > 0 || this.#hasRisen || this.#isOldestOver || this.#isHorizonDue;
   }
 
   note(note: Note): void {
@@ -222,7 +233,8 @@ export class History {
     const added = frozen.bytes === 0 ? [] : [this.#open(writer.end(frozen.latest))];
     this.#nextRun += added.length;
     while (this.#isOldestOver) this.raiseFloor((this.#runs.shift() as Run).latest);
-    if (added.length > 0 || this.#hasRisen) writer.puts.push(this.#put([...this.#runs, ...added]));
+    if (added.length > 0 || this.#hasRisen || this.#isHorizonDue)
+      writer.puts.push(this.#put([...this.#runs, ...added]));
     yield step();
     this.#runs.push(...added);
     this.#frozen = null;
@@ -241,6 +253,12 @@ export class History {
       if (puts.length === 0) return;
       yield { puts, work: 0 };
     }
+  }
+
+  /** Storing the horizon would let the next start discard a run, or the tombstones of one that is gone. */
+  get #isHorizonDue(): boolean {
+    const oldest = this.#runs[0]?.latest ?? this.#floor;
+    return this.#storedHorizon < oldest && oldest <= this.horizonAtStart;
   }
 
   get #isOldestOver(): boolean {
@@ -273,7 +291,14 @@ export class History {
 
   #put(runs: readonly Run[]): Put {
     const floors = [...this.#floors.entries()].filter(([, floor]) => floor > this.#floor);
-    const stored: Stored = { floor: this.#floor, floors, runs: runs.map(({ facts }) => facts), nextRun: this.#nextRun };
+    const stored: Stored = {
+      floor: this.#floor,
+      floors,
+      runs: runs.map(({ facts }) => facts),
+      nextRun: this.#nextRun,
+      horizonAtStart: this.horizonAtStart,
+    };
+    this.#storedHorizon = this.horizonAtStart;
     this.#hasRisen = false;
     return bookkeepingPut(rowKey, Buffer.from(JSON.stringify(stored)));
   }

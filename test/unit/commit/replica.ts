@@ -7,6 +7,7 @@ import { Store, type StoreOptions } from '../../../node/store/store.ts';
 import { HybridClock } from '../../../node/commit/clock.ts';
 import { Ledger } from '../../../node/commit/replica/ledger.ts';
 import { Participant } from '../../../node/commit/replica/participant.ts';
+import { Kind } from '../../../node/store/records.ts';
 import { MemoryDisk, MemoryRuntime } from '../store/memory-runtime.ts';
 import { ScriptedOutbox } from './scripted-outbox.ts';
 
@@ -56,7 +57,11 @@ export class Replica {
     replica.store.open(replica.ledger, (suffix, value) => replica.ledger.restore(suffix, value), (error) => (outcome = error ?? 'ready'));
     replica.runtime.settle();
     if (outcome !== 'ready') throw outcome ?? new Error('the store never got ready');
-    if (replica.store.ownIdentity.isBootstrapping) replica.store.ownIdentity.endBootstrap();
+    if (replica.store.ownIdentity.isBootstrapping) {
+      // As in a node, the journal has a record before the bootstrap ends.
+      replica.ledger.enter([Kind.ceiling, 0]);
+      replica.store.ownIdentity.endBootstrap();
+    }
     replica.runtime.settle();
     return replica;
   }

@@ -74,11 +74,14 @@ describe('a disk', () => {
     };
     const { db } = await openOn(disk);
     await db.set('key', 1);
+    await db.count(['listed']);
+    await db.set(['listed', 1], 1);
     error = new Error('ENOSPC: no space left on device');
     await expect(db.set('lost', 1, { timeoutMs: 300 })).rejects.toThrow();
     const refusal = () => expect(db.set('key', 2, { timeoutMs: 500 })).rejects.toThrow('no space left on device');
     await vi.waitFor(refusal, 60_000);
-    expect(await db.get('key')).toBe(1);
+    expect([await db.get('key'), await db.count(['listed'])]).toEqual([1, 1]);
+    expect(await db.transaction((tx) => tx.list(['listed']).toArray())).toHaveLength(1);
     error = undefined;
     await db.set('key', 3);
     expect(await db.get('key')).toBe(3);

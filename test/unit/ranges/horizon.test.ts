@@ -3,7 +3,7 @@ import { Horizon } from '../../../node/ranges/horizon.ts';
 
 it('keeps history beyond the window on all nodes for as long as a reader renews its hold', () => {
   let nowMs = 0;
-  const histories = [0, 1].map(() => ({ horizon: 0, bytes: 0 }));
+  const histories = [0, 1].map(() => ({ horizon: 0, horizonAtStart: 0, bytes: 0 }));
   const nodes = histories.map(
     (history) =>
       new Horizon({
@@ -13,6 +13,7 @@ it('keeps history beyond the window on all nodes for as long as a reader renews 
             return nowMs;
           },
         },
+        closedTimestamps: { servableUpTo: Infinity },
         outbox: { send: (node, message) => nodes[node].onHold(message) },
         nowMs: () => nowMs,
       }),
