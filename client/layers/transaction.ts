@@ -48,7 +48,8 @@ export class Transaction extends CoreTransaction {
    * Makes another database or service part of this transaction: its changes commit if and only if the transaction does.
    * Resolves to a connection that is valid until the function returns. Joining the same participant again gives the same connection.
    */
-  join<Connection>(participant: Participant<Connection>): Promise<Connection> {
+  join<Connection>(participant: Participant<Connection>, ...extra: []): Promise<Connection> {
+    refuseOptions(extra, 'tx.join');
     return join(this, this.db, participant);
   }
 

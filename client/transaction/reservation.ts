@@ -12,13 +12,13 @@ export class Reservation {
   readonly peer: Peer;
   readonly #session: Session | null;
   /** The commit request that it was granted for. */
-  readonly #order: Order;
+  readonly order: Order;
 
   constructor(lease: number, peer: Peer, order: Order) {
     this.lease = lease;
     this.peer = peer;
     this.#session = peer.session;
-    this.#order = order;
+    this.order = order;
   }
 
   /**
@@ -28,8 +28,8 @@ export class Reservation {
   serves(order: Order): boolean {
     if (!this.#alive) return false;
     const keys = new Set(keysOf(order));
-    for (const key of keysOf(this.#order)) if (keys.has(key)) return true;
-    return order.ranges.some(({ from, to }) => this.#order.ranges.some((held) => from < held.to && held.from < to));
+    for (const key of keysOf(this.order)) if (keys.has(key)) return true;
+    return order.ranges.some(({ from, to }) => this.order.ranges.some((held) => from < held.to && held.from < to));
   }
 
   /** Releases the reservation, so that the next transaction in the queue can proceed. */

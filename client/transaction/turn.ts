@@ -29,8 +29,8 @@ export class TurnRequest implements Committer, Timer {
     { key, runMs }: { readonly key: EncodedKey; readonly runMs: number },
     onTurn: OnTurn,
   ) {
-    const partitions = [call.router.partitionOf(key)];
-    const order: Order = { reads: [key, 0], writes: [], operations: null, ranges: [], partitions, joinedRunMs: runMs };
+    const { ranges, partitions } = refusal.order;
+    const order: Order = { reads: [key, 0], writes: [], operations: null, ranges, partitions, joinedRunMs: runMs };
     this.deadlineAtMs = call.deadlineAtMs;
     this.#onTurn = onTurn;
     this.#commit = new Commit(call.router, this, order, null, true, new Reservation(0, refusal.peer, order));

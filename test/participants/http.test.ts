@@ -127,3 +127,16 @@ it('reports bad requests, failing handlers and misuse', async () => {
   await expect(run((service) => void service.try({ seat: '4C' }).catch(() => {}))).rejects.toThrow('missing await');
   expect(() => http('seats.example', { name: 'seats' })).toThrow('http:// or https://');
 });
+
+it('honours a Headers object, refuses unusable options, and keeps the answer of a failing service', async () => {
+  const fetch = async (_, { headers }) => new Response(`down for ${headers.authorization}`, { status: 503 });
+  const make = (options) => http('http://127.0.0.1/seats', { name: 'seats', fetch, ...options });
+  await expect(make({ headers: new Headers({ authorization: 'me' }) }).pending('dtp_')).rejects.toMatchObject({
+    code: 'unavailable',
+    cause: { message: expect.stringContaining('down for me') },
+  });
+  expect(() => make({ headers: 'Bearer secret' })).toThrow('headers must be an object');
+  expect(() => make({ fetch: true })).toThrow('fetch');
+  const store = { update() {}, pending() {} };
+  expect(() => tccService(store, { try() {}, commit() {}, cancel() {} })).toThrow('the handler confirm');
+});

@@ -7,6 +7,7 @@ import { tryJointSteps } from '../sim/planted/joint-steps.ts';
 
 const records = { startsWith: featurePrefix('participant') };
 const statesOf = ({ open }) => open.map(({ state }) => state);
+const increment = async (tx) => tx.set('n', ((await tx.get('n')) ?? 0) + 1);
 
 describe('a joined transaction', () => {
   it('commits everywhere under each protocol, with and without keys, and leaves nothing behind', async () => {
@@ -109,10 +110,12 @@ describe('a joined transaction', () => {
   });
 
   it.each([
-    ['one row', () => 'n', 0],
-    ['one row and slow functions', () => 'n', 100],
-    ['separate rows and slow functions', (caller) => `row ${caller}`, 100],
-  ])('serves the callers of a hot key in turn, with %s', async (_, rowOf, workMs) => {
+    ['one row', () => 'n', 0, 1_000],
+    ['one row and slow functions', () => 'n', 100, 4_000],
+    ['separate rows and slow functions', (caller) => `row ${caller}`, 100, 4_000],
+    // Inserts of one key may pass each other in the coordinator's queue, up to `passedMax` times.
+    ['one row and a list', () => 'n', 20, 2_000, async (tx) => tx.set(['n', await tx.count(['n'])], 1)],
+  ])('serves the callers of a hot key in turn, with %s', async (_, rowOf, workMs, limitMs, change = increment) => {
     await simulate({ nodes: 1 }, async ({ db, cluster, sleep, now }) => {
       const database = cluster.database('billing');
       const billing = database.participant(db);
@@ -122,7 +125,7 @@ describe('a joined transaction', () => {
         let attempts = 0;
         await db.transaction(async (tx) => {
           attemptsMax = Math.max(attemptsMax, ++attempts);
-          tx.set('n', ((await tx.get('n')) ?? 0) + 1);
+          await change(tx);
           await (await tx.join(billing)).add(rowOf(caller), 1);
           await sleep(workMs);
         });
@@ -133,9 +136,9 @@ describe('a joined transaction', () => {
           for (let i = 0; i < 4; i++) await call(caller);
         }),
       );
-      expect(await db.get('n')).toBe(32);
+      expect((await db.get('n')) ?? (await db.count(['n']))).toBe(32);
       expect(attemptsMax).toBeLessThanOrEqual(4);
-      expect(slowestMs).toBeLessThan(1_000 + 30 * workMs);
+      expect(slowestMs).toBeLessThan(limitMs);
     });
   });
 
@@ -288,6 +291,24 @@ describe('recovery', () => {
       for (const node of ['n1', 'n2']) simulation.cluster.crash(node);
       const report = await simulation.db.participants.recover(billing);
       expect([statesOf(report), report.failures.length, database.prepared.length]).toEqual([['unknown'], 1, 1]);
+    });
+  });
+
+  it('takes from a record only what concerns its own branch, and shows it as plain text', async () => {
+    await simulate({ nodes: 1 }, async (simulation) => {
+      const { db } = simulation;
+      const { billing, branch } = await strand(simulation, false);
+      const [family] = featurePrefix('participant', 'billing');
+      const forgotten = [];
+      billing.forget = async (branches) => void forgotten.push(...branches);
+      await db.set([family, branch.replace('billing', 'stock')], { state: 'finished' });
+      await db.set([family, branch], { state: 'open', identity: 'a\u001b[2J', timeoutMs: 'never' });
+      const { open } = await db.participants.recover(billing);
+      expect([forgotten, open]).toEqual([[], [expect.objectContaining({ reason: expect.stringContaining('a?[2J') })]]);
+      await db.set('kept', 1);
+      await db.set([family, branch], { state: 'committed', queues: ['kept', null, { feature: 'index', name: 'x' }] });
+      expect(await db.participants.recover(billing)).toMatchObject({ open: [], failures: [] });
+      expect(await db.get('kept')).toBe(1);
     });
   });
 

@@ -1,5 +1,5 @@
 /** `db.participants`: what programs and operators do with branches outside a transaction. */
-import { invalid } from '../../options.ts';
+import { invalid, refuseOptions } from '../../options.ts';
 import { routerOf } from '../../router-of.ts';
 import type { Handle } from '../handle.ts';
 import { parseBranchName } from './branch-name.ts';
@@ -88,7 +88,8 @@ export class Participants {
    * Deletes the record of a branch that only an operator can settle: `damaged`, `other-timeline` or `other-database`.
    * Rejects with `change-refused` for any other branch, and for one that is still prepared.
    */
-  async forget(participant: Participant, branch: string): Promise<void> {
+  async forget(participant: Participant, branch: string, ...extra: []): Promise<void> {
+    refuseOptions(extra, 'db.participants.forget');
     checkParticipant(participant);
     const { name } = participant;
     if (parseBranchName(branch)?.participant !== name) throw invalid('branch', `a branch of "${name}"`, branch);

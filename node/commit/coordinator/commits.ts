@@ -286,7 +286,7 @@ export class Commits {
   }
 
   #yieldToReservation(commit: PendingCommit): void {
-    const key = this.#reservations.keyToYield(commit);
+    const key = this.#reservations.keyToYield(commit, this.#rangeTurns);
     if (key === undefined) return;
     this.#answers.tell(commit, addNames([Tag.aborted, commit.request, AbortReason.conflict, key, null, 0, null], { yielded: true }));
     this.#leave(commit);
@@ -296,7 +296,10 @@ export class Commits {
   #run(commit: PendingCommit): void {
     if (!this.#pending.has(commit) || commit.answered || !commit.client.open) return this.#leave(commit);
     if (this.#waitForLock(commit) || this.#waitForBatch(commit, this.#followsUnder(commit))) return;
-    if (this.#rangeTurns.wait(commit, this.#runAgain)) return this.#congestion.leave(commit);
+    if (this.#rangeTurns.wait(commit, this.#runAgain)) {
+      this.#congestion.leave(commit);
+      return this.#yieldToReservation(commit);
+    }
     this.#rangeTurns.take(commit);
     const staleKey = commit.joined === 'asking' ? (commit.place.keys[0] as Key) : this.#staleKeyOf(commit) ?? this.#changedKeyIn(commit);
     // This replica knows better, and nobody has a lock here: what it has itself is as good a guess as what a majority has.

@@ -3,6 +3,7 @@
  * this coordinator delays transactions that write into its ranges, and those that listed where it writes. The holder of
  * a reservation waits for no other reservation. Like the key queue, this is only an optimization.
  */
+import type { Key } from '../../../client/wire/messages/transaction.ts';
 import { contains } from '../../../client/wire/placement/key-range.ts';
 import type { Topology } from '../../membership/topology.ts';
 import type { Ledger } from '../replica/ledger.ts';
@@ -33,6 +34,16 @@ export class RangeReservations {
         return waiting.push(() => action(commit)) > 0;
     }
     return false;
+  }
+
+  /** A key of the commit by which it would wait for the other's ranges, or for the other's writes into its own ranges. */
+  keyBehind(commit: PendingCommit, other: PendingCommit): Key | undefined {
+    if (!this.#reservations.has(other) || this.#reservations.has(commit)) return undefined;
+    const { keys, exclusive } = commit.place;
+    return (
+      this.#keyWrittenInto(commit, other) ??
+      (this.#writesInto(other, commit) ? keys[exclusive.indexOf(true)] : undefined)
+    );
   }
 
   take(commit: PendingCommit): void {
@@ -68,10 +79,14 @@ export class RangeReservations {
     return false;
   }
 
-  #writesInto({ place: { keys, exclusive } }: PendingCommit, { body: { ranges } }: PendingCommit): boolean {
+  #writesInto(writer: PendingCommit, lister: PendingCommit): boolean {
+    return this.#keyWrittenInto(writer, lister) !== undefined;
+  }
+
+  #keyWrittenInto({ place: { keys, exclusive } }: PendingCommit, { body: { ranges } }: PendingCommit): Key | undefined {
     const { partitionOf } = this.#options.topology;
-    return ranges.some((range) =>
-      keys.some((key, i) => exclusive[i] === true && contains(range, key, partitionOf(key))),
+    return keys.find(
+      (key, i) => exclusive[i] === true && ranges.some((range) => contains(range, key, partitionOf(key))),
     );
   }
 }

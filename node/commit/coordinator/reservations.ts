@@ -11,6 +11,7 @@ import { TransientMap } from '../../../client/wire/transient.ts';
 import type { Key } from '../../../client/wire/messages/transaction.ts';
 import type { Client } from '../client.ts';
 import type { PendingCommit } from './pending-commit.ts';
+import type { RangeReservations } from './range-reservations.ts';
 
 /** The longest lease for a slow client: the waiting transactions have deadlines too. */
 export const slowLeaseMsMax = 5_000;
@@ -67,12 +68,15 @@ export class Reservations {
   }
 
   /** A key on which a commit that holds locks in other systems would wait for a reservation whose client may need those locks. */
-  keyToYield({ joined, state, answered, place }: PendingCommit): Key | undefined {
+  keyToYield(waiter: PendingCommit, ranges: RangeReservations): Key | undefined {
+    const { joined, state, answered, place } = waiter;
     if (joined !== 'locking' || state !== 'waiting' || answered) return undefined;
     for (const { commit, isOver } of this.#reservations.values()) {
       if (isOver || commit.joined === null) continue;
       const held = new Map(commit.place.keys.map((key, i) => [key, commit.place.exclusive[i]]));
-      const key = place.keys.find((each, i) => held.has(each) && (held.get(each) === true || place.exclusive[i]));
+      const key =
+        place.keys.find((each, i) => held.has(each) && (held.get(each) === true || place.exclusive[i])) ??
+        ranges.keyBehind(waiter, commit);
       if (key !== undefined) return key;
     }
     return undefined;
