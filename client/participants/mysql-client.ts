@@ -4,7 +4,7 @@ import type { PoolConnection, QueryOptions } from 'mysql2/promise';
 import { DtpError } from '../wire/errors.ts';
 import type { Guard } from './sql-driver.ts';
 
-/** It has the type of a pool's connection so that libraries accept it. It supports `query`, `execute` (also with callbacks) and the escape methods. */
+/** It has the type of a pool's connection, for libraries. It supports `query` and `execute`, also with callbacks, and escaping. */
 export type JoinedMysql = PoolConnection & {
   /** A callback pool whose only connection is this one, for libraries such as Kysely. */
   asPool(): CallbackPool;

@@ -165,7 +165,7 @@ describe('PostgreSQL', () => {
   });
 
   it('turns the transactions of a service’s handlers into savepoints', async () => {
-    const nested = (sql, after = () => {}) => drizzle(sql).transaction((orm) => orm.execute(increment()).then(after));
+    const nested = (sql, after) => drizzle(sql).transaction((orm) => orm.execute(increment()).then(after));
     const service = tccService(postgresStore(pg.pool(), 'bank'), {
       async try(sql, mode) {
         if (mode === 'commit') return void (await sql.query(`${increment()}; COMMIT`).catch(() => {}));
