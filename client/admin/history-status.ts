@@ -7,8 +7,10 @@ export interface NodeHistory {
   readonly bytes: number;
   /** Whether the key index is built. Until then the node serves only lists within one family. */
   readonly isIndexed: boolean;
-  /** How far versions are ahead of the node's wall clock. */
+  /** How far versions are ahead of the time of day. */
   readonly clockLeadMs: number;
+  /** How far the node's clock is ahead of the other nodes' clocks, or behind them if negative. Absent before 0.4.0. */
+  readonly clockSkewMs?: number;
   /** `key` is the encoded partition key in hexadecimal. */
   readonly largeFamilies: readonly { readonly key: string; readonly keys: number }[];
   /** The number of watches waiting on this node. */

@@ -3,7 +3,7 @@ import { ask } from '../admin/ledger-request.ts';
 import { Access } from '../admin/access.ts';
 import { statusOfMembers } from '../admin/status.ts';
 import type { OperationOptions } from '../options.ts';
-import { present, type Moment } from '../ranges/instant.ts';
+import { momentOf, present, type Moment } from '../ranges/instant.ts';
 import { asking, type Page } from '../ranges/page-call.ts';
 import { Pager } from '../ranges/pages.ts';
 import type { Router } from '../connection/routing.ts';
@@ -34,7 +34,7 @@ export interface RawSnapshot {
 
 export interface HoldOptions {
   /** The read timestamp. Defaults to now. */
-  readonly at?: Version | undefined;
+  readonly at?: Version | Date | undefined;
   readonly line?: string;
   readonly isBackup?: boolean;
   /** Skips the throttling of bulk reads, for a cluster that has no other clients. */
@@ -89,14 +89,9 @@ export class RawCluster {
     return { cluster: this.name, line, at };
   }
 
-  async hold({
-    at: wanted = present.at,
-    line: known,
-    isBackup = false,
-    isUrgent = false,
-  }: HoldOptions): Promise<RawSnapshot> {
+  async hold({ at: wanted, line: known, isBackup = false, isUrgent = false }: HoldOptions): Promise<RawSnapshot> {
     const flags = RangeFlag.hold | (isBackup ? RangeFlag.backup : 0);
-    const holder = this.#pager(allKeys, { at: wanted, line: known ?? null }, flags);
+    const holder = this.#pager(allKeys, { ...momentOf('at', wanted), line: known ?? null }, flags);
     const { at, line, holdMs } = await holder.next(0);
     const renew = (): void => {
       // If the snapshot has expired, the next page read reports it.

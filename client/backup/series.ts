@@ -4,7 +4,7 @@
  * A backup gets its name only when it is complete, and is renamed before it is removed. Entries with other names are
  * never touched.
  */
-import { instantAt } from '../wire/instants.ts';
+import { wallMsOf } from '../wire/instants.ts';
 import type { Version } from '../wire/messages/transaction.ts';
 import { Backup, checkOrigin } from './backup.ts';
 import type { RawCluster } from './cluster.ts';
@@ -32,15 +32,19 @@ export function timeMsOf(name: string): number {
  * Picks the newest backup at or before `at`, from a series or from a backup's chain. A damaged backup is an error,
  * never skipped.
  */
-export async function pickBackup(folder: Folder, at: Version = Infinity): Promise<Backup> {
+export async function pickBackup(folder: Folder, at: Version | Date = Infinity): Promise<Backup> {
+  const atMs = typeof at === 'number' ? wallMsOf(at) : at.getTime();
+  // The version of a backup is ahead of its time if a clock was fast.
+  const isOldEnough = ({ instant, time }: Manifest): boolean =>
+    typeof at === 'number' ? instant <= at : Date.parse(time) <= atMs;
   const names = await namesInSeries(folder);
   const chain = names.length === 0 ? (await Backup.open(folder)).chain : [];
-  for (const name of names.filter((each) => instantAt(timeMsOf(each)) <= at).reverse()) {
+  for (const name of names.filter((each) => timeMsOf(each) <= atMs).reverse()) {
     const manifest = await readManifest(folder.folder(name));
     if (manifest === null) throw damaged(`${folder.folder(name).path}/${manifestName} is missing`);
-    if (manifest.instant <= at) return Backup.open(folder.folder(name));
+    if (isOldEnough(manifest)) return Backup.open(folder.folder(name));
   }
-  const found = chain.findLast(({ manifest }) => manifest.instant <= at);
+  const found = chain.findLast(({ manifest }) => isOldEnough(manifest));
   if (found !== undefined) return found;
   throw new BackupFault(
     'absent',

@@ -4,6 +4,7 @@
  * The draft manifest is updated after each file. An interrupted backup resumes from there if its snapshot is still
  * readable.
  */
+import { momentOf } from '../ranges/instant.ts';
 import { DtpError } from '../wire/errors.ts';
 import { presentRelease } from '../wire/release.ts';
 import type { Version } from '../wire/messages/transaction.ts';
@@ -31,7 +32,7 @@ import { readSealed, readSegments, writeSealed } from './segments.ts';
 
 export interface TakeOptions extends CopyOptions {
   readonly since?: Backup | undefined;
-  readonly at?: Version | undefined;
+  readonly at?: Version | Date | undefined;
   /** Defaults to the base's format, or else to the newest that the cluster supports. */
   readonly format?: BackupFormat | undefined;
   /** Receives notices for the operator that are not errors. */
@@ -100,7 +101,7 @@ async function resume(
   try {
     const draft = (await readManifest(folder, draftName)) as Manifest;
     checkOrigin(folder, draft, await cluster.origin(), 'Specify a new directory.');
-    if (draft.since?.id !== since?.id || (at ?? draft.instant) !== draft.instant)
+    if (draft.since?.id !== since?.id || momentOf('at', at ?? draft.instant).at !== draft.instant)
       return startOver(folder, options, 'it was started with another --since or --at');
     if ((format ?? draft.format) !== draft.format)
       return startOver(folder, options, 'it was started in another format');

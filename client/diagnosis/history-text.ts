@@ -39,9 +39,13 @@ export function remarkOnHistory(nodes: readonly NodeStatus[], formatKey: (key: K
       .filter(({ clockLeadMs }) => clockLeadMs >= clockLeadMsMax)
       .map(
         ({ id, clockLeadMs }) =>
-          `Versions are ${duration(clockLeadMs)} ahead of the clock of ${id}: keys may expire that much later. ` +
+          `Versions are ${duration(clockLeadMs)} ahead of the clock of ${id}, and catch up if the clocks are right. ` +
           'Check the clocks of all nodes',
       ),
+    ...all.flatMap(({ id, clockSkewMs: skewMs = 0 }) => {
+      const how = `${duration(Math.abs(skewMs))} ${skewMs > 0 ? 'ahead of' : 'behind'}`;
+      return skewMs === 0 ? [] : [`The clock of ${id} is ${how} the other nodes: correct it`];
+    }),
     ...[...families].map(
       ([key, keys]) =>
         `The family ${formatKey(familyName(key))} has ${keys.toLocaleString('en-US')} keys in one partition: ` +

@@ -1,10 +1,10 @@
 /** A node's status report, which `dtp status` shows and `--json` gives to programs. */
 import type { EncryptionStatus } from '../../client/formats/encryption/options.ts';
-import { ticksPerMs } from '../../client/wire/instants.ts';
 import { presentRelease } from '../../client/wire/release.ts';
 import { ABORT, formatTxnId } from '../../client/wire/messages/transaction.ts';
 import type { TunedValue } from '../../client/wire/messages/tuning.ts';
 import type { Work } from '../../client/wire/messages/work.ts';
+import type { HybridClock } from '../commit/clock.ts';
 import type { LoginMonitor } from '../access/login-monitor.ts';
 import type { Exchange } from '../anti-entropy/exchange.ts';
 import type { Scrub } from '../anti-entropy/scrub.ts';
@@ -55,7 +55,7 @@ export interface StatusOptions extends ChangeStatusSources, ActivityOptions {
   readonly collection: TombstoneCollection;
   readonly scrub: Scrub;
   readonly recoveryPoints: { readonly progress: Work | null };
-  readonly clock: { readonly last: number; readonly wall: number };
+  readonly clock: Pick<HybridClock, 'last' | 'wall' | 'leadMs' | 'clusterTime'>;
   readonly watches: { readonly count: number };
   readonly expiry: { readonly count: number };
   readonly nowMs: () => number;
@@ -182,8 +182,8 @@ export class Status {
       readableFrom: topology.own.reduce((latest, partition) => Math.max(latest, history.readableFrom(partition)), 0),
       bytes: history.bytes,
       isIndexed,
-      /** How far versions are ahead of this node's wall clock. Values expire that much later. */
-      clockLeadMs: Math.max(0, Math.floor((clock.last - clock.wall) / ticksPerMs)),
+      clockLeadMs: clock.leadMs,
+      clockSkewMs: clock.clusterTime.skewMs,
       largeFamilies: [...index.largeFamilies].map(([family, keys]) => ({
         key: Buffer.from(family, 'latin1').toString('hex'),
         keys,

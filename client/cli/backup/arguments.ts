@@ -1,7 +1,6 @@
 /** Parses the range, timestamp and number arguments of the backup commands. */
 import { Option } from 'commander';
 import type { Bounds } from '../../backup/rows.ts';
-import { momentOf } from '../../ranges/instant.ts';
 import { select } from '../../ranges/selector.ts';
 import { InputError } from '../exit-codes.ts';
 import { selectorOf, type RangeOptions } from '../data/ranges.ts';
@@ -19,10 +18,10 @@ export function intervalMs(text: string): number {
   throw new InputError(`--every takes an interval from 1s to 24d, such as 15m or 1h, not ${text}`, 'usage');
 }
 
-/** The option's parsed value is a version. */
+/** The option's parsed value is a version or a Date. */
 export function atOption(meaning: string): Option {
-  return new Option('--at <instant>', `${meaning}: ${instantHelp}`).argParser(
-    (text) => momentOf('--at', text === 'now' ? new Date() : parseInstant('--at', text)).at,
+  return new Option('--at <instant>', `${meaning}: ${instantHelp}`).argParser((text) =>
+    text === 'now' ? new Date() : parseInstant('--at', text),
   );
 }
 

@@ -1,6 +1,7 @@
 /** `dtp backup`: takes a consistent backup of the whole cluster, once or periodically. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Option, type Command } from 'commander';
+import { momentOf } from '../../ranges/instant.ts';
 import { DirectoryLocked, lockDirectory } from '../../../node/runtime/directory-lock.ts';
 import type { Backup } from '../../backup/backup.ts';
 import type { RawCluster } from '../../backup/cluster.ts';
@@ -33,7 +34,7 @@ import { backupAsJson, backupInWords, inspectBackups } from './inspect.ts';
 
 interface BackupOptions extends ConnectionOptions {
   readonly since?: string;
-  readonly at?: number;
+  readonly at?: number | Date;
   readonly format?: BackupFormat;
   readonly every?: number;
   readonly keep?: number;
@@ -126,9 +127,9 @@ function note(text: string, { json }: BackupOptions, terminal: Terminal): void {
 }
 
 /** On a second run, "4m" means a later time, which may be after the mistake that the backup is meant to undo. */
-async function checkInstant(folder: Folder, at: number): Promise<void> {
+async function checkInstant(folder: Folder, at: number | Date): Promise<void> {
   const draft = await intactManifest(folder, draftName);
-  if (draft === null || draft.instant === at) return;
+  if (draft === null || draft.instant === momentOf('--at', at).at) return;
   throw new InputError(
     `${folder.path} is an unfinished backup of another point in time, ${draft.time}. Resume it with --at ` +
       `${draft.instant}, or specify a new directory.`,

@@ -16,7 +16,7 @@ import { backupFolder } from './backup-keys.ts';
 interface Options extends ConnectionOptions, Pick<AccessSelection, 'overwrite' | 'deleteNew'> {
   readonly onlyUser?: string[];
   readonly onlyRole?: string[];
-  readonly at?: number;
+  readonly at?: number | Date;
   readonly dryRun?: boolean;
   readonly otherCluster?: boolean;
 }

@@ -27,7 +27,7 @@ export function registerRestoreCluster(program: Command, terminal: Terminal): vo
       .addOption(atOption('use the newest backup at or before this time'))
       .option('--access', 'also restore users and roles, replacing the existing ones')
       .addHelpText('after', help),
-  ).action(async (directory: string, options: ConnectionOptions & { at?: number; access?: boolean }) => {
+  ).action(async (directory: string, options: ConnectionOptions & { at?: number | Date; access?: boolean }) => {
     const { at, access = false, json = false } = options;
     const backup = await pickBackup(backupFolder(directory, options), at);
     const onNote = (note: string): void => terminal.note(json ? JSON.stringify({ note }) : note);

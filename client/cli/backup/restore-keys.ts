@@ -25,7 +25,7 @@ import { counted, partlyDone, withBulkOptions, withCluster } from './bulk.ts';
 import { backupFolder } from './backup-keys.ts';
 
 interface Options extends ConnectionOptions, RangeOptions {
-  readonly at?: number;
+  readonly at?: number | Date;
   readonly dryRun?: boolean;
   readonly overwrite?: boolean;
   readonly deleteNew?: boolean;
@@ -83,7 +83,7 @@ export function registerRestoreKeys(program: Command, terminal: Terminal, finish
         return restored.finally(() => job.bypassed.warn(db, 'write', options.json, terminal));
       }),
     );
-    const time = backup?.manifest.time ?? new Date(wallMsOf(options.at as number)).toISOString();
+    const time = backup?.manifest.time ?? timeOf(options.at as number | Date).toISOString();
     const { dryRun = false, overwrite = false, deleteNew = false, json = false } = options;
     terminal.out(
       json ? JSON.stringify({ time, dryRun, overwrite, deleteNew, ...tally }) : inWords(time, tally, options),
@@ -197,4 +197,8 @@ function inWords(
     .join('');
   const but = tally.overtaken > 0 ? ` Skipped because of concurrent writes: ${tally.overtaken}.` : '';
   return `As of ${time}: ${counted(tally.missing, 'key')} ${would}put back${details}.${but}`;
+}
+
+function timeOf(at: number | Date): Date {
+  return typeof at === 'number' ? new Date(wallMsOf(at)) : at;
 }

@@ -16,7 +16,7 @@ import { entryOf, type Entries, type Entry } from './entry.ts';
 import { formatByName, withFormatOptions, type Format } from './format.ts';
 
 interface Options extends ConnectionOptions, RangeOptions, CsvStyle {
-  readonly at?: number;
+  readonly at?: number | Date;
   readonly format?: Format;
   readonly overwrite?: boolean;
 }
