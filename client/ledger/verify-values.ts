@@ -1,5 +1,4 @@
 /** Compares the present value of every key under the ledger's prefixes with the key's newest entry. */
-import { wallMsOf } from '../wire/instants.ts';
 import { decodeBlock } from '../formats/ledger/block.ts';
 import { EntryKind, isOfKey, type Change, type Entry } from '../formats/ledger/entry.ts';
 import { sha256 } from '../formats/ledger/hashes.ts';
@@ -14,7 +13,8 @@ import { storedBlocks, type RowSource } from './stored-blocks.ts';
 
 export interface ValueCheck {
   readonly source: RowSource;
-  readonly at: Version;
+  /** The time of the snapshot by the nodes' clocks. */
+  readonly nowMs: number;
   readonly prefixes: readonly Key[];
   readonly pending: readonly Change[];
   readonly problems: Problems;
@@ -73,13 +73,13 @@ export async function checkValues(check: ValueCheck): Promise<number> {
 
 /** Narrows the share if it has too many keys, and adds the rest to `shares`. */
 async function newestEntries(check: ValueCheck, share: Share, shares: Share[]): Promise<Map<Key, Newest>> {
-  const { source, at, prefixes, pending, keysPerPass } = check;
+  const { source, nowMs, prefixes, pending, keysPerPass } = check;
   const newest = new Map<Key, Newest>();
   const take = (entry: Entry | Change): void => {
     const { kind, key, version, value } = entry;
     if (!isOfKey(entry) || !isIn(share, key) || !prefixes.some((prefix) => isCovered(prefix, key))) return;
     if (kind !== EntryKind.value) return void newest.delete(key);
-    const hasExpired = (dueMsOf(value, version) ?? Infinity) <= wallMsOf(at);
+    const hasExpired = (dueMsOf(value, version) ?? Infinity) <= nowMs;
     newest.set(key, { version, digest: value && digestOf(value, version), hasExpired });
     if (newest.size <= keysPerPass) return;
     shares.push({ modulus: 2 * share.modulus, remainder: share.remainder + share.modulus });

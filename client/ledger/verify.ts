@@ -37,7 +37,8 @@ export function verifyLedger(
       await blocks.run(source, pending);
       if (head === null && stored.length + problems.count === 0)
         throw new DtpError('invalid-argument', 'This cluster has no ledger. Start one with dtp ledger add PREFIX.');
-      keys = await checkValues({ source, at: snapshot.at, prefixes: blocks.prefixes, pending, problems, keysPerPass });
+      const nowMs = router.wallMsAt(snapshot.at);
+      keys = await checkValues({ source, nowMs, prefixes: blocks.prefixes, pending, problems, keysPerPass });
       checkRecording(stored, blocks.prefixes, replicas, problems);
     } catch (error) {
       if (!(error instanceof Malformed)) throw error;

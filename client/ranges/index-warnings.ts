@@ -18,7 +18,6 @@ import { each } from '../wire/messages/flat.ts';
 import { unpackRows, type Cell } from '../wire/messages/packed-rows.ts';
 import { RangeFlag } from '../wire/messages/range-messages.ts';
 import type { Version } from '../wire/messages/transaction.ts';
-import { wallMsOf } from '../wire/instants.ts';
 import { dueMsOf } from '../wire/values/expiry.ts';
 import { present, type Moment } from './instant.ts';
 import { asking } from './page-call.ts';
@@ -165,7 +164,8 @@ async function isCovered(
   moment: Moment,
 ): Promise<boolean> {
   const { value, version } = await readAt(router, row, moment, calls);
-  if (value === null || (dueMsOf(value, version) ?? Infinity) < wallMsOf(moment.at) + expiryMarginMs) return true;
+  if (value === null || (dueMsOf(value, version) ?? Infinity) < router.wallMsAt(moment.at) + expiryMarginMs)
+    return true;
   let entries: EncodedKey[];
   try {
     entries = [...index.entriesOf(row, decodeOf(inSpace(space, decodeParts(row)), value)).keys()];

@@ -81,9 +81,9 @@ async function checkpoint(name: string | undefined, options: CheckpointOptions, 
     const common = keep === undefined ? name ?? nameOfNow() : nameInSeries(series);
     const work = Promise.all(chosen.map(({ id, points }) => attempt(id, options, terminal, async () => {
       if (remove) return removePoint(db, id, common, options, terminal);
-      await keepPoint(db, id, common, options, terminal);
+      const { takenAt } = await keepPoint(db, id, common, options, terminal);
       // The new one is on the disk: now there is one too many.
-      for (const old of keep === undefined ? [] : surplusOf(points, series, keep - 1)) await removePoint(db, id, old, options, terminal);
+      for (const old of keep === undefined ? [] : surplusOf(points, series, keep - 1, takenAt)) await removePoint(db, id, old, options, terminal);
     })));
     return Math.max(...await showWork(work, { db, what: `recovery point ${common}`, terminal, options }));
   });
@@ -95,12 +95,13 @@ async function pointsOfMembers(db: Database): Promise<NodeRecoveryPoints[]> {
   return all.filter(({ id }) => members.some((member) => member.id === id));
 }
 
-async function keepPoint(db: Database, node: string, name: string, { json }: CheckpointOptions, terminal: Terminal): Promise<void> {
+async function keepPoint(db: Database, node: string, name: string, { json }: CheckpointOptions, terminal: Terminal): Promise<RecoveryPoint> {
   const startedMs = performance.now();
   const point = await db.checkpoint(node, name);
   const tookMs = Math.round(performance.now() - startedMs);
   if (json === true) terminal.out(JSON.stringify({ node, ...point, tookMs }));
   else terminal.out(`${node}: recovery point ${name} is kept, ${size(point.bytes)} in ${(tookMs / 1_000).toFixed(1)} s`);
+  return point;
 }
 
 async function removePoint(db: Database, node: string, name: string, { json }: CheckpointOptions, terminal: Terminal): Promise<void> {

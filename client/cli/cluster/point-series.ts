@@ -22,13 +22,18 @@ export function nameInSeries(series: string): string {
 
 const time = /^\d{4}-\d\d-\d\dT\d\d-\d\d-\d\dZ$/;
 
-/** Returns the points of the series beyond the newest `keep`, newest first. */
-export function surplusOf(points: readonly RecoveryPoint[], series: string, keep: number): string[] {
+/**
+ * Returns the points of the series beyond the newest `keep`, newest first. `now` is the time by the node's clock. A point
+ * with a later time was taken while that clock was ahead. It counts as the oldest, or it would displace newer points
+ * until that time comes.
+ */
+export function surplusOf(points: readonly RecoveryPoint[], series: string, keep: number, now: Date): string[] {
+  const isMisdated = ({ takenAt }: RecoveryPoint): number => Number(takenAt > now);
   const ofSeries = points.filter(
     ({ name }) => name.startsWith(`${series}-`) && time.test(name.slice(series.length + 1)),
   );
   return ofSeries
-    .sort((a, b) => b.takenAt.getTime() - a.takenAt.getTime())
+    .sort((a, b) => isMisdated(a) - isMisdated(b) || b.takenAt.getTime() - a.takenAt.getTime())
     .slice(keep)
     .map(({ name }) => name);
 }

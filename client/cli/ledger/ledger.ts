@@ -1,6 +1,6 @@
 /** `dtp ledger`: adds prefixes, reads and proves history, and verifies the ledger. */
 import type { Command } from 'commander';
-import { parseProof, verifyConsistency, verifyProof, type Database, type LedgerEntry } from '../../index.ts';
+import { parseProof, verifyConsistency, verifyProof, type LedgerEntry } from '../../index.ts';
 import { wallMsOf } from '../../wire/instants.ts';
 import { parseRoot } from '../../formats/ledger/inclusion.ts';
 import { withConnectionOptions, withDatabase, type ConnectionOptions } from '../connection.ts';
@@ -8,6 +8,7 @@ import { formatKey, parseKey } from '../data/keys.ts';
 import { exitCodes, exitCodesHelp, InputError } from '../exit-codes.ts';
 import { isOutputTaken } from '../output/output.ts';
 import { machineReadable, type Terminal } from '../output/terminal.ts';
+import { copiesOf } from './copies.ts';
 import { verificationInWords } from './verification-text.ts';
 
 type Finish = (code: number) => void;
@@ -71,24 +72,16 @@ function registerChanges(ledger: Command, terminal: Terminal): void {
       const [key, version] = [parseKey(word), parseVersion(number)];
       return withDatabase(options, async (db) => {
         await db.ledger.redact(key, version, { reason: options.reason });
-        const recoveryPoints = await pointsSince(db, version);
+        const { since, recoveryPoints } = await copiesOf(db, version);
         if (options.json === true) return terminal.out(machineReadable({ key, version, recoveryPoints }));
         terminal.out(`Version ${version} of ${formatKey(key)} is redacted.`);
         const points =
           recoveryPoints.length === 0 ? '' : `, and so may these recovery points: ${recoveryPoints.join(', ')}`;
         terminal.note(
-          `Backups taken since ${new Date(wallMsOf(version)).toISOString()} still have the value${points}.`,
+          `Backups taken since ${since?.toISOString() ?? 'that version was written'} still have the value${points}.`,
         );
       });
     });
-}
-
-async function pointsSince(db: Database, version: number): Promise<string[]> {
-  return (await db.recoveryPoints()).flatMap((node) =>
-    node.points
-      .filter(({ takenAt }) => takenAt.getTime() >= wallMsOf(version))
-      .map(({ name }) => `${name} on ${node.id}`),
-  );
 }
 
 function registerReads(ledger: Command, terminal: Terminal): void {

@@ -14,11 +14,13 @@ const alice = ['account', 'alice'];
 const everywhere = ['n1', 'n2', 'n3'];
 
 /** `forge` gets a map of the node's keys and values, which it changes. Null deletes a key. */
-async function verifiedAfter(nodes, forge) {
-  const { db, settle, cluster, world } = await Stage.open();
+async function verifiedAfter(nodes, forge, prepare = async (_stage) => {}) {
+  const stage = await Stage.open();
+  const { db, settle, cluster, world } = stage;
   await settle(db.ledger.add('account'));
   for (const value of ['owes 100', 'owes 200', 'owes 300'])
     await settle(db.set(alice, value).then(() => db.ledger.seal()));
+  await prepare(stage);
   const root = await settle(db.ledger.root());
   for (const id of cluster.ids) cluster.stopNode(id, 1e9);
   await world.until(() => cluster.ids.every((id) => !cluster.isRunning(id)));
@@ -115,6 +117,18 @@ describe('a verification', () => {
     ],
   ])('finds that on all disks %s', async (_what, forge, kinds) => {
     expect((await verifiedAfter(everywhere, forge)).alone).toEqual(kinds);
+  });
+
+  it('finds that a value was deleted before its expiry, also while versions are ahead of the clocks', async () => {
+    const hourMs = 3_600_000;
+    const afterWrongClocks = async ({ db, settle, world }) => {
+      for (const byMs of [5 * hourMs, -5 * hourMs]) {
+        for (const id of everywhere) world.host(id).clock.jump(byMs);
+        await world.runFor(2_000);
+        await settle(db.set(alice, 'owes 400', { expireInMs: hourMs }));
+      }
+    };
+    expect((await verifiedAfter(everywhere, settingPresent(null), afterWrongClocks)).alone).toEqual(['value']);
   });
 
   it('finds that the ledger was removed', async () => {
