@@ -11,6 +11,10 @@ import { syncDirectory } from './sync-directory.ts';
 /** Present beside a table that was created completely. Its name matches no pattern for logs or database files. */
 const createdName = 'created';
 
+/** Other errors, such as a changed permission, do not show that the file is gone. */
+const showsAbsence = (error: unknown): boolean =>
+  ['ENOENT', 'ENOTDIR'].includes((error as NodeJS.ErrnoException).code ?? '');
+
 /** Call with a path that this process has open, or has a file open in: the system then gives its inode to no other file. */
 export function watchPlace(path: string): () => boolean {
   const { dev, ino } = fs.statSync(path, { bigint: true });
@@ -19,10 +23,18 @@ export function watchPlace(path: string): () => boolean {
       const now = fs.statSync(path, { bigint: true });
       return now.ino === ino && now.dev === dev;
     } catch (error) {
-      // Other errors, such as a changed permission, do not show that the file is gone.
-      return !['ENOENT', 'ENOTDIR'].includes((error as NodeJS.ErrnoException).code ?? '');
+      return !showsAbsence(error);
     }
   };
+}
+
+export function isGone(path: string): boolean {
+  try {
+    fs.accessSync(path);
+    return false;
+  } catch (error) {
+    return showsAbsence(error);
+  }
 }
 
 export const hasTableIn = (directory: string): boolean =>

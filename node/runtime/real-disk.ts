@@ -8,7 +8,8 @@ import * as fs from 'node:fs';
 import { dirname, join } from 'node:path';
 import { AuditFiles } from './audit-files.ts';
 import type { Cipher } from '../../client/formats/encryption/cipher.ts';
-import { checkTableNotLost, noteTableCreated, watchPlace } from './in-place.ts';
+import { keyringName } from '../../client/formats/encryption/keyring.ts';
+import { checkTableNotLost, isGone, noteTableCreated, watchPlace } from './in-place.ts';
 import { LmdbTable } from './lmdb-table.ts';
 import { RealLogFile, type InlinePolicy } from './log-file.ts';
 import { ReplaceableTable } from './replaceable-table.ts';
@@ -28,7 +29,7 @@ export class RealDisk implements Disk {
   readonly #inline: InlinePolicy | undefined;
   readonly #open = new Set<string>();
   /** Null unless the table is open. */
-  #isTableInPlace: (() => boolean) | null = null;
+  #lostFile: (() => string | null) | null = null;
 
   /** Makes the directory if need be. Throws `FileRefused`, or what the file system throws. */
   constructor(directory: string, inline?: InlinePolicy, cipher?: Cipher) {
@@ -52,8 +53,8 @@ export class RealDisk implements Disk {
   }
 
   displacement(): string | null {
-    if (this.#isTableInPlace?.() !== false) return null;
-    return `${join(this.#data, 'data.mdb')} or its directory was deleted, moved or replaced while it was open`;
+    const file = this.#lostFile?.() ?? null;
+    return file === null ? null : `${file} or its directory was deleted, moved or replaced while it was open`;
   }
 
   logs(): string[] {
@@ -92,17 +93,21 @@ export class RealDisk implements Disk {
   }
 
   openTable(): Table {
-    if (this.#isTableInPlace !== null) throw new Error('the table is open already');
+    if (this.#lostFile !== null) throw new Error('the table is open already');
     checkTableNotLost(this.#data);
     const onClosed = (): void => {
-      this.#isTableInPlace = null;
+      this.#lostFile = null;
     };
     this.encryptedTable = this.cipher && new ReplaceableTable(this.#data, this.#copies, onClosed);
     const table = this.encryptedTable ?? new LmdbTable(this.#data, this.#copies, onClosed);
-    const file = join(this.#data, 'data.mdb');
-    // Re-encryption replaces the file of an encrypted table.
-    const isInPlace = watchPlace(this.cipher === undefined ? file : this.#data);
-    this.#isTableInPlace = this.cipher === undefined ? isInPlace : () => isInPlace() && fs.existsSync(file);
+    const [file, keyring] = [join(this.#data, 'data.mdb'), join(this.#data, keyringName)];
+    // Re-encryption replaces the file of an encrypted table, and a new key replaces its keyring.
+    const isInPlace = table instanceof ReplaceableTable ? () => table.isInPlace() : watchPlace(file);
+    const needsKeyring = this.cipher !== undefined && fs.existsSync(keyring);
+    this.#lostFile = () => {
+      if (!isInPlace()) return file;
+      return needsKeyring && isGone(keyring) ? keyring : null;
+    };
     noteTableCreated(this.#data);
     syncDirectory(this.#data);
     return table;

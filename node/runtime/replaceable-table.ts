@@ -9,6 +9,7 @@
 import * as fs from 'node:fs';
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
+import { watchPlace } from './in-place.ts';
 import { LmdbTable } from './lmdb-table.ts';
 import { TableDamaged, type Allocate, type CopySteps, type Put, type Table } from './runtime.ts';
 import { syncDirectory } from './sync-directory.ts';
@@ -48,6 +49,7 @@ export class ReplaceableTable implements Table {
   readonly #closing = new AbortController();
   readonly #tasks = new Set<Promise<unknown>>();
   #table: LmdbTable;
+  #isInPlace: () => boolean;
   /** The open iterations of `#table`. */
   #readers = { count: 0 };
   #copy: Copy | null = null;
@@ -65,6 +67,12 @@ export class ReplaceableTable implements Table {
     this.#copies = copies;
     this.#onClosed = onClosed;
     this.#table = this.#open(directory);
+    this.#isInPlace = watchPlace(join(directory, 'data.mdb'));
+  }
+
+  /** False if another program has deleted or replaced the file. */
+  isInPlace(): boolean {
+    return this.#isInPlace();
   }
 
   get usedBytes(): number | undefined {
@@ -209,12 +217,13 @@ export class ReplaceableTable implements Table {
     if (error !== null) throw error;
     const { rowCount } = this.#table;
     if (table.rowCount !== rowCount)
-      throw new TableDamaged(`it has ${rowCount} rows, but a scan found ${table.rowCount}`);
+      throw new TableDamaged(`the table is damaged: it has ${rowCount} rows, but a scan found ${table.rowCount}`);
     onProgress(rowCount, rowCount);
     const move = (name: string): void => fs.renameSync(join(stage, name), join(this.#directory, name));
     move('data.mdb');
     table.movedTo(this.#directory);
     [this.#table, this.#readers, this.#copy, this.#isNameDurable] = [table, { count: 0 }, null, false];
+    this.#isInPlace = watchPlace(join(this.#directory, 'data.mdb'));
     // Other processes register their reads in the lock file. The first one to open the table resets it.
     move('lock.mdb');
   }

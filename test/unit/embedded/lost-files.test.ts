@@ -1,4 +1,5 @@
 /** Files of a database are deleted or replaced, while it is open or between two runs. */
+import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import path from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -38,6 +39,19 @@ describe('while the database is open', () => {
     const db = await opened(directory);
     await db.set('key', 1);
     change(path.join(directory, below));
+    await expect(db.set('key', 2, { timeoutMs: 300 })).rejects.toThrow();
+    expect(await reasonOf(db.get('key'))).toBe('replaced');
+  });
+
+  it.each([
+    ['table is replaced', 'data.mdb', replace],
+    ['keyring is deleted', 'keyring.json', remove],
+  ])('an encrypted %s: the very next write is not acknowledged', async (_what, name, change) => {
+    const directory = newPath();
+    const db = await opened(directory, { encryption: { key: { value: randomBytes(32) } } });
+    await db.reencrypt();
+    await db.set('key', 1);
+    change(path.join(directory, 'n1/data', name));
     await expect(db.set('key', 2, { timeoutMs: 300 })).rejects.toThrow();
     expect(await reasonOf(db.get('key'))).toBe('replaced');
   });
