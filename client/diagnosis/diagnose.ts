@@ -131,12 +131,14 @@ function* nodeItems(state: ClusterState): Generator<ClusterProblem> {
   }
   const resyncing = nodes.filter(({ doubtful }) => doubtful);
   if (resyncing.length > 0) {
+    const isAlone = (state.groups?.view.replicationFactor ?? nodes.length) === 1;
+    const advice = isAlone ? ['There is no other replica. If this lasts, restore a backup or a recovery point'] : [];
     yield {
       id: 'out-of-sync',
       level: unavailableIn(state, true) > 0 ? 'critical' : 'warning',
       title: `${idsOf(resyncing)} ${resyncing.length === 1 ? 'is' : 'are'} resyncing`,
       meaning: `${effectOnCallers(state)} Do not stop another node until it is done.`,
-      details: resyncing.flatMap(describeOutOfSync),
+      details: [...resyncing.flatMap(describeOutOfSync), ...advice],
       commands: [run('Follow the doubtful column', 'status')],
       manual: 'runbook.md#a-node-is-out-of-sync',
     };

@@ -69,6 +69,12 @@ describe('attention', () => {
     expect(attentionTo(changes)).toEqual(expected.map((pattern) => expect.stringMatching(pattern)));
   });
 
+  it('advises a restore only if there is no replica to resync from', () => {
+    const nodes = ids.map((id) => ({ id, reachable: true, doubtful: { partitions: 1 } }));
+    const advises = (state) => diagnose(state).some(({ details }) => /restore a backup/.test(details.join()));
+    expect([advises({ nodes: nodes.slice(0, 1) }), advises({ nodes, groups })]).toEqual([true, false]);
+  });
+
   it('ignores a brief recovery', () => {
     const after = (inDoubtForMs: number) => attentionTo({ n1: { transactions: { inDoubtForMs } } });
     expect([after(1_000), after(3_000)]).toEqual([[], [expect.stringContaining('in doubt')]]);
