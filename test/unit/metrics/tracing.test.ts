@@ -89,6 +89,8 @@ it('a slow commit shows which replicas it waited for, also as a member of a batc
   await settle(db.set(['shop', 'quick'], 1));
   expect(childrenOf(named('set')[0])).toEqual([]);
 
+  // A wait of under 0.1 ms is not reported.
+  slowDisk(coordinator, 5);
   slowDisk(others[0], 100);
   slowDisk(others[1], 700);
   await settle(Promise.all(['a', 'b', 'c'].map((name) => db.set(['shop', name], 1))));

@@ -52,8 +52,8 @@ export const keepingBugs: readonly PlantedBug[] = [
     patches: [
       {
         module: horizon,
-        find: 'Math.min(this.$begin, $clock.now, ...$holds)',
-        replace: 'Math.min($clock.now - 4_000_000, ...$holds)',
+        find: 'Math.min(this.$begin, $held, this.$options.closedTimestamps.servableUpTo)',
+        replace: 'Math.min(this.$options.clock.now - 4_000_000, $held)',
       },
     ],
   },
