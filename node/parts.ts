@@ -15,7 +15,7 @@ import { Reporter } from './moves/reporter.ts';
 import { RebalanceCoordinator } from './moves/rebalance-coordinator.ts';
 import type { ViewAdoption } from './moves/views.ts';
 import type { Loopback } from './membership/outbox.ts';
-import { ClockReadings } from './membership/clock-readings.ts';
+import { ClockReadings } from './commit/clock-readings.ts';
 import { Levels } from './membership/levels.ts';
 import { Peers } from './membership/peers.ts';
 import { PlacementAgreement, type PlacementAgreementOptions } from './membership/placement-agreement.ts';

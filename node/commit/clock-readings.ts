@@ -1,15 +1,15 @@
 /**
- * Reads the other nodes' wall clocks for the cluster's time (commit/cluster-time.ts): when a peer connects, when a clock
+ * Reads the other nodes' wall clocks for the cluster's time (cluster-time.ts): when a peer connects, when a clock
  * is set, and every ten seconds.
  *
  * A reading counts from the moment of the request, so it errs only on the late side, and by at most the round trip.
  */
 import { Tag, type MessageOf } from '../../client/wire/messages/messages.ts';
 import { clockToleranceMs } from '../../client/wire/version-lead.ts';
-import type { HybridClock } from '../commit/clock.ts';
+import type { HybridClock } from './clock.ts';
 import type { Log } from '../runtime/runtime.ts';
-import type { Outbox } from './outbox.ts';
-import type { Topology } from './topology.ts';
+import type { Outbox } from '../membership/outbox.ts';
+import type { Topology } from '../membership/topology.ts';
 
 export interface ClockReadingsOptions {
   readonly topology: Pick<Topology, 'self' | 'active' | 'view'>;
