@@ -14,13 +14,13 @@ const alice = ['account', 'alice'];
 const everywhere = ['n1', 'n2', 'n3'];
 
 /** `forge` gets a map of the node's keys and values, which it changes. Null deletes a key. */
-async function verifiedAfter(nodes, forge, prepare = async (_stage) => {}) {
+async function verifiedAfter(nodes, forge, prepare) {
   const stage = await Stage.open();
   const { db, settle, cluster, world } = stage;
   await settle(db.ledger.add('account'));
   for (const value of ['owes 100', 'owes 200', 'owes 300'])
     await settle(db.set(alice, value).then(() => db.ledger.seal()));
-  await prepare(stage);
+  await prepare?.(stage);
   const root = await settle(db.ledger.root());
   for (const id of cluster.ids) cluster.stopNode(id, 1e9);
   await world.until(() => cluster.ids.every((id) => !cluster.isRunning(id)));
