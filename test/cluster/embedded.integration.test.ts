@@ -152,8 +152,11 @@ describe('open changes nothing, and explains', () => {
     const directory = newPath();
     expect([await start(directory, withFileSystem(patch)).ended, existsSync(directory)]).toEqual([`0 ${error}`, false]);
     await (await opened(directory)).close();
-    const before = contentOf(directory);
-    expect([await start(directory, withFileSystem(patch)).ended, contentOf(directory)]).toEqual([`0 ${error}`, before]);
+    // On a full disk, open gives up the reserve and reads the table, which LMDB notes in its lock file. Neither holds data.
+    const isKept = (file) => error !== 'disk-full full' || !/^n1\/(reserve|data\/lock\.mdb) /.test(file);
+    const before = contentOf(directory).filter(isKept);
+    expect(await start(directory, withFileSystem(patch)).ended).toBe(`0 ${error}`);
+    expect(contentOf(directory).filter(isKept)).toEqual(before);
   });
 
   it('a limit on the size of files', async () => {
