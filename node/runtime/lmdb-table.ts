@@ -22,6 +22,7 @@ import { open } from 'lmdb';
 import type { RootDatabase } from 'lmdb';
 import { beginPoolWork } from './ending.ts';
 import { TableDamaged, TableHalted, tableKeyBytesMax } from './runtime.ts';
+import { beginRead, confirmRead, endRead } from './lmdb-read-buffer.ts';
 import type { Allocate, CopySteps, Put, Table } from './runtime.ts';
 import { copyKeyring, type TableCopies } from './table-copies.ts';
 import { checkTableFile, lackOfRoom } from './table-file.ts';
@@ -69,7 +70,10 @@ let isLending = false;
 
 const encoder = {
   encode: (value: Buffer): Buffer => value,
-  decode: (bytes: Uint8Array): Buffer => (isLending ? lentValues.of(bytes, 0, bytes.length) : copyOf(bytes, 0, bytes.length)),
+  decode(bytes: Uint8Array): Buffer {
+    confirmRead(bytes);
+    return isLending ? lentValues.of(bytes, 0, bytes.length) : copyOf(bytes, 0, bytes.length);
+  },
 };
 const keyEncoder = {
   readKey: (bytes: Uint8Array, from: number, to: number): Buffer => (isLending ? lentKeys.of(bytes, from, to) : copyOf(bytes, from, to)),
@@ -113,12 +117,14 @@ class Cursor implements Iterator<Entry> {
 
   next(): IteratorResult<Entry> {
     isLending = this.#isLent;
+    beginRead();
     try {
       return this.#rows.next();
     } catch (error) {
       throw whileReading(error);
     } finally {
       isLending = false;
+      endRead();
     }
   }
 
@@ -171,9 +177,14 @@ export class LmdbTable implements Table {
   }
 
   get(key: Buffer, allocate?: Allocate): Buffer | undefined {
-    if (allocate === undefined) return reading(() => this.#database.get(key));
-    const bytes = reading(() => this.#database.getBinaryFast(key));
-    return bytes && copyInto(allocate(bytes.length), bytes, 0, bytes.length);
+    beginRead();
+    try {
+      if (allocate === undefined) return reading(() => this.#database.get(key));
+      const bytes = reading(() => this.#database.getBinaryFast(key));
+      return bytes && copyInto(allocate(bytes.length), confirmRead(bytes), 0, bytes.length);
+    } finally {
+      endRead();
+    }
   }
 
   range(from: Buffer, to: Buffer, isReverse = false, isLent = false): Iterable<Entry> {
