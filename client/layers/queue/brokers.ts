@@ -75,6 +75,12 @@ function natsIdOf({ id, deduplicationId = id }: RelayedMessage): string {
   return (deduplicationId === id ? [id] : [id, deduplicationId]).map(encodeURIComponent).join(':');
 }
 
+/** White space ends the subject in the NATS protocol, and not every client checks for it. */
+function checkSubject(subject: unknown): string {
+  if (typeof subject === 'string' && /^[^ \t\r\n.]+(\.[^ \t\r\n.]+)*$/.test(subject)) return subject;
+  throw invalid('subject', 'a NATS subject without white space or empty tokens', subject);
+}
+
 function encoderOf<Message>({ encode = toJson }: EncodeOptions<Message>): (message: Message) => string | Uint8Array {
   if (typeof encode !== 'function') throw invalid('encode', 'a function', encode);
   return encode;
@@ -90,14 +96,14 @@ export function jetStream<Message>(
   // The plain connection also has `publish`, but it waits for no acknowledgement.
   if (typeof client?.publish !== 'function' || 'subscribe' in client)
     throw invalid('client', 'a JetStream client, as jetstream(connection) returns it,', typeof client);
-  if (typeof subject !== 'function') checkName('subject', subject);
+  if (typeof subject !== 'function') checkSubject(checkName('subject', subject));
   const encode = encoderOf(options);
   return async (messages, { signal }) => {
     // One at a time: after a rejected message, no later one may be stored.
     for (const each of messages) {
       signal.throwIfAborted();
       try {
-        const name = typeof subject === 'function' ? subject(each) : subject;
+        const name = typeof subject === 'function' ? checkSubject(subject(each)) : subject;
         await client.publish(name, Buffer.from(encode(each.message)), { msgID: natsIdOf(each) });
       } catch (error) {
         throw blame(error, each.id);

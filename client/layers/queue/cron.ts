@@ -62,6 +62,7 @@ function offsetAt(timeZone: string, ms: number): number {
 }
 
 function isTimeZone(timeZone: string): boolean {
+  if (typeof timeZone !== 'string') return false;
   // The runtime accepts abbreviations, but takes BST for Bangladesh, and EST for a zone without daylight saving time.
   if (/^(?!UTC|GMT)[a-z]{3}$/i.test(timeZone)) return false;
   try {

@@ -2,6 +2,7 @@
 import { inspect } from '../../inspect.ts';
 
 const textLengthMax = 500;
+const stackLengthMax = 1_500;
 const errorsMax = 6;
 
 export const messageOf = (error: unknown): string =>
@@ -16,6 +17,24 @@ export const shortened = (text: string, length: number): string => Buffer.from(t
 
 /** For example "fetch failed: connect ECONNREFUSED 127.0.0.1:80". A long message leaves room for its causes. */
 export function errorText(error: unknown): string {
+  try {
+    return textWithCauses(error);
+  } catch {
+    // A getter or proxy has thrown. The failure must be recorded all the same, or the job would stay claimed.
+    return 'The thrown value cannot be read.';
+  }
+}
+
+export function stackOf(error: unknown): string | undefined {
+  try {
+    const stack = (error as Error | undefined)?.stack;
+    return typeof stack === 'string' ? shortened(stack, stackLengthMax) : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+function textWithCauses(error: unknown): string {
   const errors = new Set([error]);
   const texts: string[] = [];
   for (const each of errors) {

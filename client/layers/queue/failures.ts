@@ -3,7 +3,7 @@ import type { Transaction } from '../transaction.ts';
 import { release, type Claim } from './claims.ts';
 import type { Consumer } from './consumer.ts';
 import { putInLane } from './enqueue.ts';
-import { errorText, shortened } from './error-text.ts';
+import { errorText, stackOf } from './error-text.ts';
 import { PermanentError } from './queue.ts';
 import { advanceChain, unmarkStuck } from './remove.ts';
 import { crashesOf, idOf, readHeads, type AttemptError, type Envelope, type Place } from './rows.ts';
@@ -40,11 +40,19 @@ export const retryThenDeadLetter: FailurePolicy = (_tx, failure, { maxAttempts }
   Promise.resolve(isExhausted(failure, maxAttempts) ? 'dead' : 'retry');
 
 const errorsKept = 10;
-const stackLengthMax = 1_500;
 /** A postponed job waits for a repair or a deployment, and should run soon after it. */
 const postponeMsMax = 60_000;
 /** Ends the marker of a stuck message if a worker that does not know such markers has finished it. */
 const stuckMarkerMs = 3_600_000;
+
+/** `instanceof` throws for a revoked proxy. */
+function isPermanent(thrown: unknown): boolean {
+  try {
+    return thrown instanceof PermanentError;
+  } catch {
+    return false;
+  }
+}
 
 export class Failures {
   readonly #consumer: Consumer;
@@ -68,7 +76,7 @@ export class Failures {
     const key = keys.message(claim, claim.position);
     const { failures = 0, postponements = 0 } = claim.envelope;
     const counts = isAtFault ? { failures: failures + 1, postponements: 0 } : { postponements: postponements + 1 };
-    const kind = !isAtFault ? 'postponed' : thrown instanceof PermanentError ? 'final' : 'counted';
+    const kind = !isAtFault ? 'postponed' : isPermanent(thrown) ? 'final' : 'counted';
     return db.transaction(async (tx) => {
       if ((await tx.entry(key))?.version !== claim.version) return;
       unmarkStuck(tx, keys, claim.envelope);
@@ -123,11 +131,11 @@ export class Failures {
   }
 
   #failure(envelope: Envelope, thrown: unknown, kind: Failure['kind']): Failure {
-    const stack = (thrown as Error | undefined)?.stack;
+    const stack = stackOf(thrown);
     const error = {
       at: new Date(this.#consumer.clock.calendarMs),
       message: errorText(thrown),
-      ...(typeof stack === 'string' && { stack: shortened(stack, stackLengthMax) }),
+      ...(stack !== undefined && { stack }),
     };
     return { envelope: { ...envelope, errors: [...(envelope.errors ?? []), error].slice(-errorsKept) }, error, kind };
   }
