@@ -29,7 +29,7 @@ import { inHalves } from './steps.ts';
 export interface DeleteAllOptions extends WriteOptions {
   /** Only count the keys that would be deleted. */
   dryRun?: boolean | undefined;
-  /** Confirms a selector that is usually a mistake: `[]`, or a bound of another type than some of the keys in the range. */
+  /** Confirms a selector that is usually a mistake: `[]`, undefined conditions, or a bound of another type than some keys. */
   everything?: boolean | undefined;
   /** Called after each batch with the number of keys deleted so far. */
   onProgress?: ((deleted: number) => void) | undefined;
@@ -45,6 +45,10 @@ const optionNames: Record<keyof DeleteAllOptions, true> = {
   signal: true,
   protocol: true,
 };
+const conditionGroups = [
+  ['prefix', 'startsWith'],
+  ['start', 'after', 'end', 'through'],
+];
 /** Kept small, because a transaction that needs one key of a batch waits for the whole batch. */
 const stepKeysMax = 500;
 const batchesAtOnce = 4;
@@ -69,6 +73,7 @@ export async function deleteAll(
       'selector: this would delete every key, or all that begin with a string. If that is intended, add { everything: true }.';
     throw new DtpError('invalid-argument', message, { argument: 'selector', value: selector });
   }
+  if (!everything) refuseMissingValues(selector);
   const otherType = everything ? undefined : await findOtherType(router, selection, each);
   if (otherType !== undefined) {
     const message =
@@ -90,6 +95,19 @@ export async function deleteAll(
   }
   await warnOfFamilies(router, selection, { timeoutMs: each.timeoutMs, signal: each.signal, wasEmpty: deleted === 0 });
   return deleted;
+}
+
+/** A variable that is accidentally undefined must not widen the range. One of several bounds may be left open. */
+function refuseMissingValues(selector: Selector): void {
+  const conditions: [string, unknown][] = Object.entries(selector);
+  for (const group of conditionGroups) {
+    const named = conditions.filter(([name]) => group.includes(name));
+    if (named.length === 0 || named.some(([, value]) => value !== undefined)) continue;
+    const message =
+      `selector: no value for ${named.map(([name]) => name).join(' or ')}. Nothing was deleted. ` +
+      'To delete without that condition, leave it out, or add { everything: true }.';
+    throw new DtpError('invalid-argument', message, { argument: 'selector', value: selector });
+  }
 }
 
 async function nextKeys(pager: Pager, keysMax: number): Promise<EncodedKey[]> {
