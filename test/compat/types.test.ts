@@ -35,6 +35,6 @@ function compile(nodeTypes: string): string {
   }
 }
 
-it.each(['@types/node'])('programs of all releases compile with %s', (nodeTypes) =>
+it.each(['@types/node', 'newest-node-types'])('programs of all releases compile with %s', (nodeTypes) =>
   expect(compile(nodeTypes)).toBe(''),
 );
