@@ -56,7 +56,7 @@ describe('recovery points', () => {
     expect(await restore(cluster)).toMatchObject({ code: 64, stderr: expect.stringContaining('--accept-loss') });
     const accepted = await restore(cluster, '--accept-loss');
     expect(accepted).toMatchObject({ code: 74, stderr: expect.stringContaining('the recovery point is damaged') });
-    expect(readdirSync(directory).sort()).toEqual(['.lock', 'data', 'journal', 'recovery-points']);
+    expect(readdirSync(directory).sort()).toEqual(['.gitignore', '.lock', 'data', 'journal', 'recovery-points']);
     await cluster.node('n1').start();
     await untilWhole(db);
     expect(await db.get('k')).toBe('a value that can be found again');
