@@ -82,7 +82,7 @@ export default defineConfig(
       'no-warning-comments': ['error', { terms: ['todo', 'fixme', 'xxx', 'hack', 'oxlint'], location: 'anywhere' }],
     },
   },
-  { files: olderFiles, rules: { 'max-len': 'off' } },
+  { files: olderFiles, ignores: ['*.config.ts'], rules: { 'max-len': 'off' } },
   {
     files: ['**/*.{js,mjs,cjs}'],
     languageOptions: { globals: Object.fromEntries(nodeGlobals.map((name) => [name, 'readonly'])) },

@@ -38,7 +38,7 @@ async function leaveUnfinished(directory, url, options) {
   const ended = once(child, 'exit');
   const [output] = await Promise.race([once(child.stdout, 'data'), ended]);
   child.kill('SIGKILL');
-  expect(await ended, errors).toEqual([null, 'SIGKILL']);
+  expect({ end: await ended, errors }).toMatchObject({ end: [null, 'SIGKILL'] });
   return String(output).trim();
 }
 

@@ -1,4 +1,7 @@
-/** Strict TypeScript programs written against a release must compile with the current package's declarations, and with the oldest and the newest supported types of Node.js. */
+/**
+ * Strict TypeScript programs written against a release must compile with the current package's declarations, and with
+ * the oldest and the newest supported types of Node.js.
+ */
 import { spawnSync } from 'node:child_process';
 import { copyFileSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
