@@ -76,6 +76,7 @@ export class Lister {
       ...shared,
       gate: new VoteGate(topology.self, ledger.histories.identities),
       closedTimestamps: {
+        servableUpTo: closedTimestamps.servableUpTo,
         raise: (first, end, at) => {
           this.#steps.push([at, []]);
           closedTimestamps.raise(first, end, at);

@@ -83,7 +83,8 @@ describe('new files', () => {
       'point/point.json',
     ];
     for (const name of made) expect([...rights.keys()].filter((path) => path.endsWith(name))).toHaveLength(1);
-    for (const [name, mode] of rights) expect([name, mode]).toEqual([name, statSync(join(node, name)).isFile() ? '600' : '700']);
+    for (const [name, mode] of rights)
+      expect([name, mode]).toEqual([name, statSync(join(node, name)).isFile() ? '600' : '700']);
   });
 
   it('are readable by a group that was given the directory, and by no one else', async () => {
@@ -93,7 +94,8 @@ describe('new files', () => {
     expect(await child.ended).toBe(0);
     const rights = rightsIn(node);
     rights.delete('');
-    for (const [name, mode] of rights) expect([name, mode]).toEqual([name, statSync(join(node, name)).isFile() ? '640' : '750']);
+    for (const [name, mode] of rights)
+      expect([name, mode]).toEqual([name, statSync(join(node, name)).isFile() ? '640' : '750']);
   });
 });
 
