@@ -3,7 +3,7 @@
  * group. With three replicas that is the second fastest clock, so one wrong clock has no effect, and no majority of any
  * group is further ahead.
  *
- * The other nodes' clocks are kept as offsets from this node's monotonic clock (membership/clock-readings.ts), so a jump
+ * The other nodes' clocks are kept as offsets from this node's monotonic clock (clock-readings.ts), so a jump
  * of this node's wall clock shows at once.
  */
 import type { Clock } from '../../client/wire/environment.ts';

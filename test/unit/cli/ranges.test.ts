@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import { formatKey } from '../../../client/cli/data/keys.ts';
 import { describeHistory, remarkOnHistory } from '../../../client/diagnosis/history-text.ts';
 import { family } from '../../../client/formats/ledger/rows.ts';
 import { parseExpiry, parseInstant } from '../../../client/cli/data/times.ts';
@@ -39,5 +40,5 @@ it('the status shows how far back the history reaches, and what needs attention'
   ];
   expect(describeHistory(nodes)).toEqual(['History: since 2025-01-01 00:00:01 UTC, up to 2.0 KiB per node; 2 watches']);
   const remarks = ['n2 is indexing', '1.0 s ahead of the clock of n2', 'family [["a"]] has 1,000,000 keys'];
-  expect(remarkOnHistory(nodes)).toEqual(remarks.map((text) => expect.stringContaining(text)));
+  expect(remarkOnHistory(nodes, formatKey)).toEqual(remarks.map((text) => expect.stringContaining(text)));
 });

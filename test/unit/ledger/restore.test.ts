@@ -15,7 +15,7 @@ it.each(['a bulk load', 'transactions'])('takes no write until a ledger restored
   await inCluster(
     async ({ db, raw, cluster }) => {
       await db.get(alice);
-      if (way === 'transactions') await cluster.crash('n3');
+      if (way === 'transactions') cluster.crash('n3');
       const notes = [];
       raw.resumeLedger = () => Promise.reject(new Error('interrupted'));
       await expect(restoreCluster(raw, backup, { onNote: (note) => notes.push(note) })).rejects.toThrow('interrupted');

@@ -73,7 +73,7 @@ describe('a replica that is asked', () => {
     const { topology, replica } = new Bench();
     const { store, ledger, outbox, clock } = replica;
     const during = (work) => replica.loopback.during(work);
-    const closedTimestamps = new ClosedTimestamps({ store, ledger, clock, during });
+    const closedTimestamps = new ClosedTimestamps({ topology, store, ledger, clock, during });
     const reads = new Reads({ topology, store, ledger, outbox, during, closedTimestamps, nowMs: () => 0 });
     reads.onConfirmAt('n2', [Tag.confirmAt, 5, 7, [a], [0], 900]);
     expect(ledger.readWatermark(topology.partitionOf(a))).toBe(900);
