@@ -68,7 +68,10 @@ export class Lister {
     };
     const store = { ...source, syncState, ownIdentity: { isRewritten: false } };
     const shared = { ...options, outbox, store, nowMs: () => 0 };
-    const closedTimestamps = new ClosedTimestamps(options);
+    const closedTimestamps = new ClosedTimestamps({
+      ...options,
+      store: { ...source, admission: options.store.admission, whenDurable: (then) => options.store.whenDurable(then) },
+    });
     this.#options = options;
     this.#scans = new Scans({ ...shared, hedgeMs: Number.POSITIVE_INFINITY });
     this.#answers = new ScanAnswers({

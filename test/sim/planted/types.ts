@@ -20,7 +20,7 @@ export class TypeChecker {
     if (config === undefined) throw new Error('tsconfig.json can’t be read');
     this.#service = ts.createLanguageService({
       getCompilationSettings: () => config.options,
-      getScriptFileNames: () => [path.join(project, 'test/sim/run.ts')],
+      getScriptFileNames: () => [path.join(project, 'test/sim/run.ts'), ...this.#overlay.keys()],
       getScriptVersion: (file) => String(this.#overlay.get(file)?.version ?? 0),
       getScriptSnapshot: (file) => {
         const text = this.#overlay.get(file)?.text ?? ts.sys.readFile(file);

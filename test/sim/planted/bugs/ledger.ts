@@ -35,7 +35,7 @@ export const ledgerBugs: readonly PlantedBug[] = [
         find: 'mergePacked($answers, $wanted)',
         replace:
           "mergePacked($wanted.range.from.includes('pending') ? " +
-          '[$answers.find((plantedAnswer) => plantedAnswer.rows[1] !== null) ?? $answers[0]] : $answers, $wanted)',
+          '[$answers.find((plantedAnswer) => plantedAnswer.rows[1] !== null) ?? $answers[0]!] : $answers, $wanted)',
       },
     ],
   },
