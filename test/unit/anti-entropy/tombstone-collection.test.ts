@@ -7,7 +7,7 @@ import { TombstoneCollection } from '../../../node/anti-entropy/tombstone-collec
 import { Kind } from '../../../node/store/records.ts';
 import { bodyOf, valueOf } from '../commit/bodies.ts';
 import { Replica } from '../commit/replica.ts';
-import { keysIn, partitionWhere, viewOf } from '../commit/topologies.ts';
+import { keysIn, partitionWhere, viewOf, withMove } from '../commit/topologies.ts';
 
 const intervalMs = 10_000;
 const view = viewOf(3);
@@ -135,6 +135,13 @@ describe('tombstones that all replicas have', () => {
     trio.write(ids, a, 10, 'a');
     trio.write(ids, a, 20, null);
     for (const id of ids) expect(trio.store(id).head(a)).toBeUndefined();
+  });
+
+  it('stay while their partition is moving', () => {
+    deleted();
+    for (const id of ids) trio.at(id).replica.topology.adopt(withMove(view, partition, null, 'n3'));
+    trio.round();
+    expect(trio.tombstones()).toEqual([1, 1, 1]);
   });
 
   it('are gone after a restart too, and are not taken in again', () => {

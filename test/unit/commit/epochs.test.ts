@@ -4,7 +4,9 @@ import { Tag, Vote, type Message } from '../../../client/wire/messages/messages.
 import { ABORT, UNDECIDED, type Key } from '../../../client/wire/messages/transaction.ts';
 import { Orphans } from '../../../node/commit/recovery/orphans.ts';
 import { Resolver } from '../../../node/commit/recovery/resolver.ts';
+import { Participant } from '../../../node/commit/replica/participant.ts';
 import { Topology } from '../../../node/membership/topology.ts';
+import { VoteGate } from '../../../node/membership/vote-gate.ts';
 import { bodyOf } from './bodies.ts';
 import { Bench, id, name } from './recovery/recovery-bench.ts';
 import { Replica } from './replica.ts';
@@ -171,4 +173,17 @@ describe('an epoch that a node does not know', () => {
     bench.recovery.onDecide([Tag.decide, ...name, 50, null]);
     expect(bench.outcomes).toEqual([50]);
   });
+});
+
+it.each([
+  ['does not know', 0, Vote.unsure],
+  ['knows', 2, Vote.ok],
+])('the vote gate applies after a move, to a coordinator that %s of a lost disk', (_, known, expected) => {
+  const replica = Replica.open(after('n2'));
+  const gate = new VoteGate('n2', { dataLosses: new Map([['n4', 2]]) });
+  gate.heard('n1', new Map([['n4', known]]));
+  const defer = (action) => replica.runtime.defer(action);
+  const participant = new Participant({ ...replica, gate, defer, during: (work) => work() });
+  participant.onPrepare('n1', [Tag.prepare, ...name, newEpoch, 50, 0, body]);
+  expect(replica.settle().map(([, vote]) => vote[4])).toEqual([expected]);
 });
