@@ -151,7 +151,8 @@ function candidatesIn(head: string, options: TableOptions): Candidate[] {
       return [{ separator, quoting, isPadded, header, start }];
     });
   const tables: Candidate[] = [];
-  for (let line = Math.max(fromLine, hinted === undefined ? 1 : 2); line < fromLine + titleLinesMax; line++) {
+  const lastLine = Math.min(offsets.length, fromLine + titleLinesMax - 1);
+  for (let line = Math.max(fromLine, hinted === undefined ? 1 : 2); line <= lastLine; line++) {
     const found = candidatesAt(line, quotes ?? 'standard');
     // A line with a stray quote must not be skipped as if it were a title.
     const fallback = found.length > 0 ? found : candidatesAt(line, 'none');
