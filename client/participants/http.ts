@@ -1,5 +1,6 @@
 /** `dtp-cluster/participants/http`: an HTTP service as a participant, by try, confirm and cancel. */
 import { checkName, missingAwait, participantError, usedTooLate } from '../layers/join/participant.ts';
+import { recoveryOptionNames, recoveryOptionsOf, type RecoveryOptions } from '../layers/join/participant.ts';
 import type { Branch, BranchContext, Ending, Participant } from '../layers/join/participant.ts';
 import { invalid, refuseUnknown } from '../options.ts';
 import { DtpError } from '../wire/errors.ts';
@@ -10,7 +11,7 @@ export { tccService, TryRefused } from './http-service.ts';
 export type { Reservation, ReservationStore, TccHandlers, TccService } from './http-service.ts';
 export { clusterStore, postgresStore, type SqlClient } from './http-stores.ts';
 
-export interface HttpOptions {
+export interface HttpOptions extends RecoveryOptions {
   /** Identifies the service in all programs: 1 to 24 letters, digits, hyphens and underscores. */
   name: string;
   /** Sent with every request, for example a token. A function is called for each request. */
@@ -27,7 +28,7 @@ export interface JoinedService<Payload = unknown, Result = unknown> {
   try(payload: Payload): Promise<Result>;
 }
 
-const optionNames: Record<keyof HttpOptions, true> = { name: true, headers: true, fetch: true };
+const optionNames: Record<keyof HttpOptions, true> = { name: true, headers: true, fetch: true, ...recoveryOptionNames };
 const requestTimeoutMs = 10_000;
 
 /** The service answers POST requests at `<url>/try`, `/confirm`, `/cancel` and `/pending`. `tccService` implements them. */
@@ -52,6 +53,7 @@ class HttpParticipant<Payload, Result> implements Participant<JoinedService<Payl
 
   constructor(url: URL, options: HttpOptions) {
     this.name = checkName(options.name);
+    Object.assign(this, recoveryOptionsOf(options));
     this.#url = url;
     this.#options = options;
   }

@@ -1,10 +1,12 @@
 /** The marker table in PostgreSQL. sql-participant.ts explains the markers. */
 import type pg from 'pg';
-import { identityPrefix, literal, markerLockTimeoutMs, markerTableDenied } from './sql-driver.ts';
+import { defaultTable, identityPrefix, literal, markerLockTimeoutMs, markerTableDenied } from './sql-driver.ts';
 
 /** The names have their schemas once they are known, so that a connection's `search_path` does not matter. */
 export interface MarkerTables {
   own: string;
+  /** The application has not named a table. */
+  readonly isDefault: boolean;
   /** Tables of the same name that programs with another `search_path` use, each with its identity. */
   others: ReadonlyMap<string, string>;
 }
@@ -30,6 +32,8 @@ export class Markers {
 
   /** Creates the table if necessary, and resolves to its identity. */
   async setUp(): Promise<string> {
+    if (this.#tables.isDefault && (!this.#tables.own.includes('.') || (await this.#find()) === undefined))
+      await this.#chooseDefault();
     const table = (await this.#find()) ?? (await this.#exclusively(this.#definition).then(() => this.#find()));
     this.#tables.own = table as string;
     const select = `SELECT ${identity} AS id FROM ${table} WHERE ${isIdentity}`;
@@ -74,6 +78,26 @@ export class Markers {
     return `to_regclass(${this.#client.escapeLiteral(this.#tables.own)})`;
   }
 
+  /**
+   * Migration tools take an unknown table in their schema for drift, so a new table gets a schema of its own. The search path is used
+   * if the table is there already, or if the user may neither use nor create that schema.
+   */
+  async #chooseDefault(): Promise<void> {
+    const [{ schema, choice } = {}] = await this.#run(`
+      SELECT quote_ident(wanted) AS schema, CASE
+        WHEN has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'INSERT') THEN 'use'
+        WHEN to_regclass('${defaultTable}') IS NOT NULL THEN 'path'
+        WHEN n.oid IS NULL AND has_database_privilege(current_database(), 'CREATE') THEN 'create'
+        WHEN c.oid IS NULL AND has_schema_privilege(n.oid, 'CREATE') THEN 'use'
+        WHEN has_schema_privilege(current_schema(), 'CREATE') THEN 'path'
+        WHEN n.oid IS NULL THEN 'create' ELSE 'use' END AS choice
+      FROM (SELECT concat_ws('_', 'dtp_markers', nullif(current_schema(), 'public'))::name AS wanted) AS own
+        LEFT JOIN pg_namespace n ON nspname = wanted
+        LEFT JOIN pg_class c ON relnamespace = n.oid AND relname = '${defaultTable}'`);
+    this.#tables.own = choice === 'path' ? defaultTable : `${schema}.${defaultTable}`;
+    if (choice === 'create') await this.#exclusively(`CREATE SCHEMA IF NOT EXISTS ${schema}`);
+  }
+
   async #find(): Promise<string | undefined> {
     return (await this.#run(`SELECT ${qualifiedName} AS name FROM pg_class WHERE oid = ${this.#oid}`))[0]?.['name'];
   }
@@ -114,7 +138,10 @@ export class Markers {
       return (await this.#client.query(statements)) as unknown as pg.QueryResult<Row>[];
     } catch (error) {
       if ((error as pg.DatabaseError).code !== insufficientPrivilege) throw error;
-      throw markerTableDenied(this.#participant, this.#tables.own, this.#definition, error);
+      const { own } = this.#tables;
+      const schema = own.slice(0, Math.max(0, own.lastIndexOf('.')));
+      const first = schema && `CREATE SCHEMA IF NOT EXISTS ${schema}; GRANT USAGE ON SCHEMA ${schema} TO <user>; `;
+      throw markerTableDenied(this.#participant, own, first + this.#definition, error);
     }
   }
 }

@@ -53,7 +53,7 @@ class PostgresDriver implements SqlDriver<JoinedPostgres> {
   constructor(pool: pg.Pool, settings: SqlSettings) {
     this.#pool = pool;
     this.settings = settings;
-    this.tables = { own: settings.table, others: new Map() };
+    this.tables = { own: settings.table, isDefault: settings.isDefaultTable, others: new Map() };
     this.#reserve = new ReservePool(pool);
   }
 

@@ -48,6 +48,8 @@ export interface Guard {
   refuseEnding(statement: string, cause?: unknown): DtpError;
 }
 
+export const defaultTable = 'dtp_branches';
+
 /** The marker row that holds the random identity of the database starts with this. */
 export const identityPrefix = 'identity:';
 

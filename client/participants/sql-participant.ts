@@ -5,48 +5,63 @@
  * ended when the server no longer knows the name. Transaction IDs cannot do that: servers reuse them after a crash or a failover.
  */
 import { checkName, participantError, usedTooLate } from '../layers/join/participant.ts';
+import { recoveryOptionNames, recoveryOptionsOf, type RecoveryOptions } from '../layers/join/participant.ts';
 import type { Branch, BranchContext, Decision, Ending, Participant } from '../layers/join/participant.ts';
 import { boundedInteger, invalid, refuseUnknown } from '../options.ts';
 import { DtpError } from '../wire/errors.ts';
 import { limits } from '../wire/limits.ts';
 import { messageOf } from '../wire/message-of.ts';
 import { SqlBranch } from './sql-branch.ts';
-import type { SqlConnection, SqlDriver } from './sql-driver.ts';
+import { defaultTable, type SqlConnection, type SqlDriver } from './sql-driver.ts';
 
 const isolationLevels = ['read committed', 'repeatable read', 'serializable'] as const;
 
 /** The server's own limits are for a client that is gone. A live client acts first, and has this long to finish its branch. */
 const graceMs = 5_000;
 
-export interface SqlOptions {
+export interface SqlOptions extends RecoveryOptions {
   /** Identifies the database in all programs: 1 to 24 letters, digits, hyphens and underscores. */
   name: string;
   /** By default the connection's. */
   isolation?: (typeof isolationLevels)[number] | undefined;
   /** A statement waits between half of this time and all of it for a lock. Then the transaction runs again. By default 2,000. */
   lockTimeoutMs?: number | undefined;
-  /** The table of marker rows, optionally with its schema. By default `dtp_branches`. It is created if it is missing. */
+  /** The table of marker rows, optionally with its schema. It is created if it is missing. */
   table?: string | undefined;
 }
 
-export interface SqlSettings {
+export interface SqlSettings extends RecoveryOptions {
   readonly name: string;
   readonly isolation: SqlOptions['isolation'];
   readonly lockTimeoutMs: number;
   readonly table: string;
+  readonly isDefaultTable: boolean;
 }
 
-const optionNames: Record<keyof SqlOptions, true> = { name: true, isolation: true, lockTimeoutMs: true, table: true };
+const optionNames: Record<keyof SqlOptions, true> = {
+  name: true,
+  isolation: true,
+  lockTimeoutMs: true,
+  table: true,
+  ...recoveryOptionNames,
+};
 
 export function sqlSettingsOf(options: SqlOptions): SqlSettings {
   refuseUnknown(options, optionNames, 'the options of a participant');
-  const { name, isolation, lockTimeoutMs = 2_000, table = 'dtp_branches' } = options;
+  const { name, isolation, lockTimeoutMs = 2_000, table = defaultTable } = options;
   if (isolation !== undefined && !isolationLevels.includes(isolation))
     throw invalid('isolation', `one of ${isolationLevels.join(', ')}`, isolation);
   if (typeof table !== 'string' || !/^([a-z_][a-z0-9_]*\.)?[a-z_][a-z0-9_]*$/.test(table))
     throw invalid('table', 'a lower-case table or schema.table', table);
   boundedInteger('lockTimeoutMs', lockTimeoutMs, limits.deadlineMsMax);
-  return { name: checkName(name), isolation, lockTimeoutMs, table };
+  return {
+    name: checkName(name),
+    isolation,
+    lockTimeoutMs,
+    table,
+    isDefaultTable: options.table === undefined,
+    ...recoveryOptionsOf(options),
+  };
 }
 
 export class SqlParticipant<Handle> implements Participant<Handle> {
@@ -55,7 +70,8 @@ export class SqlParticipant<Handle> implements Participant<Handle> {
   readonly #lockTimeoutMs: number;
   #identity: string | undefined;
 
-  constructor(driver: SqlDriver<Handle>, { name, lockTimeoutMs }: SqlSettings) {
+  constructor(driver: SqlDriver<Handle>, { name, lockTimeoutMs, ...others }: SqlSettings) {
+    Object.assign(this, recoveryOptionsOf(others));
     this.name = name;
     this.#driver = driver;
     this.#lockTimeoutMs = lockTimeoutMs;

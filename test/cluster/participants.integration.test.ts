@@ -110,7 +110,10 @@ describe.each(steps.map((step, index) => [step, index]))('at the step "%s"', (st
 it('no record or marker is left', async () => {
   await recover(() => false, 2_000);
   expect(acknowledged.length).toBeGreaterThan(steps.length);
-  expect(await bank.db.count({ startsWith: featurePrefix('participant') })).toBe(0);
+  for (const name of ['billing', 'stock']) expect(await bank.db.count(featurePrefix('participant', name))).toBe(0);
   const markers = "SELECT branch FROM dtp_branches WHERE branch LIKE 'dtp%'";
-  expect([(await bank.pg.query(markers)).rows, (await bank.maria.query(markers))[0]]).toEqual([[], []]);
+  expect([
+    (await bank.pg.query(markers.replace('FROM ', 'FROM dtp_markers.'))).rows,
+    (await bank.maria.query(markers))[0],
+  ]).toEqual([[], []]);
 });

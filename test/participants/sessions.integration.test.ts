@@ -60,6 +60,8 @@ beforeAll(async () => {
     kind.admin = kind.pool();
     await kind.rows('CREATE TABLE counters (id int PRIMARY KEY, n int)');
     await kind.rows(`INSERT INTO counters VALUES ${Array.from({ length: 100 }, (_, row) => `(${row}, 0)`).join()}`);
+    // Where version 0.3.0 created the table.
+    if (kind === pg) await postgres(pg.admin, { name: 'shop', table: 'public.dtp_branches' }).identity();
     await kind.make(kind.admin).identity();
   }
   await pg.rows(`CREATE ROLE member; CREATE ROLE app LOGIN IN ROLE member; CREATE ROLE stranger LOGIN;

@@ -5,7 +5,7 @@ import { participantConformance, simulate } from '../../node/testing/index.ts';
 import { runJointBank, tryJointRestore } from '../sim/planted/joint-bank.ts';
 import { tryJointSteps } from '../sim/planted/joint-steps.ts';
 
-const records = { startsWith: featurePrefix('participant') };
+const records = featurePrefix('participant', 'billing');
 const statesOf = ({ open }) => open.map(({ state }) => state);
 const increment = async (tx) => tx.set('n', ((await tx.get('n')) ?? 0) + 1);
 
@@ -27,7 +27,7 @@ describe('a joined transaction', () => {
       }
       expect([await db.get('n'), ...databases.map((database) => database.get('n'))]).toEqual([4, 8, 8]);
       await client.close();
-      expect(await db.count(records)).toBe(0);
+      expect([await db.count(records), await db.count(featurePrefix('participant', 'bill'))]).toEqual([0, 0]);
     });
   });
 

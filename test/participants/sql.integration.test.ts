@@ -30,6 +30,7 @@ const kinds = {
   postgres: {
     newPool: ({ size = 10, ...options } = {}) => postgresPool(servers.ports, { max: size, ...options }),
     make: postgres,
+    markers: 'dtp_markers.dtp_branches',
     rowsOf: (result) => result.rows,
     inUse: (pool) => pool.totalCount - pool.idleCount,
     drizzle: [drizzlePostgres, pgTable('counters', { id: text().primaryKey(), n: integer() })],
@@ -39,6 +40,7 @@ const kinds = {
   mariadb: {
     newPool: ({ size = 10, ...options } = {}) => mariadbPool(servers.ports, { connectionLimit: size, ...options }),
     make: mysql,
+    markers: 'dtp_branches',
     rowsOf: ([rows]) => rows,
     inUse: ({ pool }) => pool._allConnections.length - pool._freeConnections.length,
     drizzle: [drizzleMysql, mysqlTable('counters', { id: varchar({ length: 64 }).primaryKey(), n: int() })],
@@ -215,7 +217,7 @@ describe.each(Object.entries(kinds))('%s', (name, kind) => {
       // The open branch of `holder` must not block the deletion of other markers.
       await eventually('markers are deleted', async () => {
         await db.participants.recover(kind.participant);
-        return kind.rowsOf(await kind.pool.query('SELECT branch FROM dtp_branches')).length === 1;
+        return kind.rowsOf(await kind.pool.query(`SELECT branch FROM ${kind.markers}`)).length === 1;
       });
     });
     expect([await valueOf(name, 'saved'), await setting()]).toEqual([0, before]);
@@ -262,7 +264,8 @@ describe.each(Object.entries(kinds))('%s', (name, kind) => {
     if (isMysql) await kind.pool.query(`GRANT XA_RECOVER_ADMIN ON *.* TO ${user}`);
     await expect(write({ table: 'elsewhere' })).rejects.toThrow('CREATE TABLE IF NOT EXISTS');
     await expect(write()).rejects.toThrow('grant the user SELECT, INSERT and DELETE');
-    await kind.pool.query(`GRANT SELECT, INSERT, DELETE ON dtp_branches TO ${user}`);
+    await kind.pool.query(`GRANT SELECT, INSERT, DELETE ON ${kind.markers} TO ${user}`);
+    if (name === 'postgres') await kind.pool.query(`GRANT USAGE ON SCHEMA dtp_markers TO ${user}`);
     await write();
     const clerk = participantOf(name, {}, { user: 'clerk' });
     expect(await db.participants.recover(clerk)).toMatchObject({ failures: [] });
@@ -391,6 +394,17 @@ describe('dtp participants', () => {
       expect(await dtp(cluster, '--forget', ...Object.values(branches))).toMatchObject({ code: 0, open: [] });
     },
   );
+
+  it('gives up branches without their participants, and still commits them if those return', async () => {
+    const branches = Object.values(await strand('gone', true));
+    const { code, stdout } = await cluster.dtp('participants', '--give-up', ...branches);
+    expect([code, stdout]).toEqual([
+      0,
+      expect.stringMatching(/Gave up dtp_\w+\. Its transaction committed[^]*No open/),
+    ]);
+    expect(await dtp(cluster, '--recover')).toMatchObject({ code: 0, open: [] });
+    expect(await valuesOf('gone')).toEqual([0, 0]);
+  });
 
   it('lists the branches of the earlier timeline after a restore, and does not touch them', async () => {
     const backup = path.join(cluster.directory, 'backup');

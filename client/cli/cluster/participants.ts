@@ -19,6 +19,7 @@ interface Options extends ConnectionOptions {
   readonly recover?: boolean;
   readonly watch?: boolean;
   readonly forget?: readonly string[];
+  readonly giveUp?: readonly string[];
 }
 
 const help = `
@@ -40,6 +41,7 @@ export function registerParticipants(program: Command, terminal: Terminal, finis
     .option('--recover', 'commit or roll back each branch as the cluster decided')
     .option('--watch', 'with --recover: keep recovering until stopped, without disturbing running transactions')
     .option('--forget <branches...>', 'delete the records of branches that you have settled by hand')
+    .option('--give-up <branches...>', 'stop waiting for branches whose participant is gone')
     .addHelpText('after', help);
   withConnectionOptions(command).action(async (options: Options) => {
     try {
@@ -55,15 +57,23 @@ async function run(options: Options, terminal: Terminal): Promise<number> {
   const file = options.from ?? (process.env['DTP_PARTICIPANTS'] || undefined);
   if (file === undefined && (options.recover === true || options.forget !== undefined))
     throw new InputError('--recover and --forget need the participants: name their module with --from', 'usage');
-  if (options.watch === true && (options.recover !== true || options.forget !== undefined))
-    throw new InputError('--watch needs --recover, and does not go with --forget', 'usage');
+  if (options.watch === true && (options.recover !== true || (options.forget ?? options.giveUp) !== undefined))
+    throw new InputError('--watch needs --recover, and does not go with --forget or --give-up', 'usage');
   const participants = file === undefined ? [] : await load(file);
   if (options.watch === true) return withDatabase(options, (db) => watch(db, participants, options, terminal));
+  const givenUp: FinishedBranch[] = [];
   const report = await withDatabase(options, async (db): Promise<BranchReport | RecoveryReport> => {
+    for (const branch of options.giveUp ?? []) {
+      const given = await db.participants.giveUp(branch);
+      givenUp.push(given);
+      const outcome = given.decision === 'commit' ? 'committed: apply' : 'aborted: undo';
+      if (options.json !== true)
+        terminal.out(`Gave up ${branch}. Its transaction ${outcome} the branch's work by hand.`);
+    }
     for (const branch of options.forget ?? []) await forget(db, participants, branch);
     return options.recover === true ? db.participants.recover(...participants) : db.participants.list(...participants);
   });
-  if (options.json === true) printJson(report, terminal);
+  if (options.json === true) printJson({ ...report, ...(givenUp.length > 0 && { givenUp }) }, terminal);
   else print(report, terminal);
   if (file === undefined && options.json !== true)
     terminal.note('Only the records in the cluster were read. Pass --from <module> to ask the participants too.');

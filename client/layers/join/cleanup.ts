@@ -6,7 +6,9 @@ import type { BranchRecord, Records } from './records.ts';
 import { within } from './within.ts';
 
 const delayMs = 200;
+/** A branch can take two keys of a transaction: its record, and a row of kept decisions. */
 const batchMax = 400;
+const keepDecisionsMs = 86_400_000;
 
 interface Finished {
   readonly branch: string;
@@ -66,8 +68,12 @@ export class Cleanup {
       const isRemembered = (decision: Decision): boolean => decision === 'commit' && participant.forget !== undefined;
       const remembered = batch.filter(({ decision }) => isRemembered(decision)).map(({ branch }) => branch);
       const others = batch.filter(({ decision }) => !isRemembered(decision)).map(({ branch }) => branch);
+      const branches = batch.filter(({ decision }) => decision === 'commit').map(({ branch }) => branch);
       // A forgotten branch looks rolled back, so its record must stop saying `committed` first.
-      await this.#records.retire(remembered, others);
+      await this.#records.retire(remembered, others, {
+        branches,
+        forMs: participant.keepDecisionsMs ?? keepDecisionsMs,
+      });
       if (participant.forget === undefined || remembered.length === 0) continue;
       await within(this.#router, participant.name, participant.forget(remembered));
       await this.#records.retire([], remembered);

@@ -1,5 +1,5 @@
 /** The interface between a transaction and another system that takes part in it. */
-import { invalid } from '../../options.ts';
+import { boundedInteger, invalid } from '../../options.ts';
 import { DtpError, type ErrorCode } from '../../wire/errors.ts';
 
 export type Decision = 'commit' | 'rollback';
@@ -7,8 +7,27 @@ export type Decision = 'commit' | 'rollback';
 /** How a branch actually ended. A participant that cannot tell returns nothing. */
 export type Ending = Decision | undefined | void;
 
+/** Options of every participant. */
+export interface RecoveryOptions {
+  /** How often recovery contacts the participant while the cluster has no record of an open branch. By default 11,000. */
+  readonly recoveryIntervalMs?: number | undefined;
+  /** How long a commit is remembered, for a restored copy that still has the branch prepared. By default one day. */
+  readonly keepDecisionsMs?: number | undefined;
+}
+
+export const recoveryOptionNames = { recoveryIntervalMs: true, keepDecisionsMs: true } as const;
+
+/** Less than the 30 days for which a service remembers a branch. Otherwise a very late copy of a try could commit a second time. */
+const recoveryOptionMsMax = 28 * 86_400_000;
+
+export function recoveryOptionsOf({ recoveryIntervalMs, keepDecisionsMs }: RecoveryOptions): RecoveryOptions {
+  if (recoveryIntervalMs !== undefined) boundedInteger('recoveryIntervalMs', recoveryIntervalMs, recoveryOptionMsMax);
+  if (keepDecisionsMs !== undefined) boundedInteger('keepDecisionsMs', keepDecisionsMs, recoveryOptionMsMax);
+  return { recoveryIntervalMs, keepDecisionsMs };
+}
+
 /** A system that can prepare work, and later commit it or roll it back. `Handle` is what `tx.join` resolves to. */
-export interface Participant<Handle = unknown> {
+export interface Participant<Handle = unknown> extends RecoveryOptions {
   /** 1 to 24 letters, digits, hyphens and underscores. Every program must use the same name for the same system. */
   readonly name: string;
   /** Starts a branch. If it rejects, it must hold no connection. */
@@ -77,6 +96,7 @@ export function checkParticipant(participant: Participant): void {
     throw new DtpError('invalid-argument', message, { argument: 'participant' });
   }
   checkName(participant.name);
+  recoveryOptionsOf(participant);
 }
 
 /** The advice is part of the message, because most programs log only that. */

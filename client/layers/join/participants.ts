@@ -5,7 +5,7 @@ import { messageOf } from '../../wire/message-of.ts';
 import type { Handle } from '../handle.ts';
 import { parseBranchName } from './branch-name.ts';
 import { checkParticipant, participantError, type Participant } from './participant.ts';
-import { listRecords, Records } from './records.ts';
+import { decisionOf, listRecords, Records } from './records.ts';
 import type { FinishedBranch } from './recovery.ts';
 import { register, Registration, registrationsOf } from './registry.ts';
 import { openBranches, survey, type OpenBranch } from './survey.ts';
@@ -103,12 +103,41 @@ export class Participants {
     };
     if (found === undefined) return refuse('is not open.', 'Copy its name from dtp participants.');
     if (!['damaged', 'other-timeline', 'other-database'].includes(found.state))
-      return refuse('still needs its record.', 'Run dtp participants --recover.');
+      return refuse(
+        'still needs its record.',
+        'Run dtp participants --recover, or --give-up if its participant is gone.',
+      );
     if (found.prepared === true)
       return refuse('is still prepared.', 'Commit it or roll it back in the database first.');
     await records.releaseMessages(branch, found.record?.queues);
     await records.retire([], [branch]);
     await participant.forget?.([branch]);
+  }
+
+  /**
+   * Stops waiting for a branch whose participant is gone, and releases the jobs that wait for it. Resolves to the decision, which the
+   * operator must now carry out. If the participant ever lists the branch again, recovery still finishes it as decided.
+   */
+  async giveUp(branch: string, ...extra: []): Promise<FinishedBranch> {
+    refuseOptions(extra, 'db.participants.giveUp');
+    const name = parseBranchName(branch)?.participant;
+    if (name === undefined) throw invalid('branch', 'a name that dtp participants lists', branch);
+    const records = new Records(this.#db, name);
+    const { findings, failure } = await survey(routerOf(this.#db), name, records, null);
+    if (failure !== undefined) throw failure.error;
+    const found = findings.find((finding) => finding.branch === branch);
+    if (
+      found === undefined ||
+      !['abandoned', 'committing', 'aborting', 'damaged', 'other-timeline'].includes(found.state)
+    ) {
+      const problem = `branch ${branch} ${found === undefined ? 'has no record' : 'cannot be given up yet'}.`;
+      throw participantError('change-refused', name, problem, found?.reason ?? 'Copy its name from dtp participants.');
+    }
+    const record = (await records.decide(branch)) ?? (await records.kept(branch));
+    const decision = decisionOf(record);
+    await records.releaseMessages(branch, record?.queues);
+    await records.retire([], [branch], { branches: decision === 'commit' ? [branch] : [], forMs: Infinity });
+    return { participant: name, branch, decision };
   }
 
   #chosen(participants: readonly Participant[]): readonly Participant[] {

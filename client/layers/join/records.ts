@@ -5,11 +5,12 @@
  *     └───(recovery)──> aborted ──> deleted
  *
  * A record is written as `open` exactly once, before its branch is prepared. The commit and recovery both replace that one version, so
- * only one of them succeeds. A commit decision is deleted only after the participant has confirmed it, so no record means aborted.
+ * only one of them succeeds. A commit decision is deleted only after the participant has confirmed it, so no record means aborted,
+ * unless kept-decisions.ts has the branch.
  */
 import type { Peer } from '../../connection/peer.ts';
 import type { Router } from '../../connection/routing.ts';
-import { featureFamily, featurePrefix } from '../../keys/feature-keys.ts';
+import { featureFamily } from '../../keys/feature-keys.ts';
 import type { Key } from '../../keys/keys.ts';
 import { present } from '../../ranges/instant.ts';
 import { asking } from '../../ranges/page-call.ts';
@@ -22,8 +23,10 @@ import { limits } from '../../wire/limits.ts';
 import { RangeFlag } from '../../wire/messages/range-messages.ts';
 import type { Handle } from '../handle.ts';
 import type { QueueName } from '../queue/queue.ts';
+import { namesOf } from '../queue/rows.ts';
 import { parseBranchName, shortTimeline } from './branch-name.ts';
 import { holdKeys } from './held-messages.ts';
+import { isKeptCommit, keepCommits, type Keeping } from './kept-decisions.ts';
 import { participantError, type Decision } from './participant.ts';
 
 export interface BranchRecord {
@@ -58,11 +61,11 @@ export function decisionOf(record: BranchRecord | undefined): Decision {
 
 /** The records of one participant, or of all. */
 export async function listRecords(db: Handle, participant?: string): Promise<StoredRecord[]> {
-  const listing = db.list<BranchRecord>(
-    participant === undefined
-      ? { startsWith: featurePrefix('participant') }
-      : [featureFamily('participant', participant)],
-  );
+  if (participant === undefined) {
+    const names = await namesOf(db, 'participant');
+    return (await Promise.all(names.map((name) => listRecords(db, name)))).flat();
+  }
+  const listing = db.list<BranchRecord>([featureFamily('participant', participant)]);
   const rows = await listing.toArray();
   // Recovery may have more rights than the writer of a row, so a row speaks only for a branch of its own participant.
   const isRecord = ({ key: [family, branch, more] }: (typeof rows)[number]): boolean =>
@@ -125,6 +128,12 @@ export class Records {
     return listRecords(this.#db, this.#participant).catch((error: unknown) => this.#explain(error));
   }
 
+  /** A substitute for the deleted record of a committed branch. Call it after the record was found to be missing. */
+  async kept(branch: string): Promise<StoredRecord | undefined> {
+    const isKept = await isKeptCommit(this.#db, this.#participant, branch);
+    return isKept ? { branch, state: 'finished', unchangedMs: Infinity } : undefined;
+  }
+
   /** Aborts the transaction unless it has committed. Resolves to the record, whose decision is now final. */
   decide(branch: string): Promise<BranchRecord | undefined> {
     return this.#db.transaction(async (tx) => {
@@ -155,8 +164,9 @@ export class Records {
   }
 
   /** Only for branches whose ending the participant has confirmed. */
-  retire(finished: readonly string[], deleted: readonly string[]): Promise<void> {
+  retire(finished: readonly string[], deleted: readonly string[], keeping?: Keeping): Promise<void> {
     return this.#db.transaction((tx) => {
+      if (keeping !== undefined) keepCommits(tx, this.#participant, keeping, this.#router.environment.randomUint32());
       for (const branch of finished) tx.set(this.keyOf(branch), { state: 'finished' } satisfies BranchRecord);
       for (const branch of deleted) tx.delete(this.keyOf(branch));
     });

@@ -56,6 +56,8 @@ export class Recovery {
   #isRunning = false;
   #hasSurveyed = false;
   #failures = 0;
+  /** The time of the last pass, if it found no prepared branch. */
+  #idleAtMs = -Infinity;
 
   constructor(router: Router, records: Records, cleanup: Cleanup, participant: () => Participant) {
     this.#router = router;
@@ -90,6 +92,9 @@ export class Recovery {
     // A program that starts may have crashed a moment ago.
     const isFirst = !isUrgent && !this.#hasSurveyed;
     this.#hasSurveyed = true;
+    this.#idleAtMs = findings.some(({ prepared, state }) => prepared === true && state !== 'other-name')
+      ? -Infinity
+      : nowMs;
     this.#firstSeen = new Map(findings.map(({ branch }) => [branch, this.#firstSeen.get(branch) ?? nowMs]));
     const due = findings.filter((finding) => {
       if (failure !== undefined && finding.prepared !== true) return false;
@@ -134,7 +139,7 @@ export class Recovery {
   async #finish(participant: Participant, finding: Finding, pass: Pass): Promise<void> {
     const { branch } = finding;
     if (finding.record?.state === 'finished' && finding.prepared !== true) return this.#cleanup.add(branch, 'commit');
-    const record = await this.#records.decide(branch);
+    const record = (await this.#records.decide(branch)) ?? (await this.#records.kept(branch));
     // After a restore, a missing or open record says nothing about the earlier timeline.
     if ((await this.#records.timeline()) !== parseBranchName(branch)?.timeline) return;
     const decision = decisionOf(record);
@@ -163,20 +168,27 @@ export class Recovery {
   async #run(): Promise<void> {
     this.#isRunning = true;
     this.#nextAtMs = Infinity;
-    const errors = await this.pass(false).then(
-      (pass) => [...pass.errors.values()],
-      (error: unknown) => [error],
-    );
+    const errors = await this.#passIfNeeded().catch((error: unknown) => [error]);
     if (this.#router.closed) return;
     this.#failures = errors.length === 0 ? 0 : this.#failures + 1;
     // The first failures are expected, for example while a database restarts.
     if (this.#failures % failuresPerWarning === 3)
       this.#warn(`recovery keeps failing and will be retried: ${messageOf(errors[0])}`);
-    const jitter = this.#router.environment.randomUint32() % jitterMs;
+    const pauseMs = Math.min(intervalMs, this.#participant().recoveryIntervalMs ?? intervalMs);
+    const jitter = this.#router.environment.randomUint32() % Math.ceil((jitterMs * pauseMs) / intervalMs);
     const retryMs = doubledMs(retryMsMin, this.#failures - 1, retryMsMax);
-    this.#schedule(this.#failures === 0 ? intervalMs + jitter : retryMs);
+    this.#schedule(this.#failures === 0 ? pauseMs + jitter : retryMs);
     this.#isRunning = false;
     this.#arm();
+  }
+
+  /** A branch has a record before it is prepared, so a long interval lets a database sleep without delaying its recovery. */
+  async #passIfNeeded(): Promise<unknown[]> {
+    const { recoveryIntervalMs = 0 } = this.#participant();
+    const maySkip =
+      this.#failures === 0 && this.#handedOver.size === 0 && this.#router.nowMs() < this.#idleAtMs + recoveryIntervalMs;
+    if (maySkip && (await this.#records.list()).every(({ damaged }) => damaged === true)) return [];
+    return [...(await this.pass(false)).errors.values()];
   }
 
   #warnIfStuck({ branch, state, prepared, reason }: Finding, nowMs: number): void {

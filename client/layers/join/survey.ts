@@ -83,6 +83,12 @@ export async function survey(
     if (participant !== null && prepared !== null && [...prepared].some((branch) => !recorded.has(branch))) {
       const still = await pending(participant);
       facts = { ...facts, prepared: new Set([...prepared].filter((branch) => still.has(branch))) };
+      const known = new Set(facts.records.map(({ branch }) => branch));
+      for (const branch of facts.prepared ?? []) {
+        if (known.has(branch) || parseBranchName(branch)?.participant !== name) continue;
+        const kept = await records.kept(branch);
+        if (kept !== undefined) facts = { ...facts, records: [...facts.records, kept] };
+      }
     }
   } catch (error) {
     failure ??= { error };

@@ -200,7 +200,7 @@ export async function readHeads(db: Handle<unknown>, keys: QueueKeys): Promise<(
 }
 
 /** The names of all queues or sagas that have rows. It reads one row of each. */
-export async function namesOf(db: Handle<unknown>, feature: QueueName['feature']): Promise<string[]> {
+export async function namesOf(db: Handle<unknown>, feature: QueueName['feature'] | 'participant'): Promise<string[]> {
   const names: string[] = [];
   for (let from = ''; ; from = `${names.at(-1)}\0`) {
     const selector = { startsWith: featurePrefix(feature), start: [featureFamily(feature, from)] };

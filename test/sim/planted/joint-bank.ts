@@ -141,7 +141,8 @@ class Bank {
       if (prepared.length + locked.length > 0)
         this.failures.push(`${name} still holds ${[...prepared, ...locked].join()}`);
     for (const { key, value } of await db.list({ startsWith: featurePrefix('participant') }, patiently).toArray())
-      this.failures.push(`the record of ${String(key.at(-1))} is left: ${JSON.stringify(value)}`);
+      if ((key[0] as readonly unknown[])[3] !== 'kept')
+        this.failures.push(`the record of ${String(key.at(-1))} is left: ${JSON.stringify(value)}`);
   }
 }
 
