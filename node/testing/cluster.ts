@@ -96,7 +96,9 @@ export class SimCluster {
   #recovering = false;
   #stopping = false;
 
-  constructor(world: World, shape: ClusterShape, { clocks, detours }: Conditions, makeNode: MakeNode = (...parts) => new Node(...parts)) {
+  constructor(world: World, shape: ClusterShape, conditions: Conditions, makeNode: MakeNode = (...parts) => new Node(...parts)) {
+    const { clocks, detours, distances = [], slowDisks = {} } = conditions;
+    world.network.geography.lay(machineIds(shape), distances);
     this.world = world;
     this.config = { ...configOf(shape), login: shape.login ?? 'none', audit: shape.audit };
     this.certificates = shape.login === undefined ? null : new Certificates(this.config.view.cluster, machineIds(shape));
@@ -116,6 +118,7 @@ export class SimCluster {
     }
     machineIds(shape).forEach((id, i) => {
       world.addHost(id, { ...clocks[i], release: releases[this.#releases.nodes[i] ?? 'present'] });
+      world.host(id).disk.extraMs = slowDisks[id] ?? 0;
       this.#members.set(id, member(() => this.#startNode(id)));
     });
     const restart = (id: string): void => this.#restart(id);

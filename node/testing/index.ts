@@ -22,12 +22,14 @@ import { Random } from './world/random.ts';
 import { StepBoundExceeded } from './world/scheduler.ts';
 import { chaosLevels, type ChaosLevel } from './api/chaos.ts';
 import { TestCluster } from './api/cluster.ts';
+import { checkDistances, type SimulatedDistance } from './api/distances.ts';
 import { Driver } from './api/driver.ts';
 import { SimulationFailed, Story } from './api/failure.ts';
 import { World } from './world/world.ts';
 
 export type { ChaosLevel } from './api/chaos.ts';
 export type { ClientOptions, TestCluster } from './api/cluster.ts';
+export type { SimulatedDistance } from './api/distances.ts';
 export { SimulationFailed } from './api/failure.ts';
 export { participantConformance, type ConformanceSubject } from './participants/conformance.ts';
 export type { SimulatedDatabase, SimulatedParticipantOptions } from './participants/simulated-database.ts';
@@ -41,6 +43,8 @@ export interface SimulateOptions {
   nodes?: number | undefined;
   /** Replicas of each key; by default 3, or all nodes if there are fewer. */
   replicationFactor?: number | undefined;
+  /** Round trips in milliseconds, such as `[['n1', 'n2', 12]]`. They add to the latency of the local network. */
+  distances?: readonly SimulatedDistance[] | undefined;
   /** Random faults from the moment at which the function begins, until `cluster.calm()` or its end. By default none; `true` is `normal`. */
   chaos?: boolean | ChaosLevel | undefined;
   /** Under load one node may coordinate for all, as in a real cluster. By default not: then `cluster.replicasOf` tells who coordinates. */
@@ -120,7 +124,8 @@ export async function simulate<R>(options: SimulateOptions, fn: (simulation: Sim
   // A test that keeps a node down relies on `replicasOf`, however long it sleeps.
   const healing = { replaceAfterMs: 0 };
   const shape = { nodes, replicationFactor, partitions: 64, timing, healing, history, store: smallStore, ...loginBy(options) };
-  const sim = new SimCluster(world, shape, conditions);
+  const distances = checkDistances(options.distances ?? [], nodeIds(nodes));
+  const sim = new SimCluster(world, shape, { ...conditions, distances });
   const onNodeExit = world.onExit;
   world.onExit = (host, exit) => {
     if (sim.ids.includes(host.name)) onNodeExit(host, exit);
@@ -235,7 +240,7 @@ interface Settings {
   readonly stepsMax: number;
 }
 
-const optionNames: Record<keyof SimulateOptions, true> = { seed: true, nodes: true, replicationFactor: true, chaos: true, gathering: true, history: true, roles: true, users: true, simulatedMsMax: true, stepsMax: true };
+const optionNames: Record<keyof SimulateOptions, true> = { seed: true, nodes: true, replicationFactor: true, distances: true, chaos: true, gathering: true, history: true, roles: true, users: true, simulatedMsMax: true, stepsMax: true };
 
 function settingsOf(options: SimulateOptions): Settings {
   const unknown = Object.keys(options).find((name) => !Object.hasOwn(optionNames, name));

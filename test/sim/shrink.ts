@@ -81,8 +81,8 @@ function until(plan: Plan, durationMs: number): Plan {
 /** What is usual needs no telling. */
 async function plainer(plan: () => Plan, attempt: Attempt): Promise<void> {
   const { shape, conditions } = plan();
-  for (const part of Object.keys(goodDay) as (keyof typeof goodDay)[]) {
-    if (Object.keys(conditions[part]).length > 0) await attempt({ ...plan(), conditions: { ...plan().conditions, [part]: goodDay[part] } });
+  for (const part of Object.keys(conditions) as (keyof typeof goodDay)[]) {
+    if (Object.keys(conditions[part] ?? {}).length > 0) await attempt({ ...plan(), conditions: { ...plan().conditions, [part]: goodDay[part] } });
   }
   if (plan().passerByPauseMs !== null) await attempt({ ...plan(), passerByPauseMs: null });
   await dropParts(() => plan().crowds, (crowds) => attempt({ ...plan(), crowds }));

@@ -21,6 +21,8 @@ import { Calls, TracedDatabase } from './traced-database.ts';
 /** Options of `connect` that make sense here, and the client's name among the hosts; by default c2, c3 and so on. */
 export interface ClientOptions extends Omit<ConnectOptions, 'nodes' | 'cluster'> {
   name?: string | undefined;
+  /** The node whose `distances` the client shares; by default n1. */
+  near?: string | undefined;
 }
 
 /** Which of the messages kills it, and how. */
@@ -73,9 +75,11 @@ export class TestCluster {
    * One more client, on a machine of its own. Rejects as `connect` of the package does. Where there are users, it is the administrator
    * unless told otherwise; a `user` without a password comes with a certificate.
    */
-  connect({ name = `c${this.#calls.size + 1}`, ...options }: ClientOptions = {}): Promise<Database> {
+  connect({ name = `c${this.#calls.size + 1}`, near = 'n1', ...options }: ClientOptions = {}): Promise<Database> {
     if (this.#sim.world.hasHost(name)) return Promise.reject(new RangeError(`there is a host ${name} already`));
     const { world, certificates } = this.#sim;
+    if (!this.nodes.includes(near)) return Promise.reject(new RangeError(`near: there is no node ${inspect(near)}`));
+    world.network.geography.place(name, near);
     const { user, ...others } = options;
     const isCertified = user !== undefined && options.password === undefined;
     if (isCertified && certificates === null) return Promise.reject(new RangeError(`there is no user ${user}: set the users option`));
@@ -110,7 +114,7 @@ export class TestCluster {
     return database;
   }
 
-  /** The nodes that keep the key. The first coordinates transactions that write it before any other key, while it lives. */
+  /** The nodes that keep the key. The first coordinates transactions that write it before any other key, unless another is quicker. */
   replicasOf(key: Key): readonly string[] {
     const { placement } = this.#sim;
     return placement.coordinatorsOf(placement.partitionOf(encodeKey(key)));
@@ -179,7 +183,7 @@ export class TestCluster {
     return this.#lasting(heal);
   }
 
-  /** Each message to and from these hosts takes so long. Until `heal`, its own or the cluster's. */
+  /** Each message to and from these hosts takes so long, plus its distance. Until `heal`, its own or the cluster's. */
   slow(hosts: readonly string[], latencyMs: number): { heal(): void } {
     const { network } = this.#sim.world;
     const latency: Latency = { baseMs: latencyMs, jitterMs: 0, tailChance: 0, tailMs: 0 };
@@ -189,7 +193,15 @@ export class TestCluster {
     return this.#lasting(() => ends.forEach((end) => end()));
   }
 
-  /** Ends all partitions and slow links that the test made. */
+  /** Each write to the node's disk takes so much longer. Until `heal`, its own or the cluster's. */
+  slowDisk(node: string, ms: number): { heal(): void } {
+    if (!Number.isFinite(ms) || ms < 0) throw new RangeError(`slowDisk: a number of milliseconds expected, not ${inspect(ms)}`);
+    const { faults } = this.#sim.world.host(this.#knownNode(node)).disk;
+    faults.delayMs += ms;
+    return this.#lasting(() => (faults.delayMs -= ms));
+  }
+
+  /** Ends all partitions, slow links and slow disks that the test made. */
   heal(): void {
     for (const heal of [...this.#heals]) heal();
   }

@@ -1,5 +1,6 @@
 /** The weather of a run: how fast its network and its disks are, and how wrong its clocks, when nothing is broken. */
 import type { DiskOptions } from '../world/disk.ts';
+import type { Distance } from '../world/geography.ts';
 import type { Latency } from '../world/latency.ts';
 import type { NetworkOptions } from '../world/network.ts';
 import type { Random } from '../world/random.ts';
@@ -13,6 +14,10 @@ export interface Conditions {
   readonly clocks: readonly Required<Pick<HostOptions, 'skewMs' | 'driftPpm'>>[];
   /** Ways from one node to another that are longer than the others by so much. */
   readonly detours: readonly { readonly from: string; readonly to: string; readonly extraMs: number }[];
+  /** Between sites. Clients are spread over the sites too. */
+  readonly distances?: readonly Distance[] | undefined;
+  /** By node, how much longer each write to its disk takes. */
+  readonly slowDisks?: Readonly<Record<string, number>> | undefined;
 }
 
 export const goodDay: Conditions = { network: {}, disk: {}, clocks: [], detours: [] };
@@ -59,14 +64,27 @@ function drawDetours(random: Random, nodes: readonly string[]): Conditions['deto
   return nodes.flatMap((from) => nodes.filter((to) => to !== from && random.chance(share)).map((to) => ({ from, to, extraMs: Math.ceil(random.float() * mostMs) })));
 }
 
+/** Puts some clusters in three zones or regions, and gives some a slow disk, so that clients and nodes choose different routes. */
+export function drawSites(random: Random, nodes: readonly string[]): Pick<Conditions, 'distances' | 'slowDisks'> {
+  const order = random.shuffled(nodes);
+  const site = (nth: number): string[] => order.filter((_, i) => i % 3 === nth % 3);
+  const mostMs = random.pick([3, 3, 15, 75]);
+  const distances = [0.2, 1, 1].map((share, i): Distance => [site(i), site(i + 1), Math.ceil(random.between(0.4, 1) * share * mostMs)]);
+  return {
+    ...(random.chance(0.3) && { distances }),
+    ...(random.chance(0.1) && { slowDisks: { [random.pick(nodes)]: random.pick([3, 15]) } }),
+  };
+}
+
 /** How much longer than on a good day a conversation takes, about. */
 export function slownessOf({ network: { latency } }: Conditions): number {
   return latency === undefined ? 1 : Math.min(slownessMax, Math.max(1, latency.baseMs + latency.jitterMs / 2 + latency.tailChance * latency.tailMs));
 }
 
 /** A message seldom takes longer, unless something is broken. */
-export function longLatencyMs({ network: { latency }, detours }: Conditions): number {
-  const detourMs = Math.max(0, ...detours.map(({ extraMs }) => extraMs));
+export function longLatencyMs({ network: { latency }, detours, distances = [] }: Conditions): number {
+  const distanceMs = Math.max(0, ...distances.map(([, , roundTripMs]) => roundTripMs / 2));
+  const detourMs = distanceMs + Math.max(0, ...detours.map(({ extraMs }) => extraMs));
   return latency === undefined ? detourMs : latency.baseMs + latency.jitterMs + latency.tailMs + detourMs;
 }
 

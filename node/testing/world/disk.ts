@@ -49,6 +49,8 @@ export class SimDisk {
   readonly scheduler: Scheduler;
   readonly random: Random;
   readonly trace: Trace;
+  /** This disk is always slower than the others by so much. */
+  extraMs = 0;
   readonly faults: DiskFaults = { full: false, readOnly: false, delayMs: 0, logFailureChance: 0, tableFailureChance: 0 };
   readonly turnWork: TurnWork;
   readonly #options: DiskOptions;
@@ -102,7 +104,7 @@ export class SimDisk {
 
   /** How long it takes to make so many bytes durable. */
   durationMs(bytes: number): number {
-    const ms = drawLatency(this.random, this.#options.flush) + bytes / this.#options.bytesPerMs + this.faults.delayMs;
+    const ms = drawLatency(this.random, this.#options.flush) + bytes / this.#options.bytesPerMs + this.extraMs + this.faults.delayMs;
     if (this.faults.delayMs > 0) this.#delayedUntilMs = Math.max(this.#delayedUntilMs, this.scheduler.nowMs + ms);
     return ms;
   }

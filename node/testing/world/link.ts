@@ -23,6 +23,8 @@ export class Link {
   readonly to: string;
   readonly latency: Setting<Latency>;
   readonly bytesPerMs: Setting<number>;
+  /** One way. It adds to the latency, whatever faults do to that. */
+  distanceMs = 0;
   readonly #turnMs: number;
   readonly #scheduler: Scheduler;
   readonly #random: Random;
@@ -60,7 +62,7 @@ export class Link {
 
   /** When something that sets out now arrives, but not before `earliestMs`. */
   arrivalMs(earliestMs: number): number {
-    const arrival = Math.max(earliestMs, this.#scheduler.nowMs + drawLatency(this.#random, this.latency.now));
+    const arrival = Math.max(earliestMs, this.#scheduler.nowMs + this.distanceMs + drawLatency(this.#random, this.latency.now));
     return this.#turnMs > 0 ? Math.ceil(arrival / this.#turnMs) * this.#turnMs : arrival;
   }
 

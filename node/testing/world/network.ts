@@ -8,6 +8,7 @@
 import type { Connection } from '../../../client/wire/environment.ts';
 import type { Listener } from '../../runtime/runtime.ts';
 import { SimConnection } from './connection.ts';
+import { Geography } from './geography.ts';
 import { Link } from './link.ts';
 import type { LinkOptions } from './link.ts';
 import type { SimProcess } from './process.ts';
@@ -51,6 +52,7 @@ interface Registration {
 }
 
 export class Network {
+  readonly geography = new Geography();
   readonly #scheduler: Scheduler;
   readonly #random: Random;
   readonly #trace: Trace;
@@ -128,6 +130,7 @@ export class Network {
     if (link === undefined) {
       link = new Link(this.#scheduler, this.#random.fork(`link ${name}`), from, to, this.#options);
       this.#links.set(name, link);
+      link.distanceMs = this.geography.oneWayMs(from, to);
       link.blocked = this.#parts(link);
     }
     return link;

@@ -17,7 +17,7 @@ import { keyWorkloads, layerWorkloads, rangeWorkloads, workloads } from '../work
 import { withAudit } from './audit.ts';
 import { changesChance, drawBriskConditions, withChanges } from './changes.ts';
 import { clientName, drawClients, type ClientPlan } from './clients.ts';
-import { drawConditions, longLatencyMs, slownessOf, type Conditions } from '../../../node/testing/plan/conditions.ts';
+import { drawConditions, drawSites, longLatencyMs, slownessOf, type Conditions } from '../../../node/testing/plan/conditions.ts';
 import { drawCrowds, type CrowdPlan } from './crowds.ts';
 import { withEncryption } from './encryption.ts';
 import { drawHistory, drawReaders, type ReaderPlan } from './past.ts';
@@ -122,7 +122,10 @@ function drawForKeys({ seed, workload, faults: classes, protocols: named, releas
   const plain = drawShape(random.fork('shape'), nodes ?? (isLarge ? largeCluster.nodes : undefined));
   const founded = heals ? withSelfHealing(random.fork('self-healing'), plain, nodes) : plain;
   const drawn = hasChanges ? withChanges(ofChanges, founded) : founded;
-  const conditions = (hasChanges || heals ? drawBriskConditions : drawConditions)(random.fork('conditions'), machineIds(drawn));
+  const conditions = {
+    ...(hasChanges || heals ? drawBriskConditions : drawConditions)(random.fork('conditions'), machineIds(drawn)),
+    ...drawSites(random.fork('sites'), machineIds(drawn)),
+  };
   const shape = { ...withPatience(drawn, conditions), releases: drawReleases(ofReleases, drawn.nodes, mixture) };
   const usual = Object.hasOwn(layerWorkloads, name) && name !== 'loads' ? durationWithLeasesMs : durationMs;
   const { least, most } = heals ? durationWithHealingMs : hasChanges ? durationWithChangesMs : usual;
