@@ -320,7 +320,7 @@ export class Node {
     let greeting: Hello | null = null;
     let audited: AuditedSession | null = null;
     const mayRest = (): boolean => accepted.peer.nodeId !== null && this.#part.peers.contacts.isDistant(accepted.peer.nodeId);
-    const options = { ...sessionDefaults, heartbeatIntervalMs, frames: this.#part.peers.frames, mayRest };
+    const options = { ...sessionDefaults, heartbeatIntervalMs, frames: this.#part.peers.frames, own: this.#part.peers.distances, mayRest };
     const judge = (hello: Hello) => {
       const { view, quiet } = namesInHello(hello);
       toldView = view;

@@ -179,7 +179,7 @@ export function assemble(given: Surroundings): Parts {
   const placement = new PlacementAgreement(given);
   const peers = new Peers({
     runtime, topology, loopback, identity, openedAt: identity.openedAt, heartbeatIntervalMs: timing.heartbeatIntervalMs,
-    histories: ledger.histories, levels, placement, received, refused, removed, url, configured,
+    histories: ledger.histories, levels, placement, received, refused, removed, url, configured, flush: store.diskHealth.flush,
   });
   levels.reportTo(peers);
   const common = commonOf(given, peers);

@@ -13,6 +13,7 @@ import { Gathered, Tag, type Gather, type Lead } from '../wire/messages/messages
 import type { Placement } from '../wire/placement/placement.ts';
 import type { Key } from '../wire/messages/transaction.ts';
 import type { View } from '../wire/placement/view.ts';
+import { Routes } from '../wire/transport/routes.ts';
 import { wallMsOf } from '../wire/instants.ts';
 import { timeOfVersion, type VersionLead } from '../wire/version-lead.ts';
 
@@ -41,6 +42,7 @@ export class Router {
   versionLead: VersionLead | null = null;
   readonly #timers: CallTimers;
   readonly #connections: Connections;
+  readonly #routes = new Routes((node) => this.#connections.peers.get(node)?.session ?? null);
 
   /** Resolves when a member answers; rejects if none does in time, or all that answer refuse. */
   static open(settings: Settings, environment: Environment): Promise<Router> {
@@ -112,22 +114,33 @@ export class Router {
   }
 
   /**
-   * The first live replica of the partition that goes on; one that is just back only if there is no other, and `avoid` only if there is not
-   * even that.
+   * The live replica that reads from a majority soonest. One that has just returned is chosen only if there is no other, and `avoid`
+   * last of all.
    */
   replicaFor(partition: number, avoid: Peer | null): Peer | null {
-    return this.#firstLive(this.#placement.groupOf(partition), avoid);
+    return this.#firstLive(this.#routes.quickestFirst('read', this.coordinatorsOf(partition), this.groupOf(partition)), avoid);
   }
 
   /** Of the same replicas the one that is to coordinate transactions, by the same rule. */
   coordinatorFor(partition: number, avoid: Peer | null): Peer | null {
-    return this.#firstLive(this.#placement.coordinatorsOf(partition), avoid);
+    return this.#firstLive(this.#routes.quickestFirst('commit', this.coordinatorsOf(partition)), avoid);
   }
 
-  /** The node that has invited commits like one on these partitions (node/commit/coordinator/single-coordinator.ts), if there is one. */
+  /** The replica that answers soonest by itself. Of equally near ones it is the coordinator, which learns outcomes first. */
+  nearestFor(partition: number, avoid: Peer | null): Peer | null {
+    return this.#firstLive(this.#routes.quickestFirst('answer', this.coordinatorsOf(partition)), avoid);
+  }
+
+  /** Where transactions on contended keys meet: the same node for all clients. */
+  leaderFor(partition: number): Peer | null {
+    return this.#firstLive(this.#routes.leadersOf(this.coordinatorsOf(partition)), null);
+  }
+
+  /** The node that has invited commits like one on these partitions (node/commit/coordinator/single-coordinator.ts), unless it is far or slow. */
   hubFor(partitions: readonly number[]): Peer | null {
     for (const peer of this.#connections.peers.values()) {
       if (peer.gathers === Gathered.nothing || !peer.takesWork || peer.isJustBack(this.nowMs())) continue;
+      if (!this.#routes.isAmongQuickest('commit', this.#placement.nodes, peer.id)) return null;
       return peer.gathers === Gathered.everything || this.isAcrossGroups(partitions) ? peer : null;
     }
     return null;

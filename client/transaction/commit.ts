@@ -139,7 +139,7 @@ export class Commit implements Exchange {
   get #advisedCoordinator(): Peer | null {
     if (this.#failures > 0) return null;
     const partition = this.#router.affinity.least(keysOf(this.#order), this.#router.nowMs());
-    return partition === null ? this.#hub : this.#router.coordinatorFor(partition, null);
+    return partition === null ? this.#hub : this.#router.leaderFor(partition);
   }
 
   /** Not for what lists or only reads, which is in no round, nor for operations that a replica can apply without asking anybody. */

@@ -147,9 +147,9 @@ export class Reading<L extends Located> implements Exchange {
     return [this.#tag, request, deadlineMs, this.#router.epoch, keys];
   }
 
-  /** What a transaction reads, it reads where it will be committed: nowhere are outcomes known earlier. */
+  /** A transaction reads from one replica, because its commit validates what it has read. */
   #peerFor(partition: number, avoid: Peer | null): Peer | null {
-    return this.#tag === Tag.get ? this.#router.replicaFor(partition, avoid) : this.#router.coordinatorFor(partition, avoid);
+    return this.#tag === Tag.get ? this.#router.replicaFor(partition, avoid) : this.#router.nearestFor(partition, avoid);
   }
 
   /** Keeps the keys that go to this node, returns the others. */

@@ -131,6 +131,7 @@ export class TraceRecorder {
         return sent;
       },
       isUp: (node) => outbox.isUp(node),
+      distances: outbox.distances,
     };
   }
 

@@ -12,6 +12,17 @@ export interface Outbox {
   send(to: string, message: Message): boolean;
   /** Is there a session with it? Always true for oneself. */
   isUp(node: string): boolean;
+  /** Absent where nothing is measured, as in the explorer. */
+  readonly distances?: Distances | undefined;
+}
+
+export interface Distances {
+  /** The round trip without queueing: 0 for oneself and while it cannot be told from noise, and infinite without a session. */
+  msTo(node: string): number;
+  /** The members of a group, the nearest first. Equally near ones are in the order of `preferred`. */
+  nearestFirst(members: readonly string[], preferred: readonly string[]): readonly string[];
+  /** The order in which these coordinators take contended keys. */
+  leadersOf(coordinators: readonly string[]): readonly string[];
 }
 
 export class Loopback {

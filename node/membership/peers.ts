@@ -1,5 +1,6 @@
 /** Sessions with the other nodes: one with each at most. A new one replaces an old one that this side still believes in. */
 import type { Session, Peer, SessionEnd, SessionMessage } from '../../client/wire/transport/session.ts';
+import type { Delay } from '../../client/wire/transport/delay-estimate.ts';
 import type { ErrorCode } from '../../client/wire/errors.ts';
 import { linkDefaults } from '../../client/wire/transport/link.ts';
 import { Tag, tagNames, type Hello, type Message, type Refuse, type Welcome } from '../../client/wire/messages/messages.ts';
@@ -8,6 +9,7 @@ import type { Runtime } from '../runtime/runtime.ts';
 import { Contacts } from './contacts.ts';
 import { Dialer } from './dialer.ts';
 import type { Outbox, Loopback } from './outbox.ts';
+import { MeasuredDistances } from './distances.ts';
 import type { NodeIdentity } from './identity.ts';
 import { Handshakes, type HandshakesOptions } from './handshakes.ts';
 import type { LevelListener } from './levels.ts';
@@ -17,6 +19,8 @@ export interface PeersOptions extends HandshakesOptions {
   readonly runtime: Runtime;
   readonly loopback: Loopback;
   readonly heartbeatIntervalMs: number;
+  /** How long this node's journal takes to flush. */
+  readonly flush?: { readonly bounds: Delay };
   /** With the addresses of the configuration. */
   readonly configured?: readonly Member[];
   /** A peer says that this node is no member any more, or not at its address. */
@@ -44,6 +48,7 @@ export interface PeerStatus {
 
 export class Peers implements Outbox, LevelListener {
   readonly contacts: Contacts;
+  readonly distances: MeasuredDistances;
   readonly #options: PeersOptions;
   readonly #sessions = new Map<string, Session>();
   readonly #introductions: Handshakes;
@@ -68,11 +73,14 @@ export class Peers implements Outbox, LevelListener {
   constructor(options: PeersOptions) {
     this.#options = options;
     this.contacts = new Contacts({ ...options, nowMs: () => options.runtime.clock.monotonicMs() });
+    this.distances = new MeasuredDistances(options.topology.self, this.#sessions);
     this.#introductions = new Handshakes(options, (node) => this.isUp(node));
     const { runtime, topology, configured = [], heartbeatIntervalMs, loopback } = options;
     this.#dialer = new Dialer({
       runtime, topology, configured, sessions: this.#sessions,
-      optionsFor: (node) => ({ ...linkDefaults, heartbeatIntervalMs, frames: this.frames, mayRest: () => this.contacts.isDistant(node) }),
+      optionsFor: (node) => ({
+        ...linkDefaults, heartbeatIntervalMs, frames: this.frames, own: this.distances, mayRest: () => this.contacts.isDistant(node),
+      }),
       hello: (node, version, isKnock) => this.#introductions.hello(node, version, isKnock),
       judge: (node, welcome) => this.#introductions.judgeWelcome(node, welcome),
       opened: (session) => loopback.during(() => this.opened(session)),
@@ -99,12 +107,14 @@ export class Peers implements Outbox, LevelListener {
   }
 
   tick(): void {
+    this.distances.update(this.#options.flush?.bounds ?? [0, 0]);
     this.#dialer.look();
   }
 
   /** Who is no member any more has been told the view. */
   viewChanged(): void {
     this.contacts.viewChanged();
+    this.distances.keepOnly(this.#options.topology.active);
     for (const [node, session] of this.#sessions) {
       if (this.#options.topology.active.includes(node)) continue;
       session.close('it is no longer a member');

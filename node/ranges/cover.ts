@@ -28,7 +28,8 @@ export function cover(
   const chosen = groups.some(({ members }) => members.includes(topology.self)) ? [topology.self] : [];
   for (const group of groups) {
     let missing = wanted(group) - group.members.filter((member) => chosen.includes(member)).length;
-    for (const member of groups.length === 1 ? topology.preferenceOf(range.first) : group.members) {
+    const preferred = groups.length === 1 ? topology.preferenceOf(range.first) : group.members;
+    for (const member of outbox.distances?.nearestFirst(group.members, preferred) ?? preferred) {
       if (!chosen.includes(member) && outbox.isUp(member) && missing-- > 0) chosen.push(member);
     }
   }

@@ -6,6 +6,7 @@
 import { doubledMs } from '../../client/wire/backoff.ts';
 import type { Clock } from '../../client/wire/environment.ts';
 import { messageOf } from '../../client/wire/message-of.ts';
+import { DelayEstimate } from '../../client/wire/transport/delay-estimate.ts';
 import { Histogram } from '../metrics/histogram.ts';
 import type { Log } from '../runtime/runtime.ts';
 
@@ -18,6 +19,8 @@ export type DiskPart = 'journal' | 'table';
 const stalledAfterMs = 2_000;
 /** Between attempts: a write that failed for a passing reason costs little, a disk that stays full is not kept busy. */
 const pauseMs = { first: 50, most: 2_000 } as const;
+/** The quickest flush of each such period is a sample of the disk's delay. */
+const samplePeriodMs = 125;
 
 interface Part {
   /** When the write under way began; null if there is none. */
@@ -51,6 +54,10 @@ export class DiskHealth {
   readonly #changed: () => void;
   readonly #parts: Record<DiskPart, Part> = { journal: sound(), table: sound() };
   #troubles = 0;
+  /** How long a flush of the journal takes without queueing. */
+  readonly flush = new DelayEstimate();
+  #quickestFlushMs = Number.POSITIVE_INFINITY;
+  #sampledAtMs = 0;
   /** The durations of successful writes. */
   readonly latency: Record<DiskPart, Histogram> = { journal: new Histogram(), table: new Histogram() };
 
@@ -95,7 +102,11 @@ export class DiskHealth {
   succeeded(name: DiskPart): void {
     const part = this.#parts[name];
     const { sinceMs, writingSinceMs } = part;
-    if (writingSinceMs !== null) this.latency[name].observe(this.#clock.monotonicMs() - writingSinceMs);
+    if (writingSinceMs !== null) {
+      const tookMs = this.#clock.monotonicMs() - writingSinceMs;
+      this.latency[name].observe(tookMs);
+      if (name === 'journal') this.#quickestFlushMs = Math.min(this.#quickestFlushMs, tookMs);
+    }
     Object.assign(part, { writingSinceMs: null, failuresInRow: 0, sinceMs: null });
     if (sinceMs === null) return;
     this.#log.info({ part: name, forMs: Math.round(this.#clock.monotonicMs() - sinceMs) }, 'the disk takes writes again');
@@ -114,11 +125,24 @@ export class DiskHealth {
 
   /** Notices writes that don't come to an end. To be called now and then. */
   tick(): void {
+    this.#sampleFlush();
     for (const name of ['journal', 'table'] as const) {
       const { writingSinceMs } = this.#parts[name];
       if (writingSinceMs === null || this.#clock.monotonicMs() - writingSinceMs < stalledAfterMs) continue;
       this.#begin(name, `a write has not ended for more than ${stalledAfterMs} ms`);
     }
+  }
+
+  #sampleFlush(): void {
+    const nowMs = this.#clock.monotonicMs();
+    if (nowMs - this.#sampledAtMs < samplePeriodMs) return;
+    const pendingMs = nowMs - (this.#parts.journal.writingSinceMs ?? nowMs);
+    if (Number.isFinite(this.#quickestFlushMs)) this.flush.add(this.#quickestFlushMs, nowMs);
+    // A disk that hangs completes no flush.
+    else if (pendingMs > Math.max(samplePeriodMs, this.flush.lowMs)) this.flush.add(pendingMs, nowMs);
+    else return;
+    this.#quickestFlushMs = Number.POSITIVE_INFINITY;
+    this.#sampledAtMs = nowMs;
   }
 
   #begin(name: DiskPart, problem: string): void {

@@ -39,6 +39,7 @@ export function bend(router: Router, routing: Routing, random: Random): void {
     const first = orderFor(partition).find((id) => live.some((member) => member.id === id));
     return live.find(({ id }) => id === first)?.peer ?? usual(partition, avoid);
   };
+  router.nearestFor = router.coordinatorFor;
   router.affinity.learn = () => {};
   router.hubFor = () => null;
 }

@@ -26,11 +26,14 @@ const vnodesPerWeight = 256;
 
 export class Placement {
   readonly view: View;
+  /** The ids of all members. */
+  readonly nodes: readonly string[];
   readonly #groups: readonly (readonly string[])[];
   readonly #coordinators: readonly (readonly string[])[];
 
   constructor(view: View) {
     this.view = view;
+    this.nodes = view.members.map(({ id }) => id);
     const { groups, coordinators } = view.replicas === undefined ? placed(view) : listed(view, view.replicas);
     this.#groups = groups;
     this.#coordinators = coordinators;

@@ -8,6 +8,7 @@
  */
 import type { Connection, Environment, Timer } from '../environment.ts';
 import { limits } from '../limits.ts';
+import { DelayEstimate } from './delay-estimate.ts';
 import { Liveness } from './liveness.ts';
 import type { LivenessOptions } from './liveness.ts';
 import type { TunedValue } from '../messages/tuning.ts';
@@ -22,6 +23,7 @@ export interface HeartbeatOptions extends LivenessOptions {
 const intervalsPerBeatAtRest = 10;
 
 export class Heartbeat {
+  readonly distance = new DelayEstimate();
   readonly #environment: Environment;
   readonly #connection: Pick<Connection, 'receivedBytes'>;
   readonly #options: HeartbeatOptions;
@@ -103,6 +105,7 @@ export class Heartbeat {
     const sampleMs = nowMs - sentAtMs;
     // A peer that makes up the instants it echoes must not upset the average.
     if (sampleMs < 0 || sampleMs > limits.deadlineMsMax) return;
+    this.distance.add(sampleMs, nowMs);
     this.#roundTripMs = this.#roundTripMs === 0 ? sampleMs : this.#roundTripMs + (sampleMs - this.#roundTripMs) / 8;
   }
 

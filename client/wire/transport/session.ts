@@ -19,11 +19,13 @@ import { checkMessages, decodeFrame, encodeFrame, estimatedBytes } from '../mess
 import type { Connection, Environment, Timer } from '../environment.ts';
 import { DtpError, isErrorCode } from '../errors.ts';
 import type { ErrorCode } from '../errors.ts';
+import type { Delay } from './delay-estimate.ts';
+import { decodeDelays, encodeDelays, noDelays, type DelayReport } from './delay-report.ts';
 import { Heartbeat } from './heartbeat.ts';
 import type { HeartbeatOptions } from './heartbeat.ts';
 import { limits } from '../limits.ts';
 import { livenessDefaults } from './liveness.ts';
-import { fieldsOf } from '../messages/fields.ts';
+import { addNames, fieldsOf, namesOf } from '../messages/fields.ts';
 import { decodeHandshake, type HandshakeMessage } from './handshake-codec.ts';
 import { Accepting, Dialing, refusal, type Handshake, type PendingSession, type Verdict } from './handshake.ts';
 import type { Login } from '../auth/login.ts';
@@ -36,6 +38,8 @@ import type { TunedValue } from '../messages/tuning.ts';
 export { refusal };
 
 export interface SessionOptions extends HeartbeatOptions {
+  /** Of a node: what it reports in its answers to heartbeats. */
+  readonly own?: { readonly delays: DelayReport };
   /** Of a client that dials. */
   readonly login?: Login | undefined;
   /** From dialing, or accepting, to the end of the greeting. */
@@ -94,6 +98,11 @@ export type SessionMessage = Exclude<Message, HandshakeMessage | Ready | Ping | 
 type State = 'connecting' | 'greeting' | 'open' | 'closed';
 
 export class Session {
+  /** The peer's latest report. */
+  delays = noDelays;
+  /** The number of answered heartbeats. */
+  measurements = 0;
+  #sentDelays = noDelays;
   #state: State;
   readonly #environment: Environment;
   readonly #connection: Connection;
@@ -217,6 +226,11 @@ export class Session {
     return this.#heartbeat?.roundTripMs ?? 0;
   }
 
+  /** The round trip without queueing. */
+  get distance(): Delay {
+    return this.#heartbeat?.distance.bounds ?? [0, Number.POSITIVE_INFINITY];
+  }
+
   get tuning(): TunedValue | undefined {
     return this.#heartbeat?.tuning;
   }
@@ -311,9 +325,11 @@ export class Session {
     for (const message of messages) {
       switch (message[0]) {
         case Tag.ping:
-          this.send([Tag.pong, fieldsOf(message).sentAtMs]);
+          this.#answerPing(message);
           break;
         case Tag.pong:
+          this.delays = decodeDelays(namesOf(message)['delays']) ?? this.delays;
+          this.measurements++;
           this.#heartbeat.measure(fieldsOf(message).sentAtMs, nowMs);
           this.#confirmedAtMs = fieldsOf(message).sentAtMs;
           answered = true;
@@ -332,6 +348,13 @@ export class Session {
       }
     }
     if (answered) this.#heartbeat.answered(nowMs);
+  }
+
+  #answerPing(ping: Ping): void {
+    const pong: Pong = [Tag.pong, fieldsOf(ping).sentAtMs];
+    const delays = this.#options.own?.delays ?? noDelays;
+    this.send(delays === this.#sentDelays ? pong : addNames(pong, { delays: encodeDelays(delays) }));
+    this.#sentDelays = delays;
   }
 
   /** The handler may close the session; the rest is then as good as lost. */

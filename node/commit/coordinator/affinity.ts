@@ -77,7 +77,8 @@ export class CoordinatorAffinity {
     const now = nowMs();
     const partition = this.#leads.least(keys, now);
     if (partition === null) return null;
-    const leader = topology.coordinatorsOf(partition).find((node) => outbox.isUp(node));
+    const coordinators = topology.coordinatorsOf(partition);
+    const leader = (outbox.distances?.leadersOf(coordinators) ?? coordinators).find((node) => outbox.isUp(node));
     if (leader === undefined || leader === topology.self) return null;
     this.counters.led++;
     client.send([Tag.lead, keys.filter((key) => this.#leads.of(key, now) !== undefined).slice(0, keysMax), partition]);

@@ -30,6 +30,7 @@ import { limits } from '../../../client/wire/limits.ts';
 import { AbortReason } from '../../../client/wire/messages/messages.ts';
 import { ABORT, type Body, type Key, type Value, type Version } from '../../../client/wire/messages/transaction.ts';
 import { hasExpiry } from '../../../client/wire/values/expiry.ts';
+import type { Outbox } from '../../membership/outbox.ts';
 import type { Group, Topology } from '../../membership/topology.ts';
 import { encodeParsed, isOrdered, pairsOf, parseBody, type ParsedBody } from '../body.ts';
 import { outcomeOfMember } from '../replica/record.ts';
@@ -63,6 +64,7 @@ export interface BatchMember extends Omit<CoordinationRequest, 'timestamp'> {
 export interface BatchesOptions {
   readonly topology: Topology;
   readonly coordinator: Pick<Coordinator, 'start'>;
+  readonly outbox?: Pick<Outbox, 'distances'>;
   readonly clock: Pick<HybridClock, 'next'>;
   readonly incarnation: number;
   /** A batch has no more members; 64, unless told. */
@@ -86,7 +88,7 @@ export interface Ordering {
   takeNumber(): number;
 }
 
-/** Batches of one group and protocol that are under way at once. */
+/** Batches of one group and protocol that are under way at once, within one site. */
 const underWayMax = 2;
 const partsPerBatchDefault = 64;
 /** About what one frame holds. */
@@ -98,6 +100,7 @@ const keysPerBatchMax = 2 * limits.transactionKeysMax - 2 * keysMax;
 
 /** Transactions that may share a batch: those of one protocol that touch one replica group and no other. */
 interface BatchStream {
+  readonly group: Group;
   /** It has not been sent yet, and takes members in. */
   open: Batch;
   /** Those that are under way. */
@@ -254,7 +257,15 @@ export class Batches {
   }
 
   #departIfFree(stream: BatchStream): void {
-    if (stream.open.members.length > 0 && stream.departed.size < underWayMax) this.#depart(stream);
+    if (stream.open.members.length === 0) return;
+    const excess = stream.departed.size - underWayMax;
+    // A batch that is on a long link keeps no replica busy, so one more may leave for each millisecond of distance.
+    if (excess < 0 || excess < Math.round(this.#majorityDistanceMs(stream.group))) this.#depart(stream);
+  }
+
+  #majorityDistanceMs({ members, majority }: Group): number {
+    const distances = members.map((member) => this.#options.outbox?.distances?.msTo(member) ?? 0);
+    return distances.filter(Number.isFinite).sort((a, b) => a - b)[majority - 1] ?? 0;
   }
 
   get #partsMax(): number {
@@ -265,7 +276,10 @@ export class Batches {
     let streams = this.#streams.get(group);
     if (streams === undefined) this.#streams.set(group, (streams = new Map()));
     let stream = streams.get(protocol);
-    if (stream === undefined) streams.set(protocol, (stream = { open: emptyBatch(), departed: new Set(), membersMax: this.#partsMax }));
+    if (stream === undefined) {
+      stream = { group, open: emptyBatch(), departed: new Set(), membersMax: this.#partsMax };
+      streams.set(protocol, stream);
+    }
     return stream;
   }
 

@@ -267,7 +267,7 @@ export class Reads {
     return newKeyState(key, partition, topology.groupOf(partition));
   }
 
-  /** Asks ourselves and as many live replicas, in the order of preference, as make majorities. */
+  /** Asks ourselves and as many live replicas, the nearest first, as make majorities. */
   #begin(round: GetRound | ConfirmRound): void {
     if (this.#isHopeless(round)) return round.failed('unavailable');
     this.#rounds.add(round);
@@ -277,7 +277,8 @@ export class Reads {
   readonly #preferredMajority = ({ group: { members, majority }, partition }: KeyState): string[] => {
     const { topology, store, outbox } = this.#options;
     const chosen = members.includes(topology.self) && store.syncState.isInSync(partition) ? [topology.self] : [];
-    for (const member of topology.preferenceOf(partition)) {
+    const preferred = topology.preferenceOf(partition);
+    for (const member of outbox.distances?.nearestFirst(members, preferred) ?? preferred) {
       if (chosen.length < majority && member !== topology.self && outbox.isUp(member)) chosen.push(member);
     }
     return chosen;

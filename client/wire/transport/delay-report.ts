@@ -1,0 +1,25 @@
+/** What a node reports about its disk and its links to other nodes, in the trailing map of `pong`. */
+import type { Delay } from './delay-estimate.ts';
+
+/** By node id: the round trip to that node, and under the reporter's own id its flush. What is missing counts as 0. */
+export type DelayReport = ReadonlyMap<string, Delay>;
+
+export const noDelays: DelayReport = new Map();
+
+type Row = [node: string, lowMs: number, highMs: number];
+
+export function encodeDelays(report: DelayReport): Row[] {
+  return [...report].map(([node, delay]) => [node, ...delay]);
+}
+
+/** A report is only a hint, so malformed rows are ignored. Null if there is no report. */
+export function decodeDelays(rows: unknown): DelayReport | null {
+  if (!Array.isArray(rows)) return null;
+  return new Map(rows.filter(isRow).map(([node, lowMs, highMs]) => [node, [lowMs, highMs]]));
+}
+
+function isRow(row: unknown): row is Row {
+  if (!Array.isArray(row)) return false;
+  const [node, lowMs, highMs] = row as Row;
+  return typeof node === 'string' && Number.isFinite(lowMs) && Number.isFinite(highMs) && lowMs >= 0 && lowMs <= highMs;
+}

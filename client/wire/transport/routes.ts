@@ -1,0 +1,160 @@
+/**
+ * Orders the replicas of a group by how soon they would answer. Any order is correct, so this affects only speed.
+ *
+ * Replicas keep the order of the placement unless one is clearly quicker than another. So within one site, reads still
+ * spread over all nodes and commits still meet at one.
+ */
+import { isMuchSlower, type Delay } from './delay-estimate.ts';
+import type { DelayReport } from './delay-report.ts';
+
+/** What a session knows about the node at its other end. */
+export interface Measured {
+  readonly distance: Delay;
+  readonly delays: DelayReport;
+  /** Changes whenever the other two may have. */
+  readonly measurements: number;
+}
+
+/** What the node has to do: answer by itself, ask a majority, or coordinate a commit. */
+export type Work = 'answer' | 'read' | 'commit';
+
+type Group = readonly string[];
+/** The connected members of a group. */
+type Live = ReadonlyMap<string, Measured>;
+const [low, high] = [0, 1] as const;
+type Bound = typeof low | typeof high;
+
+interface Cost {
+  readonly node: string;
+  readonly distance: Delay;
+  readonly work: Delay;
+  readonly flush: Delay;
+}
+
+interface Ranking {
+  readonly measurements: number;
+  /** For each node that is not among the quickest, the nodes that are quicker. */
+  readonly behind: ReadonlyMap<string, Group>;
+}
+
+/** A node moves ahead of another when it is quicker by both of these, and stays there while it is by half as much. */
+const advantage = { ms: 0.2, share: 0.06 } as const;
+/** Reports are coarser than a session's own measurements, so this much of a difference between them is ignored. */
+const reportErrorMs = 1;
+/** Lists need flushes too, but start them this far ahead (node/ranges/closed-timestamps.ts). */
+const flushLeadMs = 250;
+
+export class Routes {
+  readonly #measured: (node: string) => Measured | null;
+  readonly #rankings: Record<Work, WeakMap<Group, Ranking>> = {
+    answer: new WeakMap(),
+    read: new WeakMap(),
+    commit: new WeakMap(),
+  };
+  readonly #leaders = new WeakMap<Group, { readonly measurements: number; readonly order: Group }>();
+
+  /** `measured` returns null for a node that is not connected. */
+  constructor(measured: (node: string) => Measured | null) {
+    this.#measured = measured;
+  }
+
+  /** The members of `group`, which must be the same array each time. Equally quick ones are in the order of `preferred`. */
+  quickestFirst(work: Work, group: Group, preferred: Group = group): Group {
+    const { behind } = this.#ranking(work, group);
+    if (behind.size === 0) return preferred;
+    return preferred.toSorted((a, b) => (behind.get(a)?.length ?? 0) - (behind.get(b)?.length ?? 0));
+  }
+
+  isAmongQuickest(work: Work, group: Group, node: string): boolean {
+    return !this.#ranking(work, group).behind.has(node);
+  }
+
+  /** The order in which the members coordinate contended keys. It depends on their reports alone, so all clients agree on it. */
+  leadersOf(group: Group): Group {
+    const measurements = this.#measurementsOf(group);
+    const known = this.#leaders.get(group);
+    if (known?.measurements === measurements) return known.order;
+    const costs = this.#costs('commit', group);
+    const bestMs = Math.min(...costs.map(({ work }) => work[high]));
+    const slow = costs.filter(({ work }) => isMuchSlower(work[low], bestMs)).map(({ node }) => node);
+    const order = [...group.filter((node) => !slow.includes(node)), ...slow];
+    this.#leaders.set(group, { measurements, order });
+    return order;
+  }
+
+  #measurementsOf(group: Group): number {
+    let sum = 0;
+    for (const node of group) sum += this.#measured(node)?.measurements ?? 0;
+    return sum;
+  }
+
+  #ranking(work: Work, group: Group): Ranking {
+    const measurements = this.#measurementsOf(group);
+    const known = this.#rankings[work].get(group);
+    if (known?.measurements === measurements) return known;
+    const costs = this.#costs(work, group);
+    const behind = new Map<string, Group>();
+    for (const cost of costs) {
+      const before = known?.behind.get(cost.node) ?? [];
+      const quicker = costs.filter((other) => isBehind(cost, other, before.includes(other.node)));
+      if (quicker.length > 0)
+        behind.set(
+          cost.node,
+          quicker.map(({ node }) => node),
+        );
+    }
+    const ranking = { measurements, behind };
+    this.#rankings[work].set(group, ranking);
+    return ranking;
+  }
+
+  #costs(work: Work, group: Group): Cost[] {
+    const live = new Map<string, Measured>();
+    for (const node of group) {
+      const measured = this.#measured(node);
+      if (measured !== null) live.set(node, measured);
+    }
+    return [...live].map(([node, { distance, delays }]) => ({
+      node,
+      distance,
+      flush: delays.get(node) ?? [0, 0],
+      work: [workMs(work, node, group, live, low), workMs(work, node, group, live, high)],
+    }));
+  }
+}
+
+/** Load raises only the upper bounds, so it can postpone a change of order but cannot cause or undo one. */
+function isBehind(one: Cost, other: Cost, wasBehind: boolean): boolean {
+  const bound = wasBehind ? low : high;
+  const workGapMs = one.work[low] - other.work[bound];
+  const gapMs =
+    one.distance[low] - other.distance[bound] + Math.sign(workGapMs) * Math.max(0, Math.abs(workGapMs) - reportErrorMs);
+  const neededMs = Math.max(advantage.ms, advantage.share * other.distance[low]);
+  if (gapMs > (wasBehind ? neededMs / 2 : neededMs)) return true;
+  // Of two equally near nodes, the one with the slow disk comes second.
+  const isNearer = other.distance[low] - one.distance[high] > neededMs / 2;
+  return !isNearer && workGapMs > -reportErrorMs && isMuchSlower(one.flush[low], other.flush[bound]);
+}
+
+/** The expected time from a request's arrival at the node until its answer. */
+function workMs(work: Work, node: string, group: Group, live: Live, bound: Bound): number {
+  const reported = (by: string, about: string): number | undefined => live.get(by)?.delays.get(about)?.[bound];
+  const flushMs = (member: string): number => reported(member, member) ?? 0;
+  const stallMs = Math.max(0, flushMs(node) - flushLeadMs);
+  const majority = (group.length >> 1) + 1;
+  if (work === 'answer' || live.size < majority) return stallMs;
+  // Nodes of 0.3.0 report nothing, but the other end of their links may.
+  const linkMs = (member: string): number =>
+    member === node ? 0 : (reported(node, member) ?? reported(member, node) ?? 0);
+  const members = [...live.keys()];
+  const ofMajority = (times: number[]): number => times.sort((a, b) => a - b)[majority - 1] as number;
+  if (work === 'read') return stallMs + ofMajority(members.map(linkMs));
+  // A coordinator takes the quickest of three ways: all votes, two rounds to a majority, or an endorsed prepare.
+  const voteMs = (member: string): number => linkMs(member) + flushMs(member);
+  const ways = [2 * ofMajority(members.map(voteMs))];
+  if (live.size === group.length) ways.push(Math.max(...members.map(voteMs)));
+  if (group.length === 3)
+    ways.push(2 * flushMs(node) + Math.min(...members.filter((member) => member !== node).map(voteMs)));
+  // Its disk is also needed for other work, which a commit may have to wait for.
+  return Math.max(flushMs(node), Math.min(...ways));
+}

@@ -1,0 +1,55 @@
+/** This node's distances from the others: for its own choice of replicas, and as a report to clients and nodes. */
+import type { Delay } from '../../client/wire/transport/delay-estimate.ts';
+import { noDelays, type DelayReport } from '../../client/wire/transport/delay-report.ts';
+import { Routes, type Measured } from '../../client/wire/transport/routes.ts';
+import type { Distances } from './outbox.ts';
+
+/** The report ignores smaller changes, because each new report goes to all sessions. */
+const change = { ms: 0.5, share: 0.05 } as const;
+
+export class MeasuredDistances implements Distances, Measured {
+  readonly distance: Delay = [0, 0];
+  delays: DelayReport = noDelays;
+  measurements = 0;
+  readonly #self: string;
+  readonly #sessions: ReadonlyMap<string, Measured>;
+  readonly #others = new Routes((node) => this.#sessions.get(node) ?? null);
+  readonly #all = new Routes((node) => (node === this.#self ? this : (this.#sessions.get(node) ?? null)));
+
+  constructor(self: string, sessions: ReadonlyMap<string, Measured>) {
+    this.#self = self;
+    this.#sessions = sessions;
+  }
+
+  msTo(node: string): number {
+    return node === this.#self ? 0 : (this.#sessions.get(node)?.distance[0] ?? Number.POSITIVE_INFINITY);
+  }
+
+  nearestFirst(members: readonly string[], preferred: readonly string[]): readonly string[] {
+    return this.#others.quickestFirst('answer', members, preferred);
+  }
+
+  leadersOf(coordinators: readonly string[]): readonly string[] {
+    return this.#all.leadersOf(coordinators);
+  }
+
+  update(flush: Delay): void {
+    this.#report(this.#self, flush);
+    for (const [node, { distance }] of this.#sessions) this.#report(node, distance);
+  }
+
+  #report(node: string, delay: Delay): void {
+    const [lowMs, highMs] = this.delays.get(node) ?? [0, 0];
+    if (!Number.isFinite(delay[1]) || !(differs(delay[0], lowMs) || differs(delay[1], highMs))) return;
+    this.delays = new Map(this.delays).set(node, delay);
+    this.measurements++;
+  }
+
+  keepOnly(nodes: readonly string[]): void {
+    this.delays = new Map([...this.delays].filter(([node]) => nodes.includes(node)));
+  }
+}
+
+function differs(ms: number, reportedMs: number): boolean {
+  return Math.abs(ms - reportedMs) > Math.max(change.ms, change.share * reportedMs);
+}
