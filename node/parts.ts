@@ -69,6 +69,7 @@ import { CommitCore } from './commit/core.ts';
 import { Commits } from './commit/coordinator/commits.ts';
 import { SingleCoordinatorMode } from './commit/coordinator/single-coordinator.ts';
 import { crowdMinOf, goesByRounds, Rounds } from './commit/coordinator/rounds.ts';
+import { CommitPaths } from './commit/coordinator/commit-paths.ts';
 import { Piggyback, promptPreparesMinOf } from './commit/coordinator/piggyback.ts';
 import { Watermarks } from './commit/coordinator/watermarks.ts';
 import { VoteGate } from './membership/vote-gate.ts';
@@ -190,7 +191,7 @@ export function assemble(given: Surroundings): Parts {
     isEnabled: () => topology.active.length > 1 && !goesByRounds(topology.view),
   });
   const core = new CommitCore({
-    ...common, ...timing, gate, pacer, piggyback, randomUint32: () => runtime.randomUint32(),
+    ...common, ...timing, gate, pacer, piggyback, paths: new CommitPaths(peers), randomUint32: () => runtime.randomUint32(),
     wallMs: () => runtime.clock.wallMs(), fatal: (reason, details) => runtime.fatal(reason, details),
   });
   const pageRowsMax = Math.min(limits.pageRowsMax, given.sizes?.rowsPerAnswer ?? limits.pageRowsMax);

@@ -34,7 +34,7 @@ export interface CommitTiming {
   readonly ballotTimeoutMs: number;
 }
 
-export interface CommitCoreOptions extends CommitTiming, Pick<CoordinatorOptions, 'piggyback'> {
+export interface CommitCoreOptions extends CommitTiming, Pick<CoordinatorOptions, 'piggyback' | 'paths'> {
   readonly topology: Topology;
   readonly store: ParticipantStore;
   readonly ledger: Ledger;

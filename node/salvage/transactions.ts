@@ -12,7 +12,7 @@ import {
   type Value,
   type Version,
 } from '../../client/wire/messages/transaction.ts';
-import { compareBallots } from '../commit/ballot.ts';
+import { compareBallots, endorsedBallot } from '../commit/ballot.ts';
 import { versionOfWrite, type ParsedBody } from '../commit/body.ts';
 import type { TxnRecord } from '../commit/replica/record.ts';
 import type { Survivor } from './survivor.ts';
@@ -111,6 +111,8 @@ function knownOutcome({ records }: Transaction, survivors: readonly Survivor[]):
   // As in Paxos: a value that may have been chosen is the one accepted in the highest ballot.
   const accepted = records
     .flatMap((record) => record.accepted ?? [])
+    // A partner accepts before anything is proposed. Like a vote, that leaves the transaction in doubt.
+    .filter(({ ballot }) => compareBallots(ballot, endorsedBallot) > 0)
     .sort((a, b) => compareBallots(b.ballot, a.ballot));
   return accepted[0]?.decision ?? UNDECIDED;
 }

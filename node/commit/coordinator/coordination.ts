@@ -41,6 +41,16 @@ export interface CoordinationRequest {
 export const absent = -1;
 export type MemberVote = Vote | typeof absent;
 
+/** How the coordinator intends to reach a decision. */
+export interface CommitPath {
+  /** If false, it proposes as soon as a majority of each group has voted OK. */
+  readonly waitsForAll: boolean;
+  /** In an endorsed commit, the one replica that is asked to accept the commit along with its vote. */
+  readonly partner: string | null;
+}
+
+export const allVotes: CommitPath = { waitsForAll: true, partner: null };
+
 /** A transaction that this node coordinates, with all that has happened to it so far. */
 export interface Coordination {
   readonly request: CoordinationRequest;
@@ -63,6 +73,11 @@ export interface Coordination {
   /** All members that have acknowledged it, also those who were away when the others were asked. */
   readonly acknowledged: string[];
   phase: 'voting' | 'proposing' | 'handedOver' | 'decided';
+  path: CommitPath;
+  /** When the other replicas were sent the prepare; null while it waits for the coordinator's own vote. */
+  askedAtMs: number | null;
+  /** The commit that the partner accepted along with its vote, or UNDECIDED. */
+  acceptedByPartner: Decision;
   patience: Patience;
   sameTimestamp: boolean;
   maxTimestamp: number;
@@ -112,10 +127,25 @@ export function newCoordination(
     votes: members.map(() => Vote.none),
     startedAtMs, majorityAtMs: null, dataLosses,
     unacknowledged: new Set(), acknowledged: [],
+    path: allVotes, askedAtMs: null, acceptedByPartner: UNDECIDED,
     phase: 'voting', patience: 'fresh', sameTimestamp: true, maxTimestamp: 0,
     proposed: UNDECIDED, proposedAtMs: 0, acceptedBy: [], outcome: UNDECIDED, isAnswerDue: false,
     refusal: { reason: AbortReason.timeout, key: null },
   };
+}
+
+/** An endorsed commit requires that the coordinator and any other replica are a majority of all that the transaction touches. */
+export function mayEndorse({ id, groups, members }: Coordination): boolean {
+  return groups.length === 1 && members.length === 3 && members.includes(id.node);
+}
+
+/** The partner's acceptance is in a lower ballot than the proposal, so it counts only if both have the same value. */
+export function isEndorsed({ proposed, acceptedByPartner }: Coordination): boolean {
+  return proposed !== UNDECIDED && proposed === acceptedByPartner;
+}
+
+export function hasAccepted(coordination: Coordination, member: string): boolean {
+  return coordination.acceptedBy.includes(member) || (member === coordination.path.partner && isEndorsed(coordination));
 }
 
 /** Counts the vote of a member, given by its place among the members. */
@@ -149,9 +179,10 @@ export function assertCovered({ id, proposed, maxTimestamp, tallies }: Coordinat
 
 export function described({
   request: { number }, phase, patience, votes, sameTimestamp, maxTimestamp, proposed, acceptedBy, outcome, isAnswerDue, acknowledged,
-  unacknowledged,
+  unacknowledged, path, askedAtMs, acceptedByPartner,
 }: Coordination) {
   return {
+    path, hasAsked: askedAtMs !== null, acceptedByPartner,
     number, phase, patience, votes: [...votes], sameTimestamp, maxTimestamp, proposed, acceptedBy: [...acceptedBy].sort(), outcome,
     isAnswerDue, acknowledged: [...acknowledged].sort(), unacknowledged: [...unacknowledged].sort(),
   };

@@ -4,10 +4,14 @@
  * It sends `prepare` once to every replica of every touched partition, counts votes by group, and does what the
  * transaction's protocol says. It proposes at most one value, at round 0. When its proposal is refused or goes
  * unanswered it lets go: from then on the transaction is a recoverer's, and the outcome is learned like anybody else's.
+ *
+ * In an endorsed commit it flushes its own OK vote first and tells one replica, its partner. The partner's OK then completes a
+ * majority, so the partner accepts the commit along with its vote (docs/how-it-works.md, "Endorsed commits").
  */
 import { EventKind } from '../../../client/wire/messages/events.ts';
+import { addNames, fieldsOf, namesOf } from '../../../client/wire/messages/fields.ts';
 import {
-  AbortReason, Tag, Vote, type Accepted, type Decide, type Decided, type Marks, type Rejected, type VoteMessage,
+  AbortReason, Tag, Vote, type Accept, type Accepted, type Decide, type Decided, type Marks, type Prepare, type Rejected, type VoteMessage,
 } from '../../../client/wire/messages/messages.ts';
 import { ABORT, UNDECIDED, type Decision, type TxnId } from '../../../client/wire/messages/transaction.ts';
 import { invariant } from '../../invariant.ts';
@@ -17,9 +21,10 @@ import { membersOf, type Topology } from '../../membership/topology.ts';
 import type { Recovery } from '../recovery/recovery.ts';
 import type { TraceRecorder } from '../trace-recorder.ts';
 import { isQuorum } from '../protocols/protocol.ts';
+import type { CommitPaths } from './commit-paths.ts';
 import {
-  absent, assertCovered, countVote, described, isNo, newCoordination, refusalReasons, type Coordination, type CoordinationRequest,
-  type MemberVote,
+  absent, assertCovered, countVote, described, hasAccepted, isEndorsed, isNo, mayEndorse, newCoordination, refusalReasons,
+  type Coordination, type CoordinationRequest, type MemberVote,
 } from './coordination.ts';
 import type { Piggyback } from './piggyback.ts';
 import { AdaptiveVoteTimeout } from './vote-timeout.ts';
@@ -45,6 +50,8 @@ export interface CoordinatorOptions {
   /** Where what happens is noted for whoever asks how a transaction went; nothing depends on it. */
   readonly trace?: TraceRecorder;
   readonly piggyback?: Pick<Piggyback, 'preparing' | 'deciding'>;
+  /** Without it, every transaction waits for all votes. */
+  readonly paths?: Pick<CommitPaths, keyof CommitPaths>;
 }
 
 export class Coordinator {
@@ -59,7 +66,8 @@ export class Coordinator {
   #watermark = 0;
   /** Decided ones that nobody works on, for only replicas which are away have not acknowledged them. Counted whenever one comes or goes. */
   #stranded = 0;
-  readonly counters = { fastCommits: 0, slowCommits: 0, fastAborts: 0, slowAborts: 0, handedOver: 0 };
+  /** `slowCommits` counts all commits that needed a proposal, including `endorsedCommits`. */
+  readonly counters = { fastCommits: 0, slowCommits: 0, endorsedCommits: 0, fastAborts: 0, slowAborts: 0, handedOver: 0 };
 
   constructor(options: CoordinatorOptions) {
     this.#options = options;
@@ -119,23 +127,46 @@ export class Coordinator {
   }
 
   start(request: CoordinationRequest): void {
-    const { topology, outbox, nowMs, incarnation } = this.#options;
+    const { topology, paths, nowMs, incarnation } = this.#options;
     this.#assertMayStart(request);
     const coordination = newCoordination(request, topology, incarnation, nowMs(), this.#options.identities?.dataLossCount ?? 0);
     const { members } = coordination;
     this.#coordinations.set(request.number, coordination);
     this.#undecided++;
     this.#options.piggyback?.preparing();
-    for (let i = 0; i < members.length; i++) {
-      const member = members[i] as string;
-      const sent = outbox.send(member, [
-        Tag.prepare, coordination.id.node, incarnation, request.number, coordination.epoch, request.timestamp, request.protocolNumber,
-        request.bytes,
-      ]);
-      if (sent) coordination.unacknowledged.add(member);
-      else countVote(coordination, i, absent, 0);
+    if (paths !== undefined && request.protocol.hasFastPath === true) coordination.path = paths.choose(coordination);
+    if (coordination.path.partner === null) {
+      coordination.askedAtMs = coordination.startedAtMs;
+      for (const member of members) this.#ask(coordination, member, request.timestamp);
+    } else {
+      invariant(mayEndorse(coordination), 'an endorsement where two replicas are not a majority', coordination.id);
+      this.#ask(coordination, topology.self, request.timestamp);
     }
     this.#advance(coordination);
+  }
+
+  #ask(coordination: Coordination, member: string, timestamp: number): void {
+    const { id: { node, incarnation, number }, epoch, request, path } = coordination;
+    const prepare: Prepare = [Tag.prepare, node, incarnation, number, epoch, timestamp, request.protocolNumber, request.bytes];
+    const sent = this.#options.outbox.send(member, member === path.partner ? addNames(prepare, { endorsed: true }) : prepare);
+    if (!sent) return countVote(coordination, coordination.members.indexOf(member), absent, 0);
+    coordination.unacknowledged.add(member);
+    this.#options.paths?.asked(member, coordination.askedAtMs ?? coordination.startedAtMs);
+  }
+
+  /**
+   * Sends the prepares that wait for this node's own vote. If that is NO or late, they carry no endorsement, and the others can
+   * still commit. They leave together, because the vote gate assumes that all prepares reflect the same known data losses.
+   */
+  #askOthersIfDue(coordination: Coordination): void {
+    const { id, members, votes, request, patience, maxTimestamp } = coordination;
+    const own = votes[members.indexOf(id.node)];
+    if (own === Vote.none && patience === 'fresh') return;
+    if (own !== Vote.ok) coordination.path = { ...coordination.path, partner: null };
+    coordination.askedAtMs = this.#options.nowMs();
+    for (const [i, member] of members.entries()) {
+      if (member !== id.node && votes[i] === Vote.none) this.#ask(coordination, member, Math.max(request.timestamp, maxTimestamp));
+    }
   }
 
   /** Replicas forget what is below the watermark, so what begins there would be finished for them before they have voted. */
@@ -148,19 +179,22 @@ export class Coordinator {
     }
   }
 
-  onVote(from: string, [, node, incarnation, number, vote, detail, key, holder]: VoteMessage): void {
+  onVote(from: string, message: VoteMessage): void {
+    const [, node, incarnation, number, vote, detail, key, holder] = message;
     const coordination = this.#find(node, incarnation, number);
+    const nowMs = this.#options.nowMs();
+    this.#options.paths?.voted(coordination, from, vote, nowMs);
     if (coordination === undefined) return;
     // It has nothing of the transaction, however that ends, and its disk may be away for long.
     if (vote === Vote.unable) coordination.unacknowledged.delete(from);
     if (coordination.phase === 'decided') {
-      if (vote === Vote.ok) this.#patience.voted(coordination, from, this.#options.nowMs());
+      if (vote === Vote.ok) this.#patience.voted(coordination, from, nowMs);
       return void (coordination.unacknowledged.size === 0 && this.#finish(coordination));
     }
     const member = coordination.members.indexOf(from);
     if (member < 0 || coordination.votes[member] !== Vote.none) return;
     countVote(coordination, member, vote, detail);
-    if (vote === Vote.ok) this.#patience.voted(coordination, from, this.#options.nowMs());
+    if (vote === Vote.ok) this.#votedOk(coordination, from, message, nowMs);
     const reason = refusalReasons[vote] ?? AbortReason.superseded;
     // What a client can do something about comes before what a replica is unable to.
     const isInability = typeof reason === 'string' || (vote === Vote.superseded && coordination.request.body.dueMs > 0);
@@ -168,6 +202,13 @@ export class Coordinator {
       coordination.refusal = { reason, key, holder };
     }
     this.#advance(coordination);
+  }
+
+  #votedOk(coordination: Coordination, from: string, message: VoteMessage, nowMs: number): void {
+    this.#patience.voted(coordination, from, nowMs);
+    if (from !== coordination.path.partner) return;
+    if (namesOf(message)['accepted'] === true) coordination.acceptedByPartner = fieldsOf(message).detail;
+    else this.#options.paths?.ignoredEndorsement(from);
   }
 
   /** An acceptor made our round-0 proposal durable. */
@@ -220,6 +261,7 @@ export class Coordinator {
 
   /** The peer can't vote any more on what it has not voted on. */
   peerDown(peer: string): void {
+    this.#options.paths?.peerDown(peer);
     for (const coordination of [...this.#coordinations.values()]) {
       const member = coordination.members.indexOf(peer);
       if (coordination.phase !== 'voting' || member < 0 || coordination.votes[member] !== Vote.none) continue;
@@ -293,6 +335,7 @@ export class Coordinator {
   /** Does what the protocol says, given all that has happened so far. */
   #advance(coordination: Coordination): void {
     if (coordination.phase === 'decided' || coordination.phase === 'handedOver') return;
+    if (coordination.askedAtMs === null) this.#askOthersIfDue(coordination);
     const step = coordination.request.protocol.next({
       groups: coordination.tallies,
       sameTimestamp: coordination.sameTimestamp,
@@ -300,7 +343,7 @@ export class Coordinator {
       patience: coordination.patience,
       proposed: coordination.proposed,
       proposalAccepted:
-        coordination.phase === 'proposing' && isQuorum(coordination.acceptors, (member) => coordination.acceptedBy.includes(member)),
+        coordination.phase === 'proposing' && isQuorum(coordination.acceptors, (member) => hasAccepted(coordination, member)),
     });
     if (step.kind === 'wait') return this.#wakeFor(coordination);
     assertCovered(coordination, step.decision);
@@ -312,7 +355,7 @@ export class Coordinator {
   #wakeFor(coordination: Coordination): void {
     const { after, nowMs } = this.#options;
     if (after === undefined || this.#waking || coordination.patience !== 'fresh') return;
-    if (coordination.votes.every((vote) => vote === Vote.none)) return;
+    if (coordination.askedAtMs !== null && coordination.votes.every((vote) => vote === Vote.none)) return;
     this.#waking = true;
     after(Math.max(0, this.#patience.endsAtMs(coordination) - nowMs()), () => this.tick());
   }
@@ -324,9 +367,10 @@ export class Coordinator {
     coordination.proposed = decision;
     coordination.proposedAtMs = this.#options.nowMs();
     const { node, incarnation, number } = coordination.id;
-    const asked = membersOf(coordination.acceptors).filter((member) =>
-      this.#options.outbox.send(member, [Tag.accept, node, incarnation, number, 0, node, decision]),
-    );
+    const accept: Accept = [Tag.accept, node, incarnation, number, 0, node, decision];
+    // This node's own acceptance completes the majority.
+    if (isEndorsed(coordination)) return void this.#options.outbox.send(node, accept);
+    const asked = membersOf(coordination.acceptors).filter((member) => this.#options.outbox.send(member, accept));
     if (!isQuorum(coordination.acceptors, (member) => asked.includes(member))) this.#handOver(coordination);
   }
 
@@ -403,5 +447,6 @@ export class Coordinator {
     );
     if (decision === ABORT) counters[fast ? 'fastAborts' : 'slowAborts']++;
     else counters[fast ? 'fastCommits' : 'slowCommits']++;
+    if (coordination.phase === 'proposing' && decision === coordination.proposed && isEndorsed(coordination)) counters.endorsedCommits++;
   }
 }

@@ -69,7 +69,7 @@ export class AdaptiveVoteTimeout {
     if (coordination.majorityAtMs !== null) return;
     for (const { ok, majority } of coordination.tallies) if (ok < majority) return;
     coordination.majorityAtMs = nowMs;
-    if (coordination.patience === 'waited') coordination.patience = 'fresh';
+    if (coordination.patience !== 'expired') coordination.patience = coordination.path.waitsForAll ? 'fresh' : 'waited';
     if (coordination.startedAtMs >= this.#ceiling.atMs) this.#ceiling = { ms: 1 + 2 * this.#waitMs, atMs: nowMs };
     this.#majorityMs += (Math.min(this.#ceiling.ms, nowMs - coordination.startedAtMs) - this.#majorityMs) / 16;
   }

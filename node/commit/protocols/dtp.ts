@@ -61,4 +61,5 @@ export const dtp: CommitProtocol = {
   answers: 'when decided',
   presumesAbort: false,
   ownVoteWaitsForDecision: false,
+  hasFastPath: true,
 };

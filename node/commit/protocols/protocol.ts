@@ -78,6 +78,8 @@ export interface CommitProtocol {
   readonly presumesAbort: boolean;
   /** The coordinator's node does not flush its own vote: the decision behind it in the same journal makes both durable at once. */
   readonly ownVoteWaitsForDecision: boolean;
+  /** Unanimous votes decide without a proposal, so the coordinator has to choose whether to wait for them. */
+  readonly hasFastPath?: true;
 }
 
 /** Of what was accepted, that of the highest ballot; null if nothing was. */

@@ -5,7 +5,7 @@
  * record through `#sendWhenDurable`. The safety of the protocol rests on this order: persist, then send.
  */
 import { EventKind } from '../../../client/wire/messages/events.ts';
-import { addNames } from '../../../client/wire/messages/fields.ts';
+import { addNames, namesOf } from '../../../client/wire/messages/fields.ts';
 import {
   Vote, Tag, type Accept, type Decide, type Marks, type Message, type Prepare, type Recover, type VoteMessage,
 } from '../../../client/wire/messages/messages.ts';
@@ -15,7 +15,7 @@ import type { Views } from '../../membership/topology.ts';
 import { invariant } from '../../invariant.ts';
 import { Kind } from '../../store/records.ts';
 import type { Store } from '../../store/store.ts';
-import { compareBallots } from '../ballot.ts';
+import { compareBallots, endorsedBallot } from '../ballot.ts';
 import type { ChangeRecorder } from '../change-recorder.ts';
 import type { TraceRecorder } from '../trace-recorder.ts';
 import type { HybridClock } from '../clock.ts';
@@ -128,7 +128,18 @@ export class Participant {
     if (timestamp > proposed) (this.#ledger.find(id) as TxnRecord).proposed = proposed;
     const vote: VoteMessage = [Tag.vote, node, incarnation, number, Vote.ok, timestamp, null, null];
     if (from === this.#topology.self && protocols[protocol]?.ownVoteWaitsForDecision === true) this.#outbox.send(from, vote);
-    else this.#sendWhenDurable(from, vote, parsed.dueMs === 0);
+    else this.#sendWhenDurable(from, this.#acceptIfEndorsed(message, vote), parsed.dueMs === 0);
+  }
+
+  /**
+   * An endorsed prepare carries the coordinator's durable OK vote. With this vote a majority holds the locks, and this timestamp
+   * is the larger of the two. If the coordinator's proposal has overtaken the prepare, its higher ballot remains the accepted one.
+   */
+  #acceptIfEndorsed(prepare: Prepare, vote: VoteMessage): VoteMessage {
+    if (namesOf(prepare)['endorsed'] !== true) return vote;
+    const [, node, incarnation, number, , timestamp] = vote;
+    this.#ledger.enter([Kind.accepted, node, incarnation, number, endorsedBallot.round, endorsedBallot.proposer, timestamp]);
+    return addNames(vote, { accepted: true });
   }
 
   #prepareLater(from: string, message: Prepare, told: DataLosses | undefined): void {

@@ -59,6 +59,9 @@ const needed: Record<
   o2pc: { promises: 'coordinator', acceptances: 'coordinator' },
 };
 
+/** The ballot in which the recipient of an endorsed prepare accepts a commit at the timestamp of its vote. */
+export const endorsedBallot: Ballot = { round: 0, proposer: '' };
+
 export const isBelow = (a: Ballot, b: Ballot): boolean => a.round < b.round || (a.round === b.round && a.proposer < b.proposer);
 
 export function higherBallot(a: Ballot | null, { round, proposer }: Ballot): Ballot {
@@ -132,6 +135,11 @@ export function mayProposeCommit({ coordinator, groups }: Prepared, timestamp: n
   const isReplica = groups.some((group) => group.includes(coordinator));
   const isOk = (member: string): boolean => member === coordinator || isBetween(told.get(member) ?? 0, timestamp);
   return isMajority(groups, isOk) && (isReplica || [...told.values()].includes(timestamp));
+}
+
+/** May a coordinator ask this replica to accept a commit on their two votes? */
+export function mayEndorse({ protocol, coordinator, groups }: Prepared, partner: string): boolean {
+  return protocol === 'dtp' && isMajority(groups, (member) => member === coordinator || member === partner);
 }
 
 const isBetween = (vote: number, timestamp: number): boolean => vote > 0 && vote <= timestamp;

@@ -16,6 +16,7 @@ import { AnswersHaveQuestions } from './rules/answers.ts';
 import { ClosedTimestampsHold } from './rules/closed-timestamps.ts';
 import { BatchesStayWhole } from './rules/batches.ts';
 import { NoContradictions } from './rules/contradictions.ts';
+import { EndorsementsAreValid } from './rules/endorsements.ts';
 import { EpochsAreKept } from './rules/epochs.ts';
 import { DecisionsFollow } from './rules/evidence.ts';
 import { StopsAreNotFelt } from './rules/handovers.ts';
@@ -40,6 +41,7 @@ export const everyRule = (findings: Findings, history: History): Rule[] => [
   new DecisionsFollow(findings, history), new LevelsAreKept(findings, history), new PlacementIsOne(findings, history),
   new ViewsSucceed(findings, history), new EpochsAreKept(findings, history), new NewReplicasHaveEvidence(findings, history),
   new ClosedTimestampsHold(findings, history), new HistoryIsKept(findings, history), new PagesHaveMajorities(findings, history),
+  new EndorsementsAreValid(findings),
 ];
 
 export class ProtocolMonitor {

@@ -5,14 +5,8 @@
  * recovery, two values proposed in one ballot. (Chandra, Griesemer and Redstone, "Paxos Made Live", 2007, describe
  * acceptors that broke promises after their disks had lost them; Lamport's "Paxos Made Simple", 2001, has the rules.)
  */
-import { fieldsOf, type Fields } from '../../../../client/wire/messages/fields.ts';
-import {
-  Tag,
-  Vote,
-  type Accepted,
-  type Promised,
-  type VoteMessage,
-} from '../../../../client/wire/messages/messages.ts';
+import { fieldsOf, namesOf, type Fields } from '../../../../client/wire/messages/fields.ts';
+import { Tag, Vote, type Promised } from '../../../../client/wire/messages/messages.ts';
 import {
   ABORT,
   formatTxnId,
@@ -20,7 +14,7 @@ import {
   type Decision,
   type TxnId,
 } from '../../../../client/wire/messages/transaction.ts';
-import { higherBallot, isBelow, type Ballot } from '../commit-rules.ts';
+import { endorsedBallot, higherBallot, isBelow, type Ballot } from '../commit-rules.ts';
 import { getOrAdd } from '../get-or-add.ts';
 import { ballotName, decisionInWords } from '../in-words.ts';
 import type { Findings, Observed, Rule } from '../rule.ts';
@@ -53,12 +47,22 @@ export class NoContradictions implements Rule {
   sent({ from, message, remembers }: Observed): void {
     if (!remembers) return;
     switch (message[0]) {
-      case Tag.vote:
-        return this.#votes(from, fieldsOf(message));
+      case Tag.prepare: {
+        const fields = fieldsOf(message);
+        if (namesOf(message)['endorsed'] === true) this.#votes(from, fields, fields.timestamp);
+        return;
+      }
+      case Tag.vote: {
+        const fields = fieldsOf(message);
+        if (namesOf(message)['accepted'] === true) this.#accepts(from, fields, endorsedBallot);
+        // `unable` says nothing about the vote: a write that failed may have reached the disk anyway.
+        if (fields.vote !== Vote.unable) this.#votes(from, fields, fields.vote === Vote.ok ? fields.detail : 0);
+        return;
+      }
       case Tag.promise:
         return this.#promises(from, fieldsOf(message));
       case Tag.accepted:
-        return this.#accepts(from, fieldsOf(message));
+        return this.#accepts(from, fieldsOf(message), fieldsOf(message));
       case Tag.accept: {
         const fields = fieldsOf(message);
         const { decision } = fields;
@@ -94,11 +98,8 @@ export class NoContradictions implements Rule {
     }
   }
 
-  #votes(from: string, fields: Fields<VoteMessage>): void {
-    // This says nothing about the vote: a write that failed may have reached the disk anyway.
-    if (fields.vote === Vote.unable) return;
+  #votes(from: string, fields: TxnId, vote: number): void {
     const before = this.#statementsOf(from, fields);
-    const vote = fields.vote === Vote.ok ? fields.detail : 0;
     this.#findings.check(() => {
       if (vote === 0 || before.vote === null || before.vote === vote) return;
       this.#violation(
@@ -141,19 +142,19 @@ export class NoContradictions implements Rule {
     });
   }
 
-  #accepts(from: string, fields: Fields<Accepted>): void {
+  #accepts(from: string, fields: TxnId, ballot: Ballot): void {
     const before = this.#statementsOf(from, fields);
     this.#findings.check(() => {
-      if (before.promised !== null && isBelow(fields, before.promised)) {
+      if (before.promised !== null && isBelow(ballot, before.promised)) {
         this.#violation(
           from,
           fields,
-          `accepts in ballot ${ballotName(fields)}, and has promised ${ballotName(before.promised)}`,
+          `accepts in ballot ${ballotName(ballot)}, and has promised ${ballotName(before.promised)}`,
         );
       }
       if (before.hasOutcome) this.#violation(from, fields, 'accepts a proposal, and has acknowledged the outcome');
     });
-    this.#findings.learn(() => void (before.accepted = higherBallot(before.accepted, fields)));
+    this.#findings.learn(() => void (before.accepted = higherBallot(before.accepted, ballot)));
   }
 
   #decides(from: string, id: TxnId, decision: Decision): void {

@@ -6,18 +6,20 @@
  * checked against what had reached the node by then. Only responses to the same process count, except outcomes, which
  * are permanent. commit-rules.ts defines what follows from what.
  */
-import { fieldsOf, type Fields } from '../../../../client/wire/messages/fields.ts';
+import { fieldsOf, namesOf, type Fields } from '../../../../client/wire/messages/fields.ts';
 import { Tag, Vote, type Prepare, type Promised as PromiseMessage } from '../../../../client/wire/messages/messages.ts';
 import { commitProtocols } from '../../../../client/wire/messages/protocols.ts';
 import { ABORT, formatTxnId, type Decision } from '../../../../client/wire/messages/transaction.ts';
 import { contentOf } from '../../checker/commits.ts';
 import {
+  endorsedBallot,
   higherBallot,
   isAccepted,
   isBelow,
   isHeard,
   isMajority,
   mayDecideAlone,
+  mayEndorse,
   mayProposeCommit,
   mayRecover,
   type Acceptance,
@@ -46,6 +48,8 @@ interface Answers {
 /** What a node knows about a transaction across its processes, according to the messages it received and sent. */
 interface Knowledge {
   wasAsked: boolean;
+  /** The timestamp of the prepare that it received, if that was endorsed. */
+  endorsedAt: number | null;
   vote: number | null;
   accepted: Ballot | null;
   readonly offers: Acceptance[];
@@ -83,9 +87,12 @@ export class DecisionsFollow implements Rule {
 
   received({ from, to, process, message }: Observed): void {
     switch (message[0]) {
-      case Tag.prepare:
-        this.#knowledge(to, this.#transaction(formatTxnId(fieldsOf(message)))).wasAsked = true;
+      case Tag.prepare: {
+        const knowledge = this.#knowledge(to, this.#transaction(formatTxnId(fieldsOf(message))));
+        knowledge.wasAsked = true;
+        if (namesOf(message)['endorsed'] === true) knowledge.endorsedAt = fieldsOf(message).timestamp;
         return;
+      }
       case Tag.settle:
         this.#transaction(formatTxnId(fieldsOf(message))).isDecidedByOperator = true;
         return;
@@ -116,10 +123,9 @@ export class DecisionsFollow implements Rule {
     switch (message[0]) {
       case Tag.vote: {
         const fields = fieldsOf(message);
-        this.#answers(to, process, this.#transaction(formatTxnId(fields))).votes.set(
-          from,
-          fields.vote === Vote.ok ? fields.detail : 0,
-        );
+        const { votes, accepted } = this.#answers(to, process, this.#transaction(formatTxnId(fields)));
+        votes.set(from, fields.vote === Vote.ok ? fields.detail : 0);
+        if (namesOf(message)['accepted'] === true) accepted.set(ballotName(endorsedBallot), new Set([from]));
         return;
       }
       case Tag.promise: {
@@ -154,7 +160,10 @@ export class DecisionsFollow implements Rule {
     switch (message[0]) {
       case Tag.prepare: {
         const fields = fieldsOf(message);
-        this.#transaction(formatTxnId(fields)).prepared ??= this.#preparedBy(fields, process);
+        const transaction = this.#transaction(formatTxnId(fields));
+        transaction.prepared ??= this.#preparedBy(fields, process);
+        if (namesOf(message)['endorsed'] === true && !mayEndorse(transaction.prepared, to))
+          this.#violation(from, transaction, `endorses it to ${to}, but the two cannot decide it`);
         return;
       }
       case Tag.settled:
@@ -163,8 +172,10 @@ export class DecisionsFollow implements Rule {
       case Tag.vote: {
         const fields = fieldsOf(message);
         if (fields.vote === Vote.unable) return;
-        this.#knowledge(from, this.#transaction(formatTxnId(fields))).vote =
-          fields.vote === Vote.ok ? fields.detail : 0;
+        const knowledge = this.#knowledge(from, this.#transaction(formatTxnId(fields)));
+        knowledge.vote = fields.vote === Vote.ok ? fields.detail : 0;
+        if (namesOf(message)['accepted'] === true)
+          knowledge.accepted = higherBallot(knowledge.accepted, endorsedBallot);
         return;
       }
       case Tag.promise: {
@@ -207,7 +218,7 @@ export class DecisionsFollow implements Rule {
   }
 
   #proposes(sender: Sender, transaction: Transaction, ballot: Ballot, decision: Decision): void {
-    const { from, process, remembers } = sender;
+    const { from, process } = sender;
     const { prepared, isDecidedByOperator } = transaction;
     const knowledge = this.#knowledge(from, transaction);
     const name = ballotName(ballot);
@@ -224,7 +235,7 @@ export class DecisionsFollow implements Rule {
       );
     }
     const promises = answers.promises.get(name) ?? [];
-    if (mayRecover(prepared, decision, promises, ownRecord(prepared, knowledge, from, ballot, remembers))) return;
+    if (mayRecover(prepared, decision, promises, ownRecord(prepared, knowledge, sender, ballot, decision))) return;
     this.#violation(
       from,
       transaction,
@@ -311,6 +322,7 @@ export class DecisionsFollow implements Rule {
     return getOrAdd<string, Knowledge>(knowledge, node, () => {
       return {
         wasAsked: false,
+        endorsedAt: null,
         vote: null,
         accepted: null,
         offers: [],
@@ -357,6 +369,9 @@ function followsFrom(
   }
   const own = proposals.get(ballotName({ round: 0, proposer: node })) ?? null;
   if (node === prepared.coordinator && mayDecideAlone(prepared, decision, votes, own)) return true;
+  // The coordinator's own acceptance, which produces no message, completes a majority with its partner's.
+  const [partner] = accepted.get(ballotName(endorsedBallot)) ?? [];
+  if (partner !== undefined && votes.get(partner) === decision && (own ?? decision) === decision) return true;
   // A commit is finished only when all that were asked to vote have acknowledged it.
   return decision === ABORT && finished.size > 0 && wasAsked && vote !== 0;
 }
@@ -365,14 +380,14 @@ function followsFrom(
 function ownRecord(
   prepared: Prepared,
   knowledge: Knowledge,
-  node: string,
+  { from: node, remembers }: Sender,
   ballot: Ballot,
-  remembers: boolean,
+  proposal: Decision,
 ): OwnRecord | null {
   const { coordinator, groups } = prepared;
   const isReplica = groups.some((group) => group.includes(node));
   if (node !== coordinator && !isReplica) return null;
-  const offers: Acceptance[] = [...knowledge.offers];
+  const offers: Acceptance[] = [...knowledge.offers, ...endorsedOffers(knowledge, proposal)];
   for (const [name, decision] of knowledge.proposals) offers.push({ ...ballotNamed(name), decision });
   // A proposal that it made only to itself produced no messages.
   if (node === coordinator && !knowledge.proposals.has(ballotName({ round: 0, proposer: node }))) {
@@ -389,6 +404,13 @@ function ownRecord(
   const accepted =
     remembers && knowledge.accepted !== null && isBelow(knowledge.accepted, ballot) ? knowledge.accepted : null;
   return { node, vote, offers: offers.filter((offer) => isBelow(offer, ballot)), accepted };
+}
+
+/** A partner accepts the timestamp of its vote. If it never sent that vote, it may be any from the endorsed one on. */
+function endorsedOffers({ endorsedAt, vote }: Knowledge, proposal: Decision): Acceptance[] {
+  return endorsedAt === null || vote === 0
+    ? []
+    : [{ ...endorsedBallot, decision: vote ?? Math.max(endorsedAt, proposal) }];
 }
 
 function acceptedIn({ acceptedRound, acceptedProposer, acceptedDecision }: Fields<PromiseMessage>): Acceptance | null {

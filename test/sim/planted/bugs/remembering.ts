@@ -12,8 +12,8 @@ export const rememberingBugs: readonly PlantedBug[] = [
     wrong: 'An OK vote leaves before its record is on the disk.',
     patches: [{
       module: participant, in: 'onPrepare',
-      find: 'this.$afterwards($from, $vote, $isForeground)', where: ['$vote: VoteMessage', '$outbox: Outbox'],
-      replace: 'this.$outbox.send($from, $vote)',
+      find: 'this.$afterwards($from, this.$accept($message, $vote), $isForeground)', where: ['$outbox: Outbox'],
+      replace: 'this.$outbox.send($from, this.$accept($message, $vote))',
     }],
   },
   {

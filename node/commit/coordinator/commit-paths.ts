@@ -1,0 +1,96 @@
+/**
+ * Chooses how a transaction is decided, from the replicas' recent vote times. All paths are safe, so this affects only speed.
+ *
+ * Waiting for all votes costs the fewest flushes. Another path is taken only if it usually ends before even the quickest
+ * recent vote of the last replica. Noise widens the gap between those two measures, so one site stays on the fast path.
+ */
+import { Vote } from '../../../client/wire/messages/messages.ts';
+import type { Outbox } from '../../membership/outbox.ts';
+import type { Group } from '../../membership/topology.ts';
+import { allVotes, mayEndorse, type CommitPath, type Coordination } from './coordination.ts';
+import { VoteTimes } from './vote-times.ts';
+
+/** The least gain for which the fast path is left. */
+const gainMin = { ms: 0.1, share: 0.05 } as const;
+const majorityOfVotes: CommitPath = { waitsForAll: false, partner: null };
+
+export class CommitPaths {
+  readonly #outbox: Pick<Outbox, 'isUp'>;
+  readonly #times = new Map<string, VoteTimes>();
+  /** Replicas that ignored an endorsement in their current session, as releases up to 0.3.0 do. */
+  readonly #unsuitable = new Set<string>();
+
+  constructor(outbox: Pick<Outbox, 'isUp'>) {
+    this.#outbox = outbox;
+  }
+
+  choose(coordination: Coordination): CommitPath {
+    const { id, members, groups, startedAtMs: nowMs } = coordination;
+    let lastMs = 0;
+    let firstMs = Number.POSITIVE_INFINITY;
+    for (const member of members) {
+      lastMs = Math.max(lastMs, this.#timesOf(member)?.leastMs(nowMs) ?? Number.POSITIVE_INFINITY);
+      if (member !== id.node) firstMs = Math.min(firstMs, this.#usualMs(member, nowMs));
+    }
+    const limitMs = Math.min(lastMs - gainMin.ms, lastMs * (1 - gainMin.share));
+    // Every path needs the vote of another node.
+    if (firstMs >= limitMs) return allVotes;
+    const majoritiesMs = groups.map((group) => this.#majorityMs(group, nowMs));
+    const twoRoundsMs = Math.max(...majoritiesMs) + (majoritiesMs[0] as number);
+    const partner = this.#partnerFor(coordination);
+    if (partner !== undefined) {
+      const endorsedMs = 2 * this.#usualMs(id.node, nowMs) + this.#usualMs(partner, nowMs);
+      if (endorsedMs < limitMs && endorsedMs <= twoRoundsMs) return { waitsForAll: false, partner };
+    }
+    return twoRoundsMs < limitMs ? majorityOfVotes : allVotes;
+  }
+
+  asked(replica: string, nowMs: number): void {
+    this.#timesOf(replica)?.asked(nowMs);
+  }
+
+  /** `coordination` is undefined if the transaction is finished. */
+  voted(coordination: Coordination | undefined, replica: string, vote: Vote, nowMs: number): void {
+    const times = this.#times.get(replica);
+    times?.answered();
+    if (coordination?.request.protocol.hasFastPath !== true) return;
+    const { id, startedAtMs, askedAtMs } = coordination;
+    // Other refusals concern one transaction, and say nothing about the replica because they need no flush.
+    if (vote === Vote.unable || vote === Vote.unsure) times?.add(Number.POSITIVE_INFINITY, nowMs);
+    else if (vote === Vote.ok)
+      times?.add(nowMs - (replica === id.node ? startedAtMs : (askedAtMs ?? startedAtMs)), nowMs);
+  }
+
+  ignoredEndorsement(replica: string): void {
+    this.#unsuitable.add(replica);
+  }
+
+  /** It may return with another version, disk or address. */
+  peerDown(peer: string): void {
+    this.#times.delete(peer);
+    this.#unsuitable.delete(peer);
+  }
+
+  #partnerFor(coordination: Coordination): string | undefined {
+    if (!mayEndorse(coordination)) return undefined;
+    const { id, members, startedAtMs } = coordination;
+    return members
+      .filter((member) => member !== id.node && !this.#unsuitable.has(member))
+      .sort((a, b) => this.#usualMs(a, startedAtMs) - this.#usualMs(b, startedAtMs))[0];
+  }
+
+  #majorityMs({ members, majority }: Group, nowMs: number): number {
+    return members.map((member) => this.#usualMs(member, nowMs)).sort((a, b) => a - b)[majority - 1] as number;
+  }
+
+  #usualMs(replica: string, nowMs: number): number {
+    return this.#timesOf(replica)?.usualMs(nowMs) ?? Number.POSITIVE_INFINITY;
+  }
+
+  /** Undefined while the replica is down. */
+  #timesOf(replica: string): VoteTimes | undefined {
+    let times = this.#times.get(replica);
+    if (times === undefined && this.#outbox.isUp(replica)) this.#times.set(replica, (times = new VoteTimes()));
+    return times;
+  }
+}
