@@ -33,6 +33,11 @@ import { runSaga } from './layers/saga/runner.ts';
 import type { Saga } from './layers/saga/saga.ts';
 import type { SagaResult } from './layers/saga/state.ts';
 import { Transaction } from './layers/transaction.ts';
+import type { ResultOptions } from './layers/calls/await-result.ts';
+import { workflowResult, Workflows } from './layers/workflow/admin.ts';
+import type { WorkflowResult } from './layers/workflow/rows.ts';
+import { WorkflowWorker } from './layers/workflow/runner.ts';
+import type { Workflow } from './layers/workflow/workflow.ts';
 import { entryOf, type VersionedValue } from './transaction/transaction.ts';
 import { TransactionRun, type TransactionSetup } from './transaction/transaction-run.ts';
 import { begin } from './connection/begin.ts';
@@ -307,6 +312,21 @@ export class Database extends Administration {
   /** The sagas that are running or compensating: all, or those of one name. */
   unfinishedSagas(saga?: Saga<unknown, unknown> | string, options?: OperationOptions): AsyncIterableIterator<UnfinishedSaga> {
     return unfinishedSagas(this, saga, options);
+  }
+
+  /** Executes the runs of this workflow, until `stop`. `timeoutMs`, `maxAttempts` and the backoff apply to each step. */
+  runWorkflow(workflow: Workflow, options?: WorkOptions): Worker {
+    return new WorkflowWorker(this, workflow, options);
+  }
+
+  /** Waits until the run has completed or is fully compensated. Rejects with `invalid-argument` if the id is unknown. */
+  workflowResult<R>(workflow: Workflow<unknown, R> | string, id: string, options?: ResultOptions): Promise<WorkflowResult<R>> {
+    return workflowResult(this, workflow, id, options);
+  }
+
+  /** Lists, shows and retries runs, and checks them against new code. */
+  get workflows(): Workflows {
+    return new Workflows(this);
   }
 
   /** The permanent history of chosen keys, with proofs. */

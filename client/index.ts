@@ -60,6 +60,13 @@ export type { StopOptions, Worker, WorkOptions } from './layers/queue/worker.ts'
 export { saga, type Saga, type SagaOptions, type SagaStep, type StepContext } from './layers/saga/saga.ts';
 export type { SagaResultOptions, UnfinishedSaga } from './layers/saga/results.ts';
 export type { SagaResult, StartSagaOptions } from './layers/saga/state.ts';
+export { StepFailed, workflow, WorkflowCancelled } from './layers/workflow/workflow.ts';
+export type { ReceiveOptions, StepOptions, Workflow, WorkflowContext, WorkflowOptions, WorkflowStep } from './layers/workflow/workflow.ts';
+export type { RunDetails, RunStep, RunSummary, WorkflowCheck, Workflows } from './layers/workflow/admin.ts';
+export type { SignalOptions, StartWorkflowOptions } from './layers/workflow/requests.ts';
+export type { WorkflowResult } from './layers/workflow/rows.ts';
+export type { StepEvent } from './layers/workflow/steps.ts';
+export type { ResultOptions } from './layers/calls/await-result.ts';
 export type { AuditOption } from './embedded/audit-option.ts';
 export type { AuditLog } from './audit/audit-log.ts';
 export type { AuditEntriesOptions, AuditEntry, AuditGap } from './audit/entries.ts';

@@ -187,6 +187,22 @@ groups:
           summary: '{{ $value }} branches hold locks in {{ with $labels.participant }}participant {{ . }}{{ else }}a participant{{ end }} of {{ $labels.cluster }}'
           runbook: docs/runbook.md#a-branch-stays-open
 
+      - alert: DtpWorkflowsStuck
+        expr: max by (cluster, workflow) (dtp_workflows_stuck) > 0
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $value }} runs of {{ with $labels.workflow }}workflow {{ . }}{{ else }}a workflow{{ end }} of {{ $labels.cluster }} are stuck'
+          runbook: docs/runbook.md#a-workflow-is-stuck
+
+      - alert: DtpWorkflowWaiting
+        expr: max by (cluster, workflow) (dtp_workflow_wait_seconds) > 900
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'A run of {{ with $labels.workflow }}workflow {{ . }}{{ else }}a workflow{{ end }} of {{ $labels.cluster }} has been due for {{ $value | humanizeDuration }}'
+          runbook: docs/runbook.md#work-waits-for-a-worker
+
       - alert: DtpSagasStuck
         expr: max by (cluster, saga) (dtp_sagas_stuck) > 0
         for: 10m

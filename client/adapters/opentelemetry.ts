@@ -16,7 +16,7 @@ import {
   type Tracer,
   type TracerProvider,
 } from '@opentelemetry/api';
-import { DtpError, type CallEvent, type CallWait, type EnqueueEvent, type JobEvent } from '../index.ts';
+import { DtpError, type CallEvent, type CallWait, type EnqueueEvent, type JobEvent, type StepEvent } from '../index.ts';
 
 export interface InstrumentOptions {
   /** By default the global provider, which may be registered later. */
@@ -47,7 +47,7 @@ export function instrument(options: InstrumentOptions = {}): () => void {
   if (!Number.isFinite(slowMs) || slowMs < 0) throw invalid('slowMs', 'expected a number of milliseconds, 0 or more');
   if (typeof keys !== 'boolean') throw invalid('keys', 'expected true or false');
   const settings = { tracer: tracerProvider.getTracer(system), slowMs, keys, requireParentSpan };
-  const stops = [traceCalls(settings), injectIntoMessages(), traceJobs(settings)];
+  const stops = [traceCalls(settings), injectIntoMessages(), traceJobs(settings), traceSteps(settings)];
   return () => stops.forEach((stop) => stop());
 }
 
@@ -131,6 +131,26 @@ function traceJobs(settings: Settings): () => void {
     job.wrap = (run) => context.with(trace.setSpan(producer, span), run);
     return () => {
       if ('error' in job) recordError(span, job.error, settings);
+      span.end();
+    };
+  });
+}
+
+function traceSteps(settings: Settings): () => void {
+  return follow<StepEvent>('dtp-cluster:step', (event) => {
+    const parent = context.active();
+    const attributes = {
+      'dtp.workflow': event.workflow,
+      'dtp.attempt': event.attempt,
+      ...(settings.keys && { 'dtp.run': event.id }),
+    };
+    // Without its counter, a step in a loop has one span name.
+    const span = settings.tracer.startSpan(`${event.isUndo ? 'undo' : 'step'} ${event.step.replace(/#\d+$/, '')}`, {
+      attributes,
+    });
+    event.wrap = (run) => context.with(trace.setSpan(parent, span), run);
+    return () => {
+      if ('error' in event) recordError(span, event.error, settings);
       span.end();
     };
   });

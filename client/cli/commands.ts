@@ -18,6 +18,7 @@ export const commandModules: Record<string, () => Promise<Register>> = {
   watch: async () => (await import('./data/watch.ts')).registerWatch,
   queue: async () => (await import('./queues/queue.ts')).registerQueue,
   saga: async () => (await import('./queues/saga.ts')).registerSaga,
+  workflow: async () => (await import('./queues/workflow.ts')).registerWorkflow,
   ledger: async () => (await import('./ledger/ledger.ts')).registerLedger,
   resolve: async () => (await import('./cluster/resolve.ts')).registerResolve,
   participants: async () => (await import('./cluster/participants.ts')).registerParticipants,

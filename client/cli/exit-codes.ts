@@ -168,6 +168,7 @@ const ofCommands: Readonly<Record<string, Partial<Record<Ending, string>>>> = {
   keygen: { refused: 'the file exists' },
   rekey: { absent: 'a node or a file still needs another key, or is in plain text', refused: `${withCluster.refused}; or nothing is encrypted` },
   saga: { absent: 'a saga is stuck' },
+  workflow: { absent: 'a listed run is stuck; or the named run is unknown or finished' },
   explain: { absent: 'no trace of the transaction was found' },
 };
 

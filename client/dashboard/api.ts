@@ -11,6 +11,7 @@ import { readManual } from './manual.ts';
 import type { Answer, Subscriber } from './site.ts';
 import { problemOf } from './text.ts';
 import { Traces } from './traces.ts';
+import { listRuns, readRun } from './workflows.ts';
 
 export class Api {
   readonly #db: Database;
@@ -53,6 +54,10 @@ export class Api {
         return readQueue(this.#db, text('name'));
       case 'trace':
         return this.#traces.get(text('transaction'));
+      case 'runs':
+        return listRuns(this.#db, text('workflow'));
+      case 'run':
+        return readRun(this.#db, text('workflow'), text('id'));
       case 'manual':
         return readManual(text('link'));
       case 'refresh':

@@ -188,3 +188,42 @@ export interface ManualSection {
   readonly title: string;
   readonly markdown: string;
 }
+
+export interface RunName {
+  readonly workflow: string;
+  readonly id: string;
+}
+
+export interface RunRow extends RunName {
+  readonly status: string;
+  readonly startMs: number;
+  /** The error, or else what the run waits for. */
+  readonly note: string;
+}
+
+export interface RunList {
+  readonly runs: readonly RunRow[];
+  readonly hasMore: boolean;
+}
+
+export interface RunTimeline extends RunRow {
+  /** The present, for a run or step that has not ended. */
+  readonly endMs: number;
+  readonly version: number | null;
+  readonly parent: RunName | null;
+  readonly input: string;
+  readonly result: string;
+  readonly command: string;
+  readonly omittedSteps: number;
+  readonly steps: readonly {
+    readonly name: string;
+    readonly kind: string;
+    readonly status: string;
+    readonly startMs: number;
+    readonly endMs: number;
+    readonly dueAtMs: number | null;
+    readonly attempts: number;
+    readonly note: string;
+    readonly child: RunName | null;
+  }[];
+}

@@ -62,7 +62,19 @@ function* branchProblems({ participants }: Survey): Generator<ClusterProblem> {
   );
 }
 
-function* workProblems({ queues, sagas }: Survey): Generator<ClusterProblem> {
+function* workProblems({ queues, sagas, workflows }: Survey): Generator<ClusterProblem> {
+  yield* each(
+    'Workflow',
+    workflows,
+    ({ stuck }) => stuck > 0 && counted(stuck, 'stuck run'),
+    () => ({
+      id: 'workflows-stuck',
+      level: 'warning',
+      meaning: 'The code has a bug or does not fit these runs, or a step keeps failing. They wait for a repair.',
+      commands: [run('List them', 'workflow --stuck')],
+      manual: 'runbook.md#a-workflow-is-stuck',
+    }),
+  );
   yield* each(
     'Saga',
     sagas,
@@ -78,6 +90,7 @@ function* workProblems({ queues, sagas }: Survey): Generator<ClusterProblem> {
   for (const [kind, noun, all] of [
     ['Queue', 'message', queues],
     ['Saga', 'step', sagas],
+    ['Workflow', 'run', workflows],
   ] as const) {
     yield* each<(typeof all)[number]>(
       kind,

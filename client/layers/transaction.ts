@@ -18,6 +18,8 @@ import { keepExpiry, renew } from './calls/expiry.ts';
 import { resultAfterCommit, type OperationResult } from './calls/results.ts';
 import { isIndexed, maintainIndexes } from './indexes/maintenance.ts';
 import { lookUp } from './indexes/transaction-lookup.ts';
+import { cancelWorkflow, encodeSignal, rowsOf, signal, startWorkflow } from './workflow/requests.ts';
+import type { AnySignals, SignalOptions, StartWorkflowOptions, WorkflowOutline } from './workflow/requests.ts';
 
 /**
  * The argument of the function of `db.transaction`. It is valid until the function has returned or thrown.
@@ -51,6 +53,32 @@ export class Transaction extends CoreTransaction {
   join<Connection>(participant: Participant<Connection>, ...extra: []): Promise<Connection> {
     refuseOptions(extra, 'tx.join');
     return join(this, this.db, participant);
+  }
+
+  /** Starts a run if this transaction commits. Returns its id. */
+  startWorkflow<Input>(
+    workflow: WorkflowOutline<Input> | string,
+    input: NoInfer<Input>,
+    options?: StartWorkflowOptions,
+  ): string {
+    return startWorkflow(this, routerOf(this.db), workflow, input, options);
+  }
+
+  /** Sends a value to a run's `wf.receive` if this transaction commits. The transaction rejects if the run is unknown or finished. */
+  signal<Signals = AnySignals, Channel extends keyof Signals & string = keyof Signals & string>(
+    workflow: WorkflowOutline<unknown, unknown, Signals> | string,
+    id: string,
+    channel: Channel,
+    value: NoInfer<Signals[Channel]>,
+    options?: SignalOptions,
+  ): void {
+    signal(this, rowsOf(routerOf(this.db), workflow, id), encodeSignal(workflow, channel, value), options);
+  }
+
+  /** Cancels a run if this transaction commits. The transaction rejects if the run is unknown, or finished without a cancellation. */
+  cancelWorkflow(workflow: WorkflowOutline | string, id: string, ...extra: []): void {
+    refuseOptions(extra, 'tx.cancelWorkflow');
+    cancelWorkflow(this, rowsOf(routerOf(this.db), workflow, id));
   }
 
   /** Sets a key. The value is encoded at once, so later changes to the object have no effect. */

@@ -16,7 +16,7 @@ export function problemFamily(status: Record<string, unknown>, survey: Survey | 
   ]);
 }
 
-export function surveyFamilies({ queues, sagas, participants, unsealedMs }: Survey): Family[] {
+export function surveyFamilies({ queues, sagas, workflows, participants, unsealedMs }: Survey): Family[] {
   const byName = <T extends { name: string | null }>(label: string, all: readonly T[], valueOf: (each: T) => number) =>
     all.map((each) => [{ [label]: each.name ?? '' }, valueOf(each)] as const);
   return [
@@ -34,6 +34,16 @@ export function surveyFamilies({ queues, sagas, participants, unsealedMs }: Surv
       'dtp_queue_stuck_messages',
       'Messages that no running worker accepts.',
       byName('queue', queues, ({ stuck }) => stuck),
+    ),
+    gauge(
+      'dtp_workflow_wait_seconds',
+      'How long the oldest due run has waited for a worker.',
+      byName('workflow', workflows, ({ waitMs }) => waitMs / 1_000),
+    ),
+    gauge(
+      'dtp_workflows_stuck',
+      'Runs that cannot continue.',
+      byName('workflow', workflows, ({ stuck }) => stuck),
     ),
     gauge(
       'dtp_saga_wait_seconds',

@@ -55,6 +55,13 @@ export function* sagaFigures(reader: Reader, name: string, wallMs: number): Task
   return { name, waitMs: yield* longestWait(reader, keys, wallMs), stuck: counts['stuck'] ?? 0 };
 }
 
+/** Stuck runs have a list of their own, so waiting runs cost nothing here. */
+export function* workflowFigures(reader: Reader, name: string, wallMs: number): Task<SagaFigures> {
+  const keys = new QueueKeys({ feature: 'workflow', name });
+  const { stuck = 0 } = (yield* reader.tally(reader.boundsOf(keys.under('parked')), false, () => 'stuck')).counts;
+  return { name, waitMs: yield* longestWait(reader, keys, wallMs), stuck };
+}
+
 export function* participantFigures(reader: Reader, name: string): Task<ParticipantFigures> {
   const { counts } = yield* reader.tally(reader.boundsOf([featureFamily('participant', name)]), true, (row) => {
     const { state, damaged, timeoutMs = 0 } = valueOf<BranchRecord>(row);

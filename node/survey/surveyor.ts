@@ -9,7 +9,7 @@ import { emptySurvey, type Survey } from '../../client/wire/messages/survey.ts';
 import type { Key } from '../../client/wire/messages/transaction.ts';
 import type { Rights } from '../access/rights.ts';
 import { Tasks, type Task, type TasksOptions } from '../ledger/tasks.ts';
-import { namesOf, participantFigures, queueFigures, sagaFigures, unsealedMs } from './figures.ts';
+import { namesOf, participantFigures, queueFigures, sagaFigures, unsealedMs, workflowFigures } from './figures.ts';
 import { Reader, type ReaderOptions, type Sweep } from './reader.ts';
 
 export interface SurveyorOptions extends ReaderOptions, TasksOptions {
@@ -44,11 +44,12 @@ export class Surveyor {
   /** The last result, as far as these rights allow. */
   latest(rights: Rights): Survey | null {
     if (this.#last === null || this.#options.nowMs() > this.#nextAtMs + staleAfterMs) return null;
-    const { queues, sagas, participants } = this.#last;
+    const { queues, sagas, workflows, participants } = this.#last;
     return {
       ...this.#last,
       queues: visible('queue', queues, rights),
       sagas: visible('saga', sagas, rights),
+      workflows: visible('workflow', workflows, rights),
       participants: visible('participant', participants, rights),
     };
   }
@@ -102,9 +103,10 @@ export class Surveyor {
     }
     const queues = yield* ofEach('queue', (name) => queueFigures(reader, name, clock.wallMs));
     const sagas = yield* ofEach('saga', (name) => sagaFigures(reader, name, clock.wallMs));
+    const workflows = yield* ofEach('workflow', (name) => workflowFigures(reader, name, clock.wallMs));
     const participants = yield* ofEach('participant', (name) => participantFigures(reader, name));
     const [unsealed = null] = recorder.prefixes.length > 0 ? yield* tolerating('the ledger', unsealedMs(reader)) : [];
-    return { queues, sagas, participants, unsealedMs: unsealed, error };
+    return { queues, sagas, workflows, participants, unsealedMs: unsealed, error };
   }
 }
 

@@ -153,7 +153,7 @@ export async function simulate<R>(options: SimulateOptions, fn: (simulation: Sim
       cluster,
       sleep: (ms) => driver.sleep(ms),
       now: () => world.nowMs,
-      date: () => new Date(epochMs + world.nowMs),
+      date: () => new Date(epochMs + world.nowMs + cluster.skippedMs),
       random: random.fork('function'),
       log: (text) => world.trace.record('test', text),
     };

@@ -13,6 +13,7 @@ import { Command, signs, TextForm } from './parts.tsx';
 import { isProblem, redeemLink, storedToken, storeToken } from './requests.ts';
 import { Transactions } from './transactions.tsx';
 import { Tuning } from './tuning.tsx';
+import { Workflows } from './workflows.tsx';
 
 const openCommand = 'npx dtp dashboard';
 
@@ -126,6 +127,7 @@ function Page({ linkProblem }: { linkProblem: Problem | null }): VNode {
       <div class="columns">
         <div>
           {figures && <Transactions figures={figures.transactions} />}
+          <Workflows revision={Math.floor(atMs / 10_000)} />
           <Queues features={features} />
           <Participants features={features} />
         </div>

@@ -7,6 +7,7 @@ import type { Key } from '../../keys/keys.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import type { QueueName } from '../queue/queue.ts';
 import { QueueKeys, queueOfMessage, type Envelope } from '../queue/rows.ts';
+import { queueOfRun } from '../workflow/rows.ts';
 
 export class HeldMessages {
   /** The queues to which the transaction writes messages. */
@@ -18,7 +19,7 @@ export class HeldMessages {
   constructor(tx: Transaction) {
     const queues = new Map<string, QueueName>();
     for (const { key, kind } of tx.pendingChanges()) {
-      const queue = kind === 'set' ? queueOfMessage(key) : undefined;
+      const queue = kind === 'set' ? (queueOfMessage(key) ?? queueOfRun(key)) : undefined;
       if (queue === undefined) continue;
       queues.set(`${queue.feature} ${queue.name}`, queue);
       this.#keys.push(key);
@@ -39,6 +40,7 @@ export class HeldMessages {
 /** `queues` may come from a record that another user wrote. Whatever it says, the result has only hold rows of this branch. */
 export function holdKeys(branch: string, queues: readonly QueueName[] | undefined): Key[] {
   const isQueue = (queue: QueueName | null): boolean =>
-    (queue?.feature === 'queue' || queue?.feature === 'saga') && typeof queue.name === 'string';
+    (queue?.feature === 'queue' || queue?.feature === 'saga' || queue?.feature === 'workflow') &&
+    typeof queue.name === 'string';
   return Array.isArray(queues) ? queues.filter(isQueue).map((queue) => new QueueKeys(queue).hold(branch)) : [];
 }

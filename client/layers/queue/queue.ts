@@ -9,8 +9,8 @@ import { decodeValue, encodeValue } from '../../wire/values/values.ts';
 declare const carried: unique symbol;
 
 export interface QueueName {
-  /** A saga has a queue of its own, under the saga's permissions. */
-  readonly feature: 'queue' | 'saga';
+  /** A saga or workflow has a queue of its own, under its own permissions. */
+  readonly feature: 'queue' | 'saga' | 'workflow';
   readonly name: string;
 }
 
@@ -48,7 +48,7 @@ export class PermanentError extends Error {
 }
 
 export function checkQueue(given: QueueName): void {
-  if (given?.feature !== 'queue' && given?.feature !== 'saga')
+  if (given?.feature !== 'queue' && given?.feature !== 'saga' && given?.feature !== 'workflow')
     throw invalid('queue', 'the result of queue(name)', given);
   // A worker or relay on a saga's own queue would remove the jobs of its steps.
   if ('steps' in given) throw invalid('queue', 'the result of queue(name)', `the saga ${given.name}`);

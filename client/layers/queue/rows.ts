@@ -107,7 +107,7 @@ export function isMessageFamily(part: unknown): boolean {
 export function queueOfMessage([family]: Key): QueueName | undefined {
   if (!Array.isArray(family) || family[0] !== featureMark || family[3] !== messageMark) return undefined;
   const [, feature, name] = family as [unknown, string, string];
-  return feature === 'queue' || feature === 'saga' ? { feature, name } : undefined;
+  return feature === 'queue' || feature === 'saga' || feature === 'workflow' ? { feature, name } : undefined;
 }
 
 export class QueueKeys {

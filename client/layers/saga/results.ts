@@ -1,19 +1,14 @@
 /** Reads the progress and results of sagas, from any process. */
-import { checkOperationOptions, invalid, refuseUnknown, type OperationOptions } from '../../options.ts';
-import { routerOf } from '../../router-of.ts';
+import { checkOperationOptions, type OperationOptions } from '../../options.ts';
 import { DtpError } from '../../wire/errors.ts';
+import { awaitResult, type ResultOptions } from '../calls/await-result.ts';
 import type { Handle } from '../handle.ts';
 import { limited } from '../queue/limited.ts';
 import { checkName } from '../queue/queue.ts';
 import { namesOf } from '../queue/rows.ts';
-import { limitOf } from '../queue/worker.ts';
 import { isStuck, resultKey, sagaKeys, stateKey, type SagaOutline, type SagaResult, type SagaState } from './state.ts';
 
-export interface SagaResultOptions {
-  /** Ends the wait, but not the saga. By default there is no limit. */
-  timeoutMs?: number | undefined;
-  signal?: AbortSignal | undefined;
-}
+export type SagaResultOptions = ResultOptions;
 
 export interface UnfinishedSaga {
   readonly saga: string;
@@ -37,47 +32,12 @@ export async function sagaResult(
   id: string,
   options: SagaResultOptions = {},
 ): Promise<SagaResult> {
-  refuseUnknown(options, { timeoutMs: true, signal: true }, 'the options of sagaResult');
   const name = nameOf(saga);
   const key = resultKey(name, checkName('id', id));
-  const timeoutMs = limitOf('timeoutMs', options.timeoutMs ?? Infinity);
-  const { signal: given } = options;
-  if (given !== undefined && typeof given?.addEventListener !== 'function')
-    throw invalid('signal', 'an AbortSignal', given);
-  const timeout = new AbortController();
-  const timer = timeoutMs === Infinity ? undefined : routerOf(db).later(timeoutMs, () => timeout.abort());
-  const signal = given === undefined ? timeout.signal : AbortSignal.any([timeout.signal, given]);
-  const wait = async (): Promise<SagaResult | undefined> => {
-    const watch = db.watch<SagaResult>(key, { signal });
-    await watch.ready;
-    const [result, state] = await db.transaction((tx) => tx.getMany([key, stateKey(name, id)]), { signal });
-    if (result !== undefined) return result as SagaResult;
-    if (state === undefined)
-      throw new DtpError('invalid-argument', `There is no saga ${name} with the id ${id}, or its result has expired.`, {
-        id,
-      });
-    for await (const { changes } of watch) for (const { deleted, value } of changes) if (!deleted) return value;
-    return undefined;
-  };
-  try {
-    for (;;) {
-      const result = await wait().catch((error: unknown) => {
-        // Like a watch, the wait outlasts an outage.
-        const passes =
-          error instanceof DtpError &&
-          ['history-gone', 'unreachable', 'unavailable', 'deadline-exceeded'].includes(error.code);
-        if (signal.aborted || !passes) throw error;
-      });
-      if (result !== undefined) return result;
-    }
-  } catch (error) {
-    if (!timeout.signal.aborted) throw error;
-    throw new DtpError('deadline-exceeded', `Saga ${name} ${id} did not finish within ${timeoutMs} ms. It continues.`, {
-      id,
-    });
-  } finally {
-    timer?.cancel();
-  }
+  const unknown = (): DtpError =>
+    new DtpError('invalid-argument', `There is no saga ${name} with the id ${id}, or its result has expired.`, { id });
+  const subject = `Saga ${name} ${id}`;
+  return awaitResult(db, { method: 'sagaResult', subject, id, key, stateKey: stateKey(name, id), unknown }, options);
 }
 
 export async function* unfinishedSagas(

@@ -16,6 +16,7 @@ export interface QueueFigures extends Named {
   readonly stuck: number;
 }
 
+/** Also those of a workflow. */
 export interface SagaFigures extends Named {
   /** How long the oldest due step has waited for a worker. */
   readonly waitMs: number;
@@ -32,6 +33,7 @@ export interface ParticipantFigures extends Named {
 export interface Survey {
   readonly queues: readonly QueueFigures[];
   readonly sagas: readonly SagaFigures[];
+  readonly workflows: readonly SagaFigures[];
   readonly participants: readonly ParticipantFigures[];
   /** The age of the ledger's oldest unsealed change, which may be 0 if it is under ten seconds. Null without a ledger. */
   readonly unsealedMs: number | null;
@@ -39,7 +41,14 @@ export interface Survey {
   readonly error: string | null;
 }
 
-export const emptySurvey: Survey = { queues: [], sagas: [], participants: [], unsealedMs: null, error: null };
+export const emptySurvey: Survey = {
+  queues: [],
+  sagas: [],
+  workflows: [],
+  participants: [],
+  unsealedMs: null,
+  error: null,
+};
 
 export interface BackupStatus {
   /** The time of the newest backup's snapshot; null if none is recorded. */

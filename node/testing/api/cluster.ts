@@ -37,6 +37,9 @@ export interface CrashAtOptions {
 const foreverMs = 1e15;
 /** How often a condition of the cluster is looked at while somebody waits for it. */
 const lookIntervalMs = 5;
+/** An idle worker checks the cluster's time about once a second. */
+const skipSettleMs = 3_000;
+const skippedMsMax = 20 * 365 * 86_400_000;
 
 export class TestCluster {
   /** The ids of the nodes: n1, n2 and so on. */
@@ -56,6 +59,7 @@ export class TestCluster {
   #chaos: Chaos | null = null;
   #chaosLevel: ChaosLevel = 'light';
   #chaosCount = 0;
+  #skippedMs = 0;
 
   /** Made by `simulate`. */
   constructor(sim: SimCluster, driver: Driver, random: Random) {
@@ -88,7 +92,7 @@ export class TestCluster {
     const calls = new Calls(name, (what, detail) => world.trace.record(name, what, detail));
     this.#calls.set(name, calls);
     return new Promise((resolve, reject) => {
-      world.addHost(name, { usesPromises: true }).start((runtime) => {
+      world.addHost(name, { usesPromises: true, skewMs: this.#skippedMs }).start((runtime) => {
         Router.open(settings, runtime).then((router) => resolve(new TracedDatabase(router, calls)), reject);
       });
     });
@@ -175,6 +179,24 @@ export class TestCluster {
   shiftClock(host: string, ms: number): void {
     if (!Number.isFinite(ms)) throw new RangeError(`shiftClock: a number of milliseconds expected, not ${inspect(ms)}`);
     this.#sim.world.host(this.#known(host)).clock.jump(ms);
+  }
+
+  /**
+   * Moves the time of day ahead on all hosts, without simulating the time between. Sleeps, delays, leases and expiring keys that end
+   * in that time end at once. Three simulated seconds pass before the jump and after it, in which workers do what is due.
+   */
+  async skip(ms: number): Promise<void> {
+    if (typeof ms !== 'number' || !(ms >= 0 && this.#skippedMs + ms <= skippedMsMax))
+      throw new RangeError(`skip: milliseconds from 0 to 20 years in all expected, not ${inspect(ms)}`);
+    await this.#driver.sleep(skipSettleMs);
+    this.#skippedMs += ms;
+    for (const host of this.#sim.world.hosts()) host.clock.jump(ms);
+    await this.#driver.sleep(skipSettleMs);
+  }
+
+  /** @internal */
+  get skippedMs(): number {
+    return this.#skippedMs;
   }
 
   /** Nothing gets from the hosts (nodes or clients) of the one side to those of the other; nor back, unless it is `one-way`. Until `heal`, its own or the cluster's. */

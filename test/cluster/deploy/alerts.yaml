@@ -69,9 +69,13 @@ tests:
       - { series: 'dtp_branches_overdue{cluster="bad"}', values: '2x90' }
       - { series: 'dtp_branches_overdue{cluster="good"}', values: '0x88 2x1' }
       - { series: 'dtp_sagas_stuck{cluster="bad"}', values: '1x90' }
+      - { series: 'dtp_workflows_stuck{cluster="bad"}', values: '1x90' }
       - { series: 'dtp_sagas_stuck{cluster="good"}', values: '0x90' }
+      - { series: 'dtp_workflows_stuck{cluster="good"}', values: '0x90' }
       - { series: 'dtp_saga_wait_seconds{cluster="bad"}', values: '901x90' }
+      - { series: 'dtp_workflow_wait_seconds{cluster="bad"}', values: '901x90' }
       - { series: 'dtp_saga_wait_seconds{cluster="good"}', values: '899x90' }
+      - { series: 'dtp_workflow_wait_seconds{cluster="good"}', values: '899x90' }
       - { series: 'dtp_queue_wait_seconds{cluster="bad"}', values: '901x90' }
       - { series: 'dtp_queue_wait_seconds{cluster="good"}', values: '899x90' }
       - { series: 'dtp_queue_stuck_messages{cluster="bad"}', values: '1x90' }
@@ -106,7 +110,9 @@ tests:
           - { value: 1, labels: '{alertname="DtpBranchesDamaged"}' }
           - { value: 1, labels: '{alertname="DtpBranchesOpen"}' }
           - { value: 1, labels: '{alertname="DtpSagasStuck"}' }
+          - { value: 1, labels: '{alertname="DtpWorkflowsStuck"}' }
           - { value: 1, labels: '{alertname="DtpSagaWaiting"}' }
+          - { value: 1, labels: '{alertname="DtpWorkflowWaiting"}' }
           - { value: 1, labels: '{alertname="DtpQueueWaiting"}' }
           - { value: 1, labels: '{alertname="DtpMessagesStuck"}' }
           - { value: 1, labels: '{alertname="DtpDeadLetters"}' }

@@ -27,6 +27,7 @@ beforeAll(async () => {
   await db.transaction((tx) => {
     tx.enqueue(queue('"mails" \\'), 1);
     tx.startSaga(saga('order', [{ name: 'step', action: () => {} }]), 1);
+    tx.startWorkflow('order', 1);
     tx.set([featureFamily('participant', 'pg'), 'branch'], { state: 'open' });
   });
   await db.close();

@@ -53,6 +53,7 @@ async function addWaitingWork(project: Project, url: string): Promise<void> {
   await db.transaction((tx) => {
     tx.enqueue(queue('mails'), 1);
     tx.startSaga(saga('order', [{ name: 'step', action: () => {} }]), 1);
+    tx.startWorkflow('order', 1);
   });
 }
 

@@ -4,7 +4,7 @@ import { surveyOf } from '../../../client/admin/survey.ts';
 import { RawCluster } from '../../../client/backup/cluster.ts';
 import { describeStatus } from '../../../client/cli/output/status-text.ts';
 import { diagnose } from '../../../client/diagnosis/diagnose.ts';
-import { featurePrefix, queue, saga } from '../../../client/index.ts';
+import { featurePrefix, queue, saga, workflow } from '../../../client/index.ts';
 import { featureFamily } from '../../../client/keys/feature-keys.ts';
 import { QueueKeys } from '../../../client/layers/queue/rows.ts';
 import { routerOf } from '../../../client/router-of.ts';
@@ -73,6 +73,11 @@ it('reports dead letters, stuck sagas and open branches, until they are resolved
   ]);
   db.runSaga(order, { ...quiet, backoffMs: 100, backoffMaxMs: 2_000 });
   await settle(db.transaction((tx) => tx.startSaga(order, null)));
+  db.runWorkflow(
+    workflow('refund', () => (isBroken ? fail() : null)),
+    { ...quiet, backoffMaxMs: 2_000 },
+  );
+  await settle(db.transaction((tx) => tx.startWorkflow('refund', null)));
   const records = [
     { state: 'committed' },
     { state: 'committed', damaged: true },
@@ -85,6 +90,7 @@ it('reports dead letters, stuck sagas and open branches, until they are resolved
   expect(await warnings()).toEqual([
     'Participant pg has 1 branch that ended against the decision',
     'Participant pg has 1 branch in doubt',
+    'Workflow refund has 1 stuck run',
     'Saga order has 1 stuck run',
     'Queue mails has 1 dead letter',
   ]);
@@ -187,8 +193,9 @@ it.each([
   [{ queues: [{ name: null, deadLetters: 10_000 }] }, /^Queues that this user may not read have at least 10,000 dead/],
   [{ queues: [{ name: 'a', stuck: 2 }] }, /2 messages that no running worker accepts/],
   [{ sagas: [{ name: 'a', waitMs: 1e6 }] }, /^Saga a has a step/],
+  [{ workflows: [{ name: 'a', waitMs: 1e6 }] }, /^Workflow a has a run/],
   [{ unsealedMs: 301_000 }, /not been sealed for 5 min/],
 ])('describes %j', (figures, line) => {
-  const survey = { queues: [], sagas: [], participants: [], unsealedMs: null, error: null, ...figures };
+  const survey = { queues: [], sagas: [], workflows: [], participants: [], unsealedMs: null, error: null, ...figures };
   expect(diagnose({ nodes: [], survey }).flatMap(({ details }) => details)).toEqual([expect.stringMatching(line)]);
 });

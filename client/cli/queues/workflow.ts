@@ -1,0 +1,186 @@
+/** `dtp workflow`: lists, shows, starts, signals, cancels and retries runs, without their definitions. */
+import type { Command } from 'commander';
+import { DtpError, type Database, type RunDetails, type RunStep, type RunSummary } from '../../index.ts';
+import { unknownRun } from '../../layers/workflow/requests.ts';
+import { withConnectionOptions, withDatabase, type ConnectionOptions } from '../connection.ts';
+import { parseTypedJson, TypedJsonError } from '../data/typed-json.ts';
+import { exitCodes, InputError } from '../exit-codes.ts';
+import { duration } from '../output/duration.ts';
+import { escapeControls } from '../output/escape-controls.ts';
+import { isOutputTaken } from '../output/output.ts';
+import { machineReadable, table, type Terminal } from '../output/terminal.ts';
+
+type Options = ConnectionOptions & { readonly stuck?: boolean; readonly id?: string };
+
+const help = `
+Examples:
+  dtp workflow                                          unfinished runs, stuck ones first
+  dtp workflow list checkout                            one workflow; needs only the permission for it
+  dtp workflow show checkout order-17                   the steps of a run
+  dtp workflow signal checkout order-17 approval true   the value is JSON`;
+const rowsMax = 1_000;
+const valueLengthMax = 100;
+
+function parseValue(text: string | undefined): unknown {
+  try {
+    return text === undefined ? undefined : parseTypedJson(text);
+  } catch (error) {
+    if (!(error instanceof TypedJsonError)) throw error;
+    throw new InputError(`The value must be JSON, such as true or '"text"': ${error.message}`, 'usage');
+  }
+}
+
+function brief(value: unknown): string {
+  const text = value === undefined ? '' : machineReadable(value);
+  return text.length > valueLengthMax ? `${text.slice(0, valueLengthMax)}…` : text;
+}
+
+const runRow = ({ workflow, id, status, version, startedAt, waitsFor, error }: RunSummary): string[] =>
+  [
+    workflow,
+    id,
+    status,
+    String(version ?? ''),
+    startedAt.toISOString(),
+    waitsFor.slice(0, 3).join(', '),
+    error ?? '',
+  ].map((cell) => escapeControls(cell));
+
+function stepRow({
+  kind,
+  name,
+  isUndo,
+  status,
+  startedAt,
+  endedAt,
+  dueAt,
+  attempts,
+  result,
+  error,
+  child,
+}: RunStep): string[] {
+  const time =
+    endedAt === null
+      ? dueAt && `until ${dueAt.toISOString()}`
+      : duration(Math.max(0, endedAt.getTime() - startedAt.getTime()));
+  const detail = `${child === null ? '' : `(${child.workflow} ${child.id}) `}${error ?? brief(result)}`;
+  return [name, isUndo ? 'undo' : kind, status, startedAt.toISOString(), time ?? '', String(attempts), detail].map(
+    (cell) => escapeControls(cell),
+  );
+}
+
+function detailLines(run: RunDetails, { paint }: Terminal): string[] {
+  const facts = {
+    status: run.status,
+    error: run.error,
+    version: run.version,
+    started: run.startedAt.toISOString(),
+    ended: run.endedAt?.toISOString(),
+    restarts: run.restarts,
+    parent: run.parent && `${run.parent.workflow} ${run.parent.id}`,
+    'unread signals': run.unreadSignals,
+    input: brief(run.input),
+    result: brief(run.result),
+  };
+  const lines = Object.entries(facts).flatMap(([name, value]) => (value ? [escapeControls(`${name}: ${value}`)] : []));
+  const head = ['step', 'kind', 'status', 'started', 'time', 'attempts', 'result or error'];
+  return run.steps.length === 0 ? lines : [...lines, '', ...table(head, run.steps.map(stepRow), { paint })];
+}
+
+async function list(
+  db: Database,
+  name: string | undefined,
+  options: Options,
+  terminal: Terminal,
+): Promise<{ hasStuck: boolean }> {
+  const rows: string[][] = [];
+  let [count, hasStuck] = [0, false];
+  for await (const run of db.workflows.list(name)) {
+    if (run.status === 'stuck') hasStuck = true;
+    else if (options.stuck === true) break;
+    if (options.json === true) terminal.out(machineReadable(run));
+    else if (rows.push(runRow(run)) > rowsMax) break;
+    if (++count % 100 === 0 && !(await isOutputTaken())) break;
+  }
+  const head = ['workflow', 'id', 'status', 'version', 'started', 'waits for', 'error'];
+  if (rows.length > 0) terminal.out(table(head, rows.slice(0, rowsMax), { paint: terminal.paint }).join('\n'));
+  else if (options.json !== true) terminal.out(`There are no ${options.stuck === true ? 'stuck' : 'unfinished'} runs.`);
+  if (rows.length > rowsMax) terminal.note(`Showing the first ${rowsMax} runs; --json lists all.`);
+  return { hasStuck };
+}
+
+export function registerWorkflow(program: Command, terminal: Terminal, finish: (code: number) => void): void {
+  const parent = program.command('workflow').summary('show, signal, cancel and retry the runs of workflows');
+  parent.description('List, show, start, signal, cancel and retry the runs of workflows.').addHelpText('after', help);
+  const command = (spec: string, description: string, isDefault = false): Command =>
+    withConnectionOptions(parent.command(spec, { isDefault }).description(description));
+  const act = (
+    options: Options,
+    action: (db: Database) => Promise<[json: object, text: string | string[]]>,
+  ): Promise<void> =>
+    withDatabase(options, async (db) => {
+      try {
+        const [json, text] = await action(db);
+        terminal.out(
+          options.json === true ? machineReadable(json) : Array.isArray(text) ? text.join('\n') : escapeControls(text),
+        );
+      } catch (error) {
+        if (!(error instanceof DtpError) || error.details['run'] === undefined) throw error;
+        terminal.note(escapeControls(error.message));
+        finish(exitCodes.absent);
+      }
+    });
+
+  command('list [workflow]', 'list unfinished runs, stuck ones first', true)
+    .option('--stuck', 'only stuck runs')
+    .action(async (name: string | undefined, options: Options) => {
+      if ((await withDatabase(options, (db) => list(db, name, options, terminal))).hasStuck) finish(exitCodes.absent);
+    });
+
+  command('show <workflow> <id>', 'show a run and its steps').action((workflow: string, id: string, options: Options) =>
+    act(options, async (db) => {
+      const run = await db.workflows.get(workflow, id);
+      if (run === undefined) throw unknownRun({ workflow, id });
+      return [run, detailLines(run, terminal)];
+    }),
+  );
+
+  command('start <workflow> [input]', 'start a run with a JSON input, and print its id')
+    .option('--id <id>', 'start nothing if a run has this id')
+    .action((workflow: string, text: string | undefined, options: Options) => {
+      const input = parseValue(text);
+      return act(options, async (db) => {
+        const id = await db.transaction((tx) => tx.startWorkflow(workflow, input, { id: options.id }));
+        return [{ workflow, id }, id];
+      });
+    });
+
+  command('signal <workflow> <id> <channel> <value>', 'send a JSON value to a run')
+    .option('--id <id>', 'send nothing if the channel has had a signal with this id')
+    .action((workflow: string, id: string, channel: string, text: string, options: Options) => {
+      const value = parseValue(text);
+      return act(options, async (db) => {
+        await db.transaction((tx) => tx.signal(workflow, id, channel, value, { id: options.id }));
+        return [{ workflow, id, channel }, `Run ${id} has the signal ${channel}.`];
+      });
+    });
+
+  command('cancel <workflow> <id>', 'cancel a run, so that it undoes its steps').action(
+    (workflow: string, id: string, options: Options) =>
+      act(options, async (db) => {
+        await db.transaction((tx) => tx.cancelWorkflow(workflow, id));
+        return [{ workflow, id, cancelled: true }, `Run ${id} is cancelled. A worker will undo its steps.`];
+      }),
+  );
+
+  command('retry <workflow> <id>', 'try a stuck run or its failing steps again now').action(
+    (workflow: string, id: string, options: Options) =>
+      act(options, async (db) => {
+        const retried = await db.workflows.retry(workflow, id);
+        return [
+          { workflow, id, retried },
+          `Run ${id} ${retried ? 'will be tried again now' : 'has nothing to retry'}.`,
+        ];
+      }),
+  );
+}

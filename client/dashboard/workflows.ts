@@ -1,0 +1,57 @@
+/** Reads the unfinished runs of workflows, and the timeline of one run. */
+import { escapeControls } from '../cli/output/escape-controls.ts';
+import { commandWith } from '../diagnosis/problem.ts';
+import type { Database, RunSummary } from '../index.ts';
+import type { RunList, RunRow, RunTimeline } from './model.ts';
+import { clip, valueLine } from './text.ts';
+
+const runsMax = 20;
+const stepsMax = 200;
+
+const lineOf = (value: unknown): string => (value === undefined ? '' : valueLine(value));
+
+function runRow({ workflow, id, status, startedAt, waitsFor, error }: RunSummary): RunRow {
+  return {
+    workflow,
+    id,
+    status,
+    startMs: startedAt.getTime(),
+    note: clip(escapeControls(error ?? waitsFor.join(', ')), 600),
+  };
+}
+
+export async function listRuns(db: Database, workflow: string): Promise<RunList> {
+  const runs: RunRow[] = [];
+  for await (const run of db.workflows.list(workflow === '' ? undefined : workflow))
+    if (runs.push(runRow(run)) > runsMax) break;
+  return { runs: runs.slice(0, runsMax), hasMore: runs.length > runsMax };
+}
+
+export async function readRun(db: Database, workflow: string, id: string): Promise<RunTimeline | null> {
+  const run = await db.workflows.get(workflow, id);
+  if (run === undefined) return null;
+  const endMs = run.endedAt?.getTime() ?? Date.now();
+  return {
+    ...runRow(run),
+    endMs,
+    version: run.version,
+    parent: run.parent,
+    input: lineOf(run.input),
+    result: lineOf(run.result),
+    command: commandWith(run.status === 'stuck' ? 'workflow retry' : 'workflow show', workflow, id),
+    omittedSteps: Math.max(0, run.steps.length - stepsMax),
+    steps: run.steps
+      .slice(-stepsMax)
+      .map((step) => ({
+        name: escapeControls(step.name),
+        kind: step.isUndo ? 'undo' : step.kind,
+        status: step.status,
+        startMs: step.startedAt.getTime(),
+        endMs: step.endedAt?.getTime() ?? endMs,
+        dueAtMs: step.dueAt?.getTime() ?? null,
+        attempts: step.attempts,
+        note: step.error === null ? lineOf(step.result) : clip(escapeControls(step.error)),
+        child: step.child,
+      })),
+  };
+}

@@ -1,0 +1,98 @@
+/** The `wf` object. It checks the arguments of each call, and turns it into a request. */
+import { flagOf, invalid, refuseUnknown, timeoutMsOf } from '../../options.ts';
+import { yearMs } from '../queue/enqueue.ts';
+import { checkName } from '../queue/queue.ts';
+import { timeMax } from '../queue/rows.ts';
+import { limitOf } from '../queue/worker.ts';
+import { checkChannel, encodeInput, outlineOf } from './requests.ts';
+import { runLimits, type StepName } from './rows.ts';
+import type { ReceiveOptions, StepOptions, Workflow, WorkflowContext } from './workflow.ts';
+
+type Options = StepOptions<never, never>;
+
+export interface Request extends StepName, Options {
+  /** Set for steps, transactions and undos. */
+  readonly fn?: (argument: never) => unknown;
+  readonly channels?: readonly string[];
+  readonly namesChannel?: boolean;
+  readonly delayMs?: number;
+  readonly runAt?: number;
+  readonly child?: { readonly workflow: string; readonly version: number | undefined; readonly input: Uint8Array };
+}
+
+export interface Requests {
+  request(request: Request): Promise<never>;
+  restart(input: Uint8Array): Promise<never>;
+}
+
+const stepOptionNames: Record<keyof Options, true> = {
+  undo: true,
+  undoOnFailure: true,
+  maxAttempts: true,
+  timeoutMs: true,
+};
+
+const named = (name: string): string => checkName('the name of a step', name, runLimits.nameBytes);
+
+function checked(name: string, options: Options, known: object): Options {
+  refuseUnknown(options, known, `the options of ${name}`);
+  const { undo, undoOnFailure, maxAttempts, timeoutMs } = options;
+  if ((flagOf('undoOnFailure', undoOnFailure) || undo !== undefined) && typeof undo !== 'function')
+    throw invalid(`the undo of ${name}`, 'a function', undo);
+  if (maxAttempts !== undefined) limitOf('maxAttempts', maxAttempts);
+  if (timeoutMs !== undefined) limitOf('timeoutMs', timeoutMs);
+  return options;
+}
+
+/** A negative delay is allowed, because it is often the time left until a deadline. */
+function delayOf(argument: string, ms: unknown): { delayMs?: number } {
+  if (ms === Infinity) return {};
+  if (typeof ms === 'number' && ms <= 100 * yearMs) return { delayMs: Math.max(0, ms) };
+  throw invalid(argument, 'a number of milliseconds, up to 100 years,', ms);
+}
+
+export function contextOf(definition: Workflow, id: string, version: number, requests: Requests): WorkflowContext {
+  const stepOf =
+    (kind: 'step' | 'transaction') =>
+    (name: string, fn: (argument: never) => unknown, options: Options = {}) => {
+      const request = { kind, name: named(name), fn, ...checked(name, options, stepOptionNames) };
+      if (typeof fn !== 'function') throw invalid(`the function of ${name}`, 'a function', fn);
+      if (kind === 'transaction') timeoutMsOf(options.timeoutMs, 0);
+      return requests.request(request);
+    };
+  return {
+    id,
+    version,
+    step: stepOf('step'),
+    transaction: stepOf('transaction'),
+    sleep(name, until) {
+      const request = { kind: 'sleep', name: named(name) } as const;
+      const runAt = (until as Date | undefined)?.getTime?.();
+      if (runAt === undefined) return requests.request({ ...request, ...delayOf(`the length of ${name}`, until) });
+      if (!(runAt <= timeMax)) throw invalid(`the end of ${name}`, 'a valid Date before the year 5000', until);
+      return requests.request({ ...request, runAt });
+    },
+    receive(given: string | readonly string[], options: ReceiveOptions = {}) {
+      refuseUnknown(options, { timeoutMs: true }, 'the options of receive');
+      const channels = [given].flat().map((channel) => checkChannel(definition, channel));
+      if (channels.length === 0) throw invalid('channels', 'at least one channel', given);
+      const delay = delayOf('timeoutMs', options.timeoutMs ?? Infinity);
+      return requests.request({
+        kind: 'receive',
+        name: channels.sort().join(', '),
+        channels,
+        namesChannel: Array.isArray(given),
+        ...delay,
+      });
+    },
+    call(name, workflow, input, options = {}) {
+      const request = { kind: 'call', name: named(name), ...checked(name, options, { undo: true }) } as const;
+      const outline = outlineOf(workflow);
+      return requests.request({
+        ...request,
+        child: { workflow: outline.name, version: outline.version, input: encodeInput(workflow, input) },
+      });
+    },
+    restart: (input) => requests.restart(encodeInput(definition, input)),
+  };
+}

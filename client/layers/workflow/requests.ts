@@ -1,0 +1,171 @@
+/** Starts, signals and cancels runs as part of a transaction. A workflow's name is enough for each. */
+import type { Router } from '../../connection/routing.ts';
+import type { Validator } from '../../keys/schema.ts';
+import { invalid, refuseUnknown } from '../../options.ts';
+import type { Transaction } from '../../transaction/transaction.ts';
+import { DtpError } from '../../wire/errors.ts';
+import { checkName } from '../queue/queue.ts';
+import { nextSerial } from '../queue/rows.ts';
+import { captureTrace } from '../queue/tracing.ts';
+import { encodeLimited, runLimits, RunRows, type Ending, type Run, type RunName } from './rows.ts';
+
+/** Exists only in types. */
+declare const carried: unique symbol;
+
+export type AnySignals = Record<string, unknown>;
+
+/** A workflow's definition without its function. */
+export interface WorkflowOutline<Input = unknown, Result = unknown, Signals = unknown> {
+  readonly name: string;
+  readonly version: number;
+  readonly schemas: { readonly input?: Validator; readonly signals?: ReadonlyMap<string, Validator> };
+  readonly [carried]?: { readonly input: Input; readonly result: Result; readonly signals: Signals };
+}
+
+export interface StartWorkflowOptions {
+  /** Nothing starts if a run with this id is unfinished or still has its result. By default a new id. */
+  id?: string | undefined;
+}
+
+export interface SignalOptions {
+  /** The signal is dropped if the run has had one with this id on this channel. */
+  id?: string | undefined;
+}
+
+export type Named = WorkflowOutline | string;
+
+export function outlineOf(workflow: Named): Omit<WorkflowOutline, 'version'> & { readonly version?: number } {
+  if (typeof workflow === 'string') return { name: checkName('workflow', workflow), schemas: {} };
+  if (workflow?.schemas === undefined)
+    throw invalid('workflow', 'the result of workflow(name, fn), or a name', workflow);
+  return workflow;
+}
+
+export const rowsOf = (router: Router, workflow: Named, id: string): RunRows =>
+  new RunRows(router, { workflow: outlineOf(workflow).name, id: checkName('id', id) });
+
+export function encodeInput(workflow: Named, input: unknown): Uint8Array {
+  const { name, schemas } = outlineOf(workflow);
+  return encodeLimited(`input of workflow ${name}`, input, schemas.input);
+}
+
+export function checkChannel(workflow: Named, channel: string): string {
+  const { signals } = outlineOf(workflow).schemas;
+  if (signals?.has(channel) === false) throw invalid('channel', `one of ${[...signals.keys()].join(', ')}`, channel);
+  return checkName('channel', channel, runLimits.nameBytes);
+}
+
+export function unknownRun({ workflow, id }: RunName): DtpError {
+  const message = `Workflow ${workflow} has no run with the id ${id}, or its result has expired.`;
+  return new DtpError('invalid-argument', message, { id, run: 'unknown', advice: 'Check the name and the id.' });
+}
+
+function finishedRun({ workflow, id }: RunName): DtpError {
+  const details = { id, run: 'finished', advice: 'A finished run cannot be changed. Read its result.' };
+  return new DtpError('invalid-argument', `Run ${id} of workflow ${workflow} has already finished.`, details);
+}
+
+export function startWorkflow(
+  tx: Transaction,
+  router: Router,
+  workflow: Named,
+  input: unknown,
+  options: StartWorkflowOptions = {},
+): string {
+  refuseUnknown(options, { id: true }, 'the options of startWorkflow');
+  const serial = nextSerial(router);
+  const rows = rowsOf(router, workflow, options.id === undefined ? serial : options.id);
+  const bytes = encodeInput(workflow, input);
+  const fields = { serial, version: outlineOf(workflow).version };
+  if (options.id === undefined) createRun(tx, rows, bytes, fields);
+  else {
+    tx.attempt().beforeCommit('write', async (hookTx) => {
+      const run = await rows.read(hookTx);
+      const isFree =
+        run === undefined || (run.endMs !== undefined && (await hookTx.get(rows.listed('result'))) === undefined);
+      if (isFree) createRun(hookTx, rows, bytes, fields);
+    });
+  }
+  return rows.id;
+}
+
+export function createRun(
+  tx: Transaction,
+  rows: RunRows,
+  input: Uint8Array,
+  fields: Pick<Run, 'serial' | 'version' | 'parent'>,
+): void {
+  const startMs = rows.router.environment.clock.wallMs();
+  const run = {
+    ...fields,
+    ...captureTrace(rows.workflow),
+    startMs,
+    round: 0,
+    turn: null,
+    length: 0,
+    open: {},
+    sent: 0,
+    unread: [],
+  };
+  tx.set(rows.run, rows.woken(tx, run));
+  tx.set(rows.input(run), input);
+  tx.set(rows.listed('state'), true);
+}
+
+export function encodeSignal(workflow: Named, channel: string, value: unknown): { channel: string; value: Uint8Array } {
+  const validator = outlineOf(workflow).schemas.signals?.get(channel);
+  return { channel, value: encodeLimited(`signal ${checkChannel(workflow, channel)}`, value, validator) };
+}
+
+export function signal(
+  tx: Transaction,
+  rows: RunRows,
+  { channel, value }: ReturnType<typeof encodeSignal>,
+  options: SignalOptions = {},
+): void {
+  refuseUnknown(options, { id: true }, 'the options of signal');
+  const id = options.id === undefined ? undefined : checkName('the id of a signal', options.id);
+  tx.attempt().beforeCommit('write', async (hookTx) => {
+    const run = await rows.read(hookTx);
+    if (run === undefined) throw unknownRun(rows);
+    if (id !== undefined) {
+      const used = rows.key(run.serial, 'sent', channel, id);
+      if ((await hookTx.get(used)) !== undefined) return;
+      hookTx.set(used, true);
+    }
+    if (run.endMs !== undefined) throw finishedRun(rows);
+    const limit = runLimits.unreadSignals;
+    // Signals that nobody reads must not keep out the one that the run waits for.
+    if (run.unread.length >= limit && run.waiting?.channels.includes(channel) !== true) {
+      const advice = 'Send again when it has received some, and check that a worker runs.';
+      throw new DtpError(
+        'overloaded',
+        `Run ${rows.id} of workflow ${rows.workflow} has ${limit} unread signals. ${advice}`,
+        { limit, advice },
+      );
+    }
+    addSignal(hookTx, rows, run, channel, { value });
+  });
+}
+
+export function addSignal(tx: Transaction, rows: RunRows, run: Run, channel: string, content: Ending): void {
+  const next: Run = { ...run, sent: run.sent + 1, unread: [...run.unread, [run.sent, channel]] };
+  tx.set(rows.run, run.waiting?.channels.includes(channel) === true ? rows.woken(tx, next) : next);
+  tx.set(rows.signal(run, run.sent), content);
+}
+
+export function cancelWorkflow(tx: Transaction, rows: RunRows): void {
+  tx.attempt().beforeCommit('write', async (hookTx) => {
+    const run = await rows.read(hookTx);
+    if (run === undefined) throw unknownRun(rows);
+    // A caller may repeat a cancellation whose outcome was unknown.
+    if (run.endMs !== undefined && run.cancel === undefined) throw finishedRun(rows);
+    requestCancel(hookTx, rows, run);
+  });
+}
+
+export function requestCancel(tx: Transaction, rows: RunRows, run: Run | undefined): void {
+  if (run === undefined || run.endMs !== undefined) return;
+  const next: Run = { ...run, cancel: 'requested' };
+  tx.set(rows.run, run.waiting === undefined ? next : rows.woken(tx, next));
+}

@@ -1,0 +1,226 @@
+/** One attempt at a step, a transaction step or an undo, and what its failure means. */
+import { hash } from 'node:crypto';
+import { tracingChannel } from 'node:diagnostics_channel';
+import { DtpError, type ErrorCode } from '../../wire/errors.ts';
+import { withPredictedResults } from '../calls/results.ts';
+import { isTransient, type Consumer } from '../queue/consumer.ts';
+import { errorText, shortened } from '../queue/error-text.ts';
+import { PermanentError } from '../queue/queue.ts';
+import { Superseded, type Change, type Changer, type Log } from './log.ts';
+import type { Pending } from './replay.ts';
+import { encodeLimited, nameFields, type Due, type Ending, type OpenStep, type Run } from './rows.ts';
+import { cancelledText, type WorkflowStep } from './workflow.ts';
+
+export interface StepSettings {
+  readonly maxAttempts: number;
+  readonly timeoutMs: number;
+  readonly backoffMs: number;
+  readonly backoffMaxMs: number;
+}
+
+/** The object that all events of one attempt share on the tracing channel `dtp-cluster:step`. */
+export interface StepEvent {
+  readonly workflow: string;
+  /** Of the run. */
+  readonly id: string;
+  readonly step: string;
+  readonly isUndo: boolean;
+  readonly attempt: number;
+  /** A subscriber of `start` may set this to run the step in a context of its own. */
+  wrap?: <R>(run: () => R) => R;
+  error?: unknown;
+}
+
+/**
+ * `counted` counts towards `maxAttempts`, and `final` ends the step at once. The others never end it: `postponed` is an outage, and
+ * after `unstorable` the step has taken effect.
+ */
+type FailureKind = 'counted' | 'final' | 'postponed' | 'bug' | 'unstorable';
+
+const stepChannel = tracingChannel<StepEvent, StepEvent>('dtp-cluster:step');
+const stuckAfterAttempts = 3;
+const refusals: readonly ErrorCode[] = ['bound-crossed', 'unique-violation'];
+const mistakes: readonly ErrorCode[] = [
+  'invalid-argument',
+  'not-allowed',
+  'not-supported',
+  'index-not-built',
+  'key-unsupported',
+  'key-too-large',
+  'value-unsupported',
+  'value-too-large',
+  'value-invalid',
+  'operand-unsupported',
+  'transaction-too-large',
+];
+
+export const cancelledEnd: Change = { end: { error: cancelledText, isCancelled: true } };
+
+/** It depends only on stored fields, so it is the same after a restore. */
+export const tokenOf = ({ serial, round }: Run, label: string): string =>
+  hash('sha256', `${serial} ${round} ${label}`).slice(0, 32);
+
+export const isCancelled = (step: Pending, stored: Run): boolean =>
+  !step.isUndo && (step.cancelled !== undefined || stored.cancel === 'requested');
+
+export async function dueAfter({ clock, keys, signal }: Consumer, delayMs: number): Promise<Due> {
+  // `delayStartMs` reuses a reading, which may be older than a jump of the clocks.
+  return { dueAt: Math.max(await clock.delayStartMs(keys, { signal }), clock.nowMs) + delayMs };
+}
+
+export const backoffOf = (consumer: Consumer, { backoffMs, backoffMaxMs }: StepSettings, attempts: number): number =>
+  Math.min(backoffMaxMs, backoffMs * 2 ** Math.min(attempts - 1, 50) * (1 + consumer.random() / 4));
+
+function kindOf(error: unknown, step: Pending): FailureKind {
+  if (error instanceof PermanentError) return 'final';
+  if (error instanceof DtpError) {
+    // `details.run`: the step has signalled a run that is unknown or finished.
+    if (refusals.includes(error.code) || error.details['run'] !== undefined) return 'final';
+    if (mistakes.includes(error.code)) return 'bug';
+    const isOwnTimeout = error.code === 'deadline-exceeded' && step.timeoutMs !== undefined;
+    return step.kind === 'transaction' && isTransient(error) && !isOwnTimeout ? 'postponed' : 'counted';
+  }
+  // `fetch` reports a network failure as a TypeError with a cause.
+  return error instanceof ReferenceError || (error instanceof TypeError && error.cause === undefined)
+    ? 'bug'
+    : 'counted';
+}
+
+export class StepAttempt {
+  readonly #log: Log;
+  readonly #step: Pending;
+  readonly #settings: StepSettings;
+  readonly #earlier: OpenStep | undefined;
+  readonly #record: { readonly startMs: number; readonly attempts: number };
+  /** Node.js creates its signal on first use, which is the costly part. */
+  readonly #controller = new AbortController();
+  #interrupt: ((reason: unknown) => void) | undefined;
+  #isAbandoned = false;
+
+  constructor(log: Log, step: Pending, settings: StepSettings) {
+    this.#log = log;
+    this.#step = step;
+    this.#settings = settings;
+    this.#earlier = log.run.open[step.label];
+    this.#record = { startMs: this.#earlier?.startMs ?? log.nowMs, attempts: (this.#earlier?.attempts ?? 0) + 1 };
+  }
+
+  /** Resolves when the result or the failure is recorded. */
+  run(): Promise<void> {
+    return this.#step.kind === 'transaction' ? this.#transaction() : this.#outside();
+  }
+
+  /** A result that the step has already returned is still recorded if possible, so that it can be undone. */
+  abandon(reason: unknown): void {
+    this.#isAbandoned = true;
+    this.#interrupt?.(reason);
+  }
+
+  #transaction(): Promise<void> {
+    const step = this.#step;
+    const change: Changer = async (tx, stored) => {
+      if (this.#isAbandoned) throw new Superseded();
+      if (isCancelled(step, stored)) return cancelledEnd;
+      return this.#success(await withPredictedResults(tx, await step.fn?.(tx as never)));
+    };
+    return this.#log.commit(step, change, {
+      timeoutMs: step.timeoutMs,
+      around: (commit) => this.#traced(commit),
+      otherwise: (error) => this.#failure(error, kindOf(error, step)),
+    });
+  }
+
+  async #outside(): Promise<void> {
+    const recordResult = (result: unknown): Changer => {
+      try {
+        const change = this.#success(result);
+        return () => change;
+      } catch (cause) {
+        const problem = 'The step ran, but its result cannot be stored. Correct the step, then run dtp workflow retry';
+        return this.#failure(new Error(problem, { cause }), 'unstorable');
+      }
+    };
+    const changer = await this.#traced(() => this.#call()).then(recordResult, (error: unknown) =>
+      this.#failure(error, kindOf(error, this.#step)),
+    );
+    return this.#log.commit(this.#step, changer);
+  }
+
+  async #call(): Promise<unknown> {
+    const { run, rows } = this.#log;
+    const { name, label, fn, timeoutMs = this.#settings.timeoutMs } = this.#step;
+    const controller = this.#controller;
+    const context: WorkflowStep = {
+      id: `${rows.workflow}/${rows.id}/${run.round === 0 ? '' : `${run.round}/`}${name}`,
+      idempotencyKey: tokenOf(run, label),
+      attempt: this.#record.attempts,
+      get signal() {
+        return controller.signal;
+      },
+    };
+    const expire = (): void =>
+      this.#interrupt?.(
+        new DtpError('deadline-exceeded', `The ${label} did not finish within timeoutMs (${timeoutMs}).`),
+      );
+    const timer = timeoutMs === Infinity ? undefined : rows.router.later(timeoutMs, expire);
+    try {
+      return await new Promise((resolve, reject) => {
+        // It rejects first, because a step that returns on its signal has not done the work.
+        this.#interrupt = (reason) => {
+          reject(reason as Error);
+          controller.abort(reason);
+        };
+        Promise.resolve(fn?.(context as never)).then(resolve, reject);
+      });
+    } finally {
+      this.#interrupt = undefined;
+      timer?.cancel();
+    }
+  }
+
+  #success(result: unknown): Change {
+    const { isUndo, label } = this.#step;
+    const ending: Ending = isUndo || result === undefined ? {} : { value: encodeLimited(`result of ${label}`, result) };
+    return { end: { ...this.#record, ...ending } };
+  }
+
+  #failure(thrown: unknown, kind: FailureKind): Changer {
+    if (this.#isAbandoned) throw new Superseded();
+    const { consumer, rows } = this.#log;
+    const step = this.#step;
+    consumer.report(thrown, rows.id);
+    const record = { ...this.#record, error: errorText(thrown) };
+    const failures = (this.#earlier?.failures ?? 0) + Number(kind === 'counted');
+    const maxAttempts = step.isUndo ? Infinity : (step.maxAttempts ?? this.#settings.maxAttempts);
+    if (!step.isUndo && (kind === 'final' || (kind === 'counted' && failures >= maxAttempts))) {
+      const code = (thrown as { code?: unknown } | null)?.code;
+      return () => ({ end: { ...record, ...(typeof code === 'string' && { code: shortened(code, 100) }) } });
+    }
+    const awaitsOperator = kind === 'unstorable';
+    const isUnlimited = kind === 'postponed' || maxAttempts === Infinity;
+    const isStuck = awaitsOperator || kind === 'bug' || (isUnlimited && record.attempts >= stuckAfterAttempts);
+    return async (_tx, stored) => {
+      if (isCancelled(step, stored) && !awaitsOperator) return { end: { ...record, isCancelled: true } };
+      const due = awaitsOperator
+        ? undefined
+        : await dueAfter(consumer, backoffOf(consumer, this.#settings, record.attempts));
+      return { open: [{ ...nameFields(step), ...record, failures, isStuck, awaitsOperator, due }] };
+    };
+  }
+
+  #traced<R>(run: () => Promise<R>): Promise<R> {
+    if (!stepChannel.hasSubscribers) return run();
+    const { workflow, id } = this.#log.rows;
+    const event: StepEvent = {
+      workflow,
+      id,
+      step: this.#step.name,
+      isUndo: this.#step.isUndo === true,
+      attempt: this.#record.attempts,
+    };
+    return stepChannel.tracePromise(
+      () => (event.wrap === undefined ? run() : event.wrap(run)),
+      event,
+    ) as unknown as Promise<R>;
+  }
+}

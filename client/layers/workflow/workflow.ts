@@ -1,0 +1,160 @@
+/** The definition of a workflow, and what its function can call. It needs no connection. */
+import { Validator, type Schema } from '../../keys/schema.ts';
+import { invalid, refuseUnknown } from '../../options.ts';
+import { sameInAllCopies } from '../../wire/same-class.ts';
+import { yearMs } from '../queue/enqueue.ts';
+import { checkName, checkRange } from '../queue/queue.ts';
+import type { Transaction } from '../transaction.ts';
+import type { AnySignals, WorkflowOutline } from './requests.ts';
+
+export interface WorkflowStep {
+  /** The same in all attempts of the step and of its `undo`. */
+  readonly id: string;
+  /** For other services. It is the same in all attempts, and differs between the step and its `undo`. */
+  readonly idempotencyKey: string;
+  /** 1, plus the number of recorded failures. */
+  readonly attempt: number;
+  /** Aborted after `timeoutMs`, or when this worker loses the run. */
+  readonly signal: AbortSignal;
+}
+
+export interface StepOptions<Argument, Result> {
+  /** Runs if the run compensates, until it succeeds. `result` is undefined if the step failed. */
+  undo?: ((argument: Argument, result: Result | undefined) => unknown) | undefined;
+  /** Also undo the step if it failed, because it may have taken effect. A failed transaction has not, and is never undone. */
+  undoOnFailure?: boolean | undefined;
+  /** By default that of the worker. */
+  maxAttempts?: number | undefined;
+  /** For one attempt. By default that of the worker, or for a transaction that of the database handle. */
+  timeoutMs?: number | undefined;
+}
+
+export interface ReceiveOptions {
+  timeoutMs?: number | undefined;
+}
+
+type Channel<Signals> = keyof Signals & string;
+type Received<Signals, C extends keyof Signals> = { [Each in C]: { channel: Each; value: Signals[Each] } }[C];
+/** `T` is the type that the caller names, if any. */
+type Either<T, Declared> = [T] extends [never] ? Declared : T;
+
+/** The function must await only these calls, and take time, randomness and data from steps. */
+export interface WorkflowContext<Signals = AnySignals, Input = unknown> {
+  readonly id: string;
+  /** The version of the definition that started the run. */
+  readonly version: number;
+  /** Runs an outside effect at least once, and records one result. Rejects with `StepFailed`. */
+  step<R>(
+    name: string,
+    fn: (step: WorkflowStep) => R | PromiseLike<R>,
+    options?: StepOptions<WorkflowStep, R>,
+  ): Promise<R>;
+  /** Commits a transaction exactly once, with its jobs and joined databases. Rejects with `StepFailed`. */
+  transaction<R>(
+    name: string,
+    fn: (tx: Transaction) => R | PromiseLike<R>,
+    options?: StepOptions<Transaction, R>,
+  ): Promise<R>;
+  /** Waits without holding a worker. */
+  sleep(name: string, msOrDate: number | Date): Promise<void>;
+  /** The next signal of the channel, or undefined after `timeoutMs`. */
+  receive<T = never, C extends Channel<Signals> = Channel<Signals>>(
+    channel: C,
+  ): Promise<Either<NoInfer<T>, Signals[C]>>;
+  receive<T = never, C extends Channel<Signals> = Channel<Signals>>(
+    channel: C,
+    options: ReceiveOptions,
+  ): Promise<Either<NoInfer<T>, Signals[C]> | undefined>;
+  /** The oldest signal of any of the channels, as `{ channel, value }`. */
+  receive<C extends Channel<Signals>>(channels: readonly C[]): Promise<Received<Signals, C>>;
+  receive<C extends Channel<Signals>>(
+    channels: readonly C[],
+    options: ReceiveOptions,
+  ): Promise<Received<Signals, C> | undefined>;
+  /** Starts a child and awaits its result. Rejects with `StepFailed` if the child compensates. */
+  call<I, R>(
+    name: string,
+    child: WorkflowOutline<I, R> | string,
+    input: NoInfer<I>,
+    options?: Pick<StepOptions<WorkflowStep, R>, 'undo'>,
+  ): Promise<R>;
+  /** Runs the function again with an empty log. Unread signals stay, and earlier steps can no longer be undone. */
+  restart(input: Input): Promise<never>;
+}
+
+export interface WorkflowOptions<Input = unknown, Output = Input, Signals = AnySignals> {
+  /** Raise it when you add, remove or rename a step that runs have passed. By default 1. */
+  version?: number | undefined;
+  /** Validates the input. */
+  schema?: Schema<Input, Output> | undefined;
+  /** The channels, each with a schema. */
+  signals?: { readonly [C in keyof Signals]: Schema<unknown, Signals[C]> } | undefined;
+  /** How long the result and the log of a finished run are kept. By default seven days. */
+  keepResultMs?: number | undefined;
+}
+
+export interface Workflow<Input = unknown, Result = unknown, Signals = unknown> extends WorkflowOutline<
+  Input,
+  Result,
+  Signals
+> {
+  readonly fn: (wf: never, input: never) => unknown;
+  readonly keepResultMs: number;
+}
+
+/** A step has failed for good. It has the message and `code` of the last error. Uncaught, it makes the run compensate. */
+export class StepFailed extends Error {
+  static {
+    sameInAllCopies(this, 'StepFailed');
+  }
+
+  override readonly name = 'StepFailed';
+  readonly step: string;
+  readonly code: string | undefined;
+
+  constructor(message: string, step: string, code?: string) {
+    super(message);
+    this.step = step;
+    this.code = code;
+  }
+}
+
+export const cancelledText = 'The run was cancelled.';
+
+/** Rejects the waits or the next step of a cancelled run. Uncaught, it makes the run compensate. */
+export class WorkflowCancelled extends Error {
+  static {
+    sameInAllCopies(this, 'WorkflowCancelled');
+  }
+
+  override readonly name = 'WorkflowCancelled';
+}
+
+/** Defines a workflow. `tx.startWorkflow` starts a run, `db.runWorkflow` executes runs, and `db.workflowResult` waits for one. */
+export function workflow<Output, Result, Signals = AnySignals, Input = Output>(
+  name: string,
+  fn: (wf: WorkflowContext<Signals, NoInfer<Output>>, input: Output) => Result | PromiseLike<Result>,
+  options: WorkflowOptions<Input, Output, Signals> = {},
+): Workflow<Input, Result, Signals> {
+  checkName('name', name);
+  if (typeof fn !== 'function') throw invalid('fn', 'a function', fn);
+  refuseUnknown(options, { version: true, schema: true, signals: true, keepResultMs: true }, 'the options of workflow');
+  const { schema, signals } = options;
+  const channels = Object.entries<Schema>(signals ?? {}).map(
+    ([channel, each]) => [channel, new Validator(channel, each)] as const,
+  );
+  return {
+    name,
+    fn,
+    version: checkRange('version', options.version ?? 1, 1, Number.MAX_SAFE_INTEGER),
+    schemas: {
+      ...(schema !== undefined && { input: new Validator(name, schema) }),
+      ...(signals !== undefined && { signals: new Map(channels) }),
+    },
+    keepResultMs: checkRange('keepResultMs', options.keepResultMs ?? 7 * 86_400_000, 1_000, 10 * yearMs),
+  };
+}
+
+export function checkWorkflow(given: Workflow): void {
+  if (typeof given?.fn !== 'function') throw invalid('workflow', 'the result of workflow(name, fn)', given);
+}
