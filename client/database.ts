@@ -22,12 +22,14 @@ import { Ledger } from './ledger/ledger.ts';
 import { Participants } from './layers/join/participants.ts';
 import { closeAfterCleanup } from './layers/join/registry.ts';
 import { Queues } from './layers/queue/admin.ts';
-import { enqueueAlone, type EnqueueOptions } from './layers/queue/enqueue.ts';
+import { workBatches, type BatchHandler, type BatchOptions } from './layers/queue/batches.ts';
+import { enqueueAlone, type Enqueued, type EnqueueOptions } from './layers/queue/enqueue.ts';
 import type { Handler } from './layers/queue/job.ts';
 import type { Queue } from './layers/queue/queue.ts';
 import { Relay, type Publish, type RelayOptions } from './layers/queue/relay.ts';
-import { removeSchedule, setSchedule, type ScheduleOptions } from './layers/queue/schedules.ts';
-import { work, type Worker, type WorkOptions } from './layers/queue/worker.ts';
+import { removeSchedule, setSchedule, setSchedules, type Schedule, type ScheduleOptions } from './layers/queue/schedules.ts';
+import type { QueueWorkOptions, Worker, WorkOptions } from './layers/queue/work-options.ts';
+import { work } from './layers/queue/worker.ts';
 import { sagaResult, unfinishedSagas, type SagaResultOptions, type UnfinishedSaga } from './layers/saga/results.ts';
 import { runSaga } from './layers/saga/runner.ts';
 import type { Saga } from './layers/saga/saga.ts';
@@ -271,12 +273,29 @@ export class Database extends Administration {
 
   /** `tx.enqueue` in a transaction of its own. Resolves to the id of the job. */
   enqueue<Input>(queue: Queue<unknown, Input>, message: NoInfer<Input>, options?: EnqueueOptions & TransactionOptions): Promise<string> {
+    return enqueueAlone(this, queue, message, options).then(({ id }) => id);
+  }
+
+  /** `tx.tryEnqueue` in a transaction of its own. */
+  tryEnqueue<Input>(queue: Queue<unknown, Input>, message: NoInfer<Input>, options?: EnqueueOptions & TransactionOptions): Promise<Enqueued> {
     return enqueueAlone(this, queue, message, options);
   }
 
   /** Runs the handler for each message of the queue, until `stop`. A job is complete when the handler returns or calls `job.done`. */
-  work<Message>(queue: Queue<Message, unknown>, handler: Handler<Message>, options?: WorkOptions): Worker {
+  work<Message>(queue: Queue<Message, unknown>, handler: Handler<Message>, options?: QueueWorkOptions): Worker {
     return work(this, queue, handler, options);
+  }
+
+  /** Like `work`, but the handler gets up to `size` jobs at once. `concurrency` counts batches. */
+  workBatches<Message>(queue: Queue<Message, unknown>, handler: BatchHandler<Message>, options?: BatchOptions): Worker {
+    return workBatches(this, queue, handler, options);
+  }
+
+  /** Declares all schedules of the queue by name, and removes its others. Resolves to their next occurrences. */
+  schedules<Input>(
+    queue: Queue<unknown, Input>, schedules: Readonly<Record<string, Schedule<NoInfer<Input>>>>, options?: TransactionOptions,
+  ): Promise<Record<string, Date>> {
+    return setSchedules(this, queue, schedules, options);
   }
 
   /** Creates or changes a recurring job, and resolves to its next occurrence. The queue's workers enqueue each occurrence once. */
@@ -294,7 +313,7 @@ export class Database extends Administration {
     return new Relay(this, queue, publish, options);
   }
 
-  /** The state of queues, their dead letters, and pausing. */
+  /** The state of queues and their jobs, and the controls for both. */
   get queues(): Queues {
     return new Queues(this);
   }

@@ -14,7 +14,7 @@ import type { Contender } from './contenders.ts';
 type Contenders = typeof import('./contenders.ts');
 
 interface Options {
-  readonly figure: readonly ('rates' | 'backlog')[];
+  readonly figure: readonly ('rates' | 'backlog' | 'batches' | 'controls')[];
   readonly workers: readonly number[];
   readonly jobs: number;
   readonly backlog: number;
@@ -143,13 +143,29 @@ async function measureBacklog(all: Contenders, stage: Stage, options: Options): 
   return [[head, ...before, drain, ...after]];
 }
 
+async function measureBatches(all: Contenders, stage: Stage, options: Options): Promise<string[][][]> {
+  const contenders = [await all.threeNodes(stage), await all.embedded(stage), await all.pgBoss(stage)].map((each) => ({
+    ...each,
+    settings: (workers: number) => ({ [all.inBatches]: each.settings(workers)[all.inBatches]! }),
+  }));
+  for (const contender of contenders) await contender.fill(options.jobs);
+  return [[head, ...(await compare(contenders, [64], options))]];
+}
+
+async function measureControls(all: Contenders, stage: Stage, options: Options): Promise<string[][][]> {
+  const own = await (options.on === 'embedded' ? all.embedded : all.threeNodes)(stage);
+  return (await import('./controls.ts')).measureControls(own, options.backlog);
+}
+
+const measures = { rates: measureRates, backlog: measureBacklog, batches: measureBatches, controls: measureControls };
+
 async function measure(options: Options, run: BenchmarkRun): Promise<void> {
   // The other benchmarks need not load BullMQ and pg-boss.
   const all = await import('./contenders.ts');
   const results: Record<string, string[][][]> = {};
   for (const figure of options.figure) {
     await using stage = new Stage();
-    results[figure] = await (figure === 'rates' ? measureRates : measureBacklog)(all, stage, options);
+    results[figure] = await measures[figure](all, stage, options);
     for (const each of results[figure]) say(`\n${table(each)}`);
   }
   run.write({ options, results });
@@ -158,11 +174,11 @@ async function measure(options: Options, run: BenchmarkRun): Promise<void> {
 export function registerQueues(program: Command): void {
   benchmark(program, 'queues', measure)
     .description('jobs per second against BullMQ and pg-boss, start latency, and large backlogs')
-    .option('--figure <list>', 'of rates, backlog', words(['rates', 'backlog']), ['rates'])
+    .option('--figure <list>', 'of rates, backlog, batches, controls', words(Object.keys(measures)), ['rates'])
     .option('--workers <list>', 'handlers at once; backlog uses the last', wholes(1, 1_000), [1, 8, 64])
     .option('--jobs <n>', 'in the queue at the start of a turn', whole(2_000, 1_000_000), 10_000)
-    .option('--backlog <n>', 'backlog: jobs in the large queue', whole(2_000, 100_000_000), 1_000_000)
-    .option('--on <mode>', 'backlog: embedded or cluster', word(['embedded', 'cluster']), 'embedded')
+    .option('--backlog <n>', 'backlog, controls: jobs in the large queue', whole(2_000, 100_000_000), 1_000_000)
+    .option('--on <mode>', 'backlog, controls: embedded or cluster', word(['embedded', 'cluster']), 'embedded')
     .option('--seconds <n>', 'of a turn, unless the queue is empty before', whole(1, 600), 1)
     .option('--rounds <n>', 'of turns', whole(1, 100), 3);
 }

@@ -3,7 +3,7 @@ import path from 'node:path';
 import { Queue, Worker } from 'bullmq';
 import { Redis } from 'ioredis';
 import PgBoss from 'pg-boss';
-import { open, queue, type Database, type Job } from '../../client/index.ts';
+import { open, queue, type Batch, type Database, type Job } from '../../client/index.ts';
 import { freePorts } from '../free-ports.ts';
 import type { Stage } from '../runner/stage.ts';
 import { startRedis } from '../targets/redis-server.ts';
@@ -22,6 +22,7 @@ export interface Contender {
 export const message = { to: 'alice@example.com', order: 17 };
 export const jobs = queue<typeof message>('jobs');
 export const returning = 'handler returns';
+export const inBatches = 'two batches of 500, completed together';
 const fillSize = 500;
 
 function fillBy(count: number, add: (messages: (typeof message)[]) => Promise<unknown>): Promise<void> {
@@ -47,6 +48,13 @@ function dtp(title: string, db: Database, pids: number[]): Contender & { db: Dat
         // The worker treats this like an empty handler. The promise only counts the job once its completion is flushed.
         [returning]: (onDone) => start((job) => void job.done().then(() => onDone(1))),
         'handler awaits done': (onDone) => start((job) => job.done().then(() => onDone(1))),
+        ...(concurrency >= 64 && {
+          [inBatches]: (onDone) => {
+            const handler = (batch: Batch) => batch.done().then(() => onDone(batch.jobs.length));
+            const worker = db.workBatches(jobs, handler, { size: 500, concurrency: 2 });
+            return () => worker.stop();
+          },
+        }),
       };
     },
   };
@@ -155,7 +163,7 @@ export async function pgBoss(stage: Stage): Promise<Contender> {
     settings: (workers) => ({
       'one batch of all workers': loops(1, workers),
       ...(workers >= 8 && { 'four batches': loops(4, Math.floor(workers / 4)) }),
-      ...(workers >= 64 && { 'two batches of 500, completed together': loops(2, 500) }),
+      ...(workers >= 64 && { [inBatches]: loops(2, 500) }),
     }),
   };
 }

@@ -4,10 +4,10 @@
  */
 import { InputError } from '../cli/exit-codes.ts';
 import { DtpError, type Database } from '../index.ts';
-import { readQueue } from './features.ts';
 import { Feed } from './feed.ts';
 import { listKeys, readKey } from './keys.ts';
 import { readManual } from './manual.ts';
+import { readDeadLetters, readJob, readQueue, readSaga } from './queues.ts';
 import type { Answer, Subscriber } from './site.ts';
 import { problemOf } from './text.ts';
 import { Traces } from './traces.ts';
@@ -47,11 +47,17 @@ export class Api {
     const text = (name: string): string => query.get(name) ?? '';
     switch (route) {
       case 'keys':
-        return listKeys(this.#db, text('prefix'), query.get('cursor'));
+        return listKeys(this.#db, text('prefix'), query.get('cursor'), query.has('keysOnly'));
       case 'key':
         return readKey(this.#db, text('key'));
       case 'queue':
-        return readQueue(this.#db, text('name'));
+        return readDeadLetters(this.#db, text('name'));
+      case 'jobs':
+        return readQueue(this.#db, text('name'), query.get('state'));
+      case 'job':
+        return readJob(this.#db, text('name'), text('id'));
+      case 'saga':
+        return readSaga(this.#db, text('name'));
       case 'trace':
         return this.#traces.get(text('transaction'));
       case 'runs':

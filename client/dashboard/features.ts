@@ -1,19 +1,12 @@
-/** Reads queues, their dead letters, and the branches that are in doubt in other databases. */
-import { escapeControls } from '../cli/output/escape-controls.ts';
-import { commandWith } from '../diagnosis/problem.ts';
-import type { Database, QueueStatus } from '../index.ts';
+/** Reads queues, sagas, and the branches that are in doubt in other databases. */
+import type { Database } from '../index.ts';
 import { needsAttention } from '../layers/join/survey.ts';
 import { emptySurvey, type Survey } from '../wire/messages/survey.ts';
-import type { BranchRow, Features, QueueDetails, QueueRow } from './model.ts';
-import { clip, problemOf, valueLine } from './text.ts';
+import type { BranchRow, Features } from './model.ts';
+import { readQueues, readSagas } from './queues.ts';
+import { problemOf } from './text.ts';
 
 const branchesMax = 100;
-const deadLettersMax = 20;
-
-function queueRow(status: QueueStatus): QueueRow {
-  const { name, depth, running, delayed, deadLetters, oldestAgeMs, workers, paused } = status;
-  return { name, depth, running, delayed, deadLetters, oldestAgeMs, workers, paused };
-}
 
 async function branchesOf(db: Database): Promise<BranchRow[]> {
   const { open, failures } = await db.participants.list();
@@ -22,13 +15,14 @@ async function branchesOf(db: Database): Promise<BranchRow[]> {
   return open.filter(needsAttention).slice(0, branchesMax);
 }
 
-/** Never rejects: a user may have the right to read only one of the two. */
+/** Never rejects: a user may have the right to read only some of them. */
 export async function readFeatures(db: Database): Promise<Features> {
-  const [queues, branches] = await Promise.all([
-    db.queues.list().then((all) => all.map(queueRow), problemOf),
+  const [queues, sagas, branches] = await Promise.all([
+    readQueues(db).catch(problemOf),
+    readSagas(db).catch(problemOf),
     branchesOf(db).catch(problemOf),
   ]);
-  return { atMs: Date.now(), queues, branches };
+  return { atMs: Date.now(), queues, sagas, branches };
 }
 
 /** Stands in for a node's survey if the nodes are of 0.3.0, or the user lacks the operate right. */
@@ -46,22 +40,4 @@ export function surveyIn({ queues, branches }: Features): Survey {
     stuck: 0,
   }));
   return { ...emptySurvey, queues: figures, participants };
-}
-
-export async function readQueue(db: Database, name: string): Promise<QueueDetails> {
-  const queue = queueRow(await db.queues.status(name));
-  const deadLetters: QueueDetails['deadLetters'][number][] = [];
-  for await (const { id, attempts, errors, message } of db.queues.deadLetters(name)) {
-    const last = errors.at(-1);
-    const count = deadLetters.push({
-      id: escapeControls(id),
-      attempts,
-      failedAtMs: last?.at.getTime() ?? null,
-      error: clip(escapeControls(last?.message ?? '')),
-      message: valueLine(message),
-      retry: commandWith('queue retry', name, id),
-    });
-    if (count === deadLettersMax) break;
-  }
-  return { queue, deadLetters };
 }

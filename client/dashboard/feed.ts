@@ -1,7 +1,7 @@
 /** The live stream of one login. It polls the nodes once a second for all its pages, and only while one is open. */
 import { statusInquiry, statusOfMembers } from '../admin/status.ts';
 import { surveyOf } from '../admin/survey.ts';
-import { formatKey } from '../cli/data/keys.ts';
+import { describeKey } from '../cli/output/key-meaning.ts';
 import { tuningRows } from '../cli/output/tuning-text.ts';
 import type { Router } from '../connection/routing.ts';
 import { allClear, availabilityOf, diagnose, failuresTolerated } from '../diagnosis/diagnose.ts';
@@ -131,7 +131,7 @@ export class Feed {
       this.#survey = null;
     }
     const survey = this.#survey ?? (this.#features === undefined ? null : surveyIn(this.#features));
-    const attention = diagnose({ nodes, groups: this.#currentGroups, survey, formatKey }).map(
+    const attention = diagnose({ nodes, groups: this.#currentGroups, survey, formatKey: describeKey }).map(
       (problem): AttentionItem => ({ ...problem, details: problem.details.filter((line) => line !== problem.title) }),
     );
     if (attention.length === 0 && !('error' in overview)) attention.push(allClear({ nodes }));

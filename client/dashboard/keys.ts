@@ -18,15 +18,18 @@ function selectorsFor(text: string): Selector[] {
 }
 
 /** The cursor begins with the position of the selector that matched. */
-export async function listKeys(db: Database, text: string, cursor: string | null): Promise<KeyPage> {
+export async function listKeys(db: Database, text: string, cursor: string | null, keysOnly = false): Promise<KeyPage> {
   const [, chosen, position] = /^(\d):(.*)$/.exec(cursor ?? '') ?? [];
   let refusal: unknown;
   let isAllowed = false;
   for (const [index, selector] of selectorsFor(text).entries()) {
     if (chosen !== undefined && Number(chosen) !== index) continue;
     try {
-      const listing = db.list(selector, { limit: rowsPerPage, cursor: position, at: 'now' });
-      const rows = (await listing.toArray()).map(({ key, value }) => ({ key: keyText(key), value: valueLine(value) }));
+      const listing = db.list(selector, { limit: rowsPerPage, cursor: position, at: 'now', keysOnly });
+      const rows = (await listing.toArray()).map(({ key, value }) => ({
+        key: keyText(key),
+        value: keysOnly ? null : valueLine(value),
+      }));
       if (rows.length > 0) return { rows, cursor: listing.cursor === undefined ? null : `${index}:${listing.cursor}` };
       isAllowed = true;
     } catch (error) {

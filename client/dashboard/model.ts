@@ -114,6 +114,20 @@ export interface QueueRow {
   readonly oldestAgeMs: number | null;
   readonly workers: number;
   readonly paused: boolean;
+  /** The counts that are lower bounds. */
+  readonly capped: readonly string[];
+  readonly limit: string | null;
+  readonly lacksWorker: boolean;
+  readonly notes: readonly string[];
+}
+
+export interface SagaRow {
+  readonly name: string;
+  readonly running: number;
+  readonly compensating: number;
+  readonly stuck: number;
+  readonly workers: number;
+  readonly isCapped: boolean;
 }
 
 export interface BranchRow {
@@ -128,6 +142,7 @@ export interface BranchRow {
 export interface Features {
   readonly atMs: number;
   readonly queues: readonly QueueRow[] | Problem;
+  readonly sagas: readonly SagaRow[] | Problem;
   readonly branches: readonly BranchRow[] | Problem;
 }
 
@@ -144,7 +159,8 @@ export interface Update {
 }
 
 export interface KeyPage {
-  readonly rows: readonly { readonly key: string; readonly value: string }[];
+  /** The values are null if only keys were asked for. */
+  readonly rows: readonly { readonly key: string; readonly value: string | null }[];
   readonly cursor: string | null;
 }
 
@@ -158,16 +174,50 @@ export interface KeyHistory {
   readonly end: string;
 }
 
+export interface JobRow {
+  readonly id: string;
+  /** The id with its control characters escaped. */
+  readonly label: string;
+  readonly state: 'waiting' | 'running' | 'delayed' | 'dead';
+  readonly attempts: number;
+  /** When it is due, or when a dead letter failed. */
+  readonly atMs: number;
+  readonly remark: string;
+  readonly lastError: string;
+}
+
+export interface JobDetails extends JobRow {
+  readonly enqueuedAtMs: number;
+  readonly priority: number;
+  readonly orderBy: string | null;
+  readonly message: string;
+  /** Newest first. */
+  readonly errors: readonly { readonly atMs: number; readonly message: string; readonly stack: string }[];
+  readonly command: string;
+}
+
 export interface QueueDetails {
   readonly queue: QueueRow;
-  readonly deadLetters: readonly {
+  readonly counts: Readonly<Record<JobRow['state'], number>>;
+  readonly state: JobRow['state'];
+  readonly jobs: readonly JobRow[];
+  readonly schedules: readonly { readonly name: string; readonly rule: string; readonly nextAtMs: number }[];
+  /** A command, if there are more jobs. */
+  readonly listAll: string | null;
+}
+
+export interface SagaDetails {
+  readonly saga: SagaRow;
+  readonly unfinished: readonly {
     readonly id: string;
-    readonly attempts: number;
-    readonly failedAtMs: number | null;
-    readonly error: string;
-    readonly message: string;
-    readonly retry: string;
+    readonly status: string;
+    readonly step: string;
+    readonly startedAtMs: number;
+    readonly cause: string | null;
+    readonly lastError: string;
+    readonly command: string | null;
   }[];
+  readonly listAll: string | null;
 }
 
 export interface TraceView {

@@ -2,8 +2,10 @@
 import { inspect } from 'node:util';
 import { formatKey } from '../cli/data/keys.ts';
 import { escapeControls, escapeControlsInLines } from '../cli/output/escape-controls.ts';
+import { describeKey } from '../cli/output/key-meaning.ts';
 import { decodeKey, type Key } from '../keys/keys.ts';
 import { messageOf } from '../wire/message-of.ts';
+import { isFeatureKey } from '../wire/placement/feature-range.ts';
 import type { Problem } from './model.ts';
 
 const lineCharactersMax = 300;
@@ -20,7 +22,7 @@ export function keyText(key: Key): string {
 
 export function encodedKeyText(encoded: string): string {
   try {
-    return keyText(decodeKey(encoded));
+    return (isFeatureKey(encoded) ? describeKey : keyText)(decodeKey(encoded));
   } catch {
     return `system key ${Buffer.from(encoded, 'latin1').toString('hex')}`;
   }

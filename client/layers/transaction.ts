@@ -2,8 +2,10 @@
 import { routerOf } from '../router-of.ts';
 import { Transaction as CoreTransaction, type TransactionParts } from '../transaction/transaction.ts';
 import type { Handle } from './handle.ts';
-import { enqueue, type EnqueueOptions } from './queue/enqueue.ts';
+import { cancel } from './queue/cancel.ts';
+import { enqueue, tryEnqueue, type Enqueued, type EnqueueOptions } from './queue/enqueue.ts';
 import type { Queue } from './queue/queue.ts';
+import { abortSaga, skipSagaStep, type AbortSagaOptions, type SkipStepOptions } from './saga/operate.ts';
 import { startSaga, type SagaOutline, type StartSagaOptions } from './saga/state.ts';
 import { join } from './join/join.ts';
 import type { Participant } from './join/participant.ts';
@@ -38,12 +40,40 @@ export class Transaction extends CoreTransaction {
 
   /** Adds a message, which exists exactly if this transaction commits. Returns the id of its job. */
   enqueue<Input>(queue: Queue<unknown, Input>, message: NoInfer<Input>, options?: EnqueueOptions): string {
-    return enqueue(this, routerOf(this.db), queue, message, options);
+    return enqueue(this, this.db, queue, message, options);
+  }
+
+  /** Like `enqueue`, but resolves to the id and to whether the message was added, was dropped, or replaced another. */
+  tryEnqueue<Input>(
+    queue: Queue<unknown, Input>,
+    message: NoInfer<Input>,
+    options?: EnqueueOptions,
+  ): PromiseLike<Enqueued> {
+    return tryEnqueue(this, this.db, queue, message, options);
+  }
+
+  /**
+   * Removes a waiting or running job if this transaction commits. A running job's signal is aborted, and its `done` cannot commit.
+   * Await it only to learn whether there was such a job.
+   */
+  cancel(queue: Queue<unknown, unknown> | string, id: string, ...extra: []): PromiseLike<boolean> {
+    refuseOptions(extra, 'tx.cancel');
+    return cancel(this, this.db, queue, id);
+  }
+
+  /** Makes a saga compensate, once its running action has ended. If awaited, gives false for one that is unknown, finished or compensating. */
+  abortSaga(saga: SagaOutline | string, id: string, options?: AbortSagaOptions): PromiseLike<boolean> {
+    return abortSaga([this, this.db, saga, id], options);
+  }
+
+  /** Takes a saga's current action or compensation as done. If awaited, gives false for a saga that is unknown or finished. */
+  skipSagaStep(saga: SagaOutline | string, id: string, options?: SkipStepOptions): PromiseLike<boolean> {
+    return skipSagaStep([this, this.db, saga, id], options);
   }
 
   /** Starts a saga if this transaction commits. Returns its id, for `db.sagaResult`. */
   startSaga<Input>(saga: SagaOutline<Input>, input: NoInfer<Input>, options?: StartSagaOptions): string {
-    return startSaga(this, routerOf(this.db), saga, input, options);
+    return startSaga(this, this.db, saga, input, options);
   }
 
   /**

@@ -100,6 +100,8 @@ export async function count(
   selector: Selector,
   options: CountOptions = {},
   fixed?: Moment,
+  /** Asked between pages. If it returns false, the result is the count so far. */
+  goesOn?: (counted: number) => boolean,
 ): Promise<number> {
   refuseUnknown(options, countOptionNames, 'the options of count');
   const selection = select(selector, router.view.partitions, options.partitions);
@@ -117,7 +119,8 @@ export async function count(
     flags: RangeFlag.keysOnly | RangeFlag.countOnly,
   });
   let keys = 0;
-  while (!pager.isDone) keys += (await pager.next(limits.pageRowsMax)).count;
+  while (!pager.isDone && (keys === 0 || goesOn?.(keys) !== false))
+    keys += (await pager.next(limits.pageRowsMax)).count;
   if (keys > 0) await warnOfOtherTypes(router, selection, options);
   await warnOfFamilies(router, selection, {
     timeoutMs: options.timeoutMs,

@@ -185,6 +185,10 @@ export class Footprint {
     return this.#entries.values();
   }
 
+  get keyCount(): number {
+    return this.#entries.size;
+  }
+
   get changedKeys(): EncodedKey[] {
     return [...this.#entries.values()].filter(({ change }) => change !== null).map(({ key }) => key);
   }

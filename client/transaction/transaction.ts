@@ -276,6 +276,11 @@ export class Transaction {
     this.#footprint.wantsResults = true;
   }
 
+  /** For layers: the keys that count towards the limit so far. @internal */
+  get keyCount(): number {
+    return this.#footprint.keyCount;
+  }
+
   /** Grows with every call and every listed row. @internal */
   get activity(): number {
     return this.#calls + this.#footprint.rows;

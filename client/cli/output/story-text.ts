@@ -2,7 +2,7 @@
 import type { Story, TraceEvent, TransactionSummary } from '../../index.ts';
 import { clockNoiseMs } from '../../admin/trace-order.ts';
 import { formatDate } from '../data/dates.ts';
-import { formatKey } from '../data/keys.ts';
+import { describeKey } from './key-meaning.ts';
 import { table } from './terminal.ts';
 import type { Look } from './terminal.ts';
 
@@ -43,13 +43,13 @@ export function describeStory(story: Story, { paint }: Look): string[] {
 export function describeSummaries(summaries: readonly TransactionSummary[], { paint }: Look): string[] {
   const rows = summaries.map(({ transaction, atMs, protocol, outcome, tookMs, reason, key }) => [
     transaction, atMs === undefined ? '' : formatDate(new Date(atMs)), protocol ?? '', outcome, tookMs === undefined ? '' : `${tookMs.toFixed(1)} ms`,
-    `${reason ?? ''}${key === undefined ? '' : ` at ${formatKey(key)}`}`,
+    `${reason ?? ''}${key === undefined ? '' : ` at ${describeKey(key)}`}`,
   ]);
   return table(['transaction', 'when', 'protocol', 'outcome', 'took', 'why'], rows, { paint });
 }
 
 export function headOf({ transaction, protocol, outcome, version, reason, key, atMs, tookMs }: Story): string[] {
-  const how = outcome === 'committed' ? (version === 0 ? ', read-only' : version === undefined ? '' : ` at ${version}`) : reason === undefined ? '' : `, ${reason}${key === undefined ? '' : ` at ${formatKey(key)}`}`;
+  const how = outcome === 'committed' ? (version === 0 ? ', read-only' : version === undefined ? '' : ` at ${version}`) : reason === undefined ? '' : `, ${reason}${key === undefined ? '' : ` at ${describeKey(key)}`}`;
   return [
     `${transaction}${protocol === undefined ? '' : ` (${protocol})`} is ${outcome}${how}`,
     `It began at ${formatDate(new Date(atMs ?? 0))}${tookMs === undefined ? '' : ` and kept its client waiting for ${tookMs.toFixed(2)} ms`}. Times below are in ms from then.`,
@@ -140,4 +140,4 @@ function aboutMessage({ what, message, vote, timestamp, version, key, holder, ro
 }
 
 const at = (version: number | undefined): string => (version === undefined ? '' : ` at ${version}`);
-const keyOf = (key: TraceEvent['key']): string => (key === undefined ? '?' : formatKey(key));
+const keyOf = (key: TraceEvent['key']): string => (key === undefined ? '?' : describeKey(key));

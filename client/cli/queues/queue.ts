@@ -5,8 +5,10 @@ import { withConnectionOptions, withDatabase, type ConnectionOptions } from '../
 import { exitCodes, InputError } from '../exit-codes.ts';
 import { duration } from '../output/duration.ts';
 import { escapeControls } from '../output/escape-controls.ts';
+import { lacksWorker, limitText, notesOn } from '../output/job-text.ts';
 import { isOutputTaken } from '../output/output.ts';
-import { machineReadable, readable, table, type Terminal } from '../output/terminal.ts';
+import { machineReadable, table, type Terminal } from '../output/terminal.ts';
+import { countUpTo, detailsOf, registerJobs } from './jobs.ts';
 
 const help = `
 Examples:
@@ -15,22 +17,21 @@ Examples:
   dtp queue dead mails          its dead letters
   dtp queue dead mails 0abc     one dead letter, with its message and errors
   dtp queue retry mails --all
+  dtp queue jobs mails --state delayed
+  dtp queue cancel mails 0abc
+  dtp queue limit mails --jobs 5 --per-ms 1000
   dtp queue pause mails`;
 
 function statusLines(queues: readonly QueueStatus[], terminal: Terminal): string[] {
   if (queues.length === 0) return ['There are no queues.'];
   const head = ['queue', 'depth', 'oldest', 'running', 'delayed', 'dead', 'workers', 'state'];
-  const rows = queues.map(({ name, depth, oldestAgeMs, running, delayed, deadLetters, workers, paused }) => {
-    return [
-      escapeControls(name),
-      depth,
-      duration(oldestAgeMs),
-      running,
-      delayed,
-      deadLetters,
-      workers,
-      paused ? 'paused' : 'active',
-    ];
+  const rows = queues.map((status) => {
+    const { name, oldestAgeMs, running, workers, paused, limit, capped } = status;
+    const count = (field: (typeof capped)[number]): string | number =>
+      capped.includes(field) ? `${status[field]}+` : status[field];
+    const state = [paused ? 'paused' : 'active', lacksWorker(status) && 'no worker', limit && limitText(limit)];
+    const counts = [count('depth'), duration(oldestAgeMs), running, count('delayed'), count('deadLetters'), workers];
+    return [escapeControls(name), ...counts, state.filter(Boolean).join(', ')];
   });
   const schedules = queues.flatMap(({ name: queue, schedules: own }) =>
     own.map(({ name, cron, timeZone, next }) => [queue, name, cron, timeZone, next.toISOString()].map(escapeControls)),
@@ -46,6 +47,7 @@ function statusLines(queues: readonly QueueStatus[], terminal: Terminal): string
           `Queue ${name} has messages that its workers' schema does not accept: ${stuck}. Their onError names them.`,
         ),
       ),
+    ...queues.flatMap((status) => notesOn(status).map((note) => escapeControls(`Queue ${status.name}: ${note}`))),
     ...(schedules.length > 0 ? ['', ...table(scheduleHead, schedules, { paint })] : []),
   ];
 }
@@ -53,15 +55,6 @@ function statusLines(queues: readonly QueueStatus[], terminal: Terminal): string
 function summaryOf({ id, attempts, errors }: DeadLetter): string {
   const last = errors.at(-1);
   return escapeControls(`${id}  ${last?.at.toISOString()}  attempts: ${attempts}  ${last?.message}`);
-}
-
-function detailsOf(letter: DeadLetter, terminal: Terminal): string[] {
-  const errors = letter.errors.flatMap(({ at, message, stack }) => [
-    `${at.toISOString()}  ${escapeControls(message)}`,
-    ...(stack?.split('\n').filter((line) => line.startsWith('    at ')) ?? []),
-  ]);
-  const head = `${escapeControls(letter.id)}, enqueued ${letter.enqueuedAt.toISOString()}, attempts: ${letter.attempts}`;
-  return [head, readable(letter.message, terminal), ...errors];
 }
 
 /** The ids are collected first, so that a message that fails again is not retried twice. */
@@ -72,8 +65,8 @@ async function deadIds(db: Database, name: string): Promise<string[]> {
 }
 
 export function registerQueue(program: Command, terminal: Terminal, finish: (code: number) => void): void {
-  const queue = program.command('queue').summary('show and pause queues, and retry or drop dead letters');
-  queue.description('Show and pause queues, and retry or drop their dead letters.').addHelpText('after', help);
+  const queue = program.command('queue').summary('show and control queues, jobs and dead letters');
+  queue.description('Show and control queues, their jobs and their dead letters.').addHelpText('after', help);
   const command = (spec: string, description: string, isDefault = false): Command =>
     withConnectionOptions(queue.command(spec, { isDefault }).description(description));
   const missing = (name: string, id: string): void => {
@@ -81,15 +74,18 @@ export function registerQueue(program: Command, terminal: Terminal, finish: (cod
     finish(exitCodes.absent);
   };
 
+  const show = async (names: string[], options: ConnectionOptions): Promise<void> => {
+    const bound = options.json === true ? {} : { countUpTo };
+    const queues = await withDatabase(options, (db) =>
+      names.length === 0 ? db.queues.list(bound) : Promise.all(names.map((name) => db.queues.status(name, bound))),
+    );
+    const lines = options.json === true ? queues.map((each) => machineReadable(each)) : statusLines(queues, terminal);
+    for (const line of lines) terminal.out(line);
+  };
   command('list [queues...]', 'show depth, oldest message, running jobs, dead letters and schedules', true).action(
-    async (names: string[], options: ConnectionOptions) => {
-      const queues = await withDatabase(options, (db) =>
-        names.length === 0 ? db.queues.list() : Promise.all(names.map((name) => db.queues.status(name))),
-      );
-      const lines = options.json === true ? queues.map((each) => machineReadable(each)) : statusLines(queues, terminal);
-      for (const line of lines) terminal.out(line);
-    },
+    show,
   );
+  registerJobs(queue, terminal, finish, show);
 
   command('dead <queue> [id]', 'list dead letters, or show one with its message and errors').action(
     (name: string, id: string | undefined, options: ConnectionOptions) =>
@@ -138,7 +134,7 @@ export function registerQueue(program: Command, terminal: Terminal, finish: (cod
     command(`${action} <queue>`, description).action(async (name: string, options: ConnectionOptions) => {
       const { depth, workers } = await withDatabase(options, async (db) => {
         await db.queues[action](name);
-        return db.queues.status(name);
+        return db.queues.status(name, { countUpTo: 1 });
       });
       // A queue exists from its first use, so a mistyped name is no error.
       if (depth + workers === 0)

@@ -1,10 +1,13 @@
-/** `dtp saga`: lists unfinished sagas. */
+/** `dtp saga`: lists unfinished sagas, aborts one, or skips its step. */
 import type { Command } from 'commander';
-import type { UnfinishedSaga } from '../../index.ts';
-import { withConnectionOptions, withDatabase, type ConnectionOptions } from '../connection.ts';
-import { exitCodes } from '../exit-codes.ts';
+import type { Database, UnfinishedSaga } from '../../index.ts';
+import { checkName } from '../../layers/queue/queue.ts';
+import { stateKey, type SagaState } from '../../layers/saga/state.ts';
+import { withConnectionOptions, withDatabase } from '../connection.ts';
+import { exitCodes, InputError } from '../exit-codes.ts';
 import { escapeControls } from '../output/escape-controls.ts';
 import { machineReadable, table, type Terminal } from '../output/terminal.ts';
+import { confirm, yesOption, type ConfirmOptions } from './confirm.ts';
 
 const head = ['saga', 'id', 'status', 'step', 'started', 'failures', 'last error', 'compensates because'];
 const rowsMax = 1_000;
@@ -15,34 +18,89 @@ function rowOf({ saga, id, status, step, startedAt, failures, lastError, cause }
   return cells.map((cell) => (typeof cell === 'string' ? escapeControls(cell) : cell));
 }
 
+interface Options extends ConfirmOptions {
+  readonly stuck?: boolean;
+  readonly reason?: string;
+}
+
+const help = `
+Examples:
+  dtp saga --stuck
+  dtp saga abort checkout order-17   compensate the finished steps
+  dtp saga skip checkout order-17    take the current action or compensation as done`;
+
+async function operate(
+  db: Database,
+  words: [string, string, string],
+  options: Options,
+  terminal: Terminal,
+): Promise<void> {
+  const [action, name, id] = words;
+  const print = (isDone: boolean, text: string): void => {
+    const result = { saga: name, id, [action === 'abort' ? 'aborted' : 'skipped']: isDone };
+    terminal.out(options.json === true ? machineReadable(result) : escapeControls(`Saga ${name} ${id} ${text}`));
+  };
+  const key = stateKey(checkName('saga', name), checkName('id', id));
+  const state = await db.get<SagaState | undefined>(key);
+  if (state === undefined) return print(false, 'was not found. It may have finished.');
+  const { steps, step, cause, aborted, job } = state;
+  const current = `the ${cause === undefined ? 'action' : 'compensation'} of step ${steps[step]}`;
+  if (action === 'abort' && (cause ?? aborted) !== undefined) return print(false, 'already compensates.');
+  await confirm(terminal, options, [
+    `Saga ${name} ${id} is at ${current}.`,
+    action === 'abort'
+      ? `Its finished steps will be compensated. So far: ${steps.slice(0, step).join(', ') || 'none'}.`
+      : 'That will be taken as done, and will not run again.',
+  ]);
+  const isDone = await db.transaction(async (tx) => {
+    if (action === 'abort') return tx.abortSaga(name, id, { reason: options.reason });
+    // The user has agreed to skip this step only.
+    return (await tx.get<SagaState | undefined>(key))?.job === job && tx.skipSagaStep(name, id);
+  });
+  const result = action === 'abort' ? 'is aborted. Its workers compensate it.' : `skips ${current}.`;
+  print(isDone, isDone ? result : 'has moved on meanwhile. Nothing was changed.');
+}
+
 export function registerSaga(program: Command, terminal: Terminal, finish: (code: number) => void): void {
+  const list = async (db: Database, name: string | undefined, options: Options): Promise<void> => {
+    const stuck: UnfinishedSaga[] = [];
+    const others: UnfinishedSaga[] = [];
+    let count = 0;
+    for await (const saga of db.unfinishedSagas(name)) {
+      if (saga.status === 'stuck') finish(exitCodes.absent);
+      else if (options.stuck === true) continue;
+      count++;
+      const group = saga.status === 'stuck' ? stuck : others;
+      if (options.json === true) terminal.out(machineReadable(saga));
+      else if (group.length < rowsMax) group.push(saga);
+    }
+    if (options.json === true) return;
+    if (count === 0) return terminal.out(`There are no ${options.stuck === true ? 'stuck' : 'unfinished'} sagas.`);
+    const rows = [...stuck, ...others].slice(0, rowsMax).map(rowOf);
+    for (const line of table(head, rows, { paint: terminal.paint })) terminal.out(line);
+    if (count > rowsMax) terminal.note(`Showing ${rowsMax} of ${count} sagas; --json lists all.`);
+  };
+  // Not subcommands, because "abort" or "skip" alone is the name of a saga.
   const command = program
     .command('saga')
-    .summary('list unfinished sagas')
+    .summary('list unfinished sagas, abort one, or skip its step')
     .description(
       'List unfinished sagas, stuck ones first. A saga is stuck if a compensation keeps failing, or no worker can run its step.',
     )
+    .usage('[options] [name] | abort <saga> <id> | skip <saga> <id>')
     .argument('[name]', 'only sagas of this name; needs only the permission for it')
-    .option('--stuck', 'only stuck sagas');
-  withConnectionOptions(command).action(
-    (name: string | undefined, options: ConnectionOptions & { readonly stuck?: boolean }) =>
-      withDatabase(options, async (db) => {
-        const stuck: UnfinishedSaga[] = [];
-        const others: UnfinishedSaga[] = [];
-        let count = 0;
-        for await (const saga of db.unfinishedSagas(name)) {
-          if (saga.status === 'stuck') finish(exitCodes.absent);
-          else if (options.stuck === true) continue;
-          count++;
-          const group = saga.status === 'stuck' ? stuck : others;
-          if (options.json === true) terminal.out(machineReadable(saga));
-          else if (group.length < rowsMax) group.push(saga);
-        }
-        if (options.json === true) return;
-        if (count === 0) return terminal.out(`There are no ${options.stuck === true ? 'stuck' : 'unfinished'} sagas.`);
-        const rows = [...stuck, ...others].slice(0, rowsMax).map(rowOf);
-        for (const line of table(head, rows, { paint: terminal.paint })) terminal.out(line);
-        if (count > rowsMax) terminal.note(`Showing ${rowsMax} of ${count} sagas; --json lists all.`);
-      }),
-  );
+    .argument('[saga]', 'after abort or skip: the name of the saga')
+    .argument('[id]', 'and its id')
+    .option('--stuck', 'only stuck sagas')
+    .option('--reason <text>', 'for abort: the error in the result')
+    .option(...yesOption)
+    .addHelpText('after', help);
+  withConnectionOptions(command).action(() => {
+    const [[first, name, id], options] = [command.args, command.opts<Options>()];
+    if ((name ?? options.yes ?? options.reason) === undefined)
+      return withDatabase(options, (db) => list(db, first, options));
+    if ((first !== 'abort' && first !== 'skip') || name === undefined || id === undefined)
+      throw new InputError('Give one name, or abort or skip with the name and the id of a saga.', 'usage');
+    return withDatabase(options, (db) => operate(db, [first, name, id], options, terminal));
+  });
 }

@@ -10,13 +10,20 @@ export function Keys(): VNode {
   /** `cursors` has the start of every page after the first, up to the current one. */
   const [{ prefix, cursors, revision }, setListing] = useState({ prefix: '', cursors: [] as string[], revision: 0 });
   const [shown, setShown] = useState<string | null>(null);
+  const [hasValues, setHasValues] = useState(false);
   const cursor = cursors.at(-1);
-  const page = useJson<KeyPage>(withQuery('keys', { prefix, ...(cursor !== undefined && { cursor }) }), revision);
+  const query = { prefix, ...(cursor !== undefined && { cursor }), ...(!hasValues && { keysOnly: '' }) };
+  const page = useJson<KeyPage>(withQuery('keys', query), revision);
   const next = page !== null && 'cursor' in page ? page.cursor : null;
   const turn = (to: string[]): void => setListing({ prefix, cursors: to, revision });
   return (
     <section class="keys" aria-labelledby="keys">
-      <h2 id="keys">Keys</h2>
+      <header>
+        <h2 id="keys">Keys</h2>
+        <button type="button" aria-pressed={hasValues} onClick={() => setHasValues(!hasValues)}>
+          Show values
+        </button>
+      </header>
       <TextForm
         label="Keys that start with"
         action="List"
@@ -33,7 +40,7 @@ export function Keys(): VNode {
               )}
             </p>
           ) : (
-            <Table name="rows" head={['Key', 'Value']}>
+            <Table name="rows" head={hasValues ? ['Key', 'Value'] : ['Key']}>
               {rows.map(({ key, value }) => (
                 <tr key={key}>
                   <td class="clipped">
@@ -41,9 +48,11 @@ export function Keys(): VNode {
                       <code>{key}</code>
                     </LinkButton>
                   </td>
-                  <td class="clipped">
-                    <code>{value}</code>
-                  </td>
+                  {value !== null && (
+                    <td class="clipped">
+                      <code>{value}</code>
+                    </td>
+                  )}
                 </tr>
               ))}
             </Table>

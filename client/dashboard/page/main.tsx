@@ -4,12 +4,13 @@ import { useEffect, useState } from 'preact/hooks';
 import type { AttentionItem, Problem, Update } from '../model.ts';
 import { Attention } from './attention.tsx';
 import { Charts } from './charts.tsx';
-import { Participants, Queues } from './features.tsx';
+import { Participants } from './features.tsx';
 import { timeOfDay } from './format.ts';
 import { Keys } from './keys.tsx';
 import { useLive } from './live.ts';
 import { Healing, Nodes, Operations } from './nodes.tsx';
 import { Command, signs, TextForm } from './parts.tsx';
+import { Queues, Sagas } from './queues.tsx';
 import { isProblem, redeemLink, storedToken, storeToken } from './requests.ts';
 import { Transactions } from './transactions.tsx';
 import { Tuning } from './tuning.tsx';
@@ -129,6 +130,7 @@ function Page({ linkProblem }: { linkProblem: Problem | null }): VNode {
           {figures && <Transactions figures={figures.transactions} />}
           <Workflows revision={Math.floor(atMs / 10_000)} />
           <Queues features={features} />
+          <Sagas features={features} />
           <Participants features={features} />
         </div>
         <Keys />

@@ -4,7 +4,7 @@ import { invalid, refuseUnknown } from '../../options.ts';
 import { routerOf } from '../../router-of.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
-import { limitOf } from '../queue/worker.ts';
+import { limitOf } from '../queue/queue.ts';
 
 export interface ResultOptions {
   /** Ends the wait, but not the work. By default there is no limit. */

@@ -1,7 +1,6 @@
 /** Adapters for `db.relay`. They use the application's own broker client, so this package depends on none. */
 import { invalid, refuseUnknown } from '../../options.ts';
-import { yearMs } from './enqueue.ts';
-import { checkName, checkRange } from './queue.ts';
+import { checkName, checkRange, yearMs } from './queue.ts';
 import { blame, type Publish, type RelayedMessage } from './relay.ts';
 
 export interface EncodeOptions<Message> {
@@ -12,6 +11,8 @@ export interface EncodeOptions<Message> {
 export interface RedisStreamOptions<Message> extends EncodeOptions<Message> {
   /** How long Redis remembers a message in order to drop repetitions. By default an hour. */
   deduplicateMs?: number | undefined;
+  /** After each batch, the stream is trimmed to its newest entries, whether or not the others were read. By default no limit. */
+  maxLength?: number | undefined;
 }
 
 /** An ioredis client, or a function that sends one command through another client. */
@@ -47,11 +48,16 @@ export function redisStream<Message>(
   stream: string,
   options: RedisStreamOptions<Message> = {},
 ): Publish<Message> {
-  refuseUnknown(options, { encode: true, deduplicateMs: true }, 'the options of redisStream');
+  refuseUnknown(options, { encode: true, deduplicateMs: true, maxLength: true }, 'the options of redisStream');
   if (typeof client?.call !== 'function') throw invalid('client', 'an ioredis client or a function', typeof client);
   checkName('stream', stream);
   const encode = encoderOf(options);
   const deduplicateMs = checkRange('deduplicateMs', options.deduplicateMs ?? 3_600_000, 1, yearMs);
+  const { maxLength } = options;
+  const script =
+    maxLength === undefined
+      ? appendScript
+      : `${appendScript}\nredis.call('XTRIM', KEYS[1], 'MAXLEN', '${checkRange('maxLength', maxLength, 1, 2 ** 32)}')`;
   // The hash tag keeps the ids in the stream's slot of a Redis cluster.
   const idPrefix = /\{[^}]+\}/.test(stream) ? `${stream}:id:` : `{${stream}}:id:`;
   const fieldsOf = ({ id, message }: RelayedMessage<Message>): (string | Buffer)[] => {
@@ -64,7 +70,7 @@ export function redisStream<Message>(
   return (messages, context) => {
     context?.signal.throwIfAborted();
     const keys = [stream, ...messages.map(({ id, deduplicationId = id }) => idPrefix + deduplicationId)];
-    const args = [appendScript, String(keys.length), ...keys, String(deduplicateMs), ...messages.flatMap(fieldsOf)];
+    const args = [script, String(keys.length), ...keys, String(deduplicateMs), ...messages.flatMap(fieldsOf)];
     // ioredis 5 applies its keyPrefix only if the command's name is in lower case.
     return typeof client === 'function' ? client(['EVAL', ...args]) : client.call('eval', ...args);
   };

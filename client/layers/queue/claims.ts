@@ -7,13 +7,17 @@ import type { Transaction } from '../transaction.ts';
 import type { Consumer } from './consumer.ts';
 import type { Holds } from './holds.ts';
 import type { Lane } from './lanes.ts';
+import type { Allowance } from './limits.ts';
 import { crashesOf, emptyHead, kindOf, lowest, timeOf } from './rows.ts';
-import type { Envelope, LaneHead, LaneName, Place, Settings } from './rows.ts';
+import type { Envelope, LaneHead, LaneName, Place, QueueLimit, Settings } from './rows.ts';
+import { isSuccessor, startSuccessor } from './successors.ts';
 
 export interface Claim extends Place {
   readonly lease: string;
   readonly envelope: Envelope;
   readonly version: number;
+  /** Whether the claim was counted against the queue's limit. */
+  readonly isCounted?: boolean;
 }
 
 export interface ClaimRequest {
@@ -24,6 +28,8 @@ export interface ClaimRequest {
   readonly held: readonly string[];
   /** Returns a test for one pass over the lane: whether the worker can take this message beside those it has accepted. */
   readonly admission: () => (envelope: Envelope) => boolean;
+  /** Called if the queue has a limit. */
+  readonly allowance: (tx: Transaction, limit: QueueLimit) => Promise<Allowance>;
   /** Called before each attempt to commit. After an unknown outcome, the lease may own these messages. */
   readonly onAttempt: (claims: readonly Claim[]) => void;
   /** Called when the transaction runs again, which means that another worker uses this lane. */
@@ -31,7 +37,7 @@ export interface ClaimRequest {
 }
 
 interface Found {
-  readonly claims: Claim[];
+  claims: Claim[];
   /** The first message that is left, other than a skipped one, and the time until one of those may be due. */
   next?: string;
   waitMs: number;
@@ -65,18 +71,22 @@ export async function claim(consumer: Consumer, lane: Lane, request: ClaimReques
     found = await db.transaction(async (tx) => {
       if (++runs > 1) request.onConflict();
       // The list is not validated, or it would conflict with every producer. Reading the head first makes it safe:
-      // while the head is unchanged, nobody else can claim or finish a message that is free in it.
+      // while the head is unchanged, nobody else can claim or finish a message that is free in it, except by cancelling it.
       const head = (await tx.get<LaneHead | undefined>(keys.head(lane))) ?? emptyHead;
       const [result, [lease, settings]] = await Promise.all([
         findFree(consumer, lane, head, lowest(from, head.floor), request),
         tx.getMany([keys.control('lease', request.lease), keys.control('settings')]),
       ]);
       if (lease === undefined) return 'lease-ended';
-      if ((settings as Settings | undefined)?.paused === true) return 'paused';
+      const { paused, isEdited, limit } = (settings ?? {}) as Settings;
+      if (paused === true) return 'paused';
+      if (isEdited === true) result.claims = await stillPresent(tx, consumer, result.claims);
+      if (limit !== undefined && result.claims.length > 0) keepAllowed(result, await request.allowance(tx, limit));
       const positions = result.claims.map(({ position }) => position);
       if (positions.length === 0) return result;
       const floor = lowest(result.skipped, lowest(result.next, positions.at(-1) as string));
-      tx.set(keys.head(lane), { floor, claims: { ...head.claims, [request.lease]: [...request.held, ...positions] } });
+      const claims = { ...head.claims, [request.lease]: [...request.held, ...positions] };
+      tx.set(keys.head(lane), { floor, claims, sharedAtMs: head.sharedAtMs ?? consumer.clock.calendarMs });
       request.onAttempt(result.claims);
       return result;
     });
@@ -96,6 +106,19 @@ export async function claim(consumer: Consumer, lane: Lane, request: ClaimReques
   if (found.skipped !== undefined && request.holds.ended !== holdsEnded)
     lane.next = lane.from = lowest(lane.from, lowest(lane.next, found.skipped));
   return found.claims;
+}
+
+/** Reading the messages makes the claim conflict with their cancellation. */
+async function stillPresent(tx: Transaction, { keys }: Consumer, claims: readonly Claim[]): Promise<Claim[]> {
+  const entries = await Promise.all(claims.map((each) => tx.entry(keys.message(each, each.position))));
+  return claims.filter((_each, i) => entries[i] !== undefined);
+}
+
+function keepAllowed(found: Found, allowance: Allowance): void {
+  const firstLeft = found.claims[allowance.jobs];
+  if (firstLeft !== undefined) [found.next, found.waitMs] = [lowest(found.next, firstLeft.position), 0];
+  found.claims = found.claims.slice(0, allowance.jobs).map((each) => ({ ...each, isCounted: true }));
+  if (found.claims.length > 0) allowance.take(found.claims.length);
 }
 
 async function findFree(
@@ -157,7 +180,7 @@ export type Rewrite = (tx: Transaction, place: Place, envelope: Envelope) => voi
 
 /** Frees those of the positions that the lease still holds. It can be repeated. */
 export async function release(
-  { db, keys }: Consumer,
+  { db, keys, router, clock }: Consumer,
   { priority, lane }: LaneName,
   lease: string,
   positions: readonly string[],
@@ -175,11 +198,14 @@ export async function release(
       for (const [i, position] of freed.entries()) {
         const envelope = envelopes[i];
         if (envelope === undefined) continue;
-        await rewrite(tx, { ...name, position }, envelope);
+        const place = { ...name, position };
+        if (isSuccessor(envelope, place)) await startSuccessor(tx, router, keys, place, envelope);
+        else await rewrite(tx, place, envelope);
         floor = lowest(floor, position);
       }
       // Written even if unchanged, so that a claim with an unknown outcome can no longer commit.
-      tx.set(keys.head(name), { floor, claims: kept.length === 0 ? others : { ...others, [lease]: kept } });
+      const claims = kept.length === 0 ? others : { ...others, [lease]: kept };
+      tx.set(keys.head(name), { floor, claims, sharedAtMs: head.sharedAtMs ?? clock.calendarMs });
     });
   for (let at = 0, size = releasesPerTransaction; at < positions.length;) {
     try {

@@ -112,6 +112,12 @@ export class ClusterClock {
   /** The time from which a new delay counts. It is not before the cluster's time, or the delay would be too short. */
   async delayStartMs(keys: QueueKeys, options?: OperationOptions): Promise<number> {
     if (this.#router.nowMs() - this.#reading.atMs > reuseMs) await this.read(keys, options);
+    return this.expectedDelayStartMs;
+  }
+
+  /** What `delayStartMs` is likely to give, without asking the cluster. */
+  get expectedDelayStartMs(): number {
+    if (this.#reading.atMs === -Infinity) return this.#ownMs;
     const earliestMs = this.#router.nowMs() + this.#reading.offsetMs;
     const latestMs = earliestMs + this.#reading.errorMs;
     const ownMs = this.#ownMs;

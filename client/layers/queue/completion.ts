@@ -7,8 +7,10 @@ import { DtpError, TransactionOutcomeUnknown } from '../../wire/errors.ts';
 import type { Transaction } from '../transaction.ts';
 import type { Claim } from './claims.ts';
 import { isTransient, type Consumer } from './consumer.ts';
-import { leaseLost } from './lease.ts';
+import { jobCancelled, leaseLost } from './lease.ts';
 import { advanceChain, retireId } from './remove.ts';
+import type { Envelope } from './rows.ts';
+import { claimedVersion, isSuccessor, startSuccessor } from './successors.ts';
 
 export type Effects<R> = (tx: Transaction) => R | PromiseLike<R>;
 
@@ -49,14 +51,20 @@ export class Completions {
 
   /** Jobs without writes that end at about the same time share a transaction. */
   withoutEffects(claim: Claim): Promise<void> {
-    if (claim.envelope.orderBy !== undefined) return this.withEffects(claim, noEffects);
+    if (claim.envelope.orderBy !== undefined) return this.withEffects([claim], noEffects);
     if (this.#pending.length === 0) this.#consumer.router.environment.defer(this.#flushAsWorker);
     return new Promise((resolve) => void this.#pending.push({ claim, resolve }));
   }
 
-  async withEffects<R>(claim: Claim, effects: Effects<R>, options?: TransactionOptions, wasSent = false): Promise<R> {
+  async withEffects<R>(
+    claims: readonly Claim[],
+    effects: Effects<R>,
+    options?: TransactionOptions,
+    wasSent = false,
+  ): Promise<R> {
     const { db, keys, router } = this.#consumer;
-    const key = keys.message(claim, claim.position);
+    const keyOf = (claim: Claim): Key => keys.message(claim, claim.position);
+    const isCurrent = (): boolean => claims.every(this.#isCurrent);
     // A batch may have removed the message, and that would pass for the commit of the effects.
     assert(!wasSent || (effects as Effects<unknown>) === noEffects, 'a job with writes was completed in a batch');
     let mayBeCommitted = wasSent;
@@ -67,17 +75,25 @@ export class Completions {
     const complete = async (tx: Transaction): Promise<R> => {
       // The first run saves a round trip, and leaves the check to the commit.
       const isPresumed = ++runs === 1 && !wasSent;
-      const version = isPresumed ? claim.version : (await tx.entry(key))?.version;
-      if (version === undefined && mayBeCommitted) {
+      const entries = isPresumed ? [] : await Promise.all(claims.map((claim) => tx.entry<Envelope>(keyOf(claim))));
+      const gone = isPresumed ? [] : claims.filter((_claim, i) => entries[i] === undefined);
+      if (gone.length > 0) await this.#refuseCancelled(gone);
+      if (gone.length === claims.length && mayBeCommitted) {
         // While the lease lasts, no other worker can have deleted the message.
-        if (this.#isCurrent(claim) && (await tx.get(keys.control('lease', claim.lease))) !== undefined) return result;
+        if (isCurrent() && (await tx.get(keys.control('lease', (claims[0] as Claim).lease))) !== undefined)
+          return result;
         throw new TransactionOutcomeUnknown('The job’s message is gone, but this commit may not be what removed it.');
       }
-      if (version !== claim.version) throw leaseLost('its message was released for another attempt');
-      if (isPresumed) tx.deleteVersion(key, claim.version);
-      else tx.delete(key);
-      retireId(tx, keys, claim.envelope);
-      if (claim.envelope.orderBy !== undefined) await advanceChain(tx, router, keys, claim.envelope.orderBy);
+      for (const [i, entry] of entries.entries()) {
+        const claim = claims[i] as Claim;
+        const version = claimedVersion(entry, claim);
+        if (version !== claim.version) throw leaseLost('its message was released for another attempt');
+      }
+      await this.#remove(
+        tx,
+        claims,
+        entries.map((entry) => entry?.value),
+      );
       hasReachedEffects = (effects as Effects<unknown>) !== noEffects;
       const returned = await effects(tx);
       // A repetition that fails must not replace the result of a commit whose outcome is unknown.
@@ -92,7 +108,7 @@ export class Completions {
         if (hasReachedEffects) roundsLeft--;
         if (isCallersLimit(error, options)) roundsLeft = 0;
         hasReachedEffects = false;
-        const goesOn = isTransient(error) && this.#isCurrent(claim) && options?.signal?.aborted !== true;
+        const goesOn = isTransient(error) && isCurrent() && options?.signal?.aborted !== true;
         if (goesOn && (mayBeCommitted || roundsLeft > 0)) await this.#consumer.backOff(round);
         else if (mayBeCommitted && !isUnknown(error) && (isTransient(error) || router.closed))
           throw new TransactionOutcomeUnknown('The job may have been completed.', {}, { cause: error });
@@ -100,6 +116,31 @@ export class Completions {
         else throw error;
       }
     }
+  }
+
+  /** A notice is written together with the deletion of its message, so it needs no validation. */
+  async #refuseCancelled(gone: readonly Claim[]): Promise<void> {
+    const { db, keys } = this.#consumer;
+    const notices = await Promise.all(gone.map(({ position }) => db.get(keys.control('cancelled', position))));
+    if (notices.some((notice) => notice !== undefined)) throw jobCancelled();
+  }
+
+  /** If `stored` is empty, the rows were not read, and are presumed to be as they were claimed. */
+  async #remove(tx: Transaction, claims: readonly Claim[], stored: readonly (Envelope | undefined)[]): Promise<void> {
+    const { keys, router } = this.#consumer;
+    const orderingKeys: string[] = [];
+    for (const [i, claim] of claims.entries()) {
+      const row = stored[i];
+      if (row !== undefined && isSuccessor(row, claim)) {
+        await startSuccessor(tx, router, keys, claim, row);
+        continue;
+      }
+      if (stored.length === 0) tx.deleteVersion(keys.message(claim, claim.position), claim.version);
+      else tx.delete(keys.message(claim, claim.position));
+      retireId(tx, keys, claim.envelope);
+      if (claim.envelope.orderBy !== undefined) orderingKeys.push(claim.envelope.orderBy);
+    }
+    await Promise.all(orderingKeys.map((orderBy) => advanceChain(tx, router, keys, orderBy)));
   }
 
   #flush(): void {
@@ -123,7 +164,8 @@ export class Completions {
       });
       for (const { resolve } of batch) resolve(undefined);
     } catch (error) {
-      for (const { claim, resolve } of batch) resolve(this.withEffects(claim, noEffects, undefined, isUnknown(error)));
+      for (const { claim, resolve } of batch)
+        resolve(this.withEffects([claim], noEffects, undefined, isUnknown(error)));
     }
     this.#batchesInFlight--;
     this.#flush();

@@ -2,8 +2,9 @@
 import type { Row } from '../../ranges/rows.ts';
 import { wallMsOf } from '../../wire/instants.ts';
 import type { Consumer } from './consumer.ts';
+import { Limiter, type Usage } from './limits.ts';
 import { OverdueLeases } from './overdue-leases.ts';
-import type { Settings } from './rows.ts';
+import type { Place, QueueLimit, Settings } from './rows.ts';
 import { Scheduler } from './scheduler.ts';
 import type { StoredSchedule } from './schedules.ts';
 
@@ -11,15 +12,23 @@ import type { StoredSchedule } from './schedules.ts';
 const heartbeatMs = 1_000;
 /** A smaller difference between two readings of the time is not a step of the clocks. */
 const stepMs = 500;
+const noticesPerTransaction = 500;
 
 export class Control {
   isPaused = false;
+  limit: QueueLimit | undefined;
+  readonly limiter: Limiter;
+  /** The positions of claimed messages that were cancelled, with their leases. */
+  readonly cancelled = new Map<string, string>();
+  /** The version of the last cancellation that moved a message of an ordering key. */
+  reorderedAt = 0;
   /** Counts the steps of the cluster's time. Each makes the timers for due times wrong. */
   clockSteps = 0;
   readonly #consumer: Consumer;
   readonly #onChange: (leaseEnded: boolean) => void;
   readonly #scheduler: Scheduler;
   readonly #leases: OverdueLeases;
+  readonly #liveLeases = new Set<string>();
   /** Both times of the clock at its last step, relative to the local timers. */
   #offsets = [0, 0];
   #readAtMs = -Infinity;
@@ -28,9 +37,24 @@ export class Control {
   constructor(consumer: Consumer, onChange: (leaseEnded: boolean) => void) {
     this.#consumer = consumer;
     this.#onChange = onChange;
+    this.limiter = new Limiter(consumer);
     this.#scheduler = new Scheduler(consumer);
     this.#leases = new OverdueLeases(consumer);
     void consumer.loop(() => this.#follow());
+  }
+
+  /** Deletes the notices of cancelled jobs that this lease no longer holds, or whose lease has ended. Resolves to whether there were any. */
+  async deleteNotices(lease: string, held: Iterable<Place>): Promise<boolean> {
+    const { db, keys } = this.#consumer;
+    const ended = new Set<string>();
+    for (const [position, holder] of this.cancelled)
+      if (holder === lease || !this.#liveLeases.has(holder)) ended.add(position);
+    if (ended.size > 0) for (const { position } of held) ended.delete(position);
+    if (ended.size === 0) return false;
+    const some = [...ended].slice(0, noticesPerTransaction);
+    await db.transaction((tx) => some.forEach((position) => tx.delete(keys.control('cancelled', position))));
+    for (const position of some) this.cancelled.delete(position);
+    return true;
   }
 
   async #follow(): Promise<void> {
@@ -39,8 +63,12 @@ export class Control {
     const rows = await list.toArray();
     clock.observe(list.at);
     this.isPaused = false;
+    this.cancelled.clear();
+    this.#liveLeases.clear();
     this.#scheduler.reset();
     for (const row of rows) this.#apply(row);
+    // Even without a usage row, this was the limiter's first look.
+    this.limiter.observe();
     this.#noticeStep();
     this.#onChange(true);
     for await (const { changes, version } of db.watch(keys.control(), { from: list.at, heartbeatMs })) {
@@ -53,7 +81,16 @@ export class Control {
 
   #apply({ key: [, kind, name], value, version }: Row): void {
     if (kind === 'lease') this.#leases.observe(name as string, version, value as number | undefined);
-    if (kind === 'settings') this.isPaused = (value as Settings | undefined)?.paused === true;
+    if (kind === 'lease') this.#liveLeases[value === undefined ? 'delete' : 'add'](name as string);
+    if (kind === 'settings') {
+      const { paused, limit } = (value ?? {}) as Settings;
+      [this.isPaused, this.limit] = [paused === true, limit];
+      this.limiter.limitChanged();
+    }
+    if (kind === 'usage') this.limiter.observe(value as Usage | undefined, version);
+    if (kind === 'cancelled' && value === undefined) this.cancelled.delete(name as string);
+    else if (kind === 'cancelled') this.cancelled.set(name as string, value as string);
+    if (kind === 'reordered') this.reorderedAt = version;
     if (kind === 'schedule') this.#scheduler.observe(name as string, value as StoredSchedule | undefined);
   }
 

@@ -1,15 +1,27 @@
 /** Adds messages to a queue, as part of a transaction. */
-import type { Router } from '../../connection/routing.ts';
 import type { Key } from '../../keys/keys.ts';
 import { invalid, operationOptionNames, refuseUnknown, type TransactionOptions } from '../../options.ts';
 import { routerOf } from '../../router-of.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import type { Handle } from '../handle.ts';
+import { replace } from './cancel.ts';
 import { clockOf } from './clock.ts';
+import { editsOf } from './edits.ts';
+import { dueAtHome, homeOf, nextId } from './ids.ts';
 import { splitOptions } from './limited.ts';
-import { checkName, checkQueue, checkRange, encodeMessage, type Queue } from './queue.ts';
-import { idOf, nextLane, nextSerial, positionAt, QueueKeys, timeMax } from './rows.ts';
-import type { Chain, Envelope, Settings } from './rows.ts';
+import { Locator } from './locate.ts';
+import { admit, reserve } from './place.ts';
+import {
+  checkDelay,
+  checkName,
+  checkQueue,
+  checkRange,
+  encodeMessage,
+  plainQueue,
+  yearMs,
+  type Queue,
+} from './queue.ts';
+import { idOf, nextSerial, QueueKeys, timeMax, type Envelope } from './rows.ts';
 import { captureTrace } from './tracing.ts';
 
 export interface EnqueueOptions {
@@ -25,6 +37,23 @@ export interface EnqueueOptions {
   id?: string | undefined;
   /** By default one day. */
   deduplicateMs?: number | undefined;
+  /** With `replace`, the message is never dropped: it replaces a waiting job or dead letter of its id, and follows a running job. */
+  ifPresent?: 'drop' | 'replace' | undefined;
+}
+
+export interface Enqueued {
+  readonly id: string;
+  /** `successor`: the message runs after the running job of its id. */
+  readonly outcome: 'added' | 'dropped' | 'replaced' | 'successor';
+}
+
+interface Addition {
+  readonly keys: QueueKeys;
+  readonly envelope: Envelope;
+  readonly delayMs?: number;
+  readonly ifPresent?: EnqueueOptions['ifPresent'];
+  /** Drops the message if its ordering key has an unfinished one. */
+  readonly skipsIfBusy?: boolean;
 }
 
 const optionNames: Record<keyof EnqueueOptions, true> = {
@@ -34,46 +63,55 @@ const optionNames: Record<keyof EnqueueOptions, true> = {
   orderBy: true,
   id: true,
   deduplicateMs: true,
+  ifPresent: true,
 };
-export const deduplicateMsDefault = 86_400_000;
-export const yearMs = 365 * 86_400_000;
 /** Workers search every priority that is in use, so there are few. */
 export const checkPriority = (priority: unknown): number => checkRange('priority', priority, -10, 10);
 
+type Call = [queue: Queue<unknown, unknown>, message: unknown, options?: EnqueueOptions | undefined];
+
 /** Returns the message's id. */
-export function enqueue(
-  tx: Transaction,
-  router: Router,
-  queue: Queue<unknown, unknown>,
-  message: unknown,
-  options: EnqueueOptions = {},
-): string {
-  checkQueue(queue);
-  const envelope = {
-    serial: nextSerial(router),
-    body: encodeMessage(queue, message),
-    ...fieldsOf(options),
-    ...captureTrace(queue.name),
-  };
-  addMessage(tx, router, new QueueKeys(queue), envelope, delayMsOf(options));
-  return idOf(envelope);
+export function enqueue(tx: Transaction, db: Handle, ...call: Call): string {
+  const addition = additionOf(db, ...call);
+  void addMessage(tx, db, addition);
+  return idOf(addition.envelope);
 }
 
-/** `db.enqueue`. */
+export function tryEnqueue(tx: Transaction, db: Handle, ...call: Call): PromiseLike<Enqueued> {
+  const addition = additionOf(db, ...call);
+  return addMessage(tx, db, addition) ?? Promise.resolve({ id: idOf(addition.envelope), outcome: 'added' });
+}
+
+/** `db.tryEnqueue`. */
 export async function enqueueAlone(
   db: Handle,
   queue: Queue<unknown, unknown>,
   message: unknown,
   options: EnqueueOptions & TransactionOptions = {},
-): Promise<string> {
+): Promise<Enqueued> {
   refuseUnknown(options, { ...optionNames, ...operationOptionNames }, 'the options of enqueue');
   const [common, own] = splitOptions(options);
-  return db.transaction((tx) => enqueue(tx, routerOf(db), queue, message, own), common);
+  return db.transaction((tx) => tryEnqueue(tx, db, queue, message, own), common);
+}
+
+function additionOf(db: Handle, ...[queue, message, options = {}]: Call): Addition {
+  checkQueue(queue);
+  const router = routerOf(db);
+  const [body, fields, delayMs] = [encodeMessage(queue, message), fieldsOf(options), delayMsOf(options)];
+  const { id, priority = 0, runAt } = fields;
+  const { ifPresent } = options;
+  const kind = delayMs > 0 ? 'delayed' : runAt === undefined ? 'immediate' : 'dated';
+  const dueAt = delayMs > 0 ? clockOf(router).expectedDelayStartMs + delayMs : (runAt ?? 0);
+  const serial = id === undefined ? nextId(router, priority, kind, dueAt) : nextSerial(router);
+  const keys = new QueueKeys(ifPresent === 'replace' ? plainQueue(queue) : queue);
+  return { keys, envelope: { serial, body, ...fields, ...captureTrace(queue.name) }, delayMs, ifPresent };
 }
 
 function fieldsOf(options: EnqueueOptions): Partial<Envelope> {
   refuseUnknown(options, optionNames, 'the options of enqueue');
-  const { priority = 0, orderBy, id, deduplicateMs, runAt } = options;
+  const { priority = 0, orderBy, id, deduplicateMs, runAt, ifPresent } = options;
+  if (![undefined, 'drop', 'replace'].includes(ifPresent)) throw invalid('ifPresent', 'drop or replace', ifPresent);
+  if (ifPresent !== undefined && id === undefined) throw invalid('id', 'an id to go with ifPresent', id);
   if (deduplicateMs !== undefined && id === undefined) throw invalid('id', 'an id to go with deduplicateMs', id);
   const isNumeric = typeof orderBy === 'bigint' || Number.isFinite(orderBy);
   return {
@@ -94,34 +132,53 @@ function checkRunAt(runAt: Date): number {
 function delayMsOf({ delayMs, runAt }: EnqueueOptions): number {
   if (delayMs === undefined) return 0;
   if (runAt !== undefined) throw invalid('delayMs', 'either delayMs or runAt', delayMs);
-  if (typeof delayMs === 'number' && delayMs >= 0 && delayMs <= 100 * yearMs) return delayMs;
-  throw invalid('delayMs', 'milliseconds from 0 to 100 years', delayMs);
+  return checkDelay(delayMs);
 }
 
-/** Messages whose placement depends on a read. `enqueue` is synchronous, so they wait until the function has returned. */
-const deferred = new WeakMap<object, { keys: QueueKeys; envelope: Envelope; delayMs: number }[]>();
+/** The delays of one transaction start together, and need one reading of the cluster's time. */
+const delayStarts = new WeakMap<Transaction, Promise<number>>();
 
-export function addMessage(tx: Transaction, router: Router, keys: QueueKeys, envelope: Envelope, delayMs = 0): void {
-  if (delayMs === 0 && keysToRead(keys, envelope).length === 0)
-    return void putInLane(tx, router, keys, envelope, envelope.serial);
-  const attempt = tx.attempt();
-  const known = deferred.get(attempt);
-  if (known !== undefined) return void known.push({ keys, envelope, delayMs });
-  const messages = [{ keys, envelope, delayMs }];
-  deferred.set(attempt, messages);
-  attempt.beforeCommit('write', async (hookTx) => {
-    deferred.delete(attempt);
-    const delayed = messages.find((each) => each.delayMs > 0);
-    // One round trip for all messages.
-    const [startMs = 0] = await Promise.all([
-      delayed && clockOf(router).delayStartMs(delayed.keys, { signal: attempt.signal }),
-      hookTx.getMany(messages.flatMap((each) => keysToRead(each.keys, each.envelope))),
-    ]);
-    for (const each of messages) {
-      const stored = each.delayMs === 0 ? each.envelope : { ...each.envelope, dueAt: startMs + each.delayMs };
-      if (await isNew(hookTx, each.keys, stored)) await admit(hookTx, router, each.keys, stored, stored.serial);
-    }
-  });
+function delayStartMs(tx: Transaction, db: Handle, keys: QueueKeys): Promise<number> {
+  const start = delayStarts.get(tx) ?? clockOf(routerOf(db)).delayStartMs(keys, { signal: tx.attempt().signal });
+  delayStarts.set(tx, start);
+  return start.finally(() => delayStarts.delete(tx));
+}
+
+/** Returns undefined if the message needed no read, and is already added. */
+export function addMessage(tx: Transaction, db: Handle, addition: Addition): PromiseLike<Enqueued> | undefined {
+  const { keys, envelope, delayMs = 0, ifPresent, skipsIfBusy = false } = addition;
+  const reads = keysToRead(keys, envelope);
+  const id = idOf(envelope);
+  if (delayMs === 0 && reads.length === 0) return void tx.set(keys.at(homeOf(id), id), envelope);
+  const locator = ifPresent === 'replace' ? new Locator(db, keys, id) : undefined;
+  let stored = envelope;
+  const prepare = async (within: Transaction): Promise<void> => {
+    const start = delayMs > 0 ? delayStartMs(within, db, keys) : undefined;
+    const [startMs] = await Promise.all([start, within.getMany(reads), locator?.find(within)]);
+    if (startMs !== undefined) stored = { ...envelope, dueAt: startMs + delayMs };
+  };
+  const add = async (within: Transaction): Promise<Enqueued['outcome']> => {
+    if (envelope.id === undefined) return addAtHome(within, db, keys, stored);
+    const present = await locator?.find(within);
+    if (present !== undefined) return replace(within, routerOf(db), keys, present, stored);
+    if (locator === undefined && (await within.get(keys.usedId(id))) !== undefined) return 'dropped';
+    if (skipsIfBusy && (await within.get(keys.chain(envelope.orderBy as string))) !== undefined) return 'dropped';
+    await admit(within, routerOf(db), keys, stored, stored.serial);
+    return 'added';
+  };
+  return editsOf(tx, db).add(tx, { prepare, apply: async (within) => ({ id, outcome: await add(within) }) });
+}
+
+async function addAtHome(tx: Transaction, db: Handle, keys: QueueKeys, envelope: Envelope): Promise<'added'> {
+  const { serial: id, dueAt } = envelope;
+  const rounded = dueAt === undefined ? undefined : dueAtHome(id, dueAt);
+  const place = homeOf(id, rounded ?? dueAt);
+  const address = await reserve(tx, keys, envelope, place);
+  tx.set(keys.at(address, id), rounded === undefined ? envelope : { ...envelope, dueAt: rounded });
+  const edits = editsOf(tx, db);
+  edits.addresses.set(id, address);
+  if (address !== place || (dueAt !== undefined && rounded === undefined)) edits.strays.set(id, keys);
+  return 'added';
 }
 
 function keysToRead(keys: QueueKeys, { id, orderBy, priority }: Envelope): Key[] {
@@ -130,50 +187,4 @@ function keysToRead(keys: QueueKeys, { id, orderBy, priority }: Envelope): Key[]
   if (orderBy !== undefined) read.push(keys.chain(orderBy));
   if (priority !== undefined) read.push(keys.control('settings'));
   return read;
-}
-
-async function isNew(tx: Transaction, keys: QueueKeys, { id }: Envelope): Promise<boolean> {
-  if (id === undefined) return true;
-  if ((await tx.get(keys.usedId(id))) !== undefined) return false;
-  tx.set(keys.usedId(id), true);
-  return true;
-}
-
-/** Puts the message in a lane, or behind the other messages of its ordering key. */
-export async function admit(
-  tx: Transaction,
-  router: Router,
-  keys: QueueKeys,
-  envelope: Envelope,
-  serial?: string,
-): Promise<void> {
-  const { priority, orderBy } = envelope;
-  if (priority !== undefined) {
-    const settings = (await tx.get<Settings | undefined>(keys.control('settings'))) ?? {};
-    const { priorities = [] } = settings;
-    if (!priorities.includes(priority))
-      tx.set(keys.control('settings'), { ...settings, priorities: [...priorities, priority] });
-  }
-  if (orderBy !== undefined) {
-    const { first, end } = (await tx.get<Chain | undefined>(keys.chain(orderBy))) ?? { first: 0, end: 0 };
-    tx.set(keys.chain(orderBy), { first, end: end + 1 });
-    if (end > first) return tx.set(keys.chained(orderBy, end), envelope);
-  }
-  putInLane(tx, router, keys, envelope, serial);
-}
-
-/** Returns the message's key. */
-export function putInLane(
-  tx: Transaction,
-  router: Router,
-  keys: QueueKeys,
-  envelope: Envelope,
-  serial = nextSerial(router),
-): Key {
-  const { priority = 0, dueAt, runAt } = envelope;
-  const lane = nextLane(router, dueAt !== undefined ? 'delayed' : runAt !== undefined ? 'dated' : 'immediate');
-  const time = dueAt ?? runAt;
-  const key = keys.message({ priority, lane }, time === undefined ? serial : positionAt(time) + serial);
-  tx.set(key, envelope);
-  return key;
 }

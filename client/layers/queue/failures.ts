@@ -2,11 +2,13 @@
 import type { Transaction } from '../transaction.ts';
 import { release, type Claim } from './claims.ts';
 import type { Consumer } from './consumer.ts';
-import { putInLane } from './enqueue.ts';
+import { DeadLetterHook, type DeadLetterListener } from './dead-letters.ts';
 import { errorText, stackOf } from './error-text.ts';
-import { PermanentError } from './queue.ts';
-import { advanceChain, unmarkStuck } from './remove.ts';
-import { crashesOf, idOf, readHeads, type AttemptError, type Envelope, type Place } from './rows.ts';
+import { put, putInLane } from './place.ts';
+import { PermanentError, RetryLater } from './queue.ts';
+import { advanceChain, retireId, unmarkStuck } from './remove.ts';
+import { crashesOf, readHeads, type AttemptError, type Envelope, type Place } from './rows.ts';
+import { claimedVersion, isSuccessor, startSuccessor } from './successors.ts';
 
 export interface RetrySettings {
   readonly maxAttempts: number;
@@ -46,20 +48,24 @@ const postponeMsMax = 60_000;
 const stuckMarkerMs = 3_600_000;
 
 /** `instanceof` throws for a revoked proxy. */
-function isPermanent(thrown: unknown): boolean {
+export function isA<T>(thrown: unknown, type: new (...args: never[]) => T): thrown is T {
   try {
-    return thrown instanceof PermanentError;
+    return thrown instanceof type;
   } catch {
     return false;
   }
 }
 
 export class Failures {
+  /** The end of the last backoff that this worker has started. */
+  retryDueAt = 0;
+  readonly #hook: DeadLetterHook;
   readonly #consumer: Consumer;
   readonly #settings: RetrySettings;
   readonly #policy: FailurePolicy;
 
-  constructor(consumer: Consumer, settings: RetrySettings, policy: FailurePolicy) {
+  constructor(consumer: Consumer, settings: RetrySettings, policy: FailurePolicy, onDeadLetter?: DeadLetterListener) {
+    this.#hook = new DeadLetterHook(consumer, onDeadLetter);
     this.#consumer = consumer;
     this.#settings = settings;
     this.#policy = policy;
@@ -72,14 +78,18 @@ export class Failures {
 
   /** Does nothing if the claim has ended, so it can be repeated. */
   record(claim: Claim, thrown: unknown, isAtFault: boolean): Promise<void> {
-    const { db, keys, router, clock } = this.#consumer;
+    const { db, keys, router } = this.#consumer;
     const key = keys.message(claim, claim.position);
     const { failures = 0, postponements = 0 } = claim.envelope;
     const counts = isAtFault ? { failures: failures + 1, postponements: 0 } : { postponements: postponements + 1 };
-    const kind = !isAtFault ? 'postponed' : isPermanent(thrown) ? 'final' : 'counted';
+    const kind = !isAtFault ? 'postponed' : isA(thrown, PermanentError) ? 'final' : 'counted';
     return db.transaction(async (tx) => {
-      if ((await tx.entry(key))?.version !== claim.version) return;
+      const entry = await tx.entry<Envelope>(key);
+      if (entry === undefined || claimedVersion(entry, claim) !== claim.version) return;
+      if (isSuccessor(entry.value, claim)) return startSuccessor(tx, router, keys, claim, entry.value);
       unmarkStuck(tx, keys, claim.envelope);
+      if (isA(thrown, RetryLater)) return this.#retry(tx, claim, claim.envelope, thrown.delayMs);
+      if (claim.envelope.isGap === true) return this.#retry(tx, claim, claim.envelope, 0);
       const failure = this.#failure({ ...claim.envelope, ...counts }, thrown, kind);
       if (await this.#gaveUp(tx, claim, failure)) return;
       if (!isAtFault) tx.set(keys.stuck(claim.envelope.serial), true, { expireInMs: stuckMarkerMs });
@@ -89,13 +99,18 @@ export class Failures {
         isAtFault ? Infinity : postponeMsMax,
         backoffMs * 2 ** Math.min(isAtFault ? failures : postponements, 50) * (1 + this.#consumer.random() / 4),
       );
-      const dueAt = (await clock.delayStartMs(keys, { signal: this.#consumer.signal })) + delayMs;
-      tx.delete(key);
-      // The backoff counts from this commit, not from the original one.
-      const envelope = { ...failure.envelope, dueAt };
-      delete envelope.committed;
-      putInLane(tx, router, keys, envelope);
+      await this.#retry(tx, claim, failure.envelope, delayMs);
     });
+  }
+
+  async #retry(tx: Transaction, place: Place, failed: Envelope, delayMs: number): Promise<void> {
+    const { keys, router, clock, signal } = this.#consumer;
+    const envelope = { ...failed, dueAt: (await clock.delayStartMs(keys, { signal })) + delayMs };
+    // The backoff counts from this commit, not from the original one.
+    delete envelope.committed;
+    tx.delete(keys.message(place, place.position));
+    putInLane(tx, router, keys, envelope);
+    this.retryDueAt = Math.max(this.retryDueAt, envelope.dueAt);
   }
 
   /** Frees the messages of all leases that have ended. */
@@ -143,11 +158,14 @@ export class Failures {
   async #gaveUp(tx: Transaction, place: Place, failure: Failure): Promise<boolean> {
     const { keys, router } = this.#consumer;
     const { envelope } = failure;
-    const verdict = await this.#policy(tx, failure, this.#settings);
+    const verdict = envelope.isGap === true ? 'retry' : await this.#policy(tx, failure, this.#settings);
     if (verdict === 'retry') return false;
     tx.delete(keys.message(place, place.position));
-    if (verdict === 'dead') tx.set(keys.dead(idOf(envelope)), envelope);
+    if (verdict === 'dead') put(tx, keys, 'dead', envelope);
+    else retireId(tx, keys, envelope);
     if (envelope.orderBy !== undefined) await advanceChain(tx, router, keys, envelope.orderBy);
+    const hookError = verdict === 'dead' ? await this.#hook.run(tx, envelope) : undefined;
+    if (hookError !== undefined) put(tx, keys, 'dead', this.#failure(envelope, hookError, 'final').envelope);
     return true;
   }
 }

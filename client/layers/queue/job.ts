@@ -6,9 +6,10 @@ import type { Transaction } from '../transaction.ts';
 import type { Claim } from './claims.ts';
 import { noEffects, type Completions, type Effects } from './completion.ts';
 import type { Consumer } from './consumer.ts';
-import type { Failures } from './failures.ts';
-import { leaseLost } from './lease.ts';
-import { decodeMessage, type Queue } from './queue.ts';
+import { isA, type Failures } from './failures.ts';
+import { isCancellation, jobCancelled, leaseLost } from './lease.ts';
+import { Progress } from './progress.ts';
+import { decodeMessage, RetryLater, type Queue } from './queue.ts';
 import { attemptsOf, idOf, timeOf } from './rows.ts';
 import { jobChannel, traceJob } from './tracing.ts';
 
@@ -21,13 +22,15 @@ export interface Job<Message = unknown> {
   readonly enqueuedAt: Date;
   /** The occurrence, for the job of a schedule. */
   readonly scheduledFor: Date | undefined;
-  /** Aborted when the job is taken from this handler: by `timeoutMs`, a lost lease, or the end of the grace period of `stop`. */
+  /** Aborted when the job is taken from this handler: by a cancellation, `timeoutMs`, a lost lease, or the end of the grace period of `stop`. */
   readonly signal: AbortSignal;
   /**
    * Completes the job. The writes of `fn` commit exactly once, together with the removal of the message. Like any transaction function,
    * `fn` may run several times. Rejects with `lease-lost` if the job was taken from this handler.
    */
   done<R = void>(fn?: (tx: Transaction) => R | PromiseLike<R>, options?: TransactionOptions): Promise<R>;
+  /** Stores a value of up to 16 KiB, which `db.queues.job` shows during this attempt. The promise never rejects, and need not be awaited. */
+  progress(value: unknown): Promise<void>;
 }
 
 export type Handler<Message> = (job: Job<Message>) => unknown;
@@ -61,6 +64,10 @@ class DeliveredJob<Message> implements Job<Message> {
     this.#run = run;
   }
 
+  get progress(): Job['progress'] {
+    return (value) => this.#run.progress(value);
+  }
+
   get enqueuedAt(): Date {
     return new Date(timeOf(this.#run.claim.envelope.serial));
   }
@@ -81,6 +88,8 @@ export class JobRun<Message> {
   isAtFault = true;
   /** The id that `onError` gets. */
   subject: string;
+  onAbort: ((reason: DtpError) => void) | undefined;
+  #progress: Progress | undefined;
   readonly #context: JobContext<Message>;
   #controller: AbortController | undefined;
   #timer: Timer | undefined;
@@ -110,6 +119,23 @@ export class JobRun<Message> {
     return this.#controller.signal;
   }
 
+  /** Whether `done` has committed, or is under way. */
+  get isDone(): boolean {
+    return this.#state === 'completing' || this.#state === 'completed';
+  }
+
+  progress(value: unknown): Promise<void> {
+    if (this.#isOver) return Promise.resolve();
+    this.#progress ??= new Progress(this.consumer, this.claim);
+    return this.#progress.set(value);
+  }
+
+  cancel(): void {
+    if (this.#isRevoked) return;
+    this.#isRevoked = true;
+    this.#abort(jobCancelled());
+  }
+
   revoke(why: string): void {
     this.#isRevoked = true;
     this.#abort(leaseLost(why));
@@ -127,8 +153,10 @@ export class JobRun<Message> {
     });
     this.#isOver = true;
     this.#timer?.cancel();
+    void this.#progress?.clear();
     if (failure === undefined) return;
-    consumer.report(failure.error, this.subject);
+    const isIntended = isA(failure.error, RetryLater) || [failure.error, this.#abortedBy].some(isCancellation);
+    if (!isIntended) consumer.report(failure.error, this.subject);
     if (this.#state === 'completed') return;
     this.#state = 'failed';
     await consumer.persist(
@@ -161,7 +189,12 @@ export class JobRun<Message> {
   }
 
   done<R>(fn?: Effects<R>, options?: TransactionOptions): Promise<R> {
-    const completion = this.#complete(fn, options);
+    return JobRun.doneTogether([this], fn, options);
+  }
+
+  /** Completes jobs of one worker in one transaction. */
+  static doneTogether<M, R>(runs: readonly JobRun<M>[], fn?: Effects<R>, options?: TransactionOptions): Promise<R> {
+    const completion = JobRun.#complete(runs, fn, options);
     // The run awaits the completion, even if the handler does not.
     completion.catch(() => {});
     return completion;
@@ -169,6 +202,7 @@ export class JobRun<Message> {
 
   async #handle(): Promise<void> {
     const { queue, handler, onHandled } = this.#context;
+    if (this.claim.envelope.isGap === true) return this.done();
     try {
       const traceContext = this.claim.envelope.trace;
       const job = new DeliveredJob(this, this.#message());
@@ -196,52 +230,67 @@ export class JobRun<Message> {
     }
   }
 
-  #complete<R>(fn: Effects<R> | undefined, options: TransactionOptions | undefined): Promise<R> {
-    if (this.#state === 'completing' || this.#state === 'completed')
+  static #complete<M, R>(runs: readonly JobRun<M>[], fn?: Effects<R>, options?: TransactionOptions): Promise<R> {
+    // Without a message to remove, nothing would keep the writes from committing twice.
+    if (runs.length === 0)
+      return Promise.reject(new DtpError('invalid-argument', 'All jobs of the batch have already failed or ended.'));
+    if (runs.some((run) => run.isDone))
       return Promise.reject(
         new DtpError('invalid-argument', 'job.done was already called, or the handler has returned.'),
       );
-    const completion = this.#commit(fn, options);
-    this.#completion = completion;
-    this.#hasEffects = fn !== undefined;
+    const completion = JobRun.#commit(runs, fn, options);
+    for (const run of runs) {
+      run.#completion = completion;
+      run.#hasEffects = fn !== undefined;
+    }
     return completion;
   }
 
-  async #commit<R>(fn: Effects<R> | undefined, options: TransactionOptions | undefined): Promise<R> {
-    const { completions } = this.#context;
+  static async #commit<M, R>(runs: readonly JobRun<M>[], fn?: Effects<R>, options?: TransactionOptions): Promise<R> {
+    const first = runs[0] as JobRun<M>;
+    const { completions } = first.#context;
     if (fn !== undefined && typeof fn !== 'function') throw invalid('fn', 'a function', fn);
     checkOperationOptions(options);
-    // A handler that returns because of its signal has not done the work.
-    if (this.#abortedBy !== undefined)
-      throw this.#abortedBy.code === 'lease-lost' ? this.#abortedBy : leaseLost('its timeoutMs has passed');
-    if (this.#state === 'failed') throw leaseLost('its handler has failed');
-    this.#state = 'completing';
+    for (const run of runs) {
+      // A handler that returns because of its signal has not done the work.
+      if (run.#abortedBy !== undefined)
+        throw run.#abortedBy.code === 'lease-lost' ? run.#abortedBy : leaseLost('its timeoutMs has passed');
+      if (run.#state === 'failed') throw leaseLost('its handler has failed');
+    }
+    for (const run of runs) run.#state = 'completing';
     try {
-      const result = await (fn === undefined && options === undefined
-        ? completions.withoutEffects(this.claim)
-        : completions.withEffects<unknown>(this.claim, fn === undefined ? noEffects : this.#counted(fn), options));
-      this.#state = 'completed';
+      const effects = fn === undefined ? noEffects : JobRun.#counted(runs, fn);
+      const result = await (fn === undefined && options === undefined && runs.length === 1
+        ? completions.withoutEffects(first.claim)
+        : completions.withEffects<unknown>(
+            runs.map((run) => run.claim),
+            effects,
+            options,
+          ));
+      for (const run of runs) run.#state = 'completed';
       return result as R;
     } catch (error) {
-      this.#state = 'open';
+      for (const run of runs) run.#state = 'open';
       throw error;
     }
   }
 
-  #counted<R>(fn: Effects<R>): Effects<R> {
+  static #counted<M, R>(runs: readonly JobRun<M>[], fn: Effects<R>): Effects<R> {
     return async (tx) => {
-      this.#effectsRunning++;
+      for (const run of runs) run.#effectsRunning++;
       try {
         return await fn(tx);
       } finally {
-        this.#effectsRunning--;
+        for (const run of runs) run.#effectsRunning--;
       }
     };
   }
 
   #abort(reason: DtpError): void {
+    const isFirst = this.#abortedBy === undefined;
     this.#abortedBy ??= reason;
     this.#context.completions.abandon(this.claim);
     this.#controller?.abort(this.#abortedBy);
+    if (isFirst) this.onAbort?.(reason);
   }
 }

@@ -20,6 +20,16 @@ export function leaseLost(why: string): DtpError {
   return new DtpError('lease-lost', `The job no longer belongs to this worker: ${why}.`);
 }
 
+const cancellations = new WeakSet<object>();
+
+export function jobCancelled(): DtpError {
+  const error = leaseLost('it was cancelled');
+  cancellations.add(error);
+  return error;
+}
+
+export const isCancellation = (error: unknown): boolean => cancellations.has(error as object);
+
 export class Lease {
   /** Undefined while the consumer has no lease. */
   id: string | undefined;
@@ -31,6 +41,7 @@ export class Lease {
   #deadline: Timer | undefined;
   /** The last renewal that was sent. The key may exist although `id` is undefined. */
   #renewal: { readonly id: string; readonly outcome: Promise<boolean> } | undefined;
+  #endMs = 0;
   #wasBlocked = false;
   #isSurrendering = false;
 
@@ -45,6 +56,11 @@ export class Lease {
       () => this.#renew(),
       () => !this.#isSurrendering,
     );
+  }
+
+  /** After a pause of the process, this can be true before the timer has ended the lease. */
+  get isOverdue(): boolean {
+    return this.#consumer.router.nowMs() >= this.#endMs;
   }
 
   lose(id: string | undefined): void {
@@ -94,6 +110,7 @@ export class Lease {
     if (this.#consumer.hasEnded || (!isNew && this.id !== id)) return;
     this.id = id;
     const endMs = sentAtMs + this.#leaseMs;
+    this.#endMs = endMs;
     if (router.nowMs() < endMs) this.#wasBlocked = false;
     // A consumer that is cut off must notice the expiry by itself.
     this.#deadline?.cancel();

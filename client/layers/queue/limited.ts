@@ -8,14 +8,18 @@ export interface LimitedHandle<Tx> extends Handle<Tx> {
   limit<O extends OperationOptions>(options?: O): O;
 }
 
-/** The options of a single call take precedence. */
-export function limited<Tx>(db: Handle<Tx>, given: TransactionOptions = {}): LimitedHandle<Tx> {
+/** The options of a single call take precedence. With `each`, every call has the whole `timeoutMs`. */
+export function limited<Tx>(db: Handle<Tx>, given: TransactionOptions = {}, scope?: 'each'): LimitedHandle<Tx> {
   checkOperationOptions(given);
   const router = routerOf(db);
   const { signal, protocol, maxAttempts } = given;
   const deadlineMs = router.nowMs() + timeoutMsOf(given.timeoutMs, Infinity);
   const remainingMs = (): number | undefined =>
-    deadlineMs === Infinity ? undefined : Math.max(1, Math.round(deadlineMs - router.nowMs()));
+    scope === 'each'
+      ? given.timeoutMs
+      : deadlineMs === Infinity
+        ? undefined
+        : Math.max(1, Math.round(deadlineMs - router.nowMs()));
   const limit = <O extends OperationOptions>(options?: O): O =>
     ({ ...options, signal: options?.signal ?? signal, timeoutMs: options?.timeoutMs ?? remainingMs() }) as O;
   const handle: LimitedHandle<Tx> = {

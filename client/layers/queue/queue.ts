@@ -1,6 +1,6 @@
 /** The description of a queue: its name, and the type of its messages. It needs no connection. */
 import { Validator, type Schema } from '../../keys/schema.ts';
-import { invalid } from '../../options.ts';
+import { invalid, refuseUnknown } from '../../options.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { sameInAllCopies } from '../../wire/same-class.ts';
 import { decodeValue, encodeValue } from '../../wire/values/values.ts';
@@ -23,6 +23,9 @@ export interface Queue<Message = unknown, Input = Message> extends QueueName {
 /** Leaves room in the stored value for the errors of failed attempts. */
 const messageBytesMax = 448 * 1_024;
 const nameBytesMax = 256;
+export const yearMs = 365 * 86_400_000;
+/** The longest delay of a Node.js timer. */
+const timerMsMax = 2 ** 31 - 1;
 
 /**
  * Describes a queue. With a schema, messages are validated when they are enqueued and when they are delivered.
@@ -46,6 +49,41 @@ export class PermanentError extends Error {
 
   override readonly name = 'PermanentError';
 }
+
+/** Thrown by a handler or a saga's step to run again after a delay. It counts no attempt, and the job keeps its id and order. */
+export class RetryLater extends Error {
+  static {
+    sameInAllCopies(this, 'RetryLater');
+  }
+
+  override readonly name = 'RetryLater';
+  readonly delayMs: number;
+
+  constructor(options: { delayMs: number }) {
+    super('The handler asked to run again later.');
+    refuseUnknown(options, { delayMs: true }, 'the options of RetryLater');
+    this.delayMs = checkDelay(options?.delayMs);
+  }
+}
+
+export function checkDelay(delayMs: unknown): number {
+  if (typeof delayMs === 'number' && delayMs >= 0 && delayMs <= 100 * yearMs) return delayMs;
+  throw invalid('delayMs', 'milliseconds from 0 to 100 years', delayMs);
+}
+
+/** Refuses the queues of other features, which depend on each of their messages. */
+export function plainQueue(given: QueueName | string): QueueName {
+  if (typeof given === 'string') return { feature: 'queue', name: checkName('queue', given) };
+  checkQueue(given);
+  if (given.feature === 'queue') return given;
+  throw invalid('queue', 'the result of queue(name)', `the ${given.feature} ${given.name}`);
+}
+
+/** The id of a schedule's job can be longer than one that a caller may choose. */
+export const checkJobId = (id: unknown): string => checkName('id', id, 512);
+
+export const limitOf = (name: string, value: number, min = 1): number =>
+  value === Infinity ? value : checkRange(name, value, min, timerMsMax);
 
 export function checkQueue(given: QueueName): void {
   if (given?.feature !== 'queue' && given?.feature !== 'saga' && given?.feature !== 'workflow')

@@ -3,7 +3,7 @@
  * after the broker has accepted it. One relay of a queue is active; the others wait for its lease to end.
  */
 import type { Key } from '../../keys/keys.ts';
-import { invalid, refuseUnknown } from '../../options.ts';
+import { invalid, refuseUnknown, type OperationOptions } from '../../options.ts';
 import type { Row } from '../../ranges/rows.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
@@ -11,12 +11,14 @@ import type { Transaction } from '../transaction.ts';
 import type { ClusterClock } from './clock.ts';
 import { Consumer, Wakeup, type ErrorListener } from './consumer.ts';
 import { Control } from './control.ts';
+import { errorText } from './error-text.ts';
 import { Holds } from './holds.ts';
+import { untilIdle } from './idle.ts';
 import { Lease, leaseMsOf } from './lease.ts';
-import { checkName, checkRange, decodeMessage, type Queue } from './queue.ts';
+import { checkName, checkRange, decodeMessage, limitOf, type Queue } from './queue.ts';
 import { advanceChain, retireId } from './remove.ts';
 import { idOf, type Envelope, type Settings } from './rows.ts';
-import { cleanUpMs, graceMsOf, limitOf, type StopOptions, type Worker } from './worker.ts';
+import { cleanUpMs, graceMsOf, type StopOptions, type Worker } from './work-options.ts';
 
 export interface RelayedMessage<Message = unknown> {
   /** The id that `enqueue` returned. If the caller chose it, other messages may have it too. */
@@ -66,7 +68,7 @@ const optionNames: Record<keyof RelayOptions, true> = {
   timeoutMs: true,
   onError: true,
 };
-/** Deleting a message can take five keys of a transaction. */
+/** Deleting a message can take six keys of a transaction. */
 const batchSizeMax = 150;
 const batchBytesMax = 1_024 * 1_024;
 /** A long wait is split, because the cluster's time can jump. */
@@ -74,6 +76,9 @@ const recheckMs = 60_000;
 
 /** After this many failures of a batch, its messages are published one at a time, which shows the one at fault. */
 const batchFailuresMax = 3;
+
+/** The status shows a message that blocks the relay for this long after its last failure. */
+const blockageMs = 60_000;
 
 const blamed = new WeakMap<object, string>();
 
@@ -85,6 +90,8 @@ export function blame(error: unknown, id: string): unknown {
 
 const isPausedIn = async (tx: Transaction, { keys }: Consumer): Promise<boolean> =>
   (await tx.get<Settings | undefined>(keys.control('settings')))?.paused === true;
+
+const withoutGaps = (envelopes: Envelope[]): Envelope[] => envelopes.filter(({ isGap }) => isGap !== true);
 
 function entryOf({ key, value, version }: Row<Envelope>): Entry {
   const { serial, committed = version, restored, dueAt, runAt, orderBy, body } = value;
@@ -198,6 +205,10 @@ export class Relay<Message> implements Worker {
     return this.#stopped;
   }
 
+  idle(options?: OperationOptions): Promise<void> {
+    return untilIdle(this.#consumer, { isBusy: () => false, retryDueAt: () => 0 }, options);
+  }
+
   [Symbol.asyncDispose](): Promise<void> {
     return this.stop();
   }
@@ -256,6 +267,8 @@ export class Relay<Message> implements Worker {
         if (clockSteps !== this.#control.clockSteps) [clockSteps, backlog.wakeAtMs] = [this.#control.clockSteps, 0];
         const batch = backlog.take(this.#batchSize, clock, router.nowMs());
         if (!fetch.isWaiting && backlog.size < this.#batchSize) void fetchMore();
+        // A message may be waiting behind one that was cancelled.
+        if (backlog.size + batch.length === 0 && this.#control.reorderedAt > (list.at as number)) return;
         if (batch.length === 0) await this.#wakeup.wait(backlog.wakeAtMs - router.nowMs());
         else if (!(await this.#forwardBatch(batch, backlog, isActive))) return;
       }
@@ -264,19 +277,31 @@ export class Relay<Message> implements Worker {
     }
   }
 
-  /** Resolves to false if the relay must not continue. */
+  /** Resolves to false if the relay must stop, or start again from a fresh list. */
   async #forwardBatch(batch: readonly Entry[], backlog: Backlog, isActive: () => boolean): Promise<boolean> {
     const { moved } = backlog;
     const { db, keys, router } = this.#consumer;
     const messageKeys = batch.map(({ serial, key }) => moved.get(serial) ?? key);
-    const read = async (tx: Transaction): Promise<Envelope[]> => {
-      const envelopes = await tx.getMany<Envelope | undefined>(messageKeys);
-      if (envelopes.every((envelope, i) => envelope?.serial === batch[i]?.serial)) return envelopes as Envelope[];
-      throw new DtpError('conflict', `Another consumer took messages from the relay of queue ${keys.name}.`);
+    // A cancelled message is left out. If it had an ordering key, others may have moved, and the result is undefined.
+    const read = async (tx: Transaction): Promise<Map<Key, Envelope> | undefined> => {
+      const present = new Map<Key, Envelope>();
+      for (const [i, envelope] of (await tx.getMany<Envelope | undefined>(messageKeys)).entries()) {
+        const { serial, orderBy } = batch[i] as Entry;
+        if (envelope?.serial === serial) present.set(messageKeys[i] as Key, envelope);
+        else if (orderBy !== undefined) return undefined;
+      }
+      return present;
     };
     // The watch of the settings can lag behind a pause.
-    const [envelopes, isPaused] = await db.transaction((tx) => Promise.all([read(tx), isPausedIn(tx, this.#consumer)]));
-    if (isPaused) return false;
+    const [found, isPaused] = await db.transaction((tx) => Promise.all([read(tx), isPausedIn(tx, this.#consumer)]));
+    if (isPaused || found === undefined) return false;
+    if (found.size < batch.length) {
+      const left = batch.filter((_entry, i) => found.has(messageKeys[i] as Key));
+      return left.length === 0 || this.#forwardBatch(left, backlog, isActive);
+    }
+    const envelopes = [...found.values()];
+    const isUnchanged = async (): Promise<boolean> =>
+      withoutGaps([...((await db.transaction(read))?.values() ?? [])]).length === withoutGaps(envelopes).length;
     await this.#holds.check(envelopes);
     // Later messages wait behind a held one, to keep the commit order.
     const free = envelopes.findIndex((envelope) => this.#holds.isHeld(envelope));
@@ -287,18 +312,20 @@ export class Relay<Message> implements Worker {
     while (envelopes.some((envelope) => this.#holds.isHeld(envelope))) {
       if (!isActive() || this.#consumer.hasEnded) return false;
       await this.#wakeup.wait();
+      if (!(await isUnchanged())) return false;
     }
-    if (!(await this.#publishAll(envelopes, isActive))) return false;
+    if (!(await this.#publishAll(withoutGaps(envelopes), isActive, isUnchanged))) return false;
     const promoted = await db
       .transaction(async (tx) => {
-        await read(tx);
-        for (const key of messageKeys) tx.delete(key);
+        const present = await read(tx);
+        if (present === undefined) return undefined;
         const counts = new Map<string, number>();
-        for (const envelope of envelopes) {
+        for (const [key, envelope] of present) {
+          tx.delete(key);
           retireId(tx, keys, envelope);
           if (envelope.orderBy !== undefined) counts.set(envelope.orderBy, (counts.get(envelope.orderBy) ?? 0) + 1);
         }
-        return Promise.all([...counts].map(([orderBy, count]) => advanceChain(tx, router, keys, orderBy, count)));
+        return Promise.all([...counts].map(([orderBy, count]) => advanceChain(tx, router, keys, orderBy, count, 0)));
       })
       .catch((error: unknown) => {
         // Each deletion can move a large message, so the batch's own size does not bound the transaction's.
@@ -306,15 +333,22 @@ export class Relay<Message> implements Worker {
           this.#batchSize = Math.ceil(batch.length / 2);
         throw error;
       });
+    if (promoted === undefined) return false;
     for (const { serial } of batch) moved.delete(serial);
     for (const next of promoted) if (next !== undefined) moved.set(next.serial, next.key);
     return true;
   }
 
-  /** Resolves to false if the relay became inactive first. */
-  async #publishAll(envelopes: readonly Envelope[], isActive: () => boolean): Promise<boolean> {
+  /** Resolves to false if the relay became inactive first, or a message was skipped or cancelled meanwhile. */
+  async #publishAll(
+    envelopes: readonly Envelope[],
+    isActive: () => boolean,
+    isUnchanged: () => Promise<boolean>,
+  ): Promise<boolean> {
     const consumer = this.#consumer;
+    const { db, keys } = consumer;
     let accepted = 0;
+    let isBlocked = false;
     for (let failures = 0; accepted < envelopes.length && isActive() && !consumer.hasEnded;) {
       const some = failures < batchFailuresMax ? envelopes : envelopes.slice(accepted, accepted + 1);
       try {
@@ -323,9 +357,15 @@ export class Relay<Message> implements Worker {
       } catch (error) {
         const id = some.length === 1 ? idOf(some[0] as Envelope) : blamed.get(error as object);
         if (!consumer.hasEnded) consumer.report(error, id);
+        if (id !== undefined && failures >= batchFailuresMax) {
+          isBlocked = true;
+          await db.set(keys.control('blocked'), { id, error: errorText(error) }, { expireInMs: blockageMs });
+        }
         await consumer.backOff(failures++);
+        if (!(await isUnchanged())) break;
       }
     }
+    if (isBlocked) await db.delete(keys.control('blocked'));
     return accepted === envelopes.length;
   }
 

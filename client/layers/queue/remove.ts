@@ -2,13 +2,18 @@
 import type { Router } from '../../connection/routing.ts';
 import type { Key } from '../../keys/keys.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
-import { deduplicateMsDefault, putInLane } from './enqueue.ts';
+import { putInLane } from './place.ts';
 import type { Chain, Envelope, QueueKeys } from './rows.ts';
+
+const deduplicateMsDefault = 86_400_000;
+/** Each costs a round trip. A further gap enters a lane, and a consumer removes it. */
+const gapsSkippedMax = 8;
 
 /** Starts the deduplication period of the caller's id. */
 export function retireId(tx: Transaction, keys: QueueKeys, envelope: Envelope): void {
   const { id, deduplicateMs = deduplicateMsDefault } = envelope;
   unmarkStuck(tx, keys, envelope);
+  if (envelope.isGap === true) tx.delete(keys.gap(envelope.serial));
   if (id === undefined) return;
   if (deduplicateMs === 0) tx.delete(keys.usedId(id));
   else tx.set(keys.usedId(id), true, { expireInMs: deduplicateMs });
@@ -25,6 +30,7 @@ export async function advanceChain(
   keys: QueueKeys,
   orderBy: string,
   count = 1,
+  gapsToSkip = gapsSkippedMax,
 ): Promise<{ serial: string; key: Key } | undefined> {
   const chain = await tx.get<Chain | undefined>(keys.chain(orderBy));
   const first = (chain?.first ?? 0) + count;
@@ -34,5 +40,11 @@ export async function advanceChain(
   if (next === undefined) throw new Error(`Queue ${keys.name} lacks message ${first} of the ordering key ${orderBy}.`);
   tx.set(keys.chain(orderBy), { first, end: chain.end });
   tx.delete(keys.chained(orderBy, first));
-  return { serial: next.value.serial, key: putInLane(tx, router, keys, { ...next.value, committed: next.version }) };
+  const { serial, isGap, committed = next.version } = next.value;
+  if (isGap === true && gapsToSkip > 0) {
+    tx.delete(keys.gap(serial));
+    return advanceChain(tx, router, keys, orderBy, 1, gapsToSkip - 1);
+  }
+  // A message that this transaction has enqueued has no version yet.
+  return { serial, key: putInLane(tx, router, keys, committed === 0 ? next.value : { ...next.value, committed }) };
 }

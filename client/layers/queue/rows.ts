@@ -14,7 +14,7 @@ type Parts = readonly KeyPart[];
 
 /** Lanes 0 to 7 hold messages that are due at once, whatever a clock says; 8 to 11 those with a delay; 12 to 15 those with a date. */
 const laneKinds = { immediate: [0, 8], delayed: [8, 4], dated: [12, 4] } as const;
-type LaneKind = keyof typeof laneKinds;
+export type LaneKind = keyof typeof laneKinds;
 export const laneNumbers = Array.from({ length: 16 }, (_, lane) => lane);
 export const kindOf = (lane: number): LaneKind =>
   lane < laneKinds.delayed[0] ? 'immediate' : lane < laneKinds.dated[0] ? 'delayed' : 'dated';
@@ -29,6 +29,15 @@ export interface LaneName {
 export interface Place extends LaneName {
   readonly position: string;
 }
+
+/** The place of a message behind the first of its ordering key. */
+export interface Link {
+  readonly orderBy: string;
+  readonly number: number;
+}
+
+export type Address = Place | Link | 'dead';
+export const isPlace = (address: Address): address is Place => address !== 'dead' && 'lane' in address;
 
 export interface AttemptError {
   readonly at: Date;
@@ -68,16 +77,24 @@ export interface Envelope {
   readonly heldBy?: readonly string[];
   /** The producer's trace context. */
   readonly trace?: TraceContext;
+  /** In a successor: the claim of the running job, and the successor's own ordering key. */
+  readonly follows?: { readonly position: string; readonly version: number; readonly orderBy: string | undefined };
+  /** Stands in for a cancelled message in the middle of its ordering key. No handler or broker gets it. */
+  readonly isGap?: true;
 }
+
+export const gapIdPrefix = 'cancelled-job:';
 
 export interface LaneHead {
   /** Where the search for free messages starts, so that it skips the tombstones of finished ones. */
   readonly floor: string;
   /** The claimed positions of each lease. Finished ones stay until that lease's next claim. */
   readonly claims: Readonly<Record<string, readonly string[]>>;
+  /** No worker of 0.3.0 has claimed in this lane since then. Such a worker drops the field. */
+  readonly sharedAtMs?: number;
 }
 
-export const emptyHead: LaneHead = { floor: '', claims: {} };
+export const emptyHead: LaneHead = { floor: '', claims: {}, sharedAtMs: 0 };
 
 /** The messages of one ordering key have the numbers `first` to `end - 1`. Only the first is in a lane. */
 export interface Chain {
@@ -85,12 +102,30 @@ export interface Chain {
   readonly end: number;
 }
 
+export interface QueueLimit {
+  /** At most this many attempts start within any `perMs`. */
+  readonly jobs?: number | undefined;
+  readonly perMs?: number | undefined;
+  /** At most this many jobs run at once. */
+  readonly running?: number | undefined;
+}
+
+export interface Blockage {
+  readonly id: string;
+  readonly error: string;
+}
+
 export interface Settings {
+  readonly limit?: QueueLimit | undefined;
+  /** Set by the first cancellation or replacement. From then on, claims validate their messages. */
+  readonly isEdited?: boolean;
   readonly paused?: boolean;
   /** Those other than 0 that were ever used. */
   readonly priorities?: readonly number[];
 }
 
+export const lanesOf = ({ priorities = [] }: Settings = {}): LaneName[] =>
+  [0, ...priorities].flatMap((priority) => laneNumbers.map((lane) => ({ priority, lane })));
 export const idOf = ({ id, serial }: Envelope): string => id ?? serial;
 export const attemptsOf = ({ failures = 0, lostLeases = 0 }: Envelope): number => failures + lostLeases;
 export const crashesOf = ({ lostLeases = 0, excusedLeases = 0 }: Envelope): number => lostLeases - excusedLeases;
@@ -109,6 +144,8 @@ export function queueOfMessage([family]: Key): QueueName | undefined {
   const [, feature, name] = family as [unknown, string, string];
   return feature === 'queue' || feature === 'saga' || feature === 'workflow' ? { feature, name } : undefined;
 }
+
+type ControlKind = 'settings' | 'relay' | 'schedule' | 'lease' | 'usage' | 'reordered' | 'blocked';
 
 export class QueueKeys {
   readonly name: string;
@@ -146,6 +183,29 @@ export class QueueKeys {
     return [this.family(messageMark, 'chained', shardOf(orderBy)), orderBy, number];
   }
 
+  chainedShards(): Parts[] {
+    return Array.from({ length: shards }, (_, shard) => [this.family(messageMark, 'chained', shard)]);
+  }
+
+  at(address: Address, id: string): Parts {
+    if (address === 'dead') return this.dead(id);
+    return isPlace(address) ? this.message(address, address.position) : this.chained(address.orderBy, address.number);
+  }
+
+  /** The marker of a gap message, so that those can be counted. */
+  gap(...serial: [string] | []): Parts {
+    return [this.family('gap'), ...serial];
+  }
+
+  /** The time of the newest job that is neither at home nor has a row for its id. */
+  untracked(): Parts {
+    return [this.family('untracked')];
+  }
+
+  progress(position: string, claimedVersion: number): Parts {
+    return [this.family('progress'), position, claimedVersion];
+  }
+
   chain(orderBy: string): Parts {
     return [this.family('chain', shardOf(orderBy)), orderBy];
   }
@@ -154,6 +214,7 @@ export class QueueKeys {
     return [this.family('head'), priority, lane];
   }
 
+  /** Holds the message's address, or `true` if 0.3.0 wrote it. It has an expiry once the job has finished. */
   usedId(id: string): Parts {
     return [this.family('id', shardOf(id)), id];
   }
@@ -181,7 +242,7 @@ export class QueueKeys {
   }
 
   /** The few rows that every consumer follows. */
-  control(...parts: [] | ['settings' | 'relay' | 'schedule' | 'lease'] | ['schedule' | 'lease', string]): Parts {
+  control(...parts: [] | [ControlKind] | ['schedule' | 'lease' | 'cancelled', string]): Parts {
     return [this.family('control'), ...parts];
   }
 }
@@ -192,6 +253,12 @@ export function placeOf([family, position]: Parts): Place {
     number,
   ];
   return { priority, lane, position: position as string };
+}
+
+/** Takes the key of a message or dead letter. */
+export function addressOf(key: Parts): Address {
+  if ((key[0] as readonly PlainPart[])[3] !== messageMark) return 'dead';
+  return key.length === 2 ? placeOf(key) : { orderBy: key[1] as string, number: key[2] as number };
 }
 
 export async function readHeads(db: Handle<unknown>, keys: QueueKeys): Promise<(LaneName & LaneHead)[]> {
@@ -231,7 +298,7 @@ function producerOf(router: Router) {
   if (producer === undefined) {
     const random = (): number => router.environment.randomUint32();
     const turn = (random() % laneNumbers.length) * messagesPerLane;
-    producer = { tag: digits(random(), 7) + digits(random(), 7), count: 0, lastMs: 0, turn };
+    producer = { tag: `z${digits(random(), 7).slice(1)}` + digits(random(), 7), count: 0, lastMs: 0, turn };
     producers.set(router, producer);
   }
   return producer;

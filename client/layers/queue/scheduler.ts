@@ -11,7 +11,7 @@ import { calendarTime, type StoredSchedule } from './schedules.ts';
 const missedAfterMs = 60_000;
 /** With these limits, a transaction stays below its limits of keys and bytes. */
 const jobsPerSchedule = 4;
-const schedulesPerTransaction = 100;
+const schedulesPerTransaction = 90;
 const bodyBytesPerTransaction = 448 * 1_024;
 /** A schedule that this consumer cannot use is reported again after this time. It does not hold up the others. */
 const unusableMs = 60_000;
@@ -84,8 +84,8 @@ export class Scheduler {
 
   /** Returns the schedule after the occurrences that it has enqueued. */
   #fire(tx: Transaction, name: string, schedule: StoredSchedule, nowMs: number): StoredSchedule {
-    const { keys, router } = this.#consumer;
-    const { body, missed, priority, rewoundFrom = -Infinity } = schedule;
+    const { db, keys, router } = this.#consumer;
+    const { body, missed, priority, overlap, rewoundFrom = -Infinity } = schedule;
     let { nextAt } = schedule;
     if (nextAt > nowMs) return schedule;
     // If the clocks return to the time from which they were set back, the occurrences up to there have already run.
@@ -98,8 +98,15 @@ export class Scheduler {
       const isMissed = missed !== 'all' && nextAt < nowMs - missedAfterMs;
       if (!isMissed || missed === 'once') {
         const id = `${name}@${new Date(nextAt).toISOString()}`;
-        const envelope = { serial: nextSerial(router), body, id, scheduledFor: nextAt };
-        addMessage(tx, router, keys, priority === 0 ? envelope : { ...envelope, priority });
+        const envelope = {
+          serial: nextSerial(router),
+          body,
+          id,
+          scheduledFor: nextAt,
+          ...(priority !== 0 && { priority }),
+          ...(overlap !== undefined && { orderBy: `schedule:${name}` }),
+        };
+        void addMessage(tx, db, { keys, envelope, skipsIfBusy: overlap === 'skip' });
       }
       nextAt = occurrenceAfter(schedule, isMissed ? nowMs - missedAfterMs : nextAt);
     }

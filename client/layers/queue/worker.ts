@@ -1,67 +1,37 @@
 /** Claims messages and runs the handler for them, up to a number at a time. */
 import assert from 'node:assert';
-import { invalid, refuseUnknown } from '../../options.ts';
+import { invalid, refuseUnknown, type OperationOptions } from '../../options.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
 import type { Transaction } from '../transaction.ts';
 import { claim, isSuspect, release, type Claim, type ClaimRequest } from './claims.ts';
 import { Completions } from './completion.ts';
-import { Consumer, Wakeup, type ErrorListener } from './consumer.ts';
+import { Consumer, Wakeup } from './consumer.ts';
 import { Control } from './control.ts';
-import { yearMs } from './enqueue.ts';
 import { Failures, retryThenDeadLetter } from './failures.ts';
 import { Holds } from './holds.ts';
+import { untilIdle } from './idle.ts';
 import { isolationOf, type Isolation, type Member } from './isolation.ts';
 import { JobRun, type Handler, type JobContext } from './job.ts';
 import { Lanes, type Lane } from './lanes.ts';
 import { Lease, leaseMsOf } from './lease.ts';
-import { checkRange, type Queue } from './queue.ts';
+import { checkRange, limitOf, yearMs, type Queue } from './queue.ts';
 import type { Envelope, LaneName } from './rows.ts';
+import { cleanUpMs, graceMsOf, workOptionNames } from './work-options.ts';
+import type { QueueWorkOptions, StopOptions, Worker, WorkOptions } from './work-options.ts';
 
-export interface WorkOptions {
-  /** Handlers that run at once. By default 1. */
-  concurrency?: number | undefined;
-  /** The jobs go to other workers if this one shows no sign of life for this long. By default 30,000. */
-  leaseMs?: number | undefined;
-  /** An attempt fails if its handler takes longer. By default five minutes; `Infinity` for no limit. */
-  timeoutMs?: number | undefined;
-  /** A job becomes a dead letter after this many failures. By default 10; `Infinity` for no limit. */
-  maxAttempts?: number | undefined;
-  /** A job becomes a dead letter after this many of its workers died or hung, the last while it ran alone. By default 5. */
-  maxLostLeases?: number | undefined;
-  /** The delay after the first failure, which doubles with each further one. By default 1,000. */
-  backoffMs?: number | undefined;
-  /** The longest delay. By default an hour. */
-  backoffMaxMs?: number | undefined;
-  /** Receives the failures of jobs and of the worker's own calls. The worker continues after both. */
-  onError?: ErrorListener | undefined;
+interface Batching {
+  readonly size: number;
+  readonly waitMs: number;
+  /** Called when the handler has been called for each job of a batch. */
+  readonly onStarted?: () => void;
 }
 
-export interface StopOptions {
-  /** How long to wait for running work before its signal is aborted. By default 30,000; `Infinity` for no limit. */
-  graceMs?: number | undefined;
+interface Extras {
+  readonly batches?: Batching;
+  readonly onDeadLetter?: QueueWorkOptions['onDeadLetter'];
 }
 
-export interface Worker extends AsyncDisposable {
-  /**
-   * Starts no more jobs, waits for the running ones, and returns the rest to the queue. Call it before `db.close()`.
-   * A further call can shorten the wait.
-   */
-  stop(options?: StopOptions): Promise<void>;
-}
-
-export const workOptionNames: Record<keyof WorkOptions, true> = {
-  concurrency: true,
-  leaseMs: true,
-  timeoutMs: true,
-  maxAttempts: true,
-  maxLostLeases: true,
-  backoffMs: true,
-  backoffMaxMs: true,
-  onError: true,
-};
-/** The longest delay of a Node.js timer. */
-const timerMsMax = 2 ** 31 - 1;
 const claimSizeMax = 256;
 /** No job starts while this many have been handled but not yet removed. They would run again after a crash. */
 const uncommittedMax = 512;
@@ -71,31 +41,28 @@ const prefetchWindowMs = 100;
 const prefetchIdleMs = 500;
 /** After a conflict over a lane, the worker picks lanes at random for this long. */
 const spreadMs = 1_000;
-/** After the grace period, `stop` waits this long for the cluster. What it cannot return is recovered when the lease has expired. */
-export const cleanUpMs = 2_000;
-
-export const limitOf = (name: string, value: number, min = 1): number =>
-  value === Infinity ? value : checkRange(name, value, min, timerMsMax);
-
-export function graceMsOf(options: StopOptions): number {
-  refuseUnknown(options, { graceMs: true }, 'the options of stop');
-  return limitOf('graceMs', options.graceMs ?? 30_000, 0);
-}
+/** While claims still find jobs, a batch that is not full waits this long beyond its `waitMs`. */
+const fillMs = 250;
+/** A claim that validates its messages needs a key for each. */
+const batchClaimSizeMax = 900;
 
 export function work<Message>(
   db: Handle<Transaction>,
   queue: Queue<Message, unknown>,
   handler: Handler<Message>,
-  options?: WorkOptions,
+  options: QueueWorkOptions = {},
 ): Worker {
   if (typeof handler !== 'function') throw invalid('handler', 'a function', handler);
-  return new QueueWorker(db, queue, (job) => handler(job), options);
+  refuseUnknown(options, { ...workOptionNames, onDeadLetter: true }, 'the options of the worker');
+  const { onDeadLetter, ...others } = options;
+  return new QueueWorker(db, queue, (job) => handler(job), others, retryThenDeadLetter, { onDeadLetter });
 }
 
 export class QueueWorker<Message> implements Worker {
   readonly #consumer: Consumer;
   readonly #context: JobContext<Message>;
   readonly #concurrency: number;
+  readonly #batches: Batching;
   readonly #wakeup: Wakeup;
   readonly #lease: Lease;
   readonly #control: Control;
@@ -115,8 +82,11 @@ export class QueueWorker<Message> implements Worker {
   #prefetched: Claim[] = [];
   /** The runs whose outcome is not yet recorded. Their claims are held, unless they were revoked. */
   readonly #running = new Set<JobRun<Message>>();
-  /** Those of the running ones that count towards the concurrency. */
-  readonly #handling = new Set<JobRun<Message>>();
+  /** Those of the running ones that count towards the concurrency. The jobs of a batch share a slot. */
+  readonly #handling = new Map<JobRun<Message>, { jobs: number }>();
+  #busySlots = 0;
+  /** Whether the last step found nothing more to claim. */
+  #isDry = false;
   /** The runs that stop counting in the next turn of the event loop. */
   readonly #handled: JobRun<Message>[] = [];
   #pace = { startMs: 0, finished: 0, before: 0 };
@@ -132,6 +102,7 @@ export class QueueWorker<Message> implements Worker {
     handler: JobContext<Message>['handler'],
     options: WorkOptions = {},
     policy = retryThenDeadLetter,
+    { batches = { size: 1, waitMs: 0 }, onDeadLetter }: Extras = {},
   ) {
     refuseUnknown(options, workOptionNames, 'the options of the worker');
     const consumer = new Consumer(db, queue, options.onError);
@@ -141,10 +112,11 @@ export class QueueWorker<Message> implements Worker {
       backoffMs: checkRange('backoffMs', options.backoffMs ?? 1_000, 0, yearMs),
       backoffMaxMs: checkRange('backoffMaxMs', options.backoffMaxMs ?? 3_600_000, 0, yearMs),
     };
-    const failures = new Failures(consumer, retries, policy);
+    const failures = new Failures(consumer, retries, policy, onDeadLetter);
     const completions = new Completions(consumer, (each) => this.#held.has(each));
     const timeoutMs = limitOf('timeoutMs', options.timeoutMs ?? 300_000);
-    this.#concurrency = checkRange('concurrency', options.concurrency ?? 1, 1, 10_000);
+    this.#concurrency = checkRange('concurrency', options.concurrency ?? 1, 1, Math.floor(10_000 / batches.size));
+    this.#batches = batches;
     this.#consumer = consumer;
     const onHandled = (run: JobRun<Message>): void => this.#freeSlot(run);
     this.#context = { consumer, queue, handler, timeoutMs, completions, failures, onHandled };
@@ -165,11 +137,14 @@ export class QueueWorker<Message> implements Worker {
     const leaseEnded = new Wakeup(consumer);
     this.#control = new Control(consumer, (hasEnded) => {
       if (hasEnded) leaseEnded.notify();
+      this.#dropCancelled();
       this.#wakeup.notify();
     });
     void consumer.loop(async () => {
       await leaseEnded.wait();
       await consumer.persist(() => failures.recover());
+      this.#control.limiter.claimEnded();
+      this.#wakeup.notify();
     });
     this.#claiming = consumer.loop(
       () => this.#step(),
@@ -184,6 +159,11 @@ export class QueueWorker<Message> implements Worker {
     return this.#stopped;
   }
 
+  idle(options?: OperationOptions): Promise<void> {
+    const retryDueAt = (): number => this.#context.failures.retryDueAt;
+    return untilIdle(this.#consumer, { isBusy: () => this.#held.size > 0, retryDueAt }, options);
+  }
+
   [Symbol.asyncDispose](): Promise<void> {
     return this.stop();
   }
@@ -194,6 +174,9 @@ export class QueueWorker<Message> implements Worker {
     const drain = async (): Promise<void> => {
       await this.#claiming;
       await this.#release(this.#prefetched.splice(0));
+      const { limiter } = this.#control;
+      // If this fails, another worker does it when the lease has ended.
+      if (limiter.isUnsettled) await limiter.settle(this.#lease.id ?? '', 0).catch(() => {});
       if (this.#running.size > 0) await new Promise<void>((resolve) => (this.#onIdle = resolve));
     };
     await Promise.race([drain(), grace]);
@@ -228,26 +211,35 @@ export class QueueWorker<Message> implements Worker {
   async #step(): Promise<void> {
     const { router } = this.#consumer;
     assert(this.#prefetched.length <= this.#held.size, 'a job waits to start without a claim');
-    const idleMs = router.nowMs() - this.#progressAtMs;
-    if (this.#prefetched.length > 0 && (this.#control.isPaused || idleMs >= prefetchIdleMs))
+    this.#startJobs();
+    const { limiter, limit, isPaused } = this.#control;
+    const hasClaims = this.#prefetched.length > 0;
+    const patienceMs = prefetchIdleMs + (this.#freeSlots > 0 ? this.#batches.waitMs : 0);
+    const releaseInMs = hasClaims ? this.#progressAtMs + patienceMs - router.nowMs() : Infinity;
+    if (hasClaims && (isPaused || releaseInMs <= 0 || this.#exceedsLimit))
       return this.#release(this.#prefetched.splice(0));
     const lease = this.#lease.id;
-    if (
-      lease !== undefined &&
-      this.#isolated === undefined &&
-      this.#freeSlots > 0 &&
-      this.#isolation.isGranted(this.#member)
-    )
+    if (lease === undefined) return this.#wakeup.wait();
+    if (limiter.isUnsettled) return limiter.settle(lease, this.#prefetched.length);
+    if (this.#control.cancelled.size > 0 && (await this.#control.deleteNotices(lease, this.#held))) return;
+    if (this.#isolated === undefined && this.#freeSlots > 0 && this.#isolation.isGranted(this.#member))
       return this.#useTurn(lease);
-    const ahead = this.#recentlyFinished();
-    const count = Math.min(claimSizeMax, this.#freeSlots + ahead - this.#prefetched.length);
-    const releaseInMs = this.#prefetched.length > 0 ? prefetchIdleMs - idleMs : Infinity;
-    const isHeldBack = this.#control.isPaused || this.#isolation.isTaken;
-    if (lease === undefined || isHeldBack || count <= 0 || this.#prefetched.length > ahead / 2)
-      return this.#wakeup.wait(releaseInMs);
-    const lane = await this.#lanes.choose(router.nowMs() - this.#conflictAtMs < spreadMs);
-    if (lane === undefined) return this.#wakeup.wait(Math.min(releaseInMs, this.#lanes.msUntilDue));
+    // Under a limit, a job that is claimed ahead would use up another worker's share.
+    const ahead = limit === undefined ? this.#recentlyFinished() : 0;
+    const count = Math.min(this.#claimSizeMax, this.#room + ahead, limit?.jobs ?? Infinity, limit?.running ?? Infinity);
+    const hasEnough = count <= 0 || (this.#room <= 0 && this.#prefetched.length > ahead / 2);
+    if (isPaused || this.#isolation.isTaken || hasEnough) return this.#wakeup.wait(releaseInMs);
+    const limitedMs = limiter.waitMs;
+    const lane = limitedMs > 0 ? undefined : await this.#lanes.choose(router.nowMs() - this.#conflictAtMs < spreadMs);
+    this.#isDry = lane === undefined;
+    if (lane === undefined) {
+      const startInMs = hasClaims && this.#freeSlots > 0 ? this.#fillInMs : Infinity;
+      return this.#wakeup.wait(Math.min(releaseInMs, startInMs, limitedMs > 0 ? limitedMs : this.#lanes.msUntilDue));
+    }
+    return this.#claimMore(lane, lease, count);
+  }
 
+  async #claimMore(lane: Lane, lease: string, count: number): Promise<void> {
     const holdsSuspect = [...this.#held].some(({ envelope }) => isSuspect(envelope));
     let needsTurn = false;
     const admission = (): ((envelope: Envelope) => boolean) => {
@@ -281,7 +273,8 @@ export class QueueWorker<Message> implements Worker {
         return this.#accept([next]);
       this.#held.add(next);
       this.#isolated = next;
-      this.#start(next);
+      this.#start([next]);
+      this.#dropCancelled();
     } finally {
       if (this.#isolated === undefined) this.#endTurn();
     }
@@ -291,7 +284,18 @@ export class QueueWorker<Message> implements Worker {
     let attempted: readonly Claim[] = [];
     const onAttempt = (claims: readonly Claim[]): void => void (attempted = claims);
     const onConflict = (): void => void (this.#conflictAtMs = this.#consumer.router.nowMs());
-    const request = { ...wish, holds: this.#holds, held: positionsIn(lane, [...this.#held]), onAttempt, onConflict };
+    const allowance: ClaimRequest['allowance'] = async (tx, limit) => {
+      const allowed = await this.#control.limiter.allowance(tx, limit, wish.lease, () => this.#held.size);
+      return { ...allowed, jobs: Math.max(0, Math.min(allowed.jobs, this.#room)) };
+    };
+    const request = {
+      ...wish,
+      allowance,
+      holds: this.#holds,
+      held: positionsIn(lane, [...this.#held]),
+      onAttempt,
+      onConflict,
+    };
     this.#isClaiming = true;
     try {
       const claims = await claim(this.#consumer, lane, request);
@@ -311,18 +315,51 @@ export class QueueWorker<Message> implements Worker {
     this.#prefetched.push(...claims);
     // The sort is stable, so it keeps the order within a priority.
     this.#prefetched.sort((a, b) => b.priority - a.priority);
+    this.#dropCancelled();
     this.#startJobs();
   }
 
   get #freeSlots(): number {
-    return this.#concurrency - Math.max(this.#handling.size, this.#running.size - uncommittedMax);
+    const uncommitted = Math.ceil((this.#running.size - uncommittedMax) / this.#batches.size);
+    return this.#concurrency - Math.max(this.#busySlots, uncommitted);
+  }
+
+  /** How many more jobs could start now. */
+  get #room(): number {
+    return this.#freeSlots * this.#batches.size - this.#prefetched.length;
+  }
+
+  get #claimSizeMax(): number {
+    return Math.min(batchClaimSizeMax, Math.max(claimSizeMax, 2 * this.#batches.size));
+  }
+
+  /** How much longer the claimed jobs wait for their batch to fill. */
+  get #fillInMs(): number {
+    const { size, waitMs } = this.#batches;
+    const { jobs = size, running = size } = this.#control.limit ?? {};
+    if (this.#prefetched.length >= Math.min(size, jobs, running)) return 0;
+    return this.#progressAtMs + waitMs + (this.#isDry ? 0 : fillMs) - this.#consumer.router.nowMs();
+  }
+
+  #dropCancelled(): void {
+    const { cancelled } = this.#control;
+    if (cancelled.size === 0) return;
+    for (const each of this.#prefetched) if (cancelled.has(each.position)) this.#forget(each);
+    this.#prefetched = this.#prefetched.filter((each) => this.#held.has(each));
+    for (const run of this.#running) if (cancelled.has(run.claim.position)) run.cancel();
+  }
+
+  #leaveSlot(run: JobRun<Message>): void {
+    const slot = this.#handling.get(run);
+    this.#handling.delete(run);
+    if (slot !== undefined && --slot.jobs === 0) this.#busySlots--;
   }
 
   /** In the next turn of the event loop, or a series of synchronous handlers would keep the lease from being renewed. */
   #freeSlot(run: JobRun<Message>): void {
     if (this.#handled.push(run) > 1) return;
     this.#consumer.router.environment.defer(() => {
-      for (const each of this.#handled.splice(0)) this.#handling.delete(each);
+      for (const each of this.#handled.splice(0)) this.#leaveSlot(each);
       this.#startJobs();
       this.#wakeup.notify();
     });
@@ -330,25 +367,39 @@ export class QueueWorker<Message> implements Worker {
 
   #startJobs(): void {
     while (this.#freeSlots > 0 && this.#stopped === undefined && !this.#control.isPaused && !this.#isolation.isTaken) {
-      const next = this.#prefetched.shift();
-      if (next === undefined) return;
-      this.#start(next);
+      if (this.#prefetched.length === 0 || this.#fillInMs > 0 || this.#exceedsLimit) return;
+      this.#start(this.#prefetched.splice(0, this.#batches.size));
     }
   }
 
-  #start(next: Claim): void {
-    assert(this.#held.has(next) && next.lease === this.#lease.id, 'a job starts without a claim of the current lease');
-    assert(this.#handling.size < this.#concurrency, 'a job starts beyond the concurrency');
-    const run = new JobRun(this.#context, next);
-    this.#running.add(run);
-    this.#handling.add(run);
+  /** Whether the jobs that wait to start were claimed before the limit, or under a lease that may no longer count. */
+  get #exceedsLimit(): boolean {
+    if (this.#control.limit === undefined) return false;
+    return this.#lease.isOverdue || this.#prefetched.some(({ isCounted }) => isCounted !== true);
+  }
+
+  #start(claims: readonly Claim[]): void {
+    assert(this.#busySlots < this.#concurrency, 'a job starts beyond the concurrency');
+    const slot = { jobs: claims.length };
+    this.#busySlots++;
     this.#progressAtMs = this.#consumer.router.nowMs();
-    void run.run().then(() => this.#finished(run));
+    for (const next of claims) {
+      assert(
+        this.#held.has(next) && next.lease === this.#lease.id,
+        'a job starts without a claim of the current lease',
+      );
+      const run = new JobRun(this.#context, next);
+      this.#running.add(run);
+      this.#handling.set(run, slot);
+      void run.run().then(() => this.#finished(run));
+    }
+    if (this.#control.limit?.jobs !== undefined) this.#control.limiter.isUnsettled = true;
+    if (this.#batches.onStarted !== undefined) this.#consumer.inOwnContext(this.#batches.onStarted);
   }
 
   #finished(run: JobRun<Message>): void {
     this.#running.delete(run);
-    this.#handling.delete(run);
+    this.#leaveSlot(run);
     assert(this.#handling.size <= this.#running.size, 'a finished job still counts towards the concurrency');
     this.#forget(run.claim);
     this.#recentlyFinished();
@@ -362,6 +413,7 @@ export class QueueWorker<Message> implements Worker {
 
   #forget(finished: Claim): void {
     this.#held.delete(finished);
+    this.#control.limiter.claimEnded();
     if (isSuspect(finished.envelope)) this.#lanes.revisitSkipped();
   }
 
@@ -371,7 +423,7 @@ export class QueueWorker<Message> implements Worker {
     if (ageMs > prefetchWindowMs)
       this.#pace = { startMs: nowMs, finished: 0, before: ageMs > 2 * prefetchWindowMs ? 0 : this.#pace.finished };
     // The last job does not count, or a worker with slow jobs would claim ahead after each.
-    return Math.min(2 * claimSizeMax, Math.max(this.#pace.finished - 1, this.#pace.before - 1, 0));
+    return Math.min(2 * this.#claimSizeMax, Math.max(this.#pace.finished - 1, this.#pace.before - 1, 0));
   }
 
   #release(claims: readonly Claim[]): Promise<void> {

@@ -6,7 +6,8 @@ import type { Handle } from '../handle.ts';
 import { limited } from '../queue/limited.ts';
 import { checkName } from '../queue/queue.ts';
 import { namesOf } from '../queue/rows.ts';
-import { isStuck, resultKey, sagaKeys, stateKey, type SagaOutline, type SagaResult, type SagaState } from './state.ts';
+import { abortOf, isStuck, resultKey, sagaKeys, stateKey } from './state.ts';
+import type { SagaOutline, SagaResult, SagaState } from './state.ts';
 
 export type SagaResultOptions = ResultOptions;
 
@@ -49,7 +50,7 @@ export async function* unfinishedSagas(
   const { signal, timeoutMs } = options;
   for (const name of saga === undefined ? await namesOf(limited(db, options), 'saga') : [nameOf(saga)]) {
     for await (const { key, value } of db.list<SagaState>(sagaKeys(name).under('state'), { signal, timeoutMs })) {
-      const { startedAt, failures, lastError, cause = null } = value;
+      const { startedAt, failures, lastError, cause = abortOf(value) ?? null } = value;
       const status = isStuck(value) ? 'stuck' : cause === null ? 'running' : 'compensating';
       const step = value.steps[value.step] as string;
       yield { saga: name, id: key[1] as string, status, step, startedAt, failures, lastError, cause };

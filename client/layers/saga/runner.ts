@@ -7,14 +7,15 @@ import { withPredictedResults } from '../calls/results.ts';
 import type { Handle } from '../handle.ts';
 import { isTransient } from '../queue/consumer.ts';
 import { errorText } from '../queue/error-text.ts';
-import { isExhausted, type FailurePolicy } from '../queue/failures.ts';
+import { isA, isExhausted, type FailurePolicy } from '../queue/failures.ts';
 import type { Job, JobRun } from '../queue/job.ts';
-import { decodeMessage } from '../queue/queue.ts';
+import { decodeMessage, RetryLater } from '../queue/queue.ts';
 import { attemptsOf } from '../queue/rows.ts';
-import { QueueWorker, workOptionNames, type Worker, type WorkOptions } from '../queue/worker.ts';
+import { workOptionNames, type Worker, type WorkOptions } from '../queue/work-options.ts';
+import { QueueWorker } from '../queue/worker.ts';
 import type { Transaction } from '../transaction.ts';
 import type { Saga, SagaStep, StepContext } from './saga.ts';
-import { checkSaga, queueOf, resultKey, stateKey, type SagaResult, type SagaState } from './state.ts';
+import { abortOf, checkSaga, queueOf, resultKey, stateKey, type SagaResult, type SagaState } from './state.ts';
 
 type AnySaga = Saga<unknown, unknown>;
 /** The results of actions that have succeeded in this worker and are not yet known to be stored, by job. */
@@ -33,11 +34,25 @@ export function runSaga(db: Handle<Transaction>, saga: AnySaga, options: WorkOpt
   return new QueueWorker(
     db,
     queueOf(saga.name),
-    (job, run) => runStep(saga, job, run, unstored),
+    (job, run) => runStep(saga, job, run, unstored).catch((error: unknown) => rethrow(saga, job, run, error)),
     settings,
     policyOf(saga),
   );
 }
+
+/** A saga that was aborted during its action does not wait for the retry that the action asks for. */
+async function rethrow(saga: AnySaga, job: Job<string>, run: JobRun<string>, error: unknown): Promise<never> {
+  if (!isA(error, RetryLater)) throw error;
+  run.isAtFault = false;
+  const state = await run.consumer.db.get<SagaState | undefined>(stateKey(saga.name, job.message));
+  if (state?.aborted === undefined || state.cause !== undefined) throw error;
+  run.isAtFault = true;
+  throw new Error(state.aborted, { cause: error });
+}
+
+/** The step whose compensation comes first if the current action has not succeeded. */
+const firstToCompensate = (step: SagaStep<unknown>, state: SagaState): number =>
+  step.compensateOnFailure === true ? state.step : state.step - 1;
 
 function currentStep(saga: AnySaga, { steps, step }: SagaState): SagaStep<unknown> | undefined {
   return saga.steps.find(({ name }) => name === steps[step]);
@@ -49,19 +64,27 @@ async function runStep(saga: AnySaga, job: Job<string>, run: JobRun<string>, uns
   const earlier = unstored.get(job.id);
   run.subject = sagaId;
   run.isAtFault = false;
-  const state = await run.consumer.db.get<SagaState | undefined>(stateKey(saga.name, sagaId));
+  const key = stateKey(saga.name, sagaId);
+  const { value: state, version = 0 } = (await run.consumer.db.entry<SagaState>(key)) ?? {};
   // A worker that lost its claim during a pause must not run a later step.
   if (state?.job !== job.id) return;
   const name = state.steps[state.step] as string;
   const isAction = state.cause === undefined;
   let completion: Promise<unknown> | undefined;
+  let runs = 0;
   const done: StepContext<unknown>['done'] = (fn, options) => {
     const committed = job.done(async (tx) => {
+      // An abort changes the state. The first run leaves that check to the commit.
+      if (++runs === 1) {
+        tx.deleteVersion(key, version);
+        tx.set(key, state);
+      }
       const result = await fn(tx);
+      const cause = isAction ? abortOf((await tx.get<SagaState | undefined>(key)) ?? state) : undefined;
       const next = isAction
         ? afterAction(state, await withPredictedResults(tx, result))
         : { ...state, step: state.step - 1 };
-      store(tx, saga, sagaId, next);
+      store(tx, saga, sagaId, cause === undefined ? next : { ...next, step: state.step, cause });
       return result;
     }, options);
     completion = committed;
@@ -71,8 +94,13 @@ async function runStep(saga: AnySaga, job: Job<string>, run: JobRun<string>, uns
   };
   const success = Object.hasOwn(state.results, name) ? { result: state.results[name] } : earlier;
   if (isAction && success !== undefined) return void (await done(() => success.result));
+  if (state.skippedJob === job.id) return done(() => {});
   const step = currentStep(saga, state);
   if (step === undefined) throw new Error(`This version of saga ${saga.name} has no step ${name}.`);
+  const cause = isAction ? abortOf(state) : undefined;
+  // An action whose worker died may have taken effect. It runs again, so that its outcome is known.
+  if (cause !== undefined && run.claim.envelope.lostLeases === undefined)
+    return job.done((tx) => store(tx, saga, sagaId, { ...state, step: firstToCompensate(step, state), cause }));
   const id = `${saga.name}/${sagaId}/${name}`;
   const context: StepContext<unknown> = {
     sagaId,
@@ -156,10 +184,11 @@ function policyOf(saga: AnySaga): FailurePolicy {
     const step = currentStep(saga, state);
     const maxAttempts = step?.maxAttempts ?? settings.maxAttempts;
     const mustCompensate =
-      isExhausted(failure, maxAttempts) && !Object.hasOwn(state.results, state.steps[state.step] as string);
+      isExhausted(failure, state.aborted === undefined ? maxAttempts : 1) &&
+      !Object.hasOwn(state.results, state.steps[state.step] as string);
     if (state.cause === undefined && step !== undefined && mustCompensate) {
-      const first = step.compensateOnFailure === true ? state.step : state.step - 1;
-      store(tx, saga, id, { ...state, step: first, cause: { failedStep: step.name, error: error.message } });
+      const cause = abortOf(state) ?? { failedStep: step.name, error: error.message };
+      store(tx, saga, id, { ...state, step: firstToCompensate(step, state), cause });
       return 'drop';
     }
     const failures = attemptsOf(envelope) + (envelope.postponements ?? 0);

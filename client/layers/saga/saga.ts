@@ -1,9 +1,7 @@
 /** The description of a saga: its name and its steps. It needs no connection. */
 import { Validator, type Schema } from '../../keys/schema.ts';
 import { flagOf, invalid, refuseUnknown, type TransactionOptions } from '../../options.ts';
-import { yearMs } from '../queue/enqueue.ts';
-import { checkName, checkRange } from '../queue/queue.ts';
-import { limitOf } from '../queue/worker.ts';
+import { checkName, checkRange, limitOf, yearMs } from '../queue/queue.ts';
 import type { Transaction } from '../transaction.ts';
 import type { SagaOutline } from './state.ts';
 

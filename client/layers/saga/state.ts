@@ -1,8 +1,10 @@
 /** The stored state of sagas, and the start of one. Each unfinished saga has exactly one message in the saga's queue. */
-import type { Router } from '../../connection/routing.ts';
 import type { KeyPart } from '../../keys/keys.ts';
 import { invalid, refuseUnknown } from '../../options.ts';
+import { routerOf } from '../../router-of.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
+import type { Handle } from '../handle.ts';
+import { editsOf } from '../queue/edits.ts';
 import { enqueue } from '../queue/enqueue.ts';
 import { checkName, encodeMessage, type Queue } from '../queue/queue.ts';
 import { nextSerial, QueueKeys, shardOf } from '../queue/rows.ts';
@@ -37,6 +39,10 @@ export interface SagaState {
   readonly lastError: string | null;
   /** Equals `job` if the current action is retried without a limit. */
   readonly unlimitedJob?: string | undefined;
+  /** The reason, if the saga was aborted. A worker then starts the compensation. */
+  readonly aborted?: string | undefined;
+  /** Equals `job` if the current compensation is to be taken as done. */
+  readonly skippedJob?: string;
 }
 
 export type SagaResult =
@@ -48,6 +54,10 @@ const stuckAfterFailures = 3;
 /** Whether something that is retried without a limit keeps failing, so that the saga needs an operator. */
 export const isStuck = ({ failures, cause, job, unlimitedJob }: SagaState): boolean =>
   failures >= stuckAfterFailures && (cause !== undefined || unlimitedJob === job);
+
+/** The cause of the compensation, if the saga was aborted at its current step. */
+export const abortOf = ({ aborted, steps, step }: SagaState): SagaState['cause'] =>
+  aborted === undefined ? undefined : { failedStep: steps[step] as string, error: aborted };
 
 export const sagaKeys = (name: string): QueueKeys => new QueueKeys({ feature: 'saga', name });
 export const stateKey = (name: string, id: string): readonly KeyPart[] => [
@@ -69,7 +79,7 @@ export function checkSaga(saga: SagaOutline): void {
 /** Returns the saga's id. */
 export function startSaga(
   tx: Transaction,
-  router: Router,
+  db: Handle,
   saga: SagaOutline,
   input: unknown,
   options: StartSagaOptions = {},
@@ -77,6 +87,7 @@ export function startSaga(
   checkSaga(saga);
   refuseUnknown(options, { id: true }, 'the options of startSaga');
   const { name } = saga;
+  const router = routerOf(db);
   const id = options.id === undefined ? nextSerial(router) : checkName('id', options.id);
   const state: Omit<SagaState, 'job'> = {
     serial: nextSerial(router),
@@ -89,14 +100,15 @@ export function startSaga(
     lastError: null,
   };
   const start = (within: Transaction): void => {
-    within.set(stateKey(name, id), { ...state, job: enqueue(within, router, queueOf(name), id) });
+    within.set(stateKey(name, id), { ...state, job: enqueue(within, db, queueOf(name), id) });
   };
   if (options.id === undefined) start(tx);
   else {
-    tx.attempt().beforeCommit('write', async (hookTx) => {
-      const existing = await hookTx.getMany([stateKey(name, id), resultKey(name, id)]);
-      if (existing.every((row) => row === undefined)) start(hookTx);
-    });
+    const read = (within: Transaction): Promise<unknown[]> => within.getMany([stateKey(name, id), resultKey(name, id)]);
+    const apply = async (within: Transaction): Promise<void> => {
+      if ((await read(within)).every((row) => row === undefined)) start(within);
+    };
+    void editsOf(tx, db).add(tx, { prepare: read, apply });
   }
   return id;
 }

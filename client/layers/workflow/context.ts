@@ -1,9 +1,7 @@
 /** The `wf` object. It checks the arguments of each call, and turns it into a request. */
 import { flagOf, invalid, refuseUnknown, timeoutMsOf } from '../../options.ts';
-import { yearMs } from '../queue/enqueue.ts';
-import { checkName } from '../queue/queue.ts';
 import { timeMax } from '../queue/rows.ts';
-import { limitOf } from '../queue/worker.ts';
+import { yearMs, checkName, limitOf } from '../queue/queue.ts';
 import { checkChannel, encodeInput, outlineOf } from './requests.ts';
 import { runLimits, type StepName } from './rows.ts';
 import type { ReceiveOptions, StepOptions, Workflow, WorkflowContext } from './workflow.ts';

@@ -7,7 +7,7 @@ import { DtpError } from '../../wire/errors.ts';
 import { featureMark } from '../../wire/placement/feature-range.ts';
 import { encodeValue } from '../../wire/values/values.ts';
 import type { Handle } from '../handle.ts';
-import { putInLane } from '../queue/enqueue.ts';
+import { putInLane } from '../queue/place.ts';
 import type { QueueName } from '../queue/queue.ts';
 import { nextSerial, placeOf, QueueKeys, shardOf, timeOf, type Place } from '../queue/rows.ts';
 import type { TraceContext } from '../queue/tracing.ts';

@@ -9,14 +9,9 @@ import { isTransient } from '../queue/consumer.ts';
 import { errorText } from '../queue/error-text.ts';
 import type { FailurePolicy } from '../queue/failures.ts';
 import type { Job, JobRun } from '../queue/job.ts';
-import {
-  graceMsOf,
-  limitOf,
-  QueueWorker,
-  workOptionNames,
-  type StopOptions,
-  type WorkOptions,
-} from '../queue/worker.ts';
+import { limitOf } from '../queue/queue.ts';
+import { graceMsOf, workOptionNames, type StopOptions, type WorkOptions } from '../queue/work-options.ts';
+import { QueueWorker } from '../queue/worker.ts';
 import type { Transaction } from '../transaction.ts';
 import { Activation, finish, type Closing, type Host } from './activation.ts';
 import { Log, Superseded } from './log.ts';

@@ -2,8 +2,7 @@
 import { Validator, type Schema } from '../../keys/schema.ts';
 import { invalid, refuseUnknown } from '../../options.ts';
 import { sameInAllCopies } from '../../wire/same-class.ts';
-import { yearMs } from '../queue/enqueue.ts';
-import { checkName, checkRange } from '../queue/queue.ts';
+import { yearMs, checkName, checkRange } from '../queue/queue.ts';
 import type { Transaction } from '../transaction.ts';
 import type { AnySignals, WorkflowOutline } from './requests.ts';
 

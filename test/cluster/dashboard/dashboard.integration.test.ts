@@ -7,7 +7,7 @@ import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
-import { featurePrefix, open, PermanentError, queue, type Database } from '../../../client/index.ts';
+import { featurePrefix, open, PermanentError, queue, saga, type Database } from '../../../client/index.ts';
 import { Dtp, eventually, untilWhole, useClusters, type TestCluster } from '../harness.ts';
 import { administer, asAdministrator, certify, secure, succeed } from '../tls/secured.ts';
 import { launch, lowContrast, newPage, overflowing, screenshot, tabTo } from './browser.ts';
@@ -72,7 +72,7 @@ afterAll(async () => {
 });
 
 it('shows nothing before a login, and refuses a wrong token', async () => {
-  for (const route of ['live', 'keys', 'key?key=a', 'trace', 'queue', 'manual', 'refresh'])
+  for (const route of ['live', 'keys', 'key?key=a', 'trace', 'queue', 'jobs', 'job', 'saga', 'manual', 'refresh'])
     expect((await api(route)).status).toBe(401);
   await page.goto(address);
   await logIn(page, `dtp_test_${'0'.repeat(64)}`);
@@ -93,6 +93,9 @@ it('browses keys and their history by keyboard, and shows markup as text', async
   await db.set(['account', 21], { balance: 7n });
   await listKeys(page, 'account');
   await waitForText('.rows', '["account",20]');
+  expect(await textOf('.rows')).not.toContain('balance');
+  await page.getByRole('button', { name: 'Show values' }).click();
+  await waitForText('.rows', 'balance');
   expect(await tabTo(page, 'Next')).toBe(true);
   await page.keyboard.press('Enter');
   await waitForText('.rows', '["account",25]');
@@ -143,12 +146,14 @@ it('shows a transaction that waits for frozen replicas', async () => {
   await waitForText('.attention', 'Nothing needs attention');
 });
 
-it('shows dead letters and participants in doubt', async () => {
+it('shows jobs, sagas and participants in doubt', async () => {
   const mails = queue<string>('mails');
   await db.enqueue(mails, markup, { id: "o'clock" });
   const worker = db.work(mails, () => Promise.reject(new PermanentError(markup)), { onError: () => {} });
   await eventually('the job has failed', async () => (await db.queues.status(mails)).deadLetters === 1);
   await worker.stop();
+  await db.enqueue(mails, 'secret', { id: 'next' });
+  await db.transaction((tx) => tx.startSaga(saga('trip', [{ name: 'hotel', action() {} }]), null));
   const branch = { handle: null, prepare: async () => {}, release() {} };
   const billing = {
     name: 'billing',
@@ -167,9 +172,20 @@ it('shows dead letters and participants in doubt', async () => {
   });
   expect(await textOf('.branches')).toMatch(/billing[^]*damaged/);
   await page.locator('.queues').getByRole('button', { name: 'mails' }).click();
-  await waitForText('dialog .letter', markup);
+  await waitForText('.jobs', markup);
+  await page.getByRole('button', { name: "o'clock" }).click();
+  await waitForText('dialog pre', markup);
   expect(await textOf('dialog .command code')).toBe("npx dtp queue retry mails 'o'\\''clock'");
   await screenshot(page, 'dead-letters', false);
+  await page.keyboard.press('Escape');
+  await page.getByRole('button', { name: 'Waiting 1' }).click();
+  await waitForText('.jobs', /next\s*the queue has no worker/);
+  expect(await textOf('dialog')).toContain('has work, but no worker');
+  const listed = await api('jobs?name=mails&state=waiting', { authorization: `Bearer ${tokens.clerk}` });
+  expect([listed.status, (await listed.text()).includes('secret')]).toEqual([200, false]);
+  await page.keyboard.press('Escape');
+  await page.locator('.sagas').getByRole('button', { name: 'trip' }).click();
+  await waitForText('dialog', 'is running at step hotel');
   await page.keyboard.press('Escape');
 });
 

@@ -60,6 +60,9 @@ it('a Redis stream receives every message once and in order', async () => {
   await relayAll(redisStream(redis, 'events'), crash);
   expect((await redis.xrange('events', '-', '+')).map(([, [, id, , message]]) => [id, message])).toEqual(expected);
 
+  await redisStream(redis, 'events', { maxLength: 2 })([{ id: 'last', message: 1 }]);
+  expect((await redis.xrange('events', '-', '+')).map(([, [, id]]) => id)).toEqual(['größe 199', 'last']);
+
   // The rights that the manual lists.
   const rights = ['~staging:shop', '~staging:{shop}:id:*', '+eval', '+exists', '+xadd', '+set'];
   await redis.acl('SETUSER', 'relay', 'on', 'nopass', ...rights);

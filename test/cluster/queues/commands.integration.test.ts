@@ -78,3 +78,39 @@ it('lists a stuck saga, and a restored cluster finishes it and the jobs that wer
   expect(await copy.queues.status(mails)).toEqual({ ...(await db.queues.status(mails)), workers: expect.any(Number) });
   expect(await restored.dtp('saga')).toMatchObject({ code: 0, stdout: 'There are no unfinished sagas.\n' });
 });
+
+it('lists, limits, cancels, skips and purges jobs, and asks first', async () => {
+  await using db = await connect({ nodes: cluster.urls, timeoutMs: 30_000 });
+  const purge = queue<string>('purge');
+  const run = async (line: string) => (await cluster.dtp('queue', ...line.split(' '))).stdout;
+  await db.transaction((tx) => ['a', 'b', 'c', 'd'].map((id) => tx.enqueue(purge, `to ${id}`, { id, orderBy: 1 })));
+  await db.schedule(purge, 'leap', { cron: '0 0 29 2 *', message: '' });
+  expect(await run('limit purge --jobs 5 --per-ms 1000')).toBe('Limit of queue purge: 5 per 1 s.\n');
+  expect(await run('purge')).toMatch(/^purge +4 .* active, no worker, 5 per 1 s$/m);
+  expect(await run('jobs purge')).toMatch(/^a +waiting .* has no worker\s+b +waiting .* behind an earlier job/m);
+  expect(await run('job purge b')).toMatch(/ordering key: 1\n'to b'/);
+  const unconfirmed = { code: 64, stderr: expect.stringMatching(/has 4 jobs[^]*pass --yes/) };
+  expect(await cluster.dtp('queue', 'purge', 'purge')).toMatchObject(unconfirmed);
+  expect(await cluster.dtp('queue', 'cancel', 'purge', 'b', 'x', '--yes')).toMatchObject({
+    code: 0,
+    stdout: expect.stringMatching(/^Job b is cancelled.\nNo job x was found/),
+  });
+  expect(await run('skip purge a --yes --json')).toBe('{"queue":"purge","id":"a","skipped":true}\n');
+  expect(await run('unschedule purge leap --yes --json')).toBe('{"queue":"purge","schedule":"leap","removed":true}\n');
+  expect(await run('purge purge --yes --json')).toBe('{"queue":"purge","purged":2}\n');
+});
+
+it('aborts a saga, and skips its compensation', async () => {
+  await using db = await connect({ nodes: cluster.urls, timeoutMs: 30_000 });
+  const skip = saga('skip', [{ name: 'pay', action: () => 1, compensate: refuse, compensateOnFailure: true }]);
+  await db.transaction((tx) => tx.startSaga(skip, null, { id: 'o1' }));
+  expect((await cluster.dtp('saga', 'skip')).stdout).toMatch(/^skip +o1 +running +pay/m);
+  const aborted = await cluster.dtp('saga', 'abort', 'skip', 'o1', '--reason', 'fraud', '--yes', '--json');
+  expect(aborted.stdout).toBe('{"saga":"skip","id":"o1","aborted":true}\n');
+  db.runSaga(skip, quiet);
+  await eventually('the compensation fails', async () => (await db.unfinishedSagas(skip).next()).value.failures > 0);
+  expect((await cluster.dtp('saga', 'skip', 'skip', 'o1', '--yes')).stdout).toContain(
+    'skips the compensation of step pay',
+  );
+  expect(await db.sagaResult(skip, 'o1')).toEqual({ status: 'compensated', failedStep: 'pay', error: 'fraud' });
+});

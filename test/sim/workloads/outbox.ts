@@ -1,4 +1,4 @@
-/** Transactions number their events by a counter. A broker that drops repeated ids must receive every number, in order. */
+/** Transactions number their events by a counter. A broker that drops repeated ids must receive every number that was not skipped, in order. */
 import { queue } from '../../../client/index.ts';
 import { perform } from './attempt.ts';
 import { Consumers, Flaky, patiently, untilListable } from './consumers.ts';
@@ -34,20 +34,29 @@ export const outbox: MakeWorkload = (random, _nowMs, chronicle) => {
       consumers.ensure(client);
       if (begun++ >= eventsMax) return client.sleep(20);
       const orderBy = client.random.pick([undefined, undefined, 'a', 'b']);
-      await perform(client, 'publish', (terms) =>
+      const sent = await perform(client, 'publish', (terms) =>
         client.db.transaction(async (tx) => {
           const count = (await tx.get<number | undefined>('count')) ?? 0;
           tx.set('count', count + 1);
-          tx.enqueue(events, count, { orderBy });
+          return { number: count, id: tx.enqueue(events, count, { orderBy }) };
         }, terms),
       );
+      if (sent === undefined || !client.random.chance(0.1)) return;
+      await client.sleep(client.random.exponential(30));
+      await perform(client, `skip ${sent.number}`, (terms) => client.db.queues.skip(events, sent.id, terms));
     },
     linger: (client) => consumers.linger(client),
     async finish(client) {
       await consumers.drain(client, async () => (await client.db.queues.status(events)).depth);
       const count = (await patiently(() => client.db.get<number | undefined>('count'))) ?? 0;
-      const received = [...broker.values()];
-      if (received.length !== count || received.some((number, i) => number !== i))
+      const skipped = new Set<unknown>();
+      await patiently(async () => {
+        for await (const { message } of client.db.queues.deadLetters(events)) skipped.add(message);
+      });
+      // A relay may have been publishing a message when it was skipped.
+      const received = [...broker.values()].filter((number) => !skipped.has(number));
+      const expected = Array.from({ length: count }, (_, i) => i).filter((number) => !skipped.has(number));
+      if (received.join() !== expected.join())
         failures.push(`wrong-stream: of ${count} events the broker has ${received.join()}`);
     },
     check: () => ({ failures, observations: broker.size }),

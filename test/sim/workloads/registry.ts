@@ -2,6 +2,7 @@ import { append } from './append.ts';
 import { bank } from './bank.ts';
 import { counter } from './counter.ts';
 import { expiry } from './expiry.ts';
+import { jobEdits, jobLimits } from './job-controls.ts';
 import { loads } from './loads.ts';
 import { ledger } from './ledger.ts';
 import { multi } from './multi.ts';
@@ -20,7 +21,7 @@ export const keyWorkloads = { append, bank, counter, multi, register, ring, skew
 /** These need nodes and clients that are beyond the first release. */
 export const rangeWorkloads = { expiry, phantoms, watches };
 /** These test the client's layers and bulk loads. They need ranges too. Except for `loads`, they run only when they are named. */
-export const layerWorkloads = { ledger, outbox, queues, sagas, loads };
+export const layerWorkloads = { ledger, outbox, queues, 'job-edits': jobEdits, 'job-limits': jobLimits, sagas, loads };
 
 export const workloads: Readonly<Record<string, MakeWorkload>> = {
   ...keyWorkloads,

@@ -1,4 +1,4 @@
-/** Sagas of three steps, some of which must fail. Each must apply all steps, or undo the finished ones in reverse order. */
+/** Sagas of three steps, some of which must fail or are aborted. Each must apply all steps, or undo the finished ones in reverse order. */
 import { PermanentError, saga, type Saga, type StepContext } from '../../../client/index.ts';
 import type { Client } from '../../../node/testing/client.ts';
 import { perform } from './attempt.ts';
@@ -12,6 +12,7 @@ interface Input {
 
 const steps = [1, 10, 100];
 const sagasMax = 24;
+const abortsMax = 8;
 
 /** Each client runs its own copy of the steps, on its own clock. */
 function transfer(client: Client, consumers: Consumers): Saga<Input> {
@@ -48,12 +49,23 @@ export const sagas: MakeWorkload = (random, _nowMs, chronicle) => {
   });
   const { failures } = consumers;
   let count = 0;
+  let aborts = 0;
   let observations = 0;
 
   return {
     setUp: untilListable,
     async act(client) {
       consumers.ensure(client);
+      if (count > 0 && aborts < abortsMax && client.random.chance(0.1)) {
+        const id = `s${client.random.below(count)}`;
+        aborts++;
+        await client.sleep(client.random.exponential(consumers.leaseMs));
+        return perform(client, `abort ${id}`, (terms) =>
+          client.db.transaction(async (tx) => {
+            if (await tx.abortSaga('transfer', id)) tx.set(['aborted', id], (await tx.get(['entries', id])) ?? []);
+          }, terms),
+        );
+      }
       if (count >= sagasMax) return client.sleep(20);
       const number = count > 0 && client.random.chance(0.1) ? client.random.below(count) : count++;
       const [id, failsAt] = [`s${number}`, number % 4];
@@ -70,13 +82,18 @@ export const sagas: MakeWorkload = (random, _nowMs, chronicle) => {
       if (failures.length > 0) return;
       const started = await readAll<number>(client, 'started');
       const entries = await readAll<number[]>(client, 'entries');
+      const aborted = await readAll<number[]>(client, 'aborted');
       for (const id of entries.keys())
         if (!started.has(id)) failures.push(`never-started: saga ${String(id)} has effects`);
       const check = async ([id, failsAt]: [unknown, number]): Promise<void> => {
-        const finished = steps.slice(0, failsAt);
+        // After an abort, only the action that is under way may still succeed.
+        const atAbort = aborted.get(id)?.length ?? Infinity;
+        const finished = steps.slice(0, Math.min(failsAt, atAbort + Number((entries.get(id)?.[atAbort] ?? 0) > 0)));
         const undone = finished.map((amount) => -amount).reverse();
         const expected =
-          failsAt === steps.length ? ['completed', ...finished] : ['compensated', ...finished, ...undone];
+          failsAt === steps.length && !aborted.has(id)
+            ? ['completed', ...finished]
+            : ['compensated', ...finished, ...undone];
         const { status } = await patiently(() => client.db.sagaResult('transfer', id as string));
         const found = [status, ...(entries.get(id) ?? [])];
         if (found.join() !== expected.join())

@@ -2,6 +2,9 @@
 import { spawnSync } from 'node:child_process';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { listKeys, readKey } from '../../../client/dashboard/keys.ts';
+import { encodedKeyText } from '../../../client/dashboard/text.ts';
+import { encodeKey } from '../../../client/keys/keys.ts';
+import { QueueKeys } from '../../../client/layers/queue/rows.ts';
 import { commandWith } from '../../../client/diagnosis/problem.ts';
 import { open, type Database } from '../../../client/index.ts';
 
@@ -40,6 +43,7 @@ it('opens every key by the text that it lists, and escapes control characters', 
 
 it('shortens large values', async () => {
   await db.set('large', Array(100).fill('x'.repeat(4_000)));
+  expect((await listKeys(db, 'large', null, true)).rows[0].value).toBeNull();
   expect((await listKeys(db, 'large', null)).rows[0].value).toHaveLength(301);
   expect((await readKey(db, 'large')).value).toHaveLength(20_001);
 });
@@ -58,4 +62,10 @@ it.each(["it's", '$(echo x) `y`; z', '--all', 'a b'])('keeps %s one argument of 
     encoding: 'utf8',
   });
   expect(stdout.trimEnd().split('\n').slice(3)).toEqual(name.startsWith('-') ? ['--', name] : [name]);
+});
+
+it('names internal keys by their meaning', () => {
+  const keys = new QueueKeys({ feature: 'queue', name: 'mails' });
+  const texts = [keys.chain('bob'), keys.control('usage'), ['cart', 1]].map((key) => encodedKeyText(encodeKey(key)));
+  expect(texts).toEqual(['queue mails: ordering key bob', 'queue mails: use of the limit', '["cart",1]']);
 });

@@ -31,8 +31,8 @@ export const queueBugs: readonly PlantedBug[] = [
       {
         module: `${folder}/completion.ts`,
         in: 'withEffects',
-        find: '$version === undefined && $mayBeCommitted',
-        replace: '$version === -1',
+        find: '$gone.length === $claims.length && $mayBeCommitted',
+        replace: '$gone.length === -1',
       },
       {
         module: `${folder}/completion.ts`,
@@ -71,8 +71,80 @@ export const queueBugs: readonly PlantedBug[] = [
     needsHealing: true,
     wrong: 'A message enters a lane although an earlier one of its ordering key is unfinished.',
     patches: [
-      { module: `${folder}/enqueue.ts`, in: 'admit', find: 'orderBy !== undefined', replace: "orderBy === ''" },
+      { module: `${folder}/place.ts`, in: 'reserve', find: 'orderBy !== undefined', replace: "orderBy === ''" },
     ],
+  },
+  {
+    name: 'cancel-only-signals',
+    workload: 'job-edits',
+    faults: [],
+    needsHealing: true,
+    wrong: 'Cancelling a running job tells its worker, but leaves the message, so its done can commit.',
+    patches: [
+      {
+        module: `${folder}/cancel.ts`,
+        find: '$tx.delete($keys.at($address, $id));',
+        replace: 'if (holder === undefined) $tx.delete($keys.at($address, $id));',
+      },
+    ],
+  },
+  {
+    name: 'moved-job-untracked',
+    workload: 'job-edits',
+    faults: [],
+    needsHealing: true,
+    wrong: 'A job with a generated id leaves its home without a row for the id, so it cannot be cancelled.',
+    patches: [
+      {
+        module: `${folder}/place.ts`,
+        find: 'isGeneratedId($serial) || isOldSerial($serial)',
+        replace: 'isOldSerial($serial)',
+      },
+    ],
+  },
+  {
+    name: 'successor-deleted',
+    workload: 'job-edits',
+    faults: [],
+    needsHealing: true,
+    wrong: 'A job that completes deletes its row, although that holds its successor.',
+    patches: [
+      {
+        module: `${folder}/completion.ts`,
+        find: '$row !== undefined && isSuccessor($row, $claim)',
+        replace: '$row !== undefined && $claim.version < 0',
+      },
+    ],
+  },
+  {
+    name: 'starts-forgotten',
+    workload: 'job-limits',
+    faults: [],
+    needsHealing: true,
+    wrong: 'A worker that records its starts drops the earlier records.',
+    patches: [{ module: `${folder}/limits.ts`, find: '[...$usage.starts, $record]', replace: '[$record]' }],
+  },
+  {
+    name: 'running-per-worker',
+    workload: 'job-limits',
+    faults: [],
+    needsHealing: true,
+    wrong: 'The limit on running jobs counts only those of the worker that claims.',
+    patches: [
+      {
+        module: `${folder}/limits.ts`,
+        find: '$holder === $lease ? [] : $places',
+        replace: "$holder !== '' ? [] : $places",
+      },
+    ],
+  },
+  {
+    name: 'abort-overwritten',
+    workload: 'sagas',
+    faults: [],
+    needsHealing: true,
+    wrong: 'An action that completes overwrites an abort that came while it ran.',
+    patches: [{ module: runner, find: '$tx.deleteVersion($key, $version);', replace: '' }],
   },
   {
     name: 'compensation-dropped',

@@ -1,0 +1,115 @@
+/** `db.workBatches`: one call of the handler for many jobs. Each job keeps its own attempts, backoff and dead letter. */
+import { invalid, refuseUnknown, type TransactionOptions } from '../../options.ts';
+import { DtpError } from '../../wire/errors.ts';
+import type { Handle } from '../handle.ts';
+import type { Transaction } from '../transaction.ts';
+import { retryThenDeadLetter } from './failures.ts';
+import { JobRun, type Job } from './job.ts';
+import { isCancellation } from './lease.ts';
+import { checkRange, RetryLater, type Queue } from './queue.ts';
+import { workOptionNames, type QueueWorkOptions, type Worker } from './work-options.ts';
+import { QueueWorker } from './worker.ts';
+
+export interface Batch<Message = unknown> {
+  readonly jobs: readonly Job<Message>[];
+  /** The messages of `jobs`, in the same order. */
+  readonly messages: readonly Message[];
+  /** Aborted like the signal of a job. A cancellation aborts it only if all jobs are cancelled. */
+  readonly signal: AbortSignal;
+  /** Fails one job, as if its handler had thrown the error. The others are not affected. */
+  fail(job: Job<Message>, error: unknown): void;
+  /** Completes the jobs that have not failed or ended, in one transaction with the writes of `fn`. */
+  done<R = void>(fn?: (tx: Transaction) => R | PromiseLike<R>, options?: TransactionOptions): Promise<R>;
+}
+
+export interface BatchOptions extends QueueWorkOptions {
+  /** The most jobs in a batch. By default 100. */
+  size?: number | undefined;
+  /** How long a job waits for its batch to fill. By default 0. */
+  waitMs?: number | undefined;
+}
+
+export type BatchHandler<Message> = (batch: Batch<Message>) => unknown;
+
+interface Member<Message> {
+  readonly run: JobRun<Message>;
+  readonly resolve: () => void;
+  readonly reject: (error: unknown) => void;
+  failure?: { readonly error: unknown };
+}
+
+const optionNames = { ...workOptionNames, onDeadLetter: true, size: true, waitMs: true } as const;
+
+export function workBatches<Message>(
+  db: Handle<Transaction>,
+  queue: Queue<Message, unknown>,
+  handler: BatchHandler<Message>,
+  options: BatchOptions = {},
+): Worker {
+  if (typeof handler !== 'function') throw invalid('handler', 'a function', handler);
+  refuseUnknown(options, optionNames, 'the options of workBatches');
+  const { size = 100, waitMs = 0, onDeadLetter, ...others } = options;
+  let members = new Map<Job<Message>, Member<Message>>();
+  const join = (job: Job<Message>, run: JobRun<Message>): Promise<void> =>
+    new Promise((resolve, reject) => void members.set(job, { run, resolve, reject }));
+  const onStarted = (): void => {
+    const started = members;
+    members = new Map();
+    if (started.size > 0) void runBatch(started, handler);
+  };
+  const batches = {
+    size: checkRange('size', size, 1, 1_000),
+    waitMs: checkRange('waitMs', waitMs, 0, 3_600_000),
+    onStarted,
+  };
+  return new QueueWorker(db, queue, join, others, retryThenDeadLetter, { batches, onDeadLetter });
+}
+
+/** Never rejects. */
+async function runBatch<Message>(
+  members: ReadonlyMap<Job<Message>, Member<Message>>,
+  handler: BatchHandler<Message>,
+): Promise<void> {
+  const [jobs, all] = [[...members.keys()], [...members.values()]];
+  const controller = new AbortController();
+  let cancelled = 0;
+  let isOver = false;
+  let completion: Promise<unknown> | undefined;
+  const onAbort = (reason: DtpError): void => {
+    if (!isCancellation(reason) || ++cancelled === all.length) controller.abort(reason);
+  };
+  for (const { run } of all) run.onAbort = onAbort;
+  const batch: Batch<Message> = {
+    jobs,
+    messages: jobs.map(({ message }) => message),
+    signal: controller.signal,
+    fail(job, error) {
+      const member = members.get(job);
+      if (member === undefined) throw invalid('job', 'one of batch.jobs', job);
+      if (isOver || member.run.isDone)
+        throw new DtpError('invalid-argument', `Job ${job.id} is being completed. Call batch.fail before done.`);
+      member.failure ??= { error };
+    },
+    done(fn, options) {
+      const runs = all.filter(({ run, failure }) => failure === undefined && !run.isDone).map(({ run }) => run);
+      const committed = JobRun.doneTogether(runs, fn, options);
+      completion = committed;
+      return committed;
+    },
+  };
+  let common: Member<Message>['failure'];
+  try {
+    await handler(batch);
+    await completion;
+    // A handler that returns because of the signal has not done the work.
+    if (completion === undefined) controller.signal.throwIfAborted();
+  } catch (error) {
+    // The other jobs are not at fault if one of them was cancelled.
+    common = { error: isCancellation(error) ? new RetryLater({ delayMs: 0 }) : error };
+  }
+  isOver = true;
+  for (const { resolve, reject, failure = common } of all) {
+    if (failure === undefined) resolve();
+    else reject(failure.error);
+  }
+}

@@ -1,0 +1,63 @@
+/** Stores messages, and keeps the row of a job's id pointing at its message. */
+import type { Router } from '../../connection/routing.ts';
+import type { Key } from '../../keys/keys.ts';
+import type { Transaction } from '../../transaction/transaction.ts';
+import { isGeneratedId, isOldSerial } from './ids.ts';
+import { idOf, nextLane, nextSerial, positionAt } from './rows.ts';
+import type { Address, Chain, Envelope, Place, QueueKeys, Settings } from './rows.ts';
+
+/**
+ * Stores a message away from its home, and returns its key. A generated id is from now on stored like one of the caller's, so that
+ * a worker of 0.3.0 deletes its row too.
+ */
+export function put(tx: Transaction, keys: QueueKeys, address: Address, envelope: Envelope): Key {
+  const { id, serial } = envelope;
+  const isGenerated = id === undefined && (isGeneratedId(serial) || isOldSerial(serial));
+  const stored = isGenerated ? { ...envelope, id: serial, deduplicateMs: 0 } : envelope;
+  const key = keys.at(address, idOf(stored));
+  tx.set(key, stored);
+  if (stored.id !== undefined) tx.set(keys.usedId(stored.id), address);
+  return key;
+}
+
+/** A place is never used twice, because the heads keep the positions of finished messages for a while. */
+export function newPlace(router: Router, { priority = 0, dueAt, runAt }: Envelope, serial = nextSerial(router)): Place {
+  const lane = nextLane(router, dueAt !== undefined ? 'delayed' : runAt !== undefined ? 'dated' : 'immediate');
+  const time = dueAt ?? runAt;
+  return { priority, lane, position: time === undefined ? serial : positionAt(time) + serial };
+}
+
+/** Returns the message's key. */
+export function putInLane(tx: Transaction, router: Router, keys: QueueKeys, envelope: Envelope, serial?: string): Key {
+  return put(tx, keys, newPlace(router, envelope, serial), envelope);
+}
+
+export async function registerPriority(tx: Transaction, keys: QueueKeys, { priority }: Envelope): Promise<void> {
+  if (priority === undefined) return;
+  const settings = (await tx.get<Settings | undefined>(keys.control('settings'))) ?? {};
+  const { priorities = [] } = settings;
+  if (!priorities.includes(priority))
+    tx.set(keys.control('settings'), { ...settings, priorities: [...priorities, priority] });
+}
+
+/** Resolves to where a new message belongs: at `place`, or behind the other messages of its ordering key. */
+export async function reserve(tx: Transaction, keys: QueueKeys, envelope: Envelope, place: Place): Promise<Address> {
+  const { orderBy } = envelope;
+  await registerPriority(tx, keys, envelope);
+  if (orderBy !== undefined) {
+    const { first, end } = (await tx.get<Chain | undefined>(keys.chain(orderBy))) ?? { first: 0, end: 0 };
+    tx.set(keys.chain(orderBy), { first, end: end + 1 });
+    if (end > first) return { orderBy, number: end };
+  }
+  return place;
+}
+
+export async function admit(
+  tx: Transaction,
+  router: Router,
+  keys: QueueKeys,
+  envelope: Envelope,
+  serial?: string,
+): Promise<void> {
+  put(tx, keys, await reserve(tx, keys, envelope, newPlace(router, envelope, serial)), envelope);
+}
