@@ -24,7 +24,7 @@ import type { AuditedSession } from './audit/audited-session.ts';
 import type { Caller } from './clients/caller.ts';
 import { Clients } from './clients/clients.ts';
 import { answerOver, transportRefusal } from './clients/transport-policy.ts';
-import { chainOf } from './membership/chain.ts';
+import { firstListOf, withFirstList } from './membership/chain.ts';
 import { viewToTell } from './membership/client-view.ts';
 import { Loopback } from './membership/outbox.ts';
 import { placementInWords, Topology } from './membership/topology.ts';
@@ -123,8 +123,8 @@ export class Node {
 
   #firstView(): View {
     const { view } = this.#config;
-    const replicas = this.#store.readPlacement(() => (releaseOf(this.#runtime).level < levelOfLists ? null : chainOf(view)));
-    return replicas === null ? view : { ...view, replicas };
+    const replicas = this.#store.readPlacement(() => (releaseOf(this.#runtime).level < levelOfLists ? null : firstListOf(view)));
+    return withFirstList(view, replicas);
   }
 
   /** Hands over to the other nodes what clients want of it, then ends. */

@@ -1,11 +1,13 @@
 /** A change request evaluated against a view: the proposal to send, and the data that it would move. */
 import { invalid, refuseUnknown } from '../options.ts';
+import { hasRegions } from '../wire/placement/domains.ts';
 import { hasEqualWeights } from '../wire/placement/circle.ts';
 import { groupsIn, shapeOf, type FullView, type Goal, type Shape } from '../wire/placement/full-view.ts';
-import { successorBy, type Proposal } from '../wire/placement/proposal.ts';
+import { successorBy, usesRegions, type Proposal } from '../wire/placement/proposal.ts';
 import { withScheme } from '../wire/transport/scheme.ts';
 import { goalFor, isSameShape, replicasByNode } from './goal.ts';
 import { checkAddress, checkMember, refusal, shapeBefore, shapeFor, type ChangeRequest } from './change-request.ts';
+import { regionRemarks } from './region-remarks.ts';
 
 export interface ChangePlan {
   /** The view that the plan is based on. The plan is valid until another change is proposed. */
@@ -41,10 +43,11 @@ export function planFor(view: FullView, request: ChangeRequest): ChangePlan {
     checkAddress(view, request.replace, request.url);
     return planOf(view, { basis, id: request.replace, url: withScheme(request.url, false) }, []);
   }
+  const common = { basis, ...(usesRegions(view) && { knowsRegions: true }) };
   if ('abort' in request) {
     refuseUnknown(request, { abort: true }, 'an abort');
     if (request.abort !== true) throw invalid('abort', 'true', request.abort);
-    return planOf(view, { basis, goal: goalFor(view, shapeBefore(view)), isReturn: true }, []);
+    return planOf(view, { ...common, goal: goalFor(view, shapeBefore(view)), isReturn: true }, []);
   }
   const shape = shapeFor(view, request);
   const goal = goalFor(view, shape);
@@ -65,14 +68,14 @@ export function planFor(view: FullView, request: ChangeRequest): ChangePlan {
   if (goal.replicationFactor < 3 && goal.replicationFactor !== view.replicationFactor) {
     remarks.push('With fewer than 3 replicas, a key can’t be used while one of its nodes is down.');
   }
-  return planOf(view, { basis, goal, dead: request.dead ?? [] }, remarks);
+  return planOf(view, { ...common, goal, dead: request.dead ?? [] }, [...remarks, ...regionRemarks(goal)]);
 }
 
 /** Returns why a chain is impossible, or null. If every node stores every partition, both placements are the same. */
 function obstacleToChain({ placement, members, replicationFactor }: Shape, goal: Goal): string | null {
   if (goal.placement === placement || replicationFactor === members.length) return null;
   return hasEqualWeights(members)
-    ? 'a chain can separate replicas only across zones of similar size'
+    ? `a chain can separate replicas only across ${hasRegions(members) ? 'regions and ' : ''}zones of similar size`
     : 'a chain needs equal weights';
 }
 

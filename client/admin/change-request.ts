@@ -2,6 +2,7 @@
 import { boundedInteger, invalid, refuseUnknown } from '../options.ts';
 import { isEmbeddedUrl } from '../wire/embedded.ts';
 import { DtpError } from '../wire/errors.ts';
+import { regionField } from '../wire/placement/domains.ts';
 import { shapeOf, type FullMember, type FullView, type Shape } from '../wire/placement/full-view.ts';
 import { limits } from '../wire/limits.ts';
 import { validateView } from '../wire/placement/view-check.ts';
@@ -26,6 +27,8 @@ export interface ShapeChangeRequest {
   readonly weights?: Readonly<Record<string, number>> | undefined;
   /** New zones by node ID; null removes the zone. */
   readonly zones?: Readonly<Record<string, string | null>> | undefined;
+  /** New regions by node ID; null removes the region. Letter case is ignored. Needs feature level 4. */
+  readonly regions?: Readonly<Record<string, string | null>> | undefined;
   readonly placement?: PlacementKind | undefined;
 }
 
@@ -35,6 +38,8 @@ export interface JoiningNode {
   /** Defaults to 1. */
   readonly weight?: number | undefined;
   readonly zone?: string | null | undefined;
+  /** Required if all members have a region; null joins without one. */
+  readonly region?: string | null | undefined;
 }
 
 const names: Record<keyof ShapeChangeRequest, true> = {
@@ -44,6 +49,7 @@ const names: Record<keyof ShapeChangeRequest, true> = {
   replicas: true,
   weights: true,
   zones: true,
+  regions: true,
   placement: true,
 };
 const replicasDefault = 3;
@@ -58,16 +64,21 @@ export function shapeFor(view: FullView, request: ShapeChangeRequest): Shape {
   const { join = [], drain = [], dead = [] } = request;
   const weights = new Map(Object.entries(request.weights ?? {}));
   const zones = new Map(Object.entries(request.zones ?? {}));
+  const regions = new Map(Object.entries(request.regions ?? {}));
   for (const joining of join) checkJoiningNode(view, joining);
-  const altered = [...weights.keys(), ...zones.keys()].filter((id) => !join.some((joining) => joining.id === id));
+  for (const { id, region } of join) if (region === undefined && !regions.has(id)) checkRegionIsOptional(view, id);
+  const altered = [...weights.keys(), ...zones.keys(), ...regions.keys()].filter(
+    (id) => !join.some((joining) => joining.id === id),
+  );
   for (const id of [...drain, ...dead, ...altered]) checkMember(view, id);
   const now = shapeOf(view);
   const members = [...now.members.filter(({ id }) => !drain.includes(id) && !dead.includes(id)), ...join]
-    .map(({ id, url, weight = 1, zone = null }): Member => ({
+    .map(({ id, url, weight = 1, zone = null, region }): Member => ({
       id,
       url: withScheme(url, false),
       weight: weights.get(id) ?? weight,
       zone: zones.has(id) ? (zones.get(id) ?? null) : zone,
+      ...checkedRegion(id, regions.has(id) ? regions.get(id) : region),
     }))
     .sort((a, b) => (a.id < b.id ? -1 : 1));
   const keepsAll = now.replicationFactor === now.members.length;
@@ -126,6 +137,8 @@ function checkRequest(request: ShapeChangeRequest): void {
   refuseUnknown(request, names, 'a change of members');
   for (const name of ['join', 'drain', 'dead'] as const)
     if (!Array.isArray(request[name] ?? [])) throw invalid(name, 'an array', request[name]);
+  if (typeof (request.regions ?? {}) !== 'object' || Array.isArray(request.regions))
+    throw invalid('regions', 'an object with a region for each node ID', request.regions);
   if (request.replicas !== undefined) boundedInteger('replicas', request.replicas, limits.membersMax);
   if (![undefined, 'ring', 'chain'].includes(request.placement))
     throw invalid('placement', 'ring or chain', request.placement);
@@ -143,6 +156,21 @@ function checkJoiningNode(view: FullView, { id, url }: JoiningNode): void {
     );
   }
   checkAddress(view, id, url);
+}
+
+/** A node whose region was forgotten would count as a further region, and could share keys with its neighbours. */
+function checkRegionIsOptional(view: FullView, id: string): void {
+  const regions = new Set(shapeOf(view).members.map(({ region }) => region));
+  if (regions.has(undefined)) return;
+  throw refusal(
+    `Node ${id} needs a region, because all members have one (${[...regions].join(', ')}).`,
+    'Specify it: dtp node --join URL --region NAME.',
+  );
+}
+
+function checkedRegion(id: string, region: string | null = null): Pick<Member, 'region'> {
+  if (region === null || isName(region)) return regionField(region);
+  throw invalid(`the region of ${id}`, `up to ${limits.nameLengthMax} letters, digits and hyphens`, region);
 }
 
 function checked({ cluster, partitions }: FullView, shape: Shape): Shape {
@@ -195,6 +223,9 @@ export function isSatisfied(view: FullView, request: ChangeRequest): boolean {
     dead.every(isOut) &&
     drain.every((id) => isOut(id) || memberOf(id)?.state === 'leaving') &&
     Object.entries(weights).every(([id, weight]) => memberOf(id)?.weight === weight) &&
-    Object.entries(zones).every(([id, zone]) => memberOf(id)?.zone === zone)
+    Object.entries(zones).every(([id, zone]) => memberOf(id)?.zone === zone) &&
+    Object.entries(request.regions ?? {}).every(([id, region]) =>
+      members.some((member) => member.id === id && member.region === region?.toLowerCase()),
+    )
   );
 }

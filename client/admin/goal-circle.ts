@@ -1,12 +1,13 @@
 /**
  * Computes the circular node order of a chain after a change. Neighbours stay adjacent, so most groups are unchanged.
  */
-import { circleOf, zoneFaults } from '../wire/placement/circle.ts';
+import { domainKinds, domainOf } from '../wire/placement/domains.ts';
+import { circleOf, spreadFaults } from '../wire/placement/circle.ts';
 import { groupsIn, type FullView, type Shape } from '../wire/placement/full-view.ts';
 import { homeOf } from '../wire/placement/stand-ins.ts';
 import type { Member, PlacementKind } from '../wire/placement/view.ts';
 
-/** Returns null if no order is found that keeps the replicas of each group in distinct zones. */
+/** Returns null if no order is found that keeps the replicas of each group in distinct regions and zones. */
 export function circleFor(view: FullView, { members, replicationFactor }: Shape): Member[] | null {
   const shared = new SharedPartitions(groupsBeforeChange(view), view.placement);
   const hasGoal = view.change !== null || view.home !== undefined;
@@ -16,8 +17,9 @@ export function circleFor(view: FullView, { members, replicationFactor }: Shape)
   const joiningNodes = members.filter(({ id }) => !before.includes(id));
   // A joining node that takes a leaving node's position inherits its partitions, and nothing else moves.
   const replacementOf = (id: string): Member[] => {
-    const replacement = joiningNodes.findIndex(
-      ({ zone }) => zone === view.members.find((member) => member.id === id)?.zone,
+    const leaving = view.members.find((member) => member.id === id) as Member;
+    const replacement = joiningNodes.findIndex((joining) =>
+      domainKinds.every((kind) => domainOf(kind, joining) === domainOf(kind, leaving)),
     );
     return replacement < 0 ? [] : joiningNodes.splice(replacement, 1);
   };
@@ -26,7 +28,7 @@ export function circleFor(view: FullView, { members, replicationFactor }: Shape)
     (circle, joining) => withJoiningNode(circle, joining, shared, replicationFactor),
     staying,
   );
-  return [grown, circleOf(members)].find((circle) => zoneFaults(circle, replicationFactor) === 0) ?? null;
+  return [grown, circleOf(members)].find((circle) => spreadFaults(circle, replicationFactor) === 0) ?? null;
 }
 
 /** Undoes the moves that the view still records, so that an abort returns to the original order. */
@@ -44,7 +46,7 @@ function groupsBeforeChange(view: FullView): (readonly string[])[] {
 }
 
 /**
- * Inserts a node at the best position: fewest zone violations, then beside nodes that it still shares partitions with,
+ * Inserts a node at the best position: fewest badly spread groups, then beside nodes that it still shares partitions with,
  * then where there is most load to take over.
  */
 function withJoiningNode(circle: readonly Member[], joining: Member, shared: SharedPartitions, size: number): Member[] {
@@ -52,7 +54,7 @@ function withJoiningNode(circle: readonly Member[], joining: Member, shared: Sha
     const { id: right } = circle[(position + 1) % circle.length] as Member;
     const grown = circle.toSpliced(position + 1, 0, joining);
     const own = shared.between(left, joining.id) + shared.between(joining.id, right);
-    return { grown, faults: zoneFaults(grown, size), own, load: shared.between(left, right) };
+    return { grown, faults: spreadFaults(grown, size), own, load: shared.between(left, right) };
   });
   return gaps.sort((a, b) => a.faults - b.faults || b.own - a.own || b.load - a.load)[0]?.grown ?? [joining];
 }

@@ -2,6 +2,8 @@
  * Computes the target placement for a new cluster shape. The proposing client does this, to keep the work off the
  * nodes.
  */
+import { ringOverRegions } from '../wire/placement/placement.ts';
+import { hasRegions } from '../wire/placement/domains.ts';
 import { arcsOf, hasEqualWeights } from '../wire/placement/circle.ts';
 import {
   fullViewOf,
@@ -25,7 +27,7 @@ const tolerances = [0, 0.025, 0.05, 0.075, 0.1, 0.125, 0.15];
 const movesPerLeastMax = 1.5;
 
 /**
- * The goal uses the ring if weights or zones rule out a chain, or if every node stores every partition. `shape` must be
+ * The goal uses the ring if weights, zones or regions rule out a chain, or if every node stores every partition. `shape` must be
  * valid.
  */
 export function goalFor(view: FullView, shape: Shape): Goal {
@@ -35,13 +37,8 @@ export function goalFor(view: FullView, shape: Shape): Goal {
       ? circleFor(view, shape)
       : null;
   if (circle !== null) return chainGoal(view, shape, circle);
-  const { replicas } = fullViewOf({
-    epoch: 1,
-    cluster: view.cluster,
-    partitions: view.partitions,
-    replicationFactor,
-    members,
-  });
+  const ring = { epoch: 1, cluster: view.cluster, partitions: view.partitions, replicationFactor, members };
+  const replicas = hasRegions(members) ? listOf(members, ringOverRegions(ring)) : fullViewOf(ring).replicas;
   return { members, replicationFactor, placement: 'ring', replicas };
 }
 
@@ -86,6 +83,10 @@ export function replicasByNode(groups: readonly (readonly string[])[]): Map<stri
 /** Ignores addresses. */
 export function isSameShape(a: Shape, b: Shape): boolean {
   const text = ({ members, replicationFactor, placement }: Shape): string =>
-    JSON.stringify([replicationFactor, placement, members.map(({ id, weight, zone }) => [id, weight, zone])]);
+    JSON.stringify([
+      replicationFactor,
+      placement,
+      members.map(({ id, weight, zone, region }) => [id, weight, zone, region]),
+    ]);
   return text(a) === text(b);
 }

@@ -7,17 +7,21 @@ import { fieldsOf } from '../wire/messages/fields.ts';
 import { levelOfHealing, maintenanceMsMax } from '../wire/messages/healing-messages.ts';
 import type { MaintenanceWindow } from '../wire/messages/healing.ts';
 import { Tag, type Message, type StatusIs } from '../wire/messages/messages.ts';
+import { domainOf, type DomainKind } from '../wire/placement/domains.ts';
 import type { Member } from '../wire/placement/view.ts';
 import { NodeCall } from './node-call.ts';
 import { bestInformedFirst, statusOfMembers, type NodeStatus } from './status.ts';
 
 export interface MaintenanceRequest {
   readonly nodes?: readonly string[] | undefined;
-  /** Stand for their current members. */
+  /** Stand for their current members. Write `eu/a` if several regions have a zone `a`. */
   readonly zones?: readonly string[] | undefined;
+  readonly regions?: readonly string[] | undefined;
   /** Replaces an earlier window. At most 30 days; 0 ends the maintenance. */
   readonly forMs: number;
 }
+
+type Kind = 'node' | DomainKind;
 
 const attemptMsMax = 3_000;
 const retryPauseMs = 100;
@@ -68,21 +72,40 @@ function ableIn(nodes: readonly NodeStatus[]): NodeStatus[] {
 }
 
 function idsFor(request: MaintenanceRequest, members: readonly Member[]): string[] {
-  refuseUnknown(request, { nodes: true, zones: true, forMs: true }, 'a maintenance request');
-  const { nodes = [], zones = [], forMs } = request;
+  refuseUnknown(request, { nodes: true, zones: true, regions: true, forMs: true }, 'a maintenance request');
+  const { nodes = [], zones = [], regions = [], forMs } = request;
   if (!Number.isInteger(forMs) || forMs < 0 || forMs > maintenanceMsMax)
     throw invalid('forMs', `a whole number from 0 to ${maintenanceMsMax} (30 days)`, forMs);
-  const check = (what: string, names: unknown, known: readonly unknown[]): void => {
+  const named = (kind: Kind, names: unknown): Member[] => {
     if (!Array.isArray(names) || !names.every((name) => typeof name === 'string' && /^\S+$/.test(name)))
-      throw invalid(`${what}s`, 'an array of names', names);
-    const there = [...new Set(known)].join(', ') || `no ${what}s`;
-    for (const name of names)
-      if (!known.includes(name))
-        throw new DtpError('invalid-argument', `There is no ${what} ${String(name)}; the cluster has ${there}.`);
+      throw invalid(`${kind}s`, 'an array of names', names);
+    return names.flatMap((name: string) => {
+      const found = membersNamed(kind, name, members);
+      const meanings = fullNames(kind, found);
+      if (meanings.length === 1) return found;
+      const there = fullNames(kind, members).join(', ') || `no ${kind}s`;
+      throw new DtpError(
+        'invalid-argument',
+        found.length === 0
+          ? `There is no ${kind} ${name}; the cluster has ${there}.`
+          : `Several regions have a zone ${name}; specify ${meanings.join(' or ')}.`,
+      );
+    });
   };
-  const [knownIds, knownZones] = [members.map(({ id }) => id), members.flatMap(({ zone }) => zone ?? [])];
-  check('node', nodes, knownIds);
-  check('zone', zones, knownZones);
-  if (nodes.length + zones.length === 0) throw invalid('nodes', 'at least one node or zone', nodes);
-  return members.filter(({ id, zone }) => nodes.includes(id) || zones.includes(zone ?? '')).map(({ id }) => id);
+  const chosen = [...named('node', nodes), ...named('zone', zones), ...named('region', regions)];
+  if (chosen.length === 0) throw invalid('nodes', 'at least one node, zone or region', nodes);
+  return members.filter((member) => chosen.includes(member)).map(({ id }) => id);
+}
+
+function fullNames(kind: Kind, members: readonly Member[]): string[] {
+  return [...new Set(members.flatMap((member) => (kind === 'node' ? member.id : (domainOf(kind, member) ?? []))))];
+}
+
+/** A zone can be named with or without its region. */
+export function membersNamed(kind: Kind, name: string, members: readonly Member[]): Member[] {
+  if (kind === 'node') return members.filter(({ id }) => id === name);
+  const exact = members.filter((member) => domainOf(kind, member) === name);
+  const matches = (member: Member): boolean =>
+    member.region !== undefined && [domainOf(kind, member), member[kind]?.toLowerCase()].includes(name.toLowerCase());
+  return exact.length > 0 ? exact : members.filter(matches);
 }

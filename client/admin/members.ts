@@ -4,6 +4,7 @@ import { pause } from '../connection/retry.ts';
 import type { Router } from '../connection/routing.ts';
 import { DtpError, type ErrorCode } from '../wire/errors.ts';
 import { fieldsOf } from '../wire/messages/fields.ts';
+import { hasRegions, levelOfRegions } from '../wire/placement/domains.ts';
 import { decodeView, type VersionedView } from '../wire/placement/full-view-codec.ts';
 import { Tag, type Message, type ViewIs } from '../wire/messages/messages.ts';
 import type { Proposal } from '../wire/placement/proposal.ts';
@@ -12,6 +13,7 @@ import { isFulfilled } from './change-plan.ts';
 import { NodeCall } from './node-call.ts';
 import { statusOfMembers, type NodeStatus } from './status.ts';
 import { refusal } from './change-request.ts';
+import { upgradeIn } from './upgrade.ts';
 
 const retryPauseMs = 100;
 /** How long to wait for a cluster that has just started, or for a handle that has only its first connection. */
@@ -53,6 +55,10 @@ export async function propose(
   });
   const message = (request: number): Message => [Tag.propose, request, proposal];
   if (proposal.basis === 1) await untilBootstrapped(router, inTime);
+  if ('goal' in proposal && proposal.knowsRegions !== true && hasRegions(proposal.goal.members))
+    checkLevelOfRegions(
+      await statusOfMembers(router, { ...options, timeoutMs: Math.ceil((inTime().timeoutMs ?? 0) / 2) }),
+    );
   let mayBeCommitted = false;
   for (let attempt = 0; ; attempt++) {
     try {
@@ -87,6 +93,17 @@ export function checkBootstrapped(nodes: readonly NodeStatus[]): void {
   throw refusal(
     `The cluster is not bootstrapped yet: ${pending.join(', ')} must first connect to all other nodes.`,
     'Start all nodes of the configuration once; dtp status shows which are missing.',
+  );
+}
+
+/** The client checks this too, because a node of 0.3.0 would accept the change and drop its regions. */
+export function checkLevelOfRegions(nodes: readonly NodeStatus[]): void {
+  const { level, levelMax, heldBackBy, risesInMs } = upgradeIn(nodes);
+  if (level === null) throw new DtpError('unreachable', 'No node has reported its feature level.');
+  if (level >= levelOfRegions || (risesInMs === 0 && levelMax === levelOfRegions && heldBackBy.length === 0)) return;
+  throw refusal(
+    `Regions need feature level ${levelOfRegions}, and the cluster is at level ${level}.`,
+    'Run version 0.4.0 or later on all nodes, then finish the upgrade: dtp upgrade --finish.',
   );
 }
 

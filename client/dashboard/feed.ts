@@ -4,7 +4,8 @@ import { surveyOf } from '../admin/survey.ts';
 import { describeKey } from '../cli/output/key-meaning.ts';
 import { tuningRows } from '../cli/output/tuning-text.ts';
 import type { Router } from '../connection/routing.ts';
-import { allClear, availabilityOf, diagnose, failuresTolerated } from '../diagnosis/diagnose.ts';
+import { allClear, availabilityOf, diagnose, failuresTolerated, survivalIn } from '../diagnosis/diagnose.ts';
+import { describeSurvival } from '../diagnosis/survival.ts';
 import { describeHealing, describeTolerance } from '../diagnosis/healing.ts';
 import type { Database } from '../index.ts';
 import { routerOf } from '../router-of.ts';
@@ -174,6 +175,7 @@ export class Feed {
     return {
       availability: availabilityOf(nodes, groups),
       tolerance: describeTolerance(failuresTolerated(nodes, groups)),
+      survival: describeSurvival(survivalIn(nodes, groups)),
       healing: describeHealing(nodes),
       ...this.#nodes.update(nodes, groups, nowMs),
       operations: this.#operations.update(nodes, nowMs),

@@ -29,6 +29,7 @@ export interface NodeRow {
   readonly id: string;
   readonly url: string;
   readonly zone: string | null;
+  readonly region: string | null;
   readonly version: string | null;
   readonly state: string;
   readonly level: Level;
@@ -85,6 +86,8 @@ export interface Overview {
   readonly availability: Availability;
   /** In words: the failures that the cluster survives, and its healing actions. */
   readonly tolerance: string;
+  /** Whether the cluster survives the loss of a zone, and of a region. */
+  readonly survival: readonly string[];
   readonly healing: readonly string[];
   readonly nodes: readonly NodeRow[];
   readonly events: readonly { readonly atMs: number; readonly what: string }[];

@@ -49,11 +49,13 @@ function rowOf(node: NodeReport, all: readonly NodeReport[], groups: ReplicaGrou
   const [color, state] = !reachable && isRunning(node, all) ? (['yellow', 'no answer'] as const) : stateOf(node, all);
   // A poll may fall between two samples.
   const sample = activity?.samples.at(-1);
+  const member = groups.view.members.find((each) => each.id === id);
   const last = reachable ? before : undefined;
   return {
     id,
     url,
-    zone: groups.view.members.find((member) => member.id === id)?.zone ?? null,
+    zone: member?.zone ?? null,
+    region: member?.region ?? null,
     version: node.version ?? null,
     state,
     level: levels[color],

@@ -14,6 +14,7 @@ import { noticesOf } from './notices.ts';
 import { plural, run, type ClusterProblem } from './problem.ts';
 import type { ReplicaGroups } from './replicas.ts';
 import { surveyProblems } from './survey-problems.ts';
+import { survivalOf, type Survival } from './survival.ts';
 
 const freeBytesMin = 1_024 ** 3;
 /** Shorter recoveries are routine. */
@@ -60,6 +61,14 @@ export function availabilityOf(nodes: readonly NodeReport[], groups: ReplicaGrou
 export function failuresTolerated(nodes: readonly NodeReport[], groups: ReplicaGroups): number {
   if (groups.spareVotes(votesIn(nodes)) < 0) return -1;
   return Math.max(0, groups.spareVotes(votesIn(nodes, ({ doubtful }) => Boolean(doubtful))));
+}
+
+/** A node that is resyncing counts as absent, as in `failuresTolerated`. */
+export function survivalIn(nodes: readonly NodeReport[], groups: ReplicaGroups): Survival {
+  return survivalOf(
+    groups,
+    votesIn(nodes, ({ doubtful }) => Boolean(doubtful)),
+  );
 }
 
 function unavailableIn({ nodes, groups }: ClusterState, isStrict = false): number {

@@ -198,6 +198,7 @@ function proposalDetails({ goal, dead, isReturn, id, url }: UncheckedProposal): 
   const member = (value: unknown): string => {
     const fields = (value ?? {}) as Record<string, unknown>;
     const words = ['id', 'url', 'weight', 'zone'].map((name) => plain(fields[name]));
+    if (typeof fields['region'] === 'string') words.push(`in region ${fields['region']}`);
     return words.filter((word) => word !== undefined).join(' ');
   };
   return {

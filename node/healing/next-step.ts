@@ -8,6 +8,7 @@
  * therefore stays as it is.
  */
 import { replicasByNode } from '../../client/admin/goal.ts';
+import { domainOf, type DomainKind } from '../../client/wire/placement/domains.ts';
 import { groupsIn, isServing, movesTo, shapeOf } from '../../client/wire/placement/full-view.ts';
 import type { FullMember, FullView, Goal } from '../../client/wire/placement/full-view.ts';
 import { isTooLarge } from '../../client/wire/placement/proposal.ts';
@@ -136,7 +137,8 @@ class Planner {
       const isReplaceable = isServing(member) || member.out === 'paused';
       if (!isReplaceable || !this.#isAgreed('lost', member.id)) continue;
       const more = [...changed, this.#evacuated(member)];
-      const tried = lackOfMajority(this.#view, this.#healths) ?? this.#zoneOutage(member) ?? this.#viewWith(more);
+      const outage = this.#outageOf('region', member) ?? this.#outageOf('zone', member);
+      const tried = lackOfMajority(this.#view, this.#healths) ?? outage ?? this.#viewWith(more);
       if (typeof tried === 'string') this.#obstacles.set(member.id, tried);
       else [changed, next] = [more, tried];
     }
@@ -174,13 +176,14 @@ class Planner {
     return { ...without(member, 'out'), healed: { since: this.#wallMs, evacuations: member.healed?.evacuations ?? 0 } };
   }
 
-  /** A zone usually comes back as a whole, and copying all its data would overload the others when they can least bear it. */
-  #zoneOutage({ zone }: FullMember): string | null {
+  /** A zone or region usually comes back as a whole, and copying all its data would overload the remaining members. */
+  #outageOf(kind: DomainKind, lost: FullMember): string | null {
+    const name = domainOf(kind, lost);
     const ids = this.#view.members
-      .filter((member) => zone !== null && member.zone === zone && member.state !== 'dead')
+      .filter((member) => name !== null && domainOf(kind, member) === name && member.state !== 'dead')
       .map(({ id }) => id);
     const isOutage = ids.length > 1 && !ids.some((id) => this.#isPresent(id));
-    return isOutage ? `all members of zone ${zone} are absent (${ids.join(', ')})` : null;
+    return isOutage ? `all members of ${kind} ${name} are absent (${ids.join(', ')})` : null;
   }
 
   /** The next view with these members changed, or why there is none. */

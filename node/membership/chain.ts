@@ -6,17 +6,40 @@
  * Only the nodes that bootstrap a cluster compute this. All others use the list in the view, so a later release may
  * place partitions differently.
  */
-import { arcsOf, circleOf, hasEqualWeights, zoneFaults } from '../../client/wire/placement/circle.ts';
-import { primariesOnRing } from '../../client/wire/placement/placement.ts';
+import { hasRegions } from '../../client/wire/placement/domains.ts';
+import { arcsOf, circleOf, hasEqualWeights, spreadFaults } from '../../client/wire/placement/circle.ts';
+import { listOf } from '../../client/wire/placement/full-view.ts';
+import { primariesOnRing, ringOverRegions } from '../../client/wire/placement/placement.ts';
 import type { Member, Replicas, View } from '../../client/wire/placement/view.ts';
+
+/** The list that a new cluster proposes; null if it uses the ring that clients compute. */
+export function firstListOf(view: View): Replicas | null {
+  return listsRing(view) ? listOf(view.members, ringOverRegions(view)) : chainOf(view);
+}
+
+/** The view of a configuration, with the list that was proposed or stored for it. */
+export function withFirstList(view: View, replicas: Replicas | null): View {
+  return replicas === null ? view : { ...view, replicas, ...(listsRing(view) && { placement: 'ring' }) };
+}
+
+/** Otherwise the ring has no more groups than nodes either, and regions make no difference. */
+function hasChoice({ members, replicationFactor }: View): boolean {
+  return replicationFactor > 1 && replicationFactor < members.length;
+}
+
+function fitsChain({ members, replicationFactor }: View): boolean {
+  return hasEqualWeights(members) && spreadFaults(circleOf(members), replicationFactor) === 0;
+}
+
+function listsRing(view: View): boolean {
+  return hasRegions(view.members) && hasChoice(view) && !fitsChain(view);
+}
 
 /** Null if the cluster keeps the ring. */
 export function chainOf(view: View): Replicas | null {
+  if (!hasChoice(view) || !fitsChain(view)) return null;
   const { members, replicationFactor } = view;
-  // In these cases the ring has no more groups than nodes either.
-  if (replicationFactor === 1 || replicationFactor >= members.length) return null;
   const circle = circleOf(members);
-  if (!hasEqualWeights(members) || zoneFaults(circle, replicationFactor) > 0) return null;
   const arcs = arcsOf(circle, replicationFactor);
   const groups = members.map((first) => arcs[circle.indexOf(first)] as Member[]);
   return {

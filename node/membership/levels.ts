@@ -6,6 +6,7 @@
  * only then uses it. A notified node also makes it durable before reading further messages. So nothing of a level
  * reaches a node that could still be restarted with a program that lacks it.
  */
+import { hasRegions, levelOfRegions } from '../../client/wire/placement/domains.ts';
 import { refusal } from '../../client/wire/transport/session.ts';
 import { invariant } from '../invariant.ts';
 import type { Refuse } from '../../client/wire/messages/messages.ts';
@@ -97,6 +98,11 @@ export class Levels {
   objectionTo(node: string, known: number): Refuse | null {
     if (this.#isPausedTooLong)
       return refusal('not-ready', 'this node is still writing the cluster’s new feature level to its disk');
+    // A new cluster has its regions before it has a level.
+    if (known < levelOfRegions && hasRegions(this.#options.topology.view.members)) {
+      const lack = `regions need feature level ${levelOfRegions}, and the program of node ${node} supports level ${known}`;
+      return refusal('wrong-version', `${lack}. Install version 0.4.0 or later on that node.`);
+    }
     if (known >= this.current) return null;
     const why = `the cluster is at feature level ${this.current}, and the program of node ${node} supports level ${known}`;
     return refusal(

@@ -274,7 +274,8 @@ function newGroup(members: readonly string[]): Group {
 /** What besides the number of partitions decides where keys lie, in words. A configuration may change addresses, but not this. */
 export function placementInWords({ replicationFactor, members }: View): string {
   const nodes = members.map(
-    ({ id, weight, zone }) => `${id}${weight === 1 ? '' : ` of weight ${weight}`}${zone === null ? '' : ` in zone ${zone}`}`,
+    ({ id, weight, zone, region }) => `${id}${weight === 1 ? '' : ` of weight ${weight}`}${zone === null ? '' : ` in zone ${zone}`}`
+      + (region === undefined ? '' : ` in region ${region}`),
   );
   return `${replicationFactor} replicas on ${nodes.join(', ')}`;
 }

@@ -3,6 +3,9 @@
  *
  * Label values come from the configuration or from fixed lists, never from clients: no keys, users or addresses.
  */
+import { ReplicaGroups } from '../../client/diagnosis/replicas.ts';
+import { survivalOf } from '../../client/diagnosis/survival.ts';
+import { domainKinds, regionField } from '../../client/wire/placement/domains.ts';
 import { ticksPerMs } from '../../client/wire/instants.ts';
 import { AbortReason } from '../../client/wire/messages/messages.ts';
 import { presentRelease } from '../../client/wire/release.ts';
@@ -55,13 +58,13 @@ export function partitionsByReplicasUp(
 }
 
 function ofNode({ runtime, topology, levels, clients, clock, loginMonitor }: MetricSources): Family[] {
-  const zone = topology.view.members.find(({ id }) => id === topology.self)?.zone ?? '';
+  const member = topology.view.members.find(({ id }) => id === topology.self);
   const usage = runtime.processUsage?.();
   const tls = runtime.portStatus?.()?.tls ?? undefined;
   const seconds = (ms: number | undefined): number | undefined => ms && ms / 1_000;
   return [
-    gauge('dtp_node_info', 'The software version and zone of the node.', [
-      [{ version: presentRelease.version, zone }, 1],
+    gauge('dtp_node_info', 'The software version, zone and region of the node.', [
+      [{ version: presentRelease.version, zone: member?.zone ?? '', ...regionField(member?.region) }, 1],
     ]),
     gauge('dtp_feature_level', 'The feature level that the cluster uses.', levels.status.cluster),
     gauge('dtp_clients', 'Connected clients.', clients.size),
@@ -160,7 +163,15 @@ function ofHealing({ topology, peers, store, healingReport: { actions }, mainten
     const votes = store.syncState.isInSync(partition) && store.admission.refusal === null;
     spare = Math.min(spare, members.filter((id) => (id === topology.self ? votes : peers.isUp(id))).length - majority);
   }
+  const isVoting = store.admission.refusal === null && topology.own.every((each) => store.syncState.isInSync(each));
+  const groups = new ReplicaGroups(topology.view, (partition) => topology.groupOf(partition).members);
+  const { failureDomains } = survivalOf(groups, (id) => (id === topology.self ? isVoting : peers.isUp(id)));
+  const survives = domainKinds.flatMap((kind) => {
+    const risks = failureDomains.filter((each) => each.kind === kind).map((each) => each.partitionsAtRisk);
+    return risks.length === 0 ? [] : [[{ kind }, Number(Math.max(...risks) === 0)] as const];
+  });
   return [
+    gauge('dtp_survives_loss', 'Whether all partitions keep a majority without any one zone or region.', survives),
     gauge('dtp_failures_tolerated', 'Further nodes that can fail; -1 if a majority is lost.', Math.max(-1, spare)),
     gauge(
       'dtp_healing_actions',

@@ -7,6 +7,7 @@
  *             the partition may move again
  *   clean up  the old groups are no longer needed: their moves are dropped, as are members that no group names
  */
+import { hasRegions, Spread } from '../../client/wire/placement/domains.ts';
 import {
   groupsIn,
   isCrowded,
@@ -169,7 +170,18 @@ function switchesTo(goal: Ids, group: Ids, view: FullView): Switch[] {
   if (missing.length === 0) return leavers.map((removed) => ({ added: null, removed }));
   // In a group of two, the remaining replica alone is not a majority.
   if (leavers.length === 0 || group.length === 2) return missing.map((added) => ({ added, removed: null }));
-  return leavers.flatMap((removed) => missing.map((added) => ({ added, removed })));
+  const swaps = leavers.flatMap((removed) => missing.map((added) => ({ added, removed })));
+  return absent.length === 0 && swaps.length > 1 && hasRegions(view.members)
+    ? keepingSpread(swaps, group, view)
+    : swaps;
+}
+
+/** A group that replaces several replicas must not have its majority in one region on the way. */
+function keepingSpread(swaps: Switch[], group: Ids, { members }: FullView): Switch[] {
+  const spread = new Spread(members.filter(({ id }) => group.includes(id) || swaps.some(({ added }) => added === id)));
+  const before = spread.overlapOf(group);
+  const harmless = swaps.filter((swap) => spread.overlapOf(groupAfter(group, swap)) <= before);
+  return harmless.length > 0 ? harmless : swaps;
 }
 
 function groupAfter(group: Ids, { added, removed }: Switch): Ids {

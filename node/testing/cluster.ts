@@ -3,6 +3,7 @@
  * service manager does, after a while.
  */
 import { limits } from '../../client/wire/limits.ts';
+import { withFirstList } from '../membership/chain.ts';
 import { Placement } from '../../client/wire/placement/placement.ts';
 import { checkConfig, type ClusterConfig } from '../config.ts';
 import { Node } from '../node.ts';
@@ -131,7 +132,7 @@ export class SimCluster {
   get placement(): Placement {
     if (this.roster.hasChanged) return new Placement(this.roster.view);
     const [replicas] = this.ids.flatMap((id) => factsOn(this.world.host(id).disk).replicas ?? []);
-    return new Placement({ ...this.config.view, ...(replicas !== undefined && { replicas }) });
+    return new Placement(withFirstList(this.config.view, replicas ?? null));
   }
 
   start(host: string): void {
@@ -373,9 +374,9 @@ function member(start: () => void): Member {
 
 function configOf({
   nodes, replicationFactor, partitions, timing: { outcomeRetentionMs = limits.outcomeRetentionMs, ...timing }, store,
-  healing, sizes, history, releases,
+  healing, sizes, history, releases, regions, zones,
 }: ClusterShape): ClusterConfig {
-  const content = { cluster: 'simulated', partitions, replicationFactor, timing, history, ...(releases?.settleMs !== undefined && { upgrade: { settleMs: releases.settleMs } }), nodes: nodeIds(nodes).map((id) => ({ id, url: urlOf(id) })) };
+  const content = { cluster: 'simulated', partitions, replicationFactor, timing, history, ...(releases?.settleMs !== undefined && { upgrade: { settleMs: releases.settleMs } }), nodes: nodeIds(nodes).map((id) => ({ id, url: urlOf(id), region: regions?.[id], zone: zones?.[id] })) };
   const checked = checkConfig(content);
   if ('faults' in checked) throw new Error(checked.faults.map(({ path, message }) => `${path} ${message}`).join('; '));
   // Less than a configuration may ask for: see shape.ts.

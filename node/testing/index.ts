@@ -45,6 +45,10 @@ export interface SimulateOptions {
   replicationFactor?: number | undefined;
   /** Round trips in milliseconds, such as `[['n1', 'n2', 12]]`. They add to the latency of the local network. */
   distances?: readonly SimulatedDistance[] | undefined;
+  /** The nodes' regions, such as `{ n1: 'eu', n2: 'us' }`. They decide the placement, and add no latency. */
+  regions?: Readonly<Record<string, string>> | undefined;
+  /** The nodes' zones, in the same form. */
+  zones?: Readonly<Record<string, string>> | undefined;
   /** Random faults from the moment at which the function begins, until `cluster.calm()` or its end. By default none; `true` is `normal`. */
   chaos?: boolean | ChaosLevel | undefined;
   /** Under load one node may coordinate for all, as in a real cluster. By default not: then `cluster.replicasOf` tells who coordinates. */
@@ -123,7 +127,7 @@ export async function simulate<R>(options: SimulateOptions, fn: (simulation: Sim
   const timing = options.gathering === true ? {} : { gatherWindowMs: 0 };
   // A test that keeps a node down relies on `replicasOf`, however long it sleeps.
   const healing = { replaceAfterMs: 0 };
-  const shape = { nodes, replicationFactor, partitions: 64, timing, healing, history, store: smallStore, ...loginBy(options) };
+  const shape = { nodes, replicationFactor, partitions: 64, timing, healing, history, store: smallStore, ...loginBy(options), ...domainsOf(options, nodeIds(nodes)) };
   const distances = checkDistances(options.distances ?? [], nodeIds(nodes));
   const sim = new SimCluster(world, shape, { ...conditions, distances });
   const onNodeExit = world.onExit;
@@ -240,7 +244,7 @@ interface Settings {
   readonly stepsMax: number;
 }
 
-const optionNames: Record<keyof SimulateOptions, true> = { seed: true, nodes: true, replicationFactor: true, distances: true, chaos: true, gathering: true, history: true, roles: true, users: true, simulatedMsMax: true, stepsMax: true };
+const optionNames: Record<keyof SimulateOptions, true> = { seed: true, nodes: true, replicationFactor: true, regions: true, zones: true, distances: true, chaos: true, gathering: true, history: true, roles: true, users: true, simulatedMsMax: true, stepsMax: true };
 
 function settingsOf(options: SimulateOptions): Settings {
   const unknown = Object.keys(options).find((name) => !Object.hasOwn(optionNames, name));
@@ -255,6 +259,16 @@ function settingsOf(options: SimulateOptions): Settings {
     simulatedMsMax: whole('simulatedMsMax', simulatedMsMax ?? 3_600_000, 1, 1e12),
     stepsMax: whole('stepsMax', stepsMax ?? 2_000_000, 1, 1e12),
   };
+}
+
+function domainsOf({ regions, zones }: SimulateOptions, ids: readonly string[]): Pick<SimulateOptions, 'regions' | 'zones'> {
+  for (const [option, names] of Object.entries({ regions, zones })) {
+    const isByNode = typeof (names ?? {}) === 'object' && Object.keys(names ?? {}).every((id) => ids.includes(id));
+    if (!isByNode) throw new RangeError(`${option}: an object with names for ${ids.join(', ')} expected, not ${JSON.stringify(names)}`);
+  }
+  const checked = checkConfig({ cluster: 'simulated', nodes: ids.map((id) => ({ id, url: urlOf(id), region: regions?.[id], zone: zones?.[id] })) });
+  if ('config' in checked) return { regions, zones };
+  throw new RangeError(checked.faults.map(({ path, message }) => `${path}: ${message}`).join('; '));
 }
 
 function historyOf({ history }: SimulateOptions): HistorySettings {

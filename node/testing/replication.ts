@@ -1,5 +1,6 @@
 /** What a cluster must reach by itself while some machines stay lost: all replicas on the others, and no state kept for the lost. */
-import { groupsIn, type FullView } from '../../client/wire/placement/full-view.ts';
+import { domainKinds, domainOf } from '../../client/wire/placement/domains.ts';
+import { groupsIn, type FullMember, type FullView } from '../../client/wire/placement/full-view.ts';
 import type { SimCluster } from './cluster.ts';
 
 interface Status {
@@ -41,12 +42,14 @@ export function unreplicated({ roster: { view, switchedOff }, ids, nodes, config
 /** The faults leave every group a majority, so only the members that are left decide this. */
 function isPossible({ members, replicationFactor }: FullView, lost: readonly string[]): boolean {
   const present = members.filter(({ state }) => state !== 'dead');
-  const isZoneLost = (zone: string | null): boolean => {
-    const within = present.filter((member) => member.zone === zone);
-    return zone !== null && within.length > 1 && within.every(({ id }) => lost.includes(id));
-  };
+  const isInOutage = (member: FullMember): boolean =>
+    domainKinds.some((kind) => {
+      const name = domainOf(kind, member);
+      const within = present.filter((other) => domainOf(kind, other) === name);
+      return name !== null && within.length > 1 && within.every(({ id }) => lost.includes(id));
+    });
   // An operator's join waits for its node.
-  if (present.some(({ id, state, zone }) => isZoneLost(zone) || (state === 'joining' && lost.includes(id))))
+  if (present.some(isInOutage) || present.some(({ id, state }) => state === 'joining' && lost.includes(id)))
     return false;
   return present.filter(({ id, state }) => state !== 'leaving' && !lost.includes(id)).length >= replicationFactor;
 }

@@ -3,6 +3,7 @@
  */
 import type { Database } from '../../client/database.ts';
 import type { ErrorCode } from '../../client/index.ts';
+import { hasRegions } from '../../client/wire/placement/domains.ts';
 import { shapeOf, type FullView } from '../../client/wire/placement/full-view.ts';
 import type { Client } from '../../node/testing/client.ts';
 import type { SimCluster } from '../../node/testing/cluster.ts';
@@ -16,6 +17,8 @@ type ChangeRequest = Parameters<Database['planChange']>[0];
 
 const lookMs = 20;
 const attemptsMax = 5;
+/** A cluster below feature level 4 refuses regions, so later attempts change only the zones. */
+const attemptsWithRegions = 2;
 const replicasMax = 5;
 /** These need not wait for the end of another change. */
 const urgent: readonly OrderKind[] = ['abort', 'dead', 'replace', 'replace-empty'];
@@ -35,7 +38,9 @@ export async function operate(cluster: SimCluster, plan: ChangesPlan, client: Cl
   if (isUrgent) await client.sleep(Math.min(500, order.lastsMs));
   for (let attempt = 1; attempt <= attemptsMax; attempt++) {
     while (!isUrgent && roster.view.change !== null && !client.over()) await client.sleep(lookMs);
-    const request = client.over() ? null : changeRequestFor(order, roster.view, roster.spares, plan);
+    const request = client.over()
+      ? null
+      : changeRequestFor(order, roster.view, roster.spares, plan, attempt <= attemptsWithRegions);
     if (request === null) return;
     if (attempt === 1) lose(cluster, order);
     client.tell('requests', JSON.stringify(request));
@@ -66,13 +71,18 @@ function changeRequestFor(
   view: FullView,
   spares: readonly string[],
   { replicasMin }: ChangesPlan,
+  mayHaveRegions: boolean,
 ): ChangeRequest | null {
   const random = new Random(String(amount));
   const ids = shapeOf(view).members.map(({ id }) => id);
   const [node = random.pick(ids)] = on;
   const member = view.members.find(({ id, state }) => id === node && state !== 'dead');
   if (member === undefined) return null;
-  const joining = (count: number) => spares.slice(0, Math.max(0, count)).map((id) => ({ id, url: urlOf(id) }));
+  const regionOf = (id: string): string | null => random.fork(id).pick(['eu', 'eu', 'us', 'us', 'asia', 'asia', null]);
+  const joining = (count: number) =>
+    spares
+      .slice(0, Math.max(0, count))
+      .map((id) => ({ id, url: urlOf(id), ...(hasRegions(view.members) && { region: regionOf(id) }) }));
   /** If too few nodes would remain, adds a node or lowers the replication factor. */
   const without = (request: { drain: string[] } | { dead: string[] }): ChangeRequest | null => {
     const left = ids.filter((id) => id !== node).length;
@@ -100,7 +110,11 @@ function changeRequestFor(
     case 'weight':
       return { weights: { [node]: member.weight === 1 ? random.pick([0.5, 2]) : 1 } };
     case 'zones':
-      return { zones: Object.fromEntries(ids.map((id) => [id, random.pick(['a', 'b', 'c'])])) };
+      return {
+        zones: Object.fromEntries(ids.map((id) => [id, random.pick(['a', 'b', 'c'])])),
+        ...(mayHaveRegions &&
+          amount < 0.7 && { regions: Object.fromEntries(ids.map((id) => [id, amount < 0.1 ? null : regionOf(id)])) }),
+      };
     case 'placement':
       return { placement: view.placement === 'ring' ? 'chain' : 'ring' };
     case 'abort':

@@ -7,9 +7,8 @@ import { isSameShape } from '../../admin/goal.ts';
 import { isSatisfied } from '../../admin/change-request.ts';
 import { DtpError, type Database, type FullView, type NodeStatus, type ChangeRequest } from '../../index.ts';
 import { shapeOf } from '../../wire/placement/full-view.ts';
-import { isTlsUrl, withScheme } from '../../wire/transport/scheme.ts';
 import { absencesIn, checkChange } from './change-checks.ts';
-import { describePlan, describeShape, planAsJson } from '../output/change-text.ts';
+import { describePlan, describeShape, planAsJson, withSchemeOf } from '../output/change-text.ts';
 import { exitCodes } from '../exit-codes.ts';
 import { followChange, followReplacement } from './follow-change.ts';
 import { shellCode } from '../local/node-process.ts';
@@ -43,6 +42,16 @@ export class ChangeRun {
 
   /** `nodes` is the current status of the nodes. Resolves to the exit code. */
   async run(nodes: readonly NodeStatus[]): Promise<number> {
+    try {
+      return await this.#run(nodes);
+    } catch (error) {
+      if (error instanceof DtpError && error.code === 'change-refused')
+        error.message = withSchemeOf(nodes, error.message);
+      throw error;
+    }
+  }
+
+  async #run(nodes: readonly NodeStatus[]): Promise<number> {
     const { dryRun = false, json = false } = this.#options;
     const { view } = await this.#db.members();
     if (isSatisfied(view, this.#request)) {
@@ -51,7 +60,7 @@ export class ChangeRun {
           ? 'No change is needed.'
           : 'This change was already requested, and a change is under way.';
       this.#print({ nothingToDo: text }, text);
-      return dryRun ? exitCodes.done : this.#interruptible((signal) => this.#follow(view, [], signal));
+      return dryRun ? exitCodes.done : this.#interruptible((signal) => this.#follow(view, nodes, [], signal));
     }
     const plan = planFor(view, this.#request);
     checkChange(this.#request, plan, nodes);
@@ -68,7 +77,7 @@ export class ChangeRun {
         { begun: { epoch: begun.epoch } },
         `The change has begun, in epoch ${begun.epoch}.${this.#nextStep(begun, nodes)}`,
       );
-      await this.#follow(begun, nodes, signal);
+      await this.#follow(begun, nodes, nodes, signal);
     });
   }
 
@@ -84,7 +93,7 @@ export class ChangeRun {
     const other = nodes.find(
       (node) => node.id !== id && node.reachable && members.some((member) => member.id === node.id),
     );
-    const own = withScheme(url, isTlsUrl(other?.url ?? ''));
+    const own = withSchemeOf(nodes, url);
     const how =
       other === undefined
         ? ', with that address in its file.'
@@ -92,7 +101,12 @@ export class ChangeRun {
     return ` Now start ${id} there${how}`;
   }
 
-  async #follow(begun: FullView, before: readonly NodeStatus[], signal: AbortSignal): Promise<void> {
+  async #follow(
+    begun: FullView,
+    nodes: readonly NodeStatus[],
+    before: readonly NodeStatus[],
+    signal: AbortSignal,
+  ): Promise<void> {
     const { wait = true, json = false } = this.#options;
     const request = this.#request;
     if (!wait) return json || begun.change === null ? undefined : this.#terminal.out(continuesNote);
@@ -104,7 +118,10 @@ export class ChangeRun {
       });
       const { view } = await this.#db.members();
       if (!shapeOf(view).members.some((member) => member.id === id && member.url === url)) throw overtaken(view);
-      return this.#print({ done: { epoch: view.epoch, ...shapeOf(view), gone: [] } }, `${id} serves at ${url}.`);
+      return this.#print(
+        { done: { epoch: view.epoch, ...shapeOf(view), gone: [] } },
+        withSchemeOf(nodes, `${id} serves at ${url}.`),
+      );
     }
     // A dead node need not be kept running, so do not wait for it to disappear from the view.
     const gone =

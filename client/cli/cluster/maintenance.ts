@@ -1,5 +1,6 @@
 /** `dtp maintenance`: keeps the cluster from evacuating nodes that are down on purpose. */
 import { Option, type Command } from 'commander';
+import { membersNamed } from '../../admin/maintenance.ts';
 import { describeWindow } from '../../diagnosis/healing.ts';
 import type { Database, MaintenanceWindow } from '../../index.ts';
 import { routerOf } from '../../router-of.ts';
@@ -11,6 +12,7 @@ import type { Terminal } from '../output/terminal.ts';
 
 interface Options extends ConnectionOptions {
   readonly zone?: readonly string[];
+  readonly region?: readonly string[];
   readonly for?: number;
   readonly end?: boolean;
 }
@@ -31,16 +33,20 @@ export function registerMaintenance(program: Command, terminal: Terminal, finish
     .command('maintenance')
     .summary('suspend self-healing for some nodes')
     .description('Keep the cluster from copying the partitions of these nodes to the others while they are down.')
-    .argument('[node...]', 'node ids, or zones that no node is named after')
+    .argument('[node...]', 'node ids, or zones and regions that no node is named after')
     .option('--zone <zone>', 'all members of a zone; repeatable', (zone, all: string[] = []) => [...all, zone])
+    .option('--region <region>', 'all members of a region; repeatable', (region, all: string[] = []) => [
+      ...all,
+      region,
+    ])
     .option('--for <duration>', 'how long from now, such as 30m, 2h or 7d; at most 30d', durationIn)
     .addOption(new Option('--end', 'end the maintenance now').conflicts('for'))
     .addHelpText('after', help);
   withConnectionOptions(command).action(async (names: string[], options: Options) => {
-    const isNamed = names.length > 0 || options.zone !== undefined;
+    const isNamed = names.length > 0 || (options.zone ?? options.region) !== undefined;
     if (isNamed && (options.for ?? options.end) === undefined)
       throw new InputError('specify how long, as --for 2h, or --end', 'usage');
-    if (!isNamed && options.for !== undefined) throw new InputError('specify a node, or --zone', 'usage');
+    if (!isNamed && options.for !== undefined) throw new InputError('specify a node, or --zone or --region', 'usage');
     const windows = await withDatabase(options, (db) => (isNamed ? change(db, names, options) : ofAll(db, options)));
     if (options.json === true) terminal.out(JSON.stringify({ maintenance: windows }));
     else terminal.out(windows.map(describeWindow).join('\n') || 'No node is in maintenance');
@@ -51,11 +57,12 @@ export function registerMaintenance(program: Command, terminal: Terminal, finish
 function change(db: Database, words: readonly string[], options: Options): Promise<readonly MaintenanceWindow[]> {
   const { members } = routerOf(db).view;
   const split = (all: readonly string[] = []): string[] => all.flatMap((word) => word.match(/[^,\s]+/g) ?? []);
-  const isZone = (name: string): boolean =>
-    members.some(({ zone }) => zone === name) && members.every(({ id }) => id !== name);
-  const nodes = split(words).filter((name) => !isZone(name));
-  const zones = [...split(words).filter(isZone), ...split(options.zone)];
-  return db.maintenance({ nodes, zones, forMs: options.for ?? 0 });
+  const kindOf = (name: string): string =>
+    (['node', 'zone', 'region'] as const).find((kind) => membersNamed(kind, name, members).length > 0) ?? 'node';
+  const named = (kind: string): string[] => split(words).filter((name) => kindOf(name) === kind);
+  const zones = [...named('zone'), ...split(options.zone)];
+  const regions = [...named('region'), ...split(options.region)];
+  return db.maintenance({ nodes: named('node'), zones, regions, forMs: options.for ?? 0 });
 }
 
 async function ofAll(db: Database, { end = false }: Options): Promise<readonly MaintenanceWindow[]> {

@@ -23,6 +23,7 @@ interface Options extends ConnectionOptions, ChangeOptions, Pick<ShapeChangeRequ
   readonly dead?: boolean;
   readonly weight?: ShapeChangeRequest['weights'];
   readonly zone?: ShapeChangeRequest['zones'];
+  readonly region?: ShapeChangeRequest['regions'];
   readonly writeConfig?: boolean;
 }
 
@@ -50,6 +51,7 @@ Examples:
   dtp change --replicas 5
   dtp change --weight n1=2 --dry-run
   dtp change --zone n1=a --zone n2=b --zone n3=      n3 has no zone
+  dtp change --region n1,n2=eu --region n3,n4=us --region n5,n6=asia
   dtp change --placement chain
   dtp change --write-config                          changes only the file`;
 
@@ -75,7 +77,7 @@ export function registerMembers(program: Command, terminal: Terminal, finish: (c
   const replace = program
     .command('replace')
     .summary('move a node to another machine or address')
-    .description('Change the address of a node. It keeps its id and its partitions.')
+    .description('Change the address of a node. It keeps its id, zone, region and partitions.')
     .argument('<node>', 'the node id')
     .requiredOption('--with <url>', 'the new address, as ws://host:port', addressIn);
   withChangeOptions(replace, replaceHelp).action((id: string, options: Options & { with: string }) =>
@@ -84,11 +86,20 @@ export function registerMembers(program: Command, terminal: Terminal, finish: (c
 
   const reshape = program
     .command('change')
-    .summary('change replicas, weights, zones or the placement')
+    .summary('change replicas, weights, zones, regions or the placement')
     .description('Change how partitions are placed on the members. The cluster stays available.')
     .addOption(replicas())
     .option('--weight <id=weight>', 'a node’s share of the partitions, relative to the others; repeatable', weightsIn)
-    .option('--zone <id=zone>', 'a node’s zone; replicas of a key are placed in different zones; repeatable', zonesIn)
+    .option(
+      '--zone <id=zone>',
+      'a node’s zone; replicas of a key are placed in different zones; repeatable',
+      namesIn('--zone'),
+    )
+    .option(
+      '--region <id=region>',
+      'a node’s region; replicas are spread over regions first; repeatable',
+      namesIn('--region'),
+    )
     .addOption(new Option('--placement <kind>', 'chain: as many replica groups as nodes').choices(['chain', 'ring']))
     .option('--write-config', 'write the members into the configuration file');
   withChangeOptions(reshape, changeHelp).action(async (options: Options) => finish(await change(options, terminal)));
@@ -96,7 +107,7 @@ export function registerMembers(program: Command, terminal: Terminal, finish: (c
   const abort = program
     .command('abort-change')
     .summary('abort the membership change in progress')
-    .description('Return to the members, replicas, weights and zones from before the change in progress.');
+    .description('Return to the members, replicas, weights, zones and regions from before the change in progress.');
   withChangeOptions(abort, '').action((options: Options) => run({ abort: true }, options));
 }
 
@@ -119,15 +130,19 @@ async function change(options: Options, terminal: Terminal): Promise<number> {
     replicas,
     weight: weights,
     zone: zones,
+    region: regions,
     placement,
     writeConfig = false,
     dryRun = false,
     json = false,
   } = options;
-  const request = { replicas, weights, zones, placement };
+  const request = { replicas, weights, zones, regions, placement };
   const isRequested = Object.values(request).some((value) => value !== undefined);
   if (!isRequested && !writeConfig)
-    throw new InputError('specify a change: --replicas, --weight, --zone, --placement or --write-config', 'usage');
+    throw new InputError(
+      'specify a change: --replicas, --weight, --zone, --region, --placement or --write-config',
+      'usage',
+    );
   const file = writeConfig ? new ClusterFile(configFile(options.config)) : null;
   if (file !== null && isLocalFile(file.file)) {
     throw new InputError(
@@ -172,11 +187,13 @@ function weightsIn(text: string, earlier: Options['weight']): Options['weight'] 
   throw new InputError(`--weight takes a node and a number from ${min} to ${max}, as n1=2, not ${text}`, 'usage');
 }
 
-function zonesIn(text: string, earlier: Options['zone']): Options['zone'] {
-  const [, id, zone = null] = /^([^=]+)=([a-z0-9][a-z0-9-]*)?$/i.exec(text) ?? [];
-  if (id !== undefined) return { ...earlier, [id]: zone };
-  throw new InputError(
-    `--zone takes a node and a name of letters, digits and hyphens, as n1=a, or n1= for none; not ${text}`,
-    'usage',
-  );
+function namesIn(flag: string): (text: string, earlier: Options['zone']) => Options['zone'] {
+  return (text, earlier) => {
+    const [, ids, name = null] = /^([^=]+)=([a-z0-9][a-z0-9-]*)?$/i.exec(text) ?? [];
+    if (ids !== undefined) return { ...earlier, ...Object.fromEntries(ids.split(',').map((id) => [id.trim(), name])) };
+    throw new InputError(
+      `${flag} takes a node and a name of letters, digits and hyphens, as n1=a, or n1= for none; not ${text}`,
+      'usage',
+    );
+  };
 }

@@ -2,7 +2,7 @@
 import type { Command } from 'commander';
 import { allNeededAnswer } from '../../admin/status.ts';
 import { surveyOf } from '../../admin/survey.ts';
-import { diagnose, failuresTolerated } from '../../diagnosis/diagnose.ts';
+import { diagnose, failuresTolerated, survivalIn } from '../../diagnosis/diagnose.ts';
 import { healingIn } from '../../diagnosis/healing.ts';
 import { ReplicaGroups } from '../../diagnosis/replicas.ts';
 import { routerOf } from '../../router-of.ts';
@@ -37,7 +37,7 @@ async function status(options: Options, terminal: Terminal): Promise<number> {
     return { nodes, groups, formatKey, survey: options.tuning === true ? null : await surveyOf(router, nodes) };
   });
   const { nodes, groups, survey } = state;
-  const healing = { failuresTolerated: failuresTolerated(nodes, groups), ...healingIn(nodes) };
+  const healing = { failuresTolerated: failuresTolerated(nodes, groups), ...survivalIn(nodes, groups), ...healingIn(nodes) };
   const answering = nodes.filter((node) => node.reachable);
   if (options.json === true) terminal.out(JSON.stringify({ nodes, survey, problems: diagnose(state), ...healing }));
   else for (const line of options.tuning === true ? describeTuning(nodes, terminal) : describeStatus(nodes, terminal, state)) terminal.out(line);

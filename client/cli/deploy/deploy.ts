@@ -20,7 +20,7 @@ const targets = { systemd, compose, kubernetes };
 export type TargetName = keyof typeof targets;
 
 /** The options that apply to one target only. */
-const targetOf = { machines: 'systemd', namespace: 'kubernetes', image: 'kubernetes' };
+const targetOf = { machines: 'systemd', regions: 'systemd', namespace: 'kubernetes', image: 'kubernetes' };
 
 export interface Deployed {
   readonly for: TargetName;
@@ -75,7 +75,15 @@ async function configurationFor(
 ): Promise<{ file: ClusterFile; isNew: boolean }> {
   const own = path.join(folder, clusterFileName);
   // Compose publishes its ports elsewhere, so `--port` is not part of its configuration.
-  const layout = ['cluster', 'nodes', 'machines', 'namespace', 'encrypt', ...(name === 'compose' ? [] : ['port'])];
+  const layout = [
+    'cluster',
+    'nodes',
+    'machines',
+    'regions',
+    'namespace',
+    'encrypt',
+    ...(name === 'compose' ? [] : ['port']),
+  ];
   const given = layout.find((option) => option in options);
   if (existsSync(own)) {
     if (given === undefined) return { file: new ClusterFile(own), isNew: false };

@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { nodeExitCodes } from '../../../node/runtime/exit-codes.ts';
 import { clusterFileName } from '../../config/cluster-file.ts';
-import { zoneOf } from '../../wire/placement/placement.ts';
+import { regionField, zoneOf } from '../../wire/placement/domains.ts';
 import type { Member } from '../../wire/placement/view.ts';
 import { InputError } from '../exit-codes.ts';
 import { configurationText, type Content } from '../local/configuration-text.ts';
@@ -19,13 +19,19 @@ export const systemd: Target = {
   dataDirectory: stateFolder,
 
   /** Each machine is a zone, which keeps the replicas of a partition apart. */
-  nodes(_cluster, count, { machines = ['127.0.0.1'], port = defaultPort }) {
+  nodes(_cluster, count, { machines = ['127.0.0.1'], regions, port = defaultPort }) {
+    if (regions !== undefined && regions.length !== machines.length)
+      throw new InputError(
+        `--regions needs one name for each of --machines: ${machines.length}, not ${regions.length}.`,
+        'usage',
+      );
     if (count % machines.length !== 0)
       throw new InputError(`${count} nodes cannot be spread evenly over ${machines.length} machines.`, 'usage');
     return Array.from({ length: count }, (_, at) => ({
       id: `n${at + 1}`,
       url: `wss://${machines[at % machines.length]}:${port + Math.floor(at / machines.length)}`,
       zone: `machine-${(at % machines.length) + 1}`,
+      ...regionField(regions?.[at % machines.length]),
     }));
   },
 

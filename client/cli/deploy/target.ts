@@ -10,6 +10,7 @@ export interface DeployOptions {
   readonly cluster?: string;
   readonly nodes?: number;
   readonly machines?: readonly string[];
+  readonly regions?: readonly string[];
   readonly port?: number;
   readonly namespace?: string;
   readonly image?: string;
@@ -21,6 +22,7 @@ export interface NodeEntry {
   readonly id: string;
   readonly url: string;
   readonly zone?: string;
+  readonly region?: string;
 }
 
 export interface Deployment {

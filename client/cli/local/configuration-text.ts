@@ -13,11 +13,12 @@ export function contentOf(file: ClusterFile): Content {
   const content = file.document.content as Content;
   const view = changedViewIn(file.dataDirectory, file.cluster);
   if (view === null) return content;
-  const nodes = stayingIn(view).map(({ id, url, weight, zone }) => ({
+  const nodes = stayingIn(view).map(({ id, url, weight, zone, region }) => ({
     id,
     url,
     ...(weight !== 1 && { weight }),
     ...(zone && { zone }),
+    ...(region && { region }),
   }));
   return { ...content, nodes, replicationFactor: view.replicationFactor };
 }

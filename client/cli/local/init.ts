@@ -74,6 +74,16 @@ function machinesIn(text: string, earlier: readonly string[] = []): string[] {
   throw new InputError(`--machines names ${twice} twice. For several nodes on each machine, pass --nodes.`, 'usage');
 }
 
+function regionsIn(text: string, earlier: readonly string[] = []): string[] {
+  const regionName = matching(
+    '--regions',
+    /^[a-z0-9][a-z0-9-]{0,63}$/,
+    'names of up to 64 letters, digits and hyphens',
+  );
+  const names = text.toLowerCase().trim();
+  return [...earlier, ...names.split(/[\s,;]+/).map(regionName)];
+}
+
 export function registerInit(program: Command, terminal: Terminal): void {
   program
     .command('init')
@@ -86,6 +96,7 @@ export function registerInit(program: Command, terminal: Terminal): void {
     .option('--out <folder>', 'with --for: where to write them (default: deploy/<target>)')
     .option('--cluster <name>', 'with --for: the name of a new cluster (default: that of this project’s)', clusterName)
     .option('--machines <hosts>', 'for systemd: the machines, over which the nodes are spread evenly', machinesIn)
+    .option('--regions <names>', 'for systemd: the region of each machine, in the same order', regionsIn)
     .option('--port <number>', 'with --for: the first port on each machine (default: 7101)', portNumber)
     .option('--namespace <name>', 'for kubernetes: the namespace (default: default)', namespaceName)
     .option('--image <name>', 'for kubernetes: the image to build and run', imageName)

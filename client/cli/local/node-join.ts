@@ -22,7 +22,7 @@ import {
 import { whyRemoved } from '../../wire/placement/full-view.ts';
 import { checkChange } from '../cluster/change-checks.ts';
 import { untilComplete } from '../connection.ts';
-import { describePlan, planAsJson } from '../output/change-text.ts';
+import { describePlan, planAsJson, withSchemeOf } from '../output/change-text.ts';
 import { InputError } from '../exit-codes.ts';
 import { followChange } from '../cluster/follow-change.ts';
 import { shellCode, spawnNode, type NodeOptions } from './node-process.ts';
@@ -35,6 +35,7 @@ const connectTimeoutMs = 3_000;
 export interface JoinOptions extends NodeOptions {
   readonly weight?: number;
   readonly zone?: string;
+  readonly region?: string;
   readonly replicas?: number;
   /** False skips the test of `url` before the node joins. */
   readonly urlCheck?: boolean;
@@ -126,7 +127,8 @@ export async function join(options: JoinOptions, directory: string, terminal: Te
   if (url === undefined) {
     throw new InputError('--join needs the address at which the others reach this node: --url ws://host:port', 'usage');
   }
-  const joining = { id, url, weight: options.weight ?? named?.weight, zone: options.zone ?? named?.zone };
+  const region = (options.region ?? named?.region)?.toLowerCase();
+  const joining = { id, url, weight: options.weight ?? named?.weight, zone: options.zone ?? named?.zone, region };
   const vet = async (): Promise<void> => {
     const wasThere = existsSync(directory);
     const code = shellCode(await spawnNode({ ...options, url, vet: true }).ended);
@@ -157,12 +159,18 @@ export async function join(options: JoinOptions, directory: string, terminal: Te
     }
     const rejection = whyCannotJoin(joining, view, directory);
     if (rejection !== null) {
-      terminal.note(`node ${id} did not start, and nothing was changed: ${rejection}`);
+      const seeds = (options.join ?? []).map((seed) => ({ url: seed }));
+      terminal.note(`node ${id} did not start, and nothing was changed: ${withSchemeOf(seeds, rejection)}`);
       throw new NotStarted(nodeExitCodes.directory);
     }
     await checkEncryption(db, config);
     await vetUrl(view);
-    if (!view.members.some((member) => member.id === id)) return { join: [joining], replicas };
+    const known = view.members.find((member) => member.id === id);
+    if (known === undefined) return { join: [joining], replicas };
+    if (region !== undefined && region !== known.region) {
+      const text = `${id} keeps its region (${known.region ?? 'none'}). To change it: dtp change --region ${id}=${region}`;
+      reporterFor(terminal, json)('region-kept', { id, region: known.region ?? null }, text);
+    }
     await vet();
     return null;
   };

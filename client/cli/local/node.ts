@@ -59,6 +59,7 @@ export function registerNode(program: Command, terminal: Terminal, finish: (code
     .option('--join <urls>', 'one or more members of the cluster to join', (text) => addressesIn(text).map(addressFor('--join')))
     .option('--weight <number>', 'with --join: its share of the partitions, relative to the others (default: 1)', numberFor('--weight'))
     .option('--zone <name>', 'with --join: its zone')
+    .option('--region <name>', 'with --join: its region')
     .option('--replicas <number>', 'with --join: the new number of replicas of each key', numberFor('--replicas'))
     .option('--no-url-check', 'with --join: do not test whether --url leads to this node')
     .option('--json', 'log as JSON also on a terminal')
@@ -76,14 +77,14 @@ function directoryOf({ id, config, dataDirectory }: JoinOptions): string {
 async function begin(given: JoinOptions, terminal: Terminal): Promise<number> {
   if ([given.url ?? '', ...given.join ?? []].some(isTlsUrl) && tlsOf(given) === undefined) throw new InputError(settingsWanted, 'usage');
   const options = { ...given, ...(given.url !== undefined && { url: withScheme(given.url, false) }) };
-  const { id, weight, zone, replicas } = options;
+  const { id, weight, zone, region, replicas } = options;
   if (options.join === undefined) {
-    if ((weight ?? zone ?? replicas) === undefined) return runNode(options, terminal, null);
-    throw new InputError('--weight, --zone and --replicas require --join. For an existing member, use dtp change', 'usage');
+    if ((weight ?? zone ?? region ?? replicas) === undefined) return runNode(options, terminal, null);
+    throw new InputError('--weight, --zone, --region and --replicas require --join. For an existing member, use dtp change', 'usage');
   }
   // As in a configuration, which may name them some day.
-  const odd = [id, zone ?? id].find((name) => !/^[a-z0-9][a-z0-9-]*$/i.test(name));
-  if (odd !== undefined) throw new InputError('Ids and zones consist of letters, digits and hyphens and can’t start with a hyphen; '
+  const odd = [id, zone ?? id, region ?? id].find((name) => !/^[a-z0-9][a-z0-9-]*$/i.test(name));
+  if (odd !== undefined) throw new InputError('Ids, regions and zones consist of letters, digits and hyphens and can’t start with a hyphen; '
     + `"${odd}" is invalid.`, 'usage');
   const directory = directoryOf(options);
   try {

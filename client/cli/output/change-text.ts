@@ -1,6 +1,7 @@
 /** Formats the plan and the progress of a membership change. */
 import type { ChangePlan, NodeStatus } from '../../index.ts';
 import { shapeOf, type Shape } from '../../wire/placement/full-view.ts';
+import { isTlsUrl } from '../../wire/transport/scheme.ts';
 import { size, table, wrap, type Look } from './terminal.ts';
 
 /** `nodes` is the nodes' status, from which the data size is estimated. */
@@ -10,7 +11,7 @@ export function describePlan(plan: ChangePlan, nodes: readonly NodeStatus[], loo
   const about = (count: number): string =>
     count === 0 || bytes(count) === null ? '' : `, about ${size(bytes(count) ?? 0)}`;
   const lines = [
-    ...differences(plan),
+    ...differences(plan).map((line) => withSchemeOf(nodes, line)),
     ...plan.remarks.map((remark) => look.paint('yellow', wrap(remark, look.columns))),
   ];
   if (!('goal' in proposal)) {
@@ -42,6 +43,11 @@ export function describePlan(plan: ChangePlan, nodes: readonly NodeStatus[], loo
     '',
     `${partitions} of ${view.partitions} partitions move; ${copied}.`,
   ];
+}
+
+/** Views store every address with `ws://`. Text shows the scheme with which the nodes are reached. */
+export function withSchemeOf(nodes: readonly Pick<NodeStatus, 'url'>[], text: string): string {
+  return nodes.some(({ url }) => isTlsUrl(url)) ? text.replaceAll('ws://', 'wss://') : text;
 }
 
 /** The plan as JSON. `bytes` are estimates, or null if unknown. */
@@ -81,14 +87,15 @@ function differences({ view, shape, proposal }: ChangePlan): string[] {
   return [
     ...dead.map((id) => `${id} is removed as dead, permanently: it can never come back with its data or its id.`),
     ...leavers.map(({ id }) => `${id} leaves; its id is never used again.`),
-    ...shape.members.flatMap(({ id, url, weight, zone }) => {
+    ...shape.members.flatMap(({ id, url, weight, zone, region }) => {
       const known = view.members.find((member) => member.id === id);
-      if (known === undefined) return [`${id} joins at ${url}.`];
+      if (known === undefined) return [`${id} joins at ${url}${region === undefined ? '' : `, in region ${region}`}.`];
       const stays = known.state === 'leaving' ? [`${id} stays.`] : [];
       return [
         ...stays,
         ...change(`Weight of ${id}`, known.weight, weight),
         ...change(`Zone of ${id}`, known.zone, zone),
+        ...change(`Region of ${id}`, known.region, region),
       ];
     }),
     ...change('Replicas of each key', before.replicationFactor, shape.replicationFactor),

@@ -2,12 +2,15 @@
 import { upgradeIn } from '../../index.ts';
 import type { NodeRelease, NodeStatus } from '../../index.ts';
 import { newestOf } from '../../admin/status.ts';
-import { diagnose, failuresTolerated, type ClusterState } from '../../diagnosis/diagnose.ts';
+import { diagnose, failuresTolerated, survivalIn, type ClusterState } from '../../diagnosis/diagnose.ts';
 import { describeHealing, describeTolerance } from '../../diagnosis/healing.ts';
 import { describeEncryption } from '../../diagnosis/encryption-text.ts';
 import { describeHistory } from '../../diagnosis/history-text.ts';
 import { cell, dig, diskFaultOf, isRefusing } from '../../diagnosis/node-text.ts';
 import { describeBackup } from '../../diagnosis/notices.ts';
+import { describeSurvival } from '../../diagnosis/survival.ts';
+import { hasRegions, membersBy } from '../../wire/placement/domains.ts';
+import type { Member } from '../../wire/placement/view.ts';
 import { formatKey } from '../data/keys.ts';
 import { duration } from './duration.ts';
 import { table, widthOf, wrap, type Look } from './terminal.ts';
@@ -83,11 +86,18 @@ export function describeStatus(nodes: readonly NodeStatus[], look: Look, more: O
   if (answering.length > 0) lines.push('', ...rows(transactionColumns, answering));
   const facts = [describePlacement, describeHistory, describeEncryption, describeBackup].flatMap((describe) => describe(answering));
   lines.push(...facts.flatMap((line) => ['', wrap(line, look.columns)]));
-  const tolerance = more.groups === undefined || answering.length === 0 ? [] : [describeTolerance(failuresTolerated(nodes, more.groups))];
+  const tolerance = more.groups === undefined || answering.length === 0 ? [] : [
+    ...describeRegions(more.groups.view.members), describeTolerance(failuresTolerated(nodes, more.groups)), ...describeSurvival(survivalIn(nodes, more.groups)),
+  ];
   const healing = [...tolerance, ...describeHealing(nodes)];
   if (healing.length > 0) lines.push('', ...healing.map((line) => wrap(line, look.columns)));
   const said = diagnose({ nodes, formatKey, ...more }).flatMap(({ details }) => details);
   return said.length === 0 ? lines : [...lines, '', ...said.map((line) => look.paint('yellow', wrap(line, look.columns)))];
+}
+
+function describeRegions(members: readonly Member[]): string[] {
+  const regions = Array.from(membersBy(members, ({ region }) => region ?? 'not set'), ([name, within]) => `${name} (${within.map(({ id }) => id).join(', ')})`);
+  return hasRegions(members) ? [`Regions: ${regions.join(', ')}`] : [];
 }
 
 const placements = { ring: 'on the ring', chain: 'chained, as many replica groups as nodes', proposed: 'not settled yet' } as const;

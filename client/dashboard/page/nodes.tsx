@@ -16,7 +16,12 @@ export function Nodes({ overview: { availability, nodes } }: { overview: Overvie
               <i class={`swatch color-${index % 8}`} />
               {node.id}
               <small>
-                {[node.url.replace(/^wss?:\/\/|\.invalid$/g, ''), node.zone && `zone ${node.zone}`, node.version]
+                {[
+                  node.url.replace(/^wss?:\/\/|\.invalid$/g, ''),
+                  node.region && `region ${node.region}`,
+                  node.zone && `zone ${node.zone}`,
+                  node.version,
+                ]
                   .filter(Boolean)
                   .join(' · ')}
               </small>
@@ -38,11 +43,11 @@ export function Nodes({ overview: { availability, nodes } }: { overview: Overvie
   );
 }
 
-export function Healing({ overview: { tolerance, healing } }: { overview: Overview }): VNode {
+export function Healing({ overview: { tolerance, survival, healing } }: { overview: Overview }): VNode {
   return (
     <section class="healing" aria-label="Self-healing">
       <b>{tolerance}</b>
-      {healing.map((line) => (
+      {[...survival, ...healing].map((line) => (
         <p>{line}</p>
       ))}
     </section>

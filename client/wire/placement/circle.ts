@@ -1,5 +1,5 @@
 /** The circular node order of the `chain` placement, in which each node forms a replica group with its successors. */
-import { zoneOf } from './placement.ts';
+import { hasRegions, membersBy, Spread, zoneOf } from './domains.ts';
 import type { Member } from './view.ts';
 
 /** A chain requires equal weights: all replicas of a heavy node's partitions would fall on its successors. */
@@ -13,8 +13,14 @@ export function arcsOf(circle: readonly Member[], size: number): Member[][] {
   return circle.map((_, first) => twice.slice(first, first + size));
 }
 
-/** Counts the groups that span fewer zones than they could. */
-export function zoneFaults(circle: readonly Member[], size: number): number {
+/** Counts the groups that are spread over regions and zones less well than they could be. */
+export function spreadFaults(circle: readonly Member[], size: number): number {
+  if (hasRegions(circle)) {
+    const spread = new Spread(circle);
+    const least = spread.leastOverlap(size);
+    return arcsOf(circle, size).filter((group) => spread.overlapOf(group.map(({ id }) => id)) > least).length;
+  }
+  // Without regions only the number of zones counts, so that such clusters keep their placement.
   const zones = zoneCount(circle);
   return zones === circle.length
     ? 0
@@ -25,13 +31,15 @@ function zoneCount(members: readonly Member[]): number {
   return new Set(members.map(zoneOf)).size;
 }
 
-/**
- * Deals the nodes, zone by zone, into as many laps as the largest zone has nodes, which keeps nodes of one zone far
- * apart.
- */
+/** Keeps the nodes of one region far apart, and within a region those of one zone. */
 export function circleOf(members: readonly Member[]): Member[] {
-  const zones = [...new Set(members.map(zoneOf))].map((zone) => members.filter((member) => zoneOf(member) === zone));
-  const dealt = zones.sort((a, b) => b.length - a.length).flat();
-  const laps = Math.max(...zones.map(({ length }) => length));
+  const regions = [...membersBy(members, ({ region }) => region).values()];
+  return deal(regions.map((region) => deal([...membersBy(region, zoneOf).values()])));
+}
+
+/** Deals the nodes, domain by domain, into as many laps as the largest domain has nodes. */
+function deal(domains: readonly Member[][]): Member[] {
+  const dealt = domains.toSorted((a, b) => b.length - a.length).flat();
+  const laps = Math.max(...domains.map(({ length }) => length));
   return Array.from({ length: laps }, (_, lap) => dealt.filter((_member, i) => i % laps === lap)).flat();
 }

@@ -5,6 +5,7 @@
  * groups of every earlier view that is still needed, so a node may skip views, or have none, and catch up from the
  * newest alone.
  */
+import { regionField } from './domains.ts';
 import { limits } from '../limits.ts';
 import { Placement } from './placement.ts';
 import { reservedKey } from './reserved-keys.ts';
@@ -68,7 +69,7 @@ export interface Change {
   readonly healing?: { readonly returning: readonly string[] };
 }
 
-/** The replication factor, weights, zones and placement are the goal's; `replicas` is the current placement. */
+/** The replication factor, weights, zones, regions and placement are the goal's; `replicas` is the current placement. */
 export interface FullView extends View {
   readonly members: readonly FullMember[];
   readonly replicas: Replicas;
@@ -137,8 +138,8 @@ export function groupBefore(after: readonly string[], { added, removed }: Move):
   return [...after.filter((id) => id !== added), ...(removed === null ? [] : [removed])];
 }
 
-export function plainMember({ id, url, weight, zone }: Member): Member {
-  return { id, url, weight, zone };
+export function plainMember({ id, url, weight, zone, region }: Member): Member {
+  return { id, url, weight, zone, ...regionField(region) };
 }
 
 /** Whether the cluster counts on this member. */

@@ -17,6 +17,7 @@
  */
 import { hash } from 'node:crypto';
 import HashRing from 'hashring';
+import { Spread } from './domains.ts';
 import { familyOf } from './families.ts';
 import type { Key } from '../messages/transaction.ts';
 import type { Member, Replicas, View } from './view.ts';
@@ -146,12 +147,31 @@ function coordinatorsIn({ members }: View, groups: readonly (readonly string[])[
   return shared.map(({ ids }) => ids);
 }
 
-function placeAll(view: View): string[][] {
+function ringOf(view: View): HashRing {
   const servers: Record<string, { vnodes: number }> = {};
   for (const member of view.members) servers[member.id] = { vnodes: Math.round(vnodesPerWeight * member.weight) };
   // The library ignores a server's `vnodes` if they equal its default count, so the default is 0. The one-shot MD5 is faster than its own.
-  const ring = new HashRing(servers, (text) => hash('md5', text, 'buffer'), { 'vnode count': 0 });
+  return new HashRing(servers, (text) => hash('md5', text, 'buffer'), { 'vnode count': 0 });
+}
 
+/**
+ * The ring's groups when they are spread over regions, by partition and in coordinator order. A view must list them: the ring of a view
+ * without a list ignores regions, as released clients do.
+ */
+export function ringOverRegions(view: View): (readonly string[])[] {
+  const { members, partitions, replicationFactor: size } = view;
+  const ring = ringOf(view);
+  const domains = new Spread(members);
+  const least = domains.leastOverlap(size);
+  const groupAt = (point: string, count: number): string[] => {
+    const group = domains.choose(ring.range(point, Math.min(count, members.length)), size);
+    return count >= members.length || domains.overlapOf(group) === least ? group : groupAt(point, 2 * count);
+  };
+  return coordinatorsIn(view, Array.from({ length: partitions }, (_, partition) => groupAt(`partition-${partition}`, 2 * size)));
+}
+
+function placeAll(view: View): string[][] {
+  const ring = ringOf(view);
   const size = Math.min(view.replicationFactor, view.members.length);
   const zones = zonesOf(view.members);
   const groups: string[][] = [];
@@ -163,7 +183,7 @@ function placeAll(view: View): string[][] {
 }
 
 /** A node without one is a zone of its own. */
-export function zoneOf({ id, zone }: Member): string {
+function zoneOf({ id, zone }: Member): string {
   return zone === null ? `node ${id}` : `zone ${zone}`;
 }
 

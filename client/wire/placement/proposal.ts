@@ -2,6 +2,7 @@
  * Operator proposals, and the next view that results from one. A proposal sets the target placement; only the rebalance
  * coordinator changes the current placement (node/moves/next-view.ts).
  */
+import { hasRegions, regionField } from './domains.ts';
 import { DtpError } from '../errors.ts';
 import { encodeView } from './full-view-codec.ts';
 import {
@@ -22,8 +23,8 @@ import { validateView } from './view-check.ts';
 export type Proposal = GoalProposal | AddressProposal;
 
 /**
- * Members missing from the goal leave, and new ones join. For remaining members the goal sets weight and zone, but not
- * the address.
+ * Members missing from the goal leave, and new ones join. For remaining members the goal sets weight, zone and region,
+ * but not the address.
  */
 export interface GoalProposal {
   /** `proposedAt` of the base view. Another proposal invalidates it; the rebalance coordinator's steps do not. */
@@ -33,6 +34,8 @@ export interface GoalProposal {
   readonly dead?: readonly string[];
   /** True if this proposal aborts the change in progress. */
   readonly isReturn?: boolean;
+  /** Required if the cluster has regions. Clients before 0.4.0 omit it, and their goals would remove all regions. */
+  readonly knowsRegions?: boolean;
 }
 
 export interface AddressProposal {
@@ -85,7 +88,19 @@ function withAddress(view: FullView, { id, url }: AddressProposal): FullView {
   return { ...view, members: view.members.map((each) => (each === member ? { ...kept, url, formerUrls } : each)) };
 }
 
-function withGoal(view: FullView, { goal: proposed, dead: proposedDead, isReturn }: GoalProposal): FullView {
+/** Includes the regions that an abort would bring back. */
+export function usesRegions({ members, change }: FullView): boolean {
+  return hasRegions(members) || hasRegions(change?.from.members ?? []);
+}
+
+function withGoal(
+  view: FullView,
+  { goal: proposed, dead: proposedDead, isReturn, knowsRegions }: GoalProposal,
+): FullView {
+  if (knowsRegions !== true && usesRegions(view))
+    throw refused(
+      'The cluster has regions, which this client would remove. Use version 0.4.0 or later for the change.',
+    );
   const goal = checkedGoal(view, proposed);
   const dead = new Set<unknown>(Array.isArray(proposedDead) ? proposedDead : []);
   if (isReturn === true && view.change === null) throw refused('No change is under way.');
@@ -104,9 +119,10 @@ function withGoal(view: FullView, { goal: proposed, dead: proposedDead, isReturn
     }
     if (known === undefined) return { ...member, state: 'joining', disk: null, formerUrls: [] };
     return {
-      ...known,
+      ...without(known, 'region'),
       weight: member.weight,
       zone: member.zone,
+      ...regionField(member.region),
       state: known.state === 'leaving' ? 'in' : known.state,
     };
   });

@@ -5,7 +5,7 @@
  */
 import { without } from '../without.ts';
 import { groupsIn, listOf, shapeOf, type FullView, type Goal } from './full-view.ts';
-import { zoneOf } from './placement.ts';
+import { Spread } from './domains.ts';
 import type { Member } from './view.ts';
 
 type Ids = readonly string[];
@@ -30,7 +30,7 @@ export function withStandIns(view: FullView, home: Goal, roomOf: (id: string) =>
   if (out.size === 0) return home;
   const current = groupsIn(view);
   const planned = groupsIn(view.change?.to ?? view);
-  const zones = new Map(home.members.map((member) => [member.id, zoneOf(member)]));
+  const spread = new Spread(home.members);
   const holds = (id: string, partition: number): boolean => (current[partition] as Ids).includes(id);
   const mayStay = (id: string, partition: number): boolean =>
     !out.has(id) || (out.get(id) === 'paused' && holds(id, partition));
@@ -41,16 +41,16 @@ export function withStandIns(view: FullView, home: Goal, roomOf: (id: string) =>
     if (!holds(id, partition)) countsOf(id).room--;
   };
 
-  /** Another zone matters most, then a copy that exists or has begun, then an even load. */
+  /** Another region matters most, then another zone, then a copy that exists or has begun, then an even load. */
   const bestFor = (group: Ids, partition: number): Member | undefined => {
-    const sameZone = ({ id }: Member): number => group.filter((other) => zones.get(other) === zones.get(id)).length;
+    const overlap = ({ id }: Member): number => spread.addedBy(id, group);
     const work = ({ id }: Member): number => (holds(id, partition) ? 0 : planned[partition]?.includes(id) ? 1 : 2);
     const load = ({ id, weight }: Member): number => countsOf(id).load / weight;
     let best: Member | undefined;
     for (const each of home.members) {
       const { id } = each;
       if (group.includes(id) || !mayStay(id, partition) || (countsOf(id).room < 1 && !holds(id, partition))) continue;
-      if (!best || (sameZone(each) - sameZone(best) || work(each) - work(best) || load(each) - load(best)) < 0)
+      if (!best || (overlap(each) - overlap(best) || work(each) - work(best) || load(each) - load(best)) < 0)
         best = each;
     }
     return best;

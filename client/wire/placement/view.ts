@@ -35,6 +35,8 @@ export interface Member {
   readonly weight: number;
   /** Replicas of a partition are put in distinct zones while there are enough of them. */
   readonly zone: string | null;
+  /** In lower case. Replicas are spread over regions first, and then over the zones of each. */
+  readonly region?: string;
 }
 
 /** As programs of the first release see it. */

@@ -10,7 +10,7 @@ const orders = {
   abort: 'abort the change in progress',
   placement: 'change the placement',
   weight: 'change a weight',
-  zones: 'change the zones',
+  zones: 'change the zones and regions',
   'replace-empty': 'give another address and an empty disk to',
   dead: 'remove as dead',
 } as const;

@@ -17,6 +17,9 @@ export interface ClusterShape {
   readonly nodes: number;
   readonly replicationFactor: number;
   readonly partitions: number;
+  /** Of the initial members, by ID. */
+  readonly regions?: Readonly<Record<string, string>> | undefined;
+  readonly zones?: Readonly<Record<string, string>> | undefined;
   readonly timing: Partial<Timing>;
   readonly store: Partial<StoreSettings>;
   /** As configured by default, unless told. */

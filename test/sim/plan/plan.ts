@@ -126,7 +126,7 @@ function drawForKeys({ seed, workload, faults: classes, protocols: named, releas
     ...(hasChanges || heals ? drawBriskConditions : drawConditions)(random.fork('conditions'), machineIds(drawn)),
     ...drawSites(random.fork('sites'), machineIds(drawn)),
   };
-  const shape = { ...withPatience(drawn, conditions), releases: drawReleases(ofReleases, drawn.nodes, mixture) };
+  const shape = { ...withPatience(drawn, conditions), releases: drawReleases(ofReleases, drawn.nodes, mixture), ...(mixture === 'present' && drawRegions(random.fork('regions'), drawn)) };
   const usual = Object.hasOwn(layerWorkloads, name) && name !== 'loads' ? durationWithLeasesMs : durationMs;
   const { least, most } = heals ? durationWithHealingMs : hasChanges ? durationWithChangesMs : usual;
   const lengthMs = Math.round((heals ? Math.sqrt(slownessOf(conditions)) : slownessOf(conditions)) * least * (most / least) ** random.fork('duration').float());
@@ -157,6 +157,18 @@ function withPatience(shape: ClusterShape, conditions: Conditions): ClusterShape
   return {
     ...shape,
     timing: { ...shape.timing, heartbeatIntervalMs: heartbeatMs, recoveryDelayMs: Math.max(recoveryDelayMs, 3 * heartbeatMs), prepareTimeoutMs: Math.max(prepareTimeoutMs, Math.ceil(2 * latencyMs)) },
+  };
+}
+
+/** Regions of equal size keep the chain, and random ones mostly need the ring. */
+function drawRegions(random: Random, shape: ClusterShape): Pick<ClusterShape, 'regions' | 'zones'> {
+  if (!random.chance(0.25)) return {};
+  const names = ['eu', 'us', 'asia', 'africa'].slice(0, random.pick([2, 3, 3, 4]));
+  const isEven = random.chance(0.5);
+  const ids = machineIds(shape).slice(0, shape.nodes).filter(() => isEven || random.chance(0.9));
+  return {
+    regions: Object.fromEntries(ids.map((id, at) => [id, isEven ? names[at % names.length] as string : random.pick(names)])),
+    ...(random.chance(0.5) && { zones: Object.fromEntries(ids.map((id) => [id, random.pick(['a', 'b'])])) }),
   };
 }
 

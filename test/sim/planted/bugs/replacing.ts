@@ -31,8 +31,8 @@ export const replacingBugs: readonly PlantedBug[] = [
   }),
   bug('stand-in-ignores-zones', 'A stand-in is chosen without regard to zones.', {
     module: standIns,
-    find: '$zones.get($other) === $zones.get($id)',
-    replace: 'false',
+    find: '$spread.addedBy($id, $group)',
+    replace: '0',
   }),
   bug('one-voter-evacuates', 'One member that misses another is enough to evacuate it.', {
     module: nextStep,
