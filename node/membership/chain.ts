@@ -8,13 +8,26 @@
  */
 import { hasRegions } from '../../client/wire/placement/domains.ts';
 import { arcsOf, circleOf, hasEqualWeights, spreadFaults } from '../../client/wire/placement/circle.ts';
-import { listOf } from '../../client/wire/placement/full-view.ts';
+import { limits } from '../../client/wire/limits.ts';
+import { encodeView } from '../../client/wire/placement/full-view-codec.ts';
+import { fullViewOf, listOf } from '../../client/wire/placement/full-view.ts';
 import { primariesOnRing, ringOverRegions } from '../../client/wire/placement/placement.ts';
 import type { Member, Replicas, View } from '../../client/wire/placement/view.ts';
+import { StoreError } from '../store/store-error.ts';
 
-/** The list that a new cluster proposes; null if it uses the ring that clients compute. */
+/** The first view travels in the handshake, beside a few names. */
+const firstViewBytesMax = limits.greetingBytesMax - 2_048;
+
+/** The list that a new cluster proposes; null if it uses the ring that clients compute. Throws StoreError. */
 export function firstListOf(view: View): Replicas | null {
-  return listsRing(view) ? listOf(view.members, ringOverRegions(view)) : chainOf(view);
+  if (!listsRing(view)) return chainOf(view);
+  const replicas = listOf(view.members, ringOverRegions(view));
+  if (encodeView(fullViewOf({ ...view, replicas })).length <= firstViewBytesMax) return replicas;
+  throw new StoreError(
+    'other-placement',
+    `the placement of ${view.partitions} partitions over these regions is too large for a new cluster. ` +
+      'Configure fewer partitions, or start without regions and then set them with dtp change --region.',
+  );
 }
 
 /** The view of a configuration, with the list that was proposed or stored for it. */

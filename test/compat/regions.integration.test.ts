@@ -58,6 +58,12 @@ it('real nodes with regions serve a client of 0.3.0, which cannot remove the reg
   const metrics = await (await fetch(`${cluster.node('n2').url.replace('ws', 'http')}/metrics`)).text();
   expect(metrics).toMatch(/^dtp_node_info\S+region="eu"[^]*^dtp_survives_loss\S+kind="region"\S* 1$/m);
 
+  expect(await cluster.dtp('checkpoint', 'point', '--node', 'n2')).toMatchObject({ code: 0 });
+  await cluster.node('n2').stop();
+  expect(await cluster.dtp('restore', '--node', 'n2', '--from', 'point')).toMatchObject({ code: 0 });
+  await cluster.node('n2').start();
+  await untilWhole(db);
+
   await (await Machine.joining(cluster, 'n5', cluster.node('n1'), '--region', 'US')).start();
   await db.waitForChange();
   expect(await cluster.dtp('change', '--region', 'n1,n2=Europe', '--write-config')).toMatchObject({ code: 0 });

@@ -19,11 +19,15 @@ it('systemd: no machine gets two replicas of a partition, or a key of another ma
     'A.example, b.example,[2001:db8::1],d',
     '--nodes',
     '12',
+    '--regions',
+    'EU, us,asia,africa',
   );
   expect(warnings).toEqual([]);
   const machine = 'deploy/systemd/machines/b.example';
   const { view, login } = configOf(new ClusterFile(project.path(machine, 'cluster.config.json')));
   expect(login).toBe('required');
+  const inEurope = view.members.filter(({ region }) => region === 'eu');
+  expect(inEurope.map(({ id }) => id)).toEqual(['n1', 'n5', 'n9']);
   const hosts = new Map(view.members.map(({ id, url }) => [id, new URL(url).hostname]));
   for (const placement of [new Placement(view), new Placement({ ...view, replicas: chainOf(view)! })]) {
     const spread = (partition: number) => new Set(placement.groupOf(partition).map((id) => hosts.get(id))).size;

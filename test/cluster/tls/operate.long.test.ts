@@ -95,6 +95,7 @@ it('machines join and are replaced with nothing but the configuration and their 
   expect((await first.ended).code).toBe(73);
   await second.start();
   expect(await replaced).toContain(`dtp node --join ${founder.url}`);
+  expect(await replaced).not.toContain('ws://');
   await untilInPlace(db, ['n1', 'n2'], 2);
   const asUser = ['--nodes', second.url, '--tls-certificate', 'certs/user.Jörg_Müller.pem'];
   expect(await succeed(cluster, 'get', '--string', 'greeting', ...asUser)).toBe('hello\n');

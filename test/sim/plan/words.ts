@@ -29,7 +29,7 @@ export function classesInWords({ injections }: Plan): string {
 
 /** All of it, a line each. */
 export function planInWords(plan: Plan): string[] {
-  return [shapeInWords(plan), `settings: ${JSON.stringify({ ...plan.shape.timing, ...plan.shape.store, ...plan.shape.history, ...plan.shape.healing, ...plan.shape.sizes })}`, `conditions: ${JSON.stringify(plan.conditions)}`, ...releasesInWords(plan), ...encryptionInWords(plan), ...reachInWords(plan), ...routingInWords(plan), ...cachesInWords(plan), ...readersInWords(plan), ...plan.injections.map(injectionInWords)];
+  return [shapeInWords(plan), `settings: ${JSON.stringify({ ...plan.shape.timing, ...plan.shape.store, ...plan.shape.history, ...plan.shape.healing, ...plan.shape.sizes, regions: plan.shape.regions, zones: plan.shape.zones })}`, `conditions: ${JSON.stringify(plan.conditions)}`, ...releasesInWords(plan), ...encryptionInWords(plan), ...reachInWords(plan), ...routingInWords(plan), ...cachesInWords(plan), ...readersInWords(plan), ...plan.injections.map(injectionInWords)];
 }
 
 function releasesInWords({ shape: { nodes, releases } }: Plan): string[] {

@@ -89,8 +89,12 @@ it('the command, the client and the node each refuse regions below feature level
   }));
 
 it('a new cluster with regions refuses a node of level 3', () =>
-  operate({ ...shapeOf('eu us asia'), releases, missing: 'n2' }, async ({ db }) => {
-    expect(JSON.stringify(await db.status())).toContain('regions need feature level 4, and the program of node n3');
+  operate({ ...shapeOf('eu us asia eu'), releases, missing: 'n4' }, async ({ db }) => {
+    expect((await db.status())[0]?.['peers']).toMatchObject([
+      { id: 'n2', up: true },
+      { id: 'n3', up: false },
+      { id: 'n4' },
+    ]);
   }));
 
 it('simulate checks its regions', async () => {
