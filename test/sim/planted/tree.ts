@@ -87,6 +87,8 @@ export class Tree {
     }
     copyFileSync(path.join(project, 'package.json'), path.join(this.directory, 'package.json'));
     symlinkSync(path.join(project, 'node_modules'), path.join(this.directory, 'node_modules'), 'dir');
+    // `open` loads the embedded node from the bundles, which have no planted bugs.
+    symlinkSync(path.join(project, 'dist'), path.join(this.directory, 'dist'), 'dir');
     for (const [module, sources] of variants) this.compile(module, withSwitches(readModule(module), sources, this.actsAtLoad));
   }
 
