@@ -331,6 +331,7 @@ export class Dispatch implements PeerListener {
     const refusal =
       refusalOf(message, this.#options.topology.partitionOf) ??
       this.#parts.rangeGuard.refusalOf(message) ??
+      this.#parts.holdGuard.refusalOf(message) ??
       this.#parts.ledgerService.refusalOf(message) ??
       this.#parts.loading.refusalOf(message);
     if (refusal === null) (this.#fromClients[message[0]] as Handler<Caller>)(client, message);

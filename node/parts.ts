@@ -53,6 +53,7 @@ import { ClientRanges } from './ranges/client-ranges.ts';
 import { Confirmations } from './ranges/confirmations.ts';
 import { rangePartsOf, type RangeParts } from './ranges/parts.ts';
 import { ClusterTimeline } from './reserved/cluster-timeline.ts';
+import { HoldGuard } from './reserved/hold-guard.ts';
 import { Notices } from './reserved/notices.ts';
 import { OwnCommits } from './reserved/own-commits.ts';
 import type { Runtime } from './runtime/runtime.ts';
@@ -115,6 +116,7 @@ export interface Parts extends RangeParts, AccessParts, BackupParts {
   readonly clockReadings: ClockReadings;
   readonly placement: PlacementAgreement;
   readonly notices: Notices;
+  readonly holdGuard: HoldGuard;
   readonly timeline: ClusterTimeline;
   readonly views: ViewAdoption;
   readonly rebalancer: RebalanceCoordinator;
@@ -363,7 +365,7 @@ function reservedOf(
   const access = accessOf({
     ...common, runtime, login, clients, views, levels, commits, reads, notices, ownCommits, requests, commitWaits: new CommitWaits(common),
   });
-  return { notices, timeline, requests, ...access };
+  return { notices, timeline, requests, holdGuard: new HoldGuard({ ...common, levels }), ...access };
 }
 
 /** Changes of members. */

@@ -163,7 +163,7 @@ async function fill(
         : `cluster "${cluster.name}" is not empty, and nothing was written. Start a new cluster, or restore keys with dtp restore-keys.`,
     );
   };
-  const tally = await reconcile(cluster, join(rowsToRestore(backup.rows()), dataOf(now)), {
+  const tally = await reconcile(cluster, join(rowsToRestore(backup.rows(), count), dataOf(now)), {
     now: now.at,
     repairs: ['missing'],
     onKey,

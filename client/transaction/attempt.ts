@@ -6,6 +6,7 @@ import type { Router } from '../connection/routing.ts';
 import { inspect } from '../inspect.ts';
 import { DtpError } from '../wire/errors.ts';
 import type { Results } from '../wire/messages/results.ts';
+import type { Order } from './footprint.ts';
 
 /**
  * All `write` hooks finish before the first `prepare` hook starts. A `write` hook completes the attempt's changes (index entries).
@@ -14,10 +15,10 @@ import type { Results } from '../wire/messages/results.ts';
 export type Stage = 'write' | 'prepare';
 
 export type Outcome =
-  /** `version` is undefined if the attempt neither read nor wrote a key. */
+  /** `version` is undefined if the attempt neither read nor wrote a key, or if recovery has released its hold. */
   | { readonly kind: 'committed'; readonly version: number | undefined; readonly results?: Results }
   /** Not committed. The function runs again, unless the deadline passes first. */
-  | { readonly kind: 'retry' }
+  | { readonly kind: 'retry'; readonly cause?: unknown }
   /** Not committed. The transaction rejects with `error`. */
   | { readonly kind: 'failed'; readonly error: unknown }
   /** The commit was sent and may take effect, even later. The transaction rejects with `error`. */
@@ -25,6 +26,13 @@ export type Outcome =
 
 export type BeforeCommit<Tx> = (tx: Tx) => void | PromiseLike<void>;
 export type AfterOutcome = (outcome: Outcome) => void | PromiseLike<void>;
+
+/** The attempt's commit takes or releases a hold. See layers/join/deciding-branch.ts. */
+export interface Holding {
+  readonly names: NonNullable<Order['hold']>;
+  /** Called when the keys are held. Nothing can commit before that. It never rejects. */
+  readonly decide?: () => Promise<Outcome>;
+}
 
 export interface AttemptOwner {
   readonly router: Router;
@@ -35,6 +43,10 @@ export interface AttemptOwner {
 export class Attempt<Tx> {
   /** 1 for the first run of the function. */
   readonly number: number;
+  /** @internal */
+  holding: Holding | undefined;
+  /** The commit was refused because of a hold that has lasted too long. @internal */
+  metHold = false;
   readonly #owner: AttemptOwner;
   /** Not typed by `Tx`: a subclass of the transaction must stay assignable to it. */
   readonly #before: Record<Stage, BeforeCommit<never>[]> = { write: [], prepare: [] };

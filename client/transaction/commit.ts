@@ -167,6 +167,7 @@ export class Commit implements Exchange {
     const waitsAfterMs = this.#committer.trace?.slowMs;
     if (waitsAfterMs !== undefined) message = addNames(message, { waitsAfterMs });
     if (this.#order.joinedRunMs !== undefined) message = addNames(message, { joinedRunMs: this.#order.joinedRunMs });
+    if (this.#order.hold !== undefined) message = addNames(message, this.#order.hold);
     return this.#order.wantsResults === true ? addNames(message, { results: true }) : message;
   }
 

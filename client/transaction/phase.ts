@@ -13,6 +13,8 @@ export type Phase =
   /** The hooks after the outcome run. `settle` ends the call with that outcome, and is null before a retry. */
   | { at: 'concluding'; settle: (() => void) | null }
   | { at: 'committing'; commit: Commit }
+  /** The keys are held, and another database decides. */
+  | { at: 'deciding' }
   /** The function threw, and the cluster checks whether its reads were consistent. */
   | { at: 'checking'; commit: Commit; thrown: unknown }
   /** The next attempt waits for a backoff or for its turn. */

@@ -31,7 +31,8 @@ import type { Transaction, TransactionParts } from './transaction.ts';
 import { joinedAttempts, TurnRequest } from './turn.ts';
 import { attemptWasAbandoned, boundCrossed, functionHasEnded, selfConflict, tooManyConflicts, wrongOperand } from './run-errors.ts';
 import { DtpError } from '../wire/errors.ts';
-import { fieldsOf } from '../wire/messages/fields.ts';
+import { levelOfHolds } from '../wire/placement/hold-range.ts';
+import { fieldsOf, namesOf } from '../wire/messages/fields.ts';
 import { AbortReason, Tag, type Aborted } from '../wire/messages/messages.ts';
 import type { Value, Version } from '../wire/messages/transaction.ts';
 import type { Results } from '../wire/messages/results.ts';
@@ -80,6 +81,8 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
   #reservation: Reservation | null = null;
   /** What stood in the way the last time, if a node named it. */
   #contendedKey: Key | undefined;
+  /** What a node said about the hold on that key. */
+  #held: unknown;
   /** Null until the first abort. */
   #streak: ConflictStreak | null = null;
   /** Whether the function, in its last run, has given a promise, and not its result at once. */
@@ -108,6 +111,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
   }
 
   protected get inFlight(): boolean {
+    if (this.#hooks?.holding?.decide !== undefined) return this.#phase.at === 'deciding';
     return this.#phase.at === 'committing' && this.#phase.commit.inFlight && this.#footprint.hasChanges;
   }
 
@@ -187,6 +191,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
   }
 
   protected override get remark(): string {
+    if (typeof this.#held === 'string') return ` It waited because ${this.#held}.`;
     if (this.#contendedKey === undefined) return '';
     return ` It was tried ${this.#attempts} times, and the last conflict was on ${inspect(this.#contendedKey)}.`;
   }
@@ -324,6 +329,9 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
     const mayYield = this.#hooks !== null && joinedAttempts.has(this.#hooks) && this.#attempts < this.#maxAttempts;
     let order = this.#footprint.order(what);
     if (mayYield && order.writes.length > 0) order = { ...order, joinedRunMs: this.#runMs };
+    const holding = what === 'all' ? this.#hooks?.holding : undefined;
+    // An older coordinator would ignore the extension, and commit the writes.
+    if (holding !== undefined) order = { ...order, hold: holding.names, level: levelOfHolds };
     const reservation = this.#reservation?.serves(order) === true ? this.#reservation : null;
     if (reservation === null) this.#giveUpReservation();
     this.#reservation = null;
@@ -338,9 +346,25 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
   }
 
   committed(version: Version, isLast: boolean, results?: Results): void {
+    const decide = this.#phase.at === 'committing' ? this.#hooks?.holding?.decide : undefined;
+    if (decide !== undefined) return this.#awaitDecision(decide);
     if (isLast && this.#phase.at === 'committing') this.#footprint.learnWritten(version);
     if (this.#phase.at === 'checking') this.#reject(this.#phase.thrown);
     else this.#resolve(version, results);
+  }
+
+  #awaitDecision(decide: () => Promise<Outcome>): void {
+    const phase: Phase = { at: 'deciding' };
+    this.#phase = phase;
+    void this.#caller.runInAsyncScope(decide).then((outcome) => {
+      if (this.#phase !== phase) return;
+      if (outcome.kind === 'retry') return this.#tryAgain(AbortReason.conflict, null, { cause: outcome.cause });
+      if (outcome.kind !== 'committed') return this.#conclude(outcome, () => this.fail(outcome.error));
+      if (outcome.version !== undefined) this.#footprint.learnWritten(outcome.version);
+      // The release has written another value to the record.
+      this.router.cache.forget(this.#hooks?.holding?.names.hold as EncodedKey);
+      this.#resolve(outcome.version);
+    });
   }
 
   wroteOutside(key: EncodedKey): void {
@@ -352,6 +376,8 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
     const phase = this.#phase;
     this.#reservation = reservation;
     this.#contendedKey = this.#footprint.nameOf(key);
+    this.#held = namesOf(answer)['held'];
+    if (this.#hooks !== null) this.#hooks.metHold = this.#held !== undefined;
     (this.#streak ??= new ConflictStreak()).abortedAt(key);
     if (this.#streak.isSelfInflicted) return this.#reject(selfConflict(this.#contendedKey, this.details()));
     if (reason === AbortReason.stale) this.#footprint.unlearn(key);

@@ -143,6 +143,7 @@ function commit(message: Commit, { rights }: Principal, { partitionOf }: Cluster
   const { body, operations } = fieldsOf(message);
   const { readKeys, writeKeys, ranges } = parseBody(body, partitionOf);
   const operands = operations === null ? [] : operationKeys(operations);
+  if (namesOf(message)['byHand'] === true && !rights.admin) return 'decide a transaction: that needs admin';
   return (
     lackOf('read', rights.mayRead, readKeys) ??
     lackIn(ranges, rights) ??

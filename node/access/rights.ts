@@ -1,4 +1,5 @@
 /** A user's permissions: the union of its roles. `admin` includes all others. */
+import { holdRange, isHoldKey } from '../../client/wire/placement/hold-range.ts';
 import type { RoleRecord } from '../../client/wire/auth/access-record.ts';
 import { isLedgerKey, ledgerRange } from '../../client/formats/ledger/rows.ts';
 import type { Key } from '../../client/wire/messages/transaction.ts';
@@ -27,9 +28,9 @@ export class Rights {
     this.#write = this.admin ? [''] : roles.flatMap(({ write }) => write);
   }
 
-  /** The ledger's rows hold the values of any keys, so only a reader of all keys may read them. */
+  /** The rows of the ledger and of holds have the values of any keys, so only a reader of all keys may read them. */
   readonly mayRead = (key: Key): boolean =>
-    isLedgerKey(key) ? this.#read.includes('') : this.#read.some((prefix) => isUnder(prefix, key));
+    isLedgerKey(key) || isHoldKey(key) ? this.#read.includes('') : this.#read.some((prefix) => isUnder(prefix, key));
   /** An administrator writes the ledger's rows in a restore. Otherwise nodes refuse that too (ledger/service.ts). */
   readonly mayWrite = (key: Key): boolean =>
     isLedgerKey(key) ? this.admin : this.#write.some((prefix) => isUnder(prefix, key));
@@ -40,6 +41,7 @@ export class Rights {
    */
   mayReadRange({ from, to }: { readonly from: Key; readonly to: Key }): boolean {
     if (from < ledgerRange.to && to > ledgerRange.from && !this.#read.includes('')) return false;
+    if (from < holdRange.to && to > holdRange.from && !this.#read.includes('')) return false;
     return this.#read.some((prefix) => from >= prefix && to <= `${prefix}\xff`);
   }
 

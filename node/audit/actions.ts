@@ -5,6 +5,7 @@
 import type { Details } from '../../client/formats/audit/format.ts';
 import { decodeAccess } from '../../client/wire/auth/access-record.ts';
 import { decodeMark } from '../../client/formats/blocks/loading-mark.ts';
+import { branchOf } from '../../client/formats/holds.ts';
 import { isCovered } from '../../client/formats/ledger/rows.ts';
 import { fieldsOf, namesOf, type Fields } from '../../client/wire/messages/fields.ts';
 import { Tag, type Commit, type Message, type MessageOf } from '../../client/wire/messages/messages.ts';
@@ -126,7 +127,13 @@ export const actionOf = (tag: Tag): Action<Message> | undefined => (actions as R
 const keyBytesPerEntry = 1_024;
 
 function write(message: Commit, { node, incarnation, prefixes, partitionOf }: ActionContext): Recorded | null {
+  const { hold, release, byHand } = namesOf(message);
+  const held = typeof hold === 'string' ? { branch: branchOf(hold) } : {};
+  const decision = release === 'commit' ? 'commit' : 'abort';
+  if (byHand === true) return one('change', 'resolve', { ...held, decision });
   if (prefixes.length === 0) return null;
+  // The entry of a held write is made before another database decides it.
+  if (release === 'rollback') return one('write', 'roll-back', held);
   const { body, operations, number } = fieldsOf(message);
   const { writeKeys, writeValues } = parseBody(body, partitionOf);
   const groups = { write: new Set<Key>(), delete: new Set<Key>() };
@@ -143,7 +150,7 @@ function write(message: Commit, { node, incarnation, prefixes, partitionOf }: Ac
     for (const key of all) {
       if (bytes + key.length > keyBytesPerEntry) {
         [keys, bytes] = [[], 0];
-        entries.push({ action, details: { keys, transaction } });
+        entries.push({ action, details: { keys, transaction, ...held } });
       }
       keys.push(key);
       bytes += key.length;

@@ -26,7 +26,7 @@ import type { Ending, Expiry } from './expiry.ts';
 export interface SweeperOptions {
   readonly topology: Topology;
   readonly store: Pick<Store, 'past'>;
-  readonly ledger: Pick<Ledger, 'locks' | 'rangeLocks'>;
+  readonly ledger: Pick<Ledger, 'locks' | 'rangeLocks' | 'heldKeys'>;
   /** A commit is refused as a whole, so the slowest replica must not add keys that only other clocks have reached. */
   readonly clock: Pick<HybridClock, 'ownWallMs'>;
   readonly outbox: Pick<Outbox, 'isUp'>;
@@ -236,6 +236,7 @@ export class Sweeper {
     const partition = topology.partitionOf(key);
     const { members, majority } = topology.groupOf(partition);
     if (!topology.isMine(partition) || members.filter((member) => outbox.isUp(member)).length < majority) return false;
+    if (ledger.heldKeys.holdOn(key, partition, true) !== undefined) return false;
     return (ledger.locks.holderOf(key, true) ?? ledger.rangeLocks.holderOf(key, partition)) === null;
   }
 }

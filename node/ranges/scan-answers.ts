@@ -8,6 +8,7 @@
 import { key as isKey } from '../../client/wire/messages/field-types.ts';
 import { addNames, namesOf } from '../../client/wire/messages/fields.ts';
 import { Tag, type Message } from '../../client/wire/messages/messages.ts';
+import { featureRange, isFeatureKey } from '../../client/wire/placement/feature-range.ts';
 import type { KeyRange } from '../../client/wire/placement/key-range.ts';
 import { RangeFlag, type Scan, type Scanned } from '../../client/wire/messages/range-messages.ts';
 import { formatTxnId, type TxnId, type Version } from '../../client/wire/messages/transaction.ts';
@@ -22,6 +23,7 @@ import type { DataLosses, VoteGate } from '../membership/vote-gate.ts';
 import type { FamilyCache } from '../store/history/family-cache.ts';
 import type { Page, PageWanted } from '../store/history/page.ts';
 import { newestIn, readPage, type Source } from '../store/history/pages.ts';
+import { heldInWords, type Hold } from '../store/hold-index.ts';
 import type { SyncState } from '../store/sync-state.ts';
 import type { ClosedTimestamps } from './closed-timestamps.ts';
 import type { MalformedKeys } from './malformed-keys.ts';
@@ -34,7 +36,7 @@ export interface ScanAnswersOptions {
     readonly syncState: Pick<SyncState, 'isInSync' | 'count' | 'isLoading'>;
     readonly ownIdentity: { readonly isRewritten: boolean };
   };
-  readonly ledger: Pick<Ledger, 'locks' | 'undecided' | 'parse'>;
+  readonly ledger: Pick<Ledger, 'locks' | 'undecided' | 'parse' | 'heldKeys'>;
   readonly clock: Pick<HybridClock, 'last' | 'now'>;
   readonly closedTimestamps: Pick<ClosedTimestamps, 'raise' | 'whenDurable' | 'servableUpTo'>;
   readonly gate: Pick<VoteGate, 'toldBy' | 'isOpenTo'>;
@@ -64,10 +66,11 @@ interface Question extends PageWanted {
   at: Version;
   /** Changes are returned only up to here, if that is before `at`. */
   blockedBehind: Version;
-  waitsFor: TxnId | null;
+  waitsFor: TxnId | Hold | null;
 }
 
 const blockedAfterMs = 1_000;
+const indexRows = `${featureRange.from}\x02index\0`;
 
 /**
  * The other replicas may commit a transaction below this replica's vote. After a restart only the vote is known. That
@@ -86,7 +89,7 @@ export class ScanAnswers {
   onScan(requester: string, message: Scan): void {
     const [, request, epoch, waitMs, from, to, first, end, at, isNewest, since, resume, limit, flags] = message;
     const { tombstonesOf } = namesOf(message);
-    const { store, ledger, gate, clock, nowMs } = this.#options;
+    const { gate, nowMs } = this.#options;
     const range = { from, to, first, end };
     const question: Question = {
       requester,
@@ -110,6 +113,31 @@ export class ScanAnswers {
     this.#questions.add(question);
     if (this.#declines(question)) return;
     if (!isNewest) return this.#closeTimestamp(question);
+    this.#whenReleased(question, () => this.#readNewest(question));
+  }
+
+  /**
+   * A list of the current state waits for held keys, because their database may have committed. Snapshots, watches and queues do
+   * not: they get the whole transaction at the timestamp of its release, and one database that is down must not stop them.
+   */
+  #whenReleased(question: Question, then: () => void): void {
+    if (question.since !== null || question.limit === 0) return then();
+    const { ledger, topology, during } = this.#options;
+    const isAwaited = (key: string, partition: number): boolean =>
+      topology.isMine(partition) && (!isFeatureKey(key) || key.startsWith(indexRows));
+    const holds = ledger.heldKeys.writersIn(question.range, isAwaited).map(([hold]) => hold);
+    if (holds[0] === undefined) return then();
+    question.waitsFor = holds[0];
+    ledger.heldKeys.whenEnded(
+      holds,
+      () => during(then),
+      () => !this.#questions.has(question),
+    );
+  }
+
+  #readNewest(question: Question): void {
+    const { store, ledger, clock } = this.#options;
+    const { range, at } = question;
     // A lock holder may already be committed and acknowledged.
     this.#whenDecided(question, writersIn(ledger, range, Number.POSITIVE_INFINITY), () => {
       // If the requester's clock is a whole window behind, the oldest readable timestamp would be gone before the next page.
@@ -129,7 +157,11 @@ export class ScanAnswers {
     for (const question of [...this.#questions]) {
       const { request, waitsFor, untilMs } = question;
       if (waitsFor === null || this.#options.nowMs() < untilMs) continue;
-      const why = `a key in the range is locked by transaction ${formatTxnId(waitsFor)}, which is undecided (dtp status)`;
+      const how =
+        'record' in waitsFor
+          ? heldInWords(waitsFor)
+          : `locked by transaction ${formatTxnId(waitsFor)}, which is undecided (dtp status)`;
+      const why = `a key in the range is ${how}`;
       this.#respond(question, [Tag.unscanned, request, true, why]);
     }
   }

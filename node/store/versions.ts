@@ -3,6 +3,8 @@
  * Digests are kept twice: of table plus overlay, which is what replicas compare, and of the table alone, which is what
  * lies in the table and what a restart begins with.
  */
+import { holdFamily } from '../../client/formats/holds.ts';
+import { isHoldKey } from '../../client/wire/placement/hold-range.ts';
 import { stamped } from '../../client/formats/ledger/pending.ts';
 import { EXPIRED } from '../../client/wire/messages/range-messages.ts';
 import type { Key, Value, Version } from '../../client/wire/messages/transaction.ts';
@@ -16,6 +18,7 @@ import { branchBytes, depthFor, Digests, fanout } from './digests.ts';
 import { guardedRange } from './guarded-range.ts';
 import { checksumOf, itemOf, slotOf, slots } from './hash.ts';
 import { absent, HeadCache, isTombstone } from './heads.ts';
+import { HoldIndex } from './hold-index.ts';
 import { Overlay, type OverlayEntry } from './overlay.ts';
 import {
   bookkeepingPut, dataBehind, dataFrom, dataKey, dataTo, decodeRow, digestBounds, digestKey, keyOfDataKey, looksLikeTombstone,
@@ -53,6 +56,7 @@ export class Versions {
   readonly snapshots: DigestSnapshots;
   readonly absence: AbsenceCheck;
   readonly newest: LeafVersions;
+  readonly holds: HoldIndex;
   /** What must be written in place of digests that could not be read back. */
   readonly damagedDigests: Put[] = [];
   listener: VersionListener | null = null;
@@ -85,6 +89,16 @@ export class Versions {
       else for (const digests of [this.digests, this.tableDigests]) digests.load(place.partition, place.branch, value);
     }
     this.newest = new LeafVersions(this.digests, partitions);
+    this.holds = new HoldIndex(partitions, {
+      rows: (partition) => this.#storedHolds(partition, holdFamily(partition, partitions)), has: (row) => this.head(row) !== undefined,
+    });
+  }
+
+  * #storedHolds(partition: number, family: Key): Generator<[Key, Version, Value]> {
+    if (this.digests.isLeafEmpty(partition, this.digests.leafOf(slotOf(family)))) return;
+    for (const [key, row] of this.absence.familyRows(family, family, `${family}\xff`, false)) {
+      if (row !== undefined && this.overlay.get(key) === undefined) yield [key, row.version, row.value];
+    }
   }
 
   /** From the rows, each of which has a checksum of its own. A row that is missing among them is not found out by this; others have it. */
@@ -215,6 +229,7 @@ export class Versions {
   addedToTable(partition: number, leaf: number, rows: { a: bigint; b: bigint; newest: Version; tombstones: number }): void {
     for (const digests of [this.digests, this.tableDigests]) digests.change(partition, leaf, rows.a, rows.b, 0n, 0n);
     this.newest.raise(partition, leaf, rows.newest);
+    this.holds.reload(partition);
     this.tombstones.count(partition, rows.tombstones);
     this.tombstones.countInTable(partition, rows.tombstones);
     this.snapshots.end(partition);
@@ -224,6 +239,7 @@ export class Versions {
   /** Puts one version, or none, in the place of another; keeps account of it. */
   #replace(partition: number, key: Key, covered: OverlayEntry | undefined, before: Head, { version, tombstone, checksum, value }: Head & { value: Value }): void {
     this.listener?.replacing(partition, key, before, version, value);
+    if (isHoldKey(key)) this.holds.changed(partition, key, version, value);
     const slot = covered?.slot ?? slotOf(key);
     const leaf = this.digests.leafOf(slot);
     const was = covered !== undefined || before === absent ? none : itemOf(key, before.version, before.checksum, before.tombstone);
@@ -325,6 +341,7 @@ export class Versions {
     recount.kept += tombstones;
     if (recount.next === this.digests.branchesPerPartition) {
       this.#recount = null;
+      this.holds.reload(partition);
       this.tombstones.recounted(partition, recount.kept);
     }
     const excess = this.digests.excess(partition, branch, lanes);

@@ -9,6 +9,7 @@ import { DtpError } from '../../index.ts';
 import { decodeKey } from '../../keys/keys.ts';
 import { wallMsOf } from '../../wire/instants.ts';
 import { isLedgerKey } from '../../formats/ledger/rows.ts';
+import { isHoldKey } from '../../wire/placement/hold-range.ts';
 import { isFeatureKey } from '../../wire/placement/feature-range.ts';
 import type { ConnectionOptions } from '../connection.ts';
 import { exitCodes, InputError } from '../exit-codes.ts';
@@ -150,13 +151,14 @@ function restoreRows(
 }
 
 /**
- * Omits the ledger, whose past must not change, and participants' decisions: deleting or reverting one would roll back a
+ * Omits the ledger, whose past must not change, and participants' decisions and holds: deleting or reverting one would roll back a
  * branch of a committed transaction.
  */
 async function* restorable(batches: AsyncIterable<readonly Row[]>): AsyncGenerator<Row[]> {
   const isDecision = ({ key }: Row): boolean =>
     isFeatureKey(key) && (decodeKey(key)[0] as unknown[])[1] === 'participant';
-  for await (const batch of batches) yield batch.filter((row) => !isDecision(row) && !isLedgerKey(row.key));
+  for await (const batch of batches)
+    yield batch.filter((row) => !isDecision(row) && !isLedgerKey(row.key) && !isHoldKey(row.key));
 }
 
 function describeChange(action: string, pair: Pair, json: boolean): string {

@@ -1,5 +1,6 @@
 /** Validates decoded messages against their declarations in messages.ts, and transaction bodies against their format. */
 import { limits } from '../limits.ts';
+import { isHoldKey } from '../placement/hold-range.ts';
 import { atMost, bound, flat, key, map, partitionBound, uint, value, type Check } from './field-types.ts';
 import { declarations, firstTagOfVersion2, tagNames } from './messages.ts';
 import type { Body } from './transaction.ts';
@@ -52,7 +53,12 @@ export function bodyFaultOf(body: unknown): string | null {
   if (body.length > 3 && !isRanges(body[3])) return 'a transaction body with bad ranges';
   if (body.length > 4 && !uint(body[4])) return 'a transaction body with a bad time of expiry';
   if (body.length > 5 && !hasValidOffsets(body as Body)) return 'the body of an ordered batch with bad offsets';
-  const fields = (body[0] as unknown[]).length + (body[1] as unknown[]).length;
-  if (fields / 2 > 2 * limits.transactionKeysMax + recordWritesMax) return 'a transaction body with too many keys';
-  return null;
+  return hasTooManyKeys(body as Body) ? 'a transaction body with too many keys' : null;
+}
+
+/** A hold adds a row for each partition. */
+function hasTooManyKeys([reads, writes]: Body): boolean {
+  const surplus = (reads.length + writes.length) / 2 - 2 * limits.transactionKeysMax - recordWritesMax;
+  if (surplus <= 0 || surplus > limits.partitionsMax) return surplus > 0;
+  return surplus > writes.filter((field) => typeof field === 'string' && isHoldKey(field)).length;
 }

@@ -59,6 +59,8 @@ export interface BatchMember extends Omit<CoordinationRequest, 'timestamp'> {
   readonly isAlone?: boolean;
   /** It writes a key of the ledger. Its batch gets a record of the changes, and has no member that follows another. */
   readonly isRecorded?: boolean;
+  /** It releases a hold. Replicas let its batch write held keys, so that has only releases. */
+  readonly isRelease?: boolean;
 }
 
 export interface BatchesOptions {
@@ -90,6 +92,8 @@ export interface Ordering {
 
 /** Batches of one group and protocol that are under way at once, within one site. */
 const underWayMax = 2;
+/** Above the numbers of all protocols. */
+const releaseStreams = 256;
 const partsPerBatchDefault = 64;
 /** About what one frame holds. */
 const bytesMax = limits.frameBytesTarget;
@@ -161,7 +165,8 @@ export class Batches {
       this.#send([member], null, null);
       return false;
     }
-    const stream = this.#streamOf(group, member.isRecorded === true ? ~member.protocolNumber : member.protocolNumber);
+    const kind = member.protocolNumber + (member.isRelease === true ? releaseStreams : 0);
+    const stream = this.#streamOf(group, member.isRecorded === true ? ~kind : kind);
     const { open } = stream;
     const { readKeys, readVersions } = member.body;
     // Two versions of one key were read, by two members or by a client that names it twice: one is not current, and a check of the other

@@ -29,6 +29,7 @@ import type { CommitsOptions } from './commits-options.ts';
 import { CongestionWindow } from './congestion-window.ts';
 import { inabilities, moved, type Refusal } from './coordination.ts';
 import { fixExpiries } from './fixed-expiries.ts';
+import { HeldCommits, isReleasing } from './held-commits.ts';
 import type { CommitLoad } from './single-coordinator.ts';
 import { KeyQueue, meet, placeFor } from './key-queue.ts';
 import { Numbers } from './numbers.ts';
@@ -56,6 +57,7 @@ export class Commits {
   readonly #answers: CommitAnswers;
   readonly #operations: ServerSideOperations;
   readonly #readOnly: ReadOnlyCommits;
+  readonly #holds: HeldCommits;
   /** Where there are rounds, a node coordinates much that it does not keep. */
   #recent: RecentWrites | null = null;
   #requests = 0;
@@ -85,6 +87,7 @@ export class Commits {
     this.#rangeTurns = new RangeReservations(options);
     this.#operations = new ServerSideOperations({ ...options, batches, answers, steps });
     this.#readOnly = new ReadOnlyCommits({ ...options, trace, answers, steps });
+    this.#holds = new HeldCommits({ ...options, answers, steps, run: this.#runAgain, isPending: (commit) => this.#pending.has(commit) });
   }
 
   get batches(): Readonly<Batches['counters']> {
@@ -209,6 +212,7 @@ export class Commits {
     };
     // Each change of a recorded key needs a version of its own.
     commit.mayFollow &&= !commit.isRecorded;
+    this.#holds.admit(commit, message);
     this.#pending.add(commit);
     this.#trace.note(EventKind.requested, commit, 0, protocolNumber);
     const preferred = affinity.arrived(client, place.keys);
@@ -248,6 +252,7 @@ export class Commits {
     const now = this.#options.nowMs();
     const obstacles = [this.#admission.writeObstacle ?? []].flat();
     this.#turnAwayMoved();
+    this.#holds.tick();
     for (const commit of [...this.#pending]) {
       if (now < commit.deadlineAtMs || commit.answered) continue;
       const { state, request } = commit;
@@ -296,6 +301,7 @@ export class Commits {
   #run(commit: PendingCommit): void {
     if (!this.#pending.has(commit) || commit.answered || !commit.client.open) return this.#leave(commit);
     if (this.#waitForLock(commit) || this.#waitForBatch(commit, this.#followsUnder(commit))) return;
+    if (this.#holds.wait(commit)) return this.#congestion.leave(commit);
     if (this.#rangeTurns.wait(commit, this.#runAgain)) {
       this.#congestion.leave(commit);
       return this.#yieldToReservation(commit);
@@ -311,7 +317,8 @@ export class Commits {
     if (writeObstacle !== null) return this.#answers.failed(commit, 'unavailable', writeObstacle);
     if (!this.#congestion.admits(commit, () => this.#run(commit))) return;
     commit.state = 'running';
-    if (commit.operations === null) this.#start(commit);
+    if (commit.hold !== undefined && isReleasing(commit)) this.#holds.release(commit, commit.hold);
+    else if (commit.operations === null) this.#start(commit);
     else this.#operations.run(commit, commit.operations);
   }
 
@@ -388,6 +395,7 @@ export class Commits {
 
   #start(commit: PendingCommit): void {
     const { clock, topology } = this.#options;
+    if (commit.hold?.step === 'take' && !this.#holds.take(commit, commit.hold)) return;
     fixExpiries(commit, clock, topology.partitionOf);
     const { number, protocolNumber, protocol, bytes, body, isAlone, isRecorded, deadlineAtMs } = commit;
     if (topology.hasMoved(body.partitions, commit.epoch)) return this.#lost(commit, moved);
@@ -397,6 +405,7 @@ export class Commits {
     for (const version of body.readVersions) clock.observeClaim(version);
     const isFollowed = this.#batches.add({
       number, epoch: commit.epoch, protocolNumber, protocol, bytes, body, isAlone, isRecorded, deadlineAtMs,
+      isRelease: isReleasing(commit),
       onOutcome: (decision, refusal) => {
         if (decision === ABORT) {
           this.#recent?.forget(commit.place.keys);

@@ -1,4 +1,5 @@
 /** A client's request to commit, from its arrival to its answer, and the place in the queue that goes with it. */
+import type { HoldRows } from '../../../client/formats/holds.ts';
 import { limits } from '../../../client/wire/limits.ts';
 import type { Operations } from '../../../client/wire/messages/transaction.ts';
 import type { ParsedBody } from '../body.ts';
@@ -27,6 +28,13 @@ export const absent: ReadEntry = { version: 0, value: null };
  */
 export type CommitState = 'waiting' | 'running' | 'applying' | 'offering' | 'leased';
 
+/** The commit takes a hold, or releases it with a decision. See held-commits.ts. */
+export interface HoldStep {
+  readonly rows: HoldRows;
+  readonly step: 'take' | 'commit' | 'rollback';
+  readonly isByHand: boolean;
+}
+
 export interface PendingCommit {
   readonly client: Client;
   readonly request: number;
@@ -51,7 +59,8 @@ export interface PendingCommit {
   /** The client has asked for the results of the operations. */
   readonly wantsResults: boolean;
   /** It writes a key of the ledger. */
-  readonly isRecorded: boolean;
+  isRecorded: boolean;
+  hold?: HoldStep;
   bytes: Uint8Array;
   body: ParsedBody;
   place: Place;

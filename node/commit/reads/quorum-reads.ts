@@ -92,7 +92,7 @@ export class Reads {
     for (const key of keys) {
       if (topology.groupOf(topology.partitionOf(key)).members.length > 1 || ledger.locks.holderOf(key, false) !== null) return null;
     }
-    return localEntries(keys, this.#options);
+    return ledger.heldKeys.writersOf(keys, topology.partitionOf).length > 0 ? null : localEntries(keys, this.#options);
   }
 
   #getRound(
@@ -133,7 +133,7 @@ export class Reads {
     const answerTo = this.#answerTo(from);
     if (this.#hasMoved(keys, epoch)) return answerTo([Tag.peeked, request, topology.epoch, withValues, [], []]);
     if (!this.#isInSync(keys)) return answerTo([Tag.declined, request]);
-    this.#whenUnlocked(keys, () => {
+    this.#whenFree(keys, () => {
       const answer: (Version | Value)[] = [];
       const absentAt: Version[] = [];
       for (const key of keys) {
@@ -158,7 +158,7 @@ export class Reads {
     const { topology, store } = this.#options;
     if (this.#hasMoved(keys, epoch)) return answerTo([Tag.confirmed, request, topology.epoch, null]);
     if (!this.#isInSync(keys)) return answerTo([Tag.declined, request]);
-    this.#whenUnlocked(keys, () => {
+    this.#whenFree(keys, () => {
       const staleKey =
         keys.find((key, i) => store.versions.changedSince(topology.partitionOf(key), key, versions[i] as Version) > 0) ?? null;
       answerTo(this.#isInSync(keys) ? [Tag.confirmed, request, 0, staleKey] : [Tag.declined, request]);
@@ -378,6 +378,15 @@ export class Reads {
   #fail(round: GetRound | ConfirmRound, why: ReadFailure): void {
     this.#rounds.delete(round);
     round.failed(why);
+  }
+
+  /** The database that decides a held key may have committed already. */
+  #whenFree(keys: readonly Key[], action: () => void): void {
+    const { ledger: { heldKeys }, topology, nowMs, during } = this.#options;
+    const holds = heldKeys.writersOf(keys, topology.partitionOf);
+    if (holds.length === 0) return this.#whenUnlocked(keys, action);
+    const untilMs = nowMs() + limits.deadlineMsMax;
+    heldKeys.whenEnded(holds, () => during(() => this.#whenUnlocked(keys, action)), () => nowMs() >= untilMs);
   }
 
   /**

@@ -1,6 +1,7 @@
 /** Transactions that wait for nodes that are away, as operators and waiting clients are told of them. */
 import { formatTxnId, type Key } from '../../../client/wire/messages/transaction.ts';
 import type { Views } from '../../membership/topology.ts';
+import { heldInWords } from '../../store/hold-index.ts';
 import type { Ledger } from '../replica/ledger.ts';
 import type { BlockedTransaction } from './recovery-attempt.ts';
 import type { Recovery } from './recovery.ts';
@@ -50,14 +51,15 @@ export class BlockedView {
     return { count: blocked.length, first };
   }
 
-  /** Of these keys, one that a blocked transaction locks here, in words; null if there is none. */
+  /** Of these keys, one that a blocked transaction or a hold locks here, in words; null if there is none. */
   inTheWayOf(keys: readonly Key[]): string | null {
     for (const key of keys) {
       const holder = this.#ledger.locks.holderOf(key, true);
       const blocked = holder === null ? null : this.#recovery.blockedAt(holder.id);
       if (blocked !== null) return `one of its keys is locked by transaction ${this.inWords(blocked)}`;
     }
-    return null;
+    const [hold] = this.#ledger.heldKeys.writersOf(keys, this.#topology.partitionOf);
+    return hold === undefined ? null : `one of its keys is ${heldInWords(hold)}`;
   }
 
   inWords(blocked: BlockedTransaction): string {

@@ -13,7 +13,7 @@ import type { TxnRecord } from './record.ts';
 export type LedgerStore = Pick<Store, 'append' | 'alongWithNext' | 'head' | 'install' | 'segment'> & {
   readonly ownIdentity: { readonly current: { readonly rebornAt: number } };
   readonly syncState: Pick<SyncState, 'isInSync' | 'isLoading'>;
-  readonly versions: Pick<Store['versions'], 'newerThan'> & {
+  readonly versions: Pick<Store['versions'], 'newerThan' | 'holds'> & {
     readonly tombstones: Pick<Store['versions']['tombstones'], 'collected'>;
   };
 };

@@ -12,11 +12,13 @@
  * Transactions that a coordinator commits as one batch share one record. While it is undecided it is found under the number of each of
  * them, then until that is finished; it lives by the number of the batch, which is the highest of them.
  */
+import { isHoldKey } from '../../../client/wire/placement/hold-range.ts';
 import { isReserved } from '../../../client/wire/placement/reserved-keys.ts';
 import { Vote } from '../../../client/wire/messages/messages.ts';
 import { ABORT, UNDECIDED, type Decision, type Key, type TxnId } from '../../../client/wire/messages/transaction.ts';
 import type { Views } from '../../membership/topology.ts';
 import { invariant } from '../../invariant.ts';
+import type { HoldIndex } from '../../store/hold-index.ts';
 import { Kind, type JournalRecord } from '../../store/records.ts';
 import type { JournalOwner } from '../../store/store.ts';
 import { dropParse, isOrdered, lastVersion, parseBody, versionOfWrite, type ParsedBody } from '../body.ts';
@@ -59,6 +61,10 @@ export class Ledger implements JournalOwner {
     this.rangeLocks = new RangeLocks(this, isStale);
     this.#retained = new RetainedOutcomes(outcomeRetentionMs);
     this.readWatermarks = new ReadWatermarks(topology.present.view.partitions);
+  }
+
+  get heldKeys(): HoldIndex {
+    return this.#store.versions.holds;
   }
 
   /** Applies a record to memory and queues it for the journal. Whoever tells others of it does so in `store.whenDurable`. */
@@ -170,6 +176,7 @@ export class Ledger implements JournalOwner {
       const partition = body.writePartitions[i] as number;
       if (!present.isMine(partition)) continue;
       timestamp = Math.max(timestamp, this.latestVersion(partition, body.writeKeys[i] as Key) + 1, this.readWatermark(partition) + 1);
+      timestamp = Math.max(timestamp, this.heldKeys.releasedAt(partition) + 1);
     }
     // Those who answered the list have its instant on their clocks, and one of them votes: a client's word need not be taken.
     for (const { at } of body.ranges) timestamp = Math.max(timestamp, Math.min(at, this.#clock.last) + 1);
@@ -343,12 +350,15 @@ export class Ledger implements JournalOwner {
     }
     for (let i = 0; i < body.writeKeys.length; i++) {
       if (began.isMine(body.writePartitions[i] as number)) this.locks.lockExclusive(body.writeKeys[i] as Key, txn);
+      const row = isHoldKey(body.writeKeys[i] as Key) && began.isMine(body.writePartitions[i] as number) ? body.writeValues[i] : null;
+      if (row) this.heldKeys.voted(txn, body.writePartitions[i] as number, body.writeKeys[i] as Key, row);
     }
   }
 
   #unlock(txn: TxnRecord, body: ParsedBody): void {
     invariant(this.undecided.delete(txn), 'locks released that are not held', txn.id);
     const ready: (() => void)[] = [];
+    for (const key of body.writeKeys) if (isHoldKey(key)) this.heldKeys.decided(txn, key);
     this.rangeLocks.release(txn, ready);
     for (const key of body.readKeys) this.locks.release(key, txn, ready);
     for (const key of body.writeKeys) this.locks.release(key, txn, ready);
@@ -364,6 +374,7 @@ export class Ledger implements JournalOwner {
     if (decision !== ABORT) this.#install(txn.id, parsed, decision);
     if (txn.timestamp !== 0) this.#unlock(txn, parsed);
     dropParse(body);
+    this.heldKeys.wake();
   }
 
   #install(id: TxnId, body: ParsedBody, timestamp: number): void {

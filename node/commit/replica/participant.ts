@@ -20,6 +20,7 @@ import type { ChangeRecorder } from '../change-recorder.ts';
 import type { TraceRecorder } from '../trace-recorder.ts';
 import type { HybridClock } from '../clock.ts';
 import type { VoteGate, DataLosses } from '../../membership/vote-gate.ts';
+import { heldKeyOf } from './hold-votes.ts';
 import type { Ledger } from './ledger.ts';
 import { offsetOf, outcomeOf, type TxnRecord } from './record.ts';
 import { protocols } from '../protocols/registry.ts';
@@ -120,6 +121,8 @@ export class Participant {
     const objection = this.#ledger.objection(parsed);
     if (objection?.vote === Vote.stale) return this.#voteNo(from, id, Vote.stale, objection.version, objection.key);
     if (objection !== null) return this.#voteNo(from, id, Vote.conflict, 0, objection.key, formatTxnId(objection.holder.id));
+    const heldKey = heldKeyOf(parsed, this.#ledger, present);
+    if (heldKey !== undefined) return this.#voteNo(from, id, Vote.conflict, 0, heldKey);
     const timestamp = this.#ledger.timestampFor(parsed, proposed);
     // Last, for it may be what was just read that turned out to be damaged.
     if (!this.#ledger.isInSync(parsed)) return this.#voteNo(from, id, Vote.unsure, 0);

@@ -8,6 +8,8 @@ import type { Head } from '../../../node/store/store.ts';
 import type { LedgerStore } from '../../../node/commit/replica/ledger.ts';
 import type { ParticipantStore } from '../../../node/commit/replica/participant.ts';
 import type { Table } from '../../../node/runtime/runtime.ts';
+import { isHoldKey } from '../../../client/wire/placement/hold-range.ts';
+import { HoldIndex } from '../../../node/store/hold-index.ts';
 import { SyncState } from '../../../node/store/sync-state.ts';
 import { levelOfRanges, Mvcc } from '../../../node/store/history/mvcc.ts';
 import { Versions } from '../../../node/store/versions.ts';
@@ -34,6 +36,7 @@ export class MemoryStore implements LedgerStore, ParticipantStore {
       const version = this.newestOf(key);
       return version > seen ? version : 0;
     },
+    holds: new HoldIndex(partitions, { rows: () => [], has: () => true }),
     tombstones: { collected: (): number => 0 },
   };
   /** What a restart finds. */
@@ -110,6 +113,7 @@ export class MemoryStore implements LedgerStore, ParticipantStore {
     this.source?.versions.install(partition, key, version, value, 'commit');
     if (version <= (this.#versions.get(key) ?? 0)) return false;
     this.#versions.set(key, version);
+    if (isHoldKey(key)) this.versions.holds.changed(partition, key, version, value);
     return true;
   }
 

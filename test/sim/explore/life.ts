@@ -279,6 +279,7 @@ export class Life {
     const touchedBy = (some: readonly number[]): number[] => {
       const all = some.map((each) => plans[each] as Plan);
       const keys = [...all.flatMap(({ writes }) => writes), ...all.flatMap(({ reads }) => reads)];
+      if (all.some(({ hold }) => hold !== undefined)) keys.push(...this.#happening.scope.keys);
       return [...new Set([...keys.map(this.topology.partitionOf), ...Array(all.some(({ lists }) => lists) ? partitions : 0).keys()])];
     };
     const isPart = mates.at(-1) !== plan;

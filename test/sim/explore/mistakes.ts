@@ -14,6 +14,7 @@ import {
   type Step,
 } from '../../../node/commit/protocols/protocol.ts';
 import { batchMistakes } from './batch-mistakes.ts';
+import { holdMistakes } from './hold-mistakes.ts';
 import { listMistakes } from './list-mistakes.ts';
 import type { Mistake } from './mistake.ts';
 import { moveMistakes } from './move-mistakes.ts';
@@ -182,6 +183,7 @@ export const mistakes = {
   ...roundMistakes,
   ...moveMistakes,
   ...listMistakes,
+  ...holdMistakes,
 } as const satisfies Readonly<Record<string, Mistake>>;
 
 export type MistakeName = keyof typeof mistakes;

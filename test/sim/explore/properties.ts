@@ -37,7 +37,17 @@ export function faultOfOutcomes(world: Judged, state: State): string | null {
     const fault = faultOfReads(world, state, plan) ?? faultOfHolding(world, state, plan) ?? faultOfNewGroup(world, state, plan);
     if (fault !== null) return fault;
   }
-  return null;
+  return plans[0]!.hold === undefined ? null : faultOfHold(world, state);
+}
+
+/** T1 takes a hold and T3 releases it. Together they are one transaction at the timestamp of T3, with which T2 conflicts. */
+function faultOfHold(world: Judged, state: State): string | null {
+  const [taken, other, released] = [0, 1, 2].map((plan) => world.decisionOf(state, plan)) as [Decision, Decision, Decision];
+  if (taken <= ABORT || other <= ABORT || (released > ABORT && other > released)) return null;
+  if (world.scope.plans[1]!.hold === 'take') return 'T1 and T2 hold x at the same time';
+  if (world.beganAfterAnswer(state, 1, 0)) return `T2 began after T1 held its keys, and is committed at ${other}, not after their release`;
+  const [read = other] = world.versionsRead(state, 0);
+  return read < other ? `T1 holds y of version ${read}, but T2 wrote it at ${other}, not after the release` : null;
 }
 
 /**

@@ -5,6 +5,7 @@ import type { Body, Key, Version } from '../../../client/wire/messages/transacti
 import type { View } from '../../../client/wire/placement/view.ts';
 import { Topology } from '../../../node/membership/topology.ts';
 import { changeOf, epochs, movingPartition, type Change } from './change.ts';
+import { holdBody, type HoldStep } from './holds.ts';
 
 export interface Plan {
   /** The node whose coordinator runs it. Its number there is one more than its place among the plans. */
@@ -18,6 +19,8 @@ export interface Plan {
   readonly writes: readonly Key[];
   /** In an ordered batch, how far its version is above the batch's decision. */
   readonly offset: number;
+  /** A release begins after the first plan has taken its hold. */
+  readonly hold: HoldStep | undefined;
 }
 
 export interface Scope {
@@ -61,7 +64,7 @@ interface Layout {
 interface Conflict {
   readonly says: string;
   /** `batch`: which one it is in; each has one of its own unless told. What is in the first is the first coordinator's, and so on. */
-  readonly transactions: readonly { readonly reads: string; readonly writes: string; readonly batch?: number }[];
+  readonly transactions: readonly { readonly reads: string; readonly writes: string; readonly batch?: number; readonly hold?: HoldStep }[];
   /** All of it is the first coordinator's. */
   readonly isOfOne?: boolean;
   /** The same, and all leave in one round. */
@@ -99,6 +102,8 @@ export const layouts: Readonly<Record<string, Layout>> = {
 
 const writers = (...all: string[]): Conflict['transactions'] => all.map((writes) => ({ reads: '', writes }));
 const orderedBatch = writers('x', 'x', '').map((transaction) => ({ ...transaction, batch: 0 }));
+const heldAgainst = (other: Conflict['transactions'][number], reads = ''): Conflict['transactions'] => (
+  [{ reads, writes: 'z', hold: 'take' }, other, { reads: '', writes: 'zx', hold: 'release' }]);
 const listAndWrite = { reads: 'xy', writes: 'y' };
 
 /** By name: what the transactions do to the keys; z lies in the partition of x. */
@@ -128,6 +133,10 @@ export const conflicts: Readonly<Record<string, Conflict>> = {
   glance: { says: 'a list at the first timestamp against one writer', listAt: 1, transactions: writers('xy') },
   phantom: { says: 'one writes into a range that the other lists', listAt: null, transactions: [...writers('x'), listAndWrite] },
   phantoms: { says: 'the same with two writers', listAt: null, transactions: [...writers('x', 'x'), listAndWrite] },
+  held: { says: 'x is held and released, against a writer of x', transactions: heldAgainst({ reads: '', writes: 'x' }) },
+  heldRead: { says: 'the same against a reader of x', transactions: heldAgainst({ reads: 'x', writes: 'y' }) },
+  heldSkew: { says: 'the same against a writer of a key that the holder read', transactions: heldAgainst({ reads: '', writes: 'y' }, 'y') },
+  holds: { says: 'the same against a second hold on x', transactions: heldAgainst({ reads: '', writes: 'y', hold: 'take' }) },
   round: { says:
     'two parts of a round, on different keys', isRound: true, transactions: [{ reads: 'x', writes: 'x' }, { reads: '', writes: 'y' }] },
   wide: {
@@ -175,12 +184,12 @@ export function scopeOf(name: string): Scope {
     moving: keys.flatMap((key, at) => (change !== null && topology.partitionOf(key) === movingPartition ? [at] : [])),
     groups: keys.map(topology.partitionOf).map((partition) => (
       isLate && partition === movingPartition ? change.group : topology.groupOf(partition).members.map((id) => nodes.indexOf(id)))),
-    plans: conflict.transactions.map(({ reads, writes }, i) => {
+    plans: conflict.transactions.map(({ reads, writes, hold }, i) => {
       const batch = batchOf[i] as number;
       const lists = list !== null && reads !== '';
-      const coordinator = lists ? list.asker : layout.coordinators[(conflict.isOfOne ?? conflict.isRound) === true ? 0 : batch] as number;
+      const coordinator = lists ? list.asker : layout.coordinators[(conflict.isOfOne ?? conflict.isRound) === true ? 0 : batch % 2] as number;
       const offset = orderedNumber !== null && i + 1 < orderedNumber ? i : 0;
-      return { coordinator, batch, lists, offset, reads: [...reads].map(keyOf), writes: [...writes].map(keyOf) };
+      return { coordinator, batch, lists, offset, hold, reads: [...reads].map(keyOf), writes: [...writes].map(keyOf) };
     }),
     batches: [...new Set(batchOf)].map((batch) => batchOf.flatMap((each, plan) => (each === batch ? [plan] : []))),
   };
@@ -249,13 +258,13 @@ export class Bodies {
   }
 
   #encode(plan: number, versions: readonly Version[], at: Version | null): Uint8Array {
-    const { reads, writes } = this.#scope.plans[plan] as Plan;
+    const { reads, writes, hold } = this.#scope.plans[plan] as Plan;
     const { from, to, first, end } = listedRange;
     const read = reads.flatMap((key, i) => [key, versions[i] as Version]);
     const written = writes.flatMap((key) => [key, Uint8Array.of(plan + 1)]);
     const body: Body = at === null ? [read, written] : [[], written, [], [from, to, first, end, at]];
     // A copy of its own: the encoder's buffer is used again.
-    const bytes = Uint8Array.from(encodeBody(body));
+    const bytes = Uint8Array.from(encodeBody(hold === undefined ? body : holdBody([read, written], at, this.#scope.keys, partitions)));
     nameAs(bytes, nameOf(plan, versions, at));
     return bytes;
   }

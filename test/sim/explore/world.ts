@@ -346,6 +346,10 @@ export class World implements Judged {
   /** A client may have read any version that some replica has, or nothing yet. */
   #beginnings(state: State, batch: number, into: Action[]): void {
     if (this.scope.isRound && batch > 0) return;
+    if (this.#firstOf(batch).hold === 'release') {
+      if (this.decisionOf(state, 0) > ABORT) into.push(action(Act.start, batch, this.bodies.of(batch, [], this.decisionOf(state, 0))));
+      return;
+    }
     if (this.#firstOf(batch).lists) {
       const listing = this.listingOf(state);
       if (listing !== null) into.push(action(Act.start, batch, this.bodies.of(batch, listing.versions, listing.at)));

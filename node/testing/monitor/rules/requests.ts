@@ -3,9 +3,11 @@
  * their data and never see the requests. So every key that a client read or operates on must be in the transaction,
  * with the same version. Otherwise the transaction commits against a state that the client has not seen.
  */
+import { heldKeysIn } from '../../../../client/formats/holds.ts';
+import { isHoldKey } from '../../../../client/wire/placement/hold-range.ts';
 import { pendingRange } from '../../../../client/formats/ledger/pending.ts';
 import { decodeBody } from '../../../../client/wire/messages/codec.ts';
-import { fieldsOf } from '../../../../client/wire/messages/fields.ts';
+import { fieldsOf, namesOf } from '../../../../client/wire/messages/fields.ts';
 import { each } from '../../../../client/wire/messages/flat.ts';
 import { Tag, type Commit, type Grant, type Prepare } from '../../../../client/wire/messages/messages.ts';
 import { isReserved } from '../../../../client/wire/placement/reserved-keys.ts';
@@ -25,6 +27,9 @@ interface Request {
   readonly operands: readonly Key[];
   /** The keys that it writes or operates on. */
   readonly changes: ReadonlySet<Key>;
+  /** The record of the hold that it takes or releases. */
+  readonly hold: unknown;
+  readonly release: unknown;
 }
 
 export class RequestsAreKept implements Rule {
@@ -33,6 +38,8 @@ export class RequestsAreKept implements Rule {
   readonly #requests = new Map<string, Request>();
   /** By the coordinator's process and the client's host: half-open ranges of transaction numbers. */
   readonly #granted = new Map<string, (readonly [first: number, end: number])[]>();
+  /** The changes that clients have asked to hold, by the record. */
+  readonly #held = new Map<unknown, ReadonlySet<Key>>();
   readonly #checked = new Set<string>();
 
   constructor(findings: Findings) {
@@ -47,7 +54,10 @@ export class RequestsAreKept implements Rule {
     const isGranted =
       this.#granted.get(`${process} ${from}`)?.some(([first, end]) => number >= first && number < end) === true;
     if (!isGranted || this.#requests.has(name)) return;
-    const request = requestIn(message);
+    let request = requestIn(message);
+    const { hold, release, changes } = request;
+    if (hold !== undefined && release === undefined) this.#held.set(hold, changes);
+    if (release === 'commit') request = { ...request, changes: this.#held.get(hold) ?? changes };
     // A request for a system key is refused before its number is checked.
     if (![...request.reads.keys(), ...request.changes].some(isReserved)) this.#requests.set(name, request);
   }
@@ -73,6 +83,7 @@ export class RequestsAreKept implements Rule {
     const [flatReads, flatWrites, others = [], , , writeOffsets] = decodeBody(body);
     const reads = versionsIn(flatReads);
     const writes = keysOf(flatWrites);
+    const withheld = withheldKeysOf(flatWrites);
     const requests = new Map<number, Request>();
     // No client has the number of an ordered batch.
     for (const number of writeOffsets === undefined ? [first, ...others] : others) {
@@ -85,11 +96,11 @@ export class RequestsAreKept implements Rule {
         [...requests].some(([other, { changes }]) => other !== number && changes.has(key));
       return [
         ...faultsInReads(number, request, reads),
-        ...faultsInChanges(number, request, reads, writes, isChangedByOthers),
+        ...faultsInChanges(number, request, reads, takesHold(request) ? withheld : writes, isChangedByOthers),
       ];
     });
     for (const key of writes) {
-      const isAskedFor = [...requests.values()].some(({ changes }) => changes.has(key));
+      const isAskedFor = [...requests.values()].some((request) => asksToWrite(request, key));
       // The coordinator adds the ledger's record. The workload `ledger` checks its contents.
       if (!isAskedFor && !key.startsWith(pendingRange.from))
         faults.push(`which writes key ${keyInWords(key)}, although no client requested that`);
@@ -135,7 +146,22 @@ function requestIn(message: Commit): Request {
   const { body, operations } = fieldsOf(message);
   const [reads, writes] = decodeBody(body);
   const operands = (operations ?? []).filter((_, i) => i % operationStride === 1) as Key[];
-  return { reads: versionsIn(reads), operands, changes: new Set([...keysOf(writes), ...operands]) };
+  const { hold, release } = namesOf(message);
+  return { hold, release, reads: versionsIn(reads), operands, changes: new Set([...keysOf(writes), ...operands]) };
+}
+
+const takesHold = ({ hold, release }: Request): boolean => hold !== undefined && release === undefined;
+
+function asksToWrite(request: Request, key: Key): boolean {
+  if (isHoldKey(key)) return request.hold !== undefined;
+  return takesHold(request) ? key === request.hold : request.changes.has(key);
+}
+
+/** The keys that these writes hold for a change, and the records of those holds. */
+function withheldKeysOf(writes: readonly (Key | Value)[]): Set<Key> {
+  const rows = [...each<[Key, Value]>(writes, 2)];
+  const holds = rows.flatMap(([key, value]) => (isHoldKey(key) && value !== null ? [heldKeysIn(value)] : []));
+  return new Set(holds.flatMap(({ record, written }) => [record, ...written]));
 }
 
 function keysOf(writes: readonly (Key | Value)[]): Set<Key> {

@@ -1,0 +1,135 @@
+/**
+ * The rows of a hold, which docs/how-it-works.md explains. A hold is named after its *record*, the one key that is written at once.
+ *
+ * Each partition that the transaction touches has a *lock row* with its held keys and ranges. The one in the record's partition is the
+ * *head*. It also has the list of partitions and the withheld writes, which continue in further rows if they are large.
+ */
+import { createHash } from 'node:crypto';
+import { Packr } from 'msgpackr';
+import type { Key, Value } from '../wire/messages/transaction.ts';
+import { holdRange, isHoldKey } from '../wire/placement/hold-range.ts';
+import type { KeyRange } from '../wire/placement/key-range.ts';
+import { partitionOf } from '../wire/placement/placement.ts';
+import { framed, partsOf, unframed } from './ledger/rows.ts';
+
+/** What a hold locks in one partition. */
+export interface HeldKeys {
+  readonly record: Key;
+  readonly written: readonly Key[];
+  readonly read: readonly Key[];
+  readonly ranges: readonly (readonly [from: Key, to: Key])[];
+}
+
+export interface HeldTransaction {
+  readonly readKeys: readonly Key[];
+  readonly writeKeys: readonly Key[];
+  readonly writeValues: readonly Value[];
+  readonly ranges: readonly KeyRange[];
+  readonly partitions: readonly number[];
+}
+
+export interface Withheld {
+  readonly partitions: readonly number[];
+  /** Flat: key, value. */
+  readonly writes: (Key | Value)[];
+}
+
+type Row = [record: Key, written: Key[], read: Key[], ranges: [Key, Key][], parts?: number, part?: Uint8Array];
+
+const packr = new Packr({ useRecords: false });
+const encode = (row: Row): Buffer => framed(packr.pack(row));
+const decode = (value: Value): Row => packr.unpack(unframed(value)) as Row;
+
+/** By the number of partitions. */
+const familiesOf = new Map<number, Key[]>();
+
+/** The family of a partition's rows is the one with the lowest number that hashes to it. */
+export function holdFamily(partition: number, partitionCount: number): Key {
+  let families = familiesOf.get(partitionCount);
+  if (families === undefined) {
+    familiesOf.set(partitionCount, (families = new Array<Key>(partitionCount)));
+    for (let [number, found] = [0, 0]; found < partitionCount; number++) {
+      const family = `${holdRange.from}\x02${number}\0\0`;
+      if ((families[partitionOf(family, partitionCount)] ??= family) === family) found++;
+    }
+  }
+  return families[partition] as Key;
+}
+
+export function heldKeysIn(value: Uint8Array): HeldKeys {
+  const [record, written, read, ranges] = decode(value);
+  return { record, written, read, ranges };
+}
+
+/** A release shares a batch only with other releases. */
+export function isRelease({ writeKeys, writeValues }: Pick<HeldTransaction, 'writeKeys' | 'writeValues'>): boolean {
+  return writeKeys.some((key, i) => writeValues[i] === null && isHoldKey(key));
+}
+
+export class HoldRows {
+  readonly record: Key;
+  readonly head: Key;
+  readonly #partitionCount: number;
+  readonly #name: string;
+
+  constructor(record: Key, partitionCount: number) {
+    this.record = record;
+    this.#partitionCount = partitionCount;
+    this.#name = `\x02${createHash('sha256').update(record, 'latin1').digest('base64url').slice(0, 22)}\0`;
+    this.head = this.#lockKey(partitionOf(record, partitionCount));
+  }
+
+  /** The writes that take the hold, in place of the transaction's own. They have the same partitions, and the same home. */
+  take({ readKeys, writeKeys, writeValues, ranges, partitions }: HeldTransaction): (Key | Value)[] {
+    const { record } = this;
+    const rows = new Map(partitions.map((partition): [number, Row] => [partition, [record, [], [], []]]));
+    const rowOf = (key: Key): Row => rows.get(partitionOf(key, this.#partitionCount)) as Row;
+    const withheld: (Key | Value)[] = [];
+    for (const [i, key] of writeKeys.entries()) {
+      // The record stays readable, but only the release may change it.
+      rowOf(key)[key === record ? 2 : 1].push(key);
+      if (key !== record) withheld.push(key, writeValues[i] as Value);
+    }
+    const written = new Set(writeKeys);
+    for (const key of readKeys) if (!written.has(key)) rowOf(key)[2].push(key);
+    for (const { from, to, first, end } of ranges)
+      for (let partition = first; partition < end; partition++) rows.get(partition)?.[3].push([from, to]);
+    const [firstPart, ...parts] = partsOf(packr.pack([partitions, withheld]));
+    rowOf(record).push(parts.length, firstPart);
+    const writes: (Key | Value)[] = [];
+    for (const [partition, row] of rows) writes.push(this.#lockKey(partition), encode(row));
+    for (const [i, part] of parts.entries()) writes.push(this.#partKey(i), encode([record, [], [], [], 0, part]));
+    writes.push(record, writeValues[writeKeys.indexOf(record)] as Value);
+    return writes;
+  }
+
+  /** The rows in which the head continues. */
+  partKeys(head: Value): Key[] {
+    return Array.from({ length: decode(head)[4] ?? 0 }, (_, i) => this.#partKey(i));
+  }
+
+  /** The writes that delete the hold's rows. */
+  release(partitions: readonly number[], partKeys: readonly Key[]): (Key | Value)[] {
+    return [...partitions.map((partition) => this.#lockKey(partition)), ...partKeys].flatMap((key) => [key, null]);
+  }
+
+  #lockKey(partition: number): Key {
+    return holdFamily(partition, this.#partitionCount) + this.#name;
+  }
+
+  #partKey(part: number): Key {
+    return `${this.head}\x02${part}\0`;
+  }
+}
+
+/** `values`: the head and the rows in which it continues. */
+export function withheldIn(values: readonly Value[]): Withheld {
+  const bytes = Buffer.concat(values.map((value) => decode(value)[5] as Uint8Array));
+  const [partitions, writes] = packr.unpack(bytes) as [number[], (Key | Value)[]];
+  return { partitions, writes };
+}
+
+/** The key of a record ends with the name of its branch. */
+export function branchOf(record: Key): string {
+  return /[\w-]{1,64}(?=\0$)/.exec(record)?.[0] ?? '?';
+}
