@@ -84,7 +84,7 @@ export { parseProof, verifyConsistency, verifyProof, type ConsistencyProof, type
 export type { Story as Trace, TransactionSummary } from './admin/trace.ts';
 export type { TraceDecision, TraceEvent, TraceMessage, TraceVote, TraceEventKind } from './admin/trace-event.ts';
 export type { Transaction } from './layers/transaction.ts';
-export type { Branch, BranchContext, Decision, Ending, Participant } from './layers/join/participant.ts';
+export type { Branch, BranchContext, BranchOrigin, Decision, Ending, Participant } from './layers/join/participant.ts';
 export type { BranchReport, Participants, RecoveryReport } from './layers/join/participants.ts';
 export type { FinishedBranch } from './layers/join/recovery.ts';
 export type { BranchState, OpenBranch } from './layers/join/survey.ts';

@@ -203,6 +203,14 @@ groups:
           summary: 'A run of {{ with $labels.workflow }}workflow {{ . }}{{ else }}a workflow{{ end }} of {{ $labels.cluster }} has been due for {{ $value | humanizeDuration }}'
           runbook: docs/runbook.md#work-waits-for-a-worker
 
+      - alert: DtpKeysHeld
+        expr: max by (cluster, participant) (dtp_branches_holding_keys) > 0
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: '{{ $value }} transactions hold keys of {{ $labels.cluster }} and wait for {{ with $labels.participant }}participant {{ . }}{{ else }}a participant{{ end }}'
+          runbook: docs/runbook.md#a-branch-stays-open
+
       - alert: DtpSagasStuck
         expr: max by (cluster, saga) (dtp_sagas_stuck) > 0
         for: 10m

@@ -1,4 +1,5 @@
 /** The rows of a backup as a restore writes them. */
+import { recordToRestore } from '../layers/join/restored.ts';
 import { valueToRestore } from '../layers/queue/restored.ts';
 import { isHoldKey } from '../wire/placement/hold-range.ts';
 import type { Row, Rows } from './rows.ts';
@@ -15,7 +16,7 @@ export async function* rowsToRestore(rows: Rows, onOmitted?: (row: Row) => void)
     const kept = batch.filter(({ key }) => !isHoldKey(key));
     if (kept.length === 0) continue;
     yield kept.map((row) => {
-      const value = valueToRestore(row.key, row.version, row.value);
+      const value = valueToRestore(row.key, row.version, recordToRestore(row.key, row.value));
       return value === row.value ? row : { ...row, value, original: row };
     });
   }

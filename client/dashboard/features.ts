@@ -31,7 +31,8 @@ export function surveyIn({ queues, branches }: Features): Survey {
   const participants = [...new Set(open.map(({ participant }) => participant))].map((name) => {
     const own = open.filter(({ participant }) => participant === name);
     const damaged = own.filter(({ state }) => state === 'damaged').length;
-    return { name, damaged, overdue: own.length - damaged };
+    const holding = own.filter(({ state }) => state === 'deciding').length;
+    return { name, damaged, holding, overdue: own.length - damaged - holding };
   });
   const figures = ('error' in queues ? [] : queues).map(({ name, deadLetters }) => ({
     name,

@@ -46,6 +46,19 @@ function* branchProblems({ participants }: Survey): Generator<ClusterProblem> {
   yield* each(
     'Participant',
     participants,
+    ({ holding }) => holding > 0 && `not reported the outcome of ${counted(holding, 'transaction')} with held keys`,
+    () => ({
+      id: 'keys-held',
+      level: 'critical',
+      meaning:
+        'Calls that need those keys fail until the database is reachable and a program with this participant runs.',
+      commands: [run('List the transactions', 'participants')],
+      manual: 'runbook.md#a-branch-stays-open',
+    }),
+  );
+  yield* each(
+    'Participant',
+    participants,
     ({ overdue }) => overdue > 0 && `${counted(overdue, 'branch', 'branches')} in doubt`,
     () => ({
       id: 'branches-open',

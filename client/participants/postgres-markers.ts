@@ -19,6 +19,10 @@ const qualifiedName = "format('%s.%I', relnamespace::regnamespace, relname)";
 const isIdentity = `branch >= '${identityPrefix}' AND branch < '${identityPrefix}z'`;
 const identity = `current_database() || '/' || substr(branch, ${identityPrefix.length + 1})`;
 
+/** Only `remote_apply` is stricter than `on`. */
+export const commitDurably =
+  "SELECT pg_catalog.set_config('synchronous_commit', 'on', true) WHERE pg_catalog.current_setting('synchronous_commit') <> 'remote_apply'; COMMIT";
+
 export class Markers {
   readonly #client: pg.PoolClient;
   readonly #participant: string;
@@ -56,6 +60,20 @@ export class Markers {
     for (const table of this.#all)
       if ((await this.#run(`SELECT branch FROM ${table} WHERE branch = ${literal(branch)}`)).length > 0) return true;
     return false;
+  }
+
+  /**
+   * An insert waits for a branch that is still running. The durable write after it makes sure that synchronous replicas agree, which
+   * a server does not wait for after a restart.
+   */
+  async hasCommitted(branch: string, tableIdentity: string | undefined): Promise<boolean> {
+    const table = [...this.#tables.others].find(([, id]) => id === tableIdentity)?.[0] ?? this.#tables.own;
+    const scratch = `'flush:' || ${literal(branch)}`;
+    const results = await this.#query(`
+      BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE; SET LOCAL lock_timeout = ${markerLockTimeoutMs};
+      SAVEPOINT probe; INSERT INTO ${table} VALUES (${literal(branch)}) ON CONFLICT (branch) DO NOTHING; ROLLBACK TO probe;
+      INSERT INTO ${table} VALUES (${scratch}); DELETE FROM ${table} WHERE branch = ${scratch}; ${commitDurably}`);
+    return results.find(({ command }) => command === 'INSERT')?.rowCount === 0;
   }
 
   async delete(branches: readonly string[]): Promise<void> {

@@ -1,16 +1,21 @@
-/** `dtp-cluster/participants/postgres`: PostgreSQL as a participant, by prepared transactions. */
+/** `dtp-cluster/participants/postgres`: PostgreSQL as a participant, by prepared transactions or by a deciding commit. */
 import type pg from 'pg';
-import { participantError, type Decision, type Participant } from '../layers/join/participant.ts';
+import { participantError, type BranchOrigin, type Decision, type Participant } from '../layers/join/participant.ts';
 import { DtpError } from '../wire/errors.ts';
 import { messageOf } from '../wire/message-of.ts';
 import { joinedPostgres, type JoinedPostgres } from './postgres-client.ts';
-import { Markers, type MarkerTables } from './postgres-markers.ts';
+import { commitDurably, Markers, type MarkerTables } from './postgres-markers.ts';
 import { cancelStatement, ReservePool } from './postgres-pool.ts';
 import { literal, poolExhausted } from './sql-driver.ts';
 import type { Guard, SqlConnection, SqlDriver } from './sql-driver.ts';
-import { SqlParticipant, sqlSettingsOf, type SqlOptions, type SqlSettings } from './sql-participant.ts';
+import { settingsWithPrepare, SqlParticipant, type SqlOptions, type SqlSettings } from './sql-participant.ts';
 
 export type { JoinedPostgres, SqlOptions };
+
+export interface PostgresOptions extends SqlOptions {
+  /** With false, the server needs no prepared transactions: its COMMIT decides. A transaction can have one such participant. */
+  prepare?: boolean | undefined;
+}
 
 /**
  * @example
@@ -20,10 +25,10 @@ export type { JoinedPostgres, SqlOptions };
  *   await sql.query('update customers set orders = orders + 1 where id = $1', [17]);
  * });
  */
-export function postgres(pool: pg.Pool, options: SqlOptions): Participant<JoinedPostgres> {
+export function postgres(pool: pg.Pool, options: PostgresOptions): Participant<JoinedPostgres> {
   if (typeof pool?.connect !== 'function' || typeof pool.totalCount !== 'number')
     throw new DtpError('invalid-argument', 'postgres() takes a pg.Pool, not a client or a connection string.');
-  const settings = sqlSettingsOf(options);
+  const settings = settingsWithPrepare(options);
   // Recovery leaves idle connections in the pool. Without a listener, a restart of the server would end the process.
   if (pool.listenerCount?.('error') === 0) pool.on('error', ignore);
   return new SqlParticipant(new PostgresDriver(pool, settings), settings);
@@ -124,10 +129,10 @@ class PostgresConnection implements SqlConnection<JoinedPostgres> {
 
   async setUp(): Promise<string> {
     const { rows } = await this.#client.query("SELECT current_setting('max_prepared_transactions') AS allowed");
-    if (rows[0].allowed === '0') {
+    if (rows[0].allowed === '0' && this.#driver.settings.decides !== true) {
       const problem = 'max_prepared_transactions is 0, so the server cannot prepare transactions.';
       const advice =
-        'Run "ALTER SYSTEM SET max_prepared_transactions = 100" (as many as max_connections) and restart it.';
+        'Pass the option prepare: false, or run "ALTER SYSTEM SET max_prepared_transactions = 100" (as many as max_connections) and restart it.';
       throw participantError('not-supported', this.#name, problem, advice);
     }
     return this.#markers.setUp();
@@ -156,10 +161,23 @@ class PostgresConnection implements SqlConnection<JoinedPostgres> {
   }
 
   /** The current role becomes the owner, who alone may finish the branch. Deferred triggers still run under the function's role. */
-  async prepare(branch: string): Promise<void> {
+  prepare(branch: string): Promise<void> {
+    return this.#end(`PREPARE TRANSACTION ${literal(branch)}`);
+  }
+
+  commit(): Promise<void> {
+    return this.#end(commitDurably);
+  }
+
+  hasCommitted(branch: string, { identity }: BranchOrigin): Promise<boolean> {
+    return this.#markers.hasCommitted(branch, identity);
+  }
+
+  /** In a failed transaction, the statement alone would roll back without an error. */
+  async #end(statement: string): Promise<void> {
     const restoreRole = `SELECT pg_catalog.set_config('role', ${this.#client.escapeLiteral(this.#role)}, false)`;
     try {
-      await this.#client.query(`SET CONSTRAINTS ALL IMMEDIATE; ${restoreRole}; PREPARE TRANSACTION ${literal(branch)}`);
+      await this.#client.query(`SET CONSTRAINTS ALL IMMEDIATE; ${restoreRole}; ${statement}`);
     } catch (error) {
       if (codeOf(error) !== codes.transactionFailed) throw error;
       const problem = 'a statement failed and its error was caught, but PostgreSQL has aborted the whole transaction.';

@@ -5,28 +5,32 @@
 import { missingAwait, participantError, usedTooLate } from '../layers/join/participant.ts';
 import type { Branch, BranchContext, Decision, Ending } from '../layers/join/participant.ts';
 import type { DtpError } from '../wire/errors.ts';
-import type { Guard, SqlConnection, SqlDriver } from './sql-driver.ts';
+import type { BranchGuard, SqlConnection, SqlDriver } from './sql-driver.ts';
 
-export class SqlBranch<Handle> implements Branch<Handle>, Guard {
+export class SqlBranch<Handle> implements Branch<Handle>, BranchGuard {
   readonly handle: Handle;
+  readonly session: string | undefined;
   readonly #participant: string;
+  readonly #decides: boolean;
   readonly #name: string;
   readonly #driver: SqlDriver<Handle>;
   readonly #connection: SqlConnection<Handle>;
   readonly #context: BranchContext;
-  /** `uncertain`: a prepare is running or has failed. */
+  /** `uncertain`: a prepare or a deciding commit is running or has failed. */
   #state: 'active' | 'ended' | 'uncertain' | 'prepared' | 'finished' | 'released' = 'active';
   #running = 0;
   #refusal: DtpError | null = null;
 
   constructor(
-    participant: string,
+    { name: participant, decides }: { readonly name: string; readonly decides: boolean },
     name: string,
     driver: SqlDriver<Handle>,
     connection: SqlConnection<Handle>,
     context: BranchContext,
   ) {
     this.#participant = participant;
+    this.#decides = decides;
+    this.session = connection.session;
     this.#name = name;
     this.#driver = driver;
     this.#connection = connection;
@@ -34,8 +38,20 @@ export class SqlBranch<Handle> implements Branch<Handle>, Guard {
     this.handle = connection.handle(this);
   }
 
+  get isOpen(): boolean {
+    return this.#state === 'active' && !this.#context.signal.aborted;
+  }
+
+  check(): void {
+    if (!this.isOpen) throw usedTooLate(this.#participant);
+  }
+
+  isTransient(error: unknown): boolean {
+    return this.#driver.isTransient(error);
+  }
+
   async run<T>(statement: () => Promise<T>): Promise<T> {
-    if (this.#state !== 'active' || this.#context.signal.aborted) throw usedTooLate(this.#participant);
+    this.check();
     let transient: unknown;
     this.#running++;
     try {
@@ -65,6 +81,7 @@ export class SqlBranch<Handle> implements Branch<Handle>, Guard {
   async prepare(): Promise<void> {
     this.endWork();
     if (this.#state !== 'ended') throw usedTooLate(this.#participant);
+    if (this.#decides) return;
     this.#state = 'uncertain';
     try {
       await this.#connection.prepare(this.#name);
@@ -83,7 +100,10 @@ export class SqlBranch<Handle> implements Branch<Handle>, Guard {
       if (this.#running === 0) await this.#connection.abort(this.#name).then(() => this.#finished(), ignore);
       return 'rollback';
     }
-    if (this.#state !== 'prepared' || !(await this.#connection.finish(this.#name, decision)))
+    if (this.#decides && this.#state === 'ended' && this.#connection.commit !== undefined) {
+      this.#state = 'uncertain';
+      await this.#connection.commit();
+    } else if (this.#state !== 'prepared' || !(await this.#connection.finish(this.#name, decision)))
       throw new Error(`branch ${this.#name} cannot be finished on its own connection`);
     this.#finished();
     return decision;

@@ -1,5 +1,5 @@
 /** What a kind of SQL database provides to sql-participant.ts. */
-import { participantError, type Decision } from '../layers/join/participant.ts';
+import { participantError, type BranchOrigin, type Decision } from '../layers/join/participant.ts';
 import { invalid } from '../options.ts';
 import type { DtpError } from '../wire/errors.ts';
 
@@ -23,7 +23,12 @@ export interface SqlConnection<Handle> {
   setUp(): Promise<string>;
   /** Starts the transaction and inserts its marker. The server gives up on a statement or a silent client after `limitMs`. */
   begin(branch: string, lockTimeoutMs: number, limitMs: number): Promise<void>;
-  handle(guard: Guard): Handle;
+  handle(guard: BranchGuard): Handle;
+  /** Commits a deciding branch durably. */
+  commit?(): Promise<void>;
+  /** Waits until a deciding branch has ended, and says durably whether its marker exists. */
+  hasCommitted?(branch: string, origin: BranchOrigin): Promise<boolean>;
+  readonly session?: string | undefined;
   prepare(branch: string): Promise<void>;
   /** Rolls back a branch that is not prepared. */
   abort(branch: string): Promise<void>;
@@ -46,6 +51,13 @@ export interface Guard {
   run<T>(statement: () => Promise<T>): Promise<T>;
   /** Returns the error to throw. The transaction cannot commit any more, even if the application catches it. */
   refuseEnding(statement: string, cause?: unknown): DtpError;
+}
+
+/** For drivers whose statements do not go through `run`. */
+export interface BranchGuard extends Guard {
+  readonly isOpen: boolean;
+  /** Throws unless the branch is open. */
+  check(): void;
 }
 
 export const defaultTable = 'dtp_branches';

@@ -1,12 +1,12 @@
 /**
- * What PostgreSQL, MySQL and the simulated database have in common.
+ * What all databases have in common, whether their branches are prepared or decide.
  *
  * Every branch inserts a marker row with its own name. The row is visible if and only if the branch committed, so it tells how a branch
  * ended when the server no longer knows the name. Transaction IDs cannot do that: servers reuse them after a crash or a failover.
  */
 import { checkName, participantError, usedTooLate } from '../layers/join/participant.ts';
 import { recoveryOptionNames, recoveryOptionsOf, type RecoveryOptions } from '../layers/join/participant.ts';
-import type { Branch, BranchContext, Decision, Ending, Participant } from '../layers/join/participant.ts';
+import type { Branch, BranchContext, BranchOrigin, Decision, Ending, Participant } from '../layers/join/participant.ts';
 import { boundedInteger, invalid, refuseUnknown } from '../options.ts';
 import { DtpError } from '../wire/errors.ts';
 import { limits } from '../wire/limits.ts';
@@ -36,6 +36,7 @@ export interface SqlSettings extends RecoveryOptions {
   readonly lockTimeoutMs: number;
   readonly table: string;
   readonly isDefaultTable: boolean;
+  readonly decides?: boolean;
 }
 
 const optionNames: Record<keyof SqlOptions, true> = {
@@ -64,8 +65,24 @@ export function sqlSettingsOf(options: SqlOptions): SqlSettings {
   };
 }
 
+/** For a database that can do without prepared transactions. */
+export function settingsWithPrepare(options: SqlOptions & { prepare?: boolean | undefined }): SqlSettings {
+  refuseUnknown(options, { ...optionNames, prepare: true }, 'the options of a participant');
+  const { prepare = true, ...others } = options;
+  if (typeof prepare !== 'boolean') throw invalid('prepare', 'true or false', prepare);
+  return { ...sqlSettingsOf(others), decides: !prepare };
+}
+
+/** For a database that has no prepared transactions, and one isolation level. */
+export function unpreparedSettingsOf(options: Omit<SqlOptions, 'isolation'>): SqlSettings {
+  const settings = sqlSettingsOf(options);
+  if (settings.isolation !== undefined) throw invalid('isolation', 'omitted for this database', settings.isolation);
+  return { ...settings, decides: true };
+}
+
 export class SqlParticipant<Handle> implements Participant<Handle> {
   readonly name: string;
+  readonly decides: boolean;
   readonly #driver: SqlDriver<Handle>;
   readonly #lockTimeoutMs: number;
   #identity: string | undefined;
@@ -73,6 +90,7 @@ export class SqlParticipant<Handle> implements Participant<Handle> {
   constructor(driver: SqlDriver<Handle>, { name, lockTimeoutMs, ...others }: SqlSettings) {
     Object.assign(this, recoveryOptionsOf(others));
     this.name = name;
+    this.decides = others.decides === true;
     this.#driver = driver;
     this.#lockTimeoutMs = lockTimeoutMs;
   }
@@ -88,7 +106,7 @@ export class SqlParticipant<Handle> implements Participant<Handle> {
       if (context.signal.aborted) throw usedTooLate(this.name);
       this.#identity ??= await connection.setUp();
       await connection.begin(branch, waitMs, Math.ceil(context.remainingMs()) + graceMs);
-      return new SqlBranch(this.name, branch, this.#driver, connection, context);
+      return new SqlBranch(this, branch, this.#driver, connection, context);
     } catch (error) {
       destroy();
       if (this.#driver.isTransient(error)) context.retry(error);
@@ -105,6 +123,24 @@ export class SqlParticipant<Handle> implements Participant<Handle> {
 
   rollback(branch: string): Promise<Ending> {
     return this.#finish(branch, 'rollback');
+  }
+
+  outcome(branch: string, origin: BranchOrigin): Promise<Decision> {
+    return this.#use(async (connection) => {
+      // On this very connection, because every other database lacks the marker.
+      const identities = [await connection.setUp(), ...this.otherIdentities()];
+      if (connection.hasCommitted === undefined || !identities.includes(origin.identity as string)) {
+        const problem = `branch ${branch} began in another database.`;
+        throw participantError('not-ready', this.name, problem, 'Recover it with the original one.');
+      }
+      try {
+        return (await connection.hasCommitted(branch, origin)) ? 'commit' : 'rollback';
+      } catch (error) {
+        if (!this.#driver.isTransient(error)) throw error;
+        const advice = 'If its client hangs, end that process or its connection.';
+        throw participantError('not-ready', this.name, `branch ${branch} may still be running.`, advice, error);
+      }
+    });
   }
 
   /** Also reads the identity again, in case the pool now leads to another database. */

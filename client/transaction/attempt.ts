@@ -47,6 +47,10 @@ export class Attempt<Tx> {
   holding: Holding | undefined;
   /** The commit was refused because of a hold that has lasted too long. @internal */
   metHold = false;
+  /** The deadline or the caller ended the attempt. @internal */
+  wasCutShort = false;
+  /** Whether an error of the function is a conflict in another system, after which it runs again. @internal */
+  isTransient: ((error: unknown) => boolean) | undefined;
   readonly #owner: AttemptOwner;
   /** Not typed by `Tx`: a subclass of the transaction must stay assignable to it. */
   readonly #before: Record<Stage, BeforeCommit<never>[]> = { write: [], prepare: [] };

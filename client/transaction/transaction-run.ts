@@ -136,6 +136,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
     // Only whether the function's own error may be shown was still being asked: better shown than replaced.
     const reason = phase.at === 'checking' ? phase.thrown : error;
     const kind = this.inFlight ? 'unknown' : 'failed';
+    if (this.#hooks !== null) this.#hooks.wasCutShort = true;
     if (this.#isOpen) this.#active.end(() => error);
     this.fail(reason);
     void this.#runAfterHooks({ kind, error: reason });
@@ -307,6 +308,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
    * so that is asked first, and if it wasn't, the function gets another try.
    */
   #threw(thrown: unknown): void {
+    if (this.#hooks?.isTransient?.(thrown) === true) return this.retryAttempt(thrown);
     this.#endAttempt();
     keepStack(thrown);
     // What may succeed unchanged comes from nodes that could not answer, and not from what was read.

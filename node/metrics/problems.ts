@@ -61,6 +61,11 @@ export function surveyFamilies({ queues, sagas, workflows, participants, unseale
       byName('participant', participants, ({ overdue }) => overdue),
     ),
     gauge(
+      'dtp_branches_holding_keys',
+      'Transactions whose keys wait for the decision of a participant.',
+      byName('participant', participants, ({ holding }) => holding),
+    ),
+    gauge(
       'dtp_branches_damaged',
       'Branches of tx.join that ended against the decision.',
       byName('participant', participants, ({ damaged }) => damaged),

@@ -2,9 +2,7 @@
 import type { ErrorCode } from '../../client/wire/errors.ts';
 import { fieldsOf, namesOf } from '../../client/wire/messages/fields.ts';
 import { Tag, type Commit, type Message } from '../../client/wire/messages/messages.ts';
-import type { Key } from '../../client/wire/messages/transaction.ts';
-import { featureRange } from '../../client/wire/placement/feature-range.ts';
-import { isHoldKey, levelOfHolds } from '../../client/wire/placement/hold-range.ts';
+import { isHoldKey, levelOfHolds, recordPrefix } from '../../client/wire/placement/hold-range.ts';
 import { parseBody, type ParsedBody } from '../commit/body.ts';
 import { operationKeys } from '../commit/coordinator/operations.ts';
 import type { Levels } from '../membership/levels.ts';
@@ -18,9 +16,6 @@ export interface HoldGuardOptions {
 }
 
 type Rejection = readonly [ErrorCode, string];
-
-/** So a hold needs the rights of a participant, and operators can see it. */
-const recordPrefix: Key = `${featureRange.from}\x02participant\0`;
 
 export class HoldGuard {
   readonly #options: HoldGuardOptions;

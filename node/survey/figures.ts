@@ -17,6 +17,7 @@ import { valueOf, type Reader, type Row } from './reader.ts';
 
 /** The time in which a transaction is expected to finish its own branches. */
 const branchGraceMs = 15_000;
+const holdGraceMs = 5_000;
 const sealedRecentlyMs = 10_000;
 /** The setting is written by clients, and each priority costs sixteen pages. */
 const prioritiesMax = 32;
@@ -64,11 +65,12 @@ export function* workflowFigures(reader: Reader, name: string, wallMs: number): 
 
 export function* participantFigures(reader: Reader, name: string): Task<ParticipantFigures> {
   const { counts } = yield* reader.tally(reader.boundsOf([featureFamily('participant', name)]), true, (row) => {
-    const { state, damaged, timeoutMs = 0 } = valueOf<BranchRecord>(row);
+    const { state, damaged, decides, timeoutMs = 0 } = valueOf<BranchRecord>(row);
     if (damaged === true) return 'damaged';
+    if (decides === true && state === 'open') return row.ageMs >= holdGraceMs ? 'holding' : null;
     return state !== 'finished' && row.ageMs >= branchGraceMs + (state === 'open' ? timeoutMs : 0) ? 'overdue' : null;
   });
-  return { name, overdue: counts['overdue'] ?? 0, damaged: counts['damaged'] ?? 0 };
+  return { name, overdue: counts['overdue'] ?? 0, holding: counts['holding'] ?? 0, damaged: counts['damaged'] ?? 0 };
 }
 
 /** A busy ledger has many tombstones of pending records, so they are listed only if its head is not recent. */

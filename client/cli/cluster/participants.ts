@@ -19,6 +19,8 @@ interface Options extends ConnectionOptions {
   readonly recover?: boolean;
   readonly watch?: boolean;
   readonly forget?: readonly string[];
+  readonly commit?: readonly string[];
+  readonly rollback?: readonly string[];
   readonly giveUp?: readonly string[];
 }
 
@@ -42,6 +44,8 @@ export function registerParticipants(program: Command, terminal: Terminal, finis
     .option('--watch', 'with --recover: keep recovering until stopped, without disturbing running transactions')
     .option('--forget <branches...>', 'delete the records of branches that you have settled by hand')
     .option('--give-up <branches...>', 'stop waiting for branches whose participant is gone')
+    .option('--commit <branches...>', 'commit the keys of deciding branches without asking their database')
+    .option('--rollback <branches...>', 'roll them back instead')
     .addHelpText('after', help);
   withConnectionOptions(command).action(async (options: Options) => {
     try {
@@ -57,12 +61,17 @@ async function run(options: Options, terminal: Terminal): Promise<number> {
   const file = options.from ?? (process.env['DTP_PARTICIPANTS'] || undefined);
   if (file === undefined && (options.recover === true || options.forget !== undefined))
     throw new InputError('--recover and --forget need the participants: name their module with --from', 'usage');
-  if (options.watch === true && (options.recover !== true || (options.forget ?? options.giveUp) !== undefined))
-    throw new InputError('--watch needs --recover, and does not go with --forget or --give-up', 'usage');
+  const changes = [options.forget, options.giveUp, options.commit, options.rollback].filter(Boolean);
+  if (options.watch === true && (options.recover !== true || changes.length > 0))
+    throw new InputError(
+      '--watch needs --recover, and does not go with --forget, --give-up, --commit or --rollback',
+      'usage',
+    );
   const participants = file === undefined ? [] : await load(file);
   if (options.watch === true) return withDatabase(options, (db) => watch(db, participants, options, terminal));
   const givenUp: FinishedBranch[] = [];
   const report = await withDatabase(options, async (db): Promise<BranchReport | RecoveryReport> => {
+    await decide(db, options, terminal);
     for (const branch of options.giveUp ?? []) {
       const given = await db.participants.giveUp(branch);
       givenUp.push(given);
@@ -100,7 +109,18 @@ async function watch(
   return exitCodes.done;
 }
 
-function lineOf({ branch, decision }: FinishedBranch): string {
+async function decide(db: Database, options: Options, terminal: Terminal): Promise<void> {
+  const both = options.commit?.find((branch) => options.rollback?.includes(branch));
+  if (both !== undefined) throw new InputError(`${both} is named after both --commit and --rollback`, 'usage');
+  for (const decision of ['commit', 'rollback'] as const) {
+    for (const branch of options[decision] ?? []) {
+      await db.participants.decide(branch, decision);
+      if (options.json !== true) terminal.out(`${lineOf({ branch, decision })} in the cluster.`);
+    }
+  }
+}
+
+function lineOf({ branch, decision }: Omit<FinishedBranch, 'participant'>): string {
   return `${decision === 'commit' ? 'Committed' : 'Rolled back'} ${branch}`;
 }
 

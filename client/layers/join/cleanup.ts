@@ -22,6 +22,8 @@ export class Cleanup {
   readonly #records: Records;
   readonly #participant: () => Participant;
   readonly #waiting: Finished[] = [];
+  /** Deciding branches that committed. Their records are finished, and no copy of their database has them prepared. */
+  readonly #released: string[] = [];
   #timer: Timer | null = null;
   #running: Promise<void> = Promise.resolve();
   #flushes = 0;
@@ -33,7 +35,7 @@ export class Cleanup {
   }
 
   get isIdle(): boolean {
-    return this.#waiting.length === 0 && this.#flushes === 0;
+    return this.#waiting.length + this.#released.length === 0 && this.#flushes === 0;
   }
 
   add(branch: string, decision: Decision, queues?: BranchRecord['queues']): void {
@@ -47,6 +49,17 @@ export class Cleanup {
         () => false,
       ),
     });
+    this.#schedule();
+  }
+
+  /** For a deciding branch whose keys are released. */
+  addReleased(branch: string, decision: Decision): void {
+    if (decision === 'rollback' || this.#router.closed) return this.add(branch, decision);
+    this.#released.push(branch);
+    this.#schedule();
+  }
+
+  #schedule(): void {
     this.#timer ??= this.#router.later(delayMs, () => void this.flush().catch(() => {}));
   }
 
@@ -63,6 +76,11 @@ export class Cleanup {
     const all: Finished[] = [];
     for (const finished of this.#waiting.splice(0)) if (await finished.isReleased) all.push(finished);
     const participant = this.#participant();
+    for (const released = this.#released.splice(0); released.length > 0;) {
+      const batch = released.splice(0, batchMax);
+      if (participant.forget !== undefined) await within(this.#router, participant.name, participant.forget(batch));
+      await this.#records.retire([], batch);
+    }
     for (let start = 0; start < all.length; start += batchMax) {
       const batch = all.slice(start, start + batchMax);
       const isRemembered = (decision: Decision): boolean => decision === 'commit' && participant.forget !== undefined;

@@ -6,6 +6,7 @@ import type { Attempt, Outcome } from '../../transaction/attempt.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import type { Handle } from '../handle.ts';
 import type { QueueName } from '../queue/queue.ts';
+import { contextOf } from './branch-context.ts';
 import { newBranchName } from './branch-name.ts';
 import { missingAwait, participantError, usedTooLate } from './participant.ts';
 import type { Branch, BranchContext, Decision, Ending, Participant } from './participant.ts';
@@ -131,17 +132,8 @@ export class JoinedBranch {
   }
 
   #context(hasOtherBranches: () => boolean): BranchContext {
-    const attempt = this.#attempt;
-    const { environment } = this.#router;
-    return {
-      signal: attempt.signal,
-      remainingMs: () => attempt.remainingMs,
-      retry: (cause) => attempt.retry(cause),
-      recorded: async () => void (await (await this.#beginning).opened),
-      hasOtherBranches,
-      after: (delayMs, action) => environment.after(delayMs, action),
-      random: () => environment.randomUint32() / 2 ** 32,
-    };
+    const recorded = async (): Promise<void> => void (await (await this.#beginning).opened);
+    return contextOf(this.#attempt, this.#router.environment, { recorded, hasOtherBranches });
   }
 
   async #conclude(outcome: Outcome): Promise<void> {
@@ -149,8 +141,10 @@ export class JoinedBranch {
     if (this.#begun === null) return;
     const { name, branch, opened } = this.#begun;
     const { cleanup, recovery, spares } = this.#registration;
-    if (outcome.kind === 'committed' && this.#spare !== null)
-      spares.add({ ...this.#spare, version: outcome.version as number });
+    if (outcome.kind === 'committed' && this.#spare !== null) {
+      if (outcome.version === undefined) cleanup.add(this.#spare.name, 'rollback');
+      else spares.add({ ...this.#spare, version: outcome.version });
+    }
     if (outcome.kind === 'unknown') {
       // The commit may still happen. Only the record can decide.
       await this.#release(branch);

@@ -30,6 +30,16 @@ export function recoveryOptionsOf({ recoveryIntervalMs, keepDecisionsMs }: Recov
 export interface Participant<Handle = unknown> extends RecoveryOptions {
   /** 1 to 24 letters, digits, hyphens and underscores. Every program must use the same name for the same system. */
   readonly name: string;
+  /**
+   * The system cannot prepare, so its commit decides the transaction. `begin` must then lock a marker that commits with the work,
+   * `prepare` only checks, and `finish` must commit durably. It needs `outcome`.
+   */
+  readonly decides?: boolean | undefined;
+  /**
+   * How a deciding branch has ended, from any process. The answer must be durable and final: wait for a branch that can still commit,
+   * abort it, or reject.
+   */
+  outcome?(branch: string, origin: BranchOrigin): Promise<Decision>;
   /** Starts a branch. If it rejects, it must hold no connection. */
   begin(branch: string, context: BranchContext): Promise<Branch<Handle>>;
   /**
@@ -49,9 +59,19 @@ export interface Participant<Handle = unknown> extends RecoveryOptions {
   forget?(branches: readonly string[]): Promise<void>;
 }
 
+/** What the record of a deciding branch says about it. */
+export interface BranchOrigin {
+  readonly identity?: string | undefined;
+  readonly session?: string | undefined;
+}
+
 /** The work of one attempt of a transaction in one participant. */
 export interface Branch<Handle = unknown> {
   readonly handle: Handle;
+  /** Of a deciding branch: what `outcome` needs to abort it. */
+  readonly session?: string | undefined;
+  /** Of a deciding branch: whether the transaction should run again after this error of its function or of `finish`. */
+  isTransient?(error: unknown): boolean;
   /** Called when the transaction's function has returned. Refuse further work, and throw if some is still running. */
   endWork?(): void;
   /** Makes the work durable without committing it. `'unused'` rolls this branch back and lets the transaction commit without it. */
@@ -97,6 +117,22 @@ export function checkParticipant(participant: Participant): void {
   }
   checkName(participant.name);
   recoveryOptionsOf(participant);
+  if (participant.decides === true && participant.outcome === undefined) throw lacksOutcome(participant);
+}
+
+function lacksOutcome({ name }: Participant): DtpError {
+  const advice = 'A participant that decides needs a method outcome that resolves to "commit" or "rollback".';
+  return participantError('invalid-argument', name, 'it cannot report the outcome of a branch.', advice);
+}
+
+export async function outcomeOf(
+  participant: Participant,
+  branch: string,
+  { identity, session }: BranchOrigin,
+): Promise<Decision> {
+  const outcome = await participant.outcome?.(branch, { identity, session });
+  if (outcome === 'commit' || outcome === 'rollback') return outcome;
+  throw lacksOutcome(participant);
 }
 
 /** The advice is part of the message, because most programs log only that. */

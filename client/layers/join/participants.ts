@@ -4,8 +4,8 @@ import { routerOf } from '../../router-of.ts';
 import { messageOf } from '../../wire/message-of.ts';
 import type { Handle } from '../handle.ts';
 import { parseBranchName } from './branch-name.ts';
-import { checkParticipant, participantError, type Participant } from './participant.ts';
-import { decisionOf, listRecords, Records } from './records.ts';
+import { checkParticipant, participantError, type Decision, type Participant } from './participant.ts';
+import { decisionOf, holdsKeys, listRecords, Records, type BranchRecord } from './records.ts';
 import type { FinishedBranch } from './recovery.ts';
 import { register, Registration, registrationsOf } from './registry.ts';
 import { openBranches, survey, type OpenBranch } from './survey.ts';
@@ -42,8 +42,11 @@ export class Participants {
       if (name !== undefined && !asked.has(name)) asked.set(name, null);
     }
     const report: BranchReport = { open: [], failures: [] };
+    const deciders = new Map<unknown, string>();
     for (const [name, participant] of asked) {
       const { findings, failure } = await survey(routerOf(this.#db), name, new Records(this.#db, name), participant);
+      for (const { branch, record } of findings)
+        if (holdsKeys(record)) for (const follower of [record?.followers].flat()) deciders.set(follower, branch);
       // A MySQL server lists the branches of all its databases.
       const isListedElsewhere = (found: OpenBranch): boolean =>
         found.state === 'other-name' && (asked.has(found.participant) || report.open.some(isSame(found)));
@@ -51,7 +54,13 @@ export class Participants {
       if (failure !== undefined) report.failures.push({ participant: name, error: failure.error });
     }
     report.open.sort((a, b) => b.ageMs - a.ageMs);
-    return report;
+    const open = report.open.map((found): OpenBranch => {
+      const decider = ['running', 'abandoned'].includes(found.state) ? deciders.get(found.branch) : undefined;
+      return decider === undefined
+        ? found
+        : { ...found, state: 'waiting', reason: `It follows branch ${decider}, which is undecided.` };
+    });
+    return { ...report, open };
   }
 
   /**
@@ -66,7 +75,8 @@ export class Participants {
     const finished: FinishedBranch[] = [];
     const failures: BranchReport['failures'] = [];
     const errors = new Map<string, unknown>();
-    for (const participant of chosen) {
+    // The other branches of a transaction cannot finish before the deciding one.
+    for (const participant of chosen.toSorted((a, b) => Number(b.decides === true) - Number(a.decides === true))) {
       try {
         const pass = await new Registration(this.#db, participant).recovery.pass(true);
         for (const branch of pass.finished) finished.push(branch);
@@ -138,6 +148,25 @@ export class Participants {
     await records.releaseMessages(branch, record?.queues);
     await records.retire([], [branch], { branches: decision === 'commit' ? [branch] : [], forMs: Infinity });
     return { participant: name, branch, decision };
+  }
+
+  /**
+   * Decides a `deciding` branch in place of its database, which frees its keys and other branches. It needs the admin right.
+   * If the database turns out to have decided otherwise, recovery reports the branch as `damaged`.
+   */
+  async decide(branch: string, decision: Decision, ...extra: []): Promise<void> {
+    refuseOptions(extra, 'db.participants.decide');
+    const name = parseBranchName(branch)?.participant;
+    if (name === undefined) throw invalid('branch', 'a name that dtp participants lists', branch);
+    if (decision !== 'commit' && decision !== 'rollback') throw invalid('decision', '"commit" or "rollback"', decision);
+    const records = new Records(this.#db, name);
+    // A list, because a read would wait for the record of a branch that follows another.
+    const listed = (await records.list()).find((record) => record.branch === branch);
+    const record = holdsKeys(listed) ? await this.#db.get<BranchRecord | undefined>(records.keyOf(branch)) : listed;
+    if (holdsKeys(record) && (await records.releaseByHand(branch, decision, record)) !== undefined) return;
+    if (record === undefined && decision === 'rollback') await records.releaseByHand(branch, decision, undefined);
+    const problem = `branch ${branch} holds no keys, so there is nothing to decide.`;
+    throw participantError('change-refused', name, problem, 'Run dtp participants to see its state.');
   }
 
   #chosen(participants: readonly Participant[]): readonly Participant[] {

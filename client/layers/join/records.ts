@@ -7,16 +7,19 @@
  * A record is written as `open` exactly once, before its branch is prepared. The commit and recovery both replace that one version, so
  * only one of them succeeds. A commit decision is deleted only after the participant has confirmed it, so no record means aborted,
  * unless kept-decisions.ts has the branch.
+ *
+ * The record of a deciding branch (deciding-branch.ts) is open while its transaction holds keys, and only their release changes it.
  */
 import type { Peer } from '../../connection/peer.ts';
 import type { Router } from '../../connection/routing.ts';
 import { featureFamily } from '../../keys/feature-keys.ts';
-import type { Key } from '../../keys/keys.ts';
+import { encodeKey, type Key } from '../../keys/keys.ts';
 import { present } from '../../ranges/instant.ts';
 import { asking } from '../../ranges/page-call.ts';
 import { Pager } from '../../ranges/pages.ts';
 import { select } from '../../ranges/selector.ts';
 import { routerOf } from '../../router-of.ts';
+import type { Holding } from '../../transaction/attempt.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { wallMsOf } from '../../wire/instants.ts';
 import { limits } from '../../wire/limits.ts';
@@ -40,6 +43,13 @@ export interface BranchRecord {
   readonly queues?: readonly QueueName[];
   /** The branch ended against the decision. The record stays until an operator deletes it. */
   readonly damaged?: true;
+  /** The branch's own commit is the decision. */
+  readonly decides?: true;
+  readonly session?: string;
+  /** The transaction's other branches, which wait for this one. */
+  readonly followers?: readonly string[];
+  /** An operator has released the keys, and the database has not been compared with that yet. */
+  readonly byHand?: true;
 }
 
 export interface StoredRecord extends BranchRecord {
@@ -50,9 +60,14 @@ export interface StoredRecord extends BranchRecord {
 
 /** Above the deadline of any transaction or spare record. */
 const timeoutMsMax = 2 * limits.deadlineMsMax;
+const releaseMsMin = 10_000;
 
 export function recordKey(participant: string, branch: string): Key {
   return [featureFamily('participant', participant), branch];
+}
+
+export function holdsKeys(record: BranchRecord | undefined): boolean {
+  return record?.decides === true && record.state === 'open';
 }
 
 export function decisionOf(record: BranchRecord | undefined): Decision {
@@ -143,6 +158,49 @@ export class Records {
       tx.set(this.keyOf(branch), aborted);
       return aborted;
     });
+  }
+
+  /** Ends the hold of a deciding branch as its database has decided. Resolves to the version, or to undefined if it has ended before. */
+  release(branch: string, decision: Decision, remainingMs = 0): Promise<number | undefined> {
+    const record: BranchRecord = { state: decision === 'commit' ? 'finished' : 'aborted', decides: true };
+    return this.#release(branch, record, { release: decision }, remainingMs);
+  }
+
+  /** Without `open`, it frees keys whose record is lost. */
+  releaseByHand(branch: string, decision: Decision, open: BranchRecord | undefined): Promise<number | undefined> {
+    const record: BranchRecord | undefined = open && {
+      ...open,
+      state: decision === 'commit' ? 'committed' : 'aborted',
+      byHand: true,
+    };
+    return this.#release(branch, record, { release: decision, byHand: true }, 0);
+  }
+
+  async #release(
+    branch: string,
+    record: BranchRecord | undefined,
+    names: Omit<Holding['names'], 'hold'>,
+    remainingMs: number,
+  ): Promise<number | undefined> {
+    const key = this.keyOf(branch);
+    let version: number | undefined;
+    // The other protocols can block on a lost coordinator.
+    const options = {
+      protocol: 'dtp',
+      maxAttempts: Number.MAX_SAFE_INTEGER,
+      timeoutMs: Math.max(releaseMsMin, Math.floor(remainingMs)),
+    } as const;
+    try {
+      await this.#db.transaction((tx) => {
+        if (record === undefined) tx.delete(key);
+        else tx.set(key, record);
+        tx.attempt().holding = { names: { hold: encodeKey(key), ...names } };
+        tx.attempt().afterOutcome((outcome) => void (outcome.kind === 'committed' && ({ version } = outcome)));
+      }, options);
+    } catch (error) {
+      if (!(error instanceof DtpError && error.code === 'change-refused')) throw error;
+    }
+    return version;
   }
 
   /** False if the record has moved on: another client finished the branch, and the participant has forgotten it since. */

@@ -8,8 +8,8 @@ import type { Timer } from '../../wire/environment.ts';
 import { messageOf } from '../../wire/message-of.ts';
 import { parseBranchName } from './branch-name.ts';
 import type { Cleanup } from './cleanup.ts';
-import { type Decision, type Participant } from './participant.ts';
-import { decisionOf, type Records } from './records.ts';
+import { outcomeOf, type Decision, type Participant } from './participant.ts';
+import { decisionOf, type Records, type StoredRecord } from './records.ts';
 import { survey, type Finding } from './survey.ts';
 import { within } from './within.ts';
 
@@ -18,6 +18,8 @@ const intervalMs = 11_000;
 const jitterMs = 3_000;
 /** A live client finishes its decided branches well within this time. */
 const finishingMs = 2_000;
+/** Asking a deciding database does not abort a commit that is under way, and others wait for the keys. */
+const decidingMs = 500;
 const retryMsMin = 250;
 const retryMsMax = 4_000;
 /** Another cluster that shares the database finishes its own branches within this time. */
@@ -76,6 +78,11 @@ export class Recovery {
     this.#schedule(this.#failures === 0 ? 0 : retryMsMin);
   }
 
+  /** A transaction has met keys that are held for too long. */
+  hurry(): void {
+    if (this.#failures === 0) this.#schedule(retryMsMin);
+  }
+
   /** `isUrgent`: do not wait for the deadlines of transactions whose branches are prepared. Rejects if the survey fails. */
   async pass(isUrgent: boolean): Promise<Pass> {
     const participant = this.#participant();
@@ -105,7 +112,7 @@ export class Recovery {
       if (isUrgent && (finding.prepared === true || finding.state !== 'running')) return true;
       // Under load there is always a young branch. It must not turn the interval into a busy loop.
       const isLikelyLeft = isFirst || (finding.record?.unchangedMs ?? 0) >= finishingMs;
-      if (finding.prepared === true && isLikelyLeft) this.#schedule(waitMs);
+      if ((finding.prepared === true || finding.state === 'deciding') && isLikelyLeft) this.#schedule(waitMs);
       return false;
     });
     const pass: Pass = { finished: [], damaged: [], errors: new Map() };
@@ -127,17 +134,19 @@ export class Recovery {
 
   /** Infinity for a branch that only an operator can finish. */
   #waitMs({ branch, state, prepared, record }: Finding, nowMs: number): number {
-    const isOurs = ['running', 'abandoned', 'committing', 'aborting'].includes(state);
+    const isOurs = ['running', 'abandoned', 'deciding', 'committing', 'aborting'].includes(state);
     // The report of damage came from a system without the branch. This one has it.
     if (state === 'damaged' && prepared === true) return 0;
     if (!isOurs && (record?.state !== 'finished' || prepared === true)) return Infinity;
     if (record === undefined) return 0;
     const waitedMs = Math.max(record.unchangedMs, nowMs - (this.#firstSeen.get(branch) ?? nowMs));
+    if (state === 'deciding') return decidingMs - waitedMs;
     return (record.state === 'open' ? (record.timeoutMs ?? 0) : finishingMs) - waitedMs;
   }
 
   async #finish(participant: Participant, finding: Finding, pass: Pass): Promise<void> {
     const { branch } = finding;
+    if (finding.record?.decides === true) return this.#follow(participant, finding.record, pass);
     if (finding.record?.state === 'finished' && finding.prepared !== true) return this.#cleanup.add(branch, 'commit');
     const record = (await this.#records.decide(branch)) ?? (await this.#records.kept(branch));
     // After a restore, a missing or open record says nothing about the earlier timeline.
@@ -150,6 +159,21 @@ export class Recovery {
     } else if (record !== undefined && record.state !== 'finished') {
       if (await this.#records.markDamaged(branch, record.state)) pass.damaged.push(branch);
     }
+  }
+
+  /** Makes the keys follow the database of a deciding branch, or compares it with an operator's decision. */
+  async #follow(participant: Participant, record: StoredRecord, pass: Pass): Promise<void> {
+    const { branch, state, byHand } = record;
+    if (state !== 'open' && byHand !== true) return this.#cleanup.addReleased(branch, decisionOf(record));
+    const decision = await within(this.#router, participant.name, outcomeOf(participant, branch, record));
+    if ((await this.#records.timeline()) !== parseBranchName(branch)?.timeline) return;
+    if (state === 'open') {
+      // The marker is deleted only after the release, so the answer was right if this succeeds.
+      if ((await this.#records.release(branch, decision)) === undefined) return;
+      this.#cleanup.addReleased(branch, decision);
+    } else if (decision === decisionOf(record)) this.#cleanup.add(branch, decision);
+    else return void ((await this.#records.markDamaged(branch, state)) && pass.damaged.push(branch));
+    pass.finished.push({ participant: participant.name, branch, decision });
   }
 
   #schedule(delayMs: number): void {

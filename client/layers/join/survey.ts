@@ -4,12 +4,14 @@ import { DtpError } from '../../wire/errors.ts';
 import { messageOf } from '../../wire/message-of.ts';
 import { branchPrefix, parseBranchName } from './branch-name.ts';
 import { type Participant } from './participant.ts';
-import { decisionOf, type Records, type StoredRecord } from './records.ts';
+import { decisionOf, holdsKeys, type Records, type StoredRecord } from './records.ts';
 import { within } from './within.ts';
 
 export type BranchState =
   | 'running'
   | 'abandoned'
+  | 'deciding'
+  | 'waiting'
   | 'committing'
   | 'aborting'
   | 'damaged'
@@ -41,6 +43,8 @@ export interface Survey {
   /** The failure is only that the identity is locked, perhaps behind a prepared branch. The findings of those can be acted on. */
   readonly isBlocked?: boolean;
 }
+
+const byHand = 'If its database is lost, decide it with dtp participants --commit or --rollback.';
 
 interface Facts {
   readonly name: string;
@@ -106,7 +110,8 @@ function findingsOf(facts: Facts, nowMs: number): Finding[] {
     const name = parseBranchName(branch);
     if (name === null) return [];
     const record = records.get(branch);
-    const [state, reason] = diagnose(name.participant, name.timeline, record, facts);
+    const [state, cause] = diagnose(name.participant, name.timeline, record, facts);
+    const reason = holdsKeys(record) && state !== 'deciding' ? `${cause} It may hold keys. ${byHand}` : cause;
     const ageMs = Math.max(0, Math.round(nowMs - name.startedAtMs));
     const prepared = facts.prepared?.has(branch) ?? null;
     return [{ participant: name.participant, branch, ageMs, prepared, state, reason, record }];
@@ -144,6 +149,21 @@ function diagnose(
       `It began in ${printable(record.identity)}, but "${participant}" is ${facts.identity}. ${advice}`,
     ];
   }
+  return progressOf(record);
+}
+
+function progressOf(record: StoredRecord | undefined): [BranchState, string] {
+  const isCommit = decisionOf(record) === 'commit';
+  if (holdsKeys(record)) {
+    const blocked =
+      'Its keys, jobs and other branches are blocked until the database reports whether it has committed.';
+    return ['deciding', `${blocked} ${byHand}`];
+  }
+  if (record?.byHand === true)
+    return [
+      isCommit ? 'committing' : 'aborting',
+      'An operator has decided. Recovery will compare that with the database.',
+    ];
   if (isCommit) return ['committing', 'The transaction committed. The participant has not confirmed that yet.'];
   if (record?.state !== 'open') return ['aborting', 'The transaction aborted. The branch must be rolled back.'];
   return record.unchangedMs < (record.timeoutMs ?? 0)
@@ -172,5 +192,5 @@ export function openBranches(findings: readonly Finding[]): OpenBranch[] {
 
 /** False while its own transaction can be expected to finish the branch. */
 export function needsAttention({ state, ageMs }: OpenBranch): boolean {
-  return state !== 'running' && !(state === 'committing' && ageMs < 15_000);
+  return state !== 'running' && !(['committing', 'deciding', 'waiting'].includes(state) && ageMs < 15_000);
 }

@@ -26,6 +26,8 @@ export interface SagaFigures extends Named {
 export interface ParticipantFigures extends Named {
   /** Branches that their own transaction should have finished by now. */
   readonly overdue: number;
+  /** Transactions whose keys have been held for seconds, because this participant has not reported its decision. */
+  readonly holding: number;
   /** Branches that ended against the decision. */
   readonly damaged: number;
 }

@@ -11,3 +11,6 @@ export const holdRange: { readonly from: Key; readonly to: Key } = { from, to: `
 export function isHoldKey(key: Key): boolean {
   return key.charCodeAt(0) === 5 && key.startsWith(from);
 }
+
+/** A hold is named after a record under this prefix. So it needs the rights of a participant, and operators can see it. */
+export const recordPrefix: Key = `${featureRange.from}\x02participant\0`;

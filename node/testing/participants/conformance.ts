@@ -1,7 +1,7 @@
 /** Checks a participant against its contract. It needs no cluster and no particular test runner. */
 import { randomInt } from 'node:crypto';
 import { newBranchName } from '../../../client/layers/join/branch-name.ts';
-import { checkParticipant } from '../../../client/layers/join/participant.ts';
+import { checkParticipant, outcomeOf } from '../../../client/layers/join/participant.ts';
 import type { Branch, BranchContext, Decision, Participant } from '../../../client/layers/join/participant.ts';
 import { messageOf } from '../../../client/wire/message-of.ts';
 
@@ -92,7 +92,7 @@ class Trial<Handle> {
         return await call();
       } catch (error) {
         if (waitedMs >= settleMs) throw error;
-        await this.#sleep(pollMs);
+        await this.sleep(pollMs);
       }
     }
   }
@@ -106,7 +106,7 @@ class Trial<Handle> {
     await this.eventually(() => assure(!this.subject.connectionsInUse?.(), 'a connection was not returned'));
   }
 
-  #sleep(ms: number): Promise<void> {
+  sleep(ms: number): Promise<void> {
     return this.subject.sleep?.(ms) ?? new Promise((resolve) => setTimeout(resolve, ms));
   }
 
@@ -120,7 +120,7 @@ class Trial<Handle> {
       random: () => 0,
       after: (delayMs, action) => {
         let isCancelled = false;
-        void this.#sleep(delayMs).then(() => isCancelled || action());
+        void this.sleep(delayMs).then(() => isCancelled || action());
         return { cancel: () => void (isCancelled = true) };
       },
     };
@@ -194,6 +194,23 @@ const checks: Record<string, Check> = {
   },
 };
 
+const decidingChecksOf = (decision: Decision): Record<string, Check> => ({
+  [`outcome is final even if it is asked before the ${decision}, and can be repeated`]: async (trial) => {
+    const [name, branch] = await trial.prepare();
+    const origin = { identity: await trial.first.identity?.(), session: branch.session };
+    const ask = (): Promise<Decision> => trial.eventually(() => outcomeOf(trial.second, name, origin));
+    const early = ask();
+    await Promise.race([early, trial.sleep(10 * pollMs)]);
+    await trial.expectCount(name, 0, 'before its commit');
+    const isCommitted = decision === 'commit' && (await resolves(async () => branch.finish?.(decision)));
+    await trial.release(name);
+    const actual = isCommitted ? 'commit' : 'rollback';
+    for (const outcome of [await early, await ask(), await ask()])
+      assure(outcome === actual, `outcome reports "${outcome}" instead of "${actual}"`);
+    await trial.expectFinished(name, actual);
+  },
+});
+
 const optionalChecks: Record<'spoil' | 'outage', Record<string, Check>> = {
   spoil: {
     'prepare rejects if the work cannot be committed': async (trial) => {
@@ -226,7 +243,10 @@ const optionalChecks: Record<'spoil' | 'outage', Record<string, Check>> = {
 export async function participantConformance<Handle>(subject: ConformanceSubject<Handle>): Promise<string[]> {
   const trial = new Trial(subject, await subject.create(), await subject.create());
   checkParticipant(trial.first);
-  const all = { ...checks, ...(subject.spoil && optionalChecks.spoil), ...(subject.outage && optionalChecks.outage) };
+  const all =
+    trial.first.decides === true
+      ? { ...decidingChecksOf('commit'), ...decidingChecksOf('rollback') }
+      : { ...checks, ...(subject.spoil && optionalChecks.spoil), ...(subject.outage && optionalChecks.outage) };
   const failures: Error[] = [];
   for (const [name, check] of Object.entries(all)) {
     const fail = (cause: unknown): void => void failures.push(new Error(`${name}: ${messageOf(cause)}`, { cause }));

@@ -1,7 +1,7 @@
 /** A second database inside the simulation, for testing code that calls `tx.join`. */
 import type { Database } from '../../../client/index.ts';
 import { checkName, type Decision, type Participant } from '../../../client/layers/join/participant.ts';
-import { SqlParticipant, sqlSettingsOf } from '../../../client/participants/sql-participant.ts';
+import { settingsWithPrepare, SqlParticipant } from '../../../client/participants/sql-participant.ts';
 import { routerOf } from '../../../client/router-of.ts';
 import type { Driver } from '../api/driver.ts';
 import type { Random } from '../world/random.ts';
@@ -15,6 +15,8 @@ export interface SimulatedParticipantOptions {
   /** The size of this client's pool. By default 10. */
   connections?: number | undefined;
   lockTimeoutMs?: number | undefined;
+  /** With false, its commit decides the transaction. */
+  prepare?: boolean | undefined;
 }
 
 interface Surroundings {
@@ -47,7 +49,7 @@ export class SimulatedDatabase {
   participant(db: Database, options: SimulatedParticipantOptions = {}): Participant<SimulatedConnection> {
     const { connections = 10, name = this.name, ...others } = options;
     const runtime = routerOf(db).environment as SimRuntime;
-    const settings = sqlSettingsOf({ name, ...others });
+    const settings = settingsWithPrepare({ name, ...others });
     const driver = new SimulatedDriver(name, this.#linkTo(runtime), connections);
     runtime.process.onEnd(() => driver.disconnect());
     return new SqlParticipant(driver, settings);

@@ -120,6 +120,8 @@ export class SimulatedDriver implements SqlDriver<SimulatedConnection> {
         };
       },
       prepare: () => call(() => server.prepare(session), 'prepare'),
+      commit: () => call(() => server.commit(session), 'commit'),
+      hasCommitted: (branch) => call(() => server.hasCommitted(branch)),
       abort: () => call(() => server.abort(session)),
       finish: (branch, decision) => call(() => server.finish(session, branch, decision), decision),
       prepared: () => call(() => [...server.prepared.keys()]),

@@ -1,5 +1,6 @@
 /** The server of a simulated database: rows, exclusive row locks, and prepared transactions that survive a crash. */
 import type { Decision } from '../../../client/layers/join/participant.ts';
+import { markerLockTimeoutMs } from '../../../client/participants/sql-driver.ts';
 
 export class SimulatedDatabaseError extends Error {
   readonly code: 'connection-lost' | 'lock-timeout';
@@ -81,6 +82,20 @@ export class SimulatedServer {
 
   prepare({ work }: Session): void {
     if (work !== null) this.prepared.set(work.branch, work);
+  }
+
+  commit(session: Session): void {
+    this.prepare(session);
+    this.finish(session, (session.work as Work).branch, 'commit');
+  }
+
+  /** A running branch has its marker locked. */
+  async hasCommitted(branch: string): Promise<boolean> {
+    for (let waitedMs = 0; [...this.#sessions].some(({ work }) => work?.branch === branch); waitedMs += lockPollMs) {
+      if (waitedMs >= markerLockTimeoutMs) throw new SimulatedDatabaseError('lock-timeout', `${branch} is running`);
+      await this.#sleep(lockPollMs);
+    }
+    return this.markers.has(branch);
   }
 
   /** `session` is null for an operator, who may also finish an attached branch. */

@@ -66,6 +66,8 @@ tests:
       - { series: 'dtp_audit_log_tampered_files{cluster="good"}', values: '0x90' }
       - { series: 'dtp_branches_damaged{cluster="bad"}', values: '1x90' }
       - { series: 'dtp_branches_damaged{cluster="good"}', values: '0x90' }
+      - { series: 'dtp_branches_holding_keys{cluster="bad"}', values: '1x90' }
+      - { series: 'dtp_branches_holding_keys{cluster="good"}', values: '0x90' }
       - { series: 'dtp_branches_overdue{cluster="bad"}', values: '2x90' }
       - { series: 'dtp_branches_overdue{cluster="good"}', values: '0x88 2x1' }
       - { series: 'dtp_sagas_stuck{cluster="bad"}', values: '1x90' }
@@ -109,6 +111,7 @@ tests:
           - { value: 1, labels: '{alertname="DtpAuditLogTampered"}' }
           - { value: 1, labels: '{alertname="DtpBranchesDamaged"}' }
           - { value: 1, labels: '{alertname="DtpBranchesOpen"}' }
+          - { value: 1, labels: '{alertname="DtpKeysHeld"}' }
           - { value: 1, labels: '{alertname="DtpSagasStuck"}' }
           - { value: 1, labels: '{alertname="DtpWorkflowsStuck"}' }
           - { value: 1, labels: '{alertname="DtpSagaWaiting"}' }

@@ -1,0 +1,257 @@
+/** `dtp-cluster/participants/sqlite`: a SQLite file as the participant whose commit decides the transaction. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { participantError, type Participant } from '../layers/join/participant.ts';
+import { invalid } from '../options.ts';
+import { DtpError } from '../wire/errors.ts';
+import { identityPrefix, literal, markerLockTimeoutMs, reserveIdleMs } from './sql-driver.ts';
+import type { BranchGuard, SqlConnection, SqlDriver } from './sql-driver.ts';
+import { SqlParticipant, unpreparedSettingsOf, type SqlOptions, type SqlSettings } from './sql-participant.ts';
+import { isInTransaction, JoinedSqlite, refuseIfRolledBack, type SqliteDatabase } from './sqlite-client.ts';
+import { UnpreparedConnection } from './unprepared.ts';
+
+export type { SqliteDatabase };
+export type SqliteOptions = Omit<SqlOptions, 'isolation'>;
+
+/**
+ * Joined transactions run one at a time on a second connection to the file, so that the application's other statements never become
+ * part of one. Pass a function that opens a new connection if that needs extensions, functions or other settings.
+ *
+ * @example
+ * const shop = sqlite(new Database('shop.db'), { name: 'shop' });
+ * await db.transaction(async (tx) => {
+ *   (await tx.join(shop)).prepare('update stock set count = count - 1 where id = ?').run(17);
+ * });
+ */
+export function sqlite<Database extends SqliteDatabase>(
+  source: Database | (() => Database),
+  options: SqliteOptions,
+): Participant<Database> {
+  const settings = unpreparedSettingsOf(options);
+  // A commit across attached databases is not atomic in WAL mode.
+  if (settings.table.includes('.')) throw invalid('table', 'a name without a schema', settings.table);
+  const open = typeof source === 'function' ? source : openerFor(source, settings.name);
+  return new SqlParticipant(new SqliteDriver(open, settings), settings);
+}
+
+const pollMs = 4;
+const recoveryWaitMs = 10_000;
+
+/** The first column of the first row. */
+function valueOf(database: SqliteDatabase, sql: string): unknown {
+  return Object.values(database.prepare(sql).get() ?? {})[0];
+}
+
+function fileOf(database: SqliteDatabase, name: string): string {
+  if (typeof database?.prepare !== 'function' || isInTransaction(database) === undefined) {
+    const expected = 'a database of better-sqlite3, or of node:sqlite in Node.js 22.16 or later';
+    throw new DtpError('invalid-argument', `sqlite() takes ${expected}, or a function that opens one.`);
+  }
+  const [, , file] = Object.values(database.prepare('PRAGMA database_list').get() as object) as string[];
+  if (file) return file;
+  throw participantError('not-supported', name, 'a database in memory would lose its decisions.', 'Use a file.');
+}
+
+function openerFor<Database extends SqliteDatabase>(model: Database, name: string): () => Database {
+  const file = fileOf(model, name);
+  // The driver's class, because the constructor of the application's subclass may take other arguments.
+  let prototype = Object.getPrototypeOf(model) as object;
+  while ('prepare' in Object.getPrototypeOf(prototype)) prototype = Object.getPrototypeOf(prototype) as object;
+  return () => {
+    const settings = ['foreign_keys', 'recursive_triggers'].map(
+      (pragma) => `PRAGMA ${pragma} = ${Number(valueOf(model, `PRAGMA ${pragma}`))}`,
+    );
+    const readBigInts = typeof valueOf(model, 'PRAGMA foreign_keys') === 'bigint';
+    const database = new (prototype.constructor as new (file: string, options: object) => Database)(file, {
+      readBigInts,
+      fileMustExist: true,
+    });
+    (database as { defaultSafeIntegers?(isOn: boolean): void }).defaultSafeIntegers?.(readBigInts);
+    database.exec(settings.join(';'));
+    return database;
+  };
+}
+
+function isBusy(error: unknown): boolean {
+  const { code, errcode = 0 } = (error ?? {}) as { code?: unknown; errcode?: number };
+  return String(code).startsWith('SQLITE_BUSY') || (errcode & 0xff) === 5;
+}
+
+/** A pool of one connection, which is closed while it is idle. */
+class SqliteDriver<Database extends SqliteDatabase> implements SqlDriver<Database> {
+  readonly isTransient = isBusy;
+  readonly #open: () => Database;
+  readonly #settings: SqlSettings;
+  readonly #waiting: (() => void)[] = [];
+  #database: Database | undefined;
+  #isInUse = false;
+  #idleTimer: NodeJS.Timeout | undefined;
+
+  constructor(open: () => Database, settings: SqlSettings) {
+    this.#open = open;
+    this.#settings = settings;
+  }
+
+  async connect(): Promise<SqlConnection<Database>> {
+    if (this.#isInUse) await new Promise<void>((resolve) => this.#waiting.push(resolve));
+    return this.#lend();
+  }
+
+  /** A second connection would rarely find the file unlocked, so recovery goes to the head of the queue. */
+  async connectForRecovery(): Promise<SqlConnection<Database>> {
+    if (!this.#isInUse) return this.#lend();
+    await new Promise<void>((resolve, reject) => {
+      const proceed = (): void => resolve(clearTimeout(timer));
+      const timer = setTimeout(() => {
+        this.#waiting.splice(this.#waiting.indexOf(proceed), 1);
+        reject(this.noConnection());
+      }, recoveryWaitMs);
+      this.#waiting.unshift(proceed);
+    });
+    return this.#lend();
+  }
+
+  explain(): undefined {
+    return undefined;
+  }
+
+  noConnection(): DtpError {
+    const advice = 'SQLite has one writer at a time. Run fewer or shorter transactions, and do not nest them.';
+    return participantError('overloaded', this.#settings.name, 'other transactions kept the database busy.', advice);
+  }
+
+  #lend(): SqlConnection<Database> {
+    this.#isInUse = true;
+    clearTimeout(this.#idleTimer);
+    try {
+      if (this.#database === undefined) {
+        this.#database = this.#open();
+        // The drivers would block the event loop while they wait.
+        this.#database.exec('PRAGMA busy_timeout = 0');
+      }
+      return new SqliteConnection(this.#database, this.#settings, (isReusable) => this.#takeBack(isReusable));
+    } catch (error) {
+      this.#takeBack(false);
+      throw error;
+    }
+  }
+
+  #takeBack(isReusable: boolean): void {
+    if (!isReusable) this.#close();
+    const next = this.#waiting.shift();
+    this.#isInUse = next !== undefined;
+    if (next === undefined) this.#idleTimer = setTimeout(() => this.#close(), reserveIdleMs).unref();
+    else next();
+  }
+
+  #close(): void {
+    try {
+      this.#database?.close();
+    } catch {
+      // The application has closed it.
+    }
+    this.#database = undefined;
+  }
+}
+
+class SqliteConnection<Database extends SqliteDatabase>
+  extends UnpreparedConnection
+  implements SqlConnection<Database>
+{
+  readonly #database: Database;
+  readonly #name: string;
+  readonly #table: string;
+  #giveBack: ((isReusable: boolean) => void) | null;
+  #joined: JoinedSqlite<Database> | undefined;
+  #lockTimeoutMs = markerLockTimeoutMs;
+
+  constructor(database: Database, { name, table }: SqlSettings, giveBack: (isReusable: boolean) => void) {
+    super();
+    this.#database = database;
+    this.#name = name;
+    this.#table = `main."${table}"`;
+    this.#giveBack = giveBack;
+  }
+
+  async setUp(): Promise<string> {
+    const select = `SELECT branch FROM ${this.#table} WHERE branch GLOB '${identityPrefix}*'`;
+    const find = (): unknown => {
+      fileOf(this.#database, this.#name);
+      this.#database.exec(`CREATE TABLE IF NOT EXISTS ${this.#table} (branch TEXT PRIMARY KEY) WITHOUT ROWID`);
+      return valueOf(this.#database, select);
+    };
+    const found = await this.#whenUnlocked(find);
+    if (typeof found === 'string') return `sqlite/${found.slice(identityPrefix.length)}`;
+    const random = `'${identityPrefix}' || lower(hex(randomblob(8)))`;
+    await this.#write(`INSERT INTO ${this.#table} SELECT ${random} WHERE NOT EXISTS (${select})`);
+    await this.commit();
+    return this.setUp();
+  }
+
+  begin(branch: string, lockTimeoutMs: number): Promise<void> {
+    this.#lockTimeoutMs = lockTimeoutMs;
+    return this.#write(`INSERT INTO ${this.#table} VALUES (${literal(branch)})`);
+  }
+
+  handle(guard: BranchGuard): Database {
+    return (this.#joined = new JoinedSqlite(this.#database, this.#name, guard)).handle;
+  }
+
+  async commit(): Promise<void> {
+    this.#joined?.closeIterators();
+    refuseIfRolledBack(this.#database, this.#name);
+    await this.#whenUnlocked(() => this.#database.exec('COMMIT'));
+  }
+
+  async abort(): Promise<void> {
+    this.#joined?.closeIterators();
+    await this.#whenUnlocked(() => this.#database.exec('ROLLBACK'));
+  }
+
+  /** The write lock proves that the branch has ended. The write flushes a commit whose process died before its own flush. */
+  async hasCommitted(branch: string): Promise<boolean> {
+    await this.#write(`INSERT INTO ${this.#table} VALUES ('flush'); DELETE FROM ${this.#table} WHERE branch = 'flush'`);
+    const marker = valueOf(this.#database, `SELECT 1 FROM ${this.#table} WHERE branch = ${literal(branch)}`);
+    await this.commit();
+    return marker !== undefined;
+  }
+
+  async deleteMarkers(branches: readonly string[]): Promise<void> {
+    await this.#write(`DELETE FROM ${this.#table} WHERE branch IN (${branches.map(literal).join()})`);
+    await this.commit();
+  }
+
+  release(): void {
+    this.#giveBack?.(true);
+    this.#giveBack = null;
+  }
+
+  destroy(): void {
+    this.#joined?.closeIterators();
+    this.#giveBack?.(false);
+    this.#giveBack = null;
+  }
+
+  /** Begins a durable transaction with this statement. SQLite refuses to change `synchronous` inside it. */
+  async #write(statement: string): Promise<void> {
+    await this.#whenUnlocked(() => {
+      const mode = valueOf(this.#database, 'PRAGMA journal_mode');
+      if (mode === 'off' || mode === 'memory')
+        throw participantError('not-supported', this.#name, `journal_mode ${mode} cannot survive a crash.`, 'Use WAL.');
+      // With a rollback journal, FULL does not flush the deletion of the journal, which is the commit.
+      const level = mode === 'wal' ? 'FULL' : 'EXTRA';
+      this.#database.exec(`PRAGMA synchronous = ${level}; PRAGMA fullfsync = ON; BEGIN IMMEDIATE`);
+    });
+    this.#database.exec(statement);
+  }
+
+  async #whenUnlocked<T>(work: () => T): Promise<T> {
+    for (let waitedMs = 0; ; waitedMs += pollMs) {
+      try {
+        return work();
+      } catch (error) {
+        if (!isBusy(error) || waitedMs >= this.#lockTimeoutMs) throw error;
+      }
+      await sleep(pollMs);
+    }
+  }
+}

@@ -1,0 +1,22 @@
+/** The parts of a connection that are the same for all databases without prepared transactions. */
+import type { BranchOrigin } from '../layers/join/participant.ts';
+
+export abstract class UnpreparedConnection {
+  abstract hasCommitted(branch: string, origin: BranchOrigin): Promise<boolean>;
+
+  prepare(): Promise<void> {
+    return Promise.reject(new Error('this database cannot prepare transactions'));
+  }
+
+  prepared(): Promise<string[]> {
+    return Promise.resolve([]);
+  }
+
+  finish(): Promise<boolean> {
+    return Promise.resolve(false);
+  }
+
+  hasMarker(branch: string): Promise<boolean> {
+    return this.hasCommitted(branch, {});
+  }
+}
