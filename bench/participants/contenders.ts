@@ -1,6 +1,7 @@
 /** Ways to make two writes in two systems. Each caller has its own account, so that no lock is contended. */
 import { randomUUID } from 'node:crypto';
 import type { Database } from '../../client/index.ts';
+import { postgres } from '../../client/participants/postgres.ts';
 import type { Bank } from './bank.ts';
 
 export interface Contender {
@@ -23,6 +24,7 @@ export async function contendersOf(bank: Bank, embedded: Database): Promise<Cont
         tx.join(bank.stock).then((sql) => sql.query(inMaria, [-1, account])),
       ]),
     );
+  const deciding = postgres(pg, { name: 'billing', prepare: false });
   const separately = 'cluster, then PostgreSQL, not atomic';
   const byHand = 'PostgreSQL and MariaDB, hand-written 2PC';
   return [
@@ -40,6 +42,15 @@ export async function contendersOf(bank: Bank, embedded: Database): Promise<Cont
         db.transaction(async (tx) => {
           tx.add(['account', account], -1);
           await (await tx.join(bank.billing)).query(inPostgres, [1, account]);
+        }),
+    },
+    {
+      name: 'cluster and PostgreSQL, prepare: false',
+      against: separately,
+      run: (account) =>
+        db.transaction(async (tx) => {
+          tx.add(['account', account], -1);
+          await (await tx.join(deciding)).query(inPostgres, [1, account]);
         }),
     },
     { name: byHand, run: (account) => twoPhaseCommit(bank, account) },

@@ -16,7 +16,10 @@ const unprepared = { prepare: false };
 const briefly = { timeoutMs: 1_500 };
 const statesOf = ({ open }: BranchReport): string[] => open.map(({ state }) => state).sort();
 
-it.each(Object.entries(heldKeyScripts))('keys stay held through %s', async (_name, script) => {
+// The evacuation is among the long tests.
+const scripts = Object.entries(heldKeyScripts).filter(([name]) => !name.includes('evacuation'));
+
+it.each(scripts)('keys stay held through %s', async (_name, script) => {
   expect(await tryScripts(1, [script])).toEqual([]);
 });
 

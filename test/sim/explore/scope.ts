@@ -89,6 +89,7 @@ export const layouts: Readonly<Record<string, Layout>> = {
   two: { says: 'one group of two', nodes: 2, replicationFactor: 2, x: ['n1', 'n2'], y: ['n1', 'n2'], coordinators: [0, 1] },
   three: { says: 'one group of three', nodes: 3, replicationFactor: 3, x: ['n1', 'n2', 'n3'], y: ['n1', 'n2', 'n3'], coordinators: [0, 1] },
   guest: { says: 'one group of three, the first coordinator outside it', nodes: 4, replicationFactor: 3, x: ['n2', 'n3', 'n4'], y: ['n2', 'n3', 'n4'], coordinators: [0, 1] },
+  remote: { says: 'one replica, the second coordinator elsewhere', nodes: 2, replicationFactor: 1, x: ['n1'], y: ['n1'], coordinators: [0, 1] },
   chain: { says: 'two groups of two that share a node', nodes: 3, replicationFactor: 2, x: ['n1', 'n2'], y: ['n2', 'n3'], coordinators: [0, 2] },
   overlap: { says: 'two groups of three that share two nodes', nodes: 4, replicationFactor: 3, x: ['n1', 'n2', 'n3'], y: ['n2', 'n3', 'n4'], coordinators: [0, 3] },
   pass: moving('the only replica of x is replaced', [1], [2]),

@@ -12,6 +12,7 @@ import { decidingBugs } from './bugs/deciding.ts';
 import { encryptingBugs } from './bugs/encrypting.ts';
 import { forgettingBugs } from './bugs/forgetting.ts';
 import { healingBugs } from './bugs/healing.ts';
+import { holdingBugs } from './bugs/holding.ts';
 import { joiningBugs } from './bugs/joining.ts';
 import { keepingBugs } from './bugs/keeping.ts';
 import { ledgerBugs } from './bugs/ledger.ts';
@@ -35,7 +36,7 @@ export const catalogue: readonly PlantedBug[] = [
   ...admittingBugs, ...replacingBugs,
   ...decidingBugs, ...votingBugs, ...rememberingBugs, ...storingBugs, ...healingBugs, ...forgettingBugs, ...collectingBugs, ...batchBugs,
   ...roundBugs, ...cachingBugs, ...stoppingBugs, ...tellingBugs, ...upgradingBugs,
-  ...placingBugs, ...movingBugs, ...steeringBugs, ...listingBugs, ...keepingBugs, ...joiningBugs,
+  ...placingBugs, ...movingBugs, ...steeringBugs, ...listingBugs, ...keepingBugs, ...joiningBugs, ...holdingBugs,
   ...copyingBugs, ...compactingBugs,
   ...refillingBugs,
   ...auditBugs, ...encryptingBugs,

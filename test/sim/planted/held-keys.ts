@@ -92,6 +92,24 @@ function through(events: (scene: Scene) => Promise<void>, shape: Script['shape']
 const healed = (scene: Scene): Promise<void> => until(scene, () => unhealed(scene.cluster));
 
 export const heldKeyScripts = {
+  'a coordinator that is no replica': through(
+    async ({ db }) => {
+      // One coordinator cannot have all these keys, so only the votes of the replicas stop some of the transactions.
+      const writes = [...keys, 'read', ...keys.map((_, i) => ['listed', i])].map(
+        (key) => (tx: Transaction) => tx.set(key, 9),
+      );
+      const reads = keys.map((key) => (tx: Transaction) => tx.get(key));
+      for (const work of [...writes, ...reads]) {
+        const run = async (tx: Transaction): Promise<void> => {
+          await work(tx);
+          for (let i = 0; i < 12; i++) tx.set(['other', i], 1);
+        };
+        await assert.rejects(db.transaction(run, { maxAttempts: 1, timeoutMs: 200 }));
+      }
+    },
+    { nodes: 3, replicationFactor: 1 },
+  ),
+
   'a crash of all nodes, a graceful stop of each, and the collection of tombstones': through(async (scene) => {
     const { cluster, sleep } = scene;
     for (const id of cluster.ids) cluster.crash(id, 100);
@@ -132,24 +150,6 @@ export const heldKeyScripts = {
       await until(scene, () => (scene.cluster.roster.view.members.length === 1 ? null : 'n1 has not left'));
     },
     { nodes: 2, replicationFactor: 1, changes: { spares: 0, operators: 0, replicasMin: 1 } },
-  ),
-
-  'a coordinator that is no replica': through(
-    async ({ db }) => {
-      // One coordinator cannot have all these keys, so only the votes of the replicas stop some of the transactions.
-      const writes = [...keys, 'read', ...keys.map((_, i) => ['listed', i])].map(
-        (key) => (tx: Transaction) => tx.set(key, 9),
-      );
-      const reads = keys.map((key) => (tx: Transaction) => tx.get(key));
-      for (const work of [...writes, ...reads]) {
-        const run = async (tx: Transaction): Promise<void> => {
-          await work(tx);
-          for (let i = 0; i < 12; i++) tx.set(['other', i], 1);
-        };
-        await assert.rejects(db.transaction(run, { maxAttempts: 1, timeoutMs: 200 }));
-      }
-    },
-    { nodes: 3, replicationFactor: 1 },
   ),
 } satisfies Record<string, Script>;
 

@@ -16,6 +16,8 @@ import { tryCompaction } from './compaction.ts';
 import { tryDamagedDisks } from './damaged-disks.ts';
 import { tryEncryption } from './encryption.ts';
 import { tryIndependence } from './independence.ts';
+import { tryDecidingBank } from './deciding-bank.ts';
+import { tryHeldKeys } from './held-keys.ts';
 import { tryJointBank, tryJointRestore } from './joint-bank.ts';
 import { tryJointSteps } from './joint-steps.ts';
 import { tryLaggingSealer, tryLateSealer, tryUninformedCoordinator } from './ledger-races.ts';
@@ -28,6 +30,8 @@ const trials = {
   greetings: tryGreetings,
   jointBank: tryJointBank,
   jointRestore: tryJointRestore,
+  decidingBank: tryDecidingBank,
+  heldKeys: tryHeldKeys,
   jointSteps: tryJointSteps,
   damagedDisks: tryDamagedDisks,
   refills: tryRefills,

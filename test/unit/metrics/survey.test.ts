@@ -82,6 +82,7 @@ it('reports dead letters, stuck sagas and open branches, until they are resolved
     { state: 'committed' },
     { state: 'committed', damaged: true },
     { state: 'finished' },
+    { state: 'open', decides: true },
     { state: 'open', timeoutMs: 60_000 },
   ];
   for (const [at, record] of records.entries())
@@ -89,6 +90,7 @@ it('reports dead letters, stuck sagas and open branches, until they are resolved
   await world.runFor(15_000);
   expect(await warnings()).toEqual([
     'Participant pg has 1 branch that ended against the decision',
+    'Participant pg has not reported the outcome of 1 transaction with held keys',
     'Participant pg has 1 branch in doubt',
     'Workflow refund has 1 stuck run',
     'Saga order has 1 stuck run',
