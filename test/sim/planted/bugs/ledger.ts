@@ -61,8 +61,8 @@ export const ledgerBugs: readonly PlantedBug[] = [
       { module: 'node/commit/coordinator/commits.ts', find: '$commit.mayFollow &&= !$commit.isRecorded;', replace: '' },
       {
         module: 'node/commit/coordinator/batches.ts',
-        find: '~$member.protocolNumber',
-        replace: '$member.protocolNumber',
+        find: '~$kind',
+        replace: '$kind',
       },
     ],
   },
