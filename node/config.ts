@@ -266,6 +266,8 @@ export interface Sizes {
 export interface ClusterConfig {
   /** The first view of a new cluster. */
   readonly view: View;
+  /** For simulations: endorses every commit that can be, whatever the vote times. */
+  readonly alwaysEndorses?: boolean | undefined;
   /** A later one, that a member has told: it is adopted before the node serves. */
   readonly toldView?: VersionedView;
   /** What the file says, where that is not `view`; null if there is no file. */

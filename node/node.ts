@@ -265,6 +265,7 @@ export class Node {
     const { timing, healing, upgrade, sizes, protocol } = this.#config;
     this.#parts = assemble({
       runtime: this.#runtime, timing, healing, upgrade, ...(sizes !== undefined && { sizes }), defaultProtocol: protocolNumber(protocol),
+      alwaysEndorses: this.#config.alwaysEndorses,
       topology: this.#topology, clock: this.#clock, store: this.#store, ledger: this.#ledger, loopback: this.#loopback, trace: this.#trace,
       clients: this.#clients, startedAtMs: this.#startedAtMs, history: this.#config.history, login: this.#config.login,
       audit: this.#config.audit, views: this.#views, url: this.#url, configured: this.#config.view.members, writtenView: this.#writtenView,

@@ -86,6 +86,7 @@ export interface Surroundings {
   readonly history: Readonly<HistorySettings>;
   readonly upgrade: Readonly<Upgrade>;
   readonly sizes?: Sizes;
+  readonly alwaysEndorses?: boolean | undefined;
   /** The commit protocol of transactions that name none. */
   readonly defaultProtocol: number;
   readonly topology: Topology;
@@ -192,8 +193,9 @@ export function assemble(given: Surroundings): Parts {
     ...common, peers, promptPreparesMin: promptPreparesMinOf(given.sizes?.partsPerBatch),
     isEnabled: () => topology.active.length > 1 && !goesByRounds(topology.view),
   });
+  const paths = new CommitPaths(peers, given.alwaysEndorses);
   const core = new CommitCore({
-    ...common, ...timing, gate, pacer, piggyback, paths: new CommitPaths(peers), randomUint32: () => runtime.randomUint32(),
+    ...common, ...timing, gate, pacer, piggyback, paths, randomUint32: () => runtime.randomUint32(),
     wallMs: () => runtime.clock.wallMs(), fatal: (reason, details) => runtime.fatal(reason, details),
   });
   const pageRowsMax = Math.min(limits.pageRowsMax, given.sizes?.rowsPerAnswer ?? limits.pageRowsMax);

@@ -22,7 +22,7 @@ export function registerEmbedded(program: Command): void {
     .description('open(directory) beside better-sqlite3 and lmdb: rates, time to open, memory, idle load, takeover')
     .option('--seconds <n>', 'length of each run', whole(1, 600), 1)
     .option('--rounds <n>', 'runs of each store; also the number of takeovers', whole(1, 100), 3)
-    .option('--warm-up-seconds <n>', 'unmeasured load on each store before each workload', whole(1, 600), 3)
+    .option('--warm-up-seconds <n>', 'unmeasured load on each store before each row', whole(1, 600), 3)
     .option('--callers <n,n>', 'concurrent callers', wholes(1, 10_000), [1, 64])
     .option('--keys <n>', 'keys of 100-byte values', whole(2, 10_000_000), 10_000)
     .option('--idle-seconds <n>', 'over which the idle load is measured', whole(1, 600), 20);

@@ -61,10 +61,8 @@ export async function measureRates(contenders: readonly Contender[], settings: S
   const rates: Rate[] = [];
   for (const workload of workloads) {
     for (const { worker } of contenders) await worker.call('prepare', workload, settings.keys, valueBytes);
-    // With many callers, V8 soonest sees enough calls to optimize the code.
-    for (const { worker } of contenders)
-      await worker.call('run', workload, Math.max(...settings.callers), settings.warmUpSeconds * 1_000);
     for (const callers of settings.callers) {
+      for (const { worker } of contenders) await worker.call('run', workload, callers, settings.warmUpSeconds * 1_000);
       const all = await alternate(contenders, settings, ({ worker }) =>
         worker.call('run', workload, callers, settings.seconds * 1_000),
       );

@@ -23,7 +23,7 @@ import { pageOf } from './page.ts';
 import type { Report } from './report.ts';
 import { summarize } from './summary.ts';
 import { figuresTable, loadOf } from './tables.ts';
-import { takeTurns, warmCallers, warmUp, type Series } from './turns.ts';
+import { takeTurns, warmUp, type Series } from './turns.ts';
 
 interface Options {
   readonly target: readonly TargetName[];
@@ -95,8 +95,7 @@ class Session {
     say(`filling and warming up ${targets[target].title} for ${workload} ...`);
     const isCold = !this.fills.some((fill) => fill.target === target);
     this.fills.push({ target, workload, round: 0, ...await load.prepare(running.address, workload, { keys, valueBytes, distribution }) });
-    if (isCold) await warmUp(stand, { workload, loads: [{ callers: warmCallers }] }, firstWarmUpFactor * warmSeconds * 1_000);
-    await warmUp(stand, series, warmSeconds * 1_000);
+    await warmUp(stand, series, (isCold ? 1 + firstWarmUpFactor : 1) * warmSeconds * 1_000);
   }
 
   async #measure(series: Series): Promise<void> {

@@ -15,7 +15,8 @@ const warmSliceMs = 300;
 export const warmCallers = 64;
 
 /**
- * Applies each load in rotation until clients and servers together have used `warmMs` of processor time. With a
+ * Applies each load until clients and servers together have used `warmMs` of processor time on it. Every
+ * load needs its own warm-up, because the batches of many callers hardly run the code that one caller depends on. With a
  * wall-clock warm-up, a target that waits for its disk or for a busy machine would be measured before its code is
  * compiled. Wall time is used only where processor time is unavailable.
  */
@@ -25,8 +26,8 @@ export async function warmUp(
   warmMs: number,
 ): Promise<void> {
   const usedMs = Number.isNaN(stand.usedMs()) ? () => performance.now() : () => stand.usedMs();
-  for (const fromMs = usedMs(); usedMs() - fromMs < warmMs;) {
-    for (const { callers, perSecond } of loads) {
+  for (const { callers, perSecond } of loads) {
+    for (const fromMs = usedMs(); usedMs() - fromMs < warmMs;) {
       await stand.measure(workload, 0, {
         callers: perSecond === undefined ? callers : warmCallers,
         warmUpMs: 0,

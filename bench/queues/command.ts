@@ -76,9 +76,7 @@ async function compare(
     await contender.fill(result.done);
     return result;
   };
-  // One number of workers is enough to warm up.
-  for (const row of rows) if (row.workers === workerCounts.at(-1)) await turn(row);
-  const turns = await alternate(rows, options, turn);
+  const turns = await alternate(rows, { ...options, warmUp: true }, turn);
   return rows.map(({ workers, contender, setting }, i) => {
     const rates = turns[i]!.map(({ rate }) => rate);
     const figures = [median(rates), Math.min(...rates), Math.max(...rates), medianOf(turns[i]!, 'processorUs')];

@@ -27,7 +27,7 @@ export interface Side {
   readonly faults: readonly string[];
 }
 
-/** Most JIT compilation happens during a cluster's first row, and every node does its own. */
+/** Most JIT compilation happens during a cluster's first row with each number of callers, and every node does its own. */
 const firstWarmUpsPerNode = 1.5;
 
 const usedMs = (processes: Readonly<Record<string, number>>): number => processorMsOf(Object.values(processes));
@@ -37,7 +37,7 @@ export class Pair extends Stage {
   readonly #options: PairOptions;
   /** The working tree, then the release. */
   readonly #stands: Stand[] = [];
-  #isCold = true;
+  readonly #warmedCallers = new Set<number>();
 
   constructor(options: PairOptions) {
     super();
@@ -54,7 +54,7 @@ export class Pair extends Stage {
   async measure(row: Row): Promise<Side[]> {
     const { rounds, seconds } = this.#options;
     await Promise.all(this.#stands.map((stand) => this.#prepare(stand, row)));
-    this.#isCold = false;
+    this.#warmedCallers.add(row.callers);
     const usedBefore = this.#stands.map(usage);
     // No lead-in: its calls would use processor time without being counted.
     const run = { callers: row.callers, warmUpMs: 0, measureMs: seconds * 1_000 };
@@ -78,7 +78,7 @@ export class Pair extends Stage {
     const { keys, warmSeconds } = this.#options;
     await stand.load.prepare(stand.running.address, workload, { keys, valueBytes: 100, distribution: 'uniform' });
     // Delayed links leave the processors idle, so that a full warm-up would take minutes and change little.
-    const factor = this.#isCold && delayMs === 0 ? nodes * firstWarmUpsPerNode : 1;
+    const factor = !this.#warmedCallers.has(callers) && delayMs === 0 ? nodes * firstWarmUpsPerNode : 1;
     const loads = [{ callers: delayMs === 0 ? callers : warmCallers }];
     await warmUp(stand, { workload, loads }, factor * warmSeconds * 1_000);
   }

@@ -97,7 +97,7 @@ function ofRequests({ requests, watches }: MetricSources): Family[] {
 
 function ofTransactions({ commits, core, blocked, ledger }: MetricSources): Family[] {
   const { coordinator, recovery } = core;
-  const { fastCommits, slowCommits, fastAborts, slowAborts } = coordinator.counters;
+  const { fastCommits, slowCommits, endorsedCommits, fastAborts, slowAborts } = coordinator.counters;
   const { committed, aborted } = recovery.counters;
   const states = { in_flight: commits.pendingCount, in_doubt: core.inDoubtCount, blocked: blocked.status.count };
   return [
@@ -106,7 +106,11 @@ function ofTransactions({ commits, core, blocked, ledger }: MetricSources): Fami
     counter(
       'dtp_decisions_total',
       'Runs of the commit protocol; one run may decide a batch of transactions.',
-      by('path', { fast: fastCommits + fastAborts, slow: slowCommits + slowAborts }),
+      by('path', {
+        fast: fastCommits + fastAborts,
+        endorsed: endorsedCommits,
+        slow: slowCommits - endorsedCommits + slowAborts,
+      }),
     ),
     counter(
       'dtp_recoveries_total',

@@ -374,7 +374,7 @@ function member(start: () => void): Member {
 
 function configOf({
   nodes, replicationFactor, partitions, timing: { outcomeRetentionMs = limits.outcomeRetentionMs, ...timing }, store,
-  healing, sizes, history, releases, regions, zones,
+  healing, sizes, alwaysEndorses, history, releases, regions, zones,
 }: ClusterShape): ClusterConfig {
   const content = { cluster: 'simulated', partitions, replicationFactor, timing, history, ...(releases?.settleMs !== undefined && { upgrade: { settleMs: releases.settleMs } }), nodes: nodeIds(nodes).map((id) => ({ id, url: urlOf(id), region: regions?.[id], zone: zones?.[id] })) };
   const checked = checkConfig(content);
@@ -382,6 +382,6 @@ function configOf({
   // Less than a configuration may ask for: see shape.ts.
   return {
     ...checked.config, timing: { ...checked.config.timing, outcomeRetentionMs }, store: { ...checked.config.store, ...store },
-    healing: { ...checked.config.healing, ...healing }, ...(sizes !== undefined && { sizes }),
+    healing: { ...checked.config.healing, ...healing }, ...(sizes !== undefined && { sizes }), alwaysEndorses,
   };
 }

@@ -31,8 +31,8 @@ function clearProgress(): void {
 }
 
 /** Runs all seeds that were asked for. */
-async function judge({ subject, workload, faults, protocols, releases, nodes, encrypted, heals, jobs, keepGoing }: Arguments): Promise<Ending> {
-  const choice = { workload, faults, protocols, releases, nodes, encrypted, heals };
+async function judge({ subject, workload, faults, protocols, releases, nodes, encrypted, endorsed, heals, jobs, keepGoing }: Arguments): Promise<Ending> {
+  const choice = { workload, faults, protocols, releases, nodes, encrypted, endorsed, heals };
   const flags = flagsOf(choice);
   if (subject.kind === 'plan') return judgeOne(readPlan(subject.file));
   const seeds = subject.kind === 'seeds' ? subject.seeds : Array.from({ length: subject.count }, (_, i) => String(subject.from + i));
@@ -75,22 +75,23 @@ async function judgeOne(plan: Plan): Promise<Ending> {
   return failures.length === 0 ? 'passed' : 'failed';
 }
 
-function flagsOf({ workload, faults, protocols, releases, nodes, encrypted, heals }: Omit<PlanOptions, 'seed'>): string {
+function flagsOf({ workload, faults, protocols, releases, nodes, encrypted, endorsed, heals }: Omit<PlanOptions, 'seed'>): string {
   return [
     ...(workload === undefined ? [] : [` --workload ${workload}`]),
     ...(faults === undefined ? [] : [` --fault ${faults.join(',') || 'none'}`]),
     ...(protocols === undefined ? [] : [` --protocol ${protocols.join(',')}`]),
     ...(releases === undefined ? [] : [` --release ${releases}`]),
     ...(encrypted === true ? [' --encrypted'] : []),
+    ...(endorsed === true ? [' --endorsed'] : []),
     ...(heals === true ? [' --heals'] : []),
     ...(nodes === undefined ? [] : [` --nodes ${nodes}`]),
   ].join('');
 }
 
-function planOf({ subject, workload, faults, protocols, releases, nodes, encrypted, heals }: Arguments): Plan {
+function planOf({ subject, workload, faults, protocols, releases, nodes, encrypted, endorsed, heals }: Arguments): Plan {
   if (subject.kind === 'plan') return readPlan(subject.file);
   const seed = subject.kind === 'seeds' ? subject.seeds[0] as string : subject.from;
-  return drawPlan({ seed, workload, faults, protocols, releases, nodes, encrypted, heals });
+  return drawPlan({ seed, workload, faults, protocols, releases, nodes, encrypted, endorsed, heals });
 }
 
 /** The plan, all that happened, and the verdict. */

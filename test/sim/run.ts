@@ -8,6 +8,7 @@ import { Chronicle } from './chronicle.ts';
 import { undisturbedMs, type Client } from '../../node/testing/client.ts';
 import { SimCluster, type MakeNode } from '../../node/testing/cluster.ts';
 import { differencesOnDisk, unhealed } from '../../node/testing/healing.ts';
+import { EndorsementsAreValid } from '../../node/testing/monitor/rules/endorsements.ts';
 import { unreplicated } from '../../node/testing/replication.ts';
 import { Nemesis } from './nemesis.ts';
 import { operate } from './operator.ts';
@@ -54,6 +55,7 @@ export interface Report {
   readonly outcomes: Readonly<Record<Outcome, number>>;
   /** How often each class of faults happened. */
   readonly injected: Readonly<Record<string, number>>;
+  readonly endorsedCommits: number;
   readonly virtualMs: number;
   /** Nodes that were given an empty disk, as theirs had changed. */
   readonly replaced: readonly string[];
@@ -150,6 +152,7 @@ class Run {
     const { seed, workload } = this.#plan;
     return {
       seed, workload, plan: this.#plan, failures: [...this.#cluster.failures, ...this.#failures], observations: this.#observations, operations: this.#operations, outcomes: this.#cluster.outcomes,
+      endorsedCommits: this.#cluster.rules.find((rule) => rule instanceof EndorsementsAreValid)?.commits ?? 0,
       refilled: this.#cluster.refills.refilled,
       injected: this.#nemesis.injected, replaced: [...this.#cluster.replaced], virtualMs: this.#world.nowMs, healedMs: this.#healedMs, steps: this.#world.scheduler.steps, traceHash: this.#world.traceHash(),
       story: (lines) => this.#world.story(lines),

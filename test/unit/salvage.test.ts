@@ -30,6 +30,7 @@ function survivor(record, rows = {}, needed = 1) {
 }
 
 const accepted = (round, decision) => transfer({ accepted: { ballot: { round, proposer: 'n2' }, decision } });
+const endorsed = transfer({ accepted: { ballot: { round: 0, proposer: '' }, decision: 20 } });
 const row = (version, text) => ({ version, value: value(text) });
 
 it.each([
@@ -51,6 +52,14 @@ it.each([
   ],
   ['only an evacuated node has a vote', 'commit', [survivor(transfer()), survivor(null, {}, 2)], undefined, 0],
   ['the highest ballot aborts', 'commit', [survivor(accepted(1, 25)), survivor(accepted(2, ABORT))], undefined, 0],
+  ['only a partner survives', 'commit', [survivor(endorsed)], 20, 1],
+  [
+    'a partner has since received a conflicting write',
+    'commit',
+    [survivor(endorsed, { a: row(15, 'other') })],
+    undefined,
+    1,
+  ],
   ['what it read has changed', 'commit', [survivor(transfer()), survivor(null, { a: row(15, 'other') })], undefined, 1],
   [
     'one of its writes is applied elsewhere',

@@ -16,15 +16,18 @@ const majorityOfVotes: CommitPath = { waitsForAll: false, partner: null };
 
 export class CommitPaths {
   readonly #outbox: Pick<Outbox, 'isUp'>;
+  readonly #alwaysEndorses: boolean;
   readonly #times = new Map<string, VoteTimes>();
   /** Replicas that ignored an endorsement in their current session, as releases up to 0.3.0 do. */
   readonly #unsuitable = new Set<string>();
 
-  constructor(outbox: Pick<Outbox, 'isUp'>) {
+  constructor(outbox: Pick<Outbox, 'isUp'>, alwaysEndorses = false) {
+    this.#alwaysEndorses = alwaysEndorses;
     this.#outbox = outbox;
   }
 
   choose(coordination: Coordination): CommitPath {
+    if (this.#alwaysEndorses) return { waitsForAll: false, partner: this.#partnerFor(coordination) ?? null };
     const { id, members, groups, startedAtMs: nowMs } = coordination;
     let lastMs = 0;
     let firstMs = Number.POSITIVE_INFINITY;

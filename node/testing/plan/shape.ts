@@ -27,6 +27,7 @@ export interface ClusterShape {
   readonly history?: HistorySettings;
   /** As of any store, unless told. */
   readonly sizes?: Sizes;
+  readonly alwaysEndorses?: boolean;
   /** All processes are of the present one, unless told. */
   readonly releases?: ReleasesPlan;
   /** Nobody logs in, unless told. */

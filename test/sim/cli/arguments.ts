@@ -17,6 +17,7 @@ export interface Arguments {
   readonly releases: Mixture | undefined;
   readonly nodes: number | undefined;
   readonly encrypted: true | undefined;
+  readonly endorsed: true | undefined;
   readonly heals: true | undefined;
   readonly jobs: number;
   readonly keepGoing: boolean;
@@ -33,6 +34,7 @@ const options = {
   'protocol': { type: 'string', multiple: true },
   'release': { type: 'string' },
   'nodes': { type: 'string' },
+  'endorsed': { type: 'boolean', default: false },
   'heals': { type: 'boolean', default: false },
   'encrypted': { type: 'boolean', default: false },
   'jobs': { type: 'string' },
@@ -57,6 +59,7 @@ ${wrapped([...faults.keys()], 84).map((line) => `                      ${line}`)
   --protocol <names>  commit protocols, separated by commas: ${commitProtocols.join(', ')} (default: set by the seed)
   --release <name>    present, or both: mixed with older and newer protocol versions and levels (default: set by the seed)
   --nodes <count>     number of nodes, up to ${limits.membersMax} (default: set by the seed)
+  --endorsed          short runs with three replicas, in which most commits are endorsed
   --heals             the cluster replaces absent members (default: set by the seed)
   --encrypted         nodes encrypt their disks, some from a later start on (default: set by the seed)
   --jobs <count>      number of worker processes (default: one per core)
@@ -88,14 +91,15 @@ export function readArguments(words: readonly string[]): Arguments | null {
   if (heals && (releases ?? 'present') !== 'present') throw new UsageError('--heals needs --release present');
   const encrypted = values.encrypted || undefined;
   if (encrypted && (releases ?? 'present') !== 'present') throw new UsageError('--encrypted needs --release present');
+  const endorsed = values.endorsed || undefined;
   const subject = subjectOf(values);
   const task = values.trace ? 'trace' : values.shrink ? 'shrink' : 'judge';
   const isOne = subject.kind === 'plan' || (subject.kind === 'seeds' && subject.seeds.length === 1);
   if (task !== 'judge' && !isOne) throw new UsageError(`--${task} is for one --seed or --plan`);
-  if (subject.kind === 'plan' && (workload ?? wanted ?? protocols ?? releases ?? nodes ?? encrypted ?? heals) !== undefined) {
+  if (subject.kind === 'plan' && (workload ?? wanted ?? protocols ?? releases ?? nodes ?? encrypted ?? endorsed ?? heals) !== undefined) {
     throw new UsageError('--plan says all: no --workload, --fault, --protocol, --release or --nodes beside it');
   }
-  return { subject, workload, faults: wanted, protocols, releases, nodes, encrypted, heals, jobs: wholeNumber('jobs', values.jobs, 1, os.availableParallelism()), keepGoing: values['keep-going'], task };
+  return { subject, workload, faults: wanted, protocols, releases, nodes, encrypted, endorsed, heals, jobs: wholeNumber('jobs', values.jobs, 1, os.availableParallelism()), keepGoing: values['keep-going'], task };
 }
 
 function subjectOf({ seed, seeds, from, plan }: ReturnType<typeof parseOptions<typeof options>>): Arguments['subject'] {

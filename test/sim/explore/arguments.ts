@@ -47,7 +47,8 @@ export const usage = `usage: npm run explore -- [options]
 
   Without options, searches a built-in list of bounded scopes, which takes about ten minutes.
 
-  --scope <layout>/<conflict>   search only this scope
+  --scope <layout>/<conflict>[/first|/last]
+                      search only this scope; with first or last, commits are endorsed to that other replica
                       layouts:
 ${described(layouts)}
                       conflicts:
@@ -109,6 +110,7 @@ function runsOf(given: ReturnType<typeof parse>): readonly Run[] {
     throw new UsageError((error as RangeError).message);
   }
   const faults = Object.fromEntries(faultNames.map((name) => [name, whole(name, given[name], 0, faultsMax)]));
+  if (scopeOf(given.scope).losesDisk && (faults['crashes'] ?? 0) > 1) throw new UsageError('three replicas survive one lost disk; use --crashes 1');
   const protocols = protocolsOf(given.protocol ?? (given.mistake === undefined ? undefined : mistakes[given.mistake as MistakeName].protocol));
   return [run(given.scope, { ...faults, protocols, delays: given.delays === undefined ? null : whole('delays', given.delays, 0), promptDisk: given.prompt ?? false, reduced: !(given.all ?? false) })];
 }

@@ -66,6 +66,23 @@ describe('every order holds while somebody lists:', () => {
   });
 });
 
+describe('an endorsed commit', () => {
+  it.each([run('three/alone/first', { crashes: 1, delays: 2 }), run('lost/early/first', { crashes: 1, delays: 1 })])(
+    'is safe in $scope', async (wanted) => {
+      const finding = await explore(wanted, { mistake: null, strict: true }, () => Promise.resolve('go on'));
+      expect(finding).toMatchObject({ end: 'exhausted', violation: null });
+      expect([...finding.outcomes.keys()]).toEqual(expect.arrayContaining(['aborted', 'committed']));
+    },
+  );
+
+  it.each(['answer-on-plain-votes', 'recovery-commits-on-any-ok', 'endorsed-during-flush', 'no-third-flush'] as const)(
+    'is unsafe with the mistake %s', async (name) => {
+      const { violation } = await explore(shows[name], { mistake: mistakes[name], strict: false }, () => Promise.resolve('go on'));
+      expect(violation?.fault).toMatch(/decided twice|would still know|wrote it at/);
+    },
+  );
+});
+
 describe('the command line', () => {
   it.each([
     [['--scope', 'four/update'], 'one, two, three'],

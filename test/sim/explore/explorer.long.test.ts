@@ -32,6 +32,7 @@ describe('a reduced search gives the same results:', () => {
     ...([
       ['two/update', {}],
       ['two/near', {}],
+      ['three/alone/first', {}],
       ['add/early', {}],
       ['double/late', {}],
       ['pass/early', { crashes: 1 }],
@@ -67,6 +68,7 @@ it("a node's recorded state determines all of its future behaviour", () => {
     run('pass/early', { crashes: 1 }),
     run('add/early'),
     run('halve/early'),
+    run('lost/early/first', { crashes: 1, delays: 1 }),
     run('two/glance', { crashes: 1 }),
     run('two/list', { delays: 2 }),
     run('three/phantom', { delays: 1 }),
@@ -91,7 +93,13 @@ describe('a planted mistake is found:', () => {
     expect(story!.split('\n').length).toBeGreaterThanOrEqual(violation!.actions.length);
   });
 
-  const forgetful = ['hasty-disk', 'votes-forgotten', 'acceptances-forgotten', 'outcomes-forgotten'] as const;
+  const forgetful = [
+    'hasty-disk',
+    'votes-forgotten',
+    'acceptances-forgotten',
+    'outcomes-forgotten',
+    'endorsed-during-flush',
+  ] as const;
   it.each(forgetful)('%s, from its effects alone', async (name) => {
     const { violation } = await exhaust(shows[name], { mistake: mistakes[name], strict: false });
     expect(violation?.fault).toMatch(/decided twice|would still know/);

@@ -6,6 +6,7 @@
  * for ever. Chance always says 0: all it would choose here is how long a pause lasts, and that is the explorer's choice.
  */
 import { messageBundles } from '../../../client/wire/messages/bundles.ts';
+import { namesOf } from '../../../client/wire/messages/fields.ts';
 import { Tag, Vote, type Message } from '../../../client/wire/messages/messages.ts';
 import { UNDECIDED, type Decision, type TxnId } from '../../../client/wire/messages/transaction.ts';
 import { Loopback, type Outbox } from '../../../node/membership/outbox.ts';
@@ -19,8 +20,12 @@ import { Ledger } from '../../../node/commit/replica/ledger.ts';
 import { mayHaveChanged } from '../../../node/commit/replica/range-locks.ts';
 import type { CommitProtocol } from '../../../node/commit/protocols/protocol.ts';
 import { protocols } from '../../../node/commit/protocols/registry.ts';
-import type { CoordinationRequest } from '../../../node/commit/coordinator/coordination.ts';
-import { diskOf, epochs } from './change.ts';
+import {
+  allVotes, mayEndorse, type CommitPath, type Coordination, type CoordinationRequest,
+} from '../../../node/commit/coordinator/coordination.ts';
+import type { CoordinatorOptions } from '../../../node/commit/coordinator/coordinator.ts';
+import { VoteGate } from '../../../node/membership/vote-gate.ts';
+import { diskOf, epochs, movingPartition } from './change.ts';
 import { log, MemoryStore } from './journal.ts';
 import { Lister } from './lister.ts';
 import type { Mistake } from './mistake.ts';
@@ -71,6 +76,21 @@ const wallMs = 1_735_689_600_000;
 /** All have met in their first lives. */
 export const firstJournal = ({ nodes }: Scope): JournalRecord[] => nodes.map((node) => [Kind.floor, node, diskOf(node), 1]);
 
+/** The record of a node's incarnation. Where crashes destroy disks, a later incarnation has a new one. */
+export function identityOf({ losesDisk }: Scope, node: string, incarnation: number): JournalRecord {
+  if (losesDisk && incarnation > 1) return [Kind.floor, node, `new ${diskOf(node)}`, incarnation, incarnation, 0];
+  return [Kind.floor, node, diskOf(node), incarnation];
+}
+
+/** The scope fixes the path, because vote times are not part of a node's recorded state. */
+function pathsOf({ partner }: Scope): NonNullable<CoordinatorOptions['paths']> {
+  const choose = (coordination: Coordination): CommitPath => {
+    if (partner === null || !mayEndorse(coordination)) return allVotes;
+    return { waitsForAll: false, partner: coordination.members.filter((member) => member !== coordination.id.node)[partner]! };
+  };
+  return { choose, asked() {}, voted() {}, ignoredEndorsement() {}, peerDown() {} };
+}
+
 /** A ledger with its store, clock and view, as a restart makes them of a journal. */
 export function restore(
   { nodes, topologies, change, list }: Scope, self: string, journal: readonly JournalRecord[], nowMs: () => number,
@@ -87,6 +107,8 @@ export function restore(
   const views = change && restoreViews(change, topology, store);
   mistake?.spoils?.(ledger, hearing, topology);
   for (const record of journal) if (record[0] !== Kind.view) ledger.replay(record);
+  store.ownIdentity.current.rebornAt = ledger.histories.latestOf(self)?.rebornAt ?? 0;
+  if (store.ownIdentity.current.rebornAt > 0) store.syncState.markOutOfSync([movingPartition], 'the disk was lost');
   return { topology, views, store, ledger, clock };
 }
 
@@ -140,9 +162,12 @@ export class Life {
         throw new Error(reason);
       },
     };
-    this.core = new CommitCore(shared);
+    const gate = new VoteGate(topology.self, ledger.histories.identities);
+    this.core = new CommitCore({ ...shared, gate, paths: pathsOf(scope) });
+    mistake?.patches?.(this.core);
     this.lister = store.source && new Lister({ ...shared, scope, mistake, source: store.source });
-    this.mover = change && views && new Mover({ ...shared, change, keys, views, core: this.core });
+    const nextNumber = (): number => (scope.losesDisk ? Math.max(-1, ...this.begun) + 2 : 0);
+    this.mover = change !== null || scope.losesDisk ? new Mover({ ...shared, change, keys, views, gate, nextNumber, core: this.core }) : null;
     if (this.mover !== null) {
       const { resync, answers } = this.mover;
       mistake?.misleads?.({ topology, ledger, resync, answers, syncState: store.syncState, core: this.core });
@@ -157,7 +182,7 @@ export class Life {
   /** A node makes its new life durable before it listens. */
   rise(): void {
     const { self } = this.topology;
-    this.ledger.enterDurably([Kind.floor, self, diskOf(self), this.incarnation]);
+    this.ledger.enterDurably(identityOf(this.#happening.scope, self, this.incarnation));
     this.store.flush();
     this.store.endTurn();
   }
@@ -203,7 +228,7 @@ export class Life {
         return this.#recover(event.plan, event.incarnation, event.kind === 'ask');
       case 'up': {
         const peer = nodes[event.peer] as string;
-        if ((this.ledger.histories.latestOf(peer)?.incarnation ?? 0) < event.incarnation) this.ledger.enterDurably([Kind.floor, peer, diskOf(peer), event.incarnation]);
+        if ((this.ledger.histories.latestOf(peer)?.incarnation ?? 0) < event.incarnation) this.#meet(peer, event.incarnation);
         this.up.add(peer);
         this.core.peerUp(peer);
         return this.mover?.resync.peerUp(peer);
@@ -231,6 +256,13 @@ export class Life {
       default:
         this.#at(leaps[event.kind], () => this.core.coordinator.tick());
     }
+  }
+
+  /** As in peer-identities.ts, a peer that lost its disk is sent its outcomes again, with their writes. */
+  #meet(peer: string, incarnation: number): void {
+    const { scope } = this.#happening;
+    this.ledger.enterDurably(identityOf(scope, peer, incarnation));
+    if (scope.losesDisk) this.store.whenDurable(() => this.#loopback.during(() => this.core.coordinator.peerUp(peer)));
   }
 
   #at(nowMs: number, work: () => void): void {
@@ -294,7 +326,7 @@ export class Life {
 
   #send(to: string, meant: Message): boolean {
     if (to !== this.topology.self && !this.up.has(to)) return false;
-    const message = this.#happening.mistake?.utters?.(meant) ?? meant;
+    const message = this.#happening.mistake?.utters?.(meant, this.said) ?? meant;
     if (!this.#isBacked(to, message)) this.hollow.push(`${this.topology.self} sends ${to} ${JSON.stringify(message)}, which is not on its disk`);
     this.said.push([to, message]);
     if (to === this.topology.self) this.#loopback.push(message);
@@ -307,7 +339,10 @@ export class Life {
     const has = (kind: JournalRecord[0], { node, incarnation, number }: TxnId, ...fields: readonly unknown[]): boolean => durable.some((record) => (
       record[0] === kind && record[1] === node && record[2] === incarnation && record[3] === number && fields.every((field, i) => record[4 + i] === field)));
     switch (message[0]) {
+      case Tag.prepare:
+        return namesOf(message)['endorsed'] !== true || has(Kind.prepared, idIn(message));
       case Tag.vote:
+        if (namesOf(message)['accepted'] === true && !has(Kind.accepted, idIn(message), 0, '', message[5])) return false;
         return message[4] !== Vote.ok || this.#waitsForDecision(to, idIn(message)) || durable.some((record) => record[0] === Kind.prepared && record[1] === message[1] && record[2] === message[2] && record[3] === message[3] && record[6] === message[5]);
       case Tag.promise:
         return has(Kind.promised, idIn(message), message[4], message[5]);

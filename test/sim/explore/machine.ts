@@ -10,7 +10,7 @@
 import { createHash } from 'node:crypto';
 import { Tag } from '../../../client/wire/messages/messages.ts';
 import type { JournalRecord } from '../../../node/store/records.ts';
-import { firstJournal, Life, type Fact, type Happening, type Letter, type LifeEvent } from './life.ts';
+import { firstJournal, identityOf, Life, type Fact, type Happening, type Letter, type LifeEvent } from './life.ts';
 import { examine, type View } from './snapshot.ts';
 
 /** An event of one node: its kind, a node, a plan or a batch, and a message, a body or an incarnation. */
@@ -175,7 +175,9 @@ export class Machine {
 
   #restart(state: number): Transition {
     const { durable, view: { incarnation } } = this.#states[state]!;
-    const from = { journal: durable.filter(this.#keeps), incarnation: incarnation + 1 };
+    const { happening: { scope }, self } = this.#options;
+    const journal = scope.losesDisk ? [...firstJournal(scope), identityOf(scope, scope.nodes[self]!, incarnation + 1)] : durable.filter(this.#keeps);
+    const from = { journal, incarnation: incarnation + 1 };
     const next = this.#enter(this.#born(from), from);
     return { next, sends: [], facts: [], inward: false, fault: this.#states[next]!.fault };
   }

@@ -39,8 +39,10 @@ export interface Mistake {
   readonly misleads?: (parts: Parts) => void;
   /** The same in scopes where somebody lists. */
   readonly mislists?: (parts: { readonly closedTimestamps: ClosedTimestamps; readonly ledger: Ledger; readonly history: History }) => void;
-  /** What is said instead. */
-  readonly utters?: (message: Message) => Message;
+  /** Replaces methods of the commit core. */
+  readonly patches?: (core: CommitCore) => void;
+  /** What is sent instead, given what the node has just sent. */
+  readonly utters?: (message: Message, said: readonly (readonly [to: string, message: Message])[]) => Message;
 }
 
 /** Does work with the mistake in the registry of protocols, where coordinators and recoverers look. Nothing else may use that meanwhile. */

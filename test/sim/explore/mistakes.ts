@@ -15,6 +15,7 @@ import {
 } from '../../../node/commit/protocols/protocol.ts';
 import { batchMistakes } from './batch-mistakes.ts';
 import { holdMistakes } from './hold-mistakes.ts';
+import { endorsementMistakes } from './endorsement-mistakes.ts';
 import { listMistakes } from './list-mistakes.ts';
 import type { Mistake } from './mistake.ts';
 import { moveMistakes } from './move-mistakes.ts';
@@ -179,6 +180,7 @@ export const mistakes = {
         ),
     }),
   },
+  ...endorsementMistakes,
   ...batchMistakes,
   ...roundMistakes,
   ...moveMistakes,

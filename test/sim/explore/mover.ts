@@ -1,11 +1,11 @@
 /**
- * The components that a node incarnation has in addition to its commit core in scopes where a partition moves: the real
- * view adoption, and both sides of a resync.
+ * The components that a node incarnation has in addition to its commit core in scopes where a partition moves or a disk is
+ * lost: the real view adoption, the vote gate, and both sides of a resync.
  *
  * Two things are attached to messages instead of being separate events. First, the notice of a view arrives with its
  * sender's next message. An earlier arrival is equivalent to a spontaneous adoption, which is explored in every state.
  * Second, the exchange is a single step. It delivers what the sync source had when it sent `drained`, which is the
- * least that a real exchange can deliver.
+ * least that a real exchange can deliver. Likewise, the data losses that a coordinator knows of arrive with its prepare.
  */
 import { Tag, type Drained, type Message, type Vouch } from '../../../client/wire/messages/messages.ts';
 import type { Key, Version } from '../../../client/wire/messages/transaction.ts';
@@ -14,6 +14,7 @@ import type { CommitCore } from '../../../node/commit/core.ts';
 import type { Ledger } from '../../../node/commit/replica/ledger.ts';
 import type { Outbox } from '../../../node/membership/outbox.ts';
 import type { Topology } from '../../../node/membership/topology.ts';
+import type { VoteGate } from '../../../node/membership/vote-gate.ts';
 import { ViewAdoption, type ViewAdoptionOptions } from '../../../node/moves/views.ts';
 import { ResyncAnswers } from '../../../node/rejoin/resync-answers.ts';
 import { Resync } from '../../../node/rejoin/resync.ts';
@@ -21,18 +22,22 @@ import { Kind, type JournalRecord } from '../../../node/store/records.ts';
 import { diskOf, epochs, movingPartition, type Change } from './change.ts';
 import type { MemoryStore } from './journal.ts';
 
-/** The data attached to a message from a node that has the new view. */
+/** The data attached to a message from a node that has the new view, or from any node where disks are lost. */
 export interface Enclosure {
   readonly rows: readonly (readonly [Key, Version])[];
+  readonly losses: readonly (readonly [node: string, rebornAt: number])[];
 }
 
 /** A node's state for the moving partition. `level` means that its resync is complete. */
 export type Standing = 'before' | 'outOfSync' | 'unlevel' | 'level' | 'unconcerned';
 
 export interface MoverOptions {
-  readonly change: Change;
+  /** Null, like `views`, where a disk is lost instead. */
+  readonly change: Change | null;
   readonly keys: readonly Key[];
-  readonly views: ViewAdoption;
+  readonly views: ViewAdoption | null;
+  readonly gate: VoteGate;
+  readonly nextNumber: () => number;
   readonly topology: Topology;
   readonly store: MemoryStore;
   readonly ledger: Ledger;
@@ -68,7 +73,7 @@ export class Mover {
    * in this session, as requester and as sync source.
    */
   readonly #asked = new Map<string, Tag>();
-  readonly #answered = new Map<string, 'waiting' | 'drained'>();
+  readonly #answered = new Map<string, string>();
   /**
    * State that outlives a session: the peers whose `vouch` is waiting for the disk, and the replies of sync sources.
    */
@@ -86,7 +91,7 @@ export class Mover {
       isUp: (peer) => options.outbox.isUp(peer),
       send: (to, message) => this.#send(to, message),
     };
-    this.answers = new ResyncAnswers({ ...options, outbox, nextNumber: () => 0 });
+    this.answers = new ResyncAnswers({ ...options, outbox });
     this.resync = new Resync({
       ...options,
       outbox,
@@ -94,11 +99,20 @@ export class Mover {
       outOfSync: (partition) => this.answers.outOfSync(partition),
     });
     const adopted = (): void => [this.answers, this.resync, options.core].forEach((part) => part.viewChanged());
-    options.views.reportTo({ tellPeers() {}, mayAdopt: () => true, adopted });
+    options.views?.reportTo({ tellPeers() {}, mayAdopt: () => true, adopted });
   }
 
   #send(to: string, message: Message): boolean {
-    const { outbox } = this.#options;
+    const { outbox, change, ledger } = this.#options;
+    // After a loss a sync source goes on voting, so it matters which transactions it waits for.
+    if (message[0] === Tag.fenced && change === null)
+      this.#answered.set(
+        to,
+        [...ledger.undecided]
+          .map(({ id }) => id.number)
+          .sort()
+          .join(),
+      );
     if (message[0] === Tag.drained) this.#answered.set(to, message[2].length === 0 ? 'waiting' : 'drained');
     if (message[0] !== Tag.vouch && message[0] !== Tag.attest) return this.#isIdle(message) || outbox.send(to, message);
     if (message[0] === Tag.vouch && this.#asked.has(to))
@@ -109,16 +123,20 @@ export class Mover {
   }
 
   /**
-   * Omits memory horizons, because no node has lost a disk. Also omits empty replies in a group of odd size, where the
+   * In a move, omits memory horizons, which need a lost disk. Also omits empty replies in a group of odd size, where the
    * sync sources already form a majority.
    */
   #isIdle(message: Message): boolean {
+    if (this.#options.change === null) return false;
     const isOdd = this.#options.topology.at(epochs.before).groupOf(movingPartition).members.length % 2 === 1;
     return message[0] === Tag.fenced || (message[0] === Tag.drained && message[2].length === 0 && isOdd);
   }
 
   get standing(): Standing {
-    const { topology, store } = this.#options;
+    const { topology, store, change } = this.#options;
+    if (store.ownIdentity.current.rebornAt > 0)
+      return store.syncState.isInSync(movingPartition) ? 'level' : 'outOfSync';
+    if (change === null) return 'unconcerned';
     const move = topology.unsettledMoveOf(movingPartition);
     if (move === undefined) return 'before';
     if (!store.syncState.isInSync(movingPartition)) return 'outOfSync';
@@ -129,38 +147,39 @@ export class Mover {
   }
 
   describe(): string {
-    const { store, keys } = this.#options;
+    const { store, keys, ledger, nextNumber } = this.#options;
     const asking = this.standing === 'level' ? [] : [...this.#asked, ...this.#evidence].sort();
     const answering = [this.#waiting.toSorted(), [...this.#answered].sort()];
-    return JSON.stringify([this.standing, asking, answering, keys.map((key) => store.newestOf(key))]);
+    const horizons = [nextNumber(), ledger.histories.identities.storedMemoryHorizons().sort()];
+    return JSON.stringify([this.standing, asking, answering, horizons, keys.map((key) => store.newestOf(key))]);
   }
 
   adopt(): void {
-    const {
-      views,
-      change: {
-        records: [, [, version, bytes]],
-      },
-    } = this.#options;
-    views.learn(version, bytes);
+    const { views, change } = this.#options;
+    if (change === null) return;
+    const [, [, version, bytes]] = change.records;
+    views?.learn(version, bytes);
   }
 
   enclosureOf(message: Message): Enclosure | null {
-    const { topology, store, keys } = this.#options;
-    if (topology.epoch !== epochs.after) return null;
+    const { topology, store, keys, change, ledger } = this.#options;
+    if (change !== null && topology.epoch !== epochs.after) return null;
     const drained =
       message[0] === Tag.drained ? keys.filter((key) => message[2].includes(topology.partitionOf(key))) : [];
-    return { rows: drained.map((key) => [key, store.newestOf(key)]) };
+    const losses = message[0] === Tag.prepare ? [...ledger.histories.identities.dataLosses] : [];
+    return { losses, rows: drained.map((key) => [key, store.newestOf(key)]) };
   }
 
   /** False if the message is for the commit core. */
-  hear(from: string, message: Message, { rows }: Enclosure): boolean {
+  hear(from: string, message: Message, { rows, losses }: Enclosure): boolean {
     const request = this.#requests.get(from) ?? 0;
     this.adopt();
+    this.#options.gate.heard(from, new Map(losses));
     if (message[0] === Tag.vouch) this.#onVouch(from, message);
     else if (message[0] === Tag.attest) this.answers.onAttest(from, message);
     else if (message[0] === Tag.drained) this.#exchange(from, [Tag.drained, request, message[2], message[3]], rows);
     else if (message[0] === Tag.attested) this.resync.onAttested(from, [Tag.attested, request, message[2]]);
+    else if (message[0] === Tag.fenced) this.resync.onFenced(from, [Tag.fenced, request, message[2], message[3]]);
     else return false;
     if (message[0] === Tag.drained && message[2].length === 0 && !this.#evidence.has(from))
       this.#evidence.set(from, 'answered');
@@ -176,7 +195,8 @@ export class Mover {
 
   #exchange(from: string, message: Drained, rows: Enclosure['rows']): void {
     this.resync.onDrained(from, message);
-    for (const partition of this.resync.nextTargetedSync()?.partitions ?? []) {
+    const due = this.#options.change === null ? message[2] : this.resync.nextTargetedSync()?.partitions;
+    for (const partition of due ?? []) {
       for (const [key, version] of rows) this.#options.store.copy(key, version);
       this.resync.passed(from, partition, 1);
     }

@@ -109,6 +109,31 @@ const ofLists: readonly Run[] = [
   run('three/past', { breaks: 1, recoveries: 1, delays: 0, promptDisk: true }),
 ];
 
+export const ofEndorsements: readonly Run[] = [
+  run('three/alone/first', { crashes: 1 }),
+  run('three/alone/first', { breaks: 1, marks: 1 }),
+  run('three/alone/first', { recoveries: 1, promptDisk: true }),
+  run('three/batch/first', { crashes: 1, asks: 1, delays: 1, promptDisk: true }),
+  run('three/ordered/first', { asks: 1, marks: 1, delays: 1, promptDisk: true }),
+  run('three/round/first', { crashes: 1, delays: 1 }),
+  run('lost/early/first', { crashes: 1, promptDisk: true }),
+  run('lost/batch/first', { crashes: 1, asks: 1, delays: 0, promptDisk: true }),
+  ...['first', 'last'].flatMap((partner) => [
+    run(`three/race/${partner}`, { crashes: 1, recoveries: 1, delays: 1, promptDisk: true }),
+    run(`three/company/${partner}`, { crashes: 1, delays: 1, promptDisk: true }),
+    // A read watermark or a list raises the timestamps of some votes.
+    run(`three/near/${partner}`, { crashes: 1, delays: 2, promptDisk: true }),
+    run(`three/glance/${partner}`, { recoveries: 1, delays: 1, promptDisk: true }),
+    run(`lost/race/${partner}`, { crashes: 1, delays: 2, promptDisk: true }),
+    run(`lost/early/${partner}`, { crashes: 1, recoveries: 1, delays: 1, promptDisk: true }),
+    run(`remove/early/${partner}`),
+    ...['replace/early', 'leave/early', 'add/late'].flatMap((scope) => [
+      run(`${scope}/${partner}`, { crashes: 1, delays: 0, promptDisk: true }),
+      run(`${scope}/${partner}`, { recoveries: 1, delays: 0, promptDisk: true }),
+    ]),
+  ]),
+];
+
 const pairs = commitProtocols.flatMap((first, i) => commitProtocols.slice(i + 1).map((second) => [first, second] as const));
 
 const ofPairs: readonly Run[] = [
@@ -117,7 +142,7 @@ const ofPairs: readonly Run[] = [
 ];
 
 /** Bounds as wide as a minute or so allows for each. */
-export const program: readonly Run[] = [...ofDtp, ...ofBatches, ...ofRounds, ...ofSiblings, ...ofPairs, ...ofMoves, ...ofLists];
+export const program: readonly Run[] = [...ofDtp, ...ofEndorsements, ...ofBatches, ...ofRounds, ...ofSiblings, ...ofPairs, ...ofMoves, ...ofLists];
 
 /** For each mistake a search that soon comes to it. */
 export const shows: Readonly<Record<MistakeName, Run>> = {
@@ -138,6 +163,13 @@ export const shows: Readonly<Record<MistakeName, Run>> = {
   'acceptances-forgotten': run('one/update', { crashes: 1 }),
   'outcomes-forgotten': run('two/alone', { crashes: 1, marks: 1 }),
   'marks-too-much': run('two/alone', { crashes: 1, marks: 1 }),
+  'answer-on-plain-votes': run('three/alone/first', { recoveries: 1, delays: 2 }),
+  'recovery-commits-on-any-ok': run('three/race/first', { crashes: 1, delays: 0 }),
+  'endorsed-during-flush': run('three/alone/first', { crashes: 1, delays: 2 }),
+  'no-third-flush': run('three/alone/first', { recoveries: 1, delays: 3 }),
+  'two-partners': run('three/glance/first', { recoveries: 1, delays: 2, promptDisk: true }),
+  'partner-accepts-anything': run('three/alone/first', { crashes: 1 }),
+  'lost-acceptance-denied': run('lost/early/first', { crashes: 1, recoveries: 1, delays: 1, promptDisk: true }),
   'parts-not-named': run('two/batch', { asks: 1 }),
   'part-not-answered': run('two/batch', { crashes: 1, asks: 1 }),
   'part-recovered-alone': run('two/batch', { asks: 1 }),

@@ -101,7 +101,9 @@ function faultOfHolding(world: Judged, state: State, plan: number): string | nul
     const at = keys.indexOf(key);
     const group = groups[at]!;
     const holders = group.filter((node) => {
-      const { durableVersions, durablyLocked } = world.view(state, node);
+      const { durableVersions, durablyLocked, standing, versions } = world.view(state, node);
+      // A node that lost its disk answers for nothing until it has resynchronized. Its copied rows are in no journal.
+      if (world.scope.losesDisk && (standing === 'outOfSync' || (standing === 'level' && versions[at]! >= timestamp))) return true;
       return durablyLocked[plan]! || durableVersions[at]! >= timestamp;
     });
     if (2 * holders.length > group.length) continue;

@@ -33,6 +33,10 @@ export interface Scope {
   /** Of the view by which clients send their transactions, and ask for them. */
   readonly epoch: number;
   readonly change: Change | null;
+  /** A node that crashes returns with an empty disk. */
+  readonly losesDisk: boolean;
+  /** Commits are endorsed where they can be. This is the partner's place among the coordinator's two fellow replicas. */
+  readonly partner: number | null;
   /** The places among the keys of those whose partition moves. */
   readonly moving: readonly number[];
   /** For each key, the nodes that keep it in that view. */
@@ -57,6 +61,7 @@ interface Layout {
   readonly y: readonly string[];
   /** Where the partition of x moves to, if it does; then y lies where x does at first. */
   readonly to?: readonly string[];
+  readonly losesDisk?: boolean;
   /** Who coordinates the first and the second transaction. */
   readonly coordinators: readonly [number, number];
 }
@@ -88,6 +93,10 @@ export const layouts: Readonly<Record<string, Layout>> = {
   one: { says: 'a single node', nodes: 1, replicationFactor: 1, x: ['n1'], y: ['n1'], coordinators: [0, 0] },
   two: { says: 'one group of two', nodes: 2, replicationFactor: 2, x: ['n1', 'n2'], y: ['n1', 'n2'], coordinators: [0, 1] },
   three: { says: 'one group of three', nodes: 3, replicationFactor: 3, x: ['n1', 'n2', 'n3'], y: ['n1', 'n2', 'n3'], coordinators: [0, 1] },
+  lost: {
+    says: 'one group of three, in which a crash destroys the disk', nodes: 3, replicationFactor: 3,
+    x: ['n1', 'n2', 'n3'], y: ['n1', 'n2', 'n3'], coordinators: [0, 1], losesDisk: true,
+  },
   guest: { says: 'one group of three, the first coordinator outside it', nodes: 4, replicationFactor: 3, x: ['n2', 'n3', 'n4'], y: ['n2', 'n3', 'n4'], coordinators: [0, 1] },
   remote: { says: 'one replica, the second coordinator elsewhere', nodes: 2, replicationFactor: 1, x: ['n1'], y: ['n1'], coordinators: [0, 1] },
   chain: { says: 'two groups of two that share a node', nodes: 3, replicationFactor: 2, x: ['n1', 'n2'], y: ['n2', 'n3'], coordinators: [0, 2] },
@@ -111,6 +120,7 @@ const listAndWrite = { reads: 'xy', writes: 'y' };
 export const conflicts: Readonly<Record<string, Conflict>> = {
   alone: { says: 'one transaction that reads and writes both keys', transactions: [{ reads: 'xy', writes: 'xy' }] },
   update: { says: 'both read and write both keys', transactions: [{ reads: 'xy', writes: 'xy' }, { reads: 'xy', writes: 'yx' }] },
+  race: { says: 'both read and write x', transactions: [{ reads: 'x', writes: 'x' }, { reads: 'x', writes: 'x' }] },
   blind: { says: 'both write both keys and read none', transactions: [{ reads: '', writes: 'xy' }, { reads: '', writes: 'yx' }] },
   skew: { says: 'each reads what the other writes', transactions: [{ reads: 'x', writes: 'y' }, { reads: 'y', writes: 'x' }] },
   near: { says: 'they touch different keys of one partition, whose read watermark they share', transactions: [{ reads: 'z', writes: 'z' }, { reads: '', writes: 'x' }] },
@@ -150,16 +160,24 @@ export const conflicts: Readonly<Record<string, Conflict>> = {
   },
 };
 
+const partners = ['first', 'last'];
+
 export const partitions = 16;
 export const listedRange: KeyRange = { from: '', to: endOfKeys, first: 0, end: partitions };
 
-/** `layout/conflict`, as in 'three/update'. Throws RangeError for an unknown one. */
+/** `layout/conflict`, as in 'three/update', or `layout/conflict/partner`. Throws RangeError for an unknown one. */
 export function scopeOf(name: string): Scope {
-  const [layoutName = '', conflictName = ''] = name.split('/');
+  const [layoutName = '', conflictName = '', partnerName] = name.split('/');
   const layout = layouts[layoutName];
   const conflict = conflicts[conflictName];
   if (layout === undefined || conflict === undefined) {
     throw new RangeError(`unknown scope ${name}; a scope is one of ${Object.keys(layouts).join(', ')}, a slash, and one of ${Object.keys(conflicts).join(', ')}`);
+  }
+  const partner = partnerName === undefined ? null : partners.indexOf(partnerName);
+  if (partner === -1) throw new RangeError(`${name}: the partner is ${partners.join(' or ')}`);
+  const { losesDisk = false } = layout;
+  if (losesDisk && conflict.transactions.some(({ reads, writes }) => (reads + writes).includes('y'))) {
+    throw new RangeError(`${name}: a lost disk is explored with a conflict in one partition, such as race`);
   }
   const list = conflict.listAt === undefined ? null : { asker: layout.nodes - 1, at: conflict.listAt };
   if (list !== null && layout.to !== undefined) throw new RangeError(`${name}: lists are explored where no partition moves`);
@@ -170,7 +188,7 @@ export function scopeOf(name: string): Scope {
   const isLate = change !== null && conflict.isLate === true;
   const topologies = nodes.map((node) => new Topology(change?.before ?? view, node));
   const topology = topologies[0] as Topology;
-  const x = findKey(topology, (partition) => (change === null ? isKeptBy(topology, partition, layout.x) : partition === movingPartition));
+  const x = findKey(topology, (partition) => (change === null && !losesDisk ? isKeptBy(topology, partition, layout.x) : partition === movingPartition));
   const y = findKey(topology, (partition) => isKeptBy(topology, partition, layout.y) && partition !== topology.partitionOf(x));
   const z = findKey(topology, (partition, key) => partition === topology.partitionOf(x) && key !== x);
   const keyOf = (letter: string): Key => (letter === 'x' ? x : letter === 'y' ? y : z);
@@ -180,7 +198,7 @@ export function scopeOf(name: string): Scope {
   const keys = letters.map(keyOf);
   const orderedNumber = conflict.isOrdered === true ? batchOf.lastIndexOf(0) + 1 : null;
   return {
-    name, nodes, topologies, keys, letters, isRound: conflict.isRound === true, orderedNumber, change, list,
+    name, nodes, topologies, keys, letters, isRound: conflict.isRound === true, orderedNumber, change, losesDisk, partner, list,
     epoch: isLate ? epochs.after : topology.epoch,
     moving: keys.flatMap((key, at) => (change !== null && topology.partitionOf(key) === movingPartition ? [at] : [])),
     groups: keys.map(topology.partitionOf).map((partition) => (

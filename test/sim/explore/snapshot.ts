@@ -37,7 +37,7 @@ export interface View {
   readonly hasVolatile: boolean;
   /** What waits longest for the disk is word of what may be forgotten. It takes effect only then; a floor does so too, but the prepares that it refuses can't come any more. */
   readonly flushForgets: boolean;
-  /** How many transactions of its own it is in the middle of: for these a timer may matter. */
+  /** How many transactions of its own it is in the middle of: for these a timer may matter. One whose prepares still wait counts twice. */
   readonly voting: number;
   readonly proposing: number;
   /** Its own undecided transactions and its recoveries: only these decide anything. */
@@ -100,7 +100,7 @@ export function examine(life: Life, scope: Scope, keeps: (record: JournalRecord)
     up: scope.nodes.reduce((mask, node, i) => (life.up.has(node) ? mask | (1 << i) : mask), 0),
     hasVolatile: store.volatile.length > 0,
     flushForgets: store.volatile[0]?.some(([kind]) => kind === Kind.marks || kind === Kind.closed) ?? false,
-    voting: running.filter(({ phase }) => phase === 'voting').length,
+    voting: running.filter(({ phase }) => phase === 'voting').reduce((sum, { hasAsked }) => sum + (hasAsked ? 1 : 2), 0),
     proposing: running.filter(({ phase }) => phase === 'proposing').length,
     deciding: coordinator.undecidedCount + attempts.length,
     locked: [...ledger.undecided].reduce((mask, { id }) => mask | (1 << (id.number - 1)), 0),
@@ -110,10 +110,11 @@ export function examine(life: Life, scope: Scope, keeps: (record: JournalRecord)
   };
   // A newcomer may gain by a restart: it applies outcomes that it heard before it had the view.
   const isNewcomer = topology.unsettledMoveOf(movingPartition)?.added === topology.self && scope.epoch === epochs.before;
-  const differs = store.volatile.length === 0 && now !== later && !isNewcomer;
+  // Memory horizons are stored by checkpoints, which are not explored.
+  const differs = store.volatile.length === 0 && now !== later && !isNewcomer && store.ownIdentity.current.rebornAt === 0;
   const restartFault = differs ? `${topology.self} would not be the same after a restart: ${now} would be ${later}` : null;
   // Timestamps are proposed at the beginning of a transaction, and told by witnesses and to those who list.
-  const clockMatters = (scope.change ?? scope.list) !== null
+  const clockMatters = (scope.change ?? scope.list) !== null || scope.losesDisk
     || scope.plans.some(({ coordinator: by }, plan) => scope.nodes[by] === topology.self && !life.begun.has(plan));
   const text = [
     life.incarnation, view.up, life.askedFor, clockMatters ? life.clock.last : '', watermarksOf(scope, ledger, life).join(), now, JSON.stringify(running.sort((a, b) => a.number - b.number).map(essence)),

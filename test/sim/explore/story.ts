@@ -56,6 +56,8 @@ function line(world: World, state: State, code: Action): string {
       const [b, c] = world.pairs[a]!;
       return actOf(code) === Act.break ? `the session of ${nodes[b]} and ${nodes[c]} breaks` : `${nodes[b]} dials ${nodes[c]}`;
     }
+    case Act.crash:
+      return `${nodes[a]} ${names[Act.crash]}${world.scope.losesDisk ? ' with an empty disk' : ''}`;
     case Act.ask:
       return `a client asks ${nodes[a]} for the outcome of T${secondOf(code) + 1}`;
     case Act.recover:

@@ -29,11 +29,11 @@ export function clientName(number: number): string {
   return `c${number}`;
 }
 
-export function drawClients(random: Random, { nodes, replicationFactor, changes, healing }: ClusterShape, lengthMs: number): ClientPlan[] {
+export function drawClients(random: Random, { nodes, replicationFactor, changes, healing }: ClusterShape, lengthMs: number, scale = 1): ClientPlan[] {
   // Runs in which partitions move are long, so their clients spread fewer operations over all of that time.
   const isFixed = changes === undefined && healing?.replaceAfterMs === undefined;
-  const count = random.pick(clientCounts);
-  const operations = Math.ceil(random.pick(isFixed ? operationsMax : operationsMax.slice(0, -1)) / count);
+  const count = Math.ceil(scale * random.pick(clientCounts));
+  const operations = Math.ceil(scale * random.pick(isFixed ? operationsMax : operationsMax.slice(0, -1)) / count);
   const pauseMs = Math.round(random.pick(isFixed ? [0.2, 0.5, 0.9] : [0.9]) * lengthMs / operations);
   const burst = random.pick([1, 5, 25]);
   const abreast = random.fork('abreast').pick([1, 1, 4, 8, 16]);

@@ -20,6 +20,7 @@ import { clientName, drawClients, type ClientPlan } from './clients.ts';
 import { drawConditions, drawSites, longLatencyMs, slownessOf, type Conditions } from '../../../node/testing/plan/conditions.ts';
 import { drawCrowds, type CrowdPlan } from './crowds.ts';
 import { withEncryption } from './encryption.ts';
+import { endorsedScale, withEndorsements } from './endorsed.ts';
 import { drawHistory, drawReaders, type ReaderPlan } from './past.ts';
 import { absenceFaults, durationWithHealingMs, selfHealingChance, withSelfHealing } from './self-healing.ts';
 import { drawMixture, drawReleases, hasFirstRelease, type Mixture } from '../../../node/testing/plan/releases.ts';
@@ -60,6 +61,8 @@ export interface PlanOptions {
   readonly encrypted?: boolean | undefined;
   /** Whether the cluster replaces absent members. By default some runs do, unless faults, releases or a size are named. */
   readonly heals?: boolean | undefined;
+  /** A short run with three replicas, in which most commits are endorsed. */
+  readonly endorsed?: boolean | undefined;
 }
 
 /** A run shall have a few injections of each class rather than a hail in which nothing is ever done. */
@@ -87,7 +90,11 @@ export function clashOf(protocols: readonly CommitProtocolName[], classes: Itera
 
 /** Throws RangeError with the valid ones for a workload or fault that there is not. Precondition: the protocols named bear the faults named. */
 export function drawPlan(given: PlanOptions): Plan {
-  const isDrawn = (given.releases ?? given.nodes) === undefined && new Random(String(given.seed)).fork('heals').chance(selfHealingChance);
+  if (given.endorsed === true && given.protocols === undefined) {
+    // Encryption and the audit log cost time, and do not affect commits.
+    return drawPlan({ ...given, protocols: ['dtp'], encrypted: given.encrypted ?? false, audit: given.audit ?? false });
+  }
+  const isDrawn = (given.releases ?? given.nodes ?? given.endorsed) === undefined && new Random(String(given.seed)).fork('heals').chance(selfHealingChance);
   const options = { ...given, heals: given.heals ?? given.faults?.some((name) => absenceFaults.includes(name)) ?? isDrawn };
   const plan = withEncryption(drawUnaudited(options.encrypted === true ? { ...options, releases: 'present' } : options), options.encrypted);
   return withAudit(plan, options.audit ?? (options.faults === undefined ? undefined : false));
@@ -110,7 +117,7 @@ function drawUnaudited(options: PlanOptions): Plan {
 }
 
 /** All but what is about ranges and the past. */
-function drawForKeys({ seed, workload, faults: classes, protocols: named, releases, nodes, heals = false }: PlanOptions): Plan {
+function drawForKeys({ seed, workload, faults: classes, protocols: named, releases, nodes, heals = false, endorsed = false }: PlanOptions): Plan {
   const random = new Random(String(seed));
   const name = workload ?? random.fork('workload').pick(Object.keys(keyWorkloads));
   if (!Object.hasOwn(workloads, name)) throw new RangeError(`unknown workload ${name}; there are ${Object.keys(workloads).join(', ')}`);
@@ -119,18 +126,20 @@ function drawForKeys({ seed, workload, faults: classes, protocols: named, releas
   const ofChanges = random.fork('changes');
   const hasChanges = classes?.includes(membership.name) ?? ofChanges.fork('at all').chance(changesChance);
   const isLarge = random.fork('large').chance(largeCluster.chance);
-  const plain = drawShape(random.fork('shape'), nodes ?? (isLarge ? largeCluster.nodes : undefined));
+  const unadapted = drawShape(random.fork('shape'), nodes ?? (isLarge ? largeCluster.nodes : undefined));
+  const plain = endorsed ? withEndorsements(random.fork('endorsed'), unadapted, nodes) : unadapted;
+  const scale = endorsed ? endorsedScale : 1;
   const founded = heals ? withSelfHealing(random.fork('self-healing'), plain, nodes) : plain;
   const drawn = hasChanges ? withChanges(ofChanges, founded) : founded;
   const conditions = {
-    ...(hasChanges || heals ? drawBriskConditions : drawConditions)(random.fork('conditions'), machineIds(drawn)),
+    ...(hasChanges || heals || endorsed ? drawBriskConditions : drawConditions)(random.fork('conditions'), machineIds(drawn)),
     ...drawSites(random.fork('sites'), machineIds(drawn)),
   };
   const shape = { ...withPatience(drawn, conditions), releases: drawReleases(ofReleases, drawn.nodes, mixture), ...(mixture === 'present' && drawRegions(random.fork('regions'), drawn)) };
   const usual = Object.hasOwn(layerWorkloads, name) && name !== 'loads' ? durationWithLeasesMs : durationMs;
   const { least, most } = heals ? durationWithHealingMs : hasChanges ? durationWithChangesMs : usual;
-  const lengthMs = Math.round((heals ? Math.sqrt(slownessOf(conditions)) : slownessOf(conditions)) * least * (most / least) ** random.fork('duration').float());
-  const clients = drawClients(random.fork('clients'), shape, lengthMs);
+  const lengthMs = Math.round(scale * (heals ? Math.sqrt(slownessOf(conditions)) : slownessOf(conditions)) * least * (most / least) ** random.fork('duration').float());
+  const clients = drawClients(random.fork('clients'), shape, lengthMs, scale);
   const scene = {
     nodes: machineIds(shape), hasChanges, heals, knowsLogins: mixture === 'present',
     dispensable: drawDispensable(random.fork('dispensable'), shape),
@@ -143,7 +152,7 @@ function drawForKeys({ seed, workload, faults: classes, protocols: named, releas
   const isScrubbed = random.fork('scrub').chance(0.2) || injections.some(({ fault }) => fault.startsWith('rot'));
   const protocols = named ?? drawProtocols(random.fork('protocols'), injections.some((each) => forgetful.has(each.fault) || losesNode(each)) ? enduring : commitProtocols);
   // Runs with changes are longer and have more nodes, and are to cost no more.
-  const leisure = slownessOf(conditions) * (heals ? 10 : hasChanges ? 3 : 1);
+  const leisure = slownessOf(conditions) * (heals ? 10 : hasChanges || endorsed ? 3 : 1);
   const passerBy = random.fork('passer-by');
   const passerByPauseMs = passerBy.chance(0.5) ? Math.ceil(passerBy.pick([5, 20]) * leisure) : null;
   return { seed: String(seed), workload: name, shape: isScrubbed ? { ...shape, healing: { ...shape.healing, scrubIntervalMs: 5_000 } } : shape, conditions, protocols, clients, passerByPauseMs, crowds: drawCrowds(random.fork('crowds'), leisure, protocols), durationMs: lengthMs, injections };

@@ -21,9 +21,9 @@ function standOf(name: string, runs: string[], runMs = 0): Pick<Stand, 'measure'
 
 describe('a fair comparison', () => {
   it.each([
-    [500, 'a8 a1'],
-    [200, 'a8 a1 a8 a1 a8 a1'],
-  ])('warms up for a second of processor time, at %i ms per run', async (runMs, all) => {
+    [500, 'a8 a8 a1 a1'],
+    [400, 'a8 a8 a8 a1 a1 a1'],
+  ])('warms up each load for a second of processor time, at %i ms per run', async (runMs, all) => {
     const runs: string[] = [];
     await warmUp(standOf('a', runs, runMs), series, 1_000);
     expect(runs.join(' ')).toBe(all);

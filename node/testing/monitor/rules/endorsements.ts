@@ -13,6 +13,10 @@ export class EndorsementsAreValid implements Rule {
   readonly #findings: Findings;
   /** By transaction. */
   readonly #endorsements = new Map<string, { readonly partner: string; readonly timestamp: number }>();
+  /** Endorsed transactions for which no node has sent a proposal or decision yet. */
+  readonly #unproposed = new Set<string>();
+  /** How many endorsed transactions were committed without a second round trip. */
+  commits = 0;
 
   constructor(findings: Findings) {
     this.#findings = findings;
@@ -23,6 +27,11 @@ export class EndorsementsAreValid implements Rule {
       const name = formatTxnId(fieldsOf(message));
       if (this.#endorsements.has(name)) this.#findings.violation(`of ${name}: ${from} endorses it to a second replica`);
       this.#endorsements.set(name, { partner: to, timestamp: fieldsOf(message).timestamp });
+      this.#unproposed.add(name);
+    } else if (message[0] === Tag.accept || message[0] === Tag.decide) {
+      const fields = fieldsOf(message);
+      if (this.#unproposed.delete(formatTxnId(fields)) && message[0] === Tag.decide && fields.decision !== ABORT)
+        this.commits++;
     } else if (message[0] === Tag.vote && namesOf(message)['accepted'] === true) {
       const fields = fieldsOf(message);
       this.#accepts(from, formatTxnId(fields), fields.detail, fields.vote === Vote.ok ? fields.detail : ABORT);

@@ -3,6 +3,7 @@ import { Tag, type Vote } from '../../../../client/wire/messages/messages.ts';
 import type { Decision, Key } from '../../../../client/wire/messages/transaction.ts';
 import { Topology } from '../../../../node/membership/topology.ts';
 import { parseBody } from '../../../../node/commit/body.ts';
+import { CommitPaths } from '../../../../node/commit/coordinator/commit-paths.ts';
 import { Coordinator } from '../../../../node/commit/coordinator/coordinator.ts';
 import type { Refusal } from '../../../../node/commit/coordinator/coordination.ts';
 import { protocolNumber, type CommitProtocolName } from '../../../../client/wire/messages/protocols.ts';
@@ -33,11 +34,12 @@ export class Bench {
 
   readonly #protocol: number;
 
-  constructor(topology = three, protocol: CommitProtocolName = 'dtp') {
+  constructor(topology = three, protocol: CommitProtocolName = 'dtp', choosesPaths = false) {
     this.topology = topology;
     this.#protocol = protocolNumber(protocol);
     this.coordinator = new Coordinator({
       ...timing, topology, outbox: this.outbox, nowMs: () => this.nowMs, incarnation, after: (delayMs) => this.wakes.push(delayMs),
+      ...(choosesPaths && { paths: new CommitPaths(this.outbox) }),
       recovery: {
         start: ({ id, partitions }, _why, onOutcome = () => {}) => {
           this.handedOver.push({ number: id.number, partitions });
