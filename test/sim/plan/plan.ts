@@ -20,7 +20,7 @@ import { clientName, drawClients, type ClientPlan } from './clients.ts';
 import { drawConditions, drawSites, longLatencyMs, slownessOf, type Conditions } from '../../../node/testing/plan/conditions.ts';
 import { drawCrowds, type CrowdPlan } from './crowds.ts';
 import { withEncryption } from './encryption.ts';
-import { endorsedScale, withEndorsements } from './endorsed.ts';
+import { drawUnequalDistances, endorsedScale, withEndorsements } from './endorsed.ts';
 import { drawHistory, drawReaders, type ReaderPlan } from './past.ts';
 import { absenceFaults, durationWithHealingMs, selfHealingChance, withSelfHealing } from './self-healing.ts';
 import { drawMixture, drawReleases, hasFirstRelease, type Mixture } from '../../../node/testing/plan/releases.ts';
@@ -133,12 +133,13 @@ function drawForKeys({ seed, workload, faults: classes, protocols: named, releas
   const drawn = hasChanges ? withChanges(ofChanges, founded) : founded;
   const conditions = {
     ...(hasChanges || heals || endorsed ? drawBriskConditions : drawConditions)(random.fork('conditions'), machineIds(drawn)),
+    ...(endorsed && { distances: drawUnequalDistances(random.fork('distances'), machineIds(drawn)) }),
     ...drawSites(random.fork('sites'), machineIds(drawn)),
   };
   const shape = { ...withPatience(drawn, conditions), releases: drawReleases(ofReleases, drawn.nodes, mixture), ...(mixture === 'present' && drawRegions(random.fork('regions'), drawn)) };
   const usual = Object.hasOwn(layerWorkloads, name) && name !== 'loads' ? durationWithLeasesMs : durationMs;
   const { least, most } = heals ? durationWithHealingMs : hasChanges ? durationWithChangesMs : usual;
-  const lengthMs = Math.round(scale * (heals ? Math.sqrt(slownessOf(conditions)) : slownessOf(conditions)) * least * (most / least) ** random.fork('duration').float());
+  const lengthMs = Math.round(scale * (heals || endorsed ? Math.sqrt(slownessOf(conditions)) : slownessOf(conditions)) * least * (most / least) ** random.fork('duration').float());
   const clients = drawClients(random.fork('clients'), shape, lengthMs, scale);
   const scene = {
     nodes: machineIds(shape), hasChanges, heals, knowsLogins: mixture === 'present',
@@ -152,9 +153,9 @@ function drawForKeys({ seed, workload, faults: classes, protocols: named, releas
   const isScrubbed = random.fork('scrub').chance(0.2) || injections.some(({ fault }) => fault.startsWith('rot'));
   const protocols = named ?? drawProtocols(random.fork('protocols'), injections.some((each) => forgetful.has(each.fault) || losesNode(each)) ? enduring : commitProtocols);
   // Runs with changes are longer and have more nodes, and are to cost no more.
-  const leisure = slownessOf(conditions) * (heals ? 10 : hasChanges || endorsed ? 3 : 1);
+  const leisure = slownessOf(conditions) * (heals ? 10 : hasChanges ? 3 : 1);
   const passerBy = random.fork('passer-by');
-  const passerByPauseMs = passerBy.chance(0.5) ? Math.ceil(passerBy.pick([5, 20]) * leisure) : null;
+  const passerByPauseMs = passerBy.chance(0.5) || endorsed ? Math.ceil(passerBy.pick([5, 20]) * leisure) : null;
   return { seed: String(seed), workload: name, shape: isScrubbed ? { ...shape, healing: { ...shape.healing, scrubIntervalMs: 5_000 } } : shape, conditions, protocols, clients, passerByPauseMs, crowds: drawCrowds(random.fork('crowds'), leisure, protocols), durationMs: lengthMs, injections };
 }
 
