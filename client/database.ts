@@ -1,7 +1,9 @@
 /** The database as a program sees it: `connect`, and what can be done with what it resolves to. */
 import { placeHere } from './failure.ts';
 import type { Key } from './keys/keys.ts';
-import { settingsOf, type ConnectOptions, type OperationOptions, type TransactionOptions, type WriteOptions } from './options.ts';
+import {
+  settingsOf, type ConnectOptions, type OperationOptions, type ReadOptions, type TransactionOptions, type WriteOptions,
+} from './options.ts';
 import { environmentOf, withNodes } from './connection/connect-defaults.ts';
 import { Numbers } from './transaction/numbers.ts';
 import { deleteAll, type DeleteAllOptions } from './ranges/delete-all.ts';
@@ -54,6 +56,7 @@ import { deleteFound } from './layers/indexes/delete-found.ts';
 import { isIndexed } from './layers/indexes/maintenance.ts';
 import { reindex, type AnySpace, type Reindexed, type ReindexOptions } from './layers/indexes/reindex.ts';
 import { present } from './ranges/instant.ts';
+import { getLocally, getOneLocally, hasStaleMs, staleMsOf } from './ranges/local-get.ts';
 import { hasKey } from './ranges/point-read.ts';
 
 /**
@@ -117,23 +120,29 @@ export class Database extends Administration {
    * the key is absent, or if `undefined` is what was stored (`entry` tells which); a stored `null` is `null`. `T` is the
    * caller's word, nothing checks it: say `get<Account | undefined>` where the key may be absent.
    */
-  get<Value>(key: TypedKey<Value, unknown>, options?: OperationOptions): Promise<Value | undefined>;
-  get<T = unknown>(key: Key, options?: OperationOptions): Promise<T>;
-  get(key: Key, options?: OperationOptions): Promise<unknown> {
+  get<Value>(key: TypedKey<Value, unknown>, options?: ReadOptions): Promise<Value | undefined>;
+  get<T = unknown>(key: Key, options?: ReadOptions): Promise<T>;
+  get(key: Key, options?: ReadOptions): Promise<unknown> {
+    if (hasStaleMs(options)) return getOneLocally(this.#router, key, options, (_key, _version, value) => decodeOf(key, value));
     return begin(() => new GetCall(this.#router, key, options, (_version, value) => decodeOf(key, value)));
   }
 
   /** The values of several keys, in the order asked, as they were together at one instant: a transaction that only reads. */
-  getMany<const K extends readonly TypedKey<unknown, unknown>[]>(keys: K, options?: TransactionOptions): Promise<ValuesOf<K>>;
-  getMany<T = unknown>(keys: readonly Key[], options?: TransactionOptions): Promise<T[]>;
-  getMany(keys: readonly Key[], options?: TransactionOptions): Promise<unknown[]> {
-    return this.transaction((tx) => tx.getMany(keys), options);
+  getMany<const K extends readonly TypedKey<unknown, unknown>[]>(
+    keys: K, options?: TransactionOptions & ReadOptions,
+  ): Promise<ValuesOf<K>>;
+  getMany<T = unknown>(keys: readonly Key[], options?: TransactionOptions & ReadOptions): Promise<T[]>;
+  getMany(keys: readonly Key[], options?: TransactionOptions & ReadOptions): Promise<unknown[]> {
+    const fromMajority = (others?: TransactionOptions): Promise<unknown[]> => this.transaction((tx) => tx.getMany(keys), others);
+    if (!hasStaleMs(options)) return fromMajority(options);
+    return getLocally(this.#router, keys, options, (key, _version, value) => decodeOf(key, value), fromMajority);
   }
 
   /** The value of a key with the version at which it was committed, linearizable; `undefined` if the key is absent. */
-  entry<Value>(key: TypedKey<Value, unknown>, options?: OperationOptions): Promise<VersionedValue<Value> | undefined>;
-  entry<T = unknown>(key: Key, options?: OperationOptions): Promise<VersionedValue<T> | undefined>;
-  entry(key: Key, options?: OperationOptions): Promise<VersionedValue<unknown> | undefined> {
+  entry<Value>(key: TypedKey<Value, unknown>, options?: ReadOptions): Promise<VersionedValue<Value> | undefined>;
+  entry<T = unknown>(key: Key, options?: ReadOptions): Promise<VersionedValue<T> | undefined>;
+  entry(key: Key, options?: ReadOptions): Promise<VersionedValue<unknown> | undefined> {
+    if (hasStaleMs(options)) return getOneLocally(this.#router, key, options, entryOf);
     return begin(() => new GetCall(this.#router, key, options, (version, value) => entryOf(key, version, value)));
   }
 
@@ -153,8 +162,10 @@ export class Database extends Administration {
   }
 
   /** Whether the key exists. The value is not transferred. */
-  has(key: Key, options?: OperationOptions): Promise<boolean> {
-    return hasKey(this.#router, key, present, options);
+  async has(key: Key, options?: ReadOptions): Promise<boolean> {
+    if (!hasStaleMs(options)) return hasKey(this.#router, key, present, options);
+    const { staleMs, ...others } = options;
+    return hasKey(this.#router, key, { ...present, staleMs: staleMsOf(this.#router, { staleMs }) }, others);
   }
 
   /** Sets the key only if it is absent. Resolves to undefined if it exists. */
@@ -218,9 +229,9 @@ export class Database extends Administration {
   }
 
   /** The first row that `list` would give, or `undefined`. The cheapest way to find a row by a unique index. */
-  first<V, S extends Parts>(selector: TypedSelector<V, S>, options?: OperationOptions): Promise<Row<V, TypedKey<V, V, S>> | undefined>;
-  first<T = unknown>(selector: Selector, options?: OperationOptions): Promise<Row<T> | undefined>;
-  first(selector: Selector, options?: OperationOptions): Promise<Row | undefined> {
+  first<V, S extends Parts>(selector: TypedSelector<V, S>, options?: ReadOptions): Promise<Row<V, TypedKey<V, V, S>> | undefined>;
+  first<T = unknown>(selector: Selector, options?: ReadOptions): Promise<Row<T> | undefined>;
+  first(selector: Selector, options?: ReadOptions): Promise<Row | undefined> {
     return first(this, selector, options);
   }
 

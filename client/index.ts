@@ -8,7 +8,7 @@ export type { CompactedSizes, CompactionStatus } from './wire/messages/compactio
 export type { ReencryptOptions } from './admin/reencrypt.ts';
 export type { LogEvent } from './wire/embedded.ts';
 export type { Key, KeyPart } from './keys/keys.ts';
-export type { ConnectOptions, OperationOptions, TransactionOptions, WriteOptions } from './options.ts';
+export type { ConnectOptions, OperationOptions, ReadOptions, TransactionOptions, WriteOptions } from './options.ts';
 export type { TlsOptions } from './options.ts';
 export type { Access, NewToken, NewUser, Role, RoleRights, User, UserChange } from './admin/access.ts';
 export type { AccessChange } from './admin/access-changes.ts';

@@ -23,6 +23,14 @@ export interface OperationOptions {
   signal?: AbortSignal | undefined;
 }
 
+export interface ReadOptions extends OperationOptions {
+  /**
+   * Lets the nearest replicas answer without a majority. The result is of one timestamp, and may lack the writes that were
+   * acknowledged within this many milliseconds before the call, including the caller's own. By default 0.
+   */
+  staleMs?: number | undefined;
+}
+
 export interface WriteOptions extends OperationOptions {
   /** The commit protocol of this write. By default that of `connect`. */
   protocol?: CommitProtocolName | undefined;

@@ -60,6 +60,8 @@ export function componentsOf(
     closedTimestamps: parts.closedTimestamps,
     scanAnswers: parts.scanAnswers,
     scans: parts.scans,
+    freshness: parts.freshness,
+    localReads: parts.localReads,
     blockAnswers: parts.blockAnswers,
     backupReads: parts.backupReads,
     loadRequests: parts.loadRequests,

@@ -100,10 +100,15 @@ const ofRanges = ({
   watches,
   horizon,
   historyTransfer,
+  localAnswers,
+  localReads,
 }: Parts): PeerHandlers => ({
   [Tag.scan]: (from, message) => scanAnswers.onScan(from, message),
   [Tag.scanned]: (from, message) => scans.onScanned(from, message),
   [Tag.unscanned]: (from, message) => scans.onUnscanned(from, message),
+  [Tag.readLocal]: (from, message) => localAnswers.onReadLocal(from, message),
+  [Tag.localRows]: (from, message) => localReads.onRows(from, message),
+  [Tag.noLocalRows]: (_from, message) => localReads.onNoRows(message),
   [Tag.listen]: (from, message) => listeners.onListen(from, message),
   [Tag.heard]: (_from, message) => watches.onHeard(message),
   [Tag.hold]: (_from, message) => horizon.onHold(message),
@@ -183,8 +188,8 @@ function ofLedgerClients({ ledgerService, authorizer }: Parts): ClientHandlers {
   };
 }
 
-const ofClients = ({ clientReads, clientRanges, commits, resolver }: Parts): ClientHandlers => ({
-  [Tag.get]: (client, message) => clientReads.onGet(client, message),
+const ofClients = ({ clientReads, localReads, clientRanges, commits, resolver }: Parts): ClientHandlers => ({
+  [Tag.get]: (client, message) => localReads.takesGet(client, message) || clientReads.onGet(client, message),
   [Tag.read]: (client, message) => clientReads.onRead(client, message),
   [Tag.range]: (client, message) => clientRanges.onRange(client, message),
   [Tag.watch]: (client, message) => clientRanges.onWatch(client, message),

@@ -51,6 +51,9 @@ import { Metrics } from './metrics/scrape.ts';
 import { Series } from './metrics/series.ts';
 import { ClientRanges } from './ranges/client-ranges.ts';
 import { Confirmations } from './ranges/confirmations.ts';
+import { Freshness } from './ranges/local/freshness.ts';
+import { LocalAnswers } from './ranges/local/local-answers.ts';
+import { LocalReads } from './ranges/local/local-reads.ts';
 import { rangePartsOf, type RangeParts } from './ranges/parts.ts';
 import { ClusterTimeline } from './reserved/cluster-timeline.ts';
 import { HoldGuard } from './reserved/hold-guard.ts';
@@ -136,6 +139,9 @@ export interface Parts extends RangeParts, AccessParts, BackupParts {
   readonly reads: Reads;
   readonly clientReads: ClientReads;
   readonly clientRanges: ClientRanges;
+  readonly freshness: Freshness;
+  readonly localAnswers: LocalAnswers;
+  readonly localReads: LocalReads;
   readonly expiry: Expiry;
   readonly sweeper: Sweeper;
   readonly ledgerService: LedgerService;
@@ -211,7 +217,10 @@ export function assemble(given: Surroundings): Parts {
   const reserved = reservedOf(given, common, { ...basis, ...servants });
   const movers = moversOf(given, common, { ...basis, ...servants, ...rejoining, ...reserved });
   healers.exchange.takeErrandsFrom(rejoining.resync, movers.learner);
-  const clientRanges = new ClientRanges({ ...common, ...basis, expiry: servants.expiry, timeline: reserved.timeline, pageRowsMax });
+  const reading = { ...common, ...basis, timeline: reserved.timeline, pageRowsMax };
+  const freshness = new Freshness({ ...reading, exchange: healers.exchange, machineClock: runtime.clock });
+  const local = { freshness, localAnswers: new LocalAnswers({ ...reading, freshness }), localReads: new LocalReads(reading) };
+  const clientRanges = new ClientRanges({ ...reading, ...local, expiry: servants.expiry });
   const backups = backupPartsOf({
     ...common, ...basis, ...reserved, startedAtMs: given.startedAtMs, ownCommits: new OwnCommits({ ...common, ...servants }), pageRowsMax,
   });
@@ -232,7 +241,7 @@ export function assemble(given: Surroundings): Parts {
     },
   });
   const healingReport = new HealingReport({ ...common, auditLog, sources: healingSources, startedAt: runtime.clock.wallMs() });
-  const features = { healingReport, surveyor, clientRanges, ledgerService, auditLog, ...backups, ...compacting };
+  const features = { healingReport, surveyor, clientRanges, ledgerService, auditLog, ...local, ...backups, ...compacting };
   const parts = { ...features, ...basis, ...healers, ...servants, ...rejoining, ...reserved, ...movers };
   return { ...parts, ...administrationOf(given, common, parts) };
 }

@@ -13,6 +13,8 @@ export interface Moment {
   readonly line: string | null;
   /** `at` was converted from a Date. A node corrects it if versions are ahead of the clocks. */
   readonly isDate?: boolean;
+  /** The nearest replicas may answer alone. With `NEWEST`, they choose a timestamp that is at most this old. */
+  readonly staleMs?: number | undefined;
 }
 
 export const present: Moment = { at: NEWEST, line: null };

@@ -1,5 +1,5 @@
 /** Lists and counts outside transactions. All pages are read at one timestamp. */
-import { refuseUnknown, type OperationOptions } from '../options.ts';
+import { invalid, refuseUnknown, type ReadOptions } from '../options.ts';
 import type { Router } from '../connection/routing.ts';
 import { keyBehind, type KeyRange } from '../wire/placement/key-range.ts';
 import { limits } from '../wire/limits.ts';
@@ -12,10 +12,11 @@ import { asking } from './page-call.ts';
 import { Pager, restOf } from './pages.ts';
 import { flagsOf, rowDecoder, rowOptionNames, Rows, type Row, type RowOptions, type RowSource } from './rows.ts';
 import { select, type Selector, type Share } from './selector.ts';
+import { staleMsOf } from './local-get.ts';
 import { lookupSource } from './lookup.ts';
 
 /** `timeoutMs` applies to each page. */
-export interface CountOptions extends OperationOptions {
+export interface CountOptions extends ReadOptions {
   /** The read timestamp. Default: now, or the cursor's timestamp. */
   at?: ReadTimestamp | undefined;
   /** Limits the read to these partitions, so that several workers can share a range. */
@@ -29,6 +30,7 @@ export interface ListOptions extends CountOptions, RowOptions {
 
 const countOptionNames: Record<keyof CountOptions, true> = {
   at: true,
+  staleMs: true,
   partitions: true,
   timeoutMs: true,
   signal: true,
@@ -56,7 +58,12 @@ export class Listing<R = Row> extends Rows<R> {
     const moment = fixed ?? (place !== null && options.at === undefined ? place : momentOf('at', options.at));
     // The values of index entries name their rows, so a lookup always needs them.
     const flags = flagsOf(options) & (lookup === undefined ? ~0 : ~RangeFlag.keysOnly);
-    const pager = new Pager(router, asking(router, options), { range, gap, moment, flags });
+    const pager = new Pager(router, asking(router, options), {
+      range,
+      gap,
+      moment: withStaleMs(router, moment, options, fixed),
+      flags,
+    });
     const row = warningOfOtherTypes(router, selection, rowDecoder(space));
     const source: RowSource<Row> =
       lookup === undefined
@@ -95,6 +102,13 @@ export class Listing<R = Row> extends Rows<R> {
   }
 }
 
+function withStaleMs(router: Router, moment: Moment, options: CountOptions, fixed: Moment | undefined): Moment {
+  if (options.staleMs === undefined) return moment;
+  if (fixed !== undefined || (options.at ?? 'now') !== 'now')
+    throw invalid('staleMs', 'in a snapshot or with at, which fix the timestamp, none', options.staleMs);
+  return { ...moment, staleMs: staleMsOf(router, options) };
+}
+
 export async function count(
   router: Router,
   selector: Selector,
@@ -111,7 +125,7 @@ export async function count(
     while ((await rows.next()).done !== true) found++;
     return found;
   }
-  const moment = fixed ?? momentOf('at', options.at);
+  const moment = withStaleMs(router, fixed ?? momentOf('at', options.at), options, fixed);
   const pager = new Pager(router, asking(router, options), {
     range: selection.range,
     gap: selection.gap,
@@ -121,6 +135,11 @@ export async function count(
   let keys = 0;
   while (!pager.isDone && (keys === 0 || goesOn?.(keys) !== false))
     keys += (await pager.next(limits.pageRowsMax)).count;
+  // The checks behind the warnings would wait for a majority.
+  if (moment.staleMs !== undefined) {
+    void warnOfFamilies(router, selection);
+    return keys;
+  }
   if (keys > 0) await warnOfOtherTypes(router, selection, options);
   await warnOfFamilies(router, selection, {
     timeoutMs: options.timeoutMs,

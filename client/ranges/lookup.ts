@@ -12,9 +12,10 @@ import { each } from '../wire/messages/flat.ts';
 import { unpackRows, type Cell } from '../wire/messages/packed-rows.ts';
 import { NEWEST } from '../wire/messages/range-messages.ts';
 import type { Value, Version } from '../wire/messages/transaction.ts';
-import { requireBuilt } from './index-state.ts';
+import { isBuilt, requireBuilt } from './index-state.ts';
 import { checkLookup } from './index-warnings.ts';
 import type { Moment } from './instant.ts';
+import type { Page } from './page-call.ts';
 import type { Pager } from './pages.ts';
 import { readAt, type Stored } from './point-read.ts';
 import type { Row, RowOptions, RowSource } from './rows.ts';
@@ -51,24 +52,34 @@ export function lookupSource(
 ): RowSource<Row> {
   const calls = { timeoutMs: options.timeoutMs, signal: options.signal };
   const isPresent = entries.moment.at === NEWEST;
+  const isLocal = (): boolean => entries.moment.staleMs !== undefined;
   let targets: Map<EncodedKey, Target | null> | null = null;
 
   // Every write of a row also writes its entries. So the timestamp of the entries covers all acknowledged writes of the
   // rows, and a row that is not newer than its entry is the row at that timestamp. A `get` costs less than a read of the past.
   const fetch = async (key: EncodedKey, entryVersion: Version): Promise<Stored> => {
-    if (isPresent) {
+    if (isPresent && !isLocal()) {
       const now = await new GetCall(router, decodeParts(key), calls, (version, value) => ({ version, value })).begin();
       if (now.value !== null && now.version <= entryVersion) return now;
     }
     return readAt(router, key, entries.moment, calls);
   };
 
+  const firstPage = async (limit: number): Promise<Page> => {
+    // The index may have been built after the timestamp of a local read.
+    const local = isLocal() ? await entries.next(limit) : null;
+    if (local !== null && (await isBuilt(router, lookup.index, entries.moment, calls))) return local;
+    await requireBuilt(router, lookup.index, builtAt, calls);
+    if (local === null) return entries.next(limit);
+    return isPresent ? entries.startOver(limit) : local;
+  };
+
   return {
     isDone: () => entries.isDone,
     page: async (limit) => {
       const isFirst = targets === null;
-      if (isFirst) await requireBuilt(router, lookup.index, builtAt, calls);
-      const page = await entries.next(Math.min(limit, options.pageSize ?? lookupPageRows));
+      const rows = Math.min(limit, options.pageSize ?? lookupPageRows);
+      const page = await (isFirst ? firstPage(rows) : entries.next(rows));
       const fetched = [...each<[EncodedKey, Version, Cell]>(unpackRows(page.rows), 3)].map(
         async ([entry, version, value]): Promise<[EncodedKey, Target | null]> => {
           const key = rowKeyIn(lookup.space.name, decodeOf(lookup.index.stateKey, value as Value));
@@ -76,7 +87,7 @@ export function lookupSource(
         },
       );
       targets = new Map(await Promise.all(fetched));
-      if (isFirst && isPresent) await checkLookup(router, lookup, page.count === 0);
+      if (isFirst && isPresent) await checkLookup(router, lookup, page.count === 0 && !isLocal());
       return page;
     },
     row: ({ key }) => {

@@ -3,9 +3,10 @@ import type { EncodedKey } from '../keys/keys.ts';
 import type { Router } from '../connection/routing.ts';
 import { keyRange, type KeyRange } from '../wire/placement/key-range.ts';
 import { limits } from '../wire/limits.ts';
+import { addNames } from '../wire/messages/fields.ts';
 import { Tag } from '../wire/messages/messages.ts';
 import { summaryOf } from '../wire/messages/packed-rows.ts';
-import { NEWEST, RangeFlag } from '../wire/messages/range-messages.ts';
+import { NEWEST, RangeFlag, type RangeMessage } from '../wire/messages/range-messages.ts';
 import { isInGap, partsAround, rowsOutside, type Gap } from './gap.ts';
 import type { Moment } from './instant.ts';
 import type { Ask, Page, PageRequest, Route } from './page-call.ts';
@@ -64,7 +65,7 @@ export class Pager {
   async next(limit: number): Promise<Page> {
     const gap = this.#scan.gap ?? null;
     const isPresent = this.moment.at === NEWEST;
-    if (isPresent) this.#presentAskedMs = this.#router.nowMs();
+    if (isPresent) this.#presentAskedMs = this.#router.nowMs() - (this.moment.staleMs ?? 0);
     const page = await (gap === null || this.#isEmpty
       ? this.#ask(this.#question(this.#rest, this.#isEmpty ? 0 : limit))
       : this.#pageAround(gap, limit));
@@ -73,7 +74,7 @@ export class Pager {
       if (this.#rows === 0 && !this.#hasRestarted) return this.#restart(limit);
     }
     this.firstAt ??= page.at;
-    this.moment = { at: page.at, line: page.line };
+    this.moment = { at: page.at, line: page.line, staleMs: this.moment.staleMs };
     this.#rows += page.count;
     if (limit > 0 && page.next !== null) this.#rest = restOf(this.#rest, page.next, this.#isReverse);
     this.isDone = this.#isEmpty || (limit > 0 && page.next === null) || isEmpty(this.#rest);
@@ -97,6 +98,11 @@ export class Pager {
   async #restart(limit: number): Promise<Page> {
     this.#hasRestarted = true;
     while (this.#rows === 0 && !this.isDone) await this.#nextAtPresent(limit);
+    return this.startOver(limit);
+  }
+
+  /** Fetches the first page again, with current data from a majority. */
+  startOver(limit: number): Promise<Page> {
     this.#rest = this.#scan.range;
     this.#rows = 0;
     this.firstAt = null;
@@ -120,7 +126,7 @@ export class Pager {
       : null;
     let page = await this.#ask(this.#question(near, limit));
     if (beyond !== null && (page.at < beyond.at || page.line !== beyond.line)) {
-      this.moment = { at: beyond.at, line: beyond.line };
+      this.moment = { at: beyond.at, line: beyond.line, staleMs: this.moment.staleMs };
       page = await this.#ask(this.#question(near, limit));
     }
     const skips = page.next === null ? far !== undefined : isInGap(page.next, gap);
@@ -130,27 +136,30 @@ export class Pager {
   }
 
   #question({ from, to, first, end }: KeyRange, limit: number, moreFlags = 0): PageRequest {
-    const { at, line, isDate = false } = this.moment;
+    const { at, line, isDate = false, staleMs } = this.moment;
     const isLong = this.#rows >= limits.pageRowsMax && this.#scan.isUrgent !== true;
     const flags =
       this.#scan.flags | moreFlags | (isLong ? RangeFlag.bulk | RangeFlag.hold : 0) | (isDate ? RangeFlag.date : 0);
     return {
       route: this.#route,
       isWatch: false,
-      compose: (request, deadlineMs, epoch) => [
-        Tag.range,
-        request,
-        deadlineMs,
-        epoch,
-        from,
-        to,
-        first,
-        end,
-        at,
-        limit,
-        flags,
-        line,
-      ],
+      compose: (request, deadlineMs, epoch) => {
+        const message: RangeMessage = [
+          Tag.range,
+          request,
+          deadlineMs,
+          epoch,
+          from,
+          to,
+          first,
+          end,
+          at,
+          limit,
+          flags,
+          line,
+        ];
+        return staleMs === undefined ? message : addNames(message, { staleMs });
+      },
     };
   }
 }

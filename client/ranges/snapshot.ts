@@ -24,7 +24,7 @@ export interface SnapshotOptions extends OperationOptions {
   at?: ReadTimestamp | undefined;
 }
 
-type Timeless<Options> = Omit<Options, 'at'>;
+type Timeless<Options> = Omit<Options, 'at' | 'staleMs'>;
 
 const optionNames: Record<keyof SnapshotOptions, true> = { at: true, timeoutMs: true, signal: true };
 /** Two renewals may fail before the hold expires. */

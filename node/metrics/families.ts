@@ -19,6 +19,7 @@ import type { RequestCounters } from './requests.ts';
 export interface MetricSources extends Omit<StatusOptions, 'runtime'> {
   readonly runtime: Pick<Runtime, 'clock' | 'disk' | 'portStatus' | 'processUsage'>;
   readonly requests: RequestCounters;
+  readonly localReads: { readonly counters: Record<'local' | 'fallback', number> };
 }
 
 /** Reported from zero, because Prometheus cannot see the first increase of a series that appears with it. */
@@ -82,7 +83,7 @@ function ofNode({ runtime, topology, levels, clients, clock, loginMonitor }: Met
   ];
 }
 
-function ofRequests({ requests, watches }: MetricSources): Family[] {
+function ofRequests({ localReads, requests, watches }: MetricSources): Family[] {
   const aborts = [...requests.aborted].map(([reason, count]) => [{ reason: abortReasons[reason] }, count] as const);
   const errors = Object.fromEntries([...commonErrors.map((code) => [code, 0] as const), ...requests.errors]);
   return [
@@ -91,6 +92,11 @@ function ofRequests({ requests, watches }: MetricSources): Family[] {
     counter('dtp_request_errors_total', 'Client requests that failed, by error code.', by('code', errors)),
     histogram('dtp_commit_duration_seconds', 'Time from a commit request to its response.', requests.commitLatency),
     histogram('dtp_read_duration_seconds', 'Time from a read or list request to its response.', requests.readLatency),
+    counter(
+      'dtp_stale_reads_total',
+      'Requests with staleMs, by how they were answered.',
+      by('answer', localReads.counters),
+    ),
     gauge('dtp_watches', 'Watches that are waiting for a change.', watches.count),
   ];
 }

@@ -23,6 +23,8 @@ import type { Topology } from '../membership/topology.ts';
 import type { Due } from '../store/history/due-queue.ts';
 import type { Page } from '../store/history/page.ts';
 import type { Horizon } from './horizon.ts';
+import { staleMsIn, type LocalReads } from './local/local-reads.ts';
+import { mergePacked } from './merge.ts';
 import { goneInWords, type ScanFailed, type Scans, type ScanWanted } from './scans.ts';
 import { readFilled } from './sparse-pages.ts';
 import type { Watches } from './watches.ts';
@@ -33,6 +35,7 @@ export interface ClientRangesOptions {
   readonly scans: Pick<Scans, 'read' | 'verify' | 'pendingCount'>;
   readonly watches: Pick<Watches, 'add' | 'count'>;
   readonly horizon: Pick<Horizon, 'hold' | 'holdMs' | 'windowMs'>;
+  readonly localReads: Pick<LocalReads, 'read'>;
   readonly expiry: Expirer;
   readonly timeline: { readonly current: string | null; readonly startedAt: Version; readonly isRestored: boolean };
   readonly pacer: { readonly hasForegroundWork: boolean };
@@ -57,10 +60,8 @@ export class ClientRanges {
     this.#options = options;
   }
 
-  onRange(
-    client: Client,
-    [, request, deadlineMs, epoch, from, to, first, end, wantedAt, rowsWanted, flags, timeline]: RangeMessage,
-  ): void {
+  onRange(client: Client, message: RangeMessage): void {
+    const [, request, deadlineMs, epoch, from, to, first, end, wantedAt, rowsWanted, flags, timeline] = message;
     const {
       scans,
       horizon,
@@ -82,6 +83,14 @@ export class ClientRanges {
     const givesWay = has(RangeFlag.bulk) && pacer.hasForegroundWork;
     const limit = Math.min(rowsWanted, pageRowsMax, givesWay ? bulk.rowsMax : pageRowsMax);
     const respond = this.#responder(client, request, has(RangeFlag.countOnly));
+    const withValues = !has(RangeFlag.keysOnly | RangeFlag.countOnly);
+    const shape = { since: null, resume: null, limit, isReverse: has(RangeFlag.reverse), withValues };
+    const finish = (page: Page<PackedRows>, isLocal: boolean): void => {
+      if (has(RangeFlag.hold)) horizon.hold(page.upTo, has(RangeFlag.backup));
+      if (givesWay)
+        after(Math.min(bulk.restMsMax, bulk.restFactor * (nowMs() - beganMs)), () => respond(page, isLocal));
+      else respond(page, isLocal);
+    };
     // After a deletion of expired keys, filling the page would only find more of them, and pass all deleted ones again.
     let fills = !givesWay;
     const scan = (wanted: ScanWanted): void =>
@@ -90,23 +99,26 @@ export class ClientRanges {
       scan({
         range,
         at: at === NEWEST ? this.#options.timeline.startedAt : at,
-        since: null,
-        resume: null,
-        limit,
-        isReverse: has(RangeFlag.reverse),
-        withValues: !has(RangeFlag.keysOnly | RangeFlag.countOnly),
+        ...shape,
         isNewest: at === NEWEST,
         deadlineAtMs,
         done: (page) => {
           fills = false;
           if (deletesDue && expiry.deletes(duesIn(page.rows, wallMs), deadlineAtMs, read, failed)) return;
-          if (has(RangeFlag.hold)) horizon.hold(page.upTo, has(RangeFlag.backup));
-          if (givesWay) after(Math.min(bulk.restMsMax, bulk.restFactor * (nowMs() - beganMs)), () => respond(page));
-          else respond(page);
+          finish(page, false);
         },
         failed,
       });
-    scans.verify(at, range, deadlineAtMs, () => read(at === NEWEST), failed);
+    const fallBack = (): void => scans.verify(at, range, deadlineAtMs, () => read(at === NEWEST), failed);
+    const staleMs = staleMsIn(message);
+    if (staleMs === null) return fallBack();
+    const use = (pages: Page<PackedRows>[]): boolean => {
+      const page = mergePacked(pages, shape);
+      if (page !== null) finish(page, true);
+      return page !== null;
+    };
+    const rowFlags = (flags & RangeFlag.reverse) | (withValues ? 0 : RangeFlag.keysOnly);
+    this.#options.localReads.read({ staleMs, at, keys: [], range, limit, flags: rowFlags, deadlineMs, use, fallBack });
   }
 
   onWatch(
@@ -135,14 +147,15 @@ export class ClientRanges {
     return (flags & RangeFlag.date) === 0 ? timestamp : versionAtTime(timestamp, this.#options.clock.lead);
   }
 
-  #responder(client: Client, request: number, isCount: boolean): (page: Page<PackedRows>) => void {
+  #responder(client: Client, request: number, isCount: boolean): (page: Page<PackedRows>, isLocal?: boolean) => void {
     const { timeline, horizon, clock } = this.#options;
     const asked = timeline.current as string;
-    return ({ rows, upTo, next }) => {
+    return ({ rows, upTo, next }, isLocal) => {
       if (timeline.current !== asked)
         return client.send([Tag.failed, request, 'not-ready', 'the cluster was restored during the request']);
       const [sent, { count }, { lead }] = [isCount ? noPackedRows : rows, summaryOf(rows), clock];
-      const answer: Ranged = [Tag.ranged, request, upTo, asked, sent, count, next, horizon.holdMs];
+      const plain: Ranged = [Tag.ranged, request, upTo, asked, sent, count, next, horizon.holdMs];
+      const answer = isLocal === true ? addNames(plain, { isLocal }) : plain;
       client.send(lead === null ? answer : addNames(answer, { lead }));
     };
   }

@@ -24,6 +24,7 @@ export type RangePartsOptions = ClosedTimestampsOptions &
 export interface RangeParts {
   readonly closedTimestamps: ClosedTimestamps;
   readonly turnBudget: TurnBudget;
+  readonly malformedKeys: MalformedKeys;
   readonly horizon: Horizon;
   readonly scans: Scans;
   readonly scanAnswers: ScanAnswers;
@@ -37,16 +38,13 @@ export function rangePartsOf(options: RangePartsOptions): RangeParts {
   const closedTimestamps = new ClosedTimestamps(options);
   const scans = new Scans(options);
   const turnBudget = new TurnBudget(options);
+  const malformedKeys = new MalformedKeys(options.log);
   return {
+    malformedKeys,
     closedTimestamps,
     turnBudget,
     scans,
-    scanAnswers: new ScanAnswers({
-      ...options,
-      closedTimestamps,
-      turnBudget,
-      malformedKeys: new MalformedKeys(options.log),
-    }),
+    scanAnswers: new ScanAnswers({ ...options, closedTimestamps, turnBudget, malformedKeys }),
     horizon: new Horizon({ ...options, closedTimestamps }),
     listeners: new Listeners({ ...options, turnBudget }),
     watches: new Watches({ ...options, scans }),

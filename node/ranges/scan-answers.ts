@@ -5,7 +5,7 @@
  * Every write that ever commits at or below the timestamp has such votes from a majority. So in any majority that
  * answers, one replica voted before it closed the timestamp, has waited, and returns that version or a newer one.
  */
-import { key as isKey } from '../../client/wire/messages/field-types.ts';
+import { key as isKey, partitionList } from '../../client/wire/messages/field-types.ts';
 import { addNames, namesOf } from '../../client/wire/messages/fields.ts';
 import { Tag, type Message } from '../../client/wire/messages/messages.ts';
 import { featureRange, isFeatureKey } from '../../client/wire/placement/feature-range.ts';
@@ -22,16 +22,17 @@ import type { Topology } from '../membership/topology.ts';
 import type { DataLosses, VoteGate } from '../membership/vote-gate.ts';
 import type { FamilyCache } from '../store/history/family-cache.ts';
 import type { Page, PageWanted } from '../store/history/page.ts';
-import { newestIn, readPage, type Source } from '../store/history/pages.ts';
+import { newestIn, readPage } from '../store/history/pages.ts';
 import { heldInWords, type Hold } from '../store/hold-index.ts';
 import type { SyncState } from '../store/sync-state.ts';
 import type { ClosedTimestamps } from './closed-timestamps.ts';
+import { digestsAt, type DigestSource } from './local/digests-at.ts';
 import type { MalformedKeys } from './malformed-keys.ts';
 import type { TurnBudget } from './turn-budget.ts';
 
 export interface ScanAnswersOptions {
-  readonly topology: Pick<Topology, 'self' | 'epoch' | 'isMine'>;
-  readonly store: Source & {
+  readonly topology: Pick<Topology, 'self' | 'epoch' | 'isMine' | 'groupOf'>;
+  readonly store: DigestSource & {
     readonly past: { readonly families: FamilyCache };
     readonly syncState: Pick<SyncState, 'isInSync' | 'count' | 'isLoading'>;
     readonly ownIdentity: { readonly isRewritten: boolean };
@@ -63,6 +64,8 @@ interface Question extends PageWanted {
    * since.
    */
   readonly unsure: number[];
+  /** If set, the answer covers only the partitions that the requester replicates too, and has the digests of these. */
+  readonly digestsOf: readonly number[] | undefined;
   at: Version;
   /** Changes are returned only up to here, if that is before `at`. */
   blockedBehind: Version;
@@ -88,7 +91,7 @@ export class ScanAnswers {
 
   onScan(requester: string, message: Scan): void {
     const [, request, epoch, waitMs, from, to, first, end, at, isNewest, since, resume, limit, flags] = message;
-    const { tombstonesOf } = namesOf(message);
+    const { tombstonesOf, digestsOf } = namesOf(message);
     const { gate, nowMs } = this.#options;
     const range = { from, to, first, end };
     const question: Question = {
@@ -105,6 +108,7 @@ export class ScanAnswers {
       limit,
       skippedMax: this.#options.pageRowsMax,
       tombstonesOf: Array.isArray(tombstonesOf) && tombstonesOf.every(isKey) ? tombstonesOf : undefined,
+      digestsOf: partitionList(digestsOf) ? (digestsOf as number[]) : undefined,
       blockedBehind: Number.POSITIVE_INFINITY,
       unsure: this.#outOfSyncIn(range),
       isReverse: (flags & RangeFlag.reverse) !== 0,
@@ -223,24 +227,44 @@ export class ScanAnswers {
   #answer(question: Question): void {
     const { topology, store, clock, malformedKeys } = this.#options;
     if (this.#declines(question)) return;
-    const { request, range, at, since, unsure } = question;
+    const { request, range, at, since, unsure, requester, digestsOf } = question;
     invariant(at <= clock.last, 'an answer at a timestamp that is not closed', at, clock.last);
     const gone = this.#goneAt(range, since ?? at);
     const leftOut = new Set([...unsure, ...gone]);
     const wanted = question.blockedBehind < at ? { ...question, at: question.blockedBehind } : question;
-    const isMine = (partition: number): boolean => topology.isMine(partition) && !leftOut.has(partition);
+    const isAsked = (partition: number): boolean =>
+      digestsOf === undefined || topology.groupOf(partition).members.includes(requester);
+    const isMine = (partition: number): boolean =>
+      topology.isMine(partition) && !leftOut.has(partition) && isAsked(partition);
     const read = (each: PageWanted): Page => {
       const page = readPage(store, each, isMine);
       return malformedKeys?.omitFrom(page) ?? page;
     };
     const { rows, upTo, next, omittedUpTo } = store.past.families.page(wanted, isMine, read);
     invariant(upTo <= at, 'a page beyond its closed timestamp', upTo, at);
+    const digests = digestsOf?.length && upTo === at ? digestsAt(store, digestsOf.filter(isMine), at) : undefined;
     // Checked last, because this very read may have found damage.
     const lacking = [...this.#outOfSyncIn(range), ...this.#goneAt(range, since ?? at)];
     if (lacking.some((partition) => !leftOut.has(partition))) return this.#decline(question, 'it has found damage');
     if (!store.past.isIndexed) return this.#decline(question, 'its index is damaged');
     const readableFrom = this.#readableFrom(gone, 0);
-    const answer: Scanned = [Tag.scanned, request, at, clock.last, rows, upTo, next, unsure, gone, readableFrom];
+    const answer: Scanned = [
+      Tag.scanned,
+      request,
+      at,
+      clock.last,
+      rows,
+      upTo,
+      next,
+      unsure.filter(isAsked),
+      gone.filter(isAsked),
+      readableFrom,
+    ];
+    if (digests)
+      return this.#respond(
+        question,
+        addNames(answer, { digests: digestsOf?.map((each) => digests.get(each) ?? null) }),
+      );
     this.#respond(question, omittedUpTo === undefined ? answer : addNames(answer, { omittedUpTo }));
   }
 

@@ -41,13 +41,18 @@ export interface ScansOptions {
 
 export type ScanFailed = (code: ErrorCode, why: string) => void;
 
+/** By replica, as `digestsOf`. A partition for which the replica did not answer has null. */
+export type ReplicaDigests = ReadonlyMap<string, readonly unknown[]>;
+
 export interface ScanWanted extends PageWanted {
   /** `at` is only a lower bound: the page must include every write acknowledged before the request. */
   readonly isNewest: boolean;
   /** Replicas return at least this many rows, because many of them may turn out to be deleted. */
   readonly replicaRowsMin?: number;
+  /** Limits the scan to this node's partitions, and requests the digests of some. From feature level 4 on. */
+  readonly ownPartitions?: { readonly digestsOf: readonly number[] };
   readonly deadlineAtMs: number;
-  readonly done: (page: Page<PackedRows>, at: Version) => void;
+  readonly done: (page: Page<PackedRows>, at: Version, digests?: ReplicaDigests) => void;
   readonly failed: ScanFailed;
 }
 
@@ -56,6 +61,7 @@ interface Answer extends Page<PackedRows> {
   readonly unsure: ReadonlySet<number>;
   readonly gone: ReadonlySet<number>;
   readonly readableFrom: Version;
+  readonly digests: readonly unknown[];
 }
 
 interface Round {
@@ -140,7 +146,7 @@ export class Scans {
 
   onScanned(from: string, message: Scanned): void {
     const [, request, at, timestamp, rows, upTo, next, unsure, gone, readableFrom] = message;
-    const { omittedUpTo: named = 0 } = namesOf(message);
+    const { omittedUpTo: named = 0, digests } = namesOf(message);
     const omittedUpTo = typeof named === 'number' ? named : Number.POSITIVE_INFINITY;
     const round = this.#rounds.get(request);
     if (round?.answers.get(from) !== 'awaited') return;
@@ -154,6 +160,7 @@ export class Scans {
       unsure: setOf(unsure),
       gone: setOf(gone),
       readableFrom,
+      digests: Array.isArray(digests) ? digests : [],
     });
     this.#advance(round, unsure.length + gone.length > 0);
   }
@@ -193,7 +200,8 @@ export class Scans {
 
   #begin(wanted: ScanWanted, at: Version, isNewest: boolean, allGiveValues: boolean): void {
     const { topology, nowMs } = this.#options;
-    const groups = groupsIn(topology, wanted.range);
+    const groups = wanted.ownPartitions ? topology.groupsOf(topology.own) : groupsIn(topology, wanted.range);
+    if (groups.length === 0 && wanted.ownPartitions) return wanted.failed('wrong-view', 'this node has no partitions');
     const request = ++this.#lastRequest;
     const round: Round = {
       request,
@@ -206,7 +214,9 @@ export class Scans {
       rejection: tooFew,
     };
     this.#rounds.set(request, round);
-    const members = cover(this.#options, wanted.range, ({ majority }) => majority);
+    const members = cover(this.#options, wanted.range, (group) =>
+      wanted.ownPartitions && !group.members.includes(topology.self) ? 0 : group.majority,
+    );
     members.forEach((member, i) => this.#ask(round, member, allGiveValues || groups.length > 1 || i === 0));
     if (!this.#hasMajorities(round, (answer) => answer !== undefined)) this.#fail(round, ...tooFew);
   }
@@ -228,7 +238,7 @@ export class Scans {
       replicaRowsMin = 0,
       deadlineAtMs,
     } = wanted;
-    const share = groups.length === 1 ? 1 : replicationFactor / members.length;
+    const share = groups.length === 1 || wanted.ownPartitions ? 1 : replicationFactor / members.length;
     const limit = Math.max(
       replicaRowsMin,
       Math.min(wanted.limit, Math.ceil(wanted.limit * share * spare.share) + spare.rows),
@@ -252,7 +262,8 @@ export class Scans {
       limit,
       flags,
     ];
-    const isSent = outbox.send(member, tombstonesOf ? addNames(scan, { tombstonesOf }) : scan);
+    const names = tombstonesOf ? { tombstonesOf } : wanted.ownPartitions;
+    const isSent = outbox.send(member, names ? addNames(scan, names) : scan);
     if (isSent) answers.set(member, 'awaited');
   }
 
@@ -306,7 +317,7 @@ export class Scans {
     }
     const page = mergePacked(answers, wanted);
     if (page === null) this.#begin(wanted, at, false, true);
-    else wanted.done(page, at);
+    else wanted.done(page, at, wanted.ownPartitions && digestsIn(round));
   }
 
   #doubtfulIn({ wanted, answers }: Round): Key[] {
@@ -330,6 +341,10 @@ function setOf(partitions: readonly number[]): ReadonlySet<number> {
 
 function speaksFor(answer: Answer | string | undefined, partition: number): boolean {
   return typeof answer === 'object' && !answer.unsure.has(partition) && !answer.gone.has(partition);
+}
+
+function digestsIn({ answers }: Round): ReplicaDigests {
+  return new Map([...answers].map(([node, answer]) => [node, typeof answer === 'object' ? answer.digests : []]));
 }
 
 function answersOf({ answers }: Round): Answer[] {

@@ -31,6 +31,7 @@ export function depthFor(partitions: number): number {
  * The tree as others may see it. Level 0 is a partition's root, level `depth` its leaves; a level's nodes count from 0 in order of hashes.
  */
 export interface Tree {
+  sum(partition: number): { a: bigint; b: bigint };
   readonly depth: number;
   readonly leavesPerPartition: number;
   /** The leaf in which a key of this slot counts. */

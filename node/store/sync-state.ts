@@ -50,6 +50,8 @@ export class SyncState {
   readonly #neverInSync = new Set<number>();
   /** The loading mark is set: this node neither votes nor answers for client keys (backup/loading.ts). */
   isLoading = false;
+  /** How often a partition was marked as out of sync since the start. */
+  losses = 0;
   /** Called for each partition that gets out of sync, also when it was already: what had been found out about it before does not count. */
   onOutOfSync: (partition: number) => void = () => {};
 
@@ -90,6 +92,7 @@ export class SyncState {
       if (!this.#neverInSync.has(partition)) this.#arriving.delete(partition);
       this.#recovered.delete(partition);
       this.#recoveredAtFreeze.delete(partition);
+      this.losses++;
       this.#why = why;
       this.#changed = true;
       this.onOutOfSync(partition);

@@ -9,7 +9,7 @@ import { exitCodes, InputError } from '../exit-codes.ts';
 import { formatKey, parseKey } from './keys.ts';
 import { machineReadable, readable, size } from '../output/terminal.ts';
 import type { Terminal } from '../output/terminal.ts';
-import { instantHelp, parseInstant } from './times.ts';
+import { instantHelp, parseInstant, staleOption } from './times.ts';
 import { toTypedJson } from './typed-json.ts';
 
 const standardOutput = '-';
@@ -17,6 +17,7 @@ const standardOutput = '-';
 interface GetOptions extends ConnectionOptions {
   readonly string?: boolean;
   readonly at?: ReadTimestamp;
+  readonly stale?: number;
   readonly file?: string;
 }
 
@@ -40,6 +41,7 @@ export function registerGet(program: Command, terminal: Terminal, finish: (code:
     .option('--string', 'print the text itself; the value must be a string')
     .option('--file <file>', `write the value itself into a file, or to standard output (${standardOutput})`)
     .option('--at <when>', `read all keys from one past snapshot: ${instantHelp}`, (text) => parseInstant('--at', text))
+    .addOption(staleOption())
     .addHelpText('after', help);
   withConnectionOptions(command).action(async (words: string[], options: GetOptions) => finish(await get(words, options, terminal)));
 }
@@ -91,7 +93,7 @@ async function getInto(file: string, words: readonly string[], options: GetOptio
 function entriesOf(keys: readonly Key[], options: GetOptions): Promise<(VersionedValue<unknown> | undefined)[]> {
   return withDatabase(options, async (db) => {
     const past = options.at === undefined ? undefined : await db.snapshot({ at: options.at });
-    return Promise.all(keys.map((key) => (past === undefined ? db.entry(key) : past.entry(key))));
+    return Promise.all(keys.map((key) => (past === undefined ? db.entry(key, { staleMs: options.stale }) : past.entry(key))));
   });
 }
 

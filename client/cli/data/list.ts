@@ -14,10 +14,11 @@ import {
 } from './ranges.ts';
 import type { RangeOptions } from './ranges.ts';
 import { machineReadable, type Terminal } from '../output/terminal.ts';
-import { instantHelp, parseInstant } from './times.ts';
+import { instantHelp, parseInstant, staleOption } from './times.ts';
 
 interface CountOptions extends ConnectionOptions, RangeOptions {
   readonly at?: ReadTimestamp;
+  readonly stale?: number;
 }
 
 interface ListOptions extends CountOptions {
@@ -46,7 +47,8 @@ export function registerList(program: Command, terminal: Terminal): void {
   const rangeCommand = (name: string): Command =>
     withRangeOptions(program.command(name))
       .argument('[prefix]', `${prefixHelp}; by default all keys`)
-      .option('--at <when>', `read a past snapshot: ${instantHelp}`, (text) => parseInstant('--at', text));
+      .option('--at <when>', `read a past snapshot: ${instantHelp}`, (text) => parseInstant('--at', text))
+      .addOption(staleOption());
 
   const list = rangeCommand('list')
     .summary('read a range of keys')
@@ -58,10 +60,11 @@ export function registerList(program: Command, terminal: Terminal): void {
     .addHelpText('after', help);
   withConnectionOptions(list).action(async (word: string | undefined, options: ListOptions) => {
     const selector = selectorOf(options, word) ?? [];
-    const { at, limit, reverse, keysOnly, cursor, json, prefix = word } = options;
+    const { at, stale: staleMs, limit, reverse, keysOnly, cursor, json, prefix = word } = options;
     await withDatabase(options, async (db) => {
-      const rows = await print(db.list(selector, { at, limit, reverse, keysOnly, cursor }), options, terminal);
-      if (rows === 0 && json !== true && limit !== 0 && cursor === undefined) await hintAtOthers(db, prefix, terminal);
+      const rows = await print(db.list(selector, { at, staleMs, limit, reverse, keysOnly, cursor }), options, terminal);
+      if (rows === 0 && json !== true && limit !== 0 && cursor === undefined && !staleMs)
+        await hintAtOthers(db, prefix, terminal);
     });
   });
 
@@ -71,9 +74,10 @@ export function registerList(program: Command, terminal: Terminal): void {
   withConnectionOptions(count).action(async (word: string | undefined, options: CountOptions) => {
     const selector = selectorOf(options, word) ?? [];
     await withDatabase(options, async (db) => {
-      const keys = await db.count(selector, { at: options.at });
+      const keys = await db.count(selector, { at: options.at, staleMs: options.stale });
       terminal.out(options.json === true ? machineReadable({ count: keys }) : String(keys));
-      if (keys === 0 && options.json !== true) await hintAtOthers(db, options.prefix ?? word, terminal);
+      if (keys === 0 && options.json !== true && !options.stale)
+        await hintAtOthers(db, options.prefix ?? word, terminal);
     });
   });
 }

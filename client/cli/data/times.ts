@@ -1,4 +1,5 @@
 /** Parses durations, read timestamps and expiry times on the command line. */
+import { Option } from 'commander';
 import type { Expiry, ReadTimestamp } from '../../index.ts';
 import { parseDate, ZoneMissing } from './dates.ts';
 import { InputError } from '../exit-codes.ts';
@@ -39,6 +40,16 @@ export function parseInstant(flag: string, text: string): ReadTimestamp {
   const date = agoMs === undefined ? dateOf(flag, text) : new Date(Math.max(0, Date.now() - agoMs));
   if (date === undefined) throw new InputError(`${flag} takes ${instantHelp}; not ${text}`, 'usage');
   return date;
+}
+
+export function staleOption(): Option {
+  const parse = (text: string): number => {
+    const ms = text === '0' ? 0 : spanMsOf(text);
+    if (ms === undefined) throw new InputError(`--stale takes a duration such as 500ms or 5s; not ${text}`, 'usage');
+    return ms;
+  };
+  const help = 'let the nearest replicas answer alone, with data at most this old, such as 5s';
+  return new Option('--stale <duration>', help).argParser(parse).conflicts('at');
 }
 
 export function parseExpiry(text: string): Expiry {

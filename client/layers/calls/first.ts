@@ -5,9 +5,10 @@ import { decodeParts } from '../../keys/key-parts.ts';
 import type { EncodedKey } from '../../keys/keys.ts';
 import { lookupOf, type LookupDefinition } from '../../keys/space.ts';
 import { decodeOf } from '../../keys/stored.ts';
-import { checkOperationOptions, type OperationOptions } from '../../options.ts';
+import { refuseUnknown, type OperationOptions, type ReadOptions } from '../../options.ts';
 import { requireBuilt } from '../../ranges/index-state.ts';
 import { present } from '../../ranges/instant.ts';
+import { readOptionNames, staleMsOf } from '../../ranges/local-get.ts';
 import { rowOfEntry } from '../../ranges/lookup.ts';
 import type { Stored } from '../../ranges/point-read.ts';
 import type { Row } from '../../ranges/rows.ts';
@@ -21,15 +22,19 @@ const warned = new WeakSet<Index>();
 export async function first(
   db: Handle<unknown>,
   selector: Selector,
-  options: OperationOptions = {},
+  options: ReadOptions = {},
 ): Promise<Row | undefined> {
-  checkOperationOptions(options);
+  refuseUnknown(options, readOptionNames, 'the options of the operation');
+  const staleMs = staleMsOf(routerOf(db), options);
   const { timeoutMs, signal } = options;
   const lookup = lookupOf(selector);
   if (lookup !== undefined) checkBounds(db, lookup);
-  const holder = lookup?.isOfOneValue === true ? await holderOf(db, lookup, { timeoutMs, signal }) : undefined;
+  const holder =
+    lookup?.isOfOneValue === true && staleMs === undefined
+      ? await holderOf(db, lookup, { timeoutMs, signal })
+      : undefined;
   // Without a holder, longer compound values may still start with the given parts.
-  return holder ?? (await db.list(selector, { timeoutMs, signal, limit: 1 }).toArray())[0];
+  return holder ?? (await db.list(selector, { timeoutMs, signal, staleMs, limit: 1 }).toArray())[0];
 }
 
 /** `first(user.by.token(body.token))` finds some user if the request has an object in place of the token. */

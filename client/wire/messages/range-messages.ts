@@ -92,6 +92,22 @@ export const rangeMessages = {
   recall: message(141, request, partitions, ['from', uint], ['keysAndVersions', flat(key, uint)]),
   /** `readableFrom` by partition. The rows of each key go from new to old. The first `done` keys are complete. */
   recalled: message(142, request, ['readableFrom', flat(uint)], ['rows', flat(key, uint, cell)], ['done', uint]),
+  /** Reads the keys or, without keys, the range in these partitions from the receiver's copy alone. */
+  readLocal: message(
+    214,
+    request,
+    epoch,
+    partitions,
+    ['staleMs', uint],
+    ['at', atLeastMinusOne],
+    keys,
+    ...bounds,
+    limit,
+    flags,
+  ),
+  /** The sender may be read from `least` on. The rows are the same from `changedAt` to `at`. */
+  localRows: message(215, request, at, ['least', uint], ['changedAt', uint], rows, next),
+  noLocalRows: message(216, request),
 };
 
 type Named<N extends keyof typeof rangeMessages> = field.Declared<(typeof rangeMessages)[N]>;
@@ -107,3 +123,6 @@ export type Hold = Named<'hold'>;
 export type ConfirmAt = Named<'confirmAt'>;
 export type Recall = Named<'recall'>;
 export type Recalled = Named<'recalled'>;
+export type ReadLocal = Named<'readLocal'>;
+export type LocalRows = Named<'localRows'>;
+export type NoLocalRows = Named<'noLocalRows'>;

@@ -2,7 +2,7 @@
  * The database handle of production, which tells the trace what is asked of it: a failure is understood by the calls that
  * led to it, and by which of them the client had to repeat.
  */
-import { Database, DtpError, type Key, type OperationOptions, type Transaction, type TransactionOptions, type VersionedValue, type WriteOptions, type Written } from '../../../client/index.ts';
+import { Database, DtpError, type Key, type ReadOptions, type Transaction, type TransactionOptions, type VersionedValue, type WriteOptions, type Written } from '../../../client/index.ts';
 import type { CountOptions, DeleteAllOptions, Selector, SetOptions, Snapshot, SnapshotOptions } from '../../../client/index.ts';
 import { inspect } from '../../../client/inspect.ts';
 import type { Router } from '../../../client/connection/routing.ts';
@@ -56,11 +56,11 @@ export class TracedDatabase extends Database {
     this.watch = this.#toldRows('watch', this.watch) as Database['watch'];
   }
 
-  override get<T = unknown>(key: Key, options?: OperationOptions): Promise<T> {
+  override get<T = unknown>(key: Key, options?: ReadOptions): Promise<T> {
     return this.#told(`get ${inspect(key)}`, () => super.get<T>(key, options));
   }
 
-  override entry<T = unknown>(key: Key, options?: OperationOptions): Promise<VersionedValue<T> | undefined> {
+  override entry<T = unknown>(key: Key, options?: ReadOptions): Promise<VersionedValue<T> | undefined> {
     return this.#told(`entry ${inspect(key)}`, () => super.entry<T>(key, options));
   }
 

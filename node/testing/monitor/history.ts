@@ -2,7 +2,7 @@
  * What one learns of a cluster's transactions and of its nodes' incarnations by reading all messages: what rules check messages
  * against. It judges nothing.
  */
-import { fieldsOf, type Fields } from '../../../client/wire/messages/fields.ts';
+import { fieldsOf, namesOf, type Fields } from '../../../client/wire/messages/fields.ts';
 import type { KeyRange } from '../../../client/wire/placement/key-range.ts';
 import { Tag, Vote, type Hello, type Message, type MessageOf, type Welcome } from '../../../client/wire/messages/messages.ts';
 import { Placement } from '../../../client/wire/placement/placement.ts';
@@ -59,6 +59,8 @@ export interface Question {
   readonly at?: Version | undefined;
   /** Of each key, all that is committed when it is asked must be known. Set when the question arrives. */
   isLinearizable: boolean;
+  /** The client has allowed a local answer, which the chronicle checks instead. */
+  readonly mayBeStale?: boolean;
 }
 
 export interface Incarnation {
@@ -181,7 +183,8 @@ export class History {
         // A number is for one question of a session. Somebody hostile may use it for several.
         const isNew = !this.#questions.has(name);
         const isLinearizable = message[0] === Tag.get;
-        this.#questions.set(name, isNew ? { keys, epoch, versions, at, isLinearizable, isRead: message[0] === Tag.read } : null);
+        const [isRead, mayBeStale] = [message[0] === Tag.read, 'staleMs' in namesOf(message)];
+        this.#questions.set(name, isNew ? { keys, epoch, versions, at, isLinearizable, isRead, mayBeStale } : null);
         return;
       }
       case Tag.peeked:
@@ -194,6 +197,7 @@ export class History {
         if (question !== null && this.#connections.get(question) !== observed.connection) return;
         // No message says in which of the two ways a node has answered that has come or gone.
         this.answered = question?.isRead === true && question.keys.some((key) => this.#hasMoved(from, key)) ? null : question;
+        if (question?.mayBeStale === true && 'isLocal' in namesOf(message)) this.answered = null;
         this.#questions.set(`${to}>${from}:${request}`, null);
         return;
       }

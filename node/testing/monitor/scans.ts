@@ -27,7 +27,10 @@ export class Scans {
   answer: ScanAnswer | null = null;
   readonly #views: Views;
   /** By process, connection and request. */
-  readonly #questions = new Map<string, Pick<ScanAnswer, 'scan' | 'askedMs' | 'tombstonesOf'>>();
+  readonly #questions = new Map<
+    string,
+    Pick<ScanAnswer, 'scan' | 'askedMs' | 'tombstonesOf'> & { isOfShared: boolean }
+  >();
 
   constructor(views: Views) {
     this.#views = views;
@@ -37,17 +40,20 @@ export class Scans {
     if (message[0] !== Tag.scan) return;
     const scan = fieldsOf(message);
     const tombstonesOf = namesOf(message)['tombstonesOf'] as string[] | undefined;
-    this.#questions.set(`${process} ${connection} ${scan.request}`, { scan, askedMs: atMs, tombstonesOf });
+    const isOfShared = 'digestsOf' in namesOf(message);
+    this.#questions.set(`${process} ${connection} ${scan.request}`, { scan, askedMs: atMs, tombstonesOf, isOfShared });
   }
 
-  sent({ from, process, connection, message }: Observed): void {
+  sent({ from, to, process, connection, message }: Observed): void {
     this.answer = null;
     if (message[0] !== Tag.scanned) return;
     const fields = fieldsOf(message);
     const question = this.#questions.get(`${process} ${connection} ${fields.request}`);
     if (question === undefined) return;
     const own = partitionsIn(question.scan).filter((partition) =>
-      this.#views.groupOf(partition, question.scan.epoch).includes(from),
+      (question.isOfShared ? [from, to] : [from]).every((node) =>
+        this.#views.groupOf(partition, question.scan.epoch).includes(node),
+      ),
     );
     this.answer = Object.assign(fields, question, {
       omittedUpTo: Number(namesOf(message)['omittedUpTo'] ?? 0),

@@ -17,6 +17,7 @@ import { joiningBugs } from './bugs/joining.ts';
 import { keepingBugs } from './bugs/keeping.ts';
 import { ledgerBugs } from './bugs/ledger.ts';
 import { listingBugs } from './bugs/listing.ts';
+import { localReadBugs } from './bugs/local-reads.ts';
 import { loadingBugs } from './bugs/loading.ts';
 import { movingBugs } from './bugs/moving.ts';
 import { placingBugs } from './bugs/placing.ts';
@@ -36,7 +37,7 @@ export const catalogue: readonly PlantedBug[] = [
   ...admittingBugs, ...replacingBugs,
   ...decidingBugs, ...votingBugs, ...rememberingBugs, ...storingBugs, ...healingBugs, ...forgettingBugs, ...collectingBugs, ...batchBugs,
   ...roundBugs, ...cachingBugs, ...stoppingBugs, ...tellingBugs, ...upgradingBugs,
-  ...placingBugs, ...movingBugs, ...steeringBugs, ...listingBugs, ...keepingBugs, ...joiningBugs, ...holdingBugs,
+  ...placingBugs, ...movingBugs, ...steeringBugs, ...listingBugs, ...localReadBugs, ...keepingBugs, ...joiningBugs, ...holdingBugs,
   ...copyingBugs, ...compactingBugs,
   ...refillingBugs,
   ...auditBugs, ...encryptingBugs,

@@ -156,6 +156,8 @@ const ranges: Says = {
     ...unsure.length === 0 ? [] : [`unsure of ${unsure.join(' ')}`],
     ...gone.length === 0 ? [] : [`has ${gone.join(' ')} only from ${version(readableFrom)}`],
   ].join(', '),
+  [Tag.readLocal]: (fields) => `#${fields.request} ${fields.keys.map(key).join(', ') || range(fields)} within ${fields.staleMs} ms`,
+  [Tag.localRows]: ({ request, at, least, rows: packed }) => `#${request} at ${version(at)}, from ${version(least)} ${page(packed)}`,
   [Tag.listen]: (fields) => `#${fields.request} ${range(fields)} since ${version(fields.since)}`,
   [Tag.heard]: (fields) => `#${fields.request} ${version(fields.version)}`,
   [Tag.hold]: ({ at, isBackup }) => `${version(at)}${isBackup ? ' for a backup' : ''}`,

@@ -45,7 +45,11 @@ export class RangeReader {
    * Lists a few pages in either direction, sometimes as two calls joined by a cursor. Returns the read timestamp, if it
    * got one.
    */
-  async list({ selector, range }: Selection, when?: Version | Snapshot): Promise<Version | undefined> {
+  async list(
+    { selector, range }: Selection,
+    when?: Version | Snapshot,
+    staleMs?: number,
+  ): Promise<Version | undefined> {
     const { random, db, name } = this.#client;
     const { readings, commits, nowMs: begunMs } = this.#chronicle;
     const size = commits.keysIn(range).length + 1;
@@ -66,7 +70,7 @@ export class RangeReader {
             const listing =
               typeof when === 'object'
                 ? when.list(selector, options)
-                : db.list(selector, { ...options, ...(!cursor && { at }) });
+                : db.list(selector, { ...options, staleMs, ...(!cursor && { at }) });
             try {
               for await (const { key, version, value, expiresAt } of listing) {
                 rows.push({
@@ -87,7 +91,7 @@ export class RangeReader {
       )) ?? false;
     if (at === undefined) return undefined;
     readings.push({ kind: 'list', who: name, range, at, reverse, rows, isWhole });
-    if (when === undefined) readings.push({ kind: 'present', who: name, range, at, begunMs });
+    if (when === undefined) readings.push({ kind: 'present', who: name, range, at, begunMs: begunMs - (staleMs ?? 0) });
     return at;
   }
 

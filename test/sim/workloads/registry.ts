@@ -13,6 +13,7 @@ import { register } from './register.ts';
 import { ring } from './ring.ts';
 import { sagas } from './sagas.ts';
 import { skew } from './skew.ts';
+import { stale } from './stale.ts';
 import { tokens } from './tokens.ts';
 import { watches } from './watches.ts';
 import type { MakeWorkload } from './workload.ts';
@@ -21,7 +22,7 @@ export const keyWorkloads = { append, bank, counter, multi, register, ring, skew
 /** These need nodes and clients that are beyond the first release. */
 export const rangeWorkloads = { expiry, phantoms, watches };
 /** These test the client's layers and bulk loads. They need ranges too. Except for `loads`, they run only when they are named. */
-export const layerWorkloads = { ledger, outbox, queues, 'job-edits': jobEdits, 'job-limits': jobLimits, sagas, loads };
+export const layerWorkloads = { ledger, outbox, queues, 'job-edits': jobEdits, 'job-limits': jobLimits, sagas, stale, loads };
 
 export const workloads: Readonly<Record<string, MakeWorkload>> = {
   ...keyWorkloads,

@@ -1,12 +1,12 @@
 /**
  * Each page of a list is based on a majority of each of its partitions. They answered the same request for exactly that
  * timestamp, in sessions that lasted until the last of them answered. A node's response to itself is not observed, so
- * it always counts.
+ * it always counts. The exception is a local answer that the client has allowed.
  */
-import { fieldsOf, type Fields } from '../../../../client/wire/messages/fields.ts';
+import { fieldsOf, namesOf, type Fields } from '../../../../client/wire/messages/fields.ts';
 import type { KeyRange } from '../../../../client/wire/placement/key-range.ts';
 import { Tag } from '../../../../client/wire/messages/messages.ts';
-import type { Scan, Scanned } from '../../../../client/wire/messages/range-messages.ts';
+import type { RangeMessage, Scan, Scanned } from '../../../../client/wire/messages/range-messages.ts';
 import { isMajority } from '../commit-rules.ts';
 import { getOrAdd } from '../get-or-add.ts';
 import type { History } from '../history.ts';
@@ -25,7 +25,7 @@ export class PagesHaveMajorities implements Rule {
   readonly #findings: Findings;
   readonly #history: History;
   /** By process, connection and request, the range that a client asked for. */
-  readonly #ranges = new Map<string, KeyRange>();
+  readonly #ranges = new Map<string, RangeMessage>();
   /** By process and request. */
   readonly #rounds = new Map<string, Round>();
   /** By process and peer, the connection of the latest session. Each session begins with claims. */
@@ -39,8 +39,7 @@ export class PagesHaveMajorities implements Rule {
   }
 
   received({ from, to, process, connection, message }: Observed): void {
-    if (message[0] === Tag.range)
-      this.#ranges.set(`${process} ${connection} ${fieldsOf(message).request}`, fieldsOf(message));
+    if (message[0] === Tag.range) this.#ranges.set(`${process} ${connection} ${fieldsOf(message).request}`, message);
     if (message[0] === Tag.claims || message[0] === Tag.scanned)
       this.#connections.set(`${process} ${from}`, connection);
     if (message[0] !== Tag.scanned) return;
@@ -69,7 +68,8 @@ export class PagesHaveMajorities implements Rule {
     if (message[0] !== Tag.ranged || this.#history.views.hasHadSingles) return;
     const { request, at } = fieldsOf(message);
     const range = this.#ranges.get(`${process} ${connection} ${request}`);
-    if (range === undefined || this.#complete.has(nameOf(process, range, at))) return;
+    if (range === undefined || this.#complete.has(nameOf(process, fieldsOf(range), at))) return;
+    if ('staleMs' in namesOf(range) && 'isLocal' in namesOf(message)) return;
     this.#findings.check(() =>
       this.#findings.violation(`${from} returns a page at ${at}, for which no majority has answered`),
     );

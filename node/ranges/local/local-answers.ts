@@ -1,0 +1,87 @@
+/** A replica's side of a local read: rows of its own copy, and the timestamps at which they are correct. It never waits for a lock. */
+import { limits } from '../../../client/wire/limits.ts';
+import { fieldsOf } from '../../../client/wire/messages/fields.ts';
+import { Tag } from '../../../client/wire/messages/messages.ts';
+import { packRows, RowReader, type PackedRows, type Rows } from '../../../client/wire/messages/packed-rows.ts';
+import { NEWEST, RangeFlag, type LocalRows, type ReadLocal } from '../../../client/wire/messages/range-messages.ts';
+import type { Key, Version } from '../../../client/wire/messages/transaction.ts';
+import type { Outbox } from '../../membership/outbox.ts';
+import type { Topology } from '../../membership/topology.ts';
+import type { Page } from '../../store/history/page.ts';
+import { bytesOfRow, readPage } from '../../store/history/pages.ts';
+import type { Store } from '../../store/store.ts';
+import type { MalformedKeys } from '../malformed-keys.ts';
+import type { TurnBudget } from '../turn-budget.ts';
+import type { Freshness } from './freshness.ts';
+
+export interface LocalAnswersOptions {
+  readonly topology: Pick<Topology, 'epoch'>;
+  readonly store: Store;
+  readonly freshness: Pick<Freshness, 'want' | 'spanOf'>;
+  readonly turnBudget: Pick<TurnBudget, 'run'>;
+  readonly malformedKeys: Pick<MalformedKeys, 'omitFrom'>;
+  readonly outbox: Outbox;
+  readonly pageRowsMax: number;
+}
+
+export class LocalAnswers {
+  readonly #options: LocalAnswersOptions;
+
+  constructor(options: LocalAnswersOptions) {
+    this.#options = options;
+  }
+
+  onReadLocal(requester: string, message: ReadLocal): void {
+    const { freshness, turnBudget, outbox } = this.#options;
+    const { request, staleMs, keys } = fieldsOf(message);
+    freshness.want(staleMs);
+    turnBudget.run(() => outbox.send(requester, this.#answer(message) ?? [Tag.noLocalRows, request]), keys.length);
+  }
+
+  #answer(message: ReadLocal): LocalRows | null {
+    const { topology, freshness } = this.#options;
+    const { request, epoch, partitions, staleMs, at: wantedAt, keys } = fieldsOf(message);
+    const span = epoch === topology.epoch ? freshness.spanOf(partitions, wantedAt === NEWEST ? staleMs : null) : null;
+    if (span === null) return null;
+    const at = wantedAt === NEWEST ? span.preferred : wantedAt;
+    if (at < span.least || at > span.most) return null;
+    const page = keys.length > 0 ? this.#readKeys(keys, at) : this.#readRange(message, at);
+    const least = Math.max(span.least, freshness.spanOf(partitions, null)?.least ?? Infinity);
+    if (page === null || least > at) return null;
+    let changedAt = page.omittedUpTo ?? 0;
+    for (const row = new RowReader(page.rows); row.hasRow; row.advance()) changedAt = Math.max(changedAt, row.version);
+    return [Tag.localRows, request, at, least, Math.min(at, changedAt), page.rows, page.next];
+  }
+
+  /** Null if the values do not fit in one answer. */
+  #readKeys(keys: readonly Key[], at: Version): Page<PackedRows> | null {
+    const rows: Rows = [];
+    let bytes = 0;
+    for (const key of keys) {
+      const entry = this.#options.store.past.history.entryAt(key, at);
+      if (entry === undefined) continue;
+      if ((bytes += bytesOfRow(key, entry.value)) > limits.answerBytesTarget) return null;
+      rows.push(key, entry.version, entry.value);
+    }
+    return { rows: packRows(rows), upTo: at, next: null };
+  }
+
+  #readRange(message: ReadLocal, at: Version): Page<PackedRows> {
+    const { store, malformedKeys, pageRowsMax } = this.#options;
+    const { from, to, first, end, partitions, limit, flags } = fieldsOf(message);
+    const asked = new Set(partitions);
+    const isAsked = (partition: number): boolean => asked.has(partition);
+    const wanted = {
+      range: { from, to, first, end },
+      at,
+      since: null,
+      resume: null,
+      limit,
+      skippedMax: pageRowsMax,
+      tombstonesOf: [],
+      isReverse: (flags & RangeFlag.reverse) !== 0,
+      withValues: (flags & RangeFlag.keysOnly) === 0,
+    };
+    return store.past.families.page(wanted, isAsked, (each) => malformedKeys.omitFrom(readPage(store, each, isAsked)));
+  }
+}
