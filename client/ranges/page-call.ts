@@ -10,13 +10,14 @@ import { backoffMs, errorOf, remedyFor } from '../connection/retry.ts';
 import type { Router } from '../connection/routing.ts';
 import type { Timer } from '../wire/environment.ts';
 import { DtpError } from '../wire/errors.ts';
+import { key as isKey } from '../wire/messages/field-types.ts';
 import { fieldsOf, namesOf, type Fields } from '../wire/messages/fields.ts';
 import { Tag, type Failed } from '../wire/messages/messages.ts';
 import type { Ranged, RangeMessage, Watch } from '../wire/messages/range-messages.ts';
 import type { View } from '../wire/placement/view.ts';
 import { isVersionLead } from '../wire/version-lead.ts';
 
-export type Page = Omit<Fields<Ranged>, 'request'>;
+export type Page = Omit<Fields<Ranged>, 'request'> & { readonly hints?: readonly string[] };
 
 /**
  * Where a list or watch sends its requests: to a replica of `partition` or, after a failure, to the fallback node
@@ -120,9 +121,10 @@ export class PageCall extends Call<Page> implements Exchange {
   answered(answer: Answer): void {
     this.trace?.answered(this, answer);
     if (answer[0] === Tag.ranged) {
-      const { lead } = namesOf(answer);
+      const { lead, hints } = namesOf(answer);
       this.router.versionLead = isVersionLead(lead) ? lead : null;
-      return this.succeed(fieldsOf(answer));
+      const page = fieldsOf(answer);
+      return this.succeed(Array.isArray(hints) && hints.every(isKey) ? Object.assign(page, { hints }) : page);
     }
     if (answer[0] === Tag.failed) return this.#failed(answer);
     this.fail(new DtpError('bad-message', `Node ${this.#peer?.id} sent an answer that does not match the request.`));

@@ -3,6 +3,7 @@
  * version. A request is sent only when the consumer wants more, so nothing is buffered for a slow one. Any node can
  * answer, so a lost connection loses no changes.
  */
+import { decodeParts } from '../keys/key-parts.ts';
 import type { EncodedKey, KeyPart } from '../keys/keys.ts';
 import { boundedInteger, invalid, refuseUnknown, timeoutMsOf } from '../options.ts';
 import type { Router } from '../connection/routing.ts';
@@ -77,6 +78,8 @@ const sharedLagMax = 1_000 * ticksPerMs;
 export class Watch<Value = unknown, K = readonly KeyPart[]> implements AsyncIterableIterator<ChangeBatch<Value, K>> {
   /** Resolves once the starting point is fixed. Every later write will be delivered. */
   readonly ready: Promise<void>;
+  /** May receive written keys a round trip before their changes, on the word of one replica. @internal */
+  onHints: ((keys: (readonly KeyPart[])[]) => void) | undefined;
   readonly #router: Router;
   readonly #options: WatchOptions;
   readonly #range: KeyRange;
@@ -212,6 +215,7 @@ export class Watch<Value = unknown, K = readonly KeyPart[]> implements AsyncIter
   async #load(): Promise<void> {
     const since = this.#fetched.at;
     const page = await this.#nextPage();
+    if (page.hints !== undefined && page.at >= since) this.onHints?.(page.hints.map((key) => decodeParts(key)));
     this.#page = new RowReader(rowsOutside(page.rows, this.#gap));
     while (this.#page.hasRow && this.#page.version <= since) this.#page.advance();
     this.#fetched = { at: Math.max(since, page.at), line: page.line };
@@ -226,7 +230,8 @@ export class Watch<Value = unknown, K = readonly KeyPart[]> implements AsyncIter
     // Without a timeline ID, no node has validated the position yet. With a timeout, only the watch's own request can
     // report the cause.
     const mayShare = line !== null && this.#resume === null && timeoutMs === undefined;
-    const subject = `${first} ${end} ${this.#flags} ${from.length} ${to.length} ${from}${to}${line}`;
+    const flags = this.#flags | (this.onHints ? RangeFlag.hints : 0);
+    const subject = `${first} ${end} ${flags} ${from.length} ${to.length} ${from}${to}${line}`;
     for (let least = since - sharedLagMax; mayShare; least = since) {
       const shared = SharedPage.find(this.#router, subject, [least, since], { signal, timeoutMs: this.#timeoutMs });
       if (shared === null) break;
@@ -249,7 +254,7 @@ export class Watch<Value = unknown, K = readonly KeyPart[]> implements AsyncIter
         end,
         since,
         this.#resume,
-        this.#flags | (isDate ? RangeFlag.date : 0),
+        flags | (isDate ? RangeFlag.date : 0),
         line,
       ],
     });

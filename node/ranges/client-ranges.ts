@@ -29,6 +29,8 @@ import { goneInWords, type ScanFailed, type Scans, type ScanWanted } from './sca
 import { readFilled } from './sparse-pages.ts';
 import type { Watches } from './watches.ts';
 
+type Names = Readonly<Record<string, unknown>>;
+
 export interface ClientRangesOptions {
   readonly topology: Topology;
   readonly clock: Pick<HybridClock, 'wall' | 'wallMs' | 'lead'>;
@@ -85,11 +87,10 @@ export class ClientRanges {
     const respond = this.#responder(client, request, has(RangeFlag.countOnly));
     const withValues = !has(RangeFlag.keysOnly | RangeFlag.countOnly);
     const shape = { since: null, resume: null, limit, isReverse: has(RangeFlag.reverse), withValues };
-    const finish = (page: Page<PackedRows>, isLocal: boolean): void => {
+    const finish = (page: Page<PackedRows>, names?: Names): void => {
       if (has(RangeFlag.hold)) horizon.hold(page.upTo, has(RangeFlag.backup));
-      if (givesWay)
-        after(Math.min(bulk.restMsMax, bulk.restFactor * (nowMs() - beganMs)), () => respond(page, isLocal));
-      else respond(page, isLocal);
+      if (givesWay) after(Math.min(bulk.restMsMax, bulk.restFactor * (nowMs() - beganMs)), () => respond(page, names));
+      else respond(page, names);
     };
     // After a deletion of expired keys, filling the page would only find more of them, and pass all deleted ones again.
     let fills = !givesWay;
@@ -105,7 +106,7 @@ export class ClientRanges {
         done: (page) => {
           fills = false;
           if (deletesDue && expiry.deletes(duesIn(page.rows, wallMs), deadlineAtMs, read, failed)) return;
-          finish(page, false);
+          finish(page);
         },
         failed,
       });
@@ -114,7 +115,7 @@ export class ClientRanges {
     if (staleMs === null) return fallBack();
     const use = (pages: Page<PackedRows>[]): boolean => {
       const page = mergePacked(pages, shape);
-      if (page !== null) finish(page, true);
+      if (page !== null) finish(page, { isLocal: true });
       return page !== null;
     };
     const rowFlags = (flags & RangeFlag.reverse) | (withValues ? 0 : RangeFlag.keysOnly);
@@ -134,11 +135,13 @@ export class ClientRanges {
     const deadlineAtMs = nowMs() + Math.min(deadlineMs, limits.deadlineMsMax);
     const withValues = (flags & RangeFlag.keysOnly) === 0;
     const done = this.#responder(client, request, false);
+    const hint = (hints: unknown): void => done({ rows: noPackedRows, upTo: since, next: resume }, { hints });
+    const hinted = (flags & RangeFlag.hints) === 0 ? undefined : hint;
     scans.verify(
       since,
       range,
       deadlineAtMs,
-      () => watches.add({ range, since, resume, withValues, deadlineAtMs, done, failed }),
+      () => watches.add({ range, since, resume, withValues, deadlineAtMs, done, failed, hinted }),
       failed,
     );
   }
@@ -147,15 +150,15 @@ export class ClientRanges {
     return (flags & RangeFlag.date) === 0 ? timestamp : versionAtTime(timestamp, this.#options.clock.lead);
   }
 
-  #responder(client: Client, request: number, isCount: boolean): (page: Page<PackedRows>, isLocal?: boolean) => void {
+  #responder(client: Client, request: number, isCount: boolean): (page: Page<PackedRows>, names?: Names) => void {
     const { timeline, horizon, clock } = this.#options;
     const asked = timeline.current as string;
-    return ({ rows, upTo, next }, isLocal) => {
+    return ({ rows, upTo, next }, names) => {
       if (timeline.current !== asked)
         return client.send([Tag.failed, request, 'not-ready', 'the cluster was restored during the request']);
       const [sent, { count }, { lead }] = [isCount ? noPackedRows : rows, summaryOf(rows), clock];
       const plain: Ranged = [Tag.ranged, request, upTo, asked, sent, count, next, horizon.holdMs];
-      const answer = isLocal === true ? addNames(plain, { isLocal }) : plain;
+      const answer = names ? addNames(plain, names) : plain;
       client.send(lead === null ? answer : addNames(answer, { lead }));
     };
   }

@@ -3,9 +3,10 @@
  * correctness does not depend on it.
  */
 import { contains, type KeyRange } from '../../client/wire/placement/key-range.ts';
+import { addNames, namesOf } from '../../client/wire/messages/fields.ts';
 import { Tag } from '../../client/wire/messages/messages.ts';
-import type { Listen } from '../../client/wire/messages/range-messages.ts';
-import type { Version } from '../../client/wire/messages/transaction.ts';
+import type { Heard, Listen } from '../../client/wire/messages/range-messages.ts';
+import type { Key, Version } from '../../client/wire/messages/transaction.ts';
 import type { Outbox } from '../membership/outbox.ts';
 import { newestIn } from '../store/history/pages.ts';
 import type { Note } from '../store/history/note.ts';
@@ -27,7 +28,11 @@ interface Listener extends KeyRange {
   readonly request: number;
   readonly since: Version;
   readonly untilMs: number;
+  readonly wantsHints: boolean;
 }
+
+/** With more new values than this, the listener gets no hints. */
+const hintsMax = 8;
 
 export class Listeners {
   readonly #options: ListenersOptions;
@@ -43,9 +48,11 @@ export class Listeners {
     };
   }
 
-  onListen(node: string, [, request, waitMs, from, to, first, end, since]: Listen): void {
+  onListen(node: string, message: Listen): void {
+    const [, request, waitMs, from, to, first, end, since] = message;
+    const wantsHints = namesOf(message)['wantsHints'] === true;
     const { store, turnBudget, nowMs } = this.#options;
-    const listener = { node, request, from, to, first, end, since, untilMs: nowMs() + waitMs };
+    const listener = { node, request, from, to, first, end, since, untilMs: nowMs() + waitMs, wantsHints };
     turnBudget.run(() => {
       if (!this.#notifies(listener, newestIn(store, listener, since))) this.#listeners.push(listener);
     });
@@ -61,17 +68,21 @@ export class Listeners {
     const placeOf = (bound: string): number => firstWhere(changes.length, (at) => (changes[at] as Note).key >= bound);
     this.#listeners = this.#listeners.filter((listener) => {
       let newest = 0;
+      const hints: Key[] = [];
       for (let at = placeOf(listener.from); at < changes.length; at++) {
-        const { key, partition, version } = changes[at] as Note;
+        const { key, partition, version, value } = changes[at] as Note;
         if (key >= listener.to) break;
-        if (contains(listener, key, partition)) newest = Math.max(newest, version);
+        if (!contains(listener, key, partition)) continue;
+        newest = Math.max(newest, version);
+        if (listener.wantsHints && value && version > listener.since) hints.push(key);
       }
-      return !this.#notifies(listener, newest);
+      return !this.#notifies(listener, newest, hints.length > hintsMax ? [] : hints);
     });
   }
 
-  #notifies({ node, request, since }: Listener, newest: Version): boolean {
-    if (newest > since) this.#options.outbox.send(node, [Tag.heard, request, newest]);
+  #notifies({ node, request, since }: Listener, newest: Version, hints: readonly Key[] = []): boolean {
+    const heard: Heard = [Tag.heard, request, newest];
+    if (newest > since) this.#options.outbox.send(node, hints.length > 0 ? addNames(heard, { hints }) : heard);
     return newest > since;
   }
 }

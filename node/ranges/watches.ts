@@ -5,8 +5,9 @@
  */
 import { ticksPerMs } from '../../client/wire/instants.ts';
 import type { KeyRange } from '../../client/wire/placement/key-range.ts';
+import { addNames, namesOf } from '../../client/wire/messages/fields.ts';
 import { Tag } from '../../client/wire/messages/messages.ts';
-import type { Heard, PackedRows } from '../../client/wire/messages/range-messages.ts';
+import type { Heard, Listen, PackedRows } from '../../client/wire/messages/range-messages.ts';
 import type { Key, Version } from '../../client/wire/messages/transaction.ts';
 import { TransientMap } from '../../client/wire/transient.ts';
 import { invariant } from '../invariant.ts';
@@ -35,6 +36,8 @@ export interface Watcher {
   readonly deadlineAtMs: number;
   readonly done: (page: Page<PackedRows>) => void;
   readonly failed: ScanFailed;
+  /** If set, it may be called instead of `done`, with keys that were just written. The next request then scans at once. */
+  readonly hinted?: ((hints: unknown) => void) | undefined;
 }
 
 interface Question {
@@ -77,7 +80,8 @@ export class Watches {
       withValues,
       deadlineAtMs,
     } = watcher;
-    const name = `${since} ${first} ${end} ${withValues} ${from.length} ${to.length} ${from}${to}${resume ?? ''}`;
+    const wantsHints = watcher.hinted !== undefined;
+    const name = `${since} ${first} ${end} ${withValues} ${wantsHints} ${from.length} ${to.length} ${from}${to}${resume ?? ''}`;
     const same = this.#byName.get(name);
     this.count++;
     if (same !== undefined) return void same.watchers.push(watcher);
@@ -90,13 +94,22 @@ export class Watches {
     // The watch is catching up, perhaps on a period in which this replica was down.
     const lately = clock.now - waitMs * ticksPerMs;
     if (resume !== null || since < lately - waitMsMax * ticksPerMs) return this.#put(request, lately);
-    for (const member of cover(this.#options, watcher.range, () => 1)) {
-      outbox.send(member, [Tag.listen, request, waitMs, from, to, first, end, since]);
-    }
+    const members = cover(this.#options, watcher.range, () => 1);
+    const listen: Listen = [Tag.listen, request, waitMs, from, to, first, end, since];
+    // One of several replicas would name only a part of a transaction.
+    for (const member of members)
+      outbox.send(member, wantsHints && members.length === 1 ? addNames(listen, { wantsHints }) : listen);
   }
 
-  onHeard([, request, version]: Heard): void {
-    this.#put(request, version);
+  onHeard(message: Heard): void {
+    const [, request, version] = message;
+    const { hints } = namesOf(message);
+    const question = this.#listening.get(request);
+    if (hints === undefined || question?.watchers[0].hinted === undefined) return this.#put(request, version);
+    this.#listening.delete(request);
+    this.#byName.delete(question.name);
+    this.count -= question.watchers.length;
+    for (const { hinted } of question.watchers) hinted?.(hints);
   }
 
   tick(): void {

@@ -2,6 +2,8 @@
  * Claims messages for a lease, and releases them. A claim writes only the lane's head. A release rewrites the messages, so the version
  * of a message is the fencing token of its claim.
  */
+import type { Key } from '../../keys/keys.ts';
+import type { Row } from '../../ranges/rows.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Transaction } from '../transaction.ts';
 import type { Consumer } from './consumer.ts';
@@ -36,6 +38,8 @@ export interface ClaimRequest {
   readonly onConflict: () => void;
 }
 
+type MessageRow = Row<Envelope, Key>;
+
 interface Found {
   claims: Claim[];
   /** The first message that is left, other than a skipped one, and the time until one of those may be due. */
@@ -57,25 +61,29 @@ export const isSuspect = (envelope: Envelope): boolean => crashesOf(envelope) >=
 export async function claim(consumer: Consumer, lane: Lane, request: ClaimRequest): Promise<Claim[] | undefined> {
   const { db, keys } = consumer;
   const { next, from, checkAtMs } = lane;
+  const reported = lane.reported !== undefined && lane.reported.length <= request.count ? lane.reported : undefined;
   const restoreHints = (): void => {
+    lane.reported = undefined;
     if (next !== undefined) lane.next = lowest(lane.next, next);
     if (from !== undefined) lane.from = lowest(lane.from, from);
     lane.checkAtMs = checkAtMs === undefined ? lane.checkAtMs : Math.min(lane.checkAtMs ?? Infinity, checkAtMs);
   };
   // The watch may report more messages while the transaction runs.
-  lane.next = lane.from = lane.checkAtMs = undefined;
+  lane.next = lane.from = lane.checkAtMs = lane.reported = undefined;
   let found: Found | 'paused' | 'lease-ended';
   let runs = 0;
   const holdsEnded = request.holds.ended;
   try {
     found = await db.transaction(async (tx) => {
       if (++runs > 1) request.onConflict();
+      const controls = [keys.control('lease', request.lease), keys.control('settings')];
+      const rows = runs === 1 && reported ? await readReported(tx, consumer, lane, reported, controls) : undefined;
       // The list is not validated, or it would conflict with every producer. Reading the head first makes it safe:
       // while the head is unchanged, nobody else can claim or finish a message that is free in it, except by cancelling it.
       const head = (await tx.get<LaneHead | undefined>(keys.head(lane))) ?? emptyHead;
       const [result, [lease, settings]] = await Promise.all([
-        findFree(consumer, lane, head, lowest(from, head.floor), request),
-        tx.getMany([keys.control('lease', request.lease), keys.control('settings')]),
+        findFree(consumer, lane, head, lowest(from, head.floor), request, rows),
+        tx.getMany(controls),
       ]);
       if (lease === undefined) return 'lease-ended';
       const { paused, isEdited, limit } = (settings ?? {}) as Settings;
@@ -84,7 +92,8 @@ export async function claim(consumer: Consumer, lane: Lane, request: ClaimReques
       if (limit !== undefined && result.claims.length > 0) keepAllowed(result, await request.allowance(tx, limit));
       const positions = result.claims.map(({ position }) => position);
       if (positions.length === 0) return result;
-      const floor = lowest(result.skipped, lowest(result.next, positions.at(-1) as string));
+      // Only a list shows that no earlier message is free.
+      const floor = lowest(result.skipped, lowest(result.next, rows ? head.floor : (positions.at(-1) as string)));
       const claims = { ...head.claims, [request.lease]: [...request.held, ...positions] };
       tx.set(keys.head(lane), { floor, claims, sharedAtMs: head.sharedAtMs ?? consumer.clock.calendarMs });
       request.onAttempt(result.claims);
@@ -98,6 +107,7 @@ export async function claim(consumer: Consumer, lane: Lane, request: ClaimReques
     restoreHints();
     return found === 'paused' ? [] : undefined;
   }
+  if (found.next !== undefined || found.skipped !== undefined) lane.reported = undefined;
   if (found.next !== undefined) lane.next = lowest(lane.next, found.next);
   if (found.next !== undefined && found.claims.length === 0) lane.from = lowest(lane.from, found.next);
   lane.checkAtMs = Math.min(lane.checkAtMs ?? Infinity, consumer.router.nowMs() + found.waitMs);
@@ -121,12 +131,31 @@ function keepAllowed(found: Found, allowance: Allowance): void {
   if (found.claims.length > 0) allowance.take(found.claims.length);
 }
 
+/** A list needs a majority, whereas the nearest replica answers these reads, and the commit validates them. */
+async function readReported(
+  tx: Transaction,
+  { keys }: Consumer,
+  lane: LaneName,
+  positions: readonly string[],
+  controls: readonly Key[],
+): Promise<MessageRow[]> {
+  const read = async (position: string): Promise<MessageRow[]> => {
+    const key = keys.message(lane, position);
+    const entry = await tx.entry<Envelope>(key);
+    return entry === undefined ? [] : [{ key, ...entry }];
+  };
+  // The claim's other reads share the request.
+  const [rows] = await Promise.all([Promise.all(positions.map(read)), tx.getMany([keys.head(lane), ...controls])]);
+  return rows.flat();
+}
+
 async function findFree(
   consumer: Consumer,
   { priority, lane }: LaneName,
   head: LaneHead,
   start: string,
   { holds, lease, count, held, admission }: ClaimRequest,
+  rows: readonly MessageRow[] | undefined,
 ): Promise<Found> {
   const { db, keys, clock } = consumer;
   const all = Object.values(head.claims).flat();
@@ -145,7 +174,7 @@ async function findFree(
   };
   const admits = admission();
   let untilMs: number | undefined;
-  for await (const { key, value: envelope, version } of list) {
+  for await (const { key, value: envelope, version } of rows ?? list) {
     if (untilMs === undefined) {
       clock.observe(list.at);
       untilMs = kind === 'dated' ? await clock.confirm(db, keys) : clock.horizonMs;

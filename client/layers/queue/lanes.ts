@@ -14,6 +14,8 @@ export interface Lane extends LaneName {
   next?: string | undefined;
   /** The search must start here if the lane's floor is higher: a slow commit or clock can put a message below the floor. */
   from?: string | undefined;
+  /** All free messages, if there are few and the watch has reported each. A claim then needs no list. */
+  reported?: readonly string[] | undefined;
   /** The first message that was left because it must run apart from another one. */
   skipped?: string | undefined;
   /** When a delay may have passed although the cluster's time stands still, by the local timers. */
@@ -21,6 +23,7 @@ export interface Lane extends LaneName {
 }
 
 const watchedChangesPerSecondMax = 500;
+const reportedMax = 8;
 const probeIntervalMs = 250;
 /** A probe looks back this far, below the floors, for messages whose commits overtook each other. */
 const probeOverlapMs = 2_000;
@@ -51,8 +54,12 @@ export class Lanes {
     void consumer.loop(() => this.#sweep());
   }
 
-  note(place: Place): void {
+  note(place: Place, isReported = false): void {
     const lane = this.#laneOf(place);
+    const others = lane.next === undefined ? [] : lane.reported;
+    const knowsAll =
+      isReported && kindOf(lane.lane) === 'immediate' && others !== undefined && others.length < reportedMax;
+    lane.reported = knowsAll ? [...new Set([...others, place.position])].sort() : undefined;
     lane.next = lowest(lane.next, place.position);
     lane.from = lowest(lane.from, place.position);
     const { router, clock } = this.#consumer;
@@ -108,12 +115,22 @@ export class Lanes {
     this.#isWatching = true;
     await this.#probe('floor');
     this.#sweepWanted.notify();
+    // The change that follows a hint must not cause a second claim.
+    let hinted = new Set<string>();
+    const nameOf = ({ priority, lane, position }: Place): string => `${priority} ${lane} ${position}`;
+    watch.onHints = (written) => {
+      const places = written.map(placeOf);
+      hinted = new Set(places.map(nameOf));
+      for (const place of places) this.note(place, true);
+      this.#onFound();
+    };
     let watchedUntil = 0;
     let busy = { sinceMs: router.nowMs(), changes: 0 };
     for await (const { changes, version } of watch) {
       watchedUntil = version;
       const added = changes.filter(({ deleted }) => !deleted);
-      for (const { key } of added) this.note(placeOf(key));
+      for (const place of added.map(({ key }) => placeOf(key)))
+        if (!hinted.delete(nameOf(place))) this.note(place, true);
       if (added.length > 0) this.#onFound();
       if (router.nowMs() - busy.sinceMs > 1_000 || this.#dryAtMs > busy.sinceMs)
         busy = { sinceMs: router.nowMs(), changes: 0 };

@@ -13,8 +13,18 @@ export const NEWEST = -1;
 /**
  * Bits. `bulk`: a page of a long read, which yields to commits. `hold`: all nodes keep the timestamp readable for `holdMs`.
  * `backup`: history may use half of the free disk space for that. `date`: the timestamp stands for a time of day.
+ * `hints`: a watch may first get an empty page that names keys which one replica has just written.
  */
-export const RangeFlag = { reverse: 1, keysOnly: 2, countOnly: 4, bulk: 8, hold: 16, backup: 32, date: 64 } as const;
+export const RangeFlag = {
+  reverse: 1,
+  keysOnly: 2,
+  countOnly: 4,
+  bulk: 8,
+  hold: 16,
+  backup: 32,
+  date: 64,
+  hints: 128,
+} as const;
 
 /** A `KeyRange`. */
 const bounds = [
