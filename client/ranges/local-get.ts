@@ -91,7 +91,7 @@ class LocalGetCall extends Call<Found | null> implements Exchange {
   protected start(): void {
     const { router } = this;
     const keys = this.#encoded;
-    const peer = router.replicaFor(router.partitionOf(keys[0] as EncodedKey), null);
+    const peer = router.nearestFor(router.partitionOf(keys[0] as EncodedKey), null);
     if (peer === null || isOfFirstRelease(peer)) return this.succeed(null);
     const deadlineMs = Math.min(attemptMs, this.timeoutMs);
     this.trace?.sent(this, 'read', peer.id);

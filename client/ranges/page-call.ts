@@ -32,6 +32,8 @@ export interface PageRequest {
   readonly route: Route;
   /** A watch request stays open while nothing changes, so it must not occupy the flow-control window for reads. */
   readonly isWatch: boolean;
+  /** The node may answer without a majority. */
+  readonly isLocal?: boolean;
   readonly compose: (request: number, deadlineMs: number, epoch: number) => RangeMessage | Watch;
 }
 
@@ -86,9 +88,10 @@ export class PageCall extends Call<Page> implements Exchange {
   }
 
   protected start(): void {
-    const { route, isWatch, compose } = this.#question;
+    const { route, isWatch, isLocal, compose } = this.#question;
     const { router } = this;
-    const peer = route.detour?.takesWork === true ? route.detour : router.replicaFor(route.partition, null);
+    const best = isLocal === true ? router.nearestFor(route.partition, null) : router.replicaFor(route.partition, null);
+    const peer = route.detour?.takesWork === true ? route.detour : best;
     this.#peer = peer;
     if (peer === null) {
       this.#obstacle = 'unreachable';

@@ -143,6 +143,7 @@ export class Pager {
     return {
       route: this.#route,
       isWatch: false,
+      isLocal: staleMs !== undefined,
       compose: (request, deadlineMs, epoch) => {
         const message: RangeMessage = [
           Tag.range,

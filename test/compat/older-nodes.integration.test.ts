@@ -34,6 +34,9 @@ it('indexes and everyday calls work on nodes of 0.2.0', async () => {
   expect(await db.add(stock(1), 1)).toMatchObject({ value: 1 });
   await expect(db.add(stock(1), -2)).rejects.toMatchObject({ code: 'value-invalid' });
   expect((await db.page(user, { limit: 1 })).rows).toHaveLength(1);
+  const stale = { staleMs: 60_000 };
+  expect([await db.get('n', stale), await db.getMany(['n', stock(1)], stale)]).toEqual([6, [6, 1]]);
+  expect(await db.count(user.by.email('a'), stale)).toBe(1);
   const follower = db.follow(user);
   expect((await follower.next()).value).toMatchObject({ type: 'rows', rows: [{ key: ['user', 1] }] });
   await follower.close();

@@ -1,6 +1,7 @@
 /** Reads with `staleMs` in a simulated cluster. A client that reaches no majority shows that an answer was local. */
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { open, space, type Database } from '../../../client/index.ts';
+import { Scans } from '../../../node/ranges/scans.ts';
 import { simulate } from '../../../node/testing/index.ts';
 
 type Simulation = Parameters<Parameters<typeof simulate>[1]>[0];
@@ -123,6 +124,24 @@ it('expired keys, new indexes, large results and transactions use a majority', (
     await db.transaction(async (tx) => seen.push(await tx.get('key')));
     expect(seen).toEqual(['new']);
     expect(await db.getMany(Array<string>(20).fill('large'), options)).toHaveLength(20);
+  }));
+
+it('a node scans only while it has readers, and never reads unchanged rows', () =>
+  simulate({}, async ({ db, sleep }) => {
+    const read = vi.spyOn(Scans.prototype, 'read');
+    onTestFinished(() => read.mockRestore());
+    const scansWithin = async (ms: number) => {
+      read.mockClear();
+      await sleep(ms);
+      return read.mock.calls.map(([scan]) => scan).filter(({ ownPartitions }) => ownPartitions !== undefined);
+    };
+    const { version } = await db.set('key', 1);
+    expect(await scansWithin(1_000)).toEqual([]);
+    await db.get('key', { staleMs: 10_000 });
+    const scans = await scansWithin(61_000);
+    expect(scans.length / 60).toBeCloseTo(2, 0);
+    expect(scans.filter(({ since, withValues }) => withValues || (since ?? 0) < version)).toEqual([]);
+    expect(await scansWithin(1_000)).toEqual([]);
   }));
 
 it('permissions apply', () =>

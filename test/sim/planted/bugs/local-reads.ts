@@ -20,8 +20,8 @@ export const localReadBugs: readonly PlantedBug[] = [
       {
         module: freshness,
         find: '$known.samples.push($sample)',
-        where: ['const { machineClock: $clock } = this.$options;'],
-        replace: '$known.samples.push({ ...$sample, monotonicMs: $clock.monotonicMs(), wallMs: $clock.wallMs() })',
+        replace:
+          '$known.samples.push({ ...$sample, monotonicMs: machineClock.monotonicMs(), wallMs: machineClock.wallMs() })',
       },
     ],
   },
