@@ -2,7 +2,7 @@
  * A private PostgreSQL and a private MariaDB on free ports, with default durability, for benchmarks and tests.
  * If DTP_CLUSTER_MYSQLD is the path of MySQL's `mysqld`, that server takes the place of MariaDB.
  */
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { createConnection, createPool, type Pool, type PoolOptions } from 'mysql2/promise';
 import pg from 'pg';
@@ -26,7 +26,8 @@ const debianFolders = [
 
 function program(name: string): string {
   const found = findProgram(name, debianFolders);
-  if (found === null) throw new Error(`${name} is not installed. On Debian: apt-get install postgresql mariadb-server`);
+  if (found === null)
+    throw new Error(`${name} is not installed. On Debian: apt-get install postgresql mariadb-server pgbouncer`);
   return found;
 }
 
@@ -101,6 +102,26 @@ export class SqlServers {
     await this.#execute('postgres', 'CHECKPOINT');
     await this.kill('postgres');
     await this.restart('postgres');
+  }
+
+  /** Resolves to the port of a PgBouncer whose databases `session` and `transaction` lead to `database` in those pool modes. */
+  async startPgBouncer(database: string, poolSize: number): Promise<number> {
+    const [port = 0] = await freePorts(1);
+    const file = path.join(this.#servers.makeDirectory('pgbouncer', true), 'pgbouncer.ini');
+    const target = `host=${host} port=${this.ports.postgres} user=postgres dbname=${database} pool_size=${poolSize}`;
+    const databases = ['session', 'transaction'].map((mode) => `${mode} = ${target} pool_mode=${mode}`);
+    const settings = [
+      `listen_addr = ${host}`,
+      `listen_port = ${port}`,
+      'unix_socket_dir =',
+      'auth_type = any',
+      'server_round_robin = 1',
+    ];
+    writeFileSync(file, ['[databases]', ...databases, '[pgbouncer]', ...settings, ''].join('\n'));
+    await this.#servers.start([
+      { id: 'pgbouncer', port, program: program('pgbouncer'), args: [file], unprivileged: true },
+    ]);
+    return port;
   }
 
   async #startMariadb(): Promise<void> {

@@ -6,7 +6,10 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { DtpError } from '../wire/errors.ts';
 import { sameInAllCopies } from '../wire/same-class.ts';
 
-export type Action = 'try' | 'confirm' | 'cancel' | 'pending';
+export type Action = 'try' | 'call' | 'prepare' | 'confirm' | 'cancel' | 'pending';
+
+/** A confirmation that is repeated after this time is reported as damage. A try that arrives after it is cancelled by recovery. */
+export const retentionDays = 30;
 
 export interface Reservation {
   readonly state: 'tried' | 'confirmed' | 'cancelled';
@@ -62,10 +65,19 @@ export class TryRefused extends Error {
   }
 }
 
-type Answer = Awaited<ReturnType<TccService['respond']>>;
+export type Request = Readonly<Record<string, unknown>> & { readonly branch: string };
+export type Answer = Awaited<ReturnType<TccService['respond']>>;
 
 const bodyBytesMax = 256 * 1_024;
-const failure = (status: number, message: string): Answer => ({ status, body: { message } });
+export const failure = (status: number, message: string): Answer => ({ status, body: { message } });
+
+export const warn = (error: unknown): void => process.emitWarning(error instanceof Error ? error : String(error));
+
+/** Rethrows any other error. */
+export function refusalOf(error: unknown): Answer {
+  if (!(error instanceof TryRefused)) throw error;
+  return { status: 409, body: { state: 'refused', message: error.message, details: error.details } };
+}
 
 export function tccService<Tx, Payload = unknown, Result = unknown>(
   store: ReservationStore<Tx>,
@@ -91,8 +103,7 @@ export function tccService<Tx, Payload = unknown, Result = unknown>(
       if (reservation?.state === 'cancelled') throw new TryRefused('The reservation has already been cancelled.');
       return { status: 200, body: { state: 'tried', result: reservation?.result } };
     } catch (error) {
-      if (!(error instanceof TryRefused)) throw error;
-      return { status: 409, body: { state: 'refused', message: error.message, details: error.details } };
+      return refusalOf(error);
     }
   }
 
@@ -107,16 +118,33 @@ export function tccService<Tx, Payload = unknown, Result = unknown>(
     return { status: 200, body: { state: reservation?.state ?? 'unknown' } };
   }
 
+  return serviceOf(
+    {
+      try: ({ branch, payload }) => reserve(branch, payload as Payload),
+      confirm: ({ branch }) => finish('confirm', branch),
+      cancel: ({ branch }) => finish('cancel', branch),
+    },
+    (prefix) => store.pending(prefix),
+    (error) => (handlers.onError === undefined ? warn(error) : handlers.onError(error)),
+  );
+}
+
+/** Parses and checks requests, and passes them to the actions. */
+export function serviceOf(
+  actions: Readonly<Record<string, (request: Request) => Promise<Answer>>>,
+  pending: (prefix: string) => Promise<string[]>,
+  onError: (error: unknown) => void,
+): TccService {
   async function respond(action: string, body: unknown): Promise<Answer> {
-    const { branch, payload, prefix } = (body ?? {}) as Record<string, unknown>;
+    const { branch, prefix } = (body ?? {}) as Record<string, unknown>;
     if (action === 'pending') {
       if (typeof prefix !== 'string' || !/^[\w-]{0,64}$/.test(prefix)) return failure(400, 'A prefix is expected.');
-      return { status: 200, body: { branches: await store.pending(prefix) } };
+      return { status: 200, body: { branches: await pending(prefix) } };
     }
-    if (action !== 'try' && action !== 'confirm' && action !== 'cancel')
-      return failure(404, 'The path must end with try, confirm, cancel or pending.');
+    const act = Object.hasOwn(actions, action) ? actions[action] : undefined;
+    if (act === undefined) return failure(404, `The path must end with ${Object.keys(actions).join(', ')} or pending.`);
     if (typeof branch !== 'string' || !/^[\w-]{1,64}$/.test(branch)) return failure(400, 'A branch name is expected.');
-    return action === 'try' ? reserve(branch, payload as Payload) : finish(action, branch);
+    return act(body as Request);
   }
 
   async function answer(request: IncomingMessage): Promise<Answer> {
@@ -147,8 +175,7 @@ export function tccService<Tx, Payload = unknown, Result = unknown>(
       .then(send)
       .catch((error: unknown) => {
         if (!response.headersSent) send(failure(500, 'The handler failed.'));
-        if (handlers.onError !== undefined) handlers.onError(error);
-        else process.emitWarning(error instanceof Error ? error : String(error));
+        onError(error);
       });
   }
 

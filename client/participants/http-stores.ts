@@ -4,10 +4,7 @@ import type { Handle } from '../layers/handle.ts';
 import type { Transaction } from '../layers/transaction.ts';
 import { DtpError } from '../wire/errors.ts';
 import { withNestedTransactions } from './handler-client.ts';
-import type { Reservation, ReservationStore } from './http-service.ts';
-
-/** A confirmation that is repeated after this time is reported as damage. A try that arrives after it is cancelled by recovery. */
-const retentionDays = 30;
+import { retentionDays, type Reservation, type ReservationStore } from './http-service.ts';
 
 /** Keeps reservations in dtp-cluster, in the family `['tcc', name]`. Handlers get the transaction, and may run again after a conflict. */
 export function clusterStore(

@@ -9,6 +9,7 @@ import { TryRefused, type Action } from './http-service.ts';
 
 export { tccService, TryRefused } from './http-service.ts';
 export type { Reservation, ReservationStore, TccHandlers, TccService } from './http-service.ts';
+export { xaService, type XaHandler, type XaOptions } from './http-xa.ts';
 export { clusterStore, postgresStore, type SqlClient } from './http-stores.ts';
 
 export interface HttpOptions extends RecoveryOptions {
@@ -26,6 +27,11 @@ export interface JoinedService<Payload = unknown, Result = unknown> {
    * Rejects with TryRefused if the service refuses. After any rejection the reservation is cancelled, even if the transaction commits.
    */
   try(payload: Payload): Promise<Result>;
+  /**
+   * Runs the handler of an `xaService`, any number of times, in one SQL transaction. All calls must reach the same process.
+   * A rejection undoes the earlier calls too, so the transaction then fails if there were any.
+   */
+  call(payload: Payload): Promise<Result>;
 }
 
 const optionNames: Record<keyof HttpOptions, true> = { name: true, headers: true, fetch: true, ...recoveryOptionNames };
@@ -59,32 +65,57 @@ class HttpParticipant<Payload, Result> implements Participant<JoinedService<Payl
   }
 
   begin(branch: string, context: BranchContext): Promise<Branch<JoinedService<Payload, Result>>> {
-    let state: 'unused' | 'trying' | 'reserved' | 'failed' = 'unused';
-    let hasEnded = false;
-    const reserve = async (payload: Payload): Promise<Result> => {
-      if (hasEnded || context.signal.aborted) throw usedTooLate(this.name);
-      if (state !== 'unused') {
-        const advice = 'Put everything that the transaction reserves into one payload.';
-        throw participantError('invalid-argument', this.name, 'try was called twice in one transaction.', advice);
+    let state: 'unused' | 'open' | 'reserved' | 'failed' = 'unused';
+    let token: unknown;
+    /** A failure that has undone calls which had succeeded. */
+    let loss: { readonly error: unknown } | undefined;
+    let [running, hasEnded] = [0, false];
+    let turn: Promise<unknown> = Promise.resolve();
+    const send = async (action: 'try' | 'call' | 'prepare', payload?: Payload): Promise<Result> => {
+      if (loss !== undefined) throw loss.error;
+      if (state === 'reserved' || state === 'failed') {
+        const problem =
+          action === 'try' ? 'try was called twice in one transaction.' : 'call cannot follow try or a failure.';
+        const advice = 'Put everything into one payload, or use only call if the service is an xaService.';
+        throw participantError('invalid-argument', this.name, problem, advice);
       }
-      state = 'trying';
       try {
         await context.recorded();
-        const { result } = await this.#post('try', { branch, payload }, 'tried', context.signal);
-        state = 'reserved';
-        return result as Result;
+        // The body of a lone try has no new fields, which an existing service might refuse.
+        const body = {
+          branch,
+          payload,
+          token,
+          ...(action === 'call' && { timeoutMs: Math.ceil(context.remainingMs()) }),
+        };
+        const answer = await this.#post(action, body, action === 'call' ? 'open' : 'tried', context.signal);
+        [state, token] = [action === 'call' ? 'open' : 'reserved', answer['token']];
+        return answer['result'] as Result;
       } catch (error) {
-        state = 'failed';
+        if (state === 'open') loss = { error };
+        state = action === 'call' && error instanceof TryRefused ? 'unused' : 'failed';
+        if (error instanceof DtpError && error.code === 'conflict') context.retry(error);
         throw error;
       }
     };
+    const inTurn = async (action: 'try' | 'call', payload: Payload): Promise<Result> => {
+      if (hasEnded || context.signal.aborted) throw usedTooLate(this.name);
+      running++;
+      const result = turn.then(() => send(action, payload)).finally(() => running--);
+      turn = result.catch(() => {});
+      return result;
+    };
     return Promise.resolve({
-      handle: { try: reserve },
+      handle: { try: (payload) => inTurn('try', payload), call: (payload) => inTurn('call', payload) },
       endWork: () => {
         hasEnded = true;
-        if (state === 'trying') throw missingAwait(this.name, 'try');
+        if (running > 0) throw missingAwait(this.name, 'a request');
       },
-      prepare: () => Promise.resolve(state === 'reserved' ? undefined : 'unused'),
+      prepare: async () => {
+        if (loss !== undefined) throw loss.error;
+        if (state === 'open') await send('prepare');
+        return state === 'reserved' ? undefined : 'unused';
+      },
       release: () => void (hasEnded = true),
     });
   }
@@ -111,7 +142,12 @@ class HttpParticipant<Payload, Result> implements Participant<JoinedService<Payl
   }
 
   /** Only the service's own JSON counts. A 404 or a 200 from a proxy says nothing about the branch. */
-  async #post(action: Action, body: object, expected?: string, signal?: AbortSignal): Promise<Record<string, unknown>> {
+  async #post(
+    action: Action,
+    body: Record<string, unknown>,
+    expected?: string,
+    signal?: AbortSignal,
+  ): Promise<Record<string, unknown>> {
     const url = new URL(this.#url);
     url.pathname = `${url.pathname.replace(/\/$/, '')}/${action}`;
     const { headers, fetch: send = fetch } = this.#options;
@@ -119,6 +155,7 @@ class HttpParticipant<Payload, Result> implements Participant<JoinedService<Payl
       method: 'POST',
       headers: {
         'content-type': 'application/json',
+        ...(typeof body['branch'] === 'string' && { 'dtp-branch': body['branch'] }),
         ...headersOf(typeof headers === 'function' ? await headers() : headers),
       },
       body: JSON.stringify(body),
@@ -135,8 +172,15 @@ class HttpParticipant<Payload, Result> implements Participant<JoinedService<Payl
       throw participantError('unreachable', this.name, problem, 'Check that the service is running.', error);
     }
     const answer = parseObject(text);
-    if (action === 'try' && status === 409 && answer?.['state'] === 'refused')
-      throw new TryRefused(String(answer['message']), answer['details']);
+    const refusal = expected !== undefined && status === 409 ? answer?.['state'] : undefined;
+    if (refusal === 'refused') throw new TryRefused(String(answer?.['message']), answer?.['details']);
+    if (refusal === 'conflict')
+      throw participantError('conflict', this.name, `${action} failed.`, String(answer?.['message']));
+    if (refusal === 'lost') {
+      const problem = `${action} reached a process that does not have the earlier calls, so nothing was committed.`;
+      const advice = 'Try again if the service has restarted. Make a load balancer route by the header dtp-branch.';
+      throw participantError('unavailable', this.name, problem, advice);
+    }
     const cause =
       status === 200
         ? undefined
@@ -156,7 +200,9 @@ class HttpParticipant<Payload, Result> implements Participant<JoinedService<Payl
 
   #badAnswer(action: Action, what: string, cause?: unknown): DtpError {
     const advice =
-      'Check the URL, and that the service implements try, confirm, cancel and pending as tccService does.';
+      action === 'call'
+        ? 'Check the URL. Only an xaService answers call; use try for other services.'
+        : 'Check the URL, and that the service implements try, confirm, cancel and pending as tccService does.';
     return participantError('bad-message', this.name, `${action} was answered with ${what}.`, advice, cause);
   }
 }

@@ -1,7 +1,9 @@
 /** What `tx.join` returns for MySQL. It never exposes the pool's connection, which will serve other transactions later. */
+import { EventEmitter } from 'node:events';
 import type { Pool as CallbackPool } from 'mysql2';
 import type { PoolConnection, QueryOptions } from 'mysql2/promise';
 import { DtpError } from '../wire/errors.ts';
+import { Savepoints } from './savepoints.ts';
 import type { Guard } from './sql-driver.ts';
 
 /** It has the type of a pool's connection, for libraries. It supports `query` and `execute`, also with callbacks, and escaping. */
@@ -21,20 +23,38 @@ export function isMarkedForRollback(error: unknown): boolean {
 
 type Callback = (error: unknown, result?: unknown, fields?: unknown) => void;
 
+/** The text as savepoints.ts needs it. The server itself refuses any transaction command that this misses. */
+function commandIn(text: unknown): string {
+  if (typeof text !== 'string' || text.length > 1_000 || !/\b(begin|commit|rollback|transaction)\b/i.test(text))
+    return '';
+  return text
+    .replaceAll(/(?:\/\*(?!M?!).*?\*\/|(?:#|--\s)[^\n]*|\s)+/gs, ' ')
+    .replace(/[; ]+$/, '')
+    .trim()
+    .toLowerCase();
+}
+
 class JoinedConnection {
   readonly #connection: PoolConnection;
   readonly #guard: Guard;
+  readonly #savepoints: Savepoints<unknown[]>;
 
-  constructor(connection: PoolConnection, guard: Guard) {
+  constructor(connection: PoolConnection, guard: Guard, isolation: string | undefined) {
     this.#connection = connection;
     this.#guard = guard;
+    this.#savepoints = new Savepoints({
+      isolation,
+      send: (text) => connection.query(text),
+      refuse: (...args) => guard.refuse(...args),
+    });
+    guard.checkEnd = () => this.#savepoints.checkClosed();
   }
 
-  query(sql: string | QueryOptions, values?: unknown, done?: unknown): Promise<unknown[]> | undefined {
+  query(sql: string | QueryOptions, values?: unknown, done?: unknown): Promise<unknown[]> | EventEmitter {
     return this.#send('query', sql, values, done);
   }
 
-  execute(sql: string | QueryOptions, values?: unknown, done?: unknown): Promise<unknown[]> | undefined {
+  execute(sql: string | QueryOptions, values?: unknown, done?: unknown): Promise<unknown[]> | EventEmitter {
     return this.#send('execute', sql, values, done);
   }
 
@@ -65,6 +85,10 @@ class JoinedConnection {
   /** The transaction releases the connection when it ends. */
   release(): void {}
 
+  promise(): this {
+    return this;
+  }
+
   asPool(): unknown {
     const query = (sql: string, values: unknown, done?: Callback): void => {
       if (typeof values !== 'function' && done === undefined)
@@ -81,13 +105,14 @@ class JoinedConnection {
     sql: string | QueryOptions,
     values: unknown,
     done: unknown,
-  ): Promise<unknown[]> | undefined {
+  ): Promise<unknown[]> | EventEmitter {
     const callback = (typeof values === 'function' ? values : done) as Callback | undefined;
     const given = (callback === values ? undefined : values) as never;
-    const result = this.#run<unknown[]>(() => this.#connection[method as 'query'](sql as QueryOptions, given));
+    const send = (): Promise<unknown[]> => this.#connection[method as 'query'](sql as QueryOptions, given);
+    const result = this.#run(() => this.#savepoints.run(commandIn(typeof sql === 'string' ? sql : sql?.sql), send));
     if (typeof callback !== 'function') return result;
     result.then(([rows, fields]) => callback(null, rows, fields), callback);
-    return undefined;
+    return new EventEmitter();
   }
 
   #run<T>(statement: () => Promise<T>): Promise<T> {
@@ -100,6 +125,6 @@ class JoinedConnection {
   }
 }
 
-export function joinedMysql(connection: PoolConnection, guard: Guard): JoinedMysql {
-  return new JoinedConnection(connection, guard) as unknown as JoinedMysql;
+export function joinedMysql(connection: PoolConnection, guard: Guard, isolation: string | undefined): JoinedMysql {
+  return new JoinedConnection(connection, guard, isolation) as unknown as JoinedMysql;
 }

@@ -2,11 +2,19 @@
 import type { Connection as CallbackConnection, Pool as CallbackPool } from 'mysql2';
 import type { Pool, PoolConnection, ResultSetHeader, RowDataPacket } from 'mysql2/promise';
 import { participantError, type Decision, type Participant } from '../layers/join/participant.ts';
+import { PoolWatch } from '../transaction/pool-use.ts';
 import { DtpError } from '../wire/errors.ts';
 import { messageOf } from '../wire/message-of.ts';
 import { isMarkedForRollback, joinedMysql, type JoinedMysql } from './mysql-client.ts';
 import { ReservePool } from './mysql-pool.ts';
-import { identityPrefix, literal, markerLockTimeoutMs, markerTableDenied, poolExhausted } from './sql-driver.ts';
+import {
+  identityPrefix,
+  literal,
+  markerBatch,
+  markerLockTimeoutMs,
+  markerTableDenied,
+  poolExhausted,
+} from './sql-driver.ts';
 import type { Guard, SqlConnection, SqlDriver } from './sql-driver.ts';
 import { SqlParticipant, sqlSettingsOf, type SqlOptions, type SqlSettings } from './sql-participant.ts';
 
@@ -56,20 +64,23 @@ class MysqlDriver implements SqlDriver<JoinedMysql> {
   table: string;
   readonly #pool: Pool;
   readonly #reserve: ReservePool;
+  readonly #watch: PoolWatch;
 
   constructor(pool: Pool, settings: SqlSettings) {
     this.#pool = pool;
     this.#reserve = new ReservePool(pool);
+    this.#watch = PoolWatch.of(pool.pool ?? pool, 'getConnection', `participant "${settings.name}"`);
     this.settings = settings;
     this.table = settings.table;
   }
 
   async connect(): Promise<SqlConnection<JoinedMysql>> {
-    return new MysqlConnection(await this.#pool.getConnection(), this);
+    this.#watch.joined();
+    return new MysqlConnection(await this.#watch.exempt(() => this.#pool.getConnection()), this);
   }
 
   async connectForRecovery(): Promise<MysqlConnection> {
-    return new MysqlConnection(await this.#reserve.connect(), this);
+    return new MysqlConnection(await this.#watch.exempt(() => this.#reserve.connect()), this);
   }
 
   isTransient(error: unknown): boolean {
@@ -149,7 +160,7 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
   }
 
   handle(guard: Guard): JoinedMysql {
-    return joinedMysql(this.#connection, guard);
+    return joinedMysql(this.#connection, guard, this.#driver.settings.isolation);
   }
 
   async prepare(branch: string): Promise<void> {
@@ -207,6 +218,12 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
     // At READ UNCOMMITTED, the marker of a running branch would be visible.
     await this.#send('SET TRANSACTION ISOLATION LEVEL READ COMMITTED');
     return (await this.#onMarkers(() => this.#rows(select))).length === 1;
+  }
+
+  async markersBetween(from: string, to: string): Promise<string[]> {
+    const range = `branch >= ${literal(from)} AND branch < ${literal(to)} LIMIT ${markerBatch}`;
+    await this.#useMarkerSettings();
+    return (await this.#rows(`SELECT branch FROM ${this.#driver.table} WHERE ${range}`)).map(([branch = '']) => branch);
   }
 
   /** The join forces one lookup per name. With IN, the optimizer scans a small table and waits for the markers of open branches. */

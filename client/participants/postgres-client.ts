@@ -1,38 +1,55 @@
 /** What `tx.join` returns for PostgreSQL. It never exposes the pool's client, which will serve other transactions later. */
 import type pg from 'pg';
 import { DtpError } from '../wire/errors.ts';
-import { transactionCommandIn } from './postgres-statements.ts';
+import { loneCommandIn, transactionCommandIn } from './postgres-statements.ts';
+import { Savepoints } from './savepoints.ts';
 import type { Guard } from './sql-driver.ts';
 
-/** It has the type of a pool's client so that libraries accept it. It supports `query` with promises and the two escape methods. */
+/** It has the type of a pool's client so that libraries accept it. It supports `query` and the two escape methods. */
 export type JoinedPostgres = pg.PoolClient & {
   /** A pool whose only connection is this one, for libraries such as Kysely. */
   asPool(): pg.Pool;
 };
 
+type Callback = (error: unknown, result?: pg.QueryResult) => void;
+type Query = pg.QueryConfig & { callback?: Callback | undefined };
+
 /** Drizzle takes any object for a pool if the name of its class contains "Pool". */
 class JoinedClient {
   readonly #client: pg.PoolClient;
   readonly #guard: Guard;
+  readonly #savepoints: Savepoints<pg.QueryResult>;
 
-  constructor(client: pg.PoolClient, guard: Guard) {
+  constructor(client: pg.PoolClient, guard: Guard, isolation: string | undefined) {
     this.#client = client;
     this.#guard = guard;
+    this.#savepoints = new Savepoints({
+      isolation,
+      send: (text) => client.query(text),
+      refuse: (...args) => guard.refuse(...args),
+    });
+    guard.checkEnd = () => this.#savepoints.checkClosed();
   }
 
-  query(query: string | pg.QueryConfig, values?: unknown[], callback?: unknown): Promise<pg.QueryResult> {
+  query(query: string | Query, values?: unknown[] | Callback, done?: Callback): Promise<pg.QueryResult> | undefined {
+    if (typeof values === 'function') return this.query(query, undefined, values);
     const text = typeof query === 'string' ? query : query?.text;
-    const isStreaming = typeof query === 'object' && query !== null && ('submit' in query || 'callback' in query);
-    if (typeof text !== 'string' || isStreaming || typeof values === 'function' || callback !== undefined) {
-      const message =
-        'A joined connection takes SQL text and returns a promise. Callbacks and cursors are not supported.';
-      throw new DtpError('invalid-argument', message);
-    }
-    return this.#guard.run(() => {
+    if (typeof text !== 'string' || (typeof query === 'object' && 'submit' in query))
+      throw new DtpError(
+        'invalid-argument',
+        'A joined connection takes SQL text. Cursors and streams are not supported.',
+      );
+    if (typeof query === 'object' && query.callback !== undefined)
+      return this.query({ ...query, callback: undefined }, values, done ?? query.callback);
+    const send = (): Promise<pg.QueryResult> => {
       const command = transactionCommandIn(text);
       if (command !== undefined) throw this.#guard.refuseEnding(command);
       return this.#client.query(query, values);
-    });
+    };
+    const result = this.#guard.run(() => this.#savepoints.run(loneCommandIn(text), send));
+    if (typeof done !== 'function') return result;
+    result.then((rows) => done(null, rows), done);
+    return undefined;
   }
 
   escapeIdentifier(text: string): string {
@@ -51,6 +68,6 @@ class JoinedClient {
   }
 }
 
-export function joinedPostgres(client: pg.PoolClient, guard: Guard): JoinedPostgres {
-  return new JoinedClient(client, guard) as unknown as JoinedPostgres;
+export function joinedPostgres(client: pg.PoolClient, guard: Guard, isolation: string | undefined): JoinedPostgres {
+  return new JoinedClient(client, guard, isolation) as unknown as JoinedPostgres;
 }

@@ -1,6 +1,13 @@
 /** The marker table in PostgreSQL. sql-participant.ts explains the markers. */
 import type pg from 'pg';
-import { defaultTable, identityPrefix, literal, markerLockTimeoutMs, markerTableDenied } from './sql-driver.ts';
+import {
+  defaultTable,
+  identityPrefix,
+  literal,
+  markerBatch,
+  markerLockTimeoutMs,
+  markerTableDenied,
+} from './sql-driver.ts';
 
 /** The names have their schemas once they are known, so that a connection's `search_path` does not matter. */
 export interface MarkerTables {
@@ -74,6 +81,11 @@ export class Markers {
       SAVEPOINT probe; INSERT INTO ${table} VALUES (${literal(branch)}) ON CONFLICT (branch) DO NOTHING; ROLLBACK TO probe;
       INSERT INTO ${table} VALUES (${scratch}); DELETE FROM ${table} WHERE branch = ${scratch}; ${commitDurably}`);
     return results.find(({ command }) => command === 'INSERT')?.rowCount === 0;
+  }
+
+  async between(from: string, to: string): Promise<string[]> {
+    const range = `branch >= ${literal(from)} AND branch < ${literal(to)} ORDER BY branch LIMIT ${markerBatch}`;
+    return (await this.#run(`SELECT branch FROM ${this.#tables.own} WHERE ${range}`)).map(({ branch = '' }) => branch);
   }
 
   async delete(branches: readonly string[]): Promise<void> {

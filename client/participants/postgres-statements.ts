@@ -16,6 +16,13 @@ export function transactionCommandIn(text: string): string | undefined {
   return undefined;
 }
 
+/** The text as savepoints.ts needs it, if it is a single statement that may concern the transaction. Otherwise empty. */
+export function loneCommandIn(text: string): string {
+  const statements =
+    text.length <= 1_000 && (mayControl.test(text) || /\btransaction\b/i.test(text)) ? statementsOf(text) : [];
+  return statements.length === 1 ? (statements[0] as string) : '';
+}
+
 /** The statements in lower case, without comments and with single spaces between their tokens. */
 export function statementsOf(text: string): string[] {
   return [...statementStarts(text, Infinity)].filter((tokens) => tokens.length > 0).map((tokens) => tokens.join(' '));

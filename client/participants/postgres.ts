@@ -1,6 +1,7 @@
 /** `dtp-cluster/participants/postgres`: PostgreSQL as a participant, by prepared transactions or by a deciding commit. */
 import type pg from 'pg';
 import { participantError, type BranchOrigin, type Decision, type Participant } from '../layers/join/participant.ts';
+import { PoolWatch } from '../transaction/pool-use.ts';
 import { DtpError } from '../wire/errors.ts';
 import { messageOf } from '../wire/message-of.ts';
 import { joinedPostgres, type JoinedPostgres } from './postgres-client.ts';
@@ -54,12 +55,14 @@ class PostgresDriver implements SqlDriver<JoinedPostgres> {
   readonly tables: MarkerTables;
   readonly #pool: pg.Pool;
   readonly #reserve: ReservePool;
+  readonly #watch: PoolWatch;
 
   constructor(pool: pg.Pool, settings: SqlSettings) {
     this.#pool = pool;
     this.settings = settings;
     this.tables = { own: settings.table, isDefault: settings.isDefaultTable, others: new Map() };
     this.#reserve = new ReservePool(pool);
+    this.#watch = PoolWatch.of(pool, 'connect', `participant "${settings.name}"`);
   }
 
   get otherIdentities(): string[] {
@@ -67,11 +70,12 @@ class PostgresDriver implements SqlDriver<JoinedPostgres> {
   }
 
   async connectForRecovery(): Promise<SqlConnection<JoinedPostgres>> {
-    return new PostgresConnection(await this.#reserve.connect(), this);
+    return new PostgresConnection(await this.#watch.exempt(() => this.#reserve.connect()), this);
   }
 
   async connect(): Promise<SqlConnection<JoinedPostgres>> {
-    return new PostgresConnection(await this.#pool.connect(), this);
+    this.#watch.joined();
+    return new PostgresConnection(await this.#watch.exempt(() => this.#pool.connect()), this);
   }
 
   isTransient(error: unknown): boolean {
@@ -157,7 +161,7 @@ class PostgresConnection implements SqlConnection<JoinedPostgres> {
   }
 
   handle(guard: Guard): JoinedPostgres {
-    return joinedPostgres(this.#client, guard);
+    return joinedPostgres(this.#client, guard, this.#driver.settings.isolation);
   }
 
   /** The current role becomes the owner, who alone may finish the branch. Deferred triggers still run under the function's role. */
@@ -230,6 +234,10 @@ class PostgresConnection implements SqlConnection<JoinedPostgres> {
 
   hasMarker(branch: string): Promise<boolean> {
     return this.#markers.has(branch);
+  }
+
+  markersBetween(from: string, to: string): Promise<string[]> {
+    return this.#markers.between(from, to);
   }
 
   deleteMarkers(branches: readonly string[]): Promise<void> {

@@ -10,6 +10,7 @@ import type { BranchGuard, SqlConnection, SqlDriver } from './sql-driver.ts';
 export class SqlBranch<Handle> implements Branch<Handle>, BranchGuard {
   readonly handle: Handle;
   readonly session: string | undefined;
+  checkEnd?: () => void;
   readonly #participant: string;
   readonly #decides: boolean;
   readonly #name: string;
@@ -19,6 +20,7 @@ export class SqlBranch<Handle> implements Branch<Handle>, BranchGuard {
   /** `uncertain`: a prepare or a deciding commit is running or has failed. */
   #state: 'active' | 'ended' | 'uncertain' | 'prepared' | 'finished' | 'released' = 'active';
   #running = 0;
+  #isFinishing = false;
   #refusal: DtpError | null = null;
 
   constructor(
@@ -50,6 +52,11 @@ export class SqlBranch<Handle> implements Branch<Handle>, BranchGuard {
     return this.#driver.isTransient(error);
   }
 
+  /** Whether a prepared branch occupies its connection until it is finished, as in MySQL. */
+  get isAttached(): boolean {
+    return this.#connection.detach !== undefined;
+  }
+
   async run<T>(statement: () => Promise<T>): Promise<T> {
     this.check();
     let transient: unknown;
@@ -68,7 +75,12 @@ export class SqlBranch<Handle> implements Branch<Handle>, BranchGuard {
 
   refuseEnding(statement: string, cause?: unknown): DtpError {
     const problem = `${statement} would start or end a transaction on the joined connection, so nothing is committed.`;
-    const advice = 'db.transaction commits for you. Throw to roll back, and use savepoints for nested transactions.';
+    const advice =
+      'db.transaction commits for you. Throw to roll back, and nest with a plain BEGIN in a query of its own.';
+    return this.refuse(problem, advice, cause);
+  }
+
+  refuse(problem: string, advice: string, cause?: unknown): DtpError {
     return (this.#refusal ??= participantError('invalid-argument', this.#participant, problem, advice, cause));
   }
 
@@ -76,6 +88,7 @@ export class SqlBranch<Handle> implements Branch<Handle>, BranchGuard {
     if (this.#state === 'active') this.#state = 'ended';
     if (this.#refusal !== null) throw this.#refusal;
     if (this.#running > 0) throw missingAwait(this.#participant, 'a statement');
+    this.checkEnd?.();
   }
 
   async prepare(): Promise<void> {
@@ -94,6 +107,7 @@ export class SqlBranch<Handle> implements Branch<Handle>, BranchGuard {
 
   /** Rejects unless this connection is sure of the ending. The participant then finds it out by name. */
   async finish(decision: Decision): Promise<Ending> {
+    this.#isFinishing = true;
     if ((this.#state === 'active' || this.#state === 'ended') && decision === 'rollback') {
       this.#state = 'ended';
       // With a running statement, `release` interrupts it and closes the connection, which rolls back too.
@@ -111,7 +125,8 @@ export class SqlBranch<Handle> implements Branch<Handle>, BranchGuard {
 
   release(): void {
     if (this.#running > 0 && this.#state !== 'released') this.#connection.interrupt?.(this.#name);
-    if (this.#state === 'finished') this.#connection.release();
+    if (this.#state === 'finished' || (this.#state === 'prepared' && !this.isAttached && !this.#isFinishing))
+      this.#connection.release();
     else this.#connection.destroy();
     this.#state = 'released';
   }

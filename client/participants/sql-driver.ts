@@ -38,6 +38,8 @@ export interface SqlConnection<Handle> {
   detach?(branch: string): Promise<void>;
   prepared(): Promise<string[]>;
   hasMarker(branch: string): Promise<boolean>;
+  /** Up to `markerBatch` committed markers in this range of names. */
+  markersBetween?(from: string, to: string): Promise<string[]>;
   deleteMarkers(branches: readonly string[]): Promise<void>;
   /** Asks the server to end the running statement, which would outlive the connection. `destroy` follows. */
   interrupt?(branch: string): void;
@@ -51,6 +53,10 @@ export interface Guard {
   run<T>(statement: () => Promise<T>): Promise<T>;
   /** Returns the error to throw. The transaction cannot commit any more, even if the application catches it. */
   refuseEnding(statement: string, cause?: unknown): DtpError;
+  /** The same for any other misuse. */
+  refuse(problem: string, advice: string, cause?: unknown): DtpError;
+  /** Called when the work ends. It throws if the branch must not commit. */
+  checkEnd?: () => void;
 }
 
 /** For drivers whose statements do not go through `run`. */
@@ -60,6 +66,7 @@ export interface BranchGuard extends Guard {
   check(): void;
 }
 
+export const markerBatch = 400;
 export const defaultTable = 'dtp_branches';
 
 /** The marker row that holds the random identity of the database starts with this. */

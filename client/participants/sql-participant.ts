@@ -12,7 +12,7 @@ import { DtpError } from '../wire/errors.ts';
 import { limits } from '../wire/limits.ts';
 import { messageOf } from '../wire/message-of.ts';
 import { SqlBranch } from './sql-branch.ts';
-import { defaultTable, type SqlConnection, type SqlDriver } from './sql-driver.ts';
+import { defaultTable, markerBatch, type SqlConnection, type SqlDriver } from './sql-driver.ts';
 
 const isolationLevels = ['read committed', 'repeatable read', 'serializable'] as const;
 
@@ -170,6 +170,16 @@ export class SqlParticipant<Handle> implements Participant<Handle> {
       this.#identity ??= await connection.setUp();
       await connection.deleteMarkers(branches);
     });
+  }
+
+  /** For `xaService`, whose callers do not say when a marker can go. */
+  async forgetBetween(from: string, to: string): Promise<void> {
+    await this.identity();
+    for (;;) {
+      const branches = await this.#use(async (connection) => (await connection.markersBetween?.(from, to)) ?? []);
+      await this.forget(branches);
+      if (branches.length < markerBatch) return;
+    }
   }
 
   #finish(branch: string, decision: Decision): Promise<Ending> {

@@ -22,6 +22,7 @@ import { inspect } from '../inspect.ts';
 import type { EncodedKey, Key } from '../keys/keys.ts';
 import { DrawnNumbers, type Numbers } from './numbers.ts';
 import { invalid, maxAttemptsOf, protocolOf, type TransactionOptions } from '../options.ts';
+import { trackPools } from './pool-use.ts';
 import type { Phase } from './phase.ts';
 import { AttemptLists, type Lister } from '../ranges/attempt-lists.ts';
 import { Reading, type Reader } from './reading.ts';
@@ -251,7 +252,8 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
         this.#hasPromised = typeof (result as PromiseLike<R> | undefined)?.then === 'function';
         return Promise.resolve(result);
       };
-      return this.#caller.runInAsyncScope(() => (this.#streak?.isSuspect === true ? runWatched(this, run) : run()));
+      const { environment } = this.router;
+      return this.#caller.runInAsyncScope(() => (this.#streak?.isSuspect === true ? runWatched(this, run) : trackPools(environment, run)));
     } catch (error) {
       return Promise.reject(error as Error); // A function that isn't async.
     }

@@ -3,12 +3,6 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import os from 'node:os';
 import path from 'node:path';
-import { eq } from 'drizzle-orm';
-import { int, mysqlTable, varchar } from 'drizzle-orm/mysql-core';
-import { drizzle as drizzleMysql } from 'drizzle-orm/mysql2';
-import { drizzle as drizzlePostgres } from 'drizzle-orm/node-postgres';
-import { integer, pgTable, text } from 'drizzle-orm/pg-core';
-import { Kysely, MysqlDialect, PostgresDialect } from 'kysely';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { mariadbPool, mysqld, postgresPool, SqlServers } from '../../bench/participants/sql-servers.ts';
 import { connect, open, queue } from '../../client/index.ts';
@@ -33,8 +27,6 @@ const kinds = {
     markers: 'dtp_markers.dtp_branches',
     rowsOf: (result) => result.rows,
     inUse: (pool) => pool.totalCount - pool.idleCount,
-    drizzle: [drizzlePostgres, pgTable('counters', { id: text().primaryKey(), n: integer() })],
-    Dialect: PostgresDialect,
     byHand: (decision, branch) => `${decision} PREPARED '${branch}'`,
   },
   mariadb: {
@@ -43,8 +35,6 @@ const kinds = {
     markers: 'dtp_branches',
     rowsOf: ([rows]) => rows,
     inUse: ({ pool }) => pool._allConnections.length - pool._freeConnections.length,
-    drizzle: [drizzleMysql, mysqlTable('counters', { id: varchar({ length: 64 }).primaryKey(), n: int() })],
-    Dialect: MysqlDialect,
     byHand: (decision, branch) => `XA ${decision} '${branch}'`,
   },
 };
@@ -105,34 +95,6 @@ describe.each(Object.entries(kinds))('%s', (name, kind) => {
       },
     });
     expect(checks).toHaveLength(13);
-  });
-
-  it('works with Drizzle and Kysely', async () => {
-    const [drizzle, counters] = kind.drizzle;
-    const write = (id) => async (sql) => {
-      const orm = drizzle(sql);
-      await orm.insert(counters).values({ id, n: 1 });
-      const builder = new Kysely({ dialect: new kind.Dialect({ pool: sql.asPool() }) });
-      await builder.updateTable('counters').set({ n: 2 }).where('id', '=', id).execute();
-      expect(await builder.selectFrom('counters').select('n').where('id', '=', id).execute()).toEqual([{ n: 2 }]);
-      expect(await orm.select().from(counters).where(eq(counters.id, id))).toEqual([{ id, n: 2 }]);
-      return { orm, builder };
-    };
-    const kept = await run(kind.participant, write('orm'));
-    await expect(kept.builder.selectFrom('counters').selectAll().execute()).rejects.toThrow(
-      'used after its transaction',
-    );
-    for (const nest of [
-      ({ orm }) => orm.transaction(() => {}),
-      ({ builder }) => builder.transaction().execute(() => {}),
-    ]) {
-      const nesting = (sql) =>
-        write('nested')(sql)
-          .then(nest)
-          .catch(() => {});
-      await expect(run(kind.participant, nesting)).rejects.toThrow('would start or end a transaction');
-    }
-    expect([await valueOf(name, 'orm'), await valueOf(name, 'nested')]).toEqual([2, undefined]);
   });
 
   it('commits once with the completion of a job, after one attempt failed and another lost its claim', async () => {

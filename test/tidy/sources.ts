@@ -17,7 +17,7 @@ export function readSources(): Source[] {
   return directories
     .flatMap((directory) => readdirSync(path.join(root, directory), { recursive: true, encoding: 'utf8' })
       .map((file) => `${directory}/${file.split(path.sep).join('/')}`))
-    .filter((file) => /\.(ts|mts|mjs|js)$/.test(file))
+    .filter((file) => /\.(ts|mts|mjs|js)$/.test(file) && !file.includes('/node_modules/'))
     .sort()
     .map((file) => ({ path: file, text: readFileSync(path.join(root, file), 'utf8') }));
 }

@@ -1,0 +1,163 @@
+/**
+ * `dtp-cluster/participants/prisma`: Prisma 7 on a PostgreSQL participant.
+ *
+ * A private Prisma client keeps one interactive transaction open for each branch. Its adapter gets a pool configuration whose `Client`
+ * class opens no socket, and passes the statements to the joined connection.
+ */
+import { EventEmitter } from 'node:events';
+import type pg from 'pg';
+import { checkParticipant, participantError, type Branch, type Participant } from '../layers/join/participant.ts';
+import { DtpError } from '../wire/errors.ts';
+import { limits } from '../wire/limits.ts';
+import type { JoinedPostgres } from './postgres-client.ts';
+
+/** The same type as `Prisma.TransactionClient`, with the client's extensions. */
+export type JoinedPrisma<Client> = Omit<Client, '$connect' | '$disconnect' | '$on' | '$use' | '$extends'>;
+
+interface PrismaClient {
+  $transaction(work: (client: unknown) => Promise<void>, options: object): Promise<void>;
+}
+
+/** The branch ends first. */
+const timeouts = { maxWait: limits.deadlineMsMax, timeout: 2 * limits.deadlineMsMax };
+const usage = '(config) => new PrismaClient({ adapter: new PrismaPg(config) })';
+
+/**
+ * @example
+ * const billing = prisma(postgres(pool, { name: 'billing' }), (config) => new PrismaClient({ adapter: new PrismaPg(config) }));
+ * await db.transaction(async (tx) => (await tx.join(billing)).invoice.create({ data: { id: 17 } }));
+ */
+export function prisma<Client extends { $transaction: unknown }>(
+  participant: Participant<JoinedPostgres>,
+  createClient: (config: pg.PoolConfig) => Client,
+): Participant<JoinedPrisma<Client>> {
+  checkParticipant(participant);
+  const bridge = new Bridge(participant.name, createClient);
+  const begin: Participant['begin'] = async (...args) => {
+    const branch = await participant.begin(...args);
+    try {
+      const { handle, end } = await bridge.open(branch.handle);
+      const release: Branch['release'] = () => {
+        end();
+        return branch.release();
+      };
+      return overriding<Branch>(branch, { handle, release });
+    } catch (error) {
+      await branch.release();
+      throw error;
+    }
+  };
+  return overriding<Participant>(participant, { begin }) as Participant<JoinedPrisma<Client>>;
+}
+
+/** Inheritance would not reach the private fields of the target. */
+function overriding<T extends object>(target: T, own: Partial<T>): T {
+  return new Proxy(target, {
+    get(_, name) {
+      if (Object.hasOwn(own, name)) return own[name as keyof T];
+      const value: unknown = Reflect.get(target, name);
+      return typeof value === 'function' ? value.bind(target) : value;
+    },
+  });
+}
+
+interface Link {
+  readonly sql: JoinedPostgres;
+  hasEnded: boolean;
+}
+
+interface Opened {
+  readonly handle: unknown;
+  readonly end: () => void;
+}
+
+class Bridge {
+  readonly #name: string;
+  readonly #client: PrismaClient;
+  /** The next BEGIN belongs to this branch. Starts take turns, which is quick because they do not reach the server. */
+  #starting: Link | undefined;
+  #turn: Promise<unknown> = Promise.resolve();
+
+  constructor(name: string, createClient: (config: pg.PoolConfig) => unknown) {
+    this.#name = name;
+    const Client = BridgeClient.bind(null, (text) => this.#claim(text));
+    const config = { Client, max: Infinity, maxUses: 1 } as unknown as pg.PoolConfig;
+    this.#client = (typeof createClient === 'function' ? createClient(config) : undefined) as PrismaClient;
+    if (typeof this.#client?.$transaction !== 'function')
+      throw new DtpError('invalid-argument', `prisma() takes a participant and a function: ${usage}.`);
+  }
+
+  open(sql: JoinedPostgres): Promise<Opened> {
+    if (typeof sql?.escapeLiteral !== 'function')
+      throw participantError(
+        'not-supported',
+        this.#name,
+        'prisma() works only with PostgreSQL.',
+        'Pass it the result of postgres().',
+      );
+    const opening = this.#turn.then(() => this.#start({ sql, hasEnded: false }));
+    this.#turn = opening.then(
+      () => {},
+      () => (this.#starting = undefined),
+    );
+    return opening;
+  }
+
+  #start(link: Link): Promise<Opened> {
+    this.#starting = link;
+    return new Promise((resolve, reject) => {
+      const hold = (handle: unknown): Promise<void> => {
+        if (this.#starting === link)
+          throw participantError(
+            'invalid-argument',
+            this.#name,
+            'its Prisma client has connections of its own.',
+            `Use ${usage}.`,
+          );
+        return new Promise((finish) => {
+          const end = (): void => {
+            link.hasEnded = true;
+            finish();
+          };
+          resolve({ handle, end });
+        });
+      };
+      this.#client.$transaction(hold, timeouts).catch(reject);
+    });
+  }
+
+  #claim(text: string): Link {
+    const link = this.#starting;
+    if (link === undefined || text !== 'BEGIN') {
+      const advice = 'Use the result of tx.join, or another client for queries outside transactions.';
+      throw participantError('invalid-argument', this.#name, 'its Prisma client was used directly.', advice);
+    }
+    this.#starting = undefined;
+    return link;
+  }
+}
+
+/** What a `pg.Pool` needs of a client. The branch stands for Prisma's outermost BEGIN and COMMIT. */
+class BridgeClient extends EventEmitter {
+  readonly #claim: (text: string) => Link;
+  #link: Link | undefined;
+
+  constructor(claim: (text: string) => Link) {
+    super();
+    this.#claim = claim;
+  }
+
+  connect(done: () => void): void {
+    queueMicrotask(done);
+  }
+
+  query(query: pg.QueryConfig): Promise<unknown> {
+    if (this.#link === undefined) this.#link = this.#claim(query.text);
+    else if (!this.#link.hasEnded || !['COMMIT', 'ROLLBACK'].includes(query.text)) return this.#link.sql.query(query);
+    return Promise.resolve({ rowCount: 0 });
+  }
+
+  end(done?: () => void): void {
+    done?.();
+  }
+}
