@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { allExamples, examplesIn, faultsOf } from './examples.ts';
+import { allExamples, examplesIn, faultsOf, needsLibraries } from './examples.ts';
 
 describe('the examples of the documentation', () => {
   const wrong = examplesIn(
@@ -20,7 +20,7 @@ describe('the examples of the documentation', () => {
   );
 
   it('compile in strict TypeScript, and an error is reported with its location', () => {
-    const examples = allExamples();
+    const examples = allExamples().filter((example) => !needsLibraries(example));
     expect(examples.length).toBeGreaterThan(5);
     const faults = faultsOf([...examples, ...wrong]);
     expect(faults.map((fault) => fault.slice(0, 60)).sort()).toEqual([

@@ -34,6 +34,11 @@ export function examplesIn(document: string, text: string): Example[] {
   );
 }
 
+/** The packages of .ci/libraries, which only the integration tests have. */
+const libraries = ['@prisma/adapter-pg', '@prisma/client', 'knex', 'sequelize', 'typeorm'];
+
+export const needsLibraries = ({ code }: Example): boolean => libraries.some((name) => code.includes(`from '${name}'`));
+
 const options: ts.CompilerOptions = {
   strict: true,
   noEmit: true,
@@ -50,6 +55,7 @@ export function faultsOf(examples: readonly Example[]): string[] {
     examples.map((example) => [path.join(root, `${example.document}.${example.line}.mts`), example]),
   );
   const host = ts.createCompilerHost(options);
+  const cache = ts.createModuleResolutionCache(root, (file) => file, options);
   const { getSourceFile, fileExists } = host;
   host.fileExists = (file) => files.has(file) || fileExists(file);
   host.getSourceFile = (file, ...rest) => {
@@ -58,6 +64,12 @@ export function faultsOf(examples: readonly Example[]): string[] {
       ? getSourceFile(file, ...rest)
       : ts.createSourceFile(file, moduleOf(example.code), ts.ScriptTarget.ES2022);
   };
+  host.resolveModuleNameLiterals = (literals, file, _, settings, source) =>
+    literals.map((literal) => {
+      const from = libraries.includes(literal.text) ? path.join(root, '.ci/libraries/index.mts') : file;
+      const mode = ts.getModeForUsageLocation(source, literal, settings);
+      return ts.resolveModuleName(literal.text, from, settings, host, cache, undefined, mode);
+    });
   return ts
     .getPreEmitDiagnostics(ts.createProgram([...files.keys()], options, host))
     .map(({ file, start = 0, messageText }) => {

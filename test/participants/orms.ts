@@ -109,6 +109,13 @@ export async function prismaPush(pool) {
   bindings.__wbg_set_wasm(instance.exports);
   instance.exports.__wbindgen_start();
   const content = readFileSync('.ci/libraries/schema.prisma', 'utf8');
+  // The adapter does not know the catalog's type "char", so it is presented as text.
+  const query = pool.query.bind(pool);
+  pool.query = async (...args) => {
+    const result = await query(...args);
+    for (const field of result.fields) if (field.dataTypeID === 18) field.dataTypeID = 25;
+    return result;
+  };
   const factory = new (requireLibrary('@prisma/adapter-pg').PrismaPg)(pool);
   const adapter = requireLibrary('@prisma/driver-adapter-utils').bindMigrationAwareSqlAdapterFactory(factory);
   const engine = await bindings.SchemaEngine.new({ datamodels: [['schema.prisma', content]] }, () => {}, adapter);
