@@ -55,7 +55,8 @@ export function work<Message>(
   if (typeof handler !== 'function') throw invalid('handler', 'a function', handler);
   refuseUnknown(options, { ...workOptionNames, onDeadLetter: true }, 'the options of the worker');
   const { onDeadLetter, ...others } = options;
-  return new QueueWorker(db, queue, (job) => handler(job), others, retryThenDeadLetter, { onDeadLetter });
+  const runJob: Handler<Message> = (job) => handler(job);
+  return new QueueWorker(db, queue, runJob, others, retryThenDeadLetter, { onDeadLetter });
 }
 
 export class QueueWorker<Message> implements Worker {
