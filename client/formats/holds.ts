@@ -4,7 +4,7 @@
  * Each partition that the transaction touches has a *lock row* with its held keys and ranges. The one in the record's partition is the
  * *head*. It also has the list of partitions and the withheld writes, which continue in further rows if they are large.
  */
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { Packr } from 'msgpackr';
 import type { Key, Value } from '../wire/messages/transaction.ts';
 import { holdRange, isHoldKey } from '../wire/placement/hold-range.ts';
@@ -75,7 +75,9 @@ export class HoldRows {
   constructor(record: Key, partitionCount: number) {
     this.record = record;
     this.#partitionCount = partitionCount;
-    this.#name = `\x02${createHash('sha256').update(record, 'latin1').digest('base64url').slice(0, 22)}\0`;
+    // The branch's start time comes first, so that new rows follow the tombstones of old ones, which a scan can then skip.
+    const time = record.slice(-23, -14).replaceAll(/\W/g, '');
+    this.#name = `\x02${time}${hash('sha256', record, 'base64url').slice(0, 20)}\0`;
     this.head = this.#lockKey(partitionOf(record, partitionCount));
   }
 

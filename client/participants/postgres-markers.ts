@@ -28,7 +28,8 @@ const identity = `current_database() || '/' || substr(branch, ${identityPrefix.l
 
 /** Only `remote_apply` is stricter than `on`. */
 export const commitDurably =
-  "SELECT pg_catalog.set_config('synchronous_commit', 'on', true) WHERE pg_catalog.current_setting('synchronous_commit') <> 'remote_apply'; COMMIT";
+  "SELECT pg_catalog.set_config('synchronous_commit', 'on', true) " +
+  "WHERE pg_catalog.current_setting('synchronous_commit') <> 'remote_apply'; COMMIT";
 
 export class Markers {
   readonly #client: pg.PoolClient;

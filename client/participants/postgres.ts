@@ -136,7 +136,8 @@ class PostgresConnection implements SqlConnection<JoinedPostgres> {
     if (rows[0].allowed === '0' && this.#driver.settings.decides !== true) {
       const problem = 'max_prepared_transactions is 0, so the server cannot prepare transactions.';
       const advice =
-        'Pass the option prepare: false, or run "ALTER SYSTEM SET max_prepared_transactions = 100" (as many as max_connections) and restart it.';
+        'Pass the option prepare: false, or ' +
+        'run "ALTER SYSTEM SET max_prepared_transactions = 100" (as many as max_connections) and restart it.';
       throw participantError('not-supported', this.#name, problem, advice);
     }
     return this.#markers.setUp();

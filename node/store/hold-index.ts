@@ -22,7 +22,7 @@ interface Waiter {
 }
 
 export interface StoredHolds {
-  /** The rows of a partition that `changed` has not replaced since, including tombstones. */
+  /** The current rows of a partition, including its newest tombstone. Those that `changed` has seen may be missing. */
   rows(partition: number): Iterable<readonly [row: Key, version: Version, value: Value]>;
   has(row: Key): boolean;
 }

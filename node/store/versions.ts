@@ -60,9 +60,12 @@ export class Versions {
   /** What must be written in place of digests that could not be read back. */
   readonly damagedDigests: Put[] = [];
   listener: VersionListener | null = null;
+  /** A family's rows without most of its tombstones, if the history can tell. */
+  sparseRows: (family: Key) => [Key, Version, Value][] | null = () => null;
   /** The partition whose tombstones are being counted anew. */
   #recount: Recount | null = null;
   #reading: BranchReading | null = null;
+  readonly #holdFamily: (partition: number) => Key;
   readonly #partitionOf: (key: Key) => number;
   readonly #damaged: (partition: number, error: Error) => void;
 
@@ -89,13 +92,16 @@ export class Versions {
       else for (const digests of [this.digests, this.tableDigests]) digests.load(place.partition, place.branch, value);
     }
     this.newest = new LeafVersions(this.digests, partitions);
+    this.#holdFamily = (partition) => holdFamily(partition, partitions);
     this.holds = new HoldIndex(partitions, {
-      rows: (partition) => this.#storedHolds(partition, holdFamily(partition, partitions)), has: (row) => this.head(row) !== undefined,
+      rows: (partition) => this.#storedHolds(partition, this.#holdFamily(partition)), has: (row) => this.head(row) !== undefined,
     });
   }
 
   * #storedHolds(partition: number, family: Key): Generator<[Key, Version, Value]> {
     if (this.digests.isLeafEmpty(partition, this.digests.leafOf(slotOf(family)))) return;
+    const sparse = this.sparseRows(family);
+    if (sparse !== null) return yield* sparse;
     for (const [key, row] of this.absence.familyRows(family, family, `${family}\xff`, false)) {
       if (row !== undefined && this.overlay.get(key) === undefined) yield [key, row.version, row.value];
     }
@@ -229,7 +235,7 @@ export class Versions {
   addedToTable(partition: number, leaf: number, rows: { a: bigint; b: bigint; newest: Version; tombstones: number }): void {
     for (const digests of [this.digests, this.tableDigests]) digests.change(partition, leaf, rows.a, rows.b, 0n, 0n);
     this.newest.raise(partition, leaf, rows.newest);
-    this.holds.reload(partition);
+    if (leaf === this.digests.leafOf(slotOf(this.#holdFamily(partition)))) this.holds.reload(partition);
     this.tombstones.count(partition, rows.tombstones);
     this.tombstones.countInTable(partition, rows.tombstones);
     this.snapshots.end(partition);

@@ -149,7 +149,7 @@ it('MongoDB conforms, commits with a journaled majority, retries conflicts, and 
   const concerns = new Set<string>();
   client.on(
     'commandStarted',
-    ({ command }) => command.commitTransaction && concerns.add(JSON.stringify(command.writeConcern)),
+    ({ command }) => command.commitTransaction && concerns.add(JSON.stringify(command.writeConcern, ['w', 'j'])),
   );
   const [rows, shop] = [await client.db().createCollection('rows'), mongodb(client, { name: 'mongodb' })];
   const write = (session: ClientSession, _id = 'n'): Promise<unknown> =>

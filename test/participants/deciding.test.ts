@@ -1,9 +1,11 @@
 /** A participant whose commit decides, with simulated databases. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { restoreCluster } from '../../client/backup/restore-cluster.ts';
 import { takeBackup } from '../../client/backup/take.ts';
 import { featurePrefix, queue, saga, type BranchReport, type Transaction } from '../../client/index.ts';
+import { featureFamily } from '../../client/keys/feature-keys.ts';
 import { featureMark } from '../../client/wire/placement/feature-range.ts';
+import { HoldIndex } from '../../node/store/hold-index.ts';
 import { participantConformance, simulate } from '../../node/testing/index.ts';
 import { MemoryDisk } from '../sim/memory-folder.ts';
 import { tryScripts } from '../sim/planted/blocks/scripted.ts';
@@ -22,6 +24,26 @@ const scripts = Object.entries(heldKeyScripts).filter(([name]) => !name.includes
 it.each(scripts)('keys stay held through %s', async (_name, script) => {
   expect(await tryScripts(1, [script])).toEqual([]);
 });
+
+it('a restarted node finds a hold without reading the tombstones of all earlier ones', () =>
+  inCluster(async ({ db, cluster, sleep }) => {
+    const billing = cluster.database('billing').participant(db, unprepared);
+    const join = async (count: number): Promise<void> => {
+      for (let left = count; left > 0; left -= 10)
+        await Promise.all(Array.from({ length: 10 }, () => db.transaction((tx) => tx.join(billing))));
+    };
+    const neighbour = [featureFamily('participant', 'billing'), 'in the partition of the holds'];
+    await join(200);
+    await strand(db, (tx) => tx.set(neighbour, 1), 'other');
+    await join(200);
+    await sleep(25_000);
+    cluster.crash('n1');
+    const changed = vi.spyOn(HoldIndex.prototype, 'changed');
+    onTestFinished(() => changed.mockRestore());
+    await cluster.calm();
+    await expect(db.set(neighbour, 2, { timeoutMs: 5_000 })).rejects.toThrow('dtp_other');
+    expect(changed.mock.calls.length).toBeLessThan(150);
+  }));
 
 it('the bank stays exact', async () => {
   const { failures, fates } = await runDecidingBank(1);

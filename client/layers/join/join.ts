@@ -66,7 +66,9 @@ function beginJoint(attempt: Attempt<Transaction>, db: Handle): Map<string, AnyB
     for (const branch of followers) branch.openSpare(tx);
   });
   attempt.afterOutcome(() => {
-    if (attempt.metHold) for (const { recovery } of registrationsOf(db)) recovery.hurry();
+    // A read that waited for held keys shows only as a missed deadline.
+    if (attempt.metHold || (attempt.wasCutShort && deciderIn(branches) !== undefined))
+      for (const { recovery } of registrationsOf(db)) recovery.hurry();
   });
   joined.set(attempt, branches);
   joinedAttempts.add(attempt);

@@ -6,7 +6,7 @@
  * sample of the deletions starts such walks in the background. A write takes its key out of its span. The spans are
  * derived from the rows, so forgetting one costs only time.
  */
-import type { Key, Version } from '../../../client/wire/messages/transaction.ts';
+import type { Key, Value, Version } from '../../../client/wire/messages/transaction.ts';
 import { familyOf } from '../../../client/wire/placement/families.ts';
 import { endOfKeys, keyBehind, type KeyRange } from '../../../client/wire/placement/key-range.ts';
 import type { Put } from '../../runtime/runtime.ts';
@@ -95,6 +95,24 @@ export class DeletedSpans {
       skippedUpTo = Math.max(skippedUpTo, span.newest);
       rest = isReverse ? { ...rest, to: span.from } : { ...rest, from: span.to };
     }
+  }
+
+  /** A family's rows, in which one tombstone stands for all that were skipped. Null if rows may be missing. */
+  rowsOf(family: Key): [Key, Version, Value][] | null {
+    const { versions, seesAllKeys } = this.#options;
+    if (!seesAllKeys()) return null;
+    const rows: [Key, Version, Value][] = [];
+    const skippedUpTo = this.walk(
+      this.#rangeOf(family, `${family}\xff`),
+      false,
+      Infinity,
+      ({ key, partition, row }) => {
+        const entry = versions.entryFound(partition, key, row);
+        if (entry !== undefined) rows.push([key, entry.version, entry.value]);
+        return entry;
+      },
+    );
+    return seesAllKeys() ? [...rows, [family, skippedUpTo, null]] : null;
   }
 
   /** Call before a key gets a new version. */

@@ -96,6 +96,7 @@ export class Mvcc implements VersionListener {
     this.due = new DueQueue(versions);
     this.families = new FamilyCache(partitionOf);
     versions.listener = this;
+    versions.sparseRows = (family) => this.deleted.rowsOf(family);
     versions.absence.isUnindexed = (key) =>
       this.#progressInTable === this.#progress &&
       this.#progress?.partition === options.partitions &&
