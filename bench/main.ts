@@ -26,6 +26,7 @@ import { registerRelease } from './release/command.ts';
 import { registerRestarts } from './restarts/command.ts';
 import { registerSecurity } from './security/command.ts';
 import { registerTimeline } from './timeline/command.ts';
+import { registerWorkflows } from './workflows/command.ts';
 
 const program = new Command('npm run bench --').description('Measures a cluster on this machine.').addHelpText('after', `
 Without a command: figures. Each has options of its own:
@@ -51,6 +52,7 @@ Without a command: figures. Each has options of its own:
   npm run bench -- participants
   npm run bench -- embedded
   npm run bench -- queues --workers 64
+  npm run bench -- workflows --replicated
   npm run bench -- outage --finished 100000 --return
   npm run bench -- dashboard --rounds 1
   npm run bench -- micro
@@ -77,6 +79,7 @@ registerSecurity(program);
 registerParticipants(program);
 registerEmbedded(program);
 registerQueues(program);
+registerWorkflows(program);
 registerOutage(program);
 registerDashboard(program);
 registerMicro(program);

@@ -24,7 +24,7 @@ const debianFolders = [
   ...Array.from({ length: 10 }, (_, i) => path.join(path.sep, 'usr', 'lib', 'postgresql', String(20 - i), 'bin')),
 ];
 
-function program(name: string): string {
+export function program(name: string): string {
   const found = findProgram(name, debianFolders);
   if (found === null)
     throw new Error(`${name} is not installed. On Debian: apt-get install postgresql mariadb-server pgbouncer`);

@@ -1,7 +1,7 @@
 /** Trace context from a producer, through the stored message, to its job. */
 import { context, propagation, SpanKind, SpanStatusCode } from '@opentelemetry/api';
 import { expect, it } from 'vitest';
-import { queue, saga } from '../../../client/index.ts';
+import { queue, saga, workflow } from '../../../client/index.ts';
 import { quiet, scenario } from '../queues/helpers.ts';
 import { inSpan, record } from './spans.ts';
 
@@ -63,4 +63,25 @@ it('the steps of a saga continue one trace, and a relay gets the context', async
   const traceId = traceIdOf(named('request')[0]);
   expect(named('step').map(traceIdOf)).toEqual([traceId, traceId]);
   expect(relayed[0].traceContext).toEqual({ traceparent: expect.stringContaining(traceId) });
+});
+
+it('the steps and undos of a workflow join the trace that started it, and replays add no spans', async () => {
+  const { named, childrenOf } = record({ slowMs: 60_000, requireParentSpan: true });
+  await scenario(async ({ db }) => {
+    const order = workflow('order', async (wf) => {
+      await wf.transaction('pay', (tx) => tx.set('paid', true), { undo: (tx) => tx.delete('paid') });
+      await wf.sleep('nap', 100);
+      await wf.step('ship', () => Promise.reject(new RangeError()), { maxAttempts: 1 });
+    });
+    db.runWorkflow(order, quiet);
+    await db.workflowResult(order, await inSpan('request', () => db.transaction((tx) => tx.startWorkflow(order, 1))));
+  });
+  const spans = [...named('step'), ...named('undo')];
+  expect(spans).toMatchObject([
+    { name: 'step pay' },
+    { name: 'step ship', status: { code: SpanStatusCode.ERROR } },
+    { name: 'undo pay' },
+  ]);
+  expect(new Set([...spans, ...named('request')].map(traceIdOf)).size).toBe(1);
+  expect(childrenOf(spans[0])).toHaveLength(1);
 });

@@ -1,0 +1,84 @@
+/** `dtp workflow`, the metrics and the dashboard. The cases share their runs, and run in order. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { connect, workflow, type Database } from '../../../client/index.ts';
+import { launch, lowContrast, newPage, overflowing, screenshot } from '../dashboard/browser.ts';
+import { eventually, useClusters, type TestCluster } from '../harness.ts';
+
+const makeCluster = useClusters();
+let cluster: TestCluster;
+let db: Database;
+let isBroken = true;
+const dtp = (...words: string[]) => cluster.dtp('workflow', ...words);
+const reaches = (id: string, status: string) =>
+  eventually(`${id} is ${status}`, async () => (await db.workflows.get('checkout', id))?.status === status);
+
+const parcel = workflow('parcel', (wf) => wf.step('label', () => sleep(200, 'DE-4711')));
+const checkout = workflow('checkout', async (wf) => {
+  await wf.transaction('reserve', (tx) => tx.add('stock', -1), { undo: (tx) => tx.add('stock', 1) });
+  await Promise.all([wf.step('charge', () => sleep(700, { receipt: 17 })), wf.call('pack', parcel, null)]);
+  const approval = await wf.receive('approval', { timeoutMs: 86_400_000 });
+  return wf.step('ship', () => (isBroken ? Promise.reject(new TypeError('<b>no</b> address\u001b[2J')) : approval));
+});
+
+beforeAll(async () => {
+  cluster = await makeCluster({ nodes: 1 });
+  await cluster.start();
+  db = await connect({ nodes: cluster.urls, timeoutMs: 30_000 });
+  for (const each of [checkout, parcel]) db.runWorkflow(each, { concurrency: 2, backoffMs: 300_000, onError() {} });
+});
+
+afterAll(() => db?.close());
+
+it('starts, signals, lists and shows runs', async () => {
+  await db.transaction((tx) => tx.startWorkflow(checkout, null, { id: 'order-16' }));
+  expect((await dtp('start', 'checkout', '{"item":"tea"}', '--id', 'order-17')).stdout).toBe('order-17\n');
+  expect(await dtp('signal', 'checkout', 'order-17', 'approval', 'yes')).toMatchObject({ code: 64 });
+  expect(await dtp('signal', 'checkout', 'order-1', 'approval', '1')).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('no run'),
+  });
+  await dtp('signal', 'checkout', 'order-17', 'approval', '"yes"');
+  await Promise.all([reaches('order-17', 'stuck'), reaches('order-16', 'waiting')]);
+  expect(await dtp()).toMatchObject({
+    code: 1,
+    stdout: expect.stringMatching(/order-17 +stuck.*address\\u001b.*\n.*order-16 +waiting/),
+  });
+  expect(JSON.parse((await dtp('checkout', '--stuck', '--json')).stdout)).toMatchObject({ id: 'order-17' });
+  expect((await dtp('show', 'checkout', 'order-17')).stdout).toMatch(
+    /"tea"[^]*charge +step +completed.*"receipt":17[^]*ship +step +retrying/,
+  );
+});
+
+it('counts the stuck run, and draws its timeline', async () => {
+  const address = cluster.node('n1').url.replace('ws', 'http');
+  await eventually('the metric is there', async () =>
+    /dtp_workflows_stuck\{.*workflow="checkout".*\} 1/.test(await (await fetch(`${address}/metrics`)).text()),
+  );
+  const browser = await launch();
+  onTestFinished(() => browser.close());
+  const faults: string[] = [];
+  const page = await newPage(browser, faults);
+  await page.goto(address);
+  await page.locator('.runs').waitFor();
+  await screenshot(page, 'workflows');
+  await page.getByRole('button', { name: 'checkout order-17' }).click();
+  expect(await page.locator('.run-steps').innerText()).toMatch(/reserve[^]*charge[^]*approval[^]*ship[^]*<b>no<\/b>/);
+  const [first, last] = await Promise.all([0, 4].map((i) => page.locator('.run-bar').nth(i).boundingBox()));
+  expect(last.x).toBeGreaterThan(first.x + first.width);
+  await screenshot(page, 'workflow-timeline', false);
+  await page.setViewportSize({ width: 390, height: 800 });
+  await screenshot(page, 'workflow-narrow', false);
+  expect([await overflowing(page), await lowContrast(page), faults]).toEqual([[], [], []]);
+  await page.getByRole('button', { name: 'pack' }).click();
+  await page.getByRole('button', { name: 'Show its parent' }).waitFor();
+});
+
+it('retries and cancels runs', async () => {
+  isBroken = false;
+  await dtp('retry', 'checkout', 'order-17');
+  await dtp('cancel', 'checkout', 'order-16');
+  await Promise.all([reaches('order-17', 'completed'), reaches('order-16', 'compensated')]);
+  expect(await db.get('stock')).toBe(-1);
+  expect(await dtp()).toMatchObject({ code: 0, stdout: 'There are no unfinished runs.\n' });
+});

@@ -1,0 +1,103 @@
+/** Mistakes in workflows, at least one for each guarantee. unit-tests.json names the tests that catch them. */
+import type { PlantedBug } from '../bug.ts';
+
+const bug = (name: string, wrong: string, file: string, find: string, replace: string): PlantedBug => ({
+  name: `workflow-${name}`,
+  wrong,
+  patches: [{ module: `client/layers/workflow/${file}.ts`, find, replace }],
+});
+
+export const workflowBugs: readonly PlantedBug[] = [
+  bug(
+    'step-unfenced',
+    'A step commits although its log row exists.',
+    'log',
+    'if ($stored.length !== this.entries.length) return $adopted;',
+    '',
+  ),
+  bug(
+    'branch-overtaken',
+    'A run continues before its joined database has committed.',
+    'log',
+    '$run?.heldBy === undefined',
+    'true',
+  ),
+  bug(
+    'key-changes',
+    'The idempotency key depends on the length of the log.',
+    'steps',
+    'idempotencyKey: tokenOf($run, $label)',
+    'idempotencyKey: tokenOf($run, $label + $run.length)',
+  ),
+  bug(
+    'started-twice',
+    'The id of an unfinished run does not prevent a start.',
+    'requests',
+    '$run.endMs !== undefined && (await $result) === undefined',
+    '(await $result) === undefined',
+  ),
+  bug(
+    'signal-repeated',
+    'The id of a signal is ignored.',
+    'requests',
+    'if ((await $tx.get($used)) !== undefined) return;',
+    '',
+  ),
+  bug(
+    'signals-reversed',
+    'A new signal overtakes the unread ones.',
+    'requests',
+    '[...$run.unread, $signal]',
+    '[$signal, ...$run.unread]',
+  ),
+  bug(
+    'wake-up-lost',
+    'A run suspends although its signal has just arrived.',
+    'activation',
+    '$hasSignal || $ms <= 0',
+    '$ms <= 0',
+  ),
+  bug(
+    'sleep-short',
+    'A sleep ends after half its time.',
+    'waits',
+    'dueAfter($consumer, $ms)',
+    'dueAfter($consumer, $ms / 2)',
+  ),
+  bug(
+    'run-orphaned',
+    'The job of a dead worker is dropped.',
+    'runner',
+    "if ($kind !== 'final' && $isEarly) return 'retry';",
+    "if ($kind === 'lost') return 'drop'; if ($kind !== 'final' && $isEarly) return 'retry';",
+  ),
+  bug(
+    'undos-forward',
+    'The undos run in the order of their steps.',
+    'replay',
+    'this.$undos.pop()',
+    'this.$undos.shift()',
+  ),
+  bug('bug-compensates', 'Any exception makes the run compensate.', 'replay', '$thrown instanceof $type', 'true'),
+  bug(
+    'sibling-dropped',
+    'A run compensates without the step that a dead worker had begun.',
+    'activation',
+    '$outcome === undefined || $open.length > 0',
+    "$outcome === undefined || ($open.length > 0 && ($outcome.kind !== 'failed' || this.#running.size > 0))",
+  ),
+  bug(
+    'race-reordered',
+    'A replay swaps two parallel steps, so their race gets another winner.',
+    'replay',
+    'for (const $row of $log) await this.deliver($row);',
+    "for (const plantedRow of $log.toSorted((a, b) => (a.kind + b.kind === 'stepstep' && a.startMs === b.startMs ? a.name.localeCompare(b.name) : 0))) await this.deliver(plantedRow);",
+  ),
+  bug(
+    'cancel-forgotten',
+    'A cancellation during a step never reaches the function.',
+    'replay',
+    "$cancelled === 'during' && !$row.isCancelled",
+    'false',
+  ),
+];
