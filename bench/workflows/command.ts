@@ -83,7 +83,7 @@ async function compare({ runs, rounds, replicated = false }: Options, run: Bench
 
 async function scale(options: { steps: number; sleeping: number }, run: BenchmarkRun): Promise<void> {
   // A small cache is full at both sizes, so that its growth does not pass for the memory of runs.
-  const site = await run.site({ nodes: 1, client: { cacheBytes: 2 ** 20 } });
+  const site = await run.site({ size: 1, client: { cacheBytes: 2 ** 20 } });
   const figures = {
     ...(await longRunCost(site, options.steps)),
     ...(await signalCost(site.db)),

@@ -5,7 +5,7 @@ import { DtpError, type ErrorCode } from '../../wire/errors.ts';
 import { withPredictedResults } from '../calls/results.ts';
 import { isTransient, type Consumer } from '../queue/consumer.ts';
 import { errorText, shortened } from '../queue/error-text.ts';
-import { PermanentError } from '../queue/queue.ts';
+import { PermanentError, RetryLater } from '../queue/queue.ts';
 import { Superseded, type Change, type Changer, type Log } from './log.ts';
 import type { Pending } from './replay.ts';
 import { encodeLimited, nameFields, type Due, type Ending, type OpenStep, type Run } from './rows.ts';
@@ -188,6 +188,7 @@ export class StepAttempt {
     if (this.#isAbandoned) throw new Superseded();
     const { consumer, rows } = this.#log;
     const step = this.#step;
+    if (thrown instanceof RetryLater) return this.#later(thrown);
     consumer.report(thrown, rows.id);
     const record = { ...this.#record, error: errorText(thrown) };
     const failures = (this.#earlier?.failures ?? 0) + Number(kind === 'counted');
@@ -206,6 +207,22 @@ export class StepAttempt {
         : await dueAfter(consumer, backoffOf(consumer, this.#settings, record.attempts));
       return { open: [{ ...nameFields(step), ...record, failures, isStuck, awaitsOperator, due }] };
     };
+  }
+
+  /** Counts no attempt. */
+  #later({ delayMs, message }: RetryLater): Changer {
+    const { startMs, attempts } = this.#record;
+    const record = {
+      ...nameFields(this.#step),
+      startMs,
+      attempts: attempts - 1,
+      failures: this.#earlier?.failures ?? 0,
+      error: message,
+    };
+    return async (_tx, stored) =>
+      isCancelled(this.#step, stored)
+        ? cancelledEnd
+        : { open: [{ ...record, due: await dueAfter(this.#log.consumer, delayMs) }] };
   }
 
   #traced<R>(run: () => Promise<R>): Promise<R> {

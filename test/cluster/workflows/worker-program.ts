@@ -5,7 +5,7 @@ import { postgres } from '../../../client/participants/postgres.ts';
 
 const [nodes, ports, name] = process.argv.slice(2) as [string, string, string];
 const db = await open(nodes, { timeoutMs: 3_000 });
-const billing = postgres(postgresPool(JSON.parse(ports) as SqlPorts), { name });
+const billing = postgres(postgresPool(JSON.parse(ports) as SqlPorts), { name, prepare: name === 'prepared' });
 db.participants.add(billing);
 
 const order = workflow(name, async (wf, fails: boolean) => {

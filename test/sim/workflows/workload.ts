@@ -17,6 +17,7 @@ class Shop {
   readonly #sim: Simulation;
   readonly #outside = new Outside();
   readonly #hasChaos: boolean;
+  readonly #prepares: boolean;
   readonly #retirements: (() => unknown)[] = [];
   #version = 1;
   #hosts = 0;
@@ -24,6 +25,7 @@ class Shop {
   constructor(simulation: Simulation, hasChaos: boolean) {
     this.#sim = simulation;
     this.#hasChaos = hasChaos;
+    this.#prepares = simulation.random.chance(0.5);
   }
 
   async run(): Promise<void> {
@@ -68,7 +70,7 @@ class Shop {
     let name = '';
     const db = await this.#persist(() => cluster.connect({ name: (name = `w${this.#hosts++}`), timeoutMs: 2_000 }));
     const billing = cluster.database('billing');
-    const participant = billing.participant(db);
+    const participant = billing.participant(db, { prepare: this.#prepares });
     db.participants.add(participant);
     let state: 'working' | 'retired' | 'dead' = 'working';
     const kill = (): void => {

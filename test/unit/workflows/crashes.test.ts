@@ -64,11 +64,13 @@ it('loses no signal that commits while the run suspends', () =>
 it.each([
   [true, 'after', 'prepare'],
   [true, 'before', 'commit'],
+  [false, 'before', 'commit'],
+  [false, 'after', 'commit'],
 ])('joins a database once (prepare: %s) if the worker dies %s the %s, and then sees its rows', (prepare, when, step) =>
   withRun(async ({ db, cluster, start, result, until }) => {
     const billing = cluster.database('billing');
     const serve = (client: Database) => {
-      const participant = billing.participant(client);
+      const participant = billing.participant(client, { prepare });
       client.participants.add(participant);
       const pay = async (tx: Transaction) => (tx.add('paid', 1), (await tx.join(participant)).add('paid', 1));
       client.runWorkflow(

@@ -1,6 +1,14 @@
 /** Steps, waits, children and cancellation. */
 import { expect, it } from 'vitest';
-import { featurePrefix, PermanentError, StepFailed, workflow, WorkflowCancelled } from '../../../client/index.ts';
+import {
+  featurePrefix,
+  PermanentError,
+  queue,
+  RetryLater,
+  StepFailed,
+  workflow,
+  WorkflowCancelled,
+} from '../../../client/index.ts';
 import { workflowKeys } from '../../../client/layers/workflow/rows.ts';
 import { collect, forever, upTo } from '../queues/helpers.ts';
 import { compensated, completed, dayMs, raise, withRun } from './helpers.ts';
@@ -205,3 +213,21 @@ it('needs only the permission for its workflow', () => {
     { roles: { shop: { read: own, write: own } }, users: { shop: ['shop'] } },
   );
 });
+
+it('obeys RetryLater, and is out of reach of the controls of queues', () =>
+  withRun(async ({ db, launch, reaches, result, now }) => {
+    const times: number[] = [];
+    const call = ({ attempt }) =>
+      times.push(now()) < 3 ? Promise.reject(new RetryLater({ delayMs: 1_000 })) : attempt;
+    const polite = workflow('w', (wf) => wf.step('s', call, { maxAttempts: 1 }));
+    await launch(polite);
+    await reaches('waiting');
+    await db.queues.purge('w');
+    await db.queues.cancel(queue('w'), 'r');
+    await db.queues.pause('w');
+    await expect(async () => db.queues.purge(polite)).rejects.toThrow('queue(name)');
+    expect(() => db.work(polite, () => {})).toThrow('queue(name)');
+    expect(() => db.runWorkflow(polite, { onDeadLetter() {} })).toThrow('no option onDeadLetter');
+    expect(await result()).toEqual(completed(1));
+    expect(times[2] - times[0]).toBeGreaterThan(1_990);
+  }));
