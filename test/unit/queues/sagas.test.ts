@@ -95,6 +95,19 @@ describe('a saga', () => {
       expect(log).toEqual(['flight', 'hotel', ...undone]);
     }));
 
+  it('retries the compensation of the failed step too', () =>
+    scenario(async ({ db }) => {
+      const log = [];
+      let attempts = 0;
+      const compensate = () => (++attempts < 6 ? Promise.reject(new PermanentError('closed')) : log.push('undo car'));
+      const booking = trip(log, {
+        car: { action: failing(new PermanentError('no answer')), compensateOnFailure: true, compensate },
+      });
+      db.runSaga(booking, fast);
+      expect((await db.sagaResult(booking, await start(db, booking))).error).toBe('no answer');
+      expect(log).toEqual(['flight', 'hotel', 'undo car', ...undone]);
+    }));
+
   it('compensates when an action kills its worker every time', () =>
     scenario(async ({ db, cluster }) => {
       const log = [];

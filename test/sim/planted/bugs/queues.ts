@@ -153,7 +153,11 @@ export const queueBugs: readonly PlantedBug[] = [
     needsHealing: true,
     wrong: 'A compensation that fails permanently is skipped like a failed action.',
     patches: [
-      { module: runner, find: '$state.cause === undefined && $step !== undefined', replace: '$step !== undefined' },
+      {
+        module: runner,
+        find: '$state.cause === undefined && $step !== undefined && $mustCompensate',
+        replace: '$step !== undefined && ($mustCompensate || $state.cause !== undefined)',
+      },
     ],
   },
   {
