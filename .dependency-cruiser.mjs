@@ -215,10 +215,13 @@ room('planted', '^test/sim/planted/(?!.*[.]test[.]ts$)', ...product, 'simulator'
 room('released', '^test/(compat/released|npm)[.]ts$');
 // Ten million finished jobs would take hours, so their rows are written into the tables of stopped nodes.
 room('bench/finished-jobs', '^bench/queues/finished-jobs[.]ts$', ...product);
+// Exact limits need links and disks without jitter, and nodes with default settings.
+room('bench/simulated-sites', '^bench/networks/(simulated|layout)[.]ts$', ...product, 'simulator');
 // Events that need exact timing are measured in a simulated cluster, through the public testing API.
 room(
   'bench',
-  '^bench/(?!queues/finished-jobs[.]ts$)',
+  '^bench/(?!(queues/finished-jobs|networks/(simulated|layout))[.]ts$)',
+  'bench/simulated-sites',
   'bench/finished-jobs',
   'dashboard/site',
   'client/adapters',

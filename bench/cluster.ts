@@ -11,7 +11,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { nodeFlags } from '../client/index.ts';
-import { openDelayedLink } from './delayed-link.ts';
+import { openDelayedLink, type LinkDelay } from './delayed-link.ts';
 import { freePorts } from './free-ports.ts';
 import { processorMsOf } from './usage.ts';
 
@@ -30,6 +30,8 @@ export interface LocalClusterOptions {
   readonly program?: string | undefined;
   /** Delays each direction of every connection to the initial nodes by this long. */
   readonly delayMs?: number | undefined;
+  /** The same, with a delay for each connection to the nth node. */
+  readonly delayTo?: ((nth: number) => LinkDelay) | undefined;
   /** Leave the directory behind. */
   readonly keepDirectory?: boolean | undefined;
 }
@@ -84,15 +86,17 @@ export class LocalCluster {
   /** Resolves when all nodes serve. */
   static async start(options: LocalClusterOptions = {}): Promise<LocalCluster> {
     const ids = Array.from({ length: options.size ?? 3 }, (_, index) => `n${index + 1}`);
-    const { delayMs = 0 } = options;
+    const { delayMs = 0, delayTo = delayMs > 0 ? () => () => delayMs : null } = options;
     const ports = await freePorts(2 * ids.length);
     const links = ids.map((id, index) => ({ id, port: ports[2 * index] as number, hidden: ports[2 * index + 1] as number }));
     const flags = [...await flagsOf(options.program), ...(options.nodeFlags ?? [])];
     const cluster = new LocalCluster({ ...options, nodeFlags: flags }, links.map(({ id, port, hidden }) => (
-      { id, url: `ws://127.0.0.1:${port}`, ...(delayMs > 0 && { listen: `127.0.0.1:${hidden}` }) }
+      { id, url: `ws://127.0.0.1:${port}`, ...(delayTo && { listen: `127.0.0.1:${hidden}` }) }
     )));
     try {
-      if (delayMs > 0) for (const { port, hidden } of links) cluster.#closeLinks.push(await openDelayedLink(port, hidden, delayMs));
+      for (const [nth, { port, hidden }] of links.entries()) {
+        if (delayTo) cluster.#closeLinks.push(await openDelayedLink(port, hidden, delayTo(nth)));
+      }
       await Promise.all(ids.map((id) => cluster.start(id)));
       return cluster;
     } catch (error) {

@@ -16,6 +16,7 @@ import { registerLedger } from './ledger/command.ts';
 import { registerMembers } from './members/command.ts';
 import { registerLostNode } from './members/lost-node.ts';
 import { registerMicro } from './micro/command.ts';
+import { registerNetworks } from './networks/command.ts';
 import { runProgram } from './options.ts';
 import { registerParticipants } from './participants/command.ts';
 import { registerProtocols } from './protocols.ts';
@@ -55,6 +56,7 @@ Without a command: figures. Each has options of its own:
   npm run bench -- workflows --replicated
   npm run bench -- outage --finished 100000 --return
   npm run bench -- dashboard --rounds 1
+  npm run bench -- networks --part simulated
   npm run bench -- micro
   npm run bench -- floor
   npm run bench -- protocols --out bench-results`);
@@ -82,6 +84,7 @@ registerQueues(program);
 registerWorkflows(program);
 registerOutage(program);
 registerDashboard(program);
+registerNetworks(program);
 registerMicro(program);
 registerFloor(program);
 registerProtocols(program);
