@@ -136,6 +136,11 @@ export class Router {
     return this.#firstLive(this.#routes.leadersOf(this.coordinatorsOf(partition)), null);
   }
 
+  /** Whether this client prefers the node to the one at which all clients meet. */
+  isShortcut(partition: number, peer: Peer): boolean {
+    return peer !== this.leaderFor(partition) && peer === this.coordinatorFor(partition, null);
+  }
+
   /** The node that has invited commits like one on these partitions (node/commit/coordinator/single-coordinator.ts), unless it is far or slow. */
   hubFor(partitions: readonly number[]): Peer | null {
     for (const peer of this.#connections.peers.values()) {

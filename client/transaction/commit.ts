@@ -65,6 +65,9 @@ export class Commit implements Exchange {
   #request: Request | null = null;
   #timer: Timer | null = null;
   #failures = 0;
+  /** Its coordinator was chosen for being near, and may send it on to where contended keys meet. */
+  #isNearby = false;
+  #wasRedirected = false;
   /** What was sent, and in which view: by this it is resolved. */
   #txn: TxnId | null = null;
   #epoch = 0;
@@ -110,12 +113,15 @@ export class Commit implements Exchange {
   #route(avoid: Peer | null): void {
     this.#timer = null;
     const reservation = this.#reservation?.serves(this.#order) === true ? this.#reservation : null;
-    const peer = reservation?.peer ?? this.#advisedCoordinator ?? this.#router.coordinatorFor(this.#order.partitions[0] as number, avoid);
+    const home = this.#order.partitions[0] as number;
+    const peer = reservation?.peer ?? this.#advisedCoordinator ?? this.#router.coordinatorFor(home, avoid);
     if (peer === null) {
       this.obstacle = 'unreachable';
       return this.#later(() => this.#route(null));
     }
     if (this.obstacle === 'unreachable') this.obstacle = null;
+    this.#isNearby = this.#failures === 0 && !this.#wasRedirected && this.#router.isShortcut(home, peer)
+      && peer !== this.#advisedCoordinator;
     this.#stage = 'waiting';
     this.#peer = peer;
     this.#committer.trace?.sent(this, 'commit', peer.id);
@@ -164,6 +170,7 @@ export class Commit implements Exchange {
     const { operations } = this.#order;
     let message: Message =
       [Tag.commit, request, deadlineMs, number, this.#epoch, this.#protocol, lease, this.#wantsReservation, this.#body, operations];
+    if (this.#isNearby) message = addNames(message, { nearby: true });
     const waitsAfterMs = this.#committer.trace?.slowMs;
     if (waitsAfterMs !== undefined) message = addNames(message, { waitsAfterMs });
     if (this.#order.joinedRunMs !== undefined) message = addNames(message, { joinedRunMs: this.#order.joinedRunMs });
@@ -218,6 +225,11 @@ export class Commit implements Exchange {
     this.obstacle = fieldsOf(answer).code === 'number-void' ? null : answer;
     this.#stage = 'routing';
     this.#txn = null;
+    if (this.#isNearby && namesOf(answer)['redirected'] === true) {
+      this.#wasRedirected = true;
+      this.obstacle = null;
+      return this.#route(null);
+    }
     if (remedy === 'final') return this.#committer.commitFails(errorOf(answer));
     if (remedy === 'refresh' && this.#router.epoch > this.#epoch) return this.#route(null); // The view has come before the answer.
     if (remedy === 'refresh') this.#router.refreshView(peer);

@@ -71,10 +71,14 @@ export class CoordinatorAffinity {
     if (partition < topology.view.partitions) this.#leads.learn(keys, partition, nowMs());
   }
 
-  /** A client's commit has come here. Returns the node that it should have gone to, having told the client; null if that is this one. */
-  arrived(client: { send(message: Message): void }, keys: readonly Key[]): string | null {
+  /**
+   * Returns the node that a client's commit should have gone to, having told the client; null if that is this one. The key
+   * `contended` gets a leader first.
+   */
+  arrived(client: { send(message: Message): void }, keys: readonly Key[], contended?: Key): string | null {
     const { topology, outbox, nowMs } = this.#options;
     const now = nowMs();
+    if (contended !== undefined) this.#leads.learn([contended], topology.partitionOf(contended), now);
     const partition = this.#leads.least(keys, now);
     if (partition === null) return null;
     const coordinators = topology.coordinatorsOf(partition);

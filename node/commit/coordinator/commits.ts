@@ -205,6 +205,7 @@ export class Commits {
       wantTurn, turns: returned?.turns ?? 0, runMs: Math.max(returned?.runMs ?? 0, isJoined ? joinedRunMs : 0),
       joined: isAsking ? 'asking' : isJoined ? 'locking' : null,
       operations: operations !== null && operations.length > 0 ? operations : null,
+      isNearby: namesOf(message)['nearby'] === true,
       wantsResults: operations !== null && namesOf(message)['results'] === true,
       bytes, body, place, mayFollow: body.readKeys.length + body.ranges.length === 0 && this.#batches.takes(place.keys),
       isAlone: false, state: 'waiting', isFollowed: false, isOverwritten: false, answered: false, deletesDue: true,
@@ -300,7 +301,7 @@ export class Commits {
   /** It is first in line. It waits for locks of others on this replica; then all replicas are asked. */
   #run(commit: PendingCommit): void {
     if (!this.#pending.has(commit) || commit.answered || !commit.client.open) return this.#leave(commit);
-    if (this.#waitForLock(commit) || this.#waitForBatch(commit, this.#followsUnder(commit))) return;
+    if (this.#redirect(commit) || this.#waitForLock(commit) || this.#waitForBatch(commit, this.#followsUnder(commit))) return;
     if (this.#holds.wait(commit)) return this.#congestion.leave(commit);
     if (this.#rangeTurns.wait(commit, this.#runAgain)) {
       this.#congestion.leave(commit);
@@ -349,6 +350,15 @@ export class Commits {
     return null;
   }
 
+  /** A commit that waited here for a key that another coordinator keeps busy would starve. Returns whether it was sent away. */
+  #redirect(commit: PendingCommit, contended?: Key): boolean {
+    const { isNearby, answered, client, request, place } = commit;
+    if (isNearby !== true || answered || this.#options.affinity.arrived(client, place.keys, contended) === null) return false;
+    this.#answers.tell(commit, addNames([Tag.failed, request, 'not-ready', 'another node coordinates these keys'], { redirected: true }));
+    this.#leave(commit);
+    return true;
+  }
+
   /** Looks again when the first of its keys that is locked here is free; returns false if none is. */
   #waitForLock(commit: PendingCommit): boolean {
     const { ledger: { locks }, affinity, blocked, during } = this.#options;
@@ -359,6 +369,7 @@ export class Commits {
     if (key === undefined || holder === null) return false;
     this.#trace.note(EventKind.queued, commit, 0, 0, 0, key, formatTxnId(holder.id));
     affinity.met(key, keys, formatTxnId(holder.id));
+    if (holder.id.node !== this.#options.topology.self && this.#redirect(commit, key)) return true;
     // That may take hours, in which nobody else would get at the other keys.
     if (blocked.inTheWayOf([key]) !== null) this.#answers.timedOut(commit);
     else locks.whenFree(key, exclusive[at] as boolean, () => during(() => this.#run(commit)), () => !this.#pending.has(commit));
@@ -443,6 +454,8 @@ export class Commits {
     this.#congestion.leave(commit);
     const { keys } = commit.place;
     if (key !== null && holder !== null) affinity.met(key, keys, holder);
+    const isContended = known === null && (reason === AbortReason.stale || reason === AbortReason.conflict);
+    if (isContended && key !== null && this.#redirect(commit, key)) return;
     const abort = (): void => this.#answers.aborted(commit, reason, key, null);
     // A conflict without a key may be that of another member of its batch.
     const isWorthIt = reason === AbortReason.stale || (reason === AbortReason.conflict && (key !== null || commit.wantTurn));

@@ -36,6 +36,8 @@ export interface HoldStep {
 }
 
 export interface PendingCommit {
+  /** The client chose this node for being near, and will go to the common coordinator if told. */
+  readonly isNearby?: boolean;
   readonly client: Client;
   readonly request: number;
   readonly number: number;
