@@ -2,6 +2,7 @@
 import type { NodeStatus } from '../admin/status.ts';
 import type { Activity } from '../wire/messages/activity.ts';
 import type { BackupStatus } from '../wire/messages/survey.ts';
+import type { SlowPart } from '../wire/transport/delay-report.ts';
 
 export interface NodeReport extends NodeStatus {
   readonly activity?: Activity;
@@ -17,6 +18,7 @@ export interface NodeReport extends NodeStatus {
     readonly sameVersionDiffers?: number;
   };
   readonly disk?: { readonly freeBytes?: number | undefined; readonly damagedRows?: number };
+  readonly slow?: readonly SlowPart[];
   readonly clients?: number;
   readonly clientsMax?: number;
   readonly audit?: { readonly error: string | null; readonly tamperedFiles?: number };

@@ -34,6 +34,21 @@ function atEach(describe: (node: NodeReport) => string | false): Notice['find'] 
     });
 }
 
+const inMs = (ms: number): string => `${ms.toFixed(ms < 10 ? 1 : 0)} ms`;
+
+/** Both ends report a link, and it gets one line. */
+function describeSlowLinks(nodes: readonly NodeReport[]): string[] {
+  const lines = new Map<string, string>();
+  for (const { id, slow = [] } of nodes) {
+    for (const { peer, ms, usualMs } of slow) {
+      if (peer === null) continue;
+      const ends = [id, peer].sort().join(' and ');
+      lines.set(ends, `The link between ${ends} is slow: a round trip takes ${inMs(ms)}, and took ${inMs(usualMs)}`);
+    }
+  }
+  return [...lines.values()];
+}
+
 const notices: readonly Notice[] = [
   {
     id: 'loading',
@@ -128,6 +143,25 @@ const notices: readonly Notice[] = [
     title: 'Replicas lag behind',
     meaning: 'Reads are correct, but some writes are on fewer replicas than they should be.',
     manual: 'runbook.md#replicas-lag-behind',
+  },
+  {
+    id: 'slow-link',
+    find: describeSlowLinks,
+    title: 'A link between nodes is slow',
+    meaning: 'Calls avoid it where they can. Check the network, and the load on both machines.',
+    manual: 'regions.md#slow-links-and-disks',
+  },
+  {
+    id: 'slow-disk',
+    find: atEach(({ slow }) => {
+      const disk = slow?.find(({ peer }) => peer === null);
+      return (
+        !!disk && `has a slow disk: its latest flushes took ${inMs(disk.ms)}, against ${inMs(disk.usualMs)} elsewhere`
+      );
+    }),
+    title: 'A disk is slow',
+    meaning: 'Commits avoid it where they can, but must wait for it if another replica fails.',
+    manual: 'regions.md#slow-links-and-disks',
   },
   {
     id: 'client-limit',

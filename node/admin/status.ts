@@ -151,6 +151,7 @@ export class Status {
       ...(encryption !== undefined && { encryption }),
       ...(audit !== undefined && { audit }),
       peers: peers.status,
+      slow: peers.slowParts.status,
       ...peers.counters,
       lag: { ...exchange.lag, ...exchange.counters, peers: exchange.agreements },
       tombstones: {

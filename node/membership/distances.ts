@@ -6,6 +6,7 @@ import type { Distances } from './outbox.ts';
 
 /** The report ignores smaller changes, because each new report goes to all sessions. */
 const change = { ms: 0.5, share: 0.05 } as const;
+const unreported: Delay = [-1, -1];
 
 export class MeasuredDistances implements Distances, Measured {
   readonly distance: Delay = [0, 0];
@@ -39,7 +40,7 @@ export class MeasuredDistances implements Distances, Measured {
   }
 
   #report(node: string, delay: Delay): void {
-    const [lowMs, highMs] = this.delays.get(node) ?? [0, 0];
+    const [lowMs, highMs] = this.delays.get(node) ?? unreported;
     if (!Number.isFinite(delay[1]) || !(differs(delay[0], lowMs) || differs(delay[1], highMs))) return;
     this.delays = new Map(this.delays).set(node, delay);
     this.measurements++;

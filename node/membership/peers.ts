@@ -9,6 +9,7 @@ import type { Runtime } from '../runtime/runtime.ts';
 import { Contacts } from './contacts.ts';
 import { Dialer } from './dialer.ts';
 import type { Outbox, Loopback } from './outbox.ts';
+import { SlowParts } from './slow-parts.ts';
 import { MeasuredDistances } from './distances.ts';
 import type { NodeIdentity } from './identity.ts';
 import { Handshakes, type HandshakesOptions } from './handshakes.ts';
@@ -48,6 +49,7 @@ export interface PeerStatus {
 
 export class Peers implements Outbox, LevelListener {
   readonly contacts: Contacts;
+  readonly slowParts = new SlowParts();
   readonly distances: MeasuredDistances;
   readonly #options: PeersOptions;
   readonly #sessions = new Map<string, Session>();
@@ -107,7 +109,9 @@ export class Peers implements Outbox, LevelListener {
   }
 
   tick(): void {
-    this.distances.update(this.#options.flush?.bounds ?? [0, 0]);
+    const flush = this.#options.flush?.bounds ?? [0, 0];
+    this.distances.update(flush);
+    this.slowParts.update(this.#sessions, flush[0], this.#options.runtime.clock.monotonicMs());
     this.#dialer.look();
   }
 

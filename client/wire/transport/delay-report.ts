@@ -1,10 +1,17 @@
 /** What a node reports about its disk and its links to other nodes, in the trailing map of `pong`. */
 import type { Delay } from './delay-estimate.ts';
 
-/** By node id: the round trip to that node, and under the reporter's own id its flush. What is missing counts as 0. */
+/** By node id: the round trip to that node, and under the reporter's own id its flush. */
 export type DelayReport = ReadonlyMap<string, Delay>;
 
 export const noDelays: DelayReport = new Map();
+
+/** In a node's status: a slow link to `peer`, or its own slow disk if that is null. */
+export interface SlowPart {
+  readonly peer: string | null;
+  readonly ms: number;
+  readonly usualMs: number;
+}
 
 type Row = [node: string, lowMs: number, highMs: number];
 
