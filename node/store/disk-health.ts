@@ -6,7 +6,7 @@
 import { doubledMs } from '../../client/wire/backoff.ts';
 import type { Clock } from '../../client/wire/environment.ts';
 import { messageOf } from '../../client/wire/message-of.ts';
-import { DelayEstimate } from '../../client/wire/transport/delay-estimate.ts';
+import { DelayEstimate, lagOf } from '../../client/wire/transport/delay-estimate.ts';
 import { Histogram } from '../metrics/histogram.ts';
 import type { Log } from '../runtime/runtime.ts';
 
@@ -20,7 +20,7 @@ const stalledAfterMs = 2_000;
 /** Between attempts: a write that failed for a passing reason costs little, a disk that stays full is not kept busy. */
 const pauseMs = { first: 50, most: 2_000 } as const;
 /** The quickest flush of each such period is a sample of the disk's delay. */
-const samplePeriodMs = 125;
+const samplePeriodMs = 140;
 
 interface Part {
   /** When the write under way began; null if there is none. */
@@ -55,9 +55,11 @@ export class DiskHealth {
   readonly #parts: Record<DiskPart, Part> = { journal: sound(), table: sound() };
   #troubles = 0;
   /** How long a flush of the journal takes without queueing. */
-  readonly flush = new DelayEstimate();
+  readonly flush = new DelayEstimate(samplePeriodMs);
   #quickestFlushMs = Number.POSITIVE_INFINITY;
   #sampledAtMs = 0;
+  #tickedAtMs = Number.NEGATIVE_INFINITY;
+  #shortestTickMs = Number.POSITIVE_INFINITY;
   /** The durations of successful writes. */
   readonly latency: Record<DiskPart, Histogram> = { journal: new Histogram(), table: new Histogram() };
 
@@ -135,11 +137,16 @@ export class DiskHealth {
 
   #sampleFlush(): void {
     const nowMs = this.#clock.monotonicMs();
+    // An overloaded node is late to see that a flush has ended, and as late with its ticks.
+    const tickMs = nowMs - this.#tickedAtMs;
+    this.#tickedAtMs = nowMs;
+    this.#shortestTickMs = Math.min(this.#shortestTickMs, tickMs);
+    const lagMs = Number.isFinite(tickMs) ? lagOf(tickMs - this.#shortestTickMs) : 0;
     if (nowMs - this.#sampledAtMs < samplePeriodMs) return;
     const pendingMs = nowMs - (this.#parts.journal.writingSinceMs ?? nowMs);
-    if (Number.isFinite(this.#quickestFlushMs)) this.flush.add(this.#quickestFlushMs, nowMs);
+    if (Number.isFinite(this.#quickestFlushMs)) this.flush.add(this.#quickestFlushMs, nowMs, lagMs);
     // A disk that hangs completes no flush.
-    else if (pendingMs > Math.max(samplePeriodMs, this.flush.lowMs)) this.flush.add(pendingMs, nowMs);
+    else if (pendingMs > Math.max(samplePeriodMs, this.flush.lowMs)) this.flush.add(pendingMs, nowMs, lagMs);
     else return;
     this.#quickestFlushMs = Number.POSITIVE_INFINITY;
     this.#sampledAtMs = nowMs;

@@ -9,12 +9,10 @@
 export type Delay = readonly [lowMs: number, highMs: number];
 
 /** Eight heartbeats, which leaves time to report a change and react within two seconds. */
-const windowMs = 1_150;
+const windowPeriods = 7.7;
 const samplesMin = 3;
-/** Samples that arrive together have waited in the same queue, and count as one. */
-const spacingMs = 50;
-/** Queueing explains this many times the spread, up to a limit beyond which the cause does not matter. */
-const queueing = { spreads: 3, msMax: 40 } as const;
+/** Queueing explains a multiple of the spread. The limit lets a slow link be noticed although it is also erratic. */
+const queueing = { factor: 3, msMax: 40 } as const;
 /** A delay that keeps returning is believed to be over only after a hold, which doubles each time (as in RFC 2439). */
 const hold = { firstMs: 2_000, mostMs: 30_000, forgottenAfterMs: 60_000 } as const;
 
@@ -23,38 +21,68 @@ export function isMuchSlower(ms: number, usualMs: number): boolean {
   return ms > 1.5 * usualMs + 10;
 }
 
+/** The lag of a process whose timer fired this late. Timers are a little late in an idle process too. */
+export function lagOf(lateMs: number): number {
+  return Math.max(0, Math.round(lateMs) - 3);
+}
+
+interface Sample {
+  ms: number;
+  readonly lagMs: number;
+  readonly atMs: number;
+}
+
 export class DelayEstimate {
   /** The delay is at least this; 0 while it cannot be told from noise. */
   lowMs = 0;
   /** The delay is at most this. */
   highMs = Number.POSITIVE_INFINITY;
-  readonly #samples: { ms: number; readonly atMs: number }[] = [];
+  readonly #samples: Sample[] = [];
+  /** In ascending order. */
+  readonly #earlierLows: number[] = [];
+  readonly #periodMs: number;
   #holdMs = 0;
   #confirmedAtMs = 0;
   #recoveredAtMs = Number.NEGATIVE_INFINITY;
+
+  /** `periodMs`: the usual time between samples. */
+  constructor(periodMs: number) {
+    this.#periodMs = periodMs;
+  }
 
   get bounds(): Delay {
     return [this.lowMs, this.highMs];
   }
 
-  add(ms: number, nowMs: number): void {
-    const sorted = this.#windowWith(ms, nowMs);
-    const leastMs = sorted[0] as number;
-    const spreadMs = (sorted[Math.round(0.75 * (sorted.length - 1))] as number) - leastMs;
-    // A few samples may agree by chance.
-    const doubtMs = queueing.msMax / 4 ** (sorted.length - 1);
-    const provenMs = leastMs - Math.min(queueing.msMax, queueing.spreads * spreadMs + doubtMs);
-    if (!this.#isHeld(ms, nowMs)) this.lowMs = Math.min(ms, Math.max(this.lowMs, provenMs));
+  /** `lagMs`: how late the timers of the processes involved have just been, which shows that they are overloaded. */
+  add(ms: number, nowMs: number, lagMs = 0): void {
+    this.#record({ ms, lagMs, atMs: nowMs });
+    const times = this.#samples.map((sample) => sample.ms);
+    const leastMs = Math.min(...times);
+    const queueingMs = Math.min(queueing.msMax, queueing.factor * (upperQuartile(times) - leastMs));
+    const overloadMs = queueing.factor * upperQuartile(this.#samples.map((sample) => sample.lagMs));
+    // A few samples may agree by chance: three leave a doubt of 16 ms, and eight hardly any.
+    const doubtMs = 1_000 / 4 ** times.length;
+    if (!this.#isHeld(ms, nowMs) && ms < this.lowMs) this.#fallBelow(ms);
+    this.lowMs = Math.max(this.lowMs, leastMs - Math.max(queueingMs, overloadMs) - doubtMs);
     this.highMs = Math.max(this.lowMs, leastMs);
+    if (this.lowMs > 1.05 * (this.#earlierLows.at(-1) ?? 0)) this.#earlierLows.push(this.lowMs);
   }
 
-  #windowWith(ms: number, nowMs: number): number[] {
+  #record(sample: Sample): void {
     const samples = this.#samples;
     const last = samples.at(-1);
-    if (last !== undefined && nowMs - last.atMs < spacingMs) last.ms = Math.min(last.ms, ms);
-    else samples.push({ ms, atMs: nowMs });
-    while (samples.length > samplesMin && nowMs - samples[0]!.atMs > windowMs) samples.shift();
-    return samples.map((sample) => sample.ms).sort((a, b) => a - b);
+    // Samples that arrive together have waited in the same queue, and count as one.
+    if (last !== undefined && sample.atMs - last.atMs < this.#periodMs / 3) last.ms = Math.min(last.ms, sample.ms);
+    else samples.push(sample);
+    while (samples.length > samplesMin && sample.atMs - samples[0]!.atMs > windowPeriods * this.#periodMs)
+      samples.shift();
+  }
+
+  /** The sample contains queueing too, so the bound falls further, but not below an earlier bound that still holds. */
+  #fallBelow(ms: number): void {
+    while ((this.#earlierLows.at(-1) ?? 0) > ms) this.#earlierLows.pop();
+    this.lowMs = Math.max(this.#earlierLows.at(-1) ?? 0, ms - queueing.factor * (this.lowMs - ms));
   }
 
   /** Whether the sample shows a recovery that is not believed yet. */
@@ -69,4 +97,8 @@ export class DelayEstimate {
     this.#recoveredAtMs = nowMs;
     return false;
   }
+}
+
+function upperQuartile(values: readonly number[]): number {
+  return values.toSorted((a, b) => a - b)[Math.round(0.75 * (values.length - 1))] as number;
 }

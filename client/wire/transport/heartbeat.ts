@@ -8,7 +8,7 @@
  */
 import type { Connection, Environment, Timer } from '../environment.ts';
 import { limits } from '../limits.ts';
-import { DelayEstimate } from './delay-estimate.ts';
+import { DelayEstimate, lagOf } from './delay-estimate.ts';
 import { Liveness } from './liveness.ts';
 import type { LivenessOptions } from './liveness.ts';
 import type { TunedValue } from '../messages/tuning.ts';
@@ -23,7 +23,10 @@ export interface HeartbeatOptions extends LivenessOptions {
 const intervalsPerBeatAtRest = 10;
 
 export class Heartbeat {
-  readonly distance = new DelayEstimate();
+  readonly distance: DelayEstimate;
+  /** Of this process, at its latest heartbeat. */
+  lagMs = 0;
+  #timerSetAtMs = 0;
   readonly #environment: Environment;
   readonly #connection: Pick<Connection, 'receivedBytes'>;
   readonly #options: HeartbeatOptions;
@@ -53,6 +56,7 @@ export class Heartbeat {
     this.#environment = environment;
     this.#connection = connection;
     this.#options = options;
+    this.distance = new DelayEstimate(options.heartbeatIntervalMs);
     this.#beat = beat;
     this.#suspect = suspect;
     this.#liveness = new Liveness(options, environment.clock.monotonicMs());
@@ -98,20 +102,21 @@ export class Heartbeat {
   }
 
   /** The answer to the heartbeat that was sent at that instant. */
-  measure(sentAtMs: number, nowMs: number): void {
+  measure(sentAtMs: number, nowMs: number, peerLagMs = 0): void {
     this.#answered++;
     this.#awaited.get(this.#answered)?.();
     this.#awaited.delete(this.#answered);
     const sampleMs = nowMs - sentAtMs;
     // A peer that makes up the instants it echoes must not upset the average.
     if (sampleMs < 0 || sampleMs > limits.deadlineMsMax) return;
-    this.distance.add(sampleMs, nowMs);
+    this.distance.add(sampleMs, nowMs, this.lagMs + peerLagMs);
     this.#roundTripMs = this.#roundTripMs === 0 ? sampleMs : this.#roundTripMs + (sampleMs - this.#roundTripMs) / 8;
   }
 
   readonly #onDue = (): void => {
     const nowMs = this.#environment.clock.monotonicMs();
     this.#excuseOwnPause(nowMs);
+    this.lagMs = lagOf(nowMs - this.#timerSetAtMs - this.#options.heartbeatIntervalMs);
     if (this.#isFrameArriving()) {
       this.#liveness.heard(nowMs);
       // The peer's heartbeats wait behind that frame and get no answers, so it needs ours, even at rest.
@@ -130,6 +135,7 @@ export class Heartbeat {
   }
 
   #next(nowMs: number): void {
+    this.#timerSetAtMs = nowMs;
     this.#dueMs = nowMs + this.#options.heartbeatIntervalMs;
     this.#timer = this.#environment.after(this.#options.heartbeatIntervalMs, this.#onDue);
     const isSpare = this.#intervals++ % intervalsPerBeatAtRest !== 0 && this.#answered === this.#sent;

@@ -41,6 +41,8 @@ interface Ranking {
 const advantage = { ms: 0.2, share: 0.06 } as const;
 /** Reports are coarser than a session's own measurements, so this much of a difference between them is ignored. */
 const reportErrorMs = 1;
+/** The flushes of healthy disks differ by this much for seconds at a time. */
+const flushNoiseMs = 3;
 /** Lists need flushes too, but start them this far ahead (node/ranges/closed-timestamps.ts). */
 const flushLeadMs = 250;
 
@@ -139,7 +141,7 @@ function isBehind(one: Cost, other: Cost, wasBehind: boolean): boolean {
 /** The expected time from a request's arrival at the node until its answer. */
 function workMs(work: Work, node: string, group: Group, live: Live, bound: Bound): number {
   const reported = (by: string, about: string): number | undefined => live.get(by)?.delays.get(about)?.[bound];
-  const flushMs = (member: string): number => reported(member, member) ?? 0;
+  const flushMs = (member: string): number => Math.max(0, (reported(member, member) ?? 0) - flushNoiseMs);
   const stallMs = Math.max(0, flushMs(node) - flushLeadMs);
   const majority = (group.length >> 1) + 1;
   if (work === 'answer' || live.size < majority) return stallMs;

@@ -328,9 +328,7 @@ export class Session {
           this.#answerPing(message);
           break;
         case Tag.pong:
-          this.delays = decodeDelays(namesOf(message)['delays']) ?? this.delays;
-          this.measurements++;
-          this.#heartbeat.measure(fieldsOf(message).sentAtMs, nowMs);
+          this.#measure(message, nowMs);
           this.#confirmedAtMs = fieldsOf(message).sentAtMs;
           answered = true;
           break;
@@ -350,8 +348,17 @@ export class Session {
     if (answered) this.#heartbeat.answered(nowMs);
   }
 
+  #measure(pong: Pong, nowMs: number): void {
+    const { delays, lagMs } = namesOf(pong);
+    if (this.peer.role === 'node') this.delays = decodeDelays(delays) ?? this.delays;
+    this.measurements++;
+    this.#heartbeat?.measure(fieldsOf(pong).sentAtMs, nowMs, typeof lagMs === 'number' && lagMs > 0 ? lagMs : 0);
+  }
+
   #answerPing(ping: Ping): void {
-    const pong: Pong = [Tag.pong, fieldsOf(ping).sentAtMs];
+    let pong: Pong = [Tag.pong, fieldsOf(ping).sentAtMs];
+    const lagMs = this.#heartbeat?.lagMs ?? 0;
+    if (lagMs > 0 && this.#options.own !== undefined) pong = addNames(pong, { lagMs });
     const delays = this.#options.own?.delays ?? noDelays;
     this.send(delays === this.#sentDelays ? pong : addNames(pong, { delays: encodeDelays(delays) }));
     this.#sentDelays = delays;
