@@ -414,6 +414,8 @@ export class Node {
         this.#part.exchangeWithAll();
       }
       this.#dispatch?.tick();
+      // Only a client with a choice of replicas can avoid a slow disk.
+      if (this.#clients.size > 0 && this.#topology.view.replicationFactor > 2) this.#store.probeDisk();
     });
   }
 }

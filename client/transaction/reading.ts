@@ -121,7 +121,7 @@ export class Reading<L extends Located> implements Exchange {
 
   #send(avoid: Peer | null): void {
     this.#timer = null;
-    const peer = this.#peerFor(this.#items[0]!.partition, avoid);
+    const peer = this.#peerFor(this.#items[0]!, avoid);
     if (peer === null) {
       this.obstacle = 'unreachable';
       return this.#later(null);
@@ -148,7 +148,9 @@ export class Reading<L extends Located> implements Exchange {
   }
 
   /** A transaction reads from one replica, because its commit validates what it has read. */
-  #peerFor(partition: number, avoid: Peer | null): Peer | null {
+  #peerFor({ key, partition }: L, avoid: Peer | null): Peer | null {
+    // A contended key would be stale at any other replica.
+    if (this.#tag !== Tag.get && avoid === null && this.#router.affinity.has(key)) return this.#router.leaderFor(partition);
     return this.#tag === Tag.get ? this.#router.replicaFor(partition, avoid) : this.#router.nearestFor(partition, avoid);
   }
 
@@ -157,7 +159,7 @@ export class Reading<L extends Located> implements Exchange {
     if (this.#items.length === 1) return [];
     const here: L[] = [];
     const others: L[] = [];
-    for (const item of this.#items) (this.#peerFor(item.partition, avoid) === peer ? here : others).push(item);
+    for (const item of this.#items) (this.#peerFor(item, avoid) === peer ? here : others).push(item);
     this.#items = here;
     return others;
   }

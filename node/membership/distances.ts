@@ -1,7 +1,7 @@
 /** This node's distances from the others: for its own choice of replicas, and as a report to clients and nodes. */
 import type { Delay } from '../../client/wire/transport/delay-estimate.ts';
 import { noDelays, type DelayReport } from '../../client/wire/transport/delay-report.ts';
-import { Routes, type Measured } from '../../client/wire/transport/routes.ts';
+import { Routes, slowFlushMs, type Measured } from '../../client/wire/transport/routes.ts';
 import type { Distances } from './outbox.ts';
 
 /** The report ignores smaller changes, because each new report goes to all sessions. */
@@ -24,6 +24,12 @@ export class MeasuredDistances implements Distances, Measured {
 
   msTo(node: string): number {
     return node === this.#self ? 0 : (this.#sessions.get(node)?.distance[0] ?? Number.POSITIVE_INFINITY);
+  }
+
+  extraFlushMs(node: string): number {
+    return slowFlushMs(
+      (this.#sessions.get(node)?.delays.get(node)?.[0] ?? 0) - (this.delays.get(this.#self)?.[1] ?? 0),
+    );
   }
 
   nearestFirst(members: readonly string[], preferred: readonly string[]): readonly string[] {

@@ -19,6 +19,8 @@ export interface Outbox {
 export interface Distances {
   /** The round trip without queueing: 0 for oneself and while it cannot be told from noise, and infinite without a session. */
   msTo(node: string): number;
+  /** How much longer than this node's the other's flushes clearly take. */
+  extraFlushMs(node: string): number;
   /** The members of a group, the nearest first. Equally near ones are in the order of `preferred`. */
   nearestFirst(members: readonly string[], preferred: readonly string[]): readonly string[];
   /** The order in which these coordinators take contended keys. */

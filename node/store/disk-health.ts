@@ -6,9 +6,9 @@
 import { doubledMs } from '../../client/wire/backoff.ts';
 import type { Clock } from '../../client/wire/environment.ts';
 import { messageOf } from '../../client/wire/message-of.ts';
-import { DelayEstimate, lagOf } from '../../client/wire/transport/delay-estimate.ts';
 import { Histogram } from '../metrics/histogram.ts';
 import type { Log } from '../runtime/runtime.ts';
+import { FlushDelay } from './flush-delay.ts';
 
 export type DiskPart = 'journal' | 'table';
 
@@ -19,8 +19,6 @@ export type DiskPart = 'journal' | 'table';
 const stalledAfterMs = 2_000;
 /** Between attempts: a write that failed for a passing reason costs little, a disk that stays full is not kept busy. */
 const pauseMs = { first: 50, most: 2_000 } as const;
-/** The quickest flush of each such period is a sample of the disk's delay. */
-const samplePeriodMs = 140;
 
 interface Part {
   /** When the write under way began; null if there is none. */
@@ -54,12 +52,7 @@ export class DiskHealth {
   readonly #changed: () => void;
   readonly #parts: Record<DiskPart, Part> = { journal: sound(), table: sound() };
   #troubles = 0;
-  /** How long a flush of the journal takes without queueing. */
-  readonly flush = new DelayEstimate(samplePeriodMs);
-  #quickestFlushMs = Number.POSITIVE_INFINITY;
-  #sampledAtMs = 0;
-  #tickedAtMs = Number.NEGATIVE_INFINITY;
-  #shortestTickMs = Number.POSITIVE_INFINITY;
+  readonly flush = new FlushDelay();
   /** The durations of successful writes. */
   readonly latency: Record<DiskPart, Histogram> = { journal: new Histogram(), table: new Histogram() };
 
@@ -107,7 +100,7 @@ export class DiskHealth {
     if (writingSinceMs !== null) {
       const tookMs = this.#clock.monotonicMs() - writingSinceMs;
       this.latency[name].observe(tookMs);
-      if (name === 'journal') this.#quickestFlushMs = Math.min(this.#quickestFlushMs, tookMs);
+      if (name === 'journal') this.flush.flushed(tookMs);
     }
     Object.assign(part, { writingSinceMs: null, failuresInRow: 0, sinceMs: null });
     if (sinceMs === null) return;
@@ -127,29 +120,13 @@ export class DiskHealth {
 
   /** Notices writes that don't come to an end. To be called now and then. */
   tick(): void {
-    this.#sampleFlush();
+    const nowMs = this.#clock.monotonicMs();
+    this.flush.tick(nowMs, nowMs - (this.#parts.journal.writingSinceMs ?? nowMs));
     for (const name of ['journal', 'table'] as const) {
       const { writingSinceMs } = this.#parts[name];
       if (writingSinceMs === null || this.#clock.monotonicMs() - writingSinceMs < stalledAfterMs) continue;
       this.#begin(name, `a write has not ended for more than ${stalledAfterMs} ms`);
     }
-  }
-
-  #sampleFlush(): void {
-    const nowMs = this.#clock.monotonicMs();
-    // An overloaded node is late to see that a flush has ended, and as late with its ticks.
-    const tickMs = nowMs - this.#tickedAtMs;
-    this.#tickedAtMs = nowMs;
-    this.#shortestTickMs = Math.min(this.#shortestTickMs, tickMs);
-    const lagMs = Number.isFinite(tickMs) ? lagOf(tickMs - this.#shortestTickMs) : 0;
-    if (nowMs - this.#sampledAtMs < samplePeriodMs) return;
-    const pendingMs = nowMs - (this.#parts.journal.writingSinceMs ?? nowMs);
-    if (Number.isFinite(this.#quickestFlushMs)) this.flush.add(this.#quickestFlushMs, nowMs, lagMs);
-    // A disk that hangs completes no flush.
-    else if (pendingMs > Math.max(samplePeriodMs, this.flush.lowMs)) this.flush.add(pendingMs, nowMs, lagMs);
-    else return;
-    this.#quickestFlushMs = Number.POSITIVE_INFINITY;
-    this.#sampledAtMs = nowMs;
   }
 
   #begin(name: DiskPart, problem: string): void {

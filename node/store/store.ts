@@ -229,6 +229,11 @@ export class Store {
     this.#checkpoints.look();
   }
 
+  /** Keeps the measurement of the disk current while nothing is written. */
+  probeDisk(): void {
+    if (this.diskHealth.flush.needsProbe && this.#closing === null && this.admission.refusal === null) this.#journal.probe();
+  }
+
   /** For which partitions this store still has all that it ever had. To be asked after reading, which may find damage. */
   get syncState(): SyncState {
     return this.#syncState;

@@ -45,7 +45,7 @@ export interface SimulateOptions {
   replicationFactor?: number | undefined;
   /** Round trips in milliseconds, such as `[['n1', 'n2', 12]]`. They add to the latency of the local network. */
   distances?: readonly SimulatedDistance[] | undefined;
-  /** The nodes' regions, such as `{ n1: 'eu', n2: 'us' }`. They decide the placement, and add no latency. */
+  /** The nodes' regions, such as `{ n1: 'eu', n2: 'us' }`. They decide the placement, and `distances` can name them. */
   regions?: Readonly<Record<string, string>> | undefined;
   /** The nodes' zones, in the same form. */
   zones?: Readonly<Record<string, string>> | undefined;
@@ -128,7 +128,7 @@ export async function simulate<R>(options: SimulateOptions, fn: (simulation: Sim
   // A test that keeps a node down relies on `replicasOf`, however long it sleeps.
   const healing = { replaceAfterMs: 0 };
   const shape = { nodes, replicationFactor, partitions: 64, timing, healing, history, store: smallStore, ...loginBy(options), ...domainsOf(options, nodeIds(nodes)) };
-  const distances = checkDistances(options.distances ?? [], nodeIds(nodes));
+  const distances = checkDistances(options.distances ?? [], nodeIds(nodes), [options.regions, options.zones]);
   const sim = new SimCluster(world, shape, { ...conditions, distances });
   const onNodeExit = world.onExit;
   world.onExit = (host, exit) => {

@@ -4,7 +4,7 @@
  * Transactions queue at their coordinator instead of aborting one another, but only those that have the same one. A
  * transaction goes to the coordinator of its home partition (placement.ts), which is the same for all partitions with the same
  * replicas; so two on one key whose homes have different replicas may have two. Once that is found out, all that touch the key go to
- * the coordinator of one partition, whatever their homes are. Where all partitions have the same replicas there is nothing to lead. Keys
+ * the coordinator of one partition, whatever their homes are. Clients in different sites choose different coordinators too. Keys
  * that share transactions must share that partition too: it is the least of all partitions that any key of such a bundle had
  * before. Each meeting can only lower it, so a bundle ends at one (label propagation; Raghavan, Albert and Kumara, 2007,
  * with the least label winning). Partitions are hashes of keys, so different bundles spread over the coordinators that there are.
@@ -50,6 +50,11 @@ export class KeyAffinity {
       this.#leads.set(Buffer.from(key, 'latin1').toString('latin1'), { partition, untilMs: nowMs + leadTtlMs });
       if (this.#leads.size > leadsMax) this.#leads.delete(this.#leads.keys().next().value as Key);
     }
+  }
+
+  /** Whether a partition leads the key. An expired entry counts until `of` or `least` removes it. */
+  has(key: Key): boolean {
+    return this.#leads.has(key);
   }
 
   /** The partition that leads the key, if one does. */

@@ -41,6 +41,8 @@ export class DelayEstimate {
   /** In ascending order. */
   readonly #earlierLows: number[] = [];
   readonly #periodMs: number;
+  /** Smoothed over several windows, because one window may be steady by chance. A step counts little. */
+  #jitterMs = 0;
   #holdMs = 0;
   #confirmedAtMs = 0;
   #recoveredAtMs = Number.NEGATIVE_INFINITY;
@@ -64,7 +66,7 @@ export class DelayEstimate {
     // A few samples may agree by chance: three leave a doubt of 16 ms, and eight hardly any.
     const doubtMs = 1_000 / 4 ** times.length;
     if (!this.#isHeld(ms, nowMs) && ms < this.lowMs) this.#fallBelow(ms);
-    this.lowMs = Math.max(this.lowMs, leastMs - Math.max(queueingMs, overloadMs) - doubtMs);
+    this.lowMs = Math.max(this.lowMs, leastMs - Math.max(queueingMs, overloadMs, 2 * this.#jitterMs) - doubtMs);
     this.highMs = Math.max(this.lowMs, leastMs);
     if (this.lowMs > 1.05 * (this.#earlierLows.at(-1) ?? 0)) this.#earlierLows.push(this.lowMs);
   }
@@ -72,6 +74,7 @@ export class DelayEstimate {
   #record(sample: Sample): void {
     const samples = this.#samples;
     const last = samples.at(-1);
+    this.#jitterMs += (Math.min(1, Math.abs(sample.ms - (last ?? sample).ms)) - this.#jitterMs) / 16;
     // Samples that arrive together have waited in the same queue, and count as one.
     if (last !== undefined && sample.atMs - last.atMs < this.#periodMs / 3) last.ms = Math.min(last.ms, sample.ms);
     else samples.push(sample);

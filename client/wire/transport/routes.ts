@@ -43,8 +43,13 @@ const advantage = { ms: 0.2, share: 0.06 } as const;
 const reportErrorMs = 1;
 /** The flushes of healthy disks differ by this much for seconds at a time. */
 const flushNoiseMs = 3;
+/** A vote often waits for the end of an earlier flush. */
+const flushesPerVote = 1.5;
 /** Lists need flushes too, but start them this far ahead (node/ranges/closed-timestamps.ts). */
 const flushLeadMs = 250;
+
+/** The part of a flush that counts for routing. */
+export const slowFlushMs = (flushMs: number): number => Math.max(0, flushMs - flushNoiseMs);
 
 export class Routes {
   readonly #measured: (node: string) => Measured | null;
@@ -141,7 +146,7 @@ function isBehind(one: Cost, other: Cost, wasBehind: boolean): boolean {
 /** The expected time from a request's arrival at the node until its answer. */
 function workMs(work: Work, node: string, group: Group, live: Live, bound: Bound): number {
   const reported = (by: string, about: string): number | undefined => live.get(by)?.delays.get(about)?.[bound];
-  const flushMs = (member: string): number => Math.max(0, (reported(member, member) ?? 0) - flushNoiseMs);
+  const flushMs = (member: string): number => slowFlushMs(reported(member, member) ?? 0);
   const stallMs = Math.max(0, flushMs(node) - flushLeadMs);
   const majority = (group.length >> 1) + 1;
   if (work === 'answer' || live.size < majority) return stallMs;
@@ -152,7 +157,7 @@ function workMs(work: Work, node: string, group: Group, live: Live, bound: Bound
   const ofMajority = (times: number[]): number => times.sort((a, b) => a - b)[majority - 1] as number;
   if (work === 'read') return stallMs + ofMajority(members.map(linkMs));
   // A coordinator takes the quickest of three ways: all votes, two rounds to a majority, or an endorsed prepare.
-  const voteMs = (member: string): number => linkMs(member) + flushMs(member);
+  const voteMs = (member: string): number => linkMs(member) + flushesPerVote * flushMs(member);
   const ways = [2 * ofMajority(members.map(voteMs))];
   if (live.size === group.length) ways.push(Math.max(...members.map(voteMs)));
   if (group.length === 3)

@@ -15,13 +15,13 @@ const gainMin = { ms: 0.1, share: 0.05 } as const;
 const majorityOfVotes: CommitPath = { waitsForAll: false, partner: null };
 
 export class CommitPaths {
-  readonly #outbox: Pick<Outbox, 'isUp'>;
+  readonly #outbox: Pick<Outbox, 'isUp' | 'distances'>;
   readonly #alwaysEndorses: boolean;
   readonly #times = new Map<string, VoteTimes>();
   /** Replicas that ignored an endorsement in their current session, as releases up to 0.3.0 do. */
   readonly #unsuitable = new Set<string>();
 
-  constructor(outbox: Pick<Outbox, 'isUp'>, alwaysEndorses = false) {
+  constructor(outbox: Pick<Outbox, 'isUp' | 'distances'>, alwaysEndorses = false) {
     this.#alwaysEndorses = alwaysEndorses;
     this.#outbox = outbox;
   }
@@ -32,7 +32,10 @@ export class CommitPaths {
     let lastMs = 0;
     let firstMs = Number.POSITIVE_INFINITY;
     for (const member of members) {
-      lastMs = Math.max(lastMs, this.#timesOf(member)?.leastMs(nowMs) ?? Number.POSITIVE_INFINITY);
+      lastMs = Math.max(
+        lastMs,
+        this.#diskWaitMs(member) + (this.#timesOf(member)?.leastMs(nowMs) ?? Number.POSITIVE_INFINITY),
+      );
       if (member !== id.node) firstMs = Math.min(firstMs, this.#usualMs(member, nowMs));
     }
     const limitMs = Math.min(lastMs - gainMin.ms, lastMs * (1 - gainMin.share));
@@ -87,7 +90,12 @@ export class CommitPaths {
   }
 
   #usualMs(replica: string, nowMs: number): number {
-    return this.#timesOf(replica)?.usualMs(nowMs) ?? Number.POSITIVE_INFINITY;
+    return this.#diskWaitMs(replica) + (this.#timesOf(replica)?.usualMs(nowMs) ?? Number.POSITIVE_INFINITY);
+  }
+
+  /** A slow disk is erratic too: a vote may have to wait for the flush before its own. */
+  #diskWaitMs(replica: string): number {
+    return this.#outbox.distances?.extraFlushMs(replica) ?? 0;
   }
 
   /** Undefined while the replica is down. */

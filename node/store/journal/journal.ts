@@ -136,6 +136,13 @@ export class Journal {
     if (last !== undefined) this.#force(last);
   }
 
+  /** Writes a block without records, unless there is something else to write. */
+  probe(): void {
+    if (this.#underWay !== null || this.#waiting.length > 0) return;
+    this.#waiting.push({ records: [], actions: [], bytes: 0, forced: false });
+    this.flush();
+  }
+
   /** Calls back between two writes. The next checkpoint that begins then removes all files that exist then. */
   retireFiles(done: () => void): void {
     if (this.#underWay !== null) return void this.#betweenWrites.push(() => this.retireFiles(done));

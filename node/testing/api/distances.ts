@@ -2,7 +2,7 @@
 import { inspect } from '../../../client/inspect.ts';
 import type { Distance } from '../world/geography.ts';
 
-/** Two places and the round trip between them. A place is a node or a list of nodes. */
+/** Two places and the round trip between them. A place is a node, a region, a zone, or a list of these. */
 export type SimulatedDistance = readonly [
   one: string | readonly string[],
   other: string | readonly string[],
@@ -12,14 +12,20 @@ export type SimulatedDistance = readonly [
 /** With longer round trips, nodes with default settings take each other for dead when they connect. */
 const roundTripMsMax = 600;
 
-export function checkDistances(distances: unknown, nodes: readonly string[]): Distance[] {
+/** The nodes' regions, or their zones. */
+type Labels = Readonly<Record<string, string>> | undefined;
+
+export function checkDistances(distances: unknown, nodes: readonly string[], labels: readonly Labels[]): Distance[] {
   const malformed = (value: unknown): RangeError =>
     new RangeError(`distances: a list such as [['n1', 'n2', 12]] expected, not ${inspect(value)}`);
   const nodesAt = (place: unknown): string[] =>
     [place].flat().flatMap((name) => {
-      const found = nodes.filter((node) => node === name);
+      const found = nodes.filter((node) => node === name || labels.some((of) => (of?.[node] ?? node) === name));
       if (found.length > 0) return found;
-      throw new RangeError(`distances: there is no node ${inspect(name)}; there are ${nodes.join(', ')}`);
+      const known = new Set([...nodes, ...labels.flatMap((of) => Object.values(of ?? {}))]);
+      throw new RangeError(
+        `distances: there is no node, region or zone ${inspect(name)}; there are ${[...known].join(', ')}`,
+      );
     });
   if (!Array.isArray(distances)) throw malformed(distances);
   return distances.map((row: unknown) => {
