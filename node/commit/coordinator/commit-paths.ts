@@ -32,10 +32,7 @@ export class CommitPaths {
     let lastMs = 0;
     let firstMs = Number.POSITIVE_INFINITY;
     for (const member of members) {
-      lastMs = Math.max(
-        lastMs,
-        this.#diskWaitMs(member) + (this.#timesOf(member)?.leastMs(nowMs) ?? Number.POSITIVE_INFINITY),
-      );
+      lastMs = Math.max(lastMs, this.#expectedMs(member, this.#timesOf(member)?.leastMs(nowMs)));
       if (member !== id.node) firstMs = Math.min(firstMs, this.#usualMs(member, nowMs));
     }
     const limitMs = Math.min(lastMs - gainMin.ms, lastMs * (1 - gainMin.share));
@@ -90,12 +87,14 @@ export class CommitPaths {
   }
 
   #usualMs(replica: string, nowMs: number): number {
-    return this.#diskWaitMs(replica) + (this.#timesOf(replica)?.usualMs(nowMs) ?? Number.POSITIVE_INFINITY);
+    return this.#expectedMs(replica, this.#timesOf(replica)?.usualMs(nowMs));
   }
 
-  /** A slow disk is erratic too: a vote may have to wait for the flush before its own. */
-  #diskWaitMs(replica: string): number {
-    return this.#outbox.distances?.extraFlushMs(replica) ?? 0;
+  /** Heartbeats show a slow link before a vote does. On a slow disk, a vote may have to wait for the flush before its own. */
+  #expectedMs(replica: string, measuredMs = Number.POSITIVE_INFINITY): number {
+    const { distances } = this.#outbox;
+    if (distances === undefined) return measuredMs;
+    return Math.max(measuredMs, distances.msTo(replica)) + distances.extraFlushMs(replica);
   }
 
   /** Undefined while the replica is down. */
