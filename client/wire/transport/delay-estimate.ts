@@ -66,7 +66,7 @@ export class DelayEstimate {
     // A few samples may agree by chance: three leave a doubt of 16 ms, and eight hardly any.
     const doubtMs = 1_000 / 4 ** times.length;
     if (!this.#isHeld(ms, nowMs) && ms < this.lowMs) this.#fallBelow(ms);
-    this.lowMs = Math.max(this.lowMs, leastMs - Math.max(queueingMs, overloadMs, 2 * this.#jitterMs) - doubtMs);
+    this.lowMs = Math.max(this.lowMs, leastMs - Math.max(queueingMs, 2 * this.#jitterMs) - overloadMs - doubtMs);
     this.highMs = Math.max(this.lowMs, leastMs);
     if (this.lowMs > 1.05 * (this.#earlierLows.at(-1) ?? 0)) this.#earlierLows.push(this.lowMs);
   }
@@ -94,10 +94,10 @@ export class DelayEstimate {
       this.#confirmedAtMs = nowMs;
       return false;
     }
-    if (nowMs - this.#recoveredAtMs > hold.forgottenAfterMs + this.#holdMs) this.#holdMs = 0;
+    if (nowMs - this.#recoveredAtMs > hold.forgottenAfterMs) this.#holdMs = 0;
+    this.#recoveredAtMs = nowMs;
     if (nowMs - this.#confirmedAtMs < this.#holdMs) return true;
     this.#holdMs = Math.min(hold.mostMs, Math.max(hold.firstMs, 2 * this.#holdMs));
-    this.#recoveredAtMs = nowMs;
     return false;
   }
 }

@@ -82,7 +82,7 @@ describe('a client', () => {
     const changes = switches(({ node, nowMs }) =>
       node === 'n1' && nowMs < 120_000 && nowMs % 6_000 > 3_000 ? 100 : 0.3,
     );
-    expect(changes.length).toBeLessThanOrEqual(8);
+    expect(changes.length).toBe(6);
     expect(changes.at(-1)?.to).toBe('n1');
   });
 
