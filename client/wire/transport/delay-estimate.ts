@@ -60,9 +60,10 @@ export class DelayEstimate {
   add(ms: number, nowMs: number, lagMs = 0): void {
     this.#record({ ms, lagMs, atMs: nowMs });
     const times = this.#samples.map((sample) => sample.ms);
+    const lags = this.#samples.map((sample) => sample.lagMs);
     const leastMs = Math.min(...times);
-    const queueingMs = Math.min(queueing.msMax, queueing.factor * (upperQuartile(times) - leastMs));
-    const overloadMs = queueing.factor * upperQuartile(this.#samples.map((sample) => sample.lagMs));
+    const queueingMs = Math.min(queueing.msMax, queueing.factor * (quantile(times, 0.75) - leastMs));
+    const overloadMs = queueing.factor * quantile(lags, 0.85);
     // A few samples may agree by chance: three leave a doubt of 16 ms, and eight hardly any.
     const doubtMs = 1_000 / 4 ** times.length;
     if (!this.#isHeld(ms, nowMs) && ms < this.lowMs) this.#fallBelow(ms);
@@ -102,6 +103,6 @@ export class DelayEstimate {
   }
 }
 
-function upperQuartile(values: readonly number[]): number {
-  return values.toSorted((a, b) => a - b)[Math.round(0.75 * (values.length - 1))] as number;
+function quantile(values: readonly number[], share: number): number {
+  return values.toSorted((a, b) => a - b)[Math.round(share * (values.length - 1))] as number;
 }
