@@ -18,6 +18,8 @@ export type Closing = (tx: Transaction, stored: Run) => Run | Promise<Run>;
 export interface Host {
   readonly definition: Workflow;
   readonly settings: StepSettings;
+  /** By parent, the last commit in line of its children. */
+  readonly siblings: Map<string, Promise<void>>;
   isStopping: boolean;
 }
 

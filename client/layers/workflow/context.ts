@@ -2,7 +2,7 @@
 import { flagOf, invalid, refuseUnknown, timeoutMsOf } from '../../options.ts';
 import { timeMax } from '../queue/rows.ts';
 import { yearMs, checkName, limitOf } from '../queue/queue.ts';
-import { checkChannel, encodeInput, outlineOf } from './requests.ts';
+import { checkChannel, encodeInput, outlineOf, type Named } from './requests.ts';
 import { runLimits, type StepName } from './rows.ts';
 import type { ReceiveOptions, StepOptions, Workflow, WorkflowContext } from './workflow.ts';
 
@@ -21,6 +21,7 @@ export interface Request extends StepName, Options {
 export interface Requests {
   request(request: Request): Promise<never>;
   restart(input: Uint8Array): Promise<never>;
+  refuse(thrown: unknown): Promise<never>;
 }
 
 const stepOptionNames: Record<keyof Options, true> = {
@@ -50,6 +51,15 @@ function delayOf(argument: string, ms: unknown): { delayMs?: number } {
 }
 
 export function contextOf(definition: Workflow, id: string, version: number, requests: Requests): WorkflowContext {
+  const guarded =
+    <Arguments extends unknown[]>(method: (...given: Arguments) => Promise<never>) =>
+    (...given: Arguments): Promise<never> => {
+      try {
+        return method(...given);
+      } catch (error) {
+        return requests.refuse(error);
+      }
+    };
   const stepOf =
     (kind: 'step' | 'transaction') =>
     (name: string, fn: (argument: never) => unknown, options: Options = {}) => {
@@ -61,16 +71,16 @@ export function contextOf(definition: Workflow, id: string, version: number, req
   return {
     id,
     version,
-    step: stepOf('step'),
-    transaction: stepOf('transaction'),
-    sleep(name, until) {
+    step: guarded(stepOf('step')),
+    transaction: guarded(stepOf('transaction')),
+    sleep: guarded((name: string, until: number | Date) => {
       const request = { kind: 'sleep', name: named(name) } as const;
       const runAt = (until as Date | undefined)?.getTime?.();
       if (runAt === undefined) return requests.request({ ...request, ...delayOf(`the length of ${name}`, until) });
       if (!(runAt <= timeMax)) throw invalid(`the end of ${name}`, 'a valid Date before the year 5000', until);
       return requests.request({ ...request, runAt });
-    },
-    receive(given: string | readonly string[], options: ReceiveOptions = {}) {
+    }),
+    receive: guarded((given: string | readonly string[], options: ReceiveOptions = {}) => {
       refuseUnknown(options, { timeoutMs: true }, 'the options of receive');
       const channels = [given].flat().map((channel) => checkChannel(definition, channel));
       if (channels.length === 0) throw invalid('channels', 'at least one channel', given);
@@ -82,15 +92,15 @@ export function contextOf(definition: Workflow, id: string, version: number, req
         namesChannel: Array.isArray(given),
         ...delay,
       });
-    },
-    call(name, workflow, input, options = {}) {
+    }),
+    call: guarded((name: string, workflow: Named, input: unknown, options: Options = {}) => {
       const request = { kind: 'call', name: named(name), ...checked(name, options, { undo: true }) } as const;
       const outline = outlineOf(workflow);
       return requests.request({
         ...request,
         child: { workflow: outline.name, version: outline.version, input: encodeInput(workflow, input) },
       });
-    },
-    restart: (input) => requests.restart(encodeInput(definition, input)),
+    }),
+    restart: guarded((input: unknown) => requests.restart(encodeInput(definition, input))),
   };
 }

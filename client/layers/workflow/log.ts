@@ -12,6 +12,8 @@ export class Superseded extends Error {}
 export interface Change {
   /** Appends the row of the commit's step. */
   readonly end?: Partial<LogRow>;
+  /** Appends the rows of these steps instead. */
+  readonly ends?: readonly (readonly [StepName, Partial<LogRow>])[];
   readonly open?: readonly OpenStep[];
   readonly run?: Partial<Run>;
 }
@@ -121,17 +123,17 @@ export class Log {
     const isCancelled = stored.cancel === 'requested';
     // It precedes the step's row, so that the step after this one is rejected.
     const added: LogRow[] = isCancelled ? [{ ...cancelEvent, ...times }] : [];
-    if (step !== null && change.end !== undefined) {
-      const { startMs = times.startMs, child, attempts } = open[labelOf(step)] ?? {};
+    for (const [ended, end] of step && change.end ? [[step, change.end] as const] : (change.ends ?? [])) {
+      const { startMs = times.startMs, child, attempts } = open[labelOf(ended)] ?? {};
       added.push({
-        ...nameFields(step),
+        ...nameFields(ended),
         ...times,
         startMs,
         ...(child && { child }),
         ...(attempts !== undefined && { attempts }),
-        ...change.end,
+        ...end,
       });
-      delete open[labelOf(step)];
+      delete open[labelOf(ended)];
     }
     const run: Run = {
       ...this.resumed(stored),
@@ -145,7 +147,7 @@ export class Log {
     return { run, added, hasJoined: step?.kind === 'transaction' && joinedAttempts.has(tx.attempt()) };
   }
 
-  /** Uses the rows that an earlier try has written for this step. One commit writes at most two. */
+  /** Uses the rows that an earlier try has written for this step alone: its own, and perhaps a cancellation. */
   async #adopt(tx: Transaction, run: Run, step: StepName | null): Promise<Committed> {
     const { length } = this.entries;
     const positions = [length, length + 1].filter((position) => position < run.length);

@@ -5,8 +5,8 @@
 import { DtpError } from '../../wire/errors.ts';
 import { decodeValue } from '../../wire/values/values.ts';
 import { errorText } from '../queue/error-text.ts';
-import { PermanentError } from '../queue/queue.ts';
 import { contextOf, type Request, type Requests } from './context.ts';
+import { isFailure, withLateHandlers } from './rejections.ts';
 import { encodeLimited, labelOf, runLimits, type LogRow, type Run, type RunRows } from './rows.ts';
 import { cancelledText, StepFailed, WorkflowCancelled, type Workflow } from './workflow.ts';
 
@@ -45,6 +45,9 @@ export class Replay implements Requests {
   #outcome: Outcome | undefined;
   /** A cancellation has not reached the function yet. */
   #owesCancel = false;
+  /** The row of this turn has rejected a request with `WorkflowCancelled`. What the function requests now is its cleanup. */
+  #isCancelTurn = false;
+  #isCleaningUp = false;
   #phase: 'turn' | 'between' | 'ended' = 'turn';
 
   constructor(rows: RunRows) {
@@ -73,19 +76,29 @@ export class Replay implements Requests {
       this.#outcome ??= { kind: 'completed', value: encodeLimited('result of the run', result) };
     };
     call().catch((thrown: unknown) => {
-      const isFailure = [StepFailed, PermanentError, WorkflowCancelled].some((type) => thrown instanceof type);
-      this.#outcome ??= isFailure ? { kind: 'failed', error: errorText(thrown) } : { kind: 'bug', thrown };
+      if (!isFailure(thrown)) this.#outcome ??= { kind: 'bug', thrown };
+      else if (this.#phase === 'between') this.#outcome ??= { kind: 'bug', thrown: misuse(awaitRule) };
+      else this.#outcome ??= { kind: 'failed', error: errorText(thrown) };
     });
     await this.#turn();
     for (const row of log) await this.deliver(row);
-    for (const [label, { child }] of Object.entries(run.open))
-      if (child !== undefined && !this.pending.has(label)) throw this.#diverged(label);
+    if (run.isCompensating) return;
+    // Under a new name, a step that was tried would get a new idempotency key, and a wait would begin again or miss its signal.
+    for (const [label, { kind }] of Object.entries(run.open)) {
+      const mayHaveEffect = kind === 'step' || kind === 'call';
+      const isWanted = kind !== 'transaction' && run.cancel === undefined;
+      if ((mayHaveEffect || isWanted) && !this.pending.has(label)) throw this.#diverged(label);
+    }
   }
 
   deliver(row: LogRow): Promise<void> {
     this.delivered++;
     this.#used.bytes += row.value?.length ?? 0;
+    this.#isCancelTurn = row.isCancelled === true;
+    // A step that outlasts the cancellation stops what follows it, but not the cleanup beside it.
+    if (this.#isCleaningUp && this.#outcome === undefined) this.#owesCancel = false;
     if (row.kind === 'cancel') {
+      this.#isCleaningUp = false;
       this.#owesCancel ||= this.#outcome !== undefined;
       for (const each of this.pending.values()) if (!each.isUndo) each.cancelled ??= 'during';
     } else if (row.kind === 'compensate') {
@@ -96,14 +109,22 @@ export class Replay implements Requests {
     else this.#settle(row);
     const undo = this.#outcome?.kind === 'compensating' && this.pending.size === 0 && this.#undos.pop();
     if (undo) void this.#add(undo, undefined);
-    return this.#turn();
+    return row.error === undefined ? this.#turn() : withLateHandlers(this.#turn());
+  }
+
+  /** The function cannot catch a wrong call: it would go on without the step, compensate, or repeat the call in an endless loop. */
+  refuse(thrown: unknown): Promise<never> {
+    if (this.#phase === 'between') throw thrown;
+    this.#outcome ??= { kind: 'bug', thrown };
+    this.#phase = 'ended';
+    return never();
   }
 
   request(request: Request): Promise<never> {
     if (this.#phase === 'ended') return never();
     const label = labelOf(request);
     if (this.#phase === 'between')
-      throw misuse(`The ${label} was requested inside a step, or after another await. ${awaitRule}`);
+      throw misuse(`The ${label} was requested inside a step or an undo, or after another await. ${awaitRule}`);
     this.checkRoom();
     const { runningSteps, waits } = runLimits;
     if (request.fn === undefined ? this.pending.size - this.#used.steps >= waits : this.#used.steps >= runningSteps)
@@ -114,6 +135,7 @@ export class Replay implements Requests {
     this.#counts.set(label, count);
     // A name that ends like a counter always gets one, or it could equal the repetition of another name.
     const name = count > 1 || /#\d+$/.test(request.name) ? `${request.name}#${count}` : request.name;
+    if (this.#isCancelTurn) [this.#isCleaningUp, this.#owesCancel] = [true, false];
     return this.#add({ ...request, name }, this.#owesCancel ? 'before' : undefined);
   }
 
@@ -165,7 +187,7 @@ export class Replay implements Requests {
     this.#phase = this.#outcome === undefined ? 'turn' : 'ended';
     await new Promise<void>((resolve) => this.#rows.router.environment.defer(resolve));
     if (this.pending.size === 0) this.#outcome ??= { kind: 'bug', thrown: misuse(awaitRule) };
-    this.#phase = this.#outcome === undefined ? 'between' : 'ended';
+    this.#phase = this.#outcome === undefined || this.#outcome.kind === 'compensating' ? 'between' : 'ended';
   }
 
   #diverged(recorded: string): unknown {

@@ -7,7 +7,7 @@ import { DtpError } from '../../wire/errors.ts';
 import { checkName } from '../queue/queue.ts';
 import { nextSerial } from '../queue/rows.ts';
 import { captureTrace } from '../queue/tracing.ts';
-import { encodeLimited, runLimits, RunRows, type Ending, type Run, type RunName } from './rows.ts';
+import { encodeLimited, runLimits, RunRows, type Run, type RunName, type SignalRow } from './rows.ts';
 
 /** Exists only in types. */
 declare const carried: unique symbol;
@@ -36,7 +36,7 @@ export type Named = WorkflowOutline | string;
 
 export function outlineOf(workflow: Named): Omit<WorkflowOutline, 'version'> & { readonly version?: number } {
   if (typeof workflow === 'string') return { name: checkName('workflow', workflow), schemas: {} };
-  if (workflow?.schemas === undefined)
+  if (typeof (workflow as { fn?: unknown } | null)?.fn !== 'function')
     throw invalid('workflow', 'the result of workflow(name, fn), or a name', workflow);
   return workflow;
 }
@@ -60,9 +60,9 @@ export function unknownRun({ workflow, id }: RunName): DtpError {
   return new DtpError('invalid-argument', message, { id, run: 'unknown', advice: 'Check the name and the id.' });
 }
 
-function finishedRun({ workflow, id }: RunName): DtpError {
-  const details = { id, run: 'finished', advice: 'A finished run cannot be changed. Read its result.' };
-  return new DtpError('invalid-argument', `Run ${id} of workflow ${workflow} has already finished.`, details);
+function finishedRun({ workflow, id }: RunName, state = 'has already finished'): DtpError {
+  const details = { id, run: 'finished', advice: 'The run can no longer be changed. Read its result.' };
+  return new DtpError('invalid-argument', `Run ${id} of workflow ${workflow} ${state}.`, details);
 }
 
 export function startWorkflow(
@@ -112,15 +112,19 @@ export function createRun(
   tx.set(rows.listed('state'), true);
 }
 
-export function encodeSignal(workflow: Named, channel: string, value: unknown): { channel: string; value: Uint8Array } {
+export function encodeSignal(workflow: Named, channel: string, value: unknown): SignalRow & { channel: string } {
   const validator = outlineOf(workflow).schemas.signals?.get(channel);
-  return { channel, value: encodeLimited(`signal ${checkChannel(workflow, channel)}`, value, validator) };
+  return {
+    channel,
+    value: encodeLimited(`signal ${checkChannel(workflow, channel)}`, value, validator),
+    ...(validator && { isChecked: true }),
+  };
 }
 
 export function signal(
   tx: Transaction,
   rows: RunRows,
-  { channel, value }: ReturnType<typeof encodeSignal>,
+  { channel, ...content }: ReturnType<typeof encodeSignal>,
   options: SignalOptions = {},
 ): void {
   refuseUnknown(options, { id: true }, 'the options of signal');
@@ -134,6 +138,7 @@ export function signal(
       hookTx.set(used, true);
     }
     if (run.endMs !== undefined) throw finishedRun(rows);
+    if (run.isCompensating) throw finishedRun(rows, 'is compensating, and receives no more signals');
     const limit = runLimits.unreadSignals;
     // Signals that nobody reads must not keep out the one that the run waits for.
     if (run.unread.length >= limit && run.waiting?.channels.includes(channel) !== true) {
@@ -144,11 +149,11 @@ export function signal(
         { limit, advice },
       );
     }
-    addSignal(hookTx, rows, run, channel, { value });
+    addSignal(hookTx, rows, run, channel, content);
   });
 }
 
-export function addSignal(tx: Transaction, rows: RunRows, run: Run, channel: string, content: Ending): void {
+export function addSignal(tx: Transaction, rows: RunRows, run: Run, channel: string, content: SignalRow): void {
   const next: Run = { ...run, sent: run.sent + 1, unread: [...run.unread, [run.sent, channel]] };
   tx.set(rows.run, run.waiting?.channels.includes(channel) === true ? rows.woken(tx, next) : next);
   tx.set(rows.signal(run, run.sent), content);

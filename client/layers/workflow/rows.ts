@@ -42,13 +42,18 @@ export interface RunName {
   readonly id: string;
 }
 
-/** How a step ended. It is also the value of a signal's row. */
+/** How a step ended. */
 export interface Ending {
   readonly value?: Uint8Array;
   readonly channel?: string;
   readonly error?: string;
   readonly code?: string;
   readonly isCancelled?: true;
+}
+
+export interface SignalRow extends Ending {
+  /** The sender's schema has accepted the value. */
+  readonly isChecked?: true;
 }
 
 interface StepRecord extends StepName {

@@ -16,7 +16,7 @@ import type { Transaction } from '../transaction.ts';
 import { Activation, finish, type Closing, type Host } from './activation.ts';
 import { Log, Superseded } from './log.ts';
 import { checkVersion, Replay } from './replay.ts';
-import { RunRows, type Message, type Run } from './rows.ts';
+import { RunRows, type Message, type Run, type RunName } from './rows.ts';
 import { backoffOf } from './steps.ts';
 import { cancelledText, checkWorkflow, type Workflow } from './workflow.ts';
 
@@ -32,7 +32,7 @@ export class WorkflowWorker extends QueueWorker<Message> {
     refuseUnknown(options, workOptionNames, 'the options of runWorkflow');
     const { maxAttempts = 10, timeoutMs = 300_000, backoffMs = 1_000, backoffMaxMs = 300_000 } = options;
     const settings = { maxAttempts, timeoutMs: limitOf('timeoutMs', timeoutMs), backoffMs, backoffMaxMs };
-    const host = { definition, settings, isStopping: false };
+    const host = { definition, settings, siblings: new Map<string, Promise<void>>(), isStopping: false };
     const queue = { feature: 'workflow', name: definition.name, validator: undefined } as const;
     super(
       db,
@@ -71,10 +71,20 @@ async function handle(host: Host, job: Job<Message>, jobRun: JobRun<Message>): P
       return parked(tx, rows, stored, errorText(error), Math.min(parkMsMax, delayMs));
     };
   });
-  await job.done(async (tx) => {
-    const stored = await rows.read(tx);
-    if (stored?.turn === job.id) rows.write(tx, stored, await closing(tx, stored));
-  });
+  const close = (): Promise<void> =>
+    job.done(async (tx) => {
+      const stored = await rows.read(tx);
+      if (stored?.turn === job.id) rows.write(tx, stored, await closing(tx, stored));
+    });
+  await (run.parent === undefined ? close() : afterSiblings(host, run.parent, close));
+}
+
+/** Children that end together would all conflict on their parent's row. */
+function afterSiblings({ siblings }: Host, parent: RunName, commit: () => Promise<void>): Promise<void> {
+  const key = `${parent.workflow}\0${parent.id}`;
+  const done = siblings.get(key)?.then(commit, commit) ?? commit();
+  siblings.set(key, done);
+  return done.finally(() => siblings.get(key) === done && siblings.delete(key));
 }
 
 async function activate(

@@ -5,7 +5,17 @@ import type { Transaction } from '../transaction.ts';
 import type { Change, Log } from './log.ts';
 import type { Pending, Replay } from './replay.ts';
 import { createRun, encodeSignal, requestCancel } from './requests.ts';
-import { labelOf, nameFields, RunRows, type Due, type Ending, type OpenStep, type Run } from './rows.ts';
+import {
+  labelOf,
+  nameFields,
+  runLimits,
+  RunRows,
+  type Due,
+  type Ending,
+  type OpenStep,
+  type Run,
+  type SignalRow,
+} from './rows.ts';
 import { cancelledEnd, dueAfter, isCancelled, tokenOf } from './steps.ts';
 import type { Workflow } from './workflow.ts';
 
@@ -16,6 +26,22 @@ export interface Action {
 
 export const channelsOf = ({ child, channels = [], label }: Pending): readonly string[] =>
   child === undefined ? channels : [`\0${label}`];
+
+interface Arrival {
+  readonly step: Pending;
+  readonly number: number;
+}
+
+/** Each commit rewrites the run's row, which names all open children. So one commit starts or ends many of them. */
+const childrenPerCommit = 50;
+
+/** The first items, as far as they fit into one commit. */
+function fitting<T>(items: readonly T[], bytesOf: (item: T) => Uint8Array | undefined): T[] {
+  let bytes = 0;
+  return items
+    .slice(0, childrenPerCommit)
+    .filter((item) => (bytes += bytesOf(item)?.length ?? 0) <= runLimits.valueBytes);
+}
 
 export class Waits {
   readonly #log: Log;
@@ -71,13 +97,21 @@ export class Waits {
         step.cancelled !== undefined || (step.child !== undefined && this.#replay.outcome?.kind === 'failed');
       if (isUnwanted && record?.isChildCancelled !== true && record?.awaitsOperator !== true)
         return { step, commit: () => this.#cancel(step) };
-      if (step.child !== undefined && record === undefined) return { step, commit: () => this.#startChild(step) };
+      if (step.child !== undefined && record === undefined) {
+        const unstarted = idle.filter(({ child, cancelled, label }) => child && !cancelled && !open[label]);
+        return { step, commit: () => this.#startChildren(fitting(unstarted, ({ child }) => child?.input)) };
+      }
       for (const channel of channelsOf(step)) if (!receivers.has(channel)) receivers.set(channel, step);
     }
+    const results: Arrival[] = [];
     for (const [number, channel] of unread) {
       const step = receivers.get(channel);
-      if (step !== undefined) return { step, commit: () => this.#receive(step, number, channel) };
+      if (step?.child === undefined && results.length > 0) break;
+      if (step === undefined) continue;
+      if (step.child === undefined) return { step, commit: () => this.#receive(step, number, channel) };
+      if (results.push({ step, number }) === childrenPerCommit) break;
     }
+    if (results[0] !== undefined) return { step: results[0].step, commit: () => this.#endChildren(results) };
     const { step, ms } = this.earliest(idle.filter(({ fn }) => fn === undefined));
     return step === undefined || ms > 0 ? undefined : { step, commit: () => this.#expire(step) };
   }
@@ -92,38 +126,62 @@ export class Waits {
     });
   }
 
-  #startChild(step: Pending): Promise<void> {
+  #startChildren(steps: readonly Pending[]): Promise<void> {
     const { rows } = this.#log;
-    const { workflow, version, input } = step.child as NonNullable<Pending['child']>;
-    return this.#log.commit(step, (tx, stored) => {
-      if (stored.open[step.label] !== undefined) return {};
-      if (isCancelled(step, stored)) return cancelledEnd;
-      const serial = tokenOf(stored, step.label).slice(0, 24);
-      const child = { workflow, id: `${shortened(rows.id, 64)}/${serial}` };
-      const parent = { workflow: rows.workflow, id: rows.id, channel: channelsOf(step)[0] as string };
-      createRun(tx, new RunRows(rows.router, child), input, { serial, version, parent });
-      return { open: [{ ...nameFields(step), startMs: this.#log.nowMs, child }] };
+    return this.#log.commit(null, (tx, stored) => {
+      const open: OpenStep[] = [];
+      for (const step of steps) {
+        if (stored.open[step.label] !== undefined || isCancelled(step, stored)) continue;
+        const { workflow, version, input } = step.child as NonNullable<Pending['child']>;
+        const serial = tokenOf(stored, step.label).slice(0, 24);
+        const child = { workflow, id: `${shortened(rows.id, 64)}/${serial}` };
+        const parent = { workflow: rows.workflow, id: rows.id, channel: channelsOf(step)[0] as string };
+        createRun(tx, new RunRows(rows.router, child), input, { serial, version, parent });
+        open.push({ ...nameFields(step), startMs: this.#log.nowMs, child });
+      }
+      return { open };
     });
   }
 
-  async #receive(step: Pending, number: number, channel: string): Promise<void> {
+  async #endChildren(arrivals: readonly Arrival[]): Promise<void> {
+    const all = await Promise.all(arrivals.map(async (each) => ({ ...each, end: await this.#read(each.number) })));
+    const results = fitting(all, ({ end }) => end.value);
+    const ends = results.map(({ step, end }): [Pending, Ending] => [
+      step,
+      step.cancelled !== undefined && end.error !== undefined ? { ...end, isCancelled: true } : end,
+    ]);
+    const numbers = results.map(({ number }) => number);
+    return this.#log.commit(arrivals[0]?.step ?? null, (tx, stored) => ({
+      ends,
+      ...this.#remove(tx, stored, numbers),
+    }));
+  }
+
+  /** The row is absent only if another worker has appended to the log, which the commit detects. */
+  async #read(number: number): Promise<SignalRow> {
     const { rows, run, consumer } = this.#log;
-    const key = rows.signal(run, number);
-    // It is absent only if another worker has appended a row, which the commit detects.
-    let content = (await consumer.db.get<Ending | undefined>(key)) ?? {};
-    const take = (tx: Transaction, stored: Run, end: Ending): Change => {
-      tx.delete(key);
-      return { end, run: { unread: stored.unread.filter(([each]) => each !== number) } };
-    };
-    if (step.child !== undefined) {
-      const wasCancelled = step.cancelled !== undefined && content.error !== undefined;
-      return this.#log.commit(step, (tx, stored) =>
-        take(tx, stored, wasCancelled ? { ...content, isCancelled: true } : content),
-      );
-    }
+    return (await consumer.db.get<SignalRow | undefined>(rows.signal(run, number))) ?? {};
+  }
+
+  #remove(tx: Transaction, stored: Run, numbers: readonly number[]): Change {
+    for (const number of numbers) tx.delete(this.#log.rows.signal(stored, number));
+    return { run: { unread: stored.unread.filter(([each]) => !numbers.includes(each)) } };
+  }
+
+  async #receive(step: Pending, number: number, channel: string): Promise<void> {
+    const { rows, consumer } = this.#log;
+    let content = await this.#read(number);
+    const take = (tx: Transaction, stored: Run, { isChecked, ...end }: SignalRow): Change => ({
+      end,
+      ...this.#remove(tx, stored, [number]),
+    });
     try {
       if (content.value !== undefined) content = encodeSignal(this.#definition, channel, decodeValue(content.value));
     } catch (error) {
+      if (content.isChecked)
+        throw new Error("A signal fits its sender's schema, but not this worker's. Start a worker that accepts it", {
+          cause: error,
+        });
       // A sender without the definition could not check the schema. Its mistake must neither end the run nor block the channel.
       this.#replay.checkRoom();
       consumer.report(error, rows.id);

@@ -82,7 +82,7 @@ export interface WorkflowContext<Signals = AnySignals, Input = unknown> {
 }
 
 export interface WorkflowOptions<Input = unknown, Output = Input, Signals = AnySignals> {
-  /** Raise it when you add, remove or rename a step that runs have passed. By default 1. */
+  /** Raise it when you add, remove or rename a step that runs have reached. By default 1. */
   version?: number | undefined;
   /** Validates the input. */
   schema?: Schema<Input, Output> | undefined;

@@ -78,7 +78,7 @@ export const workflowBugs: readonly PlantedBug[] = [
     'this.$undos.pop()',
     'this.$undos.shift()',
   ),
-  bug('bug-compensates', 'Any exception makes the run compensate.', 'replay', '$thrown instanceof $type', 'true'),
+  bug('bug-compensates', 'Any exception makes the run compensate.', 'rejections', '$types.some($isInstance)', 'true'),
   bug(
     'sibling-dropped',
     'A run compensates without the step that a dead worker had begun.',
