@@ -60,8 +60,9 @@ const requiring = {
 };
 
 /** Keeps the positions that stack traces need: every source line, and every call. That is a third of a full map. */
-function reducedMap({ code, map: { sources, mappings } }) {
+function reducedMap({ code, map: { sources, mappings } }, published) {
   const lines = code.split('\n');
+  const shifts = published.split('\n').map((text, line) => lines[line].length - text.length);
   const call = /new |await |#?[\w$]*\(/y;
   const reduced = decode(mappings).map((segments, line) =>
     segments
@@ -69,7 +70,7 @@ function reducedMap({ code, map: { sources, mappings } }) {
         call.lastIndex = column;
         return source !== segments[i - 1]?.[1] || sourceLine !== segments[i - 1]?.[2] || call.test(lines[line]);
       })
-      .map((segment) => segment.slice(0, 4)),
+      .map(([column, ...origin]) => [Math.max(0, column - shifts[line]), ...origin.slice(0, 3)]),
   );
   return JSON.stringify({ version: 3, sources, names: [], mappings: encode(reduced) });
 }
@@ -101,8 +102,10 @@ async function bundle(folder, entries, { plugins = [], external }) {
   await build.close();
   mkdirSync(dir, { recursive: true });
   for (const chunk of output.filter(({ type }) => type === 'chunk')) {
-    writeFileSync(path.join(dir, chunk.fileName), chunk.code);
-    if (chunk.map) writeFileSync(path.join(dir, `${chunk.fileName}.map`), reducedMap(chunk));
+    // Only the copy that users step through keeps its indentation. The sources have no tabs, so no string changes.
+    const code = folder === 'esm' ? chunk.code : chunk.code.replaceAll(/^\t+/gm, '');
+    writeFileSync(path.join(dir, chunk.fileName), code);
+    if (chunk.map) writeFileSync(path.join(dir, `${chunk.fileName}.map`), reducedMap(chunk, code));
   }
 }
 
