@@ -35,7 +35,7 @@ function replica(self: string, keys: number, hasForegroundWork = false) {
     clock,
     pacer,
     nowMs: () => clock.ownWallMs,
-    ledger: { locks: free, rangeLocks: free },
+    ledger: { locks: free, rangeLocks: free, heldKeys: { holdOn: () => undefined } },
     outbox: { isUp: () => true },
     topology: {
       self,
