@@ -9,7 +9,7 @@ import { DtpError } from '../wire/errors.ts';
 import { defaultTable, markerLockTimeoutMs, poolExhausted } from './sql-driver.ts';
 import type { BranchGuard, SqlConnection, SqlDriver } from './sql-driver.ts';
 import { SqlParticipant, unpreparedSettingsOf } from './sql-participant.ts';
-import { UnpreparedConnection } from './unprepared.ts';
+import { refuseEnding, UnpreparedConnection } from './unprepared.ts';
 
 export interface MongodbOptions extends RecoveryOptions {
   /** Identifies the replica set in all programs: 1 to 24 letters, digits, hyphens and underscores. */
@@ -172,7 +172,7 @@ class MongoConnection extends UnpreparedConnection implements SqlConnection<Clie
         if (guard === undefined || !(endings.includes(name) || name === Symbol.asyncDispose))
           return value.bind(session);
         return () => {
-          throw guard.refuseEnding(String(name));
+          throw refuseEnding(guard, String(name));
         };
       },
     });

@@ -1,6 +1,7 @@
 /** What `tx.join` returns for SQLite: the driver's own interface, for as long as the branch is open. */
 import { participantError } from '../layers/join/participant.ts';
 import type { BranchGuard } from './sql-driver.ts';
+import { refuseEnding } from './unprepared.ts';
 
 /** What the participant needs of a `better-sqlite3` database or a `DatabaseSync` of `node:sqlite`. */
 export interface SqliteDatabase {
@@ -80,12 +81,12 @@ export class JoinedSqlite<Database extends SqliteDatabase> {
     this.#guard.check();
     refuseIfRolledBack(this.#database, this.#participant);
     if (self === this.#database && (name === 'close' || name === Symbol.dispose))
-      throw this.#guard.refuseEnding('close');
+      throw refuseEnding(this.#guard, 'close');
     const [first] = parameters;
     const isTemplate = Array.isArray(first) && 'raw' in first;
     const text: unknown = isTemplate ? first.join('?') : (name === 'exec' || name === 'prepare') && first;
     const command = typeof text === 'string' ? transactionCommandIn(text) : undefined;
-    if (command !== undefined) throw this.#guard.refuseEnding(command);
+    if (command !== undefined) throw refuseEnding(this.#guard, command);
     const result = method.apply(self, parameters);
     if (name === 'iterate') this.#iterators.push(result as Iterator<unknown>);
     const runsStatements = name === 'prepare' || name === 'transaction' || name === 'createTagStore';

@@ -66,6 +66,11 @@ export class HoldIndex {
     this.#releasedAt = new Float64Array(partitions);
   }
 
+  /** Only a hint, because a partition is not loaded until it is asked about. */
+  get seemsEmpty(): boolean {
+    return this.#all.size === 0;
+  }
+
   /** A row has a new version, or with version 0 none. */
   changed(partition: number, row: Key, version: Version, value: Value): void {
     const before = this.#byRow.get(row).find(({ vote }) => vote === null);

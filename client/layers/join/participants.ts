@@ -164,8 +164,13 @@ export class Participants {
     const listed = (await records.list()).find((record) => record.branch === branch);
     const record = holdsKeys(listed) ? await this.#db.get<BranchRecord | undefined>(records.keyOf(branch)) : listed;
     if (holdsKeys(record) && (await records.releaseByHand(branch, decision, record)) !== undefined) return;
-    if (record === undefined && decision === 'rollback') await records.releaseByHand(branch, decision, undefined);
-    const problem = `branch ${branch} holds no keys, so there is nothing to decide.`;
+    const isCleared =
+      record === undefined &&
+      decision === 'rollback' &&
+      (await records.releaseByHand(branch, decision, undefined)) !== undefined;
+    const problem = isCleared
+      ? `branch ${branch} has no record. Any keys that a loss of data left held by it are free now.`
+      : `branch ${branch} is not deciding.`;
     throw participantError('change-refused', name, problem, 'Run dtp participants to see its state.');
   }
 

@@ -59,7 +59,9 @@ export class HeldCommits {
 
   /** Returns false if no hold is in the way. Otherwise the commit runs again later, or has been refused. */
   wait(commit: PendingCommit): boolean {
-    const found = isReleasing(commit) ? undefined : this.#inTheWayOf(commit);
+    // The votes enforce holds. Waiting here only avoids their refusal.
+    if (this.#options.ledger.heldKeys.seemsEmpty || isReleasing(commit)) return false;
+    const found = this.#inTheWayOf(commit);
     if (found === undefined) return false;
     const { ledger, nowMs, during } = this.#options;
     const [hold, key] = found;

@@ -101,6 +101,7 @@ const ofLists: readonly Run[] = [
   run('two/phantom', { crashes: 1 }),
   ...['held', 'heldRead', 'heldSkew', 'holds'].flatMap((conflict) => [
     run(`two/${conflict}`), run(`three/${conflict}`, { delays: 3 }), run(`remote/${conflict}`, { crashes: 1 }),
+    run(`three/${conflict}/first`, { delays: 3 }),
   ]),
   run('two/glance', { crashes: 1 }),
   run('three/glance'),
