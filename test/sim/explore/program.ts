@@ -127,7 +127,7 @@ export const ofEndorsements: readonly Run[] = [
     run(`three/glance/${partner}`, { recoveries: 1, delays: 1, promptDisk: true }),
     run(`lost/race/${partner}`, { crashes: 1, delays: 2, promptDisk: true }),
     run(`lost/early/${partner}`, { crashes: 1, recoveries: 1, delays: 1, promptDisk: true }),
-    run(`remove/early/${partner}`),
+    run(`remove/early/${partner}`, { delays: 3 }),
     ...['replace/early', 'leave/early', 'add/late'].flatMap((scope) => [
       run(`${scope}/${partner}`, { crashes: 1, delays: 0, promptDisk: true }),
       run(`${scope}/${partner}`, { recoveries: 1, delays: 0, promptDisk: true }),
