@@ -17,10 +17,13 @@ const showsAbsence = (error: unknown): boolean =>
 
 /** Call with a path that this process has open, or has a file open in: the system then gives its inode to no other file. */
 export function watchPlace(path: string): () => boolean {
-  const { dev, ino } = fs.statSync(path, { bigint: true });
+  const first = fs.statSync(path);
+  // The check follows every flush, and is cheaper without bigints. Some file systems need all 64 bits.
+  const options = { bigint: !Number.isSafeInteger(first.ino) || !Number.isSafeInteger(first.dev) };
+  const { dev, ino } = fs.statSync(path, options);
   return () => {
     try {
-      const now = fs.statSync(path, { bigint: true });
+      const now = fs.statSync(path, options);
       return now.ino === ino && now.dev === dev;
     } catch (error) {
       return !showsAbsence(error);

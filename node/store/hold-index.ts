@@ -51,6 +51,7 @@ class Holds<Name> {
 export class HoldIndex {
   readonly #stored: StoredHolds;
   readonly #isLoaded: Uint8Array;
+  #loadedCount = 0;
   readonly #releasedAt: Float64Array;
   readonly #all = new Set<Hold>();
   readonly #byRow = new Holds<Key>();
@@ -81,6 +82,7 @@ export class HoldIndex {
 
   /** Rows may have entered or left the table without `changed`. */
   reload(partition: number): void {
+    if (this.#isLoaded[partition] === 1) this.#loadedCount--;
     this.#isLoaded[partition] = 0;
   }
 
@@ -105,7 +107,8 @@ export class HoldIndex {
 
   /** The holds that will change one of these keys. */
   writersOf(keys: readonly Key[], partitionOf: (key: Key) => number): readonly Hold[] {
-    for (const key of keys) this.#load(partitionOf(key));
+    // Every get passes here, and finding a key's partition takes a hash.
+    if (this.#loadedCount < this.#isLoaded.length) for (const key of keys) this.#load(partitionOf(key));
     return this.#all.size === 0 ? none : keys.flatMap((key) => this.#written.get(key));
   }
 
@@ -155,6 +158,7 @@ export class HoldIndex {
   #load(partition: number): void {
     if (this.#isLoaded[partition] !== 0) return;
     this.#isLoaded[partition] = 1;
+    this.#loadedCount++;
     for (const hold of this.#all)
       if (hold.partition === partition && hold.vote === null && !this.#stored.has(hold.row)) this.#remove(hold);
     for (const row of this.#stored.rows(partition)) this.changed(partition, ...row);

@@ -50,9 +50,11 @@ export function fieldsOf<M extends Message>(message: M): Fields<M> {
   return new Reader(message) as Fields<M>;
 }
 
+const noNames = Object.freeze({});
+
 /** The map of named extensions that may follow a message's fields, from protocol version 2 on. It is not validated. */
 export function namesOf(message: Message): Readonly<Record<string, unknown>> {
-  return (message[fieldNames[message[0]].length + 1] ?? {}) as Record<string, unknown>;
+  return (message[fieldNames[message[0]].length + 1] ?? noNames) as Record<string, unknown>;
 }
 
 export function addNames<M extends Message>(message: M, names: Readonly<Record<string, unknown>>): M {
