@@ -80,6 +80,9 @@ interface TypeormParts {
   createQueryRunner(): { connect(): Promise<OrmConnection>; release(): unknown };
 }
 
+/** TypeORM names savepoints by their depth, so the runners of one connection must share it, or roll back to each other's. */
+const typeormDepths = new WeakMap<JoinedSql, number>();
+
 /** @example const manager = await typeormOn(await tx.join(billing), dataSource); */
 export async function typeormOn<Manager>(
   sql: JoinedSql,
@@ -99,8 +102,11 @@ export async function typeormOn<Manager>(
     driverPool: driver.master ?? driver.pool,
     borrow,
   });
-  const state = { databaseConnection, isTransactionActive: true, transactionDepth: 1 };
-  return Object.assign(dataSource.createQueryRunner(), state).manager;
+  const runner = Object.assign(dataSource.createQueryRunner(), { databaseConnection, isTransactionActive: true });
+  return Object.defineProperty(runner, 'transactionDepth', {
+    get: () => typeormDepths.get(sql) ?? 1,
+    set: (depth: number) => void typeormDepths.set(sql, depth),
+  }).manager;
 }
 
 /** The joined connection refuses both statements, and says what to do instead. */

@@ -26,6 +26,11 @@ class JoinedClient {
     this.#savepoints = new Savepoints({
       isolation,
       send: (text) => client.query(text),
+      // A savepoint that stayed would keep an entry in the server's lock table, which all sessions share.
+      async rollBack(savepoint) {
+        const results: unknown = await client.query(`ROLLBACK TO ${savepoint}; RELEASE ${savepoint}`);
+        return (results as [pg.QueryResult])[0];
+      },
       refuse: (...args) => guard.refuse(...args),
     });
     guard.checkEnd = () => this.#savepoints.checkClosed();

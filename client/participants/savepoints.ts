@@ -10,6 +10,8 @@ export interface SavepointHost<Result> {
   /** Of the enclosing transaction, if it is known. */
   readonly isolation: string | undefined;
   send(text: string): Promise<Result>;
+  /** For a server on which `ROLLBACK TO` is not enough. */
+  rollBack?(savepoint: string): Promise<Result>;
   /** Returns the error to throw, and makes the enclosing transaction fail. */
   refuse(problem: string, advice: string, cause?: unknown): Error;
 }
@@ -64,7 +66,7 @@ export class Savepoints<Result> {
         throw error;
       });
     }
-    if (!this.#isInterleaved) return host.send(`ROLLBACK TO ${savepoint}`);
+    if (!this.#isInterleaved) return host.rollBack?.(savepoint) ?? host.send(`ROLLBACK TO ${savepoint}`);
     const problem = 'one of several concurrent nested transactions rolled back, which would undo work of the others.';
     throw host.refuse(problem, 'Run them one after another.');
   }

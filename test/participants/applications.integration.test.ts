@@ -121,6 +121,14 @@ describe.each(cases)('%s on %s %j', (name, dialect, options) => {
     expect(await idsIn(dialect)).toEqual(['a', 'c']);
   });
 
+  it('nests through a second object on the same connection', async () => {
+    await run(orm.participant, async (sql) => {
+      const work = (inner) => orm.insert(inner, 'a').then(async () => orm.nest(await orm.on(sql), fail));
+      await expect(orm.nest(await orm.on(sql), work)).rejects.toThrow(/on purpose|Concurrent nested/);
+    });
+    expect(await idsIn(dialect)).toEqual([]);
+  });
+
   it('converts values as on its pool, and warns once when the function uses that pool', async () => {
     const columns = "9007199254740993 AS big, DATE '2024-02-29' AS date, TIMESTAMP '2024-02-29 12:00:00' AS time";
     await orm.insert(orm.outside, 'a');
@@ -154,6 +162,13 @@ describe.each(modes)('nested transactions on %s %j', (dialect, options) => {
     expect(await idsIn(dialect)).toEqual([]);
   });
 });
+
+it('keeps no locks of nested transactions that rolled back', () =>
+  run(target('postgres').participant, async (sql) => {
+    for (const id of 'abc') for (const text of ['BEGIN', insert(id), 'ROLLBACK']) await sql.query(text);
+    const locks = await sql.query("SELECT FROM pg_locks WHERE locktype = 'transactionid' AND pid = pg_backend_pid()");
+    expect(locks.rowCount).toBe(1);
+  }));
 
 it('names mistakes in the set-up of an ORM', async () => {
   const { participant, pool, login } = target('postgres');
