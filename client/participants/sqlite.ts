@@ -183,13 +183,12 @@ class SqliteConnection<Database extends SqliteDatabase>
     if (typeof found === 'string') return `sqlite/${found.slice(identityPrefix.length)}`;
     const random = `'${identityPrefix}' || lower(hex(randomblob(8)))`;
     await this.#write(`INSERT INTO ${this.#table} SELECT ${random} WHERE NOT EXISTS (${select})`);
-    await this.commit();
     return this.setUp();
   }
 
   begin(branch: string, lockTimeoutMs: number): Promise<void> {
     this.#lockTimeoutMs = lockTimeoutMs;
-    return this.#write(`INSERT INTO ${this.#table} VALUES (${literal(branch)})`);
+    return this.#whenUnlocked(() => this.#beginWith(`INSERT INTO ${this.#table} VALUES (${literal(branch)})`));
   }
 
   handle(guard: BranchGuard): Database {
@@ -210,14 +209,12 @@ class SqliteConnection<Database extends SqliteDatabase>
   /** The write lock proves that the branch has ended. The write flushes a commit whose process died before its own flush. */
   async hasCommitted(branch: string): Promise<boolean> {
     await this.#write(`INSERT INTO ${this.#table} VALUES ('flush'); DELETE FROM ${this.#table} WHERE branch = 'flush'`);
-    const marker = valueOf(this.#database, `SELECT 1 FROM ${this.#table} WHERE branch = ${literal(branch)}`);
-    await this.commit();
-    return marker !== undefined;
+    const select = `SELECT 1 FROM ${this.#table} WHERE branch = ${literal(branch)}`;
+    return this.#whenUnlocked(() => valueOf(this.#database, select) !== undefined);
   }
 
   async deleteMarkers(branches: readonly string[]): Promise<void> {
     await this.#write(`DELETE FROM ${this.#table} WHERE branch IN (${branches.map(literal).join()})`);
-    await this.commit();
   }
 
   release(): void {
@@ -231,17 +228,24 @@ class SqliteConnection<Database extends SqliteDatabase>
     this.#giveBack = null;
   }
 
-  /** Begins a durable transaction with this statement. SQLite refuses to change `synchronous` inside it. */
+  /** It does not yield while it has the write lock, unless readers delay the commit. A write of the application would fail then. */
   async #write(statement: string): Promise<void> {
+    let hasBegun = false;
     await this.#whenUnlocked(() => {
-      const mode = valueOf(this.#database, 'PRAGMA journal_mode');
-      if (mode === 'off' || mode === 'memory')
-        throw participantError('not-supported', this.#name, `journal_mode ${mode} cannot survive a crash.`, 'Use WAL.');
-      // With a rollback journal, FULL does not flush the deletion of the journal, which is the commit.
-      const level = mode === 'wal' ? 'FULL' : 'EXTRA';
-      this.#database.exec(`PRAGMA synchronous = ${level}; PRAGMA fullfsync = ON; BEGIN IMMEDIATE`);
+      if (!hasBegun) this.#beginWith(statement);
+      hasBegun = true;
+      this.#database.exec('COMMIT');
     });
-    this.#database.exec(statement);
+  }
+
+  /** Begins a durable transaction with this statement. SQLite refuses to change `synchronous` inside it. */
+  #beginWith(statement: string): void {
+    const mode = valueOf(this.#database, 'PRAGMA journal_mode');
+    if (mode === 'off' || mode === 'memory')
+      throw participantError('not-supported', this.#name, `journal_mode ${mode} cannot survive a crash.`, 'Use WAL.');
+    // With a rollback journal, FULL does not flush the deletion of the journal, which is the commit.
+    const level = mode === 'wal' ? 'FULL' : 'EXTRA';
+    this.#database.exec(`PRAGMA synchronous = ${level}; PRAGMA fullfsync = ON; BEGIN IMMEDIATE; ${statement}`);
   }
 
   async #whenUnlocked<T>(work: () => T): Promise<T> {

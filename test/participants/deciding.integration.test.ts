@@ -120,7 +120,7 @@ describe.each(['better-sqlite3', ...(isBuiltin('node:sqlite') ? ['node:sqlite'] 
       (await db.get('n')) ?? 0,
       database.prepare('SELECT n FROM t').all().length,
     ];
-    return { database, run, counts };
+    return { database, shop, run, counts };
   }
 
   it('conforms', async () => expect(await conformance({ kind: 'sqlite', driver, file: newFile() })).toHaveLength(2));
@@ -159,6 +159,14 @@ describe.each(['better-sqlite3', ...(isBuiltin('node:sqlite') ? ['node:sqlite'] 
     });
     expect(() => statement.run()).toThrow('after its transaction had ended');
     expect(await counts()).toEqual([1, 1]);
+  });
+
+  it('deletes markers without locking out the application', async () => {
+    const { database, shop } = await setUp();
+    database.exec('PRAGMA busy_timeout = 0');
+    const forgetting = shop.forget(['gone']);
+    for (let n = 0; n < 100; n++) await Promise.resolve(database.exec(`INSERT INTO t VALUES (${n})`));
+    await expect(forgetting).resolves.toBeUndefined();
   });
 
   it('refuses a database in memory, and a path', () => {
