@@ -32,6 +32,7 @@ import type { Transaction, TransactionParts } from './transaction.ts';
 import { joinedAttempts, TurnRequest } from './turn.ts';
 import { attemptWasAbandoned, boundCrossed, functionHasEnded, selfConflict, tooManyConflicts, wrongOperand } from './run-errors.ts';
 import { DtpError } from '../wire/errors.ts';
+import { messageOf } from '../wire/message-of.ts';
 import { levelOfHolds } from '../wire/placement/hold-range.ts';
 import { fieldsOf, namesOf } from '../wire/messages/fields.ts';
 import { AbortReason, Tag, type Aborted } from '../wire/messages/messages.ts';
@@ -84,6 +85,8 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
   #contendedKey: Key | undefined;
   /** What a node said about the hold on that key. */
   #held: unknown;
+  /** The error that ended the previous attempt, if the cluster did not. */
+  #retryCause: unknown;
   /** Null until the first abort. */
   #streak: ConflictStreak | null = null;
   /** Whether the function, in its last run, has given a promise, and not its result at once. */
@@ -123,7 +126,8 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
   }
 
   protected details(): Record<string, unknown> {
-    const transaction = this.#attempts === 0 ? undefined : this.#transaction.name;
+    // The ID of a hold would make dtp explain report a commit, whatever the deciding database did.
+    const transaction = this.#attempts === 0 || this.#hooks?.holding?.decide !== undefined ? undefined : this.#transaction.name;
     return {
       attempts: this.#attempts, ...(this.#contendedKey !== undefined && { key: this.#contendedKey }),
       ...(transaction !== undefined && { transaction }),
@@ -159,6 +163,11 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
   retryAttempt(cause: unknown): void {
     this.#endAttempt(attemptWasAbandoned);
     this.#giveUpReservation();
+    this.#retryAfter(cause);
+  }
+
+  #retryAfter(cause: unknown): void {
+    this.#retryCause = cause;
     this.#tryAgain(AbortReason.conflict, null, { cause });
   }
 
@@ -194,6 +203,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
 
   protected override get remark(): string {
     if (typeof this.#held === 'string') return ` It waited because ${this.#held}.`;
+    if (this.#retryCause !== undefined) return ` It was tried ${this.#attempts} times, and the last failure was: ${messageOf(this.#retryCause)}`;
     if (this.#contendedKey === undefined) return '';
     return ` It was tried ${this.#attempts} times, and the last conflict was on ${inspect(this.#contendedKey)}.`;
   }
@@ -362,7 +372,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
     this.#phase = phase;
     void this.#caller.runInAsyncScope(decide).then((outcome) => {
       if (this.#phase !== phase) return;
-      if (outcome.kind === 'retry') return this.#tryAgain(AbortReason.conflict, null, { cause: outcome.cause });
+      if (outcome.kind === 'retry') return this.#retryAfter(outcome.cause);
       if (outcome.kind !== 'committed') return this.#conclude(outcome, () => this.fail(outcome.error));
       if (outcome.version !== undefined) this.#footprint.learnWritten(outcome.version);
       // The release has written another value to the record.
@@ -380,6 +390,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
     const phase = this.#phase;
     this.#reservation = reservation;
     this.#contendedKey = this.#footprint.nameOf(key);
+    this.#retryCause = undefined;
     this.#held = namesOf(answer)['held'];
     if (this.#hooks !== null) this.#hooks.metHold = this.#held !== undefined;
     (this.#streak ??= new ConflictStreak()).abortedAt(key);

@@ -80,6 +80,24 @@ describe('a deciding participant', () => {
       expect(await db.count({ startsWith: [[featureMark, 'hold']] })).toBe(0);
     }));
 
+  it('names the cause of its retries at the deadline, and never the ID of its hold', () =>
+    inCluster(async ({ db, cluster, sleep }) => {
+      const billing = cluster.database('billing').participant(db, unprepared);
+      const retried = db.transaction((tx) => tx.attempt().retry(new Error('database is locked')), briefly);
+      await expect(retried).rejects.toThrow('the last failure was: database is locked');
+      const begin = billing.begin.bind(billing);
+      billing.begin = async (...args) =>
+        Object.assign(await begin(...args), { finish: () => sleep(2_000).then(() => 'rollback') });
+      const error = await db
+        .transaction((tx) => tx.join(billing).then(() => tx.add('n', 1)), briefly)
+        .catch((thrown) => thrown);
+      expect([error.code, error.details.transaction, await db.get('n')]).toEqual([
+        'outcome-unknown',
+        undefined,
+        undefined,
+      ]);
+    }));
+
   it('does not report a rollback because recovery has deleted the marker', () =>
     inCluster(async ({ db, cluster, sleep }) => {
       const [database, client] = [cluster.database('billing'), await cluster.connect()];
