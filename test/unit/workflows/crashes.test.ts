@@ -19,8 +19,9 @@ it('commits a transaction step once, although its first worker wakes up while th
       await wf.transaction('pay', async (tx) => {
         tx.add('paid', 1);
         // The first attempt commits after the second worker has loaded the log.
-        if (++calls === 1) cluster.pause('c2', 2_500);
-        await sleep(calls === 2 ? 3_000 : 1);
+        if (++calls > 1) return until(() => db.has('paid'));
+        cluster.pause('c2', 2_000);
+        await sleep(4_000);
       });
     });
     await start(paying);
@@ -91,6 +92,22 @@ it.each([
     expect([await result(), await db.get('paid'), billing.get('paid')]).toEqual([completed([1, 1]), 1, 1]);
   }),
 );
+
+it('waits for a joined database that goes down between the decision and its commit', () =>
+  withRun(async ({ db, cluster, launch, result, sleep }) => {
+    const billing = cluster.database('billing');
+    const participant = billing.participant(db);
+    billing.once('before', 'commit', () => billing.crash());
+    await launch(
+      workflow('w', async (wf) => {
+        await wf.transaction('pay', async (tx) => (await tx.join(participant)).add('paid', 1));
+        return wf.step('look', () => billing.get('paid'));
+      }),
+    );
+    await sleep(1_000);
+    billing.restart();
+    expect(await result()).toEqual(completed(1));
+  }));
 
 it('continues after both kinds of restore, and repeats later steps with the same ids', async () => {
   const calls: string[] = [];

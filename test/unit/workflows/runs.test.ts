@@ -20,7 +20,10 @@ it('gives all, race and any the same results on replay', () =>
       workflow('w', async (wf) => {
         const after = (ms: number) => wf.step('s', () => sleep(ms).then(() => ms));
         const failing = (ms: number) => wf.step('f', () => sleep(ms).then(raise(new PermanentError(`${ms}`))));
+        const pair = [wf.step('a', () => sleep(50).then(() => 'a')), wf.step('b', () => 'b')];
+        const [first] = await Promise.all([Promise.race(pair), ...pair]);
         seen.push([
+          first,
           await Promise.race([
             after(300),
             after(100)
@@ -34,7 +37,7 @@ it('gives all, race and any the same results on replay', () =>
       }),
     );
     await result();
-    expect(seen).toEqual(upTo(2).map(() => [100, 200, 'f#3']));
+    expect(seen).toEqual(upTo(2).map(() => ['b', 100, 200, 'f#3']));
   }));
 
 it('lets a signal or a timer win against a running step, which still ends once', () =>
