@@ -149,9 +149,11 @@ export class Reading<L extends Located> implements Exchange {
 
   /** A transaction reads from one replica, because its commit validates what it has read. */
   #peerFor({ key, partition }: L, avoid: Peer | null): Peer | null {
+    const router = this.#router;
+    if (this.#tag === Tag.get) return router.replicaFor(partition, avoid);
     // A contended key would be stale at any other replica.
-    if (this.#tag !== Tag.get && avoid === null && this.#router.affinity.has(key)) return this.#router.leaderFor(partition);
-    return this.#tag === Tag.get ? this.#router.replicaFor(partition, avoid) : this.#router.nearestFor(partition, avoid);
+    const isContended = router.affinity.size > 0 && router.affinity.of(key, router.nowMs()) !== undefined;
+    return isContended && avoid === null ? router.leaderFor(partition) : router.nearestFor(partition, avoid);
   }
 
   /** Keeps the keys that go to this node, returns the others. */
@@ -159,7 +161,8 @@ export class Reading<L extends Located> implements Exchange {
     if (this.#items.length === 1) return [];
     const here: L[] = [];
     const others: L[] = [];
-    for (const item of this.#items) (this.#peerFor(item, avoid) === peer ? here : others).push(item);
+    // The first key chose the node, and stays even if its route has changed since.
+    for (const item of this.#items) (here.length === 0 || this.#peerFor(item, avoid) === peer ? here : others).push(item);
     this.#items = here;
     return others;
   }

@@ -2,7 +2,9 @@
 import { describe, expect, it } from 'vitest';
 import { diagnose } from '../../client/diagnosis/diagnose.ts';
 import type { Database } from '../../client/index.ts';
+import { encodeKey } from '../../client/keys/keys.ts';
 import { routerOf } from '../../client/router-of.ts';
+import { leadTtlMs } from '../../client/wire/placement/key-affinity.ts';
 import { simulate, type Simulation, type TestCluster } from '../../node/testing/index.ts';
 
 const regions = [
@@ -45,6 +47,21 @@ describe('in three sites', () => {
           expect(ratio).toBeLessThan(1.25);
         }
       }
+    });
+  });
+
+  it('reads return to the nearest replica when a key is no longer contended', async () => {
+    await simulate({ distances: regions }, async ({ cluster, sleep, now }) => {
+      const far = await cluster.connect({ near: 'n3' });
+      await sleep(3_000);
+      const router = routerOf(far);
+      const readMs = (key: string, contendedAgoMs: number): Promise<number> => {
+        router.affinity.learn([encodeKey(key)], 0, router.nowMs() - contendedAgoMs);
+        const beganMs = now();
+        return far.transaction((tx) => tx.get(key).then(() => now() - beganMs));
+      };
+      expect(await readMs('recent', 0)).toBeGreaterThan(65);
+      expect(await readMs('earlier', leadTtlMs + 1)).toBeLessThan(12);
     });
   });
 

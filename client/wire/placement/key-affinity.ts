@@ -52,11 +52,6 @@ export class KeyAffinity {
     }
   }
 
-  /** Whether a partition leads the key. An expired entry counts until `of` or `least` removes it. */
-  has(key: Key): boolean {
-    return this.#leads.has(key);
-  }
-
   /** The partition that leads the key, if one does. */
   of(key: Key, nowMs: number): number | undefined {
     return this.#leads.size === 0 ? undefined : this.#current(key, nowMs)?.partition;
