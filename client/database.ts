@@ -2,7 +2,7 @@
 import { placeHere } from './failure.ts';
 import type { Key } from './keys/keys.ts';
 import {
-  settingsOf, type ConnectOptions, type OperationOptions, type ReadOptions, type TransactionOptions, type WriteOptions,
+  refuseUnknown, settingsOf, type ConnectOptions, type OperationOptions, type ReadOptions, type TransactionOptions, type WriteOptions,
 } from './options.ts';
 import { environmentOf, withNodes } from './connection/connect-defaults.ts';
 import { Numbers } from './transaction/numbers.ts';
@@ -56,7 +56,7 @@ import { deleteFound } from './layers/indexes/delete-found.ts';
 import { isIndexed } from './layers/indexes/maintenance.ts';
 import { reindex, type AnySpace, type Reindexed, type ReindexOptions } from './layers/indexes/reindex.ts';
 import { present } from './ranges/instant.ts';
-import { getLocally, getOneLocally, hasStaleMs, staleMsOf } from './ranges/local-get.ts';
+import { getLocally, getOneLocally, hasStaleMs, readOptionNames, staleMsOf } from './ranges/local-get.ts';
 import { hasKey } from './ranges/point-read.ts';
 
 /**
@@ -164,6 +164,7 @@ export class Database extends Administration {
   /** Whether the key exists. The value is not transferred. */
   async has(key: Key, options?: ReadOptions): Promise<boolean> {
     if (!hasStaleMs(options)) return hasKey(this.#router, key, present, options);
+    refuseUnknown(options, readOptionNames, 'the options of the operation');
     const { staleMs, ...others } = options;
     return hasKey(this.#router, key, { ...present, staleMs: staleMsOf(this.#router, { staleMs }) }, others);
   }

@@ -29,8 +29,10 @@ export function staleMsOf({ view }: Router, { staleMs }: ReadOptions): number | 
   return staleMs === 0 || Math.min(view.replicationFactor, view.members.length) === 1 ? undefined : staleMs;
 }
 
+/** Also true for another spelling, because the error of an ordinary read would not list `staleMs` among the options. */
 export function hasStaleMs(options: unknown): options is ReadOptions {
-  return typeof options === 'object' && options !== null && 'staleMs' in options;
+  if (typeof options !== 'object' || options === null) return false;
+  return 'staleMs' in options || Object.keys(options).some((name) => /stale/i.test(name));
 }
 
 /** Tries the nearest replicas once, and then gives the remaining time to `fromMajority`. */

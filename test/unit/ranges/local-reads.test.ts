@@ -170,6 +170,8 @@ it('an embedded database gives current data, and invalid uses are refused', asyn
       await expect(db.get('key', { staleMs })).rejects.toMatchObject(refused);
       await expect(db.count([], { staleMs })).rejects.toMatchObject(refused);
     }
+    await expect(db.get('key', { stale: 5 } as never)).rejects.toMatchObject(refused);
+    await expect(db.has('key', { maxStaleness: 5 } as never)).rejects.toMatchObject(refused);
     await expect(db.count([], { ...options, at })).rejects.toMatchObject(refused);
     await expect(db.transaction(() => {}, options as never)).rejects.toMatchObject(refused);
     await expect(db.transaction((tx) => tx.list([], options as never).toArray())).rejects.toMatchObject(refused);
