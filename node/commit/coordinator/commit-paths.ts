@@ -11,7 +11,7 @@ import { allVotes, mayEndorse, type CommitPath, type Coordination } from './coor
 import { VoteTimes } from './vote-times.ts';
 
 /** The least gain for which the fast path is left. */
-const gainMin = { ms: 0.1, share: 0.05 } as const;
+const gainMin = { ms: 0.05, share: 0.05 } as const;
 const majorityOfVotes: CommitPath = { waitsForAll: false, partner: null };
 
 export class CommitPaths {
