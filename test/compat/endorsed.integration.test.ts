@@ -13,7 +13,7 @@ const makeCluster = useClusters();
 async function moveAway(node: TestNode, delayMs: number): Promise<void> {
   const [hidden] = (await freePorts(1)) as [number];
   node.listen = `127.0.0.1:${hidden}`;
-  onTestFinished(await openDelayedLink(Number(new URL(node.url).port), hidden, delayMs));
+  onTestFinished(await openDelayedLink(Number(new URL(node.url).port), hidden, () => delayMs));
 }
 
 async function countersOf(db: Database): Promise<Record<'slowCommits' | 'endorsedCommits', number>> {
