@@ -39,7 +39,9 @@ async function simulated({ distances }: Options): Promise<object[]> {
 
 async function real({ distances = layouts.regions, calls }: Options): Promise<object> {
   requireAvailable(etcd.missing(), process.platform === 'linux' ? null : 'Delays between real nodes need Linux.');
+  say('starting and warming up dtp-cluster ...');
   const ours = await measureReal(startNodes, distances, calls);
+  say('starting and warming up etcd ...');
   const theirs = await measureReal(startEtcd, distances, calls);
   const rows = ours.map(({ fault, client, setMs, getMs }, i) => [
     `${fault}, ${client}`,

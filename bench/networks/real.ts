@@ -6,6 +6,7 @@ import { LocalCluster } from '../cluster.ts';
 import { openDelayedLink } from '../delayed-link.ts';
 import { freePorts } from '../free-ports.ts';
 import { median } from '../report/spread.ts';
+import { say } from '../report/table.ts';
 import { Stage } from '../runner/stage.ts';
 import { EtcdSession } from '../targets/etcd-session.ts';
 import { findProgram, Servers, untilServes } from '../targets/servers.ts';
@@ -27,7 +28,7 @@ const adaptMs = 2_000;
 
 export const startNodes: Start = async (stage, links) => {
   const cluster = stage.own(await LocalCluster.start({ delayTo: links.delayTo }));
-  // Compiles the code of single commits on each node, before the delays make that slow.
+  // Compiles the code of single commits, before the delays make that slow.
   const warm = await connect({ nodes: cluster.urls });
   await timesOf(
     { put: (key, value) => warm.set(key, value), get: (key) => warm.get<Uint8Array>(key) },
@@ -115,6 +116,8 @@ export async function measureReal(start: Start, layout: Layout, calls: number): 
   await using stage = new Stage();
   const links = new SiteLinks(layout);
   const connectAt = await start(stage, links);
+  // Members reconnect while they stop, and the origin of a connection cannot be looked up in a process that has ended.
+  stage.atEnd(() => (links.pids = []));
   const ways = new Map<string, Store[]>();
   for (const [site, client] of clients.entries()) {
     links.client = client;
@@ -122,8 +125,12 @@ export async function measureReal(start: Start, layout: Layout, calls: number): 
     for (const store of stores) await timesOf(store, client, 2);
     ways.set(client, stores);
   }
+  // Only now does each node coordinate for its own site, and learn how long the votes of the others take.
+  await sleep(adaptMs);
+  await Promise.all([...ways.values()].flat().map((store, i) => timesOf(store, `sites/${i}`, 20)));
   const rows: RealRow[] = [];
   for (const fault of [{}, { link: 'n1' }, { link: 'n2' }]) {
+    say(`  ${describeFault(fault)} ...`);
     links.fault = fault;
     await sleep(adaptMs);
     for (const [client, stores] of ways) {
