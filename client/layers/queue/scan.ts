@@ -2,11 +2,12 @@
 import type { Key } from '../../keys/keys.ts';
 import type { Row } from '../../ranges/rows.ts';
 import type { Conditions } from '../../ranges/selector.ts';
+import { routerOf } from '../../router-of.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
 import type { Envelope } from './rows.ts';
 
-const pageRowsMax = 400;
+const pageRowsMax = 200;
 const pageBytesMax = 1_024 * 1_024;
 
 /** Each page is read at its own time. The pages grow, so that a caller that needs few messages reads few. */
@@ -15,6 +16,8 @@ export async function* pagesOf(
   selector: Conditions<Key>,
   reverse = false,
 ): AsyncGenerator<Row<Envelope>[]> {
+  // An embedded node answers within the caller's turn. A purge would apply a commit, read a page and prepare the next commit in one.
+  const nextTurn = (): Promise<void> => new Promise((resolve) => routerOf(db).environment.defer(resolve));
   for (let rest = selector, limit = 25; ; limit = Math.min(pageRowsMax, 2 * limit)) {
     const page: Row<Envelope>[] = [];
     let bytes = 0;
@@ -23,9 +26,11 @@ export async function* pagesOf(
       bytes += row.value?.body?.length ?? 0;
       if (bytes >= pageBytesMax) break;
     }
+    await nextTurn();
     if (page.length > 0) yield page;
     if (page.length < limit && bytes < pageBytesMax) return;
     rest = { ...selector, [reverse ? 'end' : 'after']: page.at(-1)?.key };
+    await nextTurn();
   }
 }
 
