@@ -24,6 +24,8 @@ interface Pending {
 const batchSizeMax = 256;
 /** With two, one batch is prepared while the other is flushed. Jobs that end meanwhile join the next batch. */
 const batchesInFlightMax = 2;
+/** A job with an ordering key also moves the next message, and can conflict with that key's producers. */
+const orderedBatch = { sizeMax: 32, bodyBytesMax: 16_384, maxAttempts: 2 } as const;
 /**
  * Repeating the commit is cheaper than repeating the handler, but writes that can never commit must fail the job. Rounds in which the
  * cluster does not answer are not counted.
@@ -35,6 +37,7 @@ export class Completions {
   readonly #isCurrent: (claim: Claim) => boolean;
   readonly #abandoned = new WeakSet<Claim>();
   readonly #pending: Pending[] = [];
+  readonly #pendingOrdered: Pending[] = [];
   /** Each batch starts the next one, so otherwise all of them would join the trace of the job that started the first. */
   readonly #flushAsWorker = AsyncResource.bind(() => this.#flush());
   #batchesInFlight = 0;
@@ -51,9 +54,11 @@ export class Completions {
 
   /** Jobs without writes that end at about the same time share a transaction. */
   withoutEffects(claim: Claim): Promise<void> {
-    if (claim.envelope.orderBy !== undefined) return this.withEffects([claim], noEffects);
-    if (this.#pending.length === 0) this.#consumer.router.environment.defer(this.#flushAsWorker);
-    return new Promise((resolve) => void this.#pending.push({ claim, resolve }));
+    const { orderBy, body } = claim.envelope;
+    if (orderBy !== undefined && body.length > orderedBatch.bodyBytesMax) return this.withEffects([claim], noEffects);
+    const pending = orderBy === undefined ? this.#pending : this.#pendingOrdered;
+    if (pending.length === 0) this.#consumer.router.environment.defer(this.#flushAsWorker);
+    return new Promise((resolve) => void pending.push({ claim, resolve }));
   }
 
   async withEffects<R>(
@@ -144,31 +149,40 @@ export class Completions {
   }
 
   #flush(): void {
-    while (this.#pending.length > 0 && this.#batchesInFlight < batchesInFlightMax)
-      void this.#commitTogether(this.#pending.splice(0, batchSizeMax));
+    while (this.#pending.length > 0 && this.#batchesInFlight < batchesInFlightMax) {
+      this.#batchesInFlight++;
+      void this.#commitTogether(this.#pending.splice(0, batchSizeMax)).then(() => {
+        this.#batchesInFlight--;
+        this.#flush();
+      });
+    }
+    // These wait for no other batch, because the next job of each key waits for them.
+    while (this.#pendingOrdered.length > 1) {
+      const { sizeMax, maxAttempts } = orderedBatch;
+      void this.#commitTogether(this.#pendingOrdered.splice(0, sizeMax), { maxAttempts });
+    }
+    for (const { claim, resolve } of this.#pendingOrdered.splice(0)) resolve(this.withEffects([claim], noEffects));
   }
 
-  async #commitTogether(batch: readonly Pending[]): Promise<void> {
+  /** If the transaction fails, each job is completed by itself. Never rejects. */
+  async #commitTogether(batch: readonly Pending[], options?: TransactionOptions): Promise<void> {
     const { db, keys } = this.#consumer;
     const keyOf = (claim: Claim): Key => keys.message(claim, claim.position);
+    const claims = batch.map(({ claim }) => claim);
     let runs = 0;
-    this.#batchesInFlight++;
     try {
       await db.transaction(async (tx) => {
         if (++runs > 1) {
           const entries = await Promise.all(batch.map(({ claim }) => tx.entry(keyOf(claim))));
           if (batch.some(({ claim }, i) => entries[i]?.version !== claim.version)) throw leaseLost('a claim has ended');
         }
-        for (const { claim } of batch) tx.deleteVersion(keyOf(claim), claim.version);
-        for (const { claim } of batch) retireId(tx, keys, claim.envelope);
-      });
+        await this.#remove(tx, claims, []);
+      }, options);
       for (const { resolve } of batch) resolve(undefined);
     } catch (error) {
       for (const { claim, resolve } of batch)
         resolve(this.withEffects([claim], noEffects, undefined, isUnknown(error)));
     }
-    this.#batchesInFlight--;
-    this.#flush();
   }
 }
 

@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { featurePrefix, queue, saga } from '../../../client/index.ts';
+import { QueueKeys } from '../../../client/layers/queue/rows.ts';
 import { routerOf } from '../../../client/router-of.ts';
 import { isEmpty, quiet, scenario, skewClock, upTo } from './helpers.ts';
 
@@ -28,6 +29,24 @@ describe('a queue', () => {
       expect(seen).toEqual([[id, { amount: 5n }]]);
       expect(await db.queues.status(jobs)).toMatchObject({ depth: 0, running: 0, workers: 1, oldestAgeMs: null });
       expect(await db.count([])).toBe(0);
+    }));
+
+  it('completes jobs of different ordering keys together, also if one of them is cancelled', () =>
+    scenario(async ({ db, until }) => {
+      const ids = await db.transaction((tx) => upTo(100).map((i) => tx.enqueue(jobs, i, { orderBy: i % 10 })));
+      const { stats } = routerOf(db);
+      const [seen, attemptsBefore] = [[], stats.attempts];
+      let cancelled;
+      const handler = async ({ message }) => {
+        seen.push(message);
+        if (message < 10) await (cancelled ??= db.queues.cancel(jobs, ids[3]));
+      };
+      db.work(jobs, handler, { concurrency: 10 });
+      await until(() => isEmpty(db, jobs));
+      expect(await cancelled).toBe(true);
+      for (const key of upTo(10)) expect(seen.filter((i) => i % 10 === key)).toEqual(upTo(10).map((i) => 10 * i + key));
+      expect(stats.attempts - attemptsBefore).toBeLessThan(80);
+      expect(await db.count(new QueueKeys(jobs).under('id'))).toBe(0);
     }));
 
   it('delivers the backlog of one producer in order, and higher priorities first', () =>
