@@ -86,7 +86,7 @@ describe('an endorsed commit', () => {
 describe('the command line', () => {
   it.each([
     [['--scope', 'four/update'], 'one, two, three'],
-    [['--scope', 'three'], 'alone, update, blind'],
+    [['--scope', 'three'], 'alone, update, race, blind'],
     [['--mistake', 'none'], 'majority-is-fast, unequal-is-fast'],
     [['--protocol', 'paxos'], 'dtp'],
     [['--depth', '3'], '--scope, --crashes'],
