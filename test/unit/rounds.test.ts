@@ -30,6 +30,7 @@ async function costOf(
   { db, cluster, sleep }: Simulation,
   callers: number,
   call: (caller: number, nth: number) => Promise<unknown>,
+  settleMs = 240,
 ) {
   const look = async () => ({ nodes: (await db.status()) as unknown as NodeCounters[], calls });
   let [calls, isOver] = [0, false];
@@ -41,7 +42,7 @@ async function costOf(
   await sleep(1_200);
   far.heal();
   cluster.slow(cluster.nodes, callers / 64);
-  const before = await sleep(240).then(look);
+  const before = await sleep(settleMs).then(look);
   const after = await sleep(120).then(look);
   isOver = true;
   await work;
@@ -63,7 +64,10 @@ describe('on seven nodes', () => {
   });
 
   it('many more callers are spread over all coordinators', async () => {
-    const { result } = await simulate(seven, (run) => costOf(run, 400, (_caller, nth) => run.db.set([nth % 5_000], 1)));
+    // The shares are uneven while the client measures the changed links, which can start one window with a single coordinator.
+    const { result } = await simulate(seven, (run) =>
+      costOf(run, 400, (_caller, nth) => run.db.set([nth % 5_000], 1), 1_300),
+    );
     expect(Math.min(...result.coordinated)).toBeGreaterThan(0.1);
   });
 
