@@ -115,7 +115,7 @@ async function setLimit(call: Call): Promise<void> {
   const { db, name, options, terminal } = call;
   const { jobs, perMs, running, none = false } = options;
   if ((jobs === undefined) !== (perMs === undefined)) throw new InputError('Give --jobs with --per-ms.', 'usage');
-  if (none || (jobs ?? running) !== undefined) await db.queues.limit(name, { jobs, perMs, running });
+  if (none || (jobs ?? running) !== undefined) await db.queues.limit(name, none ? null : { jobs, perMs, running });
   const { limit, warnings, depth, workers } = await db.queues.status(name, { countUpTo: 1 });
   const notes = depth + workers === 0 ? [`Queue ${name} has no messages or workers. Check the name.`] : warnings;
   if (options.json !== true) for (const note of notes) terminal.note(escapeControls(note));

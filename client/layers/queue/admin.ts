@@ -28,6 +28,7 @@ const attemptFields: readonly string[] = [
   'excusedLeases',
   'lostBy',
   'postponements',
+  'wasInterrupted',
   'errors',
   'dueAt',
   'runAt',

@@ -10,13 +10,13 @@ import type { Handle } from '../handle.ts';
 import { editsOf } from './edits.ts';
 import { isOldSerial } from './ids.ts';
 import { holderIn, holderOf, Locator, type Located } from './locate.ts';
-import { admit, put } from './place.ts';
+import { admit, put, putGap } from './place.ts';
 import { checkJobId, plainQueue, type QueueName } from './queue.ts';
 import { advanceChain, retireId } from './remove.ts';
-import { addressOf, gapIdPrefix, isPlace, lanesOf, QueueKeys } from './rows.ts';
+import { addressOf, isPlace, lanesOf, QueueKeys } from './rows.ts';
 import type { Chain, Envelope, LaneHead, Link, Settings } from './rows.ts';
 import { pagesOf, withHistory } from './scan.ts';
-import { setSuccessor } from './successors.ts';
+import { isSuccessor, setSuccessor, successorIn } from './successors.ts';
 
 /** The worker deletes a notice when the handler has ended. The expiry is for a queue that has no worker left. */
 const noticeMs = 86_400_000;
@@ -56,7 +56,7 @@ export async function replace(
   const holder = await beginEdit(tx, keys, found);
   // A worker of 0.3.0 would not start a successor, so its job is cancelled instead.
   if (holder !== undefined && !isOldSerial(holder) && isPlace(found.address)) {
-    await setSuccessor(tx, keys, found.address, found, next);
+    await setSuccessor(tx, router, keys, found.address, found, next);
     return 'successor';
   }
   await remove(tx, router, keys, found, holder);
@@ -73,7 +73,9 @@ export async function bury(
 ): Promise<boolean> {
   if (found === undefined || !(await cancelFound(tx, router, keys, found))) return false;
   const error = { at: new Date(router.environment.clock.wallMs()), message: 'An operator skipped the message.' };
-  put(tx, keys, 'dead', { ...found.value, errors: [...(found.value.errors ?? []).slice(-9), error] });
+  const { address, value } = found;
+  const envelope = isPlace(address) && isSuccessor(value, address) ? successorIn(value) : value;
+  put(tx, keys, 'dead', { ...envelope, errors: [...(envelope.errors ?? []).slice(-9), error] });
   return true;
 }
 
@@ -110,26 +112,17 @@ async function remove(
   if (relay !== undefined) tx.set(keys.control('reordered'), true);
 }
 
-/**
- * 0.3.0 needs a message for each number of an ordering key, so one in the middle leaves a gap message. A worker of 0.3.0 cannot decode
- * its body, and makes it a dead letter at the first attempt.
- */
+/** 0.3.0 needs a message for each number of an ordering key, so one in the middle leaves a gap message. */
 async function unlink(tx: Transaction, keys: QueueKeys, { orderBy, number }: Link, found: Located): Promise<void> {
   const { serial, committed = found.version, restored } = found.value;
   const chain = await tx.get<Chain | undefined>(keys.chain(orderBy));
   if (chain?.end === number + 1) return tx.set(keys.chain(orderBy), { ...chain, end: number });
-  tx.set(keys.gap(serial), true);
-  tx.set(keys.chained(orderBy, number), {
-    serial,
-    orderBy,
-    ...(committed !== 0 && { committed }),
-    ...(restored && { restored }),
-    isGap: true,
-    id: gapIdPrefix + serial,
-    deduplicateMs: 0,
-    body: new Uint8Array(0),
-    failures: 2 ** 31,
-  } satisfies Envelope);
+  putGap(
+    tx,
+    keys,
+    { orderBy, number },
+    { serial, ...(committed !== 0 && { committed }), ...(restored && { restored }) },
+  );
 }
 
 /** Cancels all jobs, in many transactions, and resolves to their number. */

@@ -128,7 +128,7 @@ function keepAllowed(found: Found, allowance: Allowance): void {
   const firstLeft = found.claims[allowance.jobs];
   if (firstLeft !== undefined) [found.next, found.waitMs] = [lowest(found.next, firstLeft.position), 0];
   found.claims = found.claims.slice(0, allowance.jobs).map((each) => ({ ...each, isCounted: true }));
-  if (found.claims.length > 0) allowance.take(found.claims.length);
+  if (found.claims.length > 0) allowance.take(found.claims.filter(({ envelope }) => envelope.isGap !== true).length);
 }
 
 /** A list needs a majority, whereas the nearest replica answers these reads, and the commit validates them. */
@@ -213,7 +213,7 @@ export async function release(
   { priority, lane }: LaneName,
   lease: string,
   positions: readonly string[],
-  rewrite: Rewrite = (tx, place, envelope) => tx.set(keys.message(place, place.position), envelope),
+  rewrite: Rewrite,
 ): Promise<void> {
   const name = { priority, lane };
   const releaseSome = (some: readonly string[]): Promise<void> =>

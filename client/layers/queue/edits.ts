@@ -24,6 +24,9 @@ export function editsOf(tx: Transaction, db: Handle): Edits {
   return editsByAttempt.get(attempt) as Edits;
 }
 
+/** Applies the edits that the caller has not awaited, so that a read sees them. */
+export const applyEdits = async (tx: Transaction): Promise<void> => editsByAttempt.get(tx.attempt())?.flush(tx);
+
 export class Edits {
   /** Where the messages with generated ids were stored. */
   readonly addresses = new Map<string, Address>();
@@ -46,13 +49,13 @@ export class Edits {
     this.#hasHook = true;
     return {
       then: (onResult, onError) =>
-        this.#flush(tx)
+        this.flush(tx)
           .then(() => result)
           .then(onResult, onError),
     };
   }
 
-  #flush(tx: Transaction): Promise<void> {
+  flush(tx: Transaction): Promise<void> {
     const edits = this.#waiting.splice(0);
     this.#applied = this.#applied.then(async () => {
       await Promise.all(edits.map(async ({ prepare }) => prepare?.(tx)));
@@ -63,7 +66,7 @@ export class Edits {
 
   async #finish(tx: Transaction): Promise<void> {
     this.#hasHook = false;
-    await this.#flush(tx);
+    await this.flush(tx);
     if (this.strays.size > 0) tx.attempt().beforeCommit('write', (hookTx) => this.#track(hookTx));
   }
 

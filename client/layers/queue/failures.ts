@@ -1,7 +1,7 @@
 /** What happens to a message whose handler failed or whose worker died: another attempt, or a dead letter. */
 import type { Transaction } from '../transaction.ts';
 import { release, type Claim } from './claims.ts';
-import type { Consumer } from './consumer.ts';
+import { isTransient, type Consumer } from './consumer.ts';
 import { DeadLetterHook, type DeadLetterListener } from './dead-letters.ts';
 import { errorText, stackOf } from './error-text.ts';
 import { put, putInLane } from './place.ts';
@@ -81,7 +81,12 @@ export class Failures {
     const { db, keys, router } = this.#consumer;
     const key = keys.message(claim, claim.position);
     const { failures = 0, postponements = 0 } = claim.envelope;
-    const counts = isAtFault ? { failures: failures + 1, postponements: 0 } : { postponements: postponements + 1 };
+    const counts = isAtFault
+      ? { failures: failures + 1, postponements: 0 }
+      : {
+          postponements: postponements + 1,
+          ...(isA(thrown, Error) && isTransient(thrown) && { wasInterrupted: true as const }),
+        };
     const kind = !isAtFault ? 'postponed' : isA(thrown, PermanentError) ? 'final' : 'counted';
     return db.transaction(async (tx) => {
       const entry = await tx.entry<Envelope>(key);

@@ -43,12 +43,14 @@ const sum = (numbers: readonly number[]): number => numbers.reduce((a, b) => a +
 /** Undefined stands for no limit. */
 export function checkLimit(given: QueueLimit | null): QueueLimit | undefined {
   if (given === null) return undefined;
-  if (typeof given !== 'object') throw invalid('limit', '{ jobs, perMs }, { running }, both, or null for none', given);
+  const expected = '{ jobs, perMs }, { running }, both, or null for none';
+  if (typeof given !== 'object') throw invalid('limit', expected, given);
   refuseUnknown(given, { jobs: true, perMs: true, running: true }, 'the limit');
   const { jobs, perMs, running } = given;
   if (jobs !== undefined && perMs === undefined) throw invalid('perMs', 'a time to go with jobs', perMs);
   if (jobs === undefined && perMs !== undefined) throw invalid('jobs', 'a number to go with perMs', jobs);
-  if (jobs === undefined && running === undefined) return undefined;
+  // A setting that the application lacks must not remove the limit.
+  if (jobs === undefined && running === undefined) throw invalid('limit', expected, given);
   return {
     ...(jobs !== undefined && { jobs: checkRange('jobs', jobs, 1, 1e9), perMs: checkRange('perMs', perMs, 1, yearMs) }),
     ...(running !== undefined && { running: checkRange('running', running, 1, 10_000) }),
@@ -119,7 +121,10 @@ export class Limiter {
     }
     const take = (count: number): void => {
       this.isUnsettled ||= jobs !== Infinity;
-      const usage = { starts, reserved: { ...reserved, [lease]: (reserved[lease] ?? 0) + count } };
+      const usage = {
+        starts,
+        reserved: count === 0 ? reserved : { ...reserved, [lease]: (reserved[lease] ?? 0) + count },
+      };
       tx.set(keys.control('usage'), jobs === Infinity ? noUsage : usage);
     };
     return { jobs: Math.max(0, Math.min(byRate, byRunning)), take };

@@ -3,8 +3,8 @@ import type { Router } from '../../connection/routing.ts';
 import type { Key } from '../../keys/keys.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import { isGeneratedId, isOldSerial } from './ids.ts';
-import { idOf, nextLane, nextSerial, positionAt } from './rows.ts';
-import type { Address, Chain, Envelope, Place, QueueKeys, Settings } from './rows.ts';
+import { gapIdPrefix, idOf, nextLane, nextSerial, positionAt } from './rows.ts';
+import type { Address, Chain, Envelope, Link, Place, QueueKeys, Settings } from './rows.ts';
 
 /**
  * Stores a message away from its home, and returns its key. A generated id is from now on stored like one of the caller's, so that
@@ -18,6 +18,25 @@ export function put(tx: Transaction, keys: QueueKeys, address: Address, envelope
   tx.set(key, stored);
   if (stored.id !== undefined) tx.set(keys.usedId(stored.id), address);
   return key;
+}
+
+/** A worker of 0.3.0 cannot decode the body of a gap message, and makes it a dead letter at the first attempt. */
+export function putGap(
+  tx: Transaction,
+  keys: QueueKeys,
+  { orderBy, number }: Link,
+  origin: Pick<Envelope, 'serial' | 'committed' | 'restored'>,
+): void {
+  tx.set(keys.gap(origin.serial), true);
+  tx.set(keys.chained(orderBy, number), {
+    ...origin,
+    orderBy,
+    isGap: true,
+    id: gapIdPrefix + origin.serial,
+    deduplicateMs: 0,
+    body: new Uint8Array(0),
+    failures: 2 ** 31,
+  } satisfies Envelope);
 }
 
 /** A place is never used twice, because the heads keep the positions of finished messages for a while. */

@@ -36,6 +36,10 @@ export interface Link {
   readonly number: number;
 }
 
+export interface Gap extends Link {
+  readonly serial: string;
+}
+
 export type Address = Place | Link | 'dead';
 export const isPlace = (address: Address): address is Place => address !== 'dead' && 'lane' in address;
 
@@ -72,14 +76,21 @@ export interface Envelope {
   readonly lostBy?: readonly string[];
   /** Attempts since the last failure that ended for a reason outside the job, such as a schema that does not accept it. */
   readonly postponements?: number;
+  /** An attempt that was not counted may have taken effect: its worker stopped, or the cluster failed its commit. */
+  readonly wasInterrupted?: true;
   readonly errors?: readonly AttemptError[];
   /** The branches of the transaction that wrote the message. It is not delivered while one of them has a hold row. */
   readonly heldBy?: readonly string[];
   /** The producer's trace context. */
   readonly trace?: TraceContext;
-  /** In a successor: the claim of the running job, and the successor's own ordering key. */
-  readonly follows?: { readonly position: string; readonly version: number; readonly orderBy: string | undefined };
-  /** Stands in for a cancelled message in the middle of its ordering key. No handler or broker gets it. */
+  /** In a successor: the claim of the running job, the successor's own ordering key, and its place in that key. */
+  readonly follows?: {
+    readonly position: string;
+    readonly version: number;
+    readonly orderBy: string | undefined;
+    readonly gap?: Gap | undefined;
+  };
+  /** Stands in for a successor, or a cancelled message in the middle of its ordering key. No handler or broker gets it. */
   readonly isGap?: true;
 }
 

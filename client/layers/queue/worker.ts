@@ -4,7 +4,7 @@ import { invalid, refuseUnknown, type OperationOptions } from '../../options.ts'
 import { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
 import type { Transaction } from '../transaction.ts';
-import { claim, isSuspect, release, type Claim, type ClaimRequest } from './claims.ts';
+import { claim, isSuspect, release, type Claim, type ClaimRequest, type Rewrite } from './claims.ts';
 import { Completions } from './completion.ts';
 import { Consumer, Wakeup } from './consumer.ts';
 import { Control } from './control.ts';
@@ -436,8 +436,13 @@ export class QueueWorker<Message> implements Worker {
 
   async #releaseOnce(claims: readonly Claim[]): Promise<void> {
     const lanes = new Map(claims.map((each) => [`${each.priority} ${each.lane}`, each]));
+    const started = new Set([...this.#running].map((run) => run.claim.position));
+    const rewrite: Rewrite = (tx, place, envelope) => {
+      const key = this.#consumer.keys.message(place, place.position);
+      tx.set(key, started.has(place.position) ? { ...envelope, wasInterrupted: true } : envelope);
+    };
     await Promise.all(
-      [...lanes.values()].map((each) => release(this.#consumer, each, each.lease, positionsIn(each, claims))),
+      [...lanes.values()].map((each) => release(this.#consumer, each, each.lease, positionsIn(each, claims), rewrite)),
     );
     for (const each of claims) this.#forget(each);
   }

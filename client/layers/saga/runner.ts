@@ -6,6 +6,7 @@ import { decodeValue, encodeValue } from '../../wire/values/values.ts';
 import { withPredictedResults } from '../calls/results.ts';
 import type { Handle } from '../handle.ts';
 import { isTransient } from '../queue/consumer.ts';
+import { applyEdits } from '../queue/edits.ts';
 import { errorText } from '../queue/error-text.ts';
 import { isA, isExhausted, type FailurePolicy } from '../queue/failures.ts';
 import type { Job, JobRun } from '../queue/job.ts';
@@ -80,6 +81,7 @@ async function runStep(saga: AnySaga, job: Job<string>, run: JobRun<string>, uns
         tx.set(key, state);
       }
       const result = await fn(tx);
+      await applyEdits(tx);
       const cause = isAction ? abortOf((await tx.get<SagaState | undefined>(key)) ?? state) : undefined;
       const next = isAction
         ? afterAction(state, await withPredictedResults(tx, result))
@@ -98,8 +100,9 @@ async function runStep(saga: AnySaga, job: Job<string>, run: JobRun<string>, uns
   const step = currentStep(saga, state);
   if (step === undefined) throw new Error(`This version of saga ${saga.name} has no step ${name}.`);
   const cause = isAction ? abortOf(state) : undefined;
-  // An action whose worker died may have taken effect. It runs again, so that its outcome is known.
-  if (cause !== undefined && run.claim.envelope.lostLeases === undefined)
+  const { lostLeases, wasInterrupted } = run.claim.envelope;
+  // An interrupted action may have taken effect. It runs again, so that its outcome is known.
+  if (cause !== undefined && lostLeases === undefined && wasInterrupted !== true)
     return job.done((tx) => store(tx, saga, sagaId, { ...state, step: firstToCompensate(step, state), cause }));
   const id = `${saga.name}/${sagaId}/${name}`;
   const context: StepContext<unknown> = {

@@ -14,6 +14,7 @@ it('refuses invalid limits, delays and ids, and cancels a job once', () =>
       [() => db.queues.limit(jobs, { running: 0 }), 'running'],
       [() => db.queues.limit(jobs, { max: 5 }), 'max'],
       [() => db.queues.limit(jobs), 'null for none'],
+      [() => db.queues.limit(jobs, { running: undefined }), 'null for none'],
       [() => db.queues.cancel(jobs, 17), 'id'],
       [() => db.queues.purge(trip), 'the saga trip'],
       [() => db.queues.jobs(jobs, { state: 'failed' }).next(), 'dead'],
