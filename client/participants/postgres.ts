@@ -180,7 +180,7 @@ class PostgresConnection implements SqlConnection<JoinedPostgres> {
 
   /** In a failed transaction, the statement alone would roll back without an error. */
   async #end(statement: string): Promise<void> {
-    const restoreRole = `SELECT pg_catalog.set_config('role', ${this.#client.escapeLiteral(this.#role)}, false)`;
+    const restoreRole = `SET role = ${this.#client.escapeLiteral(this.#role)}`;
     try {
       await this.#client.query(`SET CONSTRAINTS ALL IMMEDIATE; ${restoreRole}; ${statement}`);
     } catch (error) {
