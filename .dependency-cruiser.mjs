@@ -69,11 +69,17 @@ room(
 );
 // The counters that components update. The rest of node/metrics reads the components.
 room('counters', '^node/metrics/(histogram|requests|series)[.]ts$', ...ground, 'runtime');
-room('store/ground', '^node/store/(records|store-error|disk-health|scratch)[.]ts$', ...ground, 'runtime', 'counters');
+room(
+  'store/ground',
+  '^node/store/(records|store-error|disk-health|flush-delay|scratch)[.]ts$',
+  ...ground,
+  'runtime',
+  'counters',
+);
 room('store/journal', '^node/store/journal/', ...ground, 'runtime', 'store/ground');
 room(
   'store',
-  '^node/store/(?!(records|store-error|disk-health|scratch)[.]ts$|journal/)',
+  '^node/store/(?!(records|store-error|disk-health|flush-delay|scratch)[.]ts$|journal/)',
   ...ground,
   'runtime',
   'store/ground',
@@ -210,8 +216,8 @@ room(
 const product = Object.keys(rooms).filter((name) => name !== 'scripts');
 room('simulator', '^node/testing/(?!index[.]ts$)', ...product);
 room('testing', '^node/testing/index[.]ts$', ...product, 'simulator');
-room('sim', '^test/sim/(?!planted/|.*[.]test[.]ts$)', ...product, 'simulator');
-room('planted', '^test/sim/planted/(?!.*[.]test[.]ts$)', ...product, 'simulator', 'sim', 'testing');
+room('sim', '^test/sim/(?!planted/|workflows/|.*[.]test[.]ts$)', ...product, 'simulator');
+room('planted', '^test/sim/(planted|workflows)/(?!.*[.]test[.]ts$)', ...product, 'simulator', 'sim', 'testing');
 room('released', '^test/(compat/released|npm)[.]ts$');
 // Ten million finished jobs would take hours, so their rows are written into the tables of stopped nodes.
 room('bench/finished-jobs', '^bench/queues/finished-jobs[.]ts$', ...product);

@@ -61,7 +61,10 @@ export class Transaction extends CoreTransaction {
     return cancel(this, this.db, queue, id);
   }
 
-  /** Makes a saga compensate, once its running action has ended. If awaited, gives false for one that is unknown, finished or compensating. */
+  /**
+   * Makes a saga compensate, once its running action has ended. If awaited, gives false for one that is unknown,
+   * finished or compensating.
+   */
   abortSaga(saga: SagaOutline | string, id: string, options?: AbortSagaOptions): PromiseLike<boolean> {
     return abortSaga([this, this.db, saga, id], options);
   }

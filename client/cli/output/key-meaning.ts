@@ -1,5 +1,5 @@
 /** Names the internal rows of queues, sagas, workflows, indexes and participants by what they are for. */
-import type { Key } from '../../keys/keys.ts';
+import type { Key } from '../../index.ts';
 import { featureMark } from '../../wire/placement/feature-range.ts';
 import { formatKey } from '../data/keys.ts';
 import { escapeControls } from './escape-controls.ts';

@@ -43,7 +43,10 @@ export class Control {
     void consumer.loop(() => this.#follow());
   }
 
-  /** Deletes the notices of cancelled jobs that this lease no longer holds, or whose lease has ended. Resolves to whether there were any. */
+  /**
+   * Deletes the notices of cancelled jobs that this lease no longer holds, or whose lease has ended. Resolves to
+   * whether there were any.
+   */
   async deleteNotices(lease: string, held: Iterable<Place>): Promise<boolean> {
     const { db, keys } = this.#consumer;
     const ended = new Set<string>();

@@ -26,7 +26,10 @@ export interface JobInfo extends DeadLetter {
   readonly dueAt: Date;
   readonly priority: number;
   readonly orderBy: string | null;
-  /** Why a waiting job has not started. `worker`: the queue has none. `turn`: all are busy. `transaction`: a joined database has not committed. */
+  /**
+   * Why a waiting job has not started. `worker`: the queue has none. `turn`: all are busy. `transaction`: a joined
+   * database has not committed.
+   */
   readonly waitsFor: 'ordering-key' | 'transaction' | 'resume' | 'worker' | 'limit' | 'turn' | null;
   /** The last value of `job.progress` in the running attempt. */
   readonly progress: unknown;

@@ -22,14 +22,20 @@ export interface Job<Message = unknown> {
   readonly enqueuedAt: Date;
   /** The occurrence, for the job of a schedule. */
   readonly scheduledFor: Date | undefined;
-  /** Aborted when the job is taken from this handler: by a cancellation, `timeoutMs`, a lost lease, or the end of the grace period of `stop`. */
+  /**
+   * Aborted when the job is taken from this handler: by a cancellation, `timeoutMs`, a lost lease, or the end of the
+   * grace period of `stop`.
+   */
   readonly signal: AbortSignal;
   /**
    * Completes the job. The writes of `fn` commit exactly once, together with the removal of the message. Like any transaction function,
    * `fn` may run several times. Rejects with `lease-lost` if the job was taken from this handler.
    */
   done<R = void>(fn?: (tx: Transaction) => R | PromiseLike<R>, options?: TransactionOptions): Promise<R>;
-  /** Stores a value of up to 16 KiB, which `db.queues.job` shows during this attempt. The promise never rejects, and need not be awaited. */
+  /**
+   * Stores a value of up to 16 KiB, which `db.queues.job` shows during this attempt. The promise never rejects, and
+   * need not be awaited.
+   */
   progress(value: unknown): Promise<void>;
 }
 

@@ -1,4 +1,5 @@
 /** A worker's commits to one run, one at a time. Each checks the run's turn and the log's length, so only one worker can write row n. */
+import { without } from '../../wire/without.ts';
 import { joinedAttempts } from '../../transaction/turn.ts';
 import { isTransient, Wakeup, type Consumer } from '../queue/consumer.ts';
 import { Holds } from '../queue/holds.ts';
@@ -107,7 +108,7 @@ export class Log {
 
   /** The stored row as it is once a worker has the run. */
   resumed(stored: Run): Run {
-    const { waiting, parked, heldBy = [], ...rest } = stored;
+    const { heldBy = [], ...rest } = without(stored, 'waiting', 'parked');
     const left = heldBy.filter((branch) => !this.#released.includes(branch));
     if ((stored.version ?? this.#version) !== this.#version) throw new Superseded();
     return { ...rest, version: this.#version, ...(left.length > 0 && { heldBy: left }) };

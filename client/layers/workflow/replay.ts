@@ -195,7 +195,8 @@ export class Replay implements Requests {
     const instead =
       this.pending.size === 0 ? 'has ended' : `awaits ${[...this.pending.keys()].slice(0, 3).join(' and ')}`;
     return new Error(
-      `The run has recorded ${recorded}, but the function ${instead}. Keep the old steps for old runs: raise version, and branch on wf.version.`,
+      `The run has recorded ${recorded}, but the function ${instead}. ` +
+        'Keep the old steps for old runs: raise version, and branch on wf.version.',
     );
   }
 }

@@ -1,4 +1,5 @@
 /** What a run waits for: deadlines, signals and children. A child's result arrives as a signal on a channel that users cannot name. */
+import { without } from '../../wire/without.ts';
 import { decodeValue } from '../../wire/values/values.ts';
 import { errorText, shortened } from '../queue/error-text.ts';
 import type { Transaction } from '../transaction.ts';
@@ -171,8 +172,8 @@ export class Waits {
   async #receive(step: Pending, number: number, channel: string): Promise<void> {
     const { rows, consumer } = this.#log;
     let content = await this.#read(number);
-    const take = (tx: Transaction, stored: Run, { isChecked, ...end }: SignalRow): Change => ({
-      end,
+    const take = (tx: Transaction, stored: Run, row: SignalRow): Change => ({
+      end: without(row, 'isChecked'),
       ...this.#remove(tx, stored, [number]),
     });
     try {

@@ -101,7 +101,7 @@ export const heldKeyScripts = {
       const reads = keys.map((key) => (tx: Transaction) => tx.get(key));
       for (const work of [...writes, ...reads]) {
         const run = async (tx: Transaction): Promise<void> => {
-          await work(tx);
+          await Promise.resolve(work(tx));
           for (let i = 0; i < 12; i++) tx.set(['other', i], 1);
         };
         await assert.rejects(db.transaction(run, { maxAttempts: 1, timeoutMs: 200 }));

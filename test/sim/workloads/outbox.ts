@@ -1,4 +1,7 @@
-/** Transactions number their events by a counter. A broker that drops repeated ids must receive every number that was not skipped, in order. */
+/**
+ * Transactions number their events by a counter. A broker that drops repeated ids must receive every number that was
+ * not skipped, in order.
+ */
 import { queue } from '../../../client/index.ts';
 import { perform } from './attempt.ts';
 import { Consumers, Flaky, patiently, untilListable } from './consumers.ts';

@@ -104,7 +104,8 @@ describe('cancel', () => {
 
   it('finds the jobs of transactions that had no key to spare, and purges all but dead letters', () =>
     scenario(async ({ db, sleep }) => {
-      await db.queues.skip(jobs, await db.enqueue(jobs, 'dead'));
+      const { queues } = db;
+      await queues.skip(jobs, await db.enqueue(jobs, 'dead'));
       for (const options of [{ orderBy: 'k' }, { delayMs: 60_000 }]) {
         const ids = await db.transaction((tx) => upTo(999).map((i) => tx.enqueue(jobs, i, options)));
         expect(await db.transaction((tx) => tx.cancel(jobs, ids[500]))).toBe(true);

@@ -37,7 +37,8 @@ it('a skipped successor keeps its own ordering key', () =>
     db.work(jobs, forever, quiet);
     await sleep(200);
     await db.enqueue(jobs, 2, { ...replacing, orderBy: 'other' });
-    await db.queues.skip(jobs, 'a');
+    const { queues } = db;
+    await queues.skip(jobs, 'a');
     expect(await db.queues.job(jobs, 'a')).toMatchObject({ state: 'dead', message: 2, orderBy: 'other' });
   }));
 

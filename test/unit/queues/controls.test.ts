@@ -46,7 +46,7 @@ describe('a limit', () => {
       await db.queues.limit(jobs, { running: 3 });
       db.work(jobs, handler, { concurrency: 10 });
       const counts = [];
-      for (const change of [() => {}, () => own.close(), () => db.queues.limit(jobs, null)]) {
+      for (const change of [async () => {}, () => own.close(), () => db.queues.limit(jobs, null)]) {
         await change();
         await sleep(1_200);
         counts.push(handler.mock.calls.length);
@@ -147,7 +147,8 @@ it.each([{}, { orderBy: 'k' }])('a relay names the message that blocks it, and g
     await sleep(200).then(() => db.queues.cancel(jobs, late));
     await sleep(1_000);
     expect((await db.queues.status(jobs)).blockedBy).toEqual({ id: ids[2], error: 'too large' });
-    expect(await db.queues.skip(jobs, ids[2])).toBe(true);
+    const { queues } = db;
+    expect(await queues.skip(jobs, ids[2])).toBe(true);
     await relay.idle({ timeoutMs: 5_000 });
     expect([...broker]).toEqual([0, 1, 3]);
     expect(await db.queues.status(jobs)).toMatchObject({ depth: 0, deadLetters: 1, blockedBy: null });

@@ -43,7 +43,7 @@ describe('a queue', () => {
       };
       db.work(jobs, handler, { concurrency: 10 });
       await until(() => isEmpty(db, jobs));
-      expect(await cancelled).toBe(true);
+      await expect(cancelled).resolves.toBe(true);
       for (const key of upTo(10)) expect(seen.filter((i) => i % 10 === key)).toEqual(upTo(10).map((i) => 10 * i + key));
       expect(stats.attempts - attemptsBefore).toBeLessThan(80);
       expect(await db.count(new QueueKeys(jobs).under('id'))).toBe(0);

@@ -91,7 +91,8 @@ export const workflowBugs: readonly PlantedBug[] = [
     'A replay swaps two parallel steps, so their race gets another winner.',
     'replay',
     'for (const $row of $log) await this.deliver($row);',
-    "for (const plantedRow of $log.toSorted((a, b) => (a.kind + b.kind === 'stepstep' && a.startMs === b.startMs ? a.name.localeCompare(b.name) : 0))) await this.deliver(plantedRow);",
+    "for (const plantedRow of $log.toSorted((a, b) => (a.kind + b.kind === 'stepstep' && a.startMs === b.startMs " +
+      '? a.name.localeCompare(b.name) : 0))) await this.deliver(plantedRow);',
   ),
   bug(
     'cancel-forgotten',
