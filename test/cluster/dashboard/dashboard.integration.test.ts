@@ -315,6 +315,7 @@ it('shows an embedded database that an application has open', async () => {
   const { dtp, url } = await startCommand('--data', directory);
   await page.goto(url);
   await waitForText('.attention', 'The node is up');
+  await page.getByRole('button', { name: 'Show values' }).click();
   await waitForText('.rows', "'hello'");
   await waitForText('.slowest', 'committed');
   await screenshot(page, 'embedded');

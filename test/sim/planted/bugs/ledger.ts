@@ -59,11 +59,7 @@ export const ledgerBugs: readonly PlantedBug[] = [
     wrong: 'Operations on a recorded key follow one another in a batch, so only the last result is recorded.',
     patches: [
       { module: 'node/commit/coordinator/commits.ts', find: '$commit.mayFollow &&= !$commit.isRecorded;', replace: '' },
-      {
-        module: 'node/commit/coordinator/batches.ts',
-        find: '~$kind',
-        replace: '$kind',
-      },
+      { module: 'node/commit/coordinator/batches.ts', find: '~$kind', replace: '$kind' },
     ],
   },
   {
