@@ -20,7 +20,8 @@ beforeAll(async () => {
   const cluster = await newCluster({ nodes: 2 });
   await cluster.dtp('certs');
   const tls = { certificate: 'certs/{id}.pem', key: 'certs/{id}.key', authority: 'certs/authority.pem' };
-  cluster.writeConfig({ tls, login: 'optional', partitions: 4, audit: {} });
+  const nodes = cluster.nodes.map(({ id, url }) => ({ id, url, zone: id }));
+  cluster.writeConfig({ nodes, tls, login: 'optional', partitions: 4, audit: {} });
   await cluster.start();
   const db = await connect({ nodes: [cluster.node('n1').url] });
   await db.ledger.add(['account']);
