@@ -39,6 +39,7 @@ const client = ['client/wire', 'client', 'client/admin', 'client/layers', 'clien
 room('client/database', '^client/database[.]ts$', ...client);
 room('client/embedded', '^client/embedded/', 'client/wire', 'client/config', 'client', 'client/database');
 room('client/index', '^client/(index|deprecated)[.]ts$', ...client, 'client/database', 'client/embedded');
+room('client/gateway', '^client/gateway/', ...client, 'client/database', 'router-of');
 // Adapters use only the public API.
 room('client/adapters', '^client/adapters/', 'client/index');
 

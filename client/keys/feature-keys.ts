@@ -4,7 +4,7 @@ import { featureMark } from '../wire/placement/feature-range.ts';
 import type { PlainPart } from './key-parts.ts';
 import type { Prefix } from './prefix.ts';
 
-const features = ['index', 'participant', 'queue', 'saga', 'workflow'] as const;
+const features = ['index', 'participant', 'queue', 'saga', 'table', 'workflow'] as const;
 
 export type Feature = (typeof features)[number];
 
