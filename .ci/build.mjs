@@ -15,9 +15,7 @@ const dist = path.join(root, 'dist');
 const record = 'dist/.built.json';
 const incrementalStateFiles = ['dist/.tsbuildinfo', 'dist/.test.tsbuildinfo'];
 const sources = ['client', 'node', 'bench', 'test'];
-const outputFolders = [...sources, 'declarations', 'types', 'esm', 'cjs', 'embedded', 'programs'].map(
-  (folder) => `dist/${folder}`,
-);
+const outputFolders = [...sources, 'declarations', 'types', 'esm', 'cjs', 'embedded'].map((folder) => `dist/${folder}`);
 const settings = [
   'package.json',
   'package-lock.json',

@@ -1,5 +1,5 @@
 /**
- * Builds the published code: dist/esm for `import`, dist/cjs for `require` and the embedded node, dist/programs, and
+ * Builds the published code: dist/esm for `import`, dist/cjs for `require`, the embedded node and the programs, and
  * dist/types. The entries of one folder share their chunks, so each class exists once among them.
  */
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -34,30 +34,14 @@ const keepingLocations = {
   },
 };
 
-/** Node.js loads these packages up to five times faster by `require` than by `import`. Both give the same exports. */
-const required = new Set([
-  'commander',
-  'fdb-tuple',
-  'hashring',
-  'lmdb',
-  'lru-cache',
-  'msgpackr',
-  'pino',
-  'pino-pretty',
-  'ws',
-  'zod',
-]);
-const requiring = {
-  name: 'requiring',
-  resolveId(id, _importer, { kind }) {
-    if (id.startsWith('\0') || !isPackage(id)) return null;
-    return required.has(id) && kind !== 'require-call' ? `\0require:${id}` : { id, external: true };
-  },
-  load: {
-    filter: { id: /require:/ },
-    handler: (id) => `module.exports = require('${id.slice('\0require:'.length)}');`,
-  },
-};
+/** Rolldown ends a CommonJS chunk with a getter for each export. A constant needs none, and is faster without. */
+function withPlainExports(code) {
+  const constants = new Set(code.match(/(?<=^(?:const|(?:async )?function\*?) )[\w$]+|(?<=^var )[\w$]+(?= = class)/gm));
+  return code.replaceAll(
+    /^Object\.defineProperty\(exports, "([\w$]+)", \{\s+enumerable: true,\s+get: function\(\) \{\s+return ([\w$]+);\s+\}\s+\}\);/gm,
+    (getter, name, value) => (constants.has(value) ? `exports.${name} = ${value};` : getter),
+  );
+}
 
 /** Keeps the positions that stack traces need: every source line, and every call. That is a third of a full map. */
 function reducedMap({ code, map: { sources, mappings } }, published) {
@@ -75,16 +59,15 @@ function reducedMap({ code, map: { sources, mappings } }, published) {
   return JSON.stringify({ version: 3, sources, names: [], mappings: encode(reduced) });
 }
 
-async function bundle(folder, entries, { plugins = [], external }) {
+async function bundle(folder, entries, external) {
   const [dir, extension] = [path.join(dist, folder), folder === 'cjs' ? 'cjs' : 'js'];
   const build = await rolldown({
     input: Object.fromEntries(Object.entries(entries).map(([name, module]) => [name, path.join(root, `${module}.ts`)])),
     platform: 'node',
-    // The dtp command awaits its subcommands, so they must not import from the entry's own chunk.
     preserveEntrySignatures: 'strict',
     transform: { target: 'es2022' },
     experimental: { attachDebugInfo: 'none' },
-    plugins: [...plugins, keepingLocations],
+    plugins: [keepingLocations],
     external,
   });
   const { output } = await build.generate({
@@ -103,19 +86,16 @@ async function bundle(folder, entries, { plugins = [], external }) {
   mkdirSync(dir, { recursive: true });
   for (const chunk of output.filter(({ type }) => type === 'chunk')) {
     // Only the copy that users step through keeps its indentation. The sources have no tabs, so no string changes.
-    const code = folder === 'esm' ? chunk.code : chunk.code.replaceAll(/^\t+/gm, '');
+    const code = folder === 'esm' ? chunk.code : withPlainExports(chunk.code).replaceAll(/^\t+/gm, '');
     writeFileSync(path.join(dir, chunk.fileName), code);
     if (chunk.map) writeFileSync(path.join(dir, `${chunk.fileName}.map`), reducedMap(chunk, code));
   }
 }
 
-for (const folder of ['esm', 'cjs', 'programs', 'types', 'embedded'])
+for (const folder of ['esm', 'cjs', 'types', 'embedded'])
   rmSync(path.join(dist, folder), { recursive: true, force: true });
-await bundle('esm', libraries, { external: isPackage });
-await bundle('cjs', { ...libraries, ...engines }, { external: (id) => isPackage(id) && !inlined.has(id) });
-// The node shares no chunk, so that it starts by reading one file.
-const { node, ...others } = programs;
-for (const entries of [{ node }, others]) await bundle('programs', entries, { plugins: [requiring] });
+await bundle('esm', libraries, isPackage);
+await bundle('cjs', { ...libraries, ...engines, ...programs }, (id) => isPackage(id) && !inlined.has(id));
 publishTypes();
 // npm packs no lock file under its own name. The image of `dtp init --for` installs from this copy.
 writeFileSync(path.join(dist, 'node', 'image-lock.json'), JSON.stringify(readJson('package-lock.json')));

@@ -24,7 +24,10 @@ export const libraries = Object.fromEntries(
 /** `open` loads these from dist/embedded. They are CommonJS, which loads fastest and also works under Jest. */
 export const engines = { memory: 'node/embedded/memory', directory: 'node/embedded/directory' };
 
-/** Processes and threads, which are started by their paths. Each must also be in the `files` of package.json. */
+/**
+ * Processes and threads, which are started by their paths. Each must also be in the `files` of package.json. CommonJS
+ * has no top-level await, so a program exports the promise `finished`, and fails if that never settles.
+ */
 export const programs = { node: 'node/main', dtp: 'client/cli/main', 'dashboard-worker': 'client/dashboard/worker' };
 
 const libraryModules = new Set(Object.values(libraries));
@@ -51,7 +54,9 @@ export function linkEntries(modules) {
   for (const name of Object.keys(engines))
     write(`embedded/${name}.cjs`, `module.exports = require('../cjs/${name}.cjs');\n`);
   for (const [name, module] of Object.entries(programs)) {
-    write(`${module}.js`, `#!/usr/bin/env node\nimport '${relative(dirname(module), `programs/${name}.js`)}';\n`);
+    // An import would first scan the bundle for its exports.
+    const run = `await createRequire(import.meta.url)('${relative(dirname(module), `cjs/${name}.cjs`)}').finished;`;
+    write(`${module}.js`, `#!/usr/bin/env node\nimport { createRequire } from 'node:module';\n${run}\n`);
     chmodSync(path.join(root, 'dist', `${module}.js`), 0o755);
   }
   for (const module of modules) {

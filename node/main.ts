@@ -433,4 +433,4 @@ class RunningNode {
 }
 
 if (process.argv[2] === probeFlag) probeTable(process.argv[3] ?? '');
-await main();
+export const finished: Promise<void> = main();

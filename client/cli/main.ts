@@ -79,17 +79,21 @@ const program = new Command('dtp')
   .showHelpAfterError(asJson ? false : '(dtp --help lists the commands)')
   .configureOutput({ outputError: tellUsage })
   .exitOverride();
-for (const register of await loadCommands(process.argv.slice(2))) register(program, terminal, finish);
 
-try {
-  await program.parseAsync();
-} catch (error) {
-  if (error instanceof CommanderError) {
-    // It has said what is wrong, or shown the help that was asked for.
-    finish(error.exitCode === 0 ? exitCodes.done : exitCodes.usage);
-  } else {
-    const failure = failureOf(error);
-    tell(failure);
-    finish(exitCodes[failure.ending]);
+async function main(): Promise<void> {
+  for (const register of await loadCommands(process.argv.slice(2))) register(program, terminal, finish);
+  try {
+    await program.parseAsync();
+  } catch (error) {
+    if (error instanceof CommanderError) {
+      // It has said what is wrong, or shown the help that was asked for.
+      finish(error.exitCode === 0 ? exitCodes.done : exitCodes.usage);
+    } else {
+      const failure = failureOf(error);
+      tell(failure);
+      finish(exitCodes[failure.ending]);
+    }
   }
 }
+
+export const finished: Promise<void> = main();

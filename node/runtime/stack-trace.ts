@@ -6,22 +6,23 @@
  */
 import { readFileSync } from 'node:fs';
 import { SourceMap, type SourceMapPayload } from 'node:module';
+import { dirname, resolve } from 'node:path';
 
 /** Positions in files without a readable source map stay as they are. */
 export function mappedStack({ stack, message }: Error): string {
   const maps = new Map<string, SourceMap | null>();
-  const mapped = (position: string, url: string, line: string, column: string): string => {
-    if (!maps.has(url)) maps.set(url, mapOf(url));
-    const entry = maps.get(url)?.findEntry(Number(line) - 1, Number(column) - 1);
+  const mapped = (position: string, file: string, line: string, column: string): string => {
+    if (!maps.has(file)) maps.set(file, mapOf(file));
+    const entry = maps.get(file)?.findEntry(Number(line) - 1, Number(column) - 1);
     if (entry === undefined || !('originalSource' in entry)) return position;
-    return `${new URL(entry.originalSource, url).href}:${entry.originalLine + 1}:${entry.originalColumn + 1}`;
+    return `${resolve(dirname(file), entry.originalSource)}:${entry.originalLine + 1}:${entry.originalColumn + 1}`;
   };
-  return String(stack ?? message).replaceAll(/(file:\/\/\S+):(\d+):(\d+)/g, mapped);
+  return String(stack ?? message).replaceAll(/(?<=\(|at (?:async )?)((?:\/|\w:\\).*\.cjs):(\d+):(\d+)/g, mapped);
 }
 
-function mapOf(url: string): SourceMap | null {
+function mapOf(file: string): SourceMap | null {
   try {
-    return new SourceMap(JSON.parse(readFileSync(new URL(`${url}.map`), 'utf8')) as SourceMapPayload);
+    return new SourceMap(JSON.parse(readFileSync(`${file}.map`, 'utf8')) as SourceMapPayload);
   } catch {
     return null;
   }

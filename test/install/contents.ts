@@ -47,9 +47,7 @@ export function packagesOf(files: Files): string[] {
     .filter(([file]) => /^dist\/.*\.c?js$/.test(file))
     .flatMap(([, text]) => {
       return [
-        ...text.matchAll(
-          /^(?:import (?:.*?from )?|.*\b(?:__)?require\(|.*\bcreateRequire\(import\.meta\.url\)\()["']([^."'][^"']*)["']/gm,
-        ),
+        ...text.matchAll(/^(?:import (?:.*?from )?|.*\brequire\(|.*\bcreateRequire\b.*\)\()["']([^."'][^"']*)["']/gm),
       ].map(([, name = '']) => name);
     });
   const packages = loaded.map((name) => name.split('/', name.startsWith('@') ? 2 : 1).join('/'));

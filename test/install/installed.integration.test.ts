@@ -58,7 +58,8 @@ it.each([
 ])('maps stack traces of %s to the line and column of the source', async (_name, program, call) => {
   project.write('stack.cjs', program);
   const output = await project.run('--enable-source-maps', 'stack.cjs', '--help');
-  const frames = [...output.matchAll(/node_modules\/dtp-cluster\/(\S+):(\d+):(\d+)/g)];
+  // A program's main.js only loads its bundle, and has no source.
+  const frames = [...output.matchAll(/node_modules\/dtp-cluster\/(\S+)(?<!\/main\.js):(\d+):(\d+)/g)];
   expect(frames.map(([, file]) => file).filter((file) => !file.endsWith('.ts'))).toEqual([]);
   const calls = frames.map(([, file, line, column]) => {
     const lines = readFileSync(path.join(root, file), 'utf8').split('\n');
