@@ -51,6 +51,7 @@ import { first } from './layers/calls/first.ts';
 import { Follower, type FollowOptions } from './layers/calls/follow.ts';
 import { page, type PageOptions, type RowPage } from './layers/calls/page.ts';
 import { add, type AddOptions, type OperationResult, type Widened } from './layers/calls/results.ts';
+import { setMany, type SetManyOptions, type SetManyRow } from './layers/calls/set-many.ts';
 import { deleteIf, deleteIfVersion, expire, setIf, setIfVersion } from './layers/calls/writes.ts';
 import { deleteFound } from './layers/indexes/delete-found.ts';
 import { isIndexed } from './layers/indexes/maintenance.ts';
@@ -153,6 +154,14 @@ export class Database extends Administration {
   set<K extends Key>(key: K, value: InputOf<K>, options?: SetOptions): Promise<Written> {
     if (isIndexed(key) || options?.keepExpiry !== undefined) return setIf(this, 'any', key, value, options) as Promise<Written>;
     return begin(() => setCall(this.#router, key, value, options));
+  }
+
+  /**
+   * Sets any number of rows in order, in as many transactions as they need, and resolves to their number. It is not atomic: after an error,
+   * even a `definite` one, the first `details.written` rows are written, and the next `details.uncertain` may be.
+   */
+  setMany<K extends Key>(rows: Iterable<SetManyRow<K>> | AsyncIterable<SetManyRow<K>>, options?: SetManyOptions): Promise<number> {
+    return setMany(this, rows, options);
   }
 
   /** Deletes a key, whether it is there or not. Otherwise as `set`. */

@@ -29,6 +29,7 @@ export type { HealingAction, MaintenanceWindow } from './wire/messages/healing.t
 export type { NodeHistory } from './admin/history-status.ts';
 export type { NodeLevel, NodeStatus } from './admin/status.ts';
 export type { Expiry, ValueExpiry } from './keys/expiring.ts';
+export type { SetManyOptions, SetManyRow } from './layers/calls/set-many.ts';
 export type { DeleteAllOptions } from './ranges/delete-all.ts';
 export type { ReadTimestamp } from './ranges/instant.ts';
 export type { CountOptions, Listing, ListOptions } from './ranges/list.ts';

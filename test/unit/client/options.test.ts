@@ -27,6 +27,7 @@ const callsOf = (db, snapshot) => ({
   page: (o) => db.page(['k'], Object.assign(o, { limit: 1 })),
   count: (o) => db.count(name, o),
   snapshot: (o) => db.snapshot(o),
+  setMany: (o) => db.setMany([['k', 1]], o),
   deleteAll: (o) => db.deleteAll(['k'], o),
   'deleteAll of a lookup': (o) => db.deleteAll(name, o),
   watch: (o) => db.watch(['k'], o).next(),
