@@ -30,15 +30,46 @@ room('router-of', '^client/router-of[.]ts$', 'client');
 room('client/admin', '^client/admin/', 'client/wire', 'client');
 // Features that are built on transaction hooks. The client core does not import them.
 room('client/layers', '^client/layers/', 'client/wire', 'client', 'router-of');
-room('client/backup', '^client/backup/', 'client/wire', 'client', 'client/admin', 'client/layers');
+// A process's exclusive resources (its data directory and address) and its exit codes.
+room(
+  'claims',
+  '^node/runtime/(directory-lock|file-lock|sync-directory|port/probe-address|port/listen-address|exit-codes)[.]ts$',
+);
+room('engine', '^client/embedded/engine[.]ts$', 'client/wire');
+room(
+  'client/backup',
+  '^client/backup/',
+  'client/wire',
+  'client/config',
+  'client',
+  'client/admin',
+  'client/layers',
+  'claims',
+  'engine',
+);
 room('client/ledger', '^client/(ledger/|proof[.]ts$)', 'client/wire', 'client', 'client/admin', 'client/backup');
 room('client/audit', '^client/audit/', 'client/wire', 'client', 'client/admin');
 // The drivers for other databases. Each is an entry of the package, which nothing else in the client imports.
 room('client/participants', '^client/participants/', 'client/wire', 'client', 'client/layers');
 const client = ['client/wire', 'client', 'client/admin', 'client/layers', 'client/ledger', 'client/audit'];
-room('client/database', '^client/database[.]ts$', ...client);
-room('client/embedded', '^client/embedded/', 'client/wire', 'client/config', 'client', 'client/database');
-room('client/index', '^client/(index|deprecated)[.]ts$', ...client, 'client/database', 'client/embedded');
+room('client/database', '^client/database[.]ts$', ...client, 'client/backup');
+room(
+  'client/embedded',
+  '^client/embedded/(?!engine[.]ts$)',
+  'engine',
+  'client/wire',
+  'client/config',
+  'client',
+  'client/database',
+);
+room(
+  'client/index',
+  '^client/(index|deprecated)[.]ts$',
+  ...client,
+  'client/backup',
+  'client/database',
+  'client/embedded',
+);
 room('client/gateway', '^client/gateway/', ...client, 'client/database', 'router-of');
 // Adapters use only the public API.
 room('client/adapters', '^client/adapters/', 'client/index');
@@ -50,11 +81,6 @@ room('dashboard/site', '^client/dashboard/(site|model|worker-messages)[.]ts$');
 room('text', '^client/cli/(output/(duration|escape-controls|size)|data/dates)[.]ts$');
 room('diagnosis', '^client/diagnosis/', 'client/wire', 'client', 'client/admin', 'dashboard/site', 'text');
 
-// A process's exclusive resources (its data directory and address) and its exit codes.
-room(
-  'claims',
-  '^node/runtime/(directory-lock|file-lock|sync-directory|port/probe-address|port/listen-address|exit-codes)[.]ts$',
-);
 // Commands rewrite the keyrings of backups too.
 room('keyrings', '^node/encryption/(keyring-file|find-data)[.]ts$', 'client/wire', 'claims');
 room('invariant', '^node/invariant[.]ts$', 'client/wire');

@@ -75,7 +75,7 @@ async function bundle(folder, entries, external) {
     format: folder === 'cjs' ? 'cjs' : 'esm',
     entryFileNames: `[name].${extension}`,
     chunkFileNames: `[name].chunk.${extension}`,
-    codeSplitting: folder !== 'esm' || { groups: [{ name: 'load-find', test: /load-find\.ts$/ }] },
+    codeSplitting: folder !== 'esm' || { groups: [{ name: 'load', test: /load-(find|api)\.ts$/ }] },
     strict: true,
     comments: { jsdoc: false, annotation: folder === 'esm' },
     keepNames: true,

@@ -21,8 +21,12 @@ export const libraries = Object.fromEntries(
     ]),
 );
 
-/** `open` loads these from dist/embedded. They are CommonJS, which loads fastest and also works under Jest. */
-export const engines = { memory: 'node/embedded/memory', directory: 'node/embedded/directory' };
+/** The client loads these from dist/embedded. They are CommonJS, which loads fastest and also works under Jest. */
+export const engines = {
+  memory: 'node/embedded/memory',
+  directory: 'node/embedded/directory',
+  lock: 'node/runtime/directory-lock',
+};
 
 /**
  * Processes and threads, which are started by their paths. Each must also be in the `files` of package.json. CommonJS

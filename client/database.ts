@@ -2,7 +2,8 @@
 import { placeHere } from './failure.ts';
 import type { Key } from './keys/keys.ts';
 import {
-  refuseUnknown, settingsOf, type ConnectOptions, type OperationOptions, type ReadOptions, type TransactionOptions, type WriteOptions,
+  refuseOptions, refuseUnknown, settingsOf,
+  type ConnectOptions, type OperationOptions, type ReadOptions, type TransactionOptions, type WriteOptions,
 } from './options.ts';
 import { environmentOf, withNodes } from './connection/connect-defaults.ts';
 import { Numbers } from './transaction/numbers.ts';
@@ -20,6 +21,11 @@ import { decodeOf } from './keys/stored.ts';
 import { GetCall, setCall, WriteCall, type SetOptions, type Written } from './transaction/single.ts';
 import { lookupOf, type InputOf, type NumericKey, type Parts, type TypedKey, type ValuesOf } from './keys/space.ts';
 import { AuditLog } from './audit/audit-log.ts';
+import type {
+  BackupInfo, BackupOptions, BackupSchedule, BackupScheduleOptions, RestoreOptions, RestoreResult,
+} from './backup/api-types.ts';
+import { backupApi, closeWithBackups } from './backup/calls.ts';
+import { DtpError } from './wire/errors.ts';
 import { Ledger } from './ledger/ledger.ts';
 import { Participants } from './layers/join/participants.ts';
 import { closeAfterCleanup } from './layers/join/registry.ts';
@@ -369,6 +375,27 @@ export class Database extends Administration {
     return new Workflows(this);
   }
 
+  /** Writes a consistent backup to a directory or to `s3://bucket/prefix`. With `everyMs`, it keeps adding to a series there. */
+  backup(target: string | URL, options: BackupScheduleOptions): Promise<BackupSchedule>;
+  backup(target: string | URL, options?: BackupOptions): Promise<BackupInfo>;
+  async backup(target: string | URL, options: BackupOptions | BackupScheduleOptions = {}): Promise<BackupInfo | BackupSchedule> {
+    return (await backupApi()).backup(this.#router, target, options);
+  }
+
+  /** Restores a backup, or the newest of a series, into this database, which must be empty. Call it again after an interruption. */
+  async restore(source: string | URL, options: RestoreOptions = {}): Promise<RestoreResult> {
+    return (await backupApi()).restore(this.#router, source, options);
+  }
+
+  /** An independent copy of a `':memory:'` database. The two share the memory of the rows that neither changes. */
+  async clone(...extra: []): Promise<Database> {
+    refuseOptions(extra, 'clone');
+    const { closed, settings } = this.#router;
+    if (closed) throw new DtpError('closed', 'The database was closed.');
+    if (settings.clone !== undefined) return settings.clone() as Promise<Database>;
+    throw new DtpError('not-supported', "Only a ':memory:' database can be cloned.", { advice: 'Use db.backup and db.restore.' });
+  }
+
   /** The permanent history of chosen keys, with proofs. */
   get ledger(): Ledger {
     return new Ledger(this.#router);
@@ -396,7 +423,7 @@ export class Database extends Administration {
 
   /** Ends everything under way - calls reject with `closed`, commits already sent with TransactionOutcomeUnknown - and all connections. May be called again. */
   close(): Promise<void> {
-    return closeAfterCleanup(this, () => this.#router.close());
+    return closeAfterCleanup(this, () => closeWithBackups(this.#router));
   }
 
   /** For `await using`. */

@@ -3,6 +3,11 @@
 export { connect, Database } from './database.ts';
 export { open, type OpenOptions } from './embedded/open.ts';
 export type { EncryptionOptions, EncryptionStatus, KeySource, ReencryptionStatus } from './formats/encryption/options.ts';
+export { listBackups, verifyBackups } from './backup/calls.ts';
+export type {
+  BackupInfo, BackupOptions, BackupSchedule, BackupScheduleOptions, BackupStoreOptions, RestoreOptions, RestoreResult, S3Credentials,
+  S3Options,
+} from './backup/api-types.ts';
 export type { Compacted, CompactOptions } from './admin/compact.ts';
 export type { CompactedSizes, CompactionStatus } from './wire/messages/compaction-messages.ts';
 export type { ReencryptOptions } from './admin/reencrypt.ts';

@@ -2,7 +2,7 @@
 import type { TlsOptions } from './config/tls-options.ts';
 import { loginOf, wrongSecret, type LoginOptions } from './connection/credentials.ts';
 import { inspect } from './inspect.ts';
-import type { Attachment } from './wire/embedded.ts';
+import type { Attachment, AttachOptions } from './wire/embedded.ts';
 import type { Environment } from './wire/environment.ts';
 import { DtpError } from './wire/errors.ts';
 import { limits } from './wire/limits.ts';
@@ -79,6 +79,10 @@ export interface Settings {
   readonly find?: () => Promise<readonly string[]>;
   /** Set by `open` for a directory or memory. */
   readonly embedded?: Attachment;
+  /** The key that was passed to `open`. Backups use it too. */
+  readonly encryption?: AttachOptions['encryption'];
+  /** Set by `open` for memory. Resolves to a Database. */
+  readonly clone?: (() => Promise<unknown>) | undefined;
   /** Set by the dashboard, whose sessions need few heartbeats. */
   readonly isQuiet?: boolean;
   readonly cluster: string | null;

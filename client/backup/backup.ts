@@ -33,10 +33,13 @@ export class Backup {
   /** The range of a backup in format 2 that was sorted last. */
   #sorted: (Bounds & { readonly sorter: Sorter }) | null = null;
 
-  static async open(folder: Folder): Promise<Backup> {
+  /** `known` is not read again if it is the base. */
+  static async open(folder: Folder, known?: Backup): Promise<Backup> {
     const manifest = await readManifest(folder);
     if (manifest === null) throw await whyNone(folder);
-    return new Backup(folder, manifest, manifest.since && (await Backup.open(await findBase(folder, manifest.since))));
+    return known !== undefined && manifest.since?.id === known.id
+      ? new Backup(folder, manifest, known)
+      : withBases(folder, manifest);
   }
 
   constructor(folder: Folder, manifest: Manifest, base: Backup | null) {
@@ -157,17 +160,22 @@ async function whyNone(folder: Folder): Promise<BackupFault> {
   return new BackupFault('absent', `${folder.path}: there is no backup. ${advice}.`);
 }
 
+async function withBases(folder: Folder, manifest: Manifest): Promise<Backup> {
+  return new Backup(folder, manifest, manifest.since && (await findBase(folder, manifest.since)));
+}
+
 /**
  * Looks for the base at its recorded path, then under any name beside this backup: backups get renamed and collected
  * from other disks.
  */
-async function findBase(folder: Folder, { id, path }: NonNullable<Manifest['since']>): Promise<Folder> {
+async function findBase(folder: Folder, { id, path }: NonNullable<Manifest['since']>): Promise<Backup> {
   const named = folder.folder(path);
-  if ((await readManifest(named))?.id === id) return named;
+  const manifest = await readManifest(named);
+  if (manifest?.id === id) return withBases(named, manifest);
   const parent = folder.folder('..');
   for (const name of await contentOf(parent)) {
     // Ignore errors from unrelated directories.
-    if ((await readManifest(parent.folder(name)).catch(() => null))?.id === id) return parent.folder(name);
+    if ((await readManifest(parent.folder(name)).catch(() => null))?.id === id) return Backup.open(parent.folder(name));
   }
   const target = await folder.target();
   if (target !== null) return findBase(target, { id, path });

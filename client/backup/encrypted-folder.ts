@@ -37,6 +37,8 @@ const placeOf = (name: string, piece: number): Buffer => Buffer.from(`${name}/${
 
 export class EncryptedFolder implements Folder {
   readonly path: string;
+  readonly isRemote: boolean;
+  readonly rename: Folder['rename'];
   readonly #inner: Folder;
   readonly #context: Context;
   #hasCurrentKey = false;
@@ -50,8 +52,14 @@ export class EncryptedFolder implements Folder {
 
   private constructor(inner: Folder, context: Context) {
     this.path = inner.path;
+    this.isRemote = inner.isRemote === true;
+    this.rename = inner.rename?.bind(inner);
     this.#inner = inner;
     this.#context = context;
+  }
+
+  get stored(): Folder {
+    return this.#inner;
   }
 
   get isEncrypted(): boolean {
@@ -97,8 +105,9 @@ export class EncryptedFolder implements Folder {
   }
 
   async write(name: string, bytes: Uint8Array): Promise<void> {
-    // Loaded each time: a series renames its working folder, and starts the next backup at the same path.
-    const cipher = (await this.#load()) ?? (this.#context.encrypts ? await this.#createKeyring() : null);
+    // On a disk, a series renames its working folder, and starts the next backup at the same path.
+    const known = this.isRemote && this.#cipher !== undefined ? this.#cipher : await this.#load();
+    const cipher = known ?? (this.#context.encrypts ? await this.#createKeyring() : null);
     if (cipher === null) return this.#inner.write(name, bytes);
     const pieces = Array.from({ length: Math.floor(bytes.length / pieceBytes) + 1 }, (_, piece) =>
       cipher.encrypt(bytes.subarray(piece * pieceBytes, (piece + 1) * pieceBytes), placeOf(name, piece)),
@@ -109,8 +118,8 @@ export class EncryptedFolder implements Folder {
     return this.#inner.write(name, textOf(envelope));
   }
 
-  rename(name: string, to: string): Promise<void> {
-    return this.#inner.rename(name, to);
+  async yieldTurn(): Promise<void> {
+    await this.#inner.yieldTurn?.();
   }
 
   remove(name: string): Promise<void> {
@@ -139,6 +148,7 @@ export class EncryptedFolder implements Folder {
     const files = names.filter((name) => isRowFile(name) || name === accessName);
     // A crash before the last step leaves a damaged draft, which starts over too.
     for (const name of [...files, keyringName, draftName]) await this.#inner.remove(name);
+    this.#cipher = undefined;
   }
 
   async #needsFormerKey(): Promise<boolean> {

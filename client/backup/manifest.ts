@@ -5,7 +5,7 @@ import type { Work } from '../wire/messages/work.ts';
 import { presentRelease } from '../wire/release.ts';
 import type { Key, Version } from '../wire/messages/transaction.ts';
 import { BackupFault, damaged } from './fault.ts';
-import type { Folder } from './folder.ts';
+import type { Files } from './folder.ts';
 import type { Sums } from './rows.ts';
 
 /** Format 1 has rows in key order. Format 2 has blocks in table order, and needs feature level 3. */
@@ -53,11 +53,11 @@ export function textOf(manifest: object): Buffer {
   return Buffer.from(`${JSON.stringify({ ...manifest, sha256: hash('sha256', JSON.stringify(manifest)) }, null, 2)}\n`);
 }
 
-export function writeManifest(folder: Folder, manifest: Manifest): Promise<void> {
+export function writeManifest(folder: Files, manifest: Manifest): Promise<void> {
   return folder.write(manifest.next === undefined ? manifestName : draftName, textOf(manifest));
 }
 
-export async function readManifest(folder: Folder, name = manifestName): Promise<Manifest | null> {
+export async function readManifest(folder: Files, name = manifestName): Promise<Manifest | null> {
   const bytes = await folder.read(name);
   if (bytes === null) return null;
   const manifest = contentOf(bytes);

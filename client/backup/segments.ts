@@ -8,11 +8,11 @@ import { hash } from 'node:crypto';
 import { constants, deflateRawSync, inflateRawSync } from 'node:zlib';
 import { limits } from '../wire/limits.ts';
 import { damaged } from './fault.ts';
-import type { Folder } from './folder.ts';
+import type { Files } from './folder.ts';
 import { allKeys, type Bounds, type Row } from './rows.ts';
 
 export interface Place {
-  readonly folder: Folder;
+  readonly folder: Files;
   readonly id: string;
 }
 

@@ -1,8 +1,8 @@
 /**
  * A backup series: one directory of full and incremental backups, named by sequence number and time.
  *
- * A backup gets its name only when it is complete, and is renamed before it is removed. Entries with other names are
- * never touched.
+ * On a disk, a backup gets its name only when it is complete, and is renamed before it is removed. On S3, markers take
+ * the place of both steps. Entries with other names are never touched.
  */
 import { wallMsOf } from '../wire/instants.ts';
 import type { Version } from '../wire/messages/transaction.ts';
@@ -11,22 +11,22 @@ import type { RawCluster } from './cluster.ts';
 import { BackupFault, damaged } from './fault.ts';
 import type { Folder } from './folder.ts';
 import { draftName, manifestName, readManifest, type Manifest } from './manifest.ts';
+import {
+  clearMarkers,
+  namePattern,
+  namesInSeries,
+  nextName,
+  removeMarked,
+  timeMsOf,
+  writeMarked,
+} from './series-names.ts';
 import { takeBackup, type TakeOptions } from './take.ts';
 
-const pattern = /^\d{6,}-(\d{4}-\d\d-\d\dT\d\d)-(\d\d)-(\d\d)Z$/;
+export { namesInSeries, timeMsOf };
+
 export const unfinishedName = 'unfinished';
 const removedName = '.removed';
 const chainLengthDefault = 24;
-
-/** Returns the names, oldest first; empty if the folder is not a series. */
-export async function namesInSeries(folder: Folder): Promise<string[]> {
-  return (await folder.names()).filter((name) => pattern.test(name)).sort((a, b) => parseInt(a) - parseInt(b));
-}
-
-/** Reads the time from the name, which works even if the manifest is damaged. */
-export function timeMsOf(name: string): number {
-  return Date.parse(name.replace(pattern, '$1:$2:$3Z'));
-}
 
 /**
  * Picks the newest backup at or before `at`, from a series or from a backup's chain. A damaged backup is an error,
@@ -57,7 +57,7 @@ export async function openBase(folder: Folder): Promise<Backup> {
   const backup = await pickBackup(folder);
   // Resolve links: one such as "latest" will point elsewhere later.
   const lasting = (await backup.folder.target()) ?? backup.folder;
-  if (!pattern.test(lasting.folder('..').pathTo(lasting)))
+  if (!namePattern.test(lasting.folder('..').pathTo(lasting)))
     return new Backup(lasting, backup.manifest, backup.chain.at(-2) ?? null);
   throw new BackupFault(
     'refused',
@@ -81,27 +81,43 @@ export async function extendSeries(
 ): Promise<{ backup: Backup; removed: string[] }> {
   const { keep = Infinity, fullEvery = Math.min(keep, chainLengthDefault), onNote } = options;
   const working = folder.folder(unfinishedName);
-  const whole = await intactManifest(working);
+  const renames = folder.rename !== undefined;
+  const whole = renames ? await intactManifest(working) : null;
   if (whole !== null) await admit(folder, whole);
   await checkSeries(cluster, folder);
-  await folder.remove(removedName);
-  if ((await working.names()).includes(manifestName)) await discard(folder, unfinishedName);
+  const nowMs = async (): Promise<number> => cluster.wallMsAt((await cluster.origin()).at);
+  if (renames) await folder.remove(removedName);
+  if (renames && (await working.names()).includes(manifestName)) await discard(folder, unfinishedName);
+  await clearMarkers(folder, nowMs);
   const isFull =
-    (await namesInSeries(folder)).length === 0 || (await intactManifest(working, draftName))?.since === null;
+    (await namesInSeries(folder)).length === 0 ||
+    (renames && (await intactManifest(working, draftName))?.since === null);
+  const take = (since?: Backup): Promise<Backup> =>
+    renames ? takeBackup(cluster, working, { ...options, since }) : takeInPlace(cluster, folder, { ...options, since });
   let taken: Backup;
   try {
     const last = isFull ? undefined : await pickBackup(folder);
     const hasFormat = last?.manifest.format === (options.format ?? last?.manifest.format);
     const since =
       last && last.chain.length < fullEvery && hasFormat && options.mayBuildOn?.(last) !== false ? last : undefined;
-    await since?.checkAsBase();
-    taken = await takeBackup(cluster, working, { ...options, since });
+    // An object store checks its own data, and would charge for a download of the whole chain at every backup.
+    if (folder.isRemote !== true) await since?.checkAsBase();
+    taken = await take(since);
   } catch (error) {
     if (!isDamage(error)) throw error;
     onNote?.(`This will be a full backup, because ${error.message}`);
-    taken = await takeBackup(cluster, working, options);
+    taken = await take();
   }
-  return { backup: await Backup.open(await admit(folder, taken.manifest)), removed: await prune(folder, keep) };
+  const backup = renames ? await Backup.open(await admit(folder, taken.manifest)) : taken;
+  return { backup, removed: await prune(folder, keep) };
+}
+
+/** The name has the time of the snapshot, so that is taken first. */
+function takeInPlace(cluster: RawCluster, series: Folder, options: TakeOptions): Promise<Backup> {
+  return cluster.during({ isBackup: true }, async ({ at }) => {
+    const name = await nextName(series, new Date(cluster.wallMsAt(at)).toISOString());
+    return writeMarked(series, name, (folder) => takeBackup(cluster, folder, { ...options, at }));
+  });
 }
 
 /**
@@ -125,9 +141,8 @@ export async function checkSeries(cluster: RawCluster, folder: Folder): Promise<
 }
 
 async function admit(folder: Folder, { time }: Manifest): Promise<Folder> {
-  const number = parseInt((await namesInSeries(folder)).at(-1) ?? '0') + 1;
-  const name = `${String(number).padStart(6, '0')}-${time.slice(0, 19).replaceAll(':', '-')}Z`;
-  await folder.rename(unfinishedName, name);
+  const name = await nextName(folder, time);
+  await folder.rename?.(unfinishedName, name);
   return folder.folder(name);
 }
 
@@ -142,6 +157,7 @@ async function prune(folder: Folder, keep: number): Promise<string[]> {
 }
 
 async function discard(folder: Folder, name: string): Promise<void> {
+  if (folder.rename === undefined) return removeMarked(folder, name);
   await folder.rename(name, removedName);
   await folder.remove(removedName);
 }

@@ -12,7 +12,7 @@ import { Backup, checkOrigin, isRowFile } from './backup.ts';
 import type { RawSnapshot, RawCluster } from './cluster.ts';
 import { copyKeys } from './copy-keys.ts';
 import { BackupFault } from './fault.ts';
-import { contentOf, type Folder } from './folder.ts';
+import { contentOf, inParallel, type Folder } from './folder.ts';
 import { checkBlockFiles } from './format2/block-files.ts';
 import { copyLeaves } from './format2/copy-leaves.ts';
 import { SnapshotBlocks } from './format2/snapshot-blocks.ts';
@@ -29,6 +29,7 @@ import {
 import { unfinishedRestore } from './restore-by-transactions.ts';
 import { noSums } from './rows.ts';
 import { readSealed, readSegments, writeSealed } from './segments.ts';
+import { withUploads } from './uploads.ts';
 
 export interface TakeOptions extends CopyOptions {
   readonly since?: Backup | undefined;
@@ -73,10 +74,18 @@ async function complete(
 ): Promise<Backup> {
   try {
     const draft = unfinished ?? (await begin(cluster, instant, folder, options));
-    const [place, { since }] = [{ folder, id: draft.id }, options];
-    const manifest = await (draft.format === 1
-      ? copyKeys(instant, place, draft, since, options)
-      : copyLeaves(new SnapshotBlocks(cluster.calls, instant), place, draft, since?.chain ?? [], options));
+    const [{ id }, { since }] = [draft, options];
+    const manifest = await withUploads(folder, (files) =>
+      draft.format === 1
+        ? copyKeys(instant, { folder: files, id }, draft, since, options)
+        : copyLeaves(
+            new SnapshotBlocks(cluster.calls, instant),
+            { folder: files, id },
+            draft,
+            since?.chain ?? [],
+            options,
+          ),
+    );
     await writeManifest(folder, manifest);
     await folder.remove(draftName);
     return new Backup(folder, manifest, since ?? null);
@@ -155,7 +164,8 @@ async function begin(
     access: typeof access === 'string' ? access : 'included',
     ...(format === 1 ? { next: '' } : { layout: await new SnapshotBlocks(cluster.calls, instant).layout(), next: 0 }),
   };
-  for (const name of await folder.names()) if (isRowFile(name) || name === accessName) await folder.remove(name);
+  const leftOver = (await folder.names()).filter((name) => isRowFile(name) || name === accessName);
+  await inParallel(leftOver, (name) => folder.remove(name));
   await writeManifest(folder, draft);
   if (typeof access !== 'string') await writeSealed({ folder, id: draft.id }, accessName, access);
   return draft;

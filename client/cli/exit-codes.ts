@@ -57,6 +57,10 @@ const endings: Record<ErrorCode, Ending> = {
   'point-exists': 'refused',
   'point-unknown': 'refused',
   'not-returned': 'unknown',
+  'backup-absent': 'usage',
+  'backup-damaged': 'output',
+  'backup-refused': 'refused',
+  'backup-unavailable': 'output',
   'disk-full': 'aborted',
   'disk-failed': 'aborted',
   'bad-message': 'refused',
@@ -123,7 +127,7 @@ const ofBackups: Partial<Record<Ending, string>> = {
   unknown: brokenOff,
   refused: 'refused: cluster not empty, backup of another cluster or a later release, or time outside the history window',
   usage: 'invalid command line, or no such backup',
-  output: 'the backup is damaged or unfinished, or a disk is full',
+  output: 'the backup is damaged or unfinished, a disk is full, or the S3 store is unavailable',
 };
 
 /** What else a command tells by its exit code, or more exactly. */

@@ -2,7 +2,7 @@
 /** The `dtp` command. commands.ts lists the subcommands. */
 import { readFileSync } from 'node:fs';
 import { Command, CommanderError } from 'commander';
-import { BackupFault } from '../backup/fault.ts';
+import { BackupFault, TargetFault } from '../backup/fault.ts';
 import { ClusterFileError } from '../config/fault.ts';
 import { KeyError } from '../formats/encryption/keyring.ts';
 import { DtpError } from '../wire/errors.ts';
@@ -48,7 +48,9 @@ function failureOf(error: unknown): Failure {
   const reason = error instanceof DtpError ? error.details['reason'] : null;
   if (keyReasons.includes(reason)) return { ending: 'key', code: String(reason), message: (error as Error).message };
   if (error instanceof DtpError) return { ending: endingOf(error.code), code: error.code, message: error.message, advice: error.advice };
-  if (error instanceof InputError) return { ending: error.ending, code: error.ending, message: error.message };
+  if (error instanceof InputError || error instanceof TargetFault) {
+    return { ending: error.ending, code: error.ending, message: error.message };
+  }
   if (error instanceof BackupFault) return { ending: backupEndings[error.kind], code: `backup-${error.kind}`, message: error.message };
   if (error instanceof ClusterFileError) return { ending: 'input', code: 'input', message: error.message };
   if (error instanceof TypedJsonError) return { ending: 'input', code: 'input', message: error.message };

@@ -11,7 +11,7 @@ import { DtpError } from '../wire/errors.ts';
 
 const packageName = 'dtp-cluster';
 
-export function loadEngine(kind: 'memory' | 'directory'): Engine {
+export function loadEngine<Exports = Engine>(kind: 'memory' | 'directory' | 'lock'): Exports {
   // In a bundle, the URL of this module may be missing, or be a path on the build machine.
   const origins = [import.meta.url as string | undefined, process.argv[1], path.join(process.cwd(), 'index.js')];
   let cause: unknown;
@@ -21,7 +21,7 @@ export function loadEngine(kind: 'memory' | 'directory'): Engine {
     let root: string | undefined;
     try {
       root = path.dirname(load.resolve(`${packageName}/package.json`));
-      return load(path.join(root, 'dist', 'embedded', `${kind}.cjs`)) as Engine;
+      return load(path.join(root, 'dist', 'embedded', `${kind}.cjs`)) as Exports;
     } catch (error) {
       cause = root === undefined ? (cause ?? error) : error;
       // A test runner's `require` may keep a module that failed to load, and return it half empty the next time.
@@ -29,7 +29,8 @@ export function loadEngine(kind: 'memory' | 'directory'): Engine {
     }
   }
   const advice = `Install ${packageName} and its dependencies where the program runs. A bundle does not contain the embedded node.`;
-  const message = `The embedded node cannot be loaded: ${String(cause).split('\n')[0]}. ${advice}`;
+  const what = kind === 'lock' ? 'lock for backup directories' : 'embedded node';
+  const message = `The ${what} cannot be loaded: ${String(cause).split('\n')[0]}. ${advice}`;
   throw new DtpError('not-supported', message, { advice }, { cause });
 }
 

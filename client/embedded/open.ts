@@ -5,7 +5,14 @@ import { Router } from '../connection/routing.ts';
 import { connect, Database } from '../database.ts';
 import { placeHere } from '../failure.ts';
 import { connectOptionNames, flagOf, invalid, refuseUnknown, settingsOf, type ConnectOptions } from '../options.ts';
-import { embeddedUrl, isEmbeddedUrl, type AttachOptions, type Attachment, type LogEvent } from '../wire/embedded.ts';
+import {
+  embeddedUrl,
+  isEmbeddedUrl,
+  type AttachOptions,
+  type Attachment,
+  type Engine,
+  type LogEvent,
+} from '../wire/embedded.ts';
 import type { EncryptionOptions } from '../formats/encryption/options.ts';
 import type { Environment } from '../wire/environment.ts';
 import { auditSettingsOf, type AuditOption } from './audit-option.ts';
@@ -72,17 +79,27 @@ export async function open(location: string | URL | readonly string[], options: 
   }
 }
 
-async function openEmbedded(where: Omit<AttachOptions, 'timeoutMs'>, options: ConnectOptions): Promise<Database> {
+async function openEmbedded(
+  where: Omit<AttachOptions, 'timeoutMs'>,
+  options: ConnectOptions,
+  copy?: Engine,
+): Promise<Database> {
   const isMemory = where.location === memoryLocation;
   const given = { ...options, nodes: [embeddedUrl] };
   // Credentials in the environment are meant for a cluster, which a directory may become.
   const complete = isMemory ? given : await withNodes(given);
   const settings = settingsOf(complete);
   const environment = environmentOf(complete);
-  const engine = loadEngine(isMemory ? 'memory' : 'directory');
+  const engine = copy ?? loadEngine<Engine>(isMemory ? 'memory' : 'directory');
   const embedded = await engine.attach({ ...where, timeoutMs: settings.connectTimeoutMs });
+  const clone = isMemory ? (): Promise<Database> => openEmbedded(where, options, embedded.copy?.()) : undefined;
   try {
-    return new Database(await Router.open({ ...settings, embedded }, dialingThrough(embedded, environment)));
+    return new Database(
+      await Router.open(
+        { ...settings, embedded, clone, encryption: where.encryption },
+        dialingThrough(embedded, environment),
+      ),
+    );
   } catch (error) {
     await embedded.detach();
     throw error;

@@ -13,10 +13,19 @@ import { MemoryTable } from './memory-table.ts';
 export class MemoryDisk implements Disk {
   readonly #logs = new Map<string, Buffer>();
   #table = new MemoryTable();
-  #auditFiles: LogFolder | undefined;
+  #auditFiles: MemoryDisk | undefined;
 
   get auditFiles(): LogFolder {
     return (this.#auditFiles ??= new MemoryDisk());
+  }
+
+  /** A node recovers from the copy as it does after a crash. The table's versions are immutable, so it is shared. */
+  clone(): MemoryDisk {
+    const disk = new MemoryDisk();
+    for (const [name, bytes] of this.#logs) disk.#logs.set(name, Buffer.from(bytes));
+    disk.#table = this.#table;
+    disk.#auditFiles = this.#auditFiles?.clone();
+    return disk;
   }
 
   logs(): string[] {

@@ -1,5 +1,5 @@
 /** The engine of `open(':memory:')`. It loads no native module. */
-import { embeddedUrl, type Attachment, type AttachOptions } from '../../client/wire/embedded.ts';
+import { embeddedUrl, type Attachment, type AttachOptions, type Engine } from '../../client/wire/embedded.ts';
 import { HostedNode } from './hosted-node.ts';
 import { MemoryDisk } from './memory-disk.ts';
 import { configFor, newIdentity } from './settings.ts';
@@ -9,9 +9,13 @@ import { Supervisor } from './supervisor.ts';
 const partitions = 64;
 const journalSegmentBytes = 256 * 1_024;
 
-export function attach(options: AttachOptions, disk = new MemoryDisk()): Promise<Attachment> {
+export async function attach(
+  options: AttachOptions,
+  disk = new MemoryDisk(),
+  identity = newIdentity(partitions),
+): Promise<Attachment> {
   const { location, audit } = options;
-  const config = { ...configFor(newIdentity(partitions), embeddedUrl, { journalSegmentBytes }), audit };
+  const config = { ...configFor(identity, embeddedUrl, { journalSegmentBytes }), audit };
   const supervisor = new Supervisor({
     location,
     dial: () => Promise.resolve(null),
@@ -20,5 +24,9 @@ export function attach(options: AttachOptions, disk = new MemoryDisk()): Promise
       return { node, released: node.closed.then(() => {}) };
     },
   });
-  return supervisor.attach(options);
+  const copy = (): Engine => {
+    const cloned = disk.clone();
+    return { attach: (given) => attach(given, cloned, identity) };
+  };
+  return Object.assign(await supervisor.attach(options), { copy });
 }

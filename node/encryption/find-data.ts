@@ -51,8 +51,10 @@ export function findData(root: string): FoundData {
   return found;
 }
 
+export const isManifestText = (text: string): boolean => /"instant": \d|"format": "encrypted"/.test(text);
+
 /** Other programs also write files of these names. */
 function isManifest(directory: string, name: string): boolean {
   if (name !== 'manifest.json' && name !== 'unfinished.json') return false;
-  return /"instant": \d|"format": "encrypted"/.test(fs.readFileSync(join(directory, name), 'utf8'));
+  return isManifestText(fs.readFileSync(join(directory, name), 'utf8'));
 }

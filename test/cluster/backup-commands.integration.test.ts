@@ -4,7 +4,7 @@ import path from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { RawCluster } from '../../client/backup/cluster.ts';
 import { takeBackup } from '../../client/backup/take.ts';
-import { DiskFolder } from '../../client/cli/backup/disk-folder.ts';
+import { DiskFolder } from '../../client/backup/disk-folder.ts';
 import { connect, type Database } from '../../client/index.ts';
 import { routerOf } from '../../client/router-of.ts';
 import { useClusters, type TestCluster } from './harness.ts';

@@ -7,7 +7,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { afterEach, expect, it, onTestFinished } from 'vitest';
 import { Backup } from '../../client/backup/backup.ts';
-import { DiskFolder } from '../../client/cli/backup/disk-folder.ts';
+import { DiskFolder } from '../../client/backup/disk-folder.ts';
 import { connect, type Database, type DtpError } from '../../client/index.ts';
 import { entriesIn, entriesOf, fill, totalOf, transfer } from '../unit/backup/scene.ts';
 import {

@@ -43,14 +43,14 @@ const sampleBytes = 16 * 1_024;
 const compressedShareMax = 0.75;
 
 export const blockFilePattern = /^\d{6,}\.blocks$/;
-const nameOf = (file: number): string => `${String(file + 1).padStart(6, '0')}.blocks`;
+export const blockFileName = (file: number): string => `${String(file + 1).padStart(6, '0')}.blocks`;
 const deflate = (content: Buffer): Buffer => deflateRawSync(content, { level: constants.Z_BEST_SPEED });
 
 /** Used again for every part, because the garbage collector runs by the amount of memory allocated. */
 let hashed = Buffer.alloc(0);
 
 function checksumOf({ id }: Place, file: number, part: number, ...content: Buffer[]): Buffer {
-  const buffers = [Buffer.from(`${id}/${nameOf(file)}/${part}\n`), ...content];
+  const buffers = [Buffer.from(`${id}/${blockFileName(file)}/${part}\n`), ...content];
   if (hashed.length < lengthOf(buffers)) hashed = Buffer.allocUnsafe(2 * lengthOf(buffers));
   const length = buffers.reduce((at, bytes) => at + bytes.copy(hashed, at), 0);
   return hash('sha256', hashed.subarray(0, length), 'buffer');
@@ -72,7 +72,11 @@ export async function writeBlockFile(
 ): Promise<number> {
   const sample = blocks[blocks.length >> 1]?.rows.subarray(0, sampleBytes);
   const compresses = sample !== undefined && deflate(sample).length <= compressedShareMax * sample.length;
-  const parts = blocks.map(({ rows }, i) => seal(place, file, i + 1, rows, compresses));
+  const parts: Buffer[][] = [];
+  for (const { rows } of blocks) {
+    parts.push(seal(place, file, parts.length + 1, rows, compresses));
+    await place.folder.yieldTurn?.();
+  }
   const directory = Buffer.allocUnsafe(4 + blocks.length * blockEntryBytes + leaves.length * leafEntryBytes);
   let at = directory.writeUInt32LE(blocks.length);
   for (const [i, { lastLeaf }] of blocks.entries())
@@ -84,7 +88,7 @@ export async function writeBlockFile(
   const head = seal(place, file, 0, directory, false);
   const bytes = Buffer.concat([Buffer.alloc(4), ...head, ...parts.flat()]);
   bytes.writeUInt32LE(lengthOf(head));
-  await place.folder.write(nameOf(file), bytes);
+  await place.folder.write(blockFileName(file), bytes);
   return bytes.length;
 }
 
@@ -125,13 +129,13 @@ export async function readBlocks(
 }
 
 async function readRange({ folder }: Place, file: number, offset: number, length: number): Promise<Buffer> {
-  const bytes = await folder.read(nameOf(file), { offset, length });
-  if (bytes === null) throw damaged(`${folder.path}/${nameOf(file)} is missing`);
+  const bytes = await folder.read(blockFileName(file), { offset, length });
+  if (bytes === null) throw damaged(`${folder.path}/${blockFileName(file)} is missing`);
   return bytes;
 }
 
 function unseal(place: Place, file: number, part: number, bytes: Buffer, length: number): Buffer {
-  const path = `${place.folder.path}/${nameOf(file)}`;
+  const path = `${place.folder.path}/${blockFileName(file)}`;
   const encoded = bytes.subarray(checksumBytes);
   if (bytes.length !== length || !checksumOf(place, file, part, encoded).equals(bytes.subarray(0, checksumBytes)))
     throw damaged(`${path} is damaged, or belongs to another backup: its checksum is wrong`);

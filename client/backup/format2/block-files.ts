@@ -1,6 +1,7 @@
 /** The files of one backup in format 2, written in table order and read by leaf. */
 import { BlockWriter } from '../../formats/blocks/block.ts';
 import { byLeaf, leafDigestBytes, type Layout } from '../../formats/blocks/leaves.ts';
+import { inParallel } from '../folder.ts';
 import type { Place } from '../segments.ts';
 import {
   readBlocks,
@@ -10,11 +11,18 @@ import {
   type Directory,
   type LeafEntry,
 } from './block-file.ts';
+import { readingAhead } from './read-ahead.ts';
 
 /** An incremental backup reads one block of its base for each changed leaf. */
 const blocksPerFile = 64;
 /** Opening a file costs as much as reading and checking several blocks. */
 const readAheadBytes = 1_024 * 1_024;
+
+/** A chain reads all its backups at once, so only those with many files hold further ones in memory. */
+const buffered = ({ folder, id }: Place, files: number): Place => ({
+  id,
+  folder: folder.isRemote === true ? readingAhead(folder, files, Math.min(3, files >> 2)) : folder,
+});
 
 export class BlockFileWriter {
   /** The totals of the finished files. */
@@ -86,15 +94,16 @@ export class BlockFiles {
 
   /** Reads the directories, and writes the digests of their leaves into `digests`. */
   static async open(place: Place, layout: Layout, files: number, digests: Buffer): Promise<BlockFiles> {
-    const opened = new BlockFiles(place, layout);
-    for (let file = 0; file < files; file++) {
+    const opened = new BlockFiles(buffered(place, files), layout);
+    const lastLeaves = await inParallel([...Array(files).keys()], async (file) => {
       const { blocks, leaves } = await opened.#directoryOf(file);
-      opened.#lastLeaves.push(blocks.at(-1)?.lastLeaf ?? opened.#lastLeaves.at(-1) ?? -1);
       for (const { leaf, digest } of leaves) {
         opened.#isListed[leaf] = 1;
         digests.set(digest, leaf * leafDigestBytes);
       }
-    }
+      return blocks.at(-1)?.lastLeaf;
+    });
+    for (const leaf of lastLeaves) opened.#lastLeaves.push(leaf ?? opened.#lastLeaves.at(-1) ?? -1);
     return opened;
   }
 
@@ -159,7 +168,8 @@ export class BlockFiles {
 }
 
 /** Checks the checksums of all parts, without looking at the rows. */
-export async function checkBlockFiles(place: Place, files: number): Promise<void> {
+export async function checkBlockFiles(stored: Place, files: number): Promise<void> {
+  const place = buffered(stored, files);
   for (let file = 0; file < files; file++) {
     const directory = await readDirectory(place, file);
     for (let nth = 0; nth < directory.blocks.length;)

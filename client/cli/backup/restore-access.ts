@@ -11,7 +11,7 @@ import type { AccessRecord } from '../../wire/auth/access-record.ts';
 import { withConnectionOptions, withDatabase, type ConnectionOptions } from '../connection.ts';
 import type { Terminal } from '../output/terminal.ts';
 import { atOption } from './arguments.ts';
-import { backupFolder } from './backup-keys.ts';
+import { backupFolder, endpointOption } from './location.ts';
 
 interface Options extends ConnectionOptions, Pick<AccessSelection, 'overwrite' | 'deleteNew'> {
   readonly onlyUser?: string[];
@@ -56,6 +56,7 @@ export function registerRestoreAccess(program: Command, terminal: Terminal): voi
         ]),
       )
       .option('--other-cluster', 'accept a backup of another cluster, or from before a restore')
+      .addOption(endpointOption())
       .addHelpText('after', help),
   ).action(async (directory: string, options: Options) => {
     const { dryRun = false, json = false } = options;
@@ -71,7 +72,7 @@ async function restoreAccess(
   directory: string,
   options: Options,
 ): Promise<{ time: string; differences: AccessDifference[] }> {
-  const backup = await pickBackup(backupFolder(directory, options), options.at);
+  const backup = await pickBackup(await backupFolder(directory, options), options.at);
   const { folder, manifest } = backup;
   const bytes = await backup.access();
   if (bytes === null) {

@@ -6,7 +6,7 @@ import type { ConnectionOptions } from '../connection.ts';
 import type { Terminal } from '../output/terminal.ts';
 import { atOption } from './arguments.ts';
 import { counted, partlyDone, withBulkOptions, withCluster } from './bulk.ts';
-import { backupFolder } from './backup-keys.ts';
+import { backupFolder, endpointOption } from './location.ts';
 
 const help = `
 The cluster must be running and empty. Its name, nodes and partition count may differ from the original's.
@@ -26,10 +26,11 @@ export function registerRestoreCluster(program: Command, terminal: Terminal): vo
       .argument('<directory>', 'a backup, or a series (its newest backup is used)')
       .addOption(atOption('use the newest backup at or before this time'))
       .option('--access', 'also restore users and roles, replacing the existing ones')
+      .addOption(endpointOption())
       .addHelpText('after', help),
   ).action(async (directory: string, options: ConnectionOptions & { at?: number | Date; access?: boolean }) => {
     const { at, access = false, json = false } = options;
-    const backup = await pickBackup(backupFolder(directory, options), at);
+    const backup = await pickBackup(await backupFolder(directory, options), at);
     const onNote = (note: string): void => terminal.note(json ? JSON.stringify({ note }) : note);
     const restored = await withCluster(options, terminal, (cluster, onProgress) =>
       restoreCluster(cluster, backup, { access, onProgress, onNote }).catch(partlyDone),

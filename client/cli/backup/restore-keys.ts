@@ -23,7 +23,7 @@ import type { Terminal } from '../output/terminal.ts';
 import { formatTypedJson } from '../data/typed-json.ts';
 import { atOption, boundsOf } from './arguments.ts';
 import { counted, partlyDone, withBulkOptions, withCluster } from './bulk.ts';
-import { backupFolder } from './backup-keys.ts';
+import { backupFolder, endpointOption } from './location.ts';
 
 interface Options extends ConnectionOptions, RangeOptions {
   readonly at?: number | Date;
@@ -69,6 +69,7 @@ export function registerRestoreKeys(program: Command, terminal: Terminal, finish
       .option('--overwrite', 'also restore keys whose value has changed')
       .option('--delete-new', 'delete keys that did not exist at that time')
       .option('--other-cluster', 'accept a backup of another cluster, or from before a restore')
+      .addOption(endpointOption())
       .addHelpText('after', help),
   ).action(async (directory: string | undefined, options: Options) => {
     const bounds = boundsOf(options);
@@ -76,7 +77,8 @@ export function registerRestoreKeys(program: Command, terminal: Terminal, finish
       throw new InputError('specify the keys: --prefix KEY, --starts-with TEXT, or --prefix "[]" for all', 'usage');
     if ((directory ?? options.at) === undefined)
       throw new InputError('specify a backup, or a recent time: --at 2m', 'usage');
-    const backup = directory === undefined ? null : await pickBackup(backupFolder(directory, options), options.at);
+    const backup =
+      directory === undefined ? null : await pickBackup(await backupFolder(directory, options), options.at);
     const tally = await withCluster(options, terminal, (cluster, show, db) =>
       cluster.during({}, (now) => {
         const job = { cluster, now, bounds, options, terminal, show, bypassed: new BypassedIndexes() };

@@ -5,7 +5,8 @@ import { contentOfRows } from '../../backup/load/contents.ts';
 import type { Tally } from '../../backup/reconcile.ts';
 import { Sorter } from '../../backup/sorter.ts';
 import { partlyDone } from '../backup/bulk.ts';
-import { DiskFolder, makeScratch } from '../backup/disk-folder.ts';
+import { DiskFolder } from '../../backup/disk-folder.ts';
+import { makeScratch } from '../backup/files.ts';
 import { InputError } from '../exit-codes.ts';
 import type { Show } from '../output/progress.ts';
 

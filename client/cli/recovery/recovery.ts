@@ -20,7 +20,7 @@ import { readViewNote, viewNotesIn, writeViewNote } from '../../config/view-note
 import type { MasterKeys } from '../../formats/encryption/keyring.ts';
 import { plainMember } from '../../wire/placement/full-view.ts';
 import { realEnvironment } from '../../wire/real-environment.ts';
-import { fileFault } from '../backup/disk-folder.ts';
+import { fileFault } from '../../backup/disk-folder.ts';
 import { InputError } from '../exit-codes.ts';
 import type { Show } from '../output/progress.ts';
 import { lossReport, type LossReport, type Recovered } from './report.ts';

@@ -6,6 +6,7 @@ import { fetchMasterKeys } from '../../config/key-source.ts';
 import { DtpError, type Database, type EncryptionStatus, type NodeStatus } from '../../index.ts';
 import { routerOf } from '../../router-of.ts';
 import { KeyError, keyIdOf } from '../../formats/encryption/keyring.ts';
+import { endpointOption } from '../backup/location.ts';
 import { untilComplete, withConnectionOptions, withDatabase, type ConnectionOptions } from '../connection.ts';
 import { exitCodes, InputError } from '../exit-codes.ts';
 import { withProgress, type Show } from '../output/progress.ts';
@@ -46,6 +47,7 @@ export function registerRekey(program: Command, terminal: Terminal, finish: (cod
           'reencrypt',
         ]),
       )
+      .addOption(endpointOption())
       .addHelpText('after', help),
   ).action(async (options: Options) => {
     const results =

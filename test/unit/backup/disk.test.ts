@@ -8,7 +8,7 @@ import { writeManifest } from '../../../client/backup/manifest.ts';
 import { extendSeries, openBase, pickBackup } from '../../../client/backup/series.ts';
 import { takeBackup } from '../../../client/backup/take.ts';
 import { partlyDone } from '../../../client/cli/backup/bulk.ts';
-import { DiskFolder, reading } from '../../../client/cli/backup/disk-folder.ts';
+import { DiskFolder, reading } from '../../../client/backup/disk-folder.ts';
 import { inspectBackups } from '../../../client/cli/backup/inspect.ts';
 import { processTerminal } from '../../../client/cli/output/terminal.ts';
 import { DtpError } from '../../../client/index.ts';

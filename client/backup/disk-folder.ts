@@ -1,13 +1,12 @@
 /** A `Folder` on the local file system, accessible only to its owner. */
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync } from 'node:fs';
 import * as fs from 'node:fs/promises';
 import os from 'node:os';
 import path from 'node:path';
-import { lockFile, type FileLock } from '../../../node/runtime/file-lock.ts';
-import { syncDirectoryAsync } from '../../../node/runtime/sync-directory.ts';
-import { damaged } from '../../backup/fault.ts';
-import type { ByteRange, Folder } from '../../backup/folder.ts';
-import { InputError } from '../exit-codes.ts';
+import { setImmediate } from 'node:timers/promises';
+import { syncDirectoryAsync } from '../../node/runtime/sync-directory.ts';
+import { damaged, TargetFault } from './fault.ts';
+import type { ByteRange, Folder } from './folder.ts';
 
 const remedies: Record<string, string> = {
   ENOSPC: 'the disk is full. Free some space',
@@ -21,41 +20,20 @@ const remedies: Record<string, string> = {
   EISDIR: 'it is a directory. Specify a file',
 };
 
-/** Converts a file system error to a one-line InputError. Returns other errors unchanged. */
+/** Converts a file system error to a one-line TargetFault. Returns other errors unchanged. */
 export function fileFault(error: unknown, file: string, verb: 'read' | 'written'): unknown {
   const { code = '', syscall, message } = error as NodeJS.ErrnoException;
   if (syscall === undefined) return error;
   const remedy = remedies[code] ?? `${message}. Check the disk`;
-  return new InputError(
-    `${file} can't be ${verb}: ${remedy}, and run the command again.`,
+  return new TargetFault(
     verb === 'read' ? 'input' : 'output',
+    `${file} can't be ${verb}: ${remedy}, and run the command again.`,
   );
 }
 
-type Content = Uint8Array | AsyncIterable<string>;
+export type Content = Uint8Array | AsyncIterable<string>;
 
-/**
- * Writes a file atomically. A concurrent writer is refused, because it would replace the first one's temporary file.
- */
-export async function writeAtomically(file: string, content: Content, isDurable = true): Promise<void> {
-  const lock = lockBeside(file);
-  if (lock === null)
-    throw new InputError(
-      `another dtp is writing to ${file}. Wait for it to finish, or specify another file.`,
-      'refused',
-    );
-  await replaceFile(file, content, isDurable).finally(() => lock.release({ remove: true }));
-}
-
-function lockBeside(file: string): FileLock | null {
-  try {
-    return lockFile(path.join(path.dirname(file), `.${path.basename(file)}.lock`));
-  } catch (error) {
-    throw fileFault(error, file, 'written');
-  }
-}
-
-async function replaceFile(file: string, content: Content, isDurable: boolean): Promise<void> {
+export async function replaceFile(file: string, content: Content, isDurable: boolean): Promise<void> {
   const temporary = path.join(path.dirname(file), `.${path.basename(file)}.part`);
   try {
     await fs.rm(temporary, { force: true });
@@ -68,17 +46,33 @@ async function replaceFile(file: string, content: Content, isDurable: boolean): 
   }
 }
 
+interface Context {
+  readonly makeScratch: () => string;
+  /** Ends reading, which may go on for long without a call to the cluster. */
+  readonly signal?: AbortSignal;
+}
+
 export class DiskFolder implements Folder {
   readonly path: string;
   readonly #isDurable: boolean;
+  readonly #context: Context;
 
-  constructor(directory: string, isDurable = true) {
+  constructor(
+    directory: string,
+    isDurable = true,
+    context: Context = { makeScratch: () => temporaryDirectory('dtp-sort-') },
+  ) {
+    this.#context = context;
     this.path = path.join(directory, '.');
     this.#isDurable = isDurable;
   }
 
   folder(relative: string): Folder {
-    return new DiskFolder(path.isAbsolute(relative) ? relative : this.#pathOf(relative), this.#isDurable);
+    return new DiskFolder(
+      path.isAbsolute(relative) ? relative : this.#pathOf(relative),
+      this.#isDurable,
+      this.#context,
+    );
   }
 
   pathTo(other: Folder): string {
@@ -95,13 +89,18 @@ export class DiskFolder implements Folder {
     return (await reading(this.path, fs.readdir(this.path))) ?? [];
   }
 
-  read(name: string, range?: ByteRange): Promise<Buffer | null> {
+  async read(name: string, range?: ByteRange): Promise<Buffer | null> {
+    this.#context.signal?.throwIfAborted();
     const file = this.#pathOf(name);
     return reading(file, range === undefined ? fs.readFile(file) : readRange(file, range));
   }
 
   scratch(): Folder {
-    return new DiskFolder(makeScratch('dtp-sort-'), false);
+    return new DiskFolder(this.#context.makeScratch(), false, this.#context);
+  }
+
+  yieldTurn(): Promise<void> {
+    return setImmediate();
   }
 
   make(): Promise<void> {
@@ -137,14 +136,9 @@ export class DiskFolder implements Folder {
   }
 }
 
-/** The directory is removed when the process exits. */
-export function makeScratch(prefix: string): string {
+export function temporaryDirectory(prefix: string): string {
   try {
-    const scratch = mkdtempSync(path.join(os.tmpdir(), prefix));
-    process.on('exit', () => rmSync(scratch, { recursive: true, force: true, maxRetries: 3 }));
-    for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
-      process.on(name, () => process.exit(128 + os.constants.signals[name]));
-    return scratch;
+    return mkdtempSync(path.join(os.tmpdir(), prefix));
   } catch (error) {
     throw fileFault(error, `${os.tmpdir()} (TMPDIR)`, 'written');
   }

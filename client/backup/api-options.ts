@@ -1,0 +1,66 @@
+/** Checks the arguments of the public backup functions. */
+import { homedir } from 'node:os';
+import path from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { boundedInteger, checkOptions, flagOf, invalid } from '../options.ts';
+import { momentOf } from '../ranges/instant.ts';
+import { DtpError } from '../wire/errors.ts';
+import { parseS3Url } from './s3/address.ts';
+
+type Checks = Record<string, (name: string, value: never) => unknown>;
+
+const count = (name: string, value: unknown): number => boundedInteger(name, value, Number.MAX_SAFE_INTEGER);
+const checkedOnUse = (): void => {};
+const ofType =
+  (type: string) =>
+  (name: string, value: unknown): void => {
+    if (typeof value !== type) throw invalid(name, `a ${type}`, value);
+  };
+const callback = ofType('function');
+
+function at(name: string, value: number | Date): void {
+  if (typeof value === 'string') throw invalid(name, 'a version or a Date', value);
+  momentOf(name, value);
+}
+
+function everyMs(name: string, value: number): void {
+  // The upper bound is the longest delay that a timer supports.
+  if (!Number.isInteger(value) || value < 1_000 || value >= 2 ** 31)
+    throw invalid(name, 'milliseconds from a second to 24 days', value);
+}
+
+function s3(name: string, value: object): void {
+  // The message does not repeat a URL, which may contain a secret.
+  if (typeof value === 'string') throw new DtpError('invalid-argument', 's3: an object such as { endpoint } expected.');
+  checkAll(name, value, { endpoint: ofType('string'), region: ofType('string'), credentials: checkedOnUse });
+}
+
+const store = {
+  s3,
+  encryption: checkedOnUse,
+  timeoutMs: checkedOnUse,
+  signal: checkedOnUse,
+  onProgress: callback,
+  onNote: callback,
+};
+const series = { ...store, keep: count, fullEvery: count, unencrypted: flagOf, everyMs };
+export const checks = {
+  store,
+  backup: { ...series, since: checkedOnUse, at },
+  schedule: { ...series, onBackup: callback, onError: callback },
+  restore: { ...store, at, access: flagOf },
+} satisfies Record<string, Checks>;
+
+export function checkAll(what: string, options: object, known: Checks): void {
+  checkOptions(options, known, `the options of ${what}`);
+  for (const [name, value] of Object.entries(options)) if (value !== undefined) known[name]?.(name, value as never);
+}
+
+/** A path becomes absolute, so that a schedule does not follow the working directory. */
+export function locationOf(given: unknown): string {
+  const text = given instanceof URL ? (given.protocol === 'file:' ? given.href : decodeURI(given.href)) : given;
+  if (typeof text !== 'string' || /^\s*(:memory:)?$|\0/.test(text))
+    throw new DtpError('invalid-argument', 'The location of a backup must be a directory or s3://bucket/prefix.');
+  if (text.startsWith('file:///')) return fileURLToPath(text);
+  return parseS3Url(text) === null ? path.resolve(text.replace(/^~(?=$|[/\\])/, () => homedir())) : text;
+}

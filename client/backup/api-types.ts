@@ -1,0 +1,92 @@
+/** The options and results of `db.backup`, `db.restore`, `listBackups` and `verifyBackups`. */
+import type { EncryptionOptions } from '../formats/encryption/options.ts';
+import type { Work } from '../wire/messages/work.ts';
+
+export interface S3Credentials {
+  readonly accessKeyId: string;
+  readonly secretAccessKey: string;
+  readonly sessionToken?: string | undefined;
+}
+
+/** Each defaults to its AWS variable. */
+export interface S3Options {
+  /** The URL of a store other than Amazon S3. */
+  endpoint?: string | undefined;
+  region?: string | undefined;
+  /** A function is called again after a minute, and when the store rejects its result. */
+  credentials?: S3Credentials | (() => S3Credentials | Promise<S3Credentials>) | undefined;
+}
+
+export interface BackupStoreOptions {
+  s3?: S3Options | undefined;
+  /** By default the key that was passed to `open`, or else that of DTP_ENCRYPTION_KEY_FILE or DTP_ENCRYPTION_KEY. */
+  encryption?: EncryptionOptions | undefined;
+  /** How long each step is retried; by default 60,000. The whole call has no limit. */
+  timeoutMs?: number | undefined;
+  signal?: AbortSignal | undefined;
+  onProgress?: ((work: Work) => void) | undefined;
+  /** Receives notices that are not errors, such as why a backup is a full one. */
+  onNote?: ((note: string) => void) | undefined;
+}
+
+export interface BackupOptions extends BackupStoreOptions {
+  /** Writes only the changes since this backup. */
+  since?: string | URL | undefined;
+  /** A version or a time within the history window. */
+  at?: number | Date | undefined;
+  /** Adds to a series, and retains this many of its backups and their bases. */
+  keep?: number | undefined;
+  /** One in this many backups of the series is full. By default `keep`, and at most 24. */
+  fullEvery?: number | undefined;
+  /** Writes plain text, although the database is encrypted. */
+  unencrypted?: boolean | undefined;
+}
+
+export interface BackupScheduleOptions extends Omit<BackupOptions, 'since' | 'at'> {
+  /** Adds a backup to the series at this interval, from a second to 24 days. */
+  everyMs: number;
+  onBackup?: ((backup: BackupInfo) => void) | undefined;
+  /** Receives every failure. The schedule tries again within 30 s. */
+  onError?: ((error: Error) => void) | undefined;
+}
+
+export interface BackupSchedule extends AsyncDisposable {
+  /** The latest failure since this process last took a backup. */
+  readonly error: Error | undefined;
+  /** Interrupts a backup that is under way, and releases the lock. `db.close` does so too. */
+  stop(): Promise<void>;
+}
+
+export interface RestoreOptions extends BackupStoreOptions {
+  /** Selects the newest backup at or before this version or time. */
+  at?: number | Date | undefined;
+  /** Also restores users and roles. */
+  access?: boolean | undefined;
+}
+
+/** The fields of `dtp backup --json`. */
+export interface BackupInfo {
+  /** Its directory or URL. */
+  readonly backup: string;
+  readonly format: number;
+  readonly encrypted: boolean;
+  readonly cluster: string;
+  /** The version of the snapshot. */
+  readonly instant: number;
+  readonly time: string;
+  /** The base of an incremental backup. */
+  readonly since: string | null;
+  /** Totals of the database, also in an incremental backup. */
+  readonly keys: number;
+  readonly bytes: number;
+  /** The content of this backup's own files. */
+  readonly written: Readonly<Record<'values' | 'deletions' | 'files' | 'bytes', number>>;
+  /** Whether users and roles are included, which needs the admin right. */
+  readonly access: 'included' | 'none' | 'not-allowed';
+}
+
+export interface RestoreResult extends Pick<BackupInfo, 'backup' | 'cluster' | 'instant' | 'time' | 'keys'> {
+  /** The keys that this call wrote, and those that it skipped because they have expired. */
+  readonly written: number;
+  readonly expired: number;
+}

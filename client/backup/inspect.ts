@@ -1,0 +1,58 @@
+/** Lists and verifies backups, which needs no cluster. */
+import type { BackupInfo } from './api-types.ts';
+import { Backup } from './backup.ts';
+import { BackupFault } from './fault.ts';
+import { contentOf, type Folder } from './folder.ts';
+import { namesInSeries } from './series.ts';
+
+export function infoOf({
+  folder,
+  chain,
+  manifest: { format, cluster, instant, time, sums, written, access },
+}: Backup): BackupInfo {
+  return {
+    backup: folder.path,
+    format,
+    encrypted: chain.every((each) => each.folder.isEncrypted === true),
+    cluster,
+    instant,
+    time,
+    since: chain.at(-2)?.folder.path ?? null,
+    ...sums,
+    written,
+    access,
+  };
+}
+
+export interface Inspection {
+  readonly verify: ((backup: Backup) => Promise<unknown>) | undefined;
+  readonly onBackup: (backup: Backup) => void;
+  readonly onFault: (path: string, fault: BackupFault) => void;
+}
+
+/** Processes every backup of a series, and then rejects if some are unusable. */
+export async function inspectAll(folder: Folder, { verify, onBackup, onFault }: Inspection): Promise<void> {
+  const names = await namesInSeries(folder);
+  const faults: BackupFault[] = [];
+  let backup: Backup | undefined;
+  for (const each of names.length === 0 ? [folder] : names.map((name) => folder.folder(name))) {
+    try {
+      backup = await Backup.open(each, backup);
+      await verify?.(backup);
+      // For a single backup, list its whole chain, because --at can select any backup in it.
+      for (const shown of names.length === 0 && !verify ? backup.chain : [backup]) onBackup(shown);
+    } catch (error) {
+      if (!(error instanceof BackupFault) || names.length === 0) throw error;
+      const name = folder.pathTo(each);
+      // A running schedule may have pruned this backup in the meantime.
+      if (!(await namesInSeries(folder)).includes(name)) continue;
+      // Sync tools leave the empty directories of pruned backups.
+      if (backup === undefined && name !== names.at(-1) && (await contentOf(each)).length === 0) continue;
+      faults.push(error);
+      onFault(each.path, error);
+    }
+  }
+  const kind = faults.every((fault) => fault.kind === 'refused') ? 'refused' : 'damaged';
+  if (faults.length > 0)
+    throw new BackupFault(kind, `${faults.length} of ${names.length} can't be restored: ${faults[0]?.message}`);
+}

@@ -1,0 +1,73 @@
+/** Where a bucket is, and the credentials for it: from options, or else from the AWS variables. */
+import { posix } from 'node:path';
+import type { S3Credentials, S3Options } from '../api-types.ts';
+import { TargetFault } from '../fault.ts';
+
+export interface Address {
+  readonly bucket: string;
+  readonly region: string;
+  /** Undefined for Amazon S3. */
+  readonly endpoint: string | undefined;
+}
+
+export const regionPattern = /^[\w-]{1,64}$/;
+
+/** A secret that was mounted from a file often ends in a line break, and an unset one is often empty. */
+const variable = (name: string): string | undefined => process.env[name]?.trim() || undefined;
+
+/** Null for a directory. Any other URL is refused, because it would silently become a directory on this machine. */
+export function parseS3Url(location: string): { bucket: string; prefix: string } | null {
+  if (!/^[\s"']*([a-z][a-z\d+.-]+:[/\\]|s3:)/i.test(location)) return null;
+  const [, bucket, path = ''] = /^s3:\/\/([a-z\d][\w.-]*)(\/[^\p{Cc}\p{Cs}]*)?$/iu.exec(location.trim()) ?? [];
+  if (bucket !== undefined) return { bucket, prefix: prefixOf(path) };
+  // The location is not repeated, because it may contain a secret.
+  throw new TargetFault(
+    'usage',
+    'a backup is in a directory or at s3://bucket/prefix. Put the address of the store into AWS_ENDPOINT_URL, and ' +
+      'the credentials into AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.',
+  );
+}
+
+/** The result is empty or ends with a slash. */
+export const prefixOf = (...paths: string[]): string => posix.join('/', ...paths, '/').slice(1);
+
+export function addressOf(bucket: string, options: S3Options): Address {
+  const region = options.region ?? variable('AWS_REGION') ?? variable('AWS_DEFAULT_REGION') ?? 'us-east-1';
+  if (!regionPattern.test(region))
+    throw new TargetFault('input', `the S3 region must be a name such as eu-west-1, not "${region}".`);
+  const endpoint = options.endpoint?.trim() ?? variable('AWS_ENDPOINT_URL_S3') ?? variable('AWS_ENDPOINT_URL');
+  const url = endpoint?.replace('{bucket}', bucket);
+  if (url !== undefined && !(/^https?:\/\/[^@?#]+$/i.test(url) && URL.canParse(url)))
+    throw new TargetFault('input', 'the S3 endpoint must be a URL such as https://host:port, without credentials.');
+  return { bucket, region, endpoint };
+}
+
+/** The encoding that the signature assumes. S3 would read a literal plus sign as a space. */
+const encode = (text: string): string =>
+  encodeURIComponent(text).replaceAll(/[!'()*]/g, (sign) => `%${sign.charCodeAt(0).toString(16).toUpperCase()}`);
+
+export function urlOf({ bucket, region, endpoint }: Address, key: string, query: Record<string, string> = {}): string {
+  // Amazon's certificate does not cover a bucket with a dot as a host name.
+  const host = `${/^[a-z\d-]+$/.test(bucket) ? '{bucket}.' : ''}s3.${region}.amazonaws.com`;
+  const store = endpoint?.replace(/\/+$/, '') ?? `https://${host}${region.startsWith('cn-') ? '.cn' : ''}`;
+  const root = store.includes('{bucket}') ? store.replace('{bucket}', bucket) : `${store}/${bucket}`;
+  const search = Object.entries(query).map(([name, value]) => `${name}=${encode(value)}`);
+  return `${root}/${key.split('/').map(encode).join('/')}${search.length > 0 ? '?' : ''}${search.join('&')}`;
+}
+
+export async function credentialsOf({ credentials }: S3Options): Promise<S3Credentials> {
+  const fromVariables = {
+    accessKeyId: variable('AWS_ACCESS_KEY_ID'),
+    secretAccessKey: variable('AWS_SECRET_ACCESS_KEY'),
+    sessionToken: variable('AWS_SESSION_TOKEN'),
+  };
+  const found = { ...(typeof credentials === 'function' ? await credentials() : (credentials ?? fromVariables)) };
+  const parts = [found.accessKeyId, found.secretAccessKey, found.sessionToken || 'none'];
+  if (parts.every((part) => typeof part === 'string' && /^[ -~]+$/.test(part))) return found as S3Credentials;
+  throw new TargetFault(
+    'denied',
+    credentials === undefined
+      ? 'S3 needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Profiles and metadata services are not read.'
+      : 's3.credentials must give accessKeyId and secretAccessKey, each as one line of text.',
+  );
+}

@@ -1,0 +1,258 @@
+/** Signed requests to one bucket, with retries. */
+import { getFips, hash, subtle } from 'node:crypto';
+import http from 'node:http';
+import https from 'node:https';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { AwsV4Signer } from 'aws4fetch';
+import { XMLParser } from 'fast-xml-parser';
+import type { S3Credentials, S3Options } from '../api-types.ts';
+import { TargetFault } from '../fault.ts';
+import { credentialsOf, regionPattern, urlOf, type Address } from './address.ts';
+
+export interface Request {
+  readonly signal: AbortSignal;
+  readonly query?: Record<string, string>;
+  readonly body?: Uint8Array;
+  readonly range?: string;
+  /** `if-match` or `if-none-match`. It is left out for a store that rejects conditions. */
+  readonly condition?: Record<string, string> | undefined;
+  /** Awaited just before each attempt. */
+  readonly fence?: (() => Promise<void>) | undefined;
+}
+
+interface Response {
+  readonly status: number;
+  readonly headers: http.IncomingHttpHeaders;
+  readonly body: Buffer;
+  readonly xml?: Xml;
+}
+
+interface Xml {
+  readonly Error?: { Code?: string; Message?: string; Region?: string };
+  readonly ListBucketResult?: {
+    Contents?: { Key: string; LastModified: string }[];
+    CommonPrefixes?: { Prefix: string }[];
+    IsTruncated?: string;
+    NextContinuationToken?: string;
+  };
+}
+
+export interface Listed {
+  /** Without the prefix. The name of a folder ends with a slash. */
+  readonly name: string;
+  readonly modifiedMs: number;
+}
+
+const parser = new XMLParser({
+  parseTagValue: false,
+  trimValues: false,
+  // Without this, numeric references such as &#39; are not decoded.
+  htmlEntities: true,
+  isArray: (name) => name === 'Contents' || name === 'CommonPrefixes',
+});
+/** S3 reports these with status 400, although they are faults of the connection. */
+const transferErrors = new Set(['RequestTimeout', 'IncompleteBody', 'BadDigest', 'XAmzContentSHA256Mismatch']);
+const backoffMs = { first: 100, most: 5_000 } as const;
+/** Attempts after an error that is probably a mistake in the settings. */
+const doubtfulAttempts = 3;
+const credentialsMs = 60_000;
+
+export class Bucket {
+  readonly url: string;
+  readonly #options: S3Options;
+  readonly #timeoutMs: number;
+  #address: Address;
+  #login: { credentials: Promise<S3Credentials>; untilMs: number; cache: Map<string, ArrayBuffer> } | undefined;
+  #skewMs = 0;
+  #hasAnswered = false;
+  #takesConditions = true;
+
+  /** A failed request is repeated for `timeoutMs`. */
+  constructor(address: Address, options: S3Options, timeoutMs: number) {
+    this.url = `s3://${address.bucket}`;
+    this.#address = address;
+    this.#options = options;
+    this.#timeoutMs = timeoutMs;
+  }
+
+  /** The store's clock, as of its last response. It may be behind, but is not ahead. */
+  nowMs(): number {
+    return Date.now() + this.#skewMs;
+  }
+
+  async list(prefix: string, signal: AbortSignal, { isRecursive = false } = {}): Promise<Listed[]> {
+    const listed: Listed[] = [];
+    const query: Record<string, string> = { 'list-type': '2', prefix, ...(!isRecursive && { delimiter: '/' }) };
+    for (;;) {
+      const page = (await this.send('GET', '', { query, signal })).xml?.ListBucketResult ?? {};
+      for (const { Key, LastModified } of page.Contents ?? [])
+        listed.push({ name: Key.slice(prefix.length), modifiedMs: Date.parse(LastModified) });
+      for (const { Prefix } of page.CommonPrefixes ?? [])
+        listed.push({ name: Prefix.slice(prefix.length), modifiedMs: 0 });
+      // Consoles create an empty object with the name of the folder.
+      if (page.IsTruncated !== 'true') return listed.filter(({ name }) => name !== '');
+      const token = page.NextContinuationToken;
+      if (!token || token === query['continuation-token'])
+        throw new TargetFault('input', `${this.url} can't be listed completely: the store lacks ListObjectsV2.`);
+      query['continuation-token'] = token;
+    }
+  }
+
+  /** Also resolves for a missing key (404), a failed condition (412) and a range past the end (416). */
+  async send(method: 'GET' | 'PUT' | 'DELETE', key: string, request: Request): Promise<Response> {
+    const { signal } = request;
+    let [untilMs, doubts] = [Infinity, 0];
+    for (let attempt = 0; ; attempt++) {
+      // The limit grows, because a slow link looks like a stall while the system's send buffer drains.
+      const stallMs = Math.max(1_000, (this.#timeoutMs * Math.min(attempt + 1, 6)) / 6);
+      const outcome = await this.#attempt(method, key, request, stallMs).catch((error: unknown) => {
+        signal.throwIfAborted();
+        if (error instanceof TargetFault) throw error;
+        const { message, code } = Object(error) as NodeJS.ErrnoException;
+        return message || (code ?? String(error));
+      });
+      if (typeof outcome !== 'string' && isAnswer(outcome, request)) return outcome;
+      const isTransient = typeof outcome === 'string' ? this.#hasAnswered : isTemporary(outcome);
+      if (typeof outcome !== 'string') this.#adapt(outcome, request);
+      untilMs = Math.min(untilMs, performance.now() + this.#timeoutMs);
+      if (isTransient ? performance.now() >= untilMs : ++doubts >= doubtfulAttempts)
+        throw this.#fault(method, request.query?.['prefix'] ?? key, outcome);
+      const waitMs = Math.min(backoffMs.most, backoffMs.first * 2 ** attempt);
+      await sleep((waitMs * (1 + Math.random())) / 2, undefined, { signal });
+    }
+  }
+
+  async #attempt(method: string, key: string, request: Request, stallMs: number): Promise<Response> {
+    const { signal, query, body, range, condition } = request;
+    // Without this header, aws4fetch leaves the body unsigned and the store does not check it.
+    const digest = await subtle.digest('SHA-256', (body ?? Buffer.alloc(0)) as Uint8Array<ArrayBuffer>);
+    const { url, headers } = await new AwsV4Signer({
+      ...(await this.#signingKeys(signal)),
+      method,
+      url: urlOf(this.#address, key, query),
+      headers: {
+        'x-amz-content-sha256': Buffer.from(digest).toString('hex'),
+        // A bucket with Object Lock requires it.
+        ...(body && !getFips() && { 'content-md5': hash('md5', body, 'base64') }),
+        ...(range !== undefined && { range }),
+        ...(this.#takesConditions && condition),
+      },
+      service: 's3',
+      region: this.#address.region,
+      datetime: new Date(this.nowMs()).toISOString().replaceAll(/[:-]|\.\d+/g, ''),
+    }).sign();
+    await request.fence?.();
+    const response = await exchange(
+      url,
+      { method, headers: Object.fromEntries(headers), signal, timeout: stallMs },
+      body,
+    );
+    this.#hasAnswered = true;
+    this.#skewMs = Date.parse(response.headers.date ?? '') - Date.now() || 0;
+    const isObject = method === 'GET' && query === undefined && response.status < 300;
+    return isObject ? response : { ...response, xml: xmlIn(response.body) };
+  }
+
+  async #signingKeys(
+    signal: AbortSignal,
+  ): Promise<{ accessKeyId: string; secretAccessKey: string; cache: Map<string, ArrayBuffer> }> {
+    if (this.#login === undefined || performance.now() > this.#login.untilMs)
+      this.#login = {
+        credentials: credentialsOf(this.#options),
+        untilMs: performance.now() + credentialsMs,
+        cache: new Map(),
+      };
+    const { credentials, cache } = this.#login;
+    try {
+      const { accessKeyId, secretAccessKey, sessionToken } = await within(credentials, this.#timeoutMs, signal);
+      return { accessKeyId, secretAccessKey, ...(sessionToken && { sessionToken }), cache };
+    } catch (error) {
+      this.#login = undefined;
+      throw error;
+    }
+  }
+
+  /** Corrects what the next attempt can. A redirect's address is never followed, so credentials go nowhere else. */
+  #adapt(response: Response, { condition }: Request): void {
+    const region = response.headers['x-amz-bucket-region'] ?? response.xml?.Error?.Region;
+    if (typeof region === 'string' && regionPattern.test(region)) this.#address = { ...this.#address, region };
+    if (isDenial(response)) this.#login = undefined;
+    if (condition !== undefined && (response.status === 501 || codeOf(response) === 'NotImplemented'))
+      this.#takesConditions = false;
+  }
+
+  #fault(method: string, key: string, outcome: Response | string): TargetFault {
+    const verb = { GET: 'read', PUT: 'written' }[method] ?? 'deleted';
+    const what = `${this.url}/${key} can't be ${verb} at ${new URL(urlOf(this.#address, '')).origin}`;
+    if (typeof outcome === 'string')
+      return new TargetFault('output', `${what}: ${outcome.trim()}. Check the endpoint and the network.`);
+    const message = String(outcome.xml?.Error?.Message ?? 'not a response of S3').replaceAll(/\p{Cc}/gu, ' ');
+    const cause = `${what}: ${codeOf(outcome) || `HTTP ${outcome.status}`} (${message.slice(0, 300)})`;
+    if (isTemporary(outcome)) return new TargetFault('output', `${cause}. Try again later.`);
+    if (isDenial(outcome))
+      return new TargetFault(
+        'denied',
+        `${cause}. Check the credentials, and their rights to list, get, put and delete.`,
+      );
+    return new TargetFault('input', `${cause}. Check the bucket, the endpoint and the region.`);
+  }
+}
+
+const codeOf = ({ xml }: Response): string => String(xml?.Error?.Code ?? '');
+const isDenial = (response: Response): boolean =>
+  [401, 403].includes(response.status) || /Token/.test(codeOf(response));
+
+/** A response with status 200 can still hold an error, or a listing that is cut short. */
+function isAnswer(response: Response, { query }: Request): boolean {
+  const { status, xml } = response;
+  if (query !== undefined) return status === 200 && xml?.ListBucketResult !== undefined;
+  if (status < 300) return xml?.Error === undefined;
+  return status === 412 || status === 416 || codeOf(response) === 'NoSuchKey';
+}
+
+function isTemporary(response: Response): boolean {
+  const { status, xml } = response;
+  if (status === 200) return xml?.Error !== undefined || response.body.includes('<ListBucketResult');
+  return (
+    (status >= 500 && status !== 501) || [307, 408, 409, 429].includes(status) || transferErrors.has(codeOf(response))
+  );
+}
+
+function xmlIn(body: Buffer): Xml {
+  try {
+    return body.length === 0 ? {} : (parser.parse(body.toString().trim(), true) as Xml);
+  } catch {
+    return {};
+  }
+}
+
+/** `fetch` cannot tell a stalled upload from a slow one, and frameworks replace it with a version that caches. */
+function exchange(url: URL, options: http.RequestOptions, body: Uint8Array | undefined): Promise<Response> {
+  return new Promise((resolve, reject) => {
+    const request = (url.protocol === 'https:' ? https : http).request(url, options, (response) => {
+      const chunks: Buffer[] = [];
+      response.on('data', (chunk: Buffer) => chunks.push(chunk)).on('error', reject);
+      response.on('end', () => {
+        resolve({ status: response.statusCode ?? 0, headers: response.headers, body: Buffer.concat(chunks) });
+        // A store that refuses an upload may stop reading it.
+        if (!request.writableFinished) request.destroy();
+      });
+    });
+    request.on('timeout', () => request.destroy(new Error('the connection has stalled')));
+    request.on('error', reject).end(body);
+  });
+}
+
+/** The application's function must not be able to block `stop` or `db.close`. */
+function within(credentials: Promise<S3Credentials>, ms: number, signal: AbortSignal): Promise<S3Credentials> {
+  return new Promise((resolve, reject) => {
+    const end = (): void => {
+      clearTimeout(timer);
+      signal.removeEventListener('abort', end);
+      reject(new Error('s3.credentials did not return in time'));
+    };
+    const timer = setTimeout(end, signal.aborted ? 0 : ms);
+    signal.addEventListener('abort', end);
+    void credentials.then(resolve, reject).then(end);
+  });
+}

@@ -1,0 +1,80 @@
+/** A `Folder` under a prefix of a bucket. A file has a few megabytes, so it is one object and needs no multipart upload. */
+import { posix } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
+import { inParallel, type ByteRange, type Folder } from '../folder.ts';
+import { draftName } from '../manifest.ts';
+import { prefixOf } from './address.ts';
+import type { Bucket, Request } from './bucket.ts';
+
+interface Context extends Pick<Request, 'signal' | 'fence'> {
+  readonly bucket: Bucket;
+  readonly scratch: () => Folder;
+}
+
+export class S3Folder implements Folder {
+  readonly path: string;
+  readonly isRemote = true;
+  readonly #context: Context;
+  readonly #prefix: string;
+
+  constructor(context: Context, prefix: string) {
+    this.path = `${context.bucket.url}/${prefix}`.slice(0, -1);
+    this.#context = context;
+    this.#prefix = prefix;
+  }
+
+  folder(relative: string): Folder {
+    return new S3Folder(this.#context, prefixOf(this.#prefix, relative));
+  }
+
+  pathTo(other: Folder): string {
+    return posix.relative(`/${this.path}`, `/${other.path}`);
+  }
+
+  target(): Promise<null> {
+    return Promise.resolve(null);
+  }
+
+  async names(): Promise<string[]> {
+    const { bucket, signal } = this.#context;
+    return [...new Set((await bucket.list(this.#prefix, signal)).map(({ name }) => name.replace(/\/$/, '')))];
+  }
+
+  async read(name: string, part?: ByteRange): Promise<Buffer | null> {
+    const { bucket, signal } = this.#context;
+    const range = part && `bytes=${part.offset}-${part.offset + Math.max(0, part.length - 1)}`;
+    const { status, body } = await bucket.send('GET', this.#prefix + name, { signal, ...(range && { range }) });
+    if (status >= 400) return status === 416 ? Buffer.alloc(0) : null;
+    // A server may ignore the range.
+    return part === undefined ? body : body.subarray(status === 206 ? 0 : part.offset).subarray(0, part.length);
+  }
+
+  /**
+   * The condition stops a request that arrives after another writer has taken over and written the file. If the lease
+   * still holds, the existing object is from an attempt whose response was lost, or from an interrupted backup.
+   */
+  async write(name: string, body: Uint8Array): Promise<void> {
+    const { bucket, signal, fence } = this.#context;
+    const condition = name === draftName ? undefined : { 'if-none-match': '*' };
+    const { status } = await bucket.send('PUT', this.#prefix + name, { body, signal, fence, condition });
+    if (status >= 300) await bucket.send('PUT', this.#prefix + name, { body, signal, fence });
+  }
+
+  async remove(name: string): Promise<void> {
+    const { bucket, signal, fence } = this.#context;
+    const remove = (rest: string): Promise<unknown> =>
+      bucket.send('DELETE', this.#prefix + name + rest, { signal, fence });
+    const below = await bucket.list(`${this.#prefix}${name}/`, signal, { isRecursive: true });
+    await inParallel(below, (each) => remove(`/${each.name}`));
+    // Some stores and sync tools keep an entry for the folder itself.
+    await remove(below.length === 0 ? '' : '/');
+  }
+
+  scratch(): Folder {
+    return this.#context.scratch();
+  }
+
+  yieldTurn(): Promise<void> {
+    return setImmediate();
+  }
+}

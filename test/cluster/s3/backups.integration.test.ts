@@ -1,0 +1,279 @@
+/** Backups on a real S3 server, with the faults that S3 documents. */
+import { execFile } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import * as fs from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
+import type { Target } from '../../../client/backup/target.ts';
+import { targetAt } from '../../../client/cli/backup/location.ts';
+import { listBackups, open, verifyBackups, type Database, type S3Options } from '../../../client/index.ts';
+import { entriesOf, fill } from '../../unit/backup/scene.ts';
+import { failure, startProxy, type Exchange, type Reply, type S3Proxy } from './proxy.ts';
+import { credentials, startS3, type S3Server } from './seaweedfs.ts';
+
+const directory = fs.mkdtempSync(path.join(os.tmpdir(), 'dtp-cluster-test-'));
+const opened: { close(): unknown }[] = [];
+const patiently = { timeout: 60_000 };
+let server: S3Server;
+
+beforeAll(async () => {
+  server = await startS3();
+  Object.assign(process.env, server.variables);
+});
+afterEach(async () => {
+  for (const each of opened.splice(0)) await each.close();
+});
+afterAll(async () => {
+  for (const name of Object.keys(server.variables)) delete process.env[name];
+  await server.stop();
+  fs.rmSync(directory, { recursive: true });
+});
+
+async function seeded(rows: number, bytes = 10): Promise<Database> {
+  const db = await open(':memory:', { timeoutMs: 60_000 });
+  opened.push(db);
+  await fill(db, rows, () => randomBytes(bytes).toString('base64'));
+  return db;
+}
+
+async function through(handle?: S3Proxy['handle']): Promise<{ s3: S3Options; proxy: S3Proxy }> {
+  const proxy = await startProxy(server.s3.endpoint);
+  opened.push(proxy);
+  proxy.handle = handle ?? proxy.handle;
+  return { s3: { ...server.s3, endpoint: proxy.endpoint }, proxy };
+}
+
+async function expectRestores(url: string, db: Database, options = {}): Promise<void> {
+  const restored = await seeded(0);
+  await restored.restore(url, options);
+  expect(await entriesOf(restored)).toEqual(await entriesOf(db));
+}
+
+const at = (url: string, endpoint = server.s3.endpoint): Promise<Target> =>
+  targetAt(url, { timeout: 60_000, endpoint });
+
+async function keysAt(url: string): Promise<string[]> {
+  const { remote, signal } = await at(url);
+  return (await remote!.bucket.list(remote!.prefix, signal, { isRecursive: true })).map(({ name }) => name);
+}
+
+/** As a sync tool does. */
+async function copy(from: string, to: string, files: string[]): Promise<void> {
+  const [source, target] = [(await at(from)).stored, (await at(to)).stored];
+  for (const file of files)
+    await target.folder(path.dirname(file)).write(path.basename(file), (await source.read(file))!);
+}
+
+/** The store's clock has advanced, so all leases have expired. */
+const later = async (exchange: Exchange): Promise<Reply> => ({
+  ...(await exchange.forward()),
+  headers: { date: new Date(Date.now() + 60_000).toUTCString() },
+});
+
+function gate(): { opened: Promise<void>; open: () => void } {
+  let release!: () => void;
+  return { opened: new Promise((resolve) => (release = resolve)), open: release };
+}
+
+it('a series under an odd prefix is pruned, and continues after a copy to a disk and back', async () => {
+  const [db, url] = [await seeded(20), "s3://backups/007/ a+b&c=%41 (ü)'#?*<"];
+  for (let round = 0; round < 5; round++) {
+    await db.set('round', round);
+    await db.backup(url, { keep: 2 });
+  }
+  expect((await verifyBackups(`${url}/`)).map(({ since }) => since === null)).toEqual([true, false, true]);
+  expect(await keysAt(url)).toHaveLength(6);
+  expect((await (await at(url)).stored.names()).filter((name) => name !== '.writers')).toHaveLength(3);
+  const local = path.join(directory, 'copy');
+  await copy(url, local, await keysAt(url));
+  await db.delete('round');
+  expect(await db.backup(local, { keep: 9 })).toMatchObject({ written: { values: 0, deletions: 1 } });
+  const files = fs.readdirSync(local, { recursive: true, encoding: 'utf8' }).filter((name) => name.includes('.'));
+  await copy(local, 's3://backups/again', files);
+  expect(await db.backup('s3://backups/again', { keep: 9 })).toMatchObject({ written: { values: 0 } });
+  await expectRestores('s3://backups/again', db);
+});
+
+it('survives throttling, errors, lost and broken responses, stalls and short pages', async () => {
+  const faults: S3Proxy['handle'][] = [
+    () => failure(503, 'SlowDown'),
+    (exchange) => exchange.forward().then(() => failure(500, 'InternalError')),
+    () => failure(400, 'RequestTimeout'),
+    () => failure(409, 'ConditionalRequestConflict'),
+    ({ line }) => failure(/^GET [^?]*$/.test(line) ? 502 : 200, 'InternalError'),
+    async (exchange) => ({ ...(await exchange.forward()), breaks: 'reset' }),
+    ({ url }) => ({ status: url.search === '' ? 429 : 200, body: '<ListBucketResult><Name>backups</Name>' }),
+  ];
+  const failing = new Set<string>();
+  let [count, stalls] = [0, 0];
+  const { s3, proxy } = await through(async (exchange) => {
+    const { url, line } = exchange;
+    if (url.search !== '') url.searchParams.set('max-keys', '1');
+    if (failing.delete(line)) return exchange.forward();
+    failing.add(line);
+    if (/^GET .*blocks/.test(line) && stalls++ === 0) return { ...(await exchange.forward()), breaks: 'stall' };
+    return faults[/^PUT .*manifest/.test(line) ? 1 : count++ % faults.length]!(exchange);
+  });
+  const [db, url, options] = [await seeded(50), 's3://backups/faults', { s3, timeoutMs: 12_000 }];
+  await db.backup(url, { ...options, keep: 2 });
+  await db.delete(['k', 1]);
+  await db.backup(url, { ...options, keep: 2 });
+  await expectRestores(url, db, options);
+  expect(await verifyBackups(url)).toHaveLength(2);
+  expect(proxy.requests.join()).toContain('continuation-token');
+});
+
+it('adapts to the region, the clock, expired credentials, and a store that rejects conditions', async () => {
+  const date = new Date('2040-01-01').toUTCString();
+  const { s3 } = await through(async (exchange) => {
+    const { authorization = '', 'x-amz-security-token': token, 'if-none-match': condition } = exchange.headers;
+    if (!authorization.includes('/eu-north-1/'))
+      return failure(301, 'PermanentRedirect', { 'x-amz-bucket-region': 'eu-north-1' });
+    if (!authorization.includes('/20400101/')) return failure(403, 'RequestTimeTooSkewed', { date });
+    if (exchange.line.startsWith('PUT') && Number(token) < 3) return failure(400, 'ExpiredToken', { date });
+    return condition ? failure(501, 'NotImplemented', { date }) : { ...(await exchange.forward()), headers: { date } };
+  });
+  let tokens = 0;
+  const db = await seeded(3);
+  await db.backup('s3://backups/adapts', {
+    s3: { ...s3, credentials: () => ({ ...credentials, sessionToken: `${++tokens}` }) },
+  });
+  await expectRestores('s3://backups/adapts', db);
+});
+
+it('does not take a wrong secret, bucket or endpoint for an absent backup', async () => {
+  const db = await seeded(0);
+  const wrong = { credentials: { ...credentials, secretAccessKey: 'wrong' } };
+  await expect(db.backup('s3://backups/x', { s3: wrong, everyMs: 1_000 })).rejects.toThrow('SignatureDoesNotMatch');
+  await expect(listBackups('s3://missing/x')).rejects.toThrow('NoSuchBucket');
+  const { s3 } = await through(() => ({ status: 200, body: '<html>a console</html>' }));
+  await expect(listBackups('s3://backups/x', { s3 })).rejects.toThrow('not a response of S3');
+  await expect(db.restore('s3://backups/x')).rejects.toMatchObject({ code: 'backup-absent' });
+  await expect(db.backup('s3://backups/x', { since: directory })).rejects.toThrow('in one bucket');
+});
+
+it('uploads in parallel, resumes only after the files that have arrived, and reads with few requests', async () => {
+  const [db, url] = [await seeded(4_000, 3_000), 's3://backups/large'];
+  const third = gate();
+  const { s3, proxy } = await through(async (exchange) => {
+    if (exchange.line.endsWith('2.blocks')) return third.opened.then(() => failure(403, 'AccessDenied'));
+    return exchange.forward().finally(() => exchange.line.endsWith('3.blocks') && third.open());
+  });
+  await expect(db.backup(url, { s3 })).rejects.toThrow('AccessDenied');
+  await expect(verifyBackups(url)).rejects.toThrow('is an unfinished backup');
+  proxy.handle = (exchange) => exchange.forward();
+  const onNote = vi.fn();
+  const { written } = await db.backup(url, { onNote });
+  expect(onNote.mock.calls).toEqual([[expect.stringMatching(/resumes after 10\d\d keys/)]]);
+  proxy.requests.length = 0;
+  expect(await verifyBackups(url, { s3 })).toMatchObject([{ keys: 4_000 }]);
+  expect(proxy.requests.length).toBeLessThan(10 + 2 * written.files);
+});
+
+it.each(['000001.blocks', 'manifest.json'])(
+  'a paused writer’s late %s does no damage, even if the store ignores conditions',
+  async (file) => {
+    const [db, url] = [await seeded(5), `s3://backups/paused-${file}`];
+    await db.backup(url, { keep: 9 });
+    const [paused, woken] = [gate(), gate()];
+    const first = await through(async (exchange) => {
+      delete exchange.headers['if-none-match'];
+      if (!exchange.line.startsWith('PUT') || !exchange.line.endsWith(file)) return exchange.forward();
+      first.proxy.handle = (each) => woken.opened.then(() => later(each));
+      paused.open();
+      return first.proxy.handle(exchange);
+    });
+    const outcome = db.backup(url, { s3: first.s3, keep: 1 }).catch((error: unknown) => error);
+    await paused.opened;
+    await copy(url, path.join(directory, file), await keysAt(url));
+    for (const each of [url, path.join(directory, file)]) expect(await listBackups(each)).toHaveLength(1);
+    await db.set('later', 1);
+    const { s3 } = await through(later);
+    await db.backup(url, { s3, keep: 9 });
+    woken.open();
+    expect(await outcome).toMatchObject({ code: 'backup-refused' });
+    expect((await verifyBackups(url)).map(({ keys }) => keys)).toEqual([5, 6]);
+    await db.backup(url, { s3, keep: 1 });
+    expect((await keysAt(url)).filter((key) => /^00000[123].*\//.test(key))).toEqual([]);
+    await expectRestores(url, db);
+  },
+);
+
+it('a lease has one holder, outlasts a pause without a rival, and expires after a kill', async () => {
+  const url = 's3://backups/lease';
+  const rivals = await Promise.all([1, 2, 3, 4].map(() => at(url)));
+  let holders = 0;
+  const work = async (): Promise<number> => {
+    const count = ++holders;
+    await sleep(200);
+    holders--;
+    return count;
+  };
+  expect(await Promise.all(rivals.map((each) => each.hold(work)))).toEqual([1, 1, 1, 1]);
+  const { proxy } = await through();
+  await (
+    await at(url, proxy.endpoint)
+  ).hold(async ({ stored }) => {
+    await expect(rivals[0]!.hold(work)).rejects.toThrow('another dtp is writing');
+    proxy.handle = later;
+    for (const name of ['a', 'b']) await stored.write(name, Buffer.from(name));
+    proxy.handle = () => failure(503, 'ServiceUnavailable');
+  });
+  expect(await keysAt(url)).toContain('.writers/holder');
+  await rivals[0]!.hold(work);
+  expect(await keysAt(url)).toEqual(['a', 'b']);
+});
+
+it('schedules share a series, report an outage, and end with their database', async () => {
+  const [db, url] = [await seeded(3), 's3://backups/schedule'];
+  const { s3, proxy } = await through();
+  const [onBackup, onError] = [vi.fn(), vi.fn()];
+  const schedules = await Promise.all([1, 2, 3].map(() => db.backup(url, { s3, everyMs: 2_000, onBackup, onError })));
+  await vi.waitUntil(() => onBackup.mock.calls.length >= 3, patiently);
+  expect(onError).not.toHaveBeenCalled();
+  const seconds = (await listBackups(url)).map(({ time }) => time.slice(0, 19));
+  expect(seconds).toEqual([...new Set(seconds)]);
+  for (const schedule of schedules.slice(1)) await schedule.stop();
+  proxy.handle = () => failure(403, 'AccessDenied');
+  await vi.waitUntil(() => schedules[0]!.error, patiently);
+  proxy.handle = (exchange) => exchange.forward();
+  await vi.waitUntil(() => schedules[0]!.error === undefined, patiently);
+  const stalled = gate();
+  proxy.handle = () => new Promise(() => stalled.open());
+  await stalled.opened;
+  await db.close();
+  expect(onError.mock.lastCall).toMatchObject([{ code: 'backup-refused' }]);
+});
+
+it('the commands back up, change the key, verify and restore', async () => {
+  const [old, current] = [1, 2].map(() => randomBytes(32).toString('hex'));
+  const dtp = (words: string, key = current, more = {}): Promise<string> =>
+    new Promise((resolve) => {
+      const options = { cwd: directory, env: { ...process.env, DTP_ENCRYPTION_KEY: key, ...more } };
+      execFile(
+        process.execPath,
+        [path.resolve('dist/client/cli/main.js'), ...words.split(' ')],
+        options,
+        (error, out, notes) => resolve(`${error?.code ?? 0} ${out}${notes}`),
+      );
+    });
+  const db = await open(path.join(directory, 'data'), { encryption: { key: { value: old! } } });
+  opened.push(db);
+  await db.set('a', 1);
+  await db.backup('s3://backups/cli/one');
+  await db.backup('s3://backups/cli/series', { keep: 1 });
+  await db.set('b', 2);
+  expect(await dtp('backup s3://backups/cli/two --since s3://backups/cli/one --data data', old)).toMatch(
+    /^0 .*incremental.*encrypted/,
+  );
+  await db.delete('a');
+  expect(await dtp('restore-keys s3://backups/cli/series --prefix a --data data', old)).toMatch(/^0 .*1 key put back/);
+  expect(await dtp('rekey --path s3://backups/cli', current, { DTP_FORMER_ENCRYPTION_KEY: old })).toMatch(/^0 /);
+  const { proxy } = await through();
+  expect(await dtp(`backup --verify s3://backups/cli/series --endpoint ${proxy.endpoint}`)).toMatch(/^0 .*verified/);
+  expect(proxy.requests).not.toEqual([]);
+  expect(await dtp('restore-access s3://backups/cli/two --data data')).toMatch(/^5 .*has no users/);
+  expect(await dtp('restore-cluster s3://backups/cli/two --data new')).toMatch(/^0 The cluster has the 2 keys/);
+});
