@@ -48,6 +48,7 @@ export type {
   IndexLookup, KeyedSpace, KeyMaker, Lookup, Parts, SchemaSpaceOptions, Selecting, Space, SpaceOptions, TypedKey,
 } from './keys/space.ts';
 export type { IndexBounds, IndexFunction, IndexPart, IndexValue } from './keys/indexes.ts';
+export { tableSpace, type TableSpace } from './layers/tables/table-space.ts';
 export type { Reindexed, ReindexOptions } from './layers/indexes/reindex.ts';
 export type { Follower, FollowEvent, FollowOptions } from './layers/calls/follow.ts';
 export type { PageOptions, RowPage } from './layers/calls/page.ts';

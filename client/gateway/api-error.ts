@@ -21,3 +21,8 @@ export function validationError(message: string): ApiError {
 export function invalidParameter(reason: string): ApiError {
   return validationError(`One or more parameter values were invalid: ${reason}`);
 }
+
+/** Shortens text from a request, so that a message stays small. */
+export function excerpt(text: string): string {
+  return text.length > 300 ? `${text.slice(0, 300)}...` : text;
+}

@@ -10,7 +10,7 @@ export interface Context {
   readonly spaces: ReadonlyMap<string, SpaceDefinition>;
   /**
    * Runs `change` as a transaction that takes effect once, however often the request is repeated. `tables` are the names that it
-   * touches, in the order of the request. The result is JSON. A request with several transactions numbers them with `part`.
+   * touches, beginning with one that it writes. The result is JSON. A request with several transactions numbers them with `part`.
    * `change` throws an ApiError for a failed condition before it writes anything.
    */
   write<R extends object>(

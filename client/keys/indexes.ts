@@ -25,8 +25,8 @@ type Optional<T> = T | null | undefined;
 /** An array is one compound value. It must be a tuple, so that a list of tags is not mistaken for one. */
 export type IndexValue = Optional<IndexPart> | readonly [Optional<IndexPart>, ...Optional<IndexPart>[]];
 
-/** Returns a `Set` for several values, and `null` or `undefined` to leave the row out. It must depend on the value alone. */
-export type IndexFunction<Value> = (value: Value) => IndexValue | ReadonlySet<IndexValue>;
+/** Returns a `Set` for several values, and `null` or `undefined` to leave the row out. It must depend on its arguments alone. */
+export type IndexFunction<Value> = (value: Value, key: readonly KeyPart[]) => IndexValue | ReadonlySet<IndexValue>;
 
 /** Bounds for the part that follows the parts given in a lookup. They select only values of their own type. */
 export interface IndexBounds {
@@ -53,14 +53,17 @@ export class Index {
   readonly space: string;
   readonly name: string;
   readonly isUnique: boolean;
+  /** The index belongs to a table of the gateway, which alone marks it as built. */
+  readonly isOfTable: boolean;
   /** Holds `isUnique` once the index is built. */
   readonly stateKey: readonly KeyPart[];
   readonly #valuesOf: IndexFunction<unknown>;
 
-  constructor(space: string, name: string, valuesOf: IndexFunction<unknown>, isUnique: boolean) {
+  constructor(space: string, name: string, valuesOf: IndexFunction<unknown>, isUnique: boolean, isOfTable = false) {
     this.space = space;
     this.name = name;
     this.isUnique = isUnique;
+    this.isOfTable = isOfTable;
     this.stateKey = stateKeyOf(space, name);
     this.#valuesOf = valuesOf;
   }
@@ -72,12 +75,12 @@ export class Index {
 
   /** The entries of a row, by encoded key. */
   entriesOf(row: EncodedKey, rowValue: unknown): Map<EncodedKey, IndexEntry> {
-    const returned = this.#valuesOf(rowValue);
+    const returned = this.#valuesOf(rowValue, decodeParts(row));
     const entries = new Map<EncodedKey, IndexEntry>();
     for (const value of types.isSet(returned) ? returned : [returned]) {
       const parts: unknown[] = Array.isArray(value) ? value : [value];
       if (parts.length === 0 || parts.some((part) => part === undefined || part === null)) continue;
-      const key = this.#keyOf(parts, row);
+      const key = this.keyOf(parts, row);
       if (!this.isUnique) key.push(Buffer.from(row, 'latin1'));
       entries.set(this.#encode(key, parts, row), { index: this, key, value });
     }
@@ -86,10 +89,11 @@ export class Index {
 
   /** The encoded key of an entry with these parts, without the key of a row. */
   encode(parts: readonly unknown[]): EncodedKey {
-    return this.#encode(this.#keyOf(parts), parts);
+    return this.#encode(this.keyOf(parts), parts);
   }
 
-  #keyOf(given: readonly unknown[], row?: EncodedKey): KeyPart[] {
+  /** The start of the keys of all entries with these parts. `row` is for messages. */
+  keyOf(given: readonly unknown[], row?: EncodedKey): KeyPart[] {
     const parts = given.map((part) => {
       const plain = types.isDate(part) ? part.getTime() : part;
       if (isPlainPart(plain)) return plain;

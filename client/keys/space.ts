@@ -132,6 +132,8 @@ export interface SpaceDefinition {
   readonly name: string;
   readonly validator: Validator | undefined;
   readonly indexes: readonly Index[];
+  /** For a definition that is stored in the cluster. It runs before the commit of each changed row, and gives the current definition. */
+  readonly beforeWrite?: (tx: unknown, key: Key) => Promise<SpaceDefinition>;
 }
 
 /**
@@ -164,6 +166,11 @@ export function space(name: string, second?: object, third?: object): unknown {
   const definition = isOptions(second)
     ? define(name, undefined, second)
     : define(name, second as Schema | undefined, third);
+  return spaceFrom(definition);
+}
+
+export function spaceFrom(definition: SpaceDefinition): unknown {
+  const { name } = definition;
   const keysUnder = (first: KeyPart): ((...parts: KeyPart[]) => Parts) => {
     const make = (...parts: KeyPart[]): Parts => inSpace(definition, [first, ...parts]);
     return Object.assign(make, { prefix: (...parts: KeyPart[]) => make(...parts) });
@@ -213,6 +220,12 @@ const lookupDefinition = Symbol.for('dtp-cluster lookup');
 /** Undefined if the selector is not a lookup in an index. */
 export function lookupOf(selector: unknown): LookupDefinition | undefined {
   return (selector as { [lookupDefinition]?: LookupDefinition } | null | undefined)?.[lookupDefinition];
+}
+
+/** A lookup of the entries in a range of keys. The range can start at the entry of one row, even among rows with equal values. */
+export function lookupBetween(space: SpaceDefinition, index: Index, { from, to }: IndexSpan['unlimited']): Lookup {
+  const value: LookupDefinition = { space, index, ...spanOf(index, 'range', []), from, to, unlimited: { from, to } };
+  return Object.defineProperty({ space: space.name, index: index.name }, lookupDefinition, { value }) as Lookup;
 }
 
 /** Returns the space that created the key, if any. */

@@ -92,7 +92,8 @@ export function forgetUse(router: Router, space: string, name: string): void {
 /** Call it for every write. It sends no request: it knows only the indexes that this handle has used. */
 export function warnIfBypassed(router: Router, key: Key): void {
   const indexes = usedIndexes.get(router)?.get(spaceNameOf(key) as string);
-  for (const [name, { label, coverage }] of indexes ?? []) {
+  if (indexes === undefined || spaceOf(key)?.beforeWrite !== undefined) return;
+  for (const [name, { label, coverage }] of indexes) {
     if (spaceOf(key)?.indexes.some((index) => index.name === name) === true) continue;
     coverage.report(
       router,

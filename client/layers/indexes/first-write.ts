@@ -18,8 +18,9 @@ export function markIfEmpty(db: Handle<unknown>, space: SpaceDefinition): Promis
   const checked = checkedSpaces.get(router) ?? new WeakMap<SpaceDefinition, Promise<void>>();
   checkedSpaces.set(router, checked);
   const mark = async (): Promise<void> => {
-    const built = await Promise.all(space.indexes.map((index) => isBuilt(router, index, present, {})));
-    const missing = space.indexes.filter((_, i) => built[i] === false);
+    const indexes = space.indexes.filter((index) => !index.isOfTable);
+    const built = await Promise.all(indexes.map((index) => isBuilt(router, index, present, {})));
+    const missing = indexes.filter((_, i) => built[i] === false);
     if (missing.length === 0 || !(await isEmptySpace(router, space.name, present, {}))) return;
     await Promise.all(missing.map(({ stateKey, isUnique }) => db.set(stateKey, isUnique)));
   };

@@ -18,7 +18,8 @@ type ChangedRows = Map<EncodedKey, Key>;
 const changedRows = new WeakMap<object, ChangedRows>();
 
 export function isIndexed(key: Key): boolean {
-  return (spaceOf(key)?.indexes.length ?? 0) > 0;
+  const space = spaceOf(key);
+  return space !== undefined && (space.indexes.length > 0 || space.beforeWrite !== undefined);
 }
 
 /** Call it for every change of an indexed key. */
@@ -45,7 +46,8 @@ async function writeEntries(db: Handle<unknown>, tx: Transaction, rows: ChangedR
   const claims = new Claims();
   const plans = await Promise.all(
     [...rows].map(async ([row, key]) => {
-      const space = spaceOf(key) as SpaceDefinition;
+      const given = spaceOf(key) as SpaceDefinition;
+      const space = given.beforeWrite === undefined ? given : await given.beforeWrite(tx, key);
       const value = await tx.pendingValue(key);
       const entries = entriesOf(space, row, value);
       const unique = [...entries].filter(([, { index }]) => index.isUnique);

@@ -109,7 +109,7 @@ export async function reindex(db: Handle, given: AnySpace, options: ReindexOptio
 }
 
 /** Resolves to the number of entries that these rows lack. */
-async function addEntries(
+export async function addEntries(
   tx: Transaction,
   space: SpaceDefinition,
   keys: readonly Key[],

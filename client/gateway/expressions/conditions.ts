@@ -1,0 +1,71 @@
+/** Evaluates conditions and filters. */
+import { bytesOf, compare, isEqual, membersOf, typeOf, type Attribute, type Item } from '../items/attributes.ts';
+import { resolve, type Path } from './paths.ts';
+
+export type Operand =
+  | { readonly kind: 'path'; readonly path: Path }
+  | { readonly kind: 'value'; readonly value: Attribute }
+  | { readonly kind: 'size' | 'if_not_exists' | 'list_append' | '+' | '-'; readonly operands: readonly Operand[] };
+
+export interface Comparison {
+  readonly kind: keyof typeof tests;
+  readonly operands: readonly Operand[];
+}
+
+export type Condition = Comparison | { readonly kind: 'AND' | 'OR' | 'NOT'; readonly conditions: readonly Condition[] };
+
+type Found = Attribute | undefined;
+
+const tests = {
+  '=': ([a, b]) => isEqual(a, b),
+  '<>': ([a, b]) => !isEqual(a, b),
+  '<': ([a, b]) => compare(a, b) < 0,
+  '<=': ([a, b]) => compare(a, b) <= 0,
+  '>': ([a, b]) => compare(a, b) > 0,
+  '>=': ([a, b]) => compare(a, b) >= 0,
+  BETWEEN: ([a, low, high]) => compare(a, low) >= 0 && compare(a, high) <= 0,
+  IN: ([a, ...others]) => others.some((other) => isEqual(other, a)),
+  attribute_exists: ([a]) => a !== undefined,
+  attribute_not_exists: ([a]) => a === undefined,
+  attribute_type: ([a, type]) => a !== undefined && typeOf(a) === type?.S,
+  begins_with: ([a, b]) => beginsWith(a, b),
+  contains: ([a, b]) => a !== undefined && b !== undefined && contains(a, b),
+} satisfies Record<string, (operands: Found[]) => boolean>;
+
+export function matches(condition: Condition | undefined, item: Item): boolean {
+  if (condition === undefined) return true;
+  if ('operands' in condition) return tests[condition.kind](condition.operands.map((each) => valueOf(each, item)));
+  if (condition.kind === 'AND') return condition.conditions.every((each) => matches(each, item));
+  return condition.conditions.some((each) => matches(each, item)) === (condition.kind === 'OR');
+}
+
+/** The top-level attributes that a condition reads. */
+export function namesIn(node: Condition | Operand | undefined): string[] {
+  if (node === undefined || node.kind === 'value') return [];
+  if (node.kind === 'path') return [node.path[0]];
+  return 'operands' in node ? node.operands.flatMap(namesIn) : node.conditions.flatMap(namesIn);
+}
+
+function valueOf(operand: Operand, item: Item): Found {
+  if (operand.kind === 'value') return operand.value;
+  if (operand.kind === 'path') return resolve(item, operand.path);
+  // `size` is the only function that the parser allows here.
+  const of = valueOf(operand.operands[0]!, item) ?? {};
+  const content = of.S ?? of.L ?? membersOf(of) ?? (of.M && Object.keys(of.M)) ?? (of.B && bytesOf(of.B));
+  return content === undefined ? undefined : { N: String(content.length) };
+}
+
+function beginsWith(whole: Found, start: Found): boolean {
+  if (whole?.S !== undefined && start?.S !== undefined) return whole.S.startsWith(start.S);
+  if (whole?.B === undefined || start?.B === undefined) return false;
+  const bytes = bytesOf(start.B);
+  return bytes.equals(bytesOf(whole.B).subarray(0, bytes.length));
+}
+
+function contains(whole: Attribute, part: Attribute): boolean {
+  if (whole.L !== undefined) return whole.L.some((each) => isEqual(each, part));
+  if (part.S !== undefined) return (whole.S ?? whole.SS)?.includes(part.S) ?? false;
+  if (part.N !== undefined) return whole.NS?.includes(part.N) ?? false;
+  if (part.B === undefined) return false;
+  return whole.B === undefined ? (whole.BS?.includes(part.B) ?? false) : bytesOf(whole.B).includes(bytesOf(part.B));
+}

@@ -1,0 +1,99 @@
+/** Attribute values in the JSON form of the API. Numbers and base64 are in canonical form, so equal values have equal text. */
+import { Big } from '../../layers/tables/numbers.ts';
+import { own } from '../../layers/tables/rows.ts';
+
+/** Has exactly one member. */
+export interface Attribute {
+  readonly S?: string;
+  readonly N?: string;
+  readonly B?: string;
+  readonly BOOL?: boolean;
+  readonly NULL?: true;
+  readonly L?: readonly Attribute[];
+  readonly M?: Item;
+  readonly SS?: readonly string[];
+  readonly NS?: readonly string[];
+  readonly BS?: readonly string[];
+}
+
+/** Any name is allowed, including `__proto__`. Read with `own`, and write with `setOwn`. */
+export type Item = Record<string, Attribute>;
+export type AttributeType = keyof Attribute;
+export type ScalarType = 'S' | 'N' | 'B';
+
+export const attributeTypes: readonly string[] = ['S', 'N', 'B', 'BOOL', 'NULL', 'L', 'M', 'SS', 'NS', 'BS'];
+export const itemBytesMax = 400 * 1_024;
+export const nestingMax = 32;
+
+export function setOwn<T>(object: Record<string, T>, name: string, value: NoInfer<T>): void {
+  if (name !== '__proto__') object[name] = value;
+  else Object.defineProperty(object, name, { value, enumerable: true, configurable: true, writable: true });
+}
+
+export function pick(item: Item, names: Iterable<string>): Item {
+  const picked: Item = {};
+  for (const name of names) if (Object.hasOwn(item, name)) setOwn(picked, name, item[name]!);
+  return picked;
+}
+
+export const typeOf = (attribute: Attribute): AttributeType => Object.keys(attribute)[0] as AttributeType;
+export const scalarOf = ({ S, N, B }: Attribute): string | undefined => S ?? N ?? B;
+export const membersOf = ({ SS, NS, BS }: Attribute): readonly string[] | undefined => SS ?? NS ?? BS;
+export const bytesOf = (base64: string): Buffer => Buffer.from(base64, 'base64');
+
+/** Sizes are those of DynamoDB, which decide limits, pages and reported capacity. */
+export function itemSize(item: Item | undefined): number {
+  let size = 0;
+  for (const name in item) size += Buffer.byteLength(name) + sizeOf(item[name]!);
+  return size;
+}
+
+export function sizeOf(attribute: Attribute): number {
+  if (attribute.S !== undefined) return scalarSize('S', attribute.S);
+  if (attribute.L !== undefined) return attribute.L.reduce((size, each) => size + 1 + sizeOf(each), 3);
+  if (attribute.M !== undefined) return 3 + Object.keys(attribute.M).length + itemSize(attribute.M);
+  const [type, scalar] = [typeOf(attribute)[0] as ScalarType, scalarOf(attribute)];
+  if (scalar !== undefined) return scalarSize(type, scalar);
+  return membersOf(attribute)?.reduce((size, each) => size + scalarSize(type, each), 0) ?? 1;
+}
+
+export function scalarSize(type: ScalarType, text: string): number {
+  if (type !== 'N') return Buffer.byteLength(text, type === 'B' ? 'base64' : 'utf8');
+  if (text === '0') return 1;
+  // A byte holds two digits, and the pairs are aligned at the decimal point.
+  const { c, e, s } = Big(text);
+  return 2 + (e >> 1) - ((e - c.length + 1) >> 1) + (s < 0 ? 1 : 0);
+}
+
+export function depthOf({ L, M }: Attribute): number {
+  return 1 + (L ?? Object.values(M ?? {})).reduce((depth, each) => Math.max(depth, depthOf(each)), 0);
+}
+
+export function isEqual(a: Attribute | undefined, b: Attribute | undefined): boolean {
+  if (a === undefined || b === undefined) return false;
+  const type = typeOf(a);
+  if (b[type] === undefined) return false;
+  if (a.L !== undefined) return a.L.length === b.L!.length && a.L.every((each, i) => isEqual(each, b.L![i]));
+  if (a.M !== undefined) {
+    const names = Object.keys(a.M);
+    return names.every((name) => isEqual(a.M![name], own(b.M, name))) && names.length === countOf(b.M!);
+  }
+  const [ours, theirs] = [membersOf(a), membersOf(b)!];
+  if (ours === undefined) return a[type] === b[type];
+  return ours.length === theirs.length && new Set([...ours, ...theirs]).size === ours.length;
+}
+
+const counts = new WeakMap<Item, number>();
+
+/** Cached, because `contains` compares one map with every element of a list. */
+function countOf(map: Item): number {
+  if (!counts.has(map)) counts.set(map, Object.keys(map).length);
+  return counts.get(map) as number;
+}
+
+/** NaN unless both are strings, numbers or bytes. Strings are ordered by their UTF-8 bytes. */
+export function compare(a: Attribute | undefined, b: Attribute | undefined): number {
+  if (a?.N !== undefined && b?.N !== undefined) return Number(a.N) - Number(b.N) || Big(a.N).cmp(b.N);
+  if (a?.S !== undefined && b?.S !== undefined) return Buffer.compare(Buffer.from(a.S), Buffer.from(b.S));
+  return a?.B !== undefined && b?.B !== undefined ? Buffer.compare(bytesOf(a.B), bytesOf(b.B)) : NaN;
+}

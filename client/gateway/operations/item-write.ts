@@ -1,0 +1,130 @@
+/** The write of one item, alone or as a member of a batch or a transaction. It is parsed, then planned, then applied. */
+import { expiring } from '../../keys/expiring.ts';
+import { valueStored, type Parts } from '../../keys/space.ts';
+import { decodeOf } from '../../keys/stored.ts';
+import { expiryOf, setsExpiry } from '../../layers/tables/rows.ts';
+import type { Transaction } from '../../layers/transaction.ts';
+import { routerOf } from '../../router-of.ts';
+import { DtpError } from '../../wire/errors.ts';
+import { ApiError, invalidParameter } from '../api-error.ts';
+import type { Context } from '../context.ts';
+import { matches } from '../expressions/conditions.ts';
+import type { PathTree } from '../expressions/paths.ts';
+import { parseExpressions, type ExpressionParameters, type Expressions } from '../expressions/request.ts';
+import { applyUpdate } from '../expressions/updates.ts';
+import { pick, type Item } from '../items/attributes.ts';
+import { AttributeParser } from '../items/parse.ts';
+import { encodeToFit } from '../items/schema.ts';
+import { toFields, type Origins } from '../items/values.ts';
+import { isReserved, refuseReserved, refuseUnknownIndexes, tableIn } from '../tables/catalog.ts';
+import type { Table } from '../tables/table.ts';
+
+export type WriteKind = 'Put' | 'Update' | 'Delete' | 'ConditionCheck';
+
+export interface WriteParameters extends ExpressionParameters {
+  TableName: string;
+  Item?: unknown;
+  Key?: unknown;
+  ReturnValuesOnConditionCheckFailure?: 'ALL_OLD' | 'NONE' | undefined;
+}
+
+export interface Write extends Expressions {
+  readonly kind: WriteKind;
+  readonly tableName: string;
+  /** The item of a Put, otherwise the key. */
+  readonly attributes: Item;
+  readonly returnsOldOnFailure: boolean;
+}
+
+export interface Plan {
+  readonly write: Write;
+  /** Undefined for a reserved table. */
+  readonly table?: Table;
+  /** The items are functions, because most responses do not need them. */
+  readonly before?: () => Item | undefined;
+  readonly after?: () => Item | undefined;
+  readonly written?: PathTree | undefined;
+  readonly apply: () => void | Promise<void>;
+}
+
+export function parseWrite(kind: WriteKind, request: WriteParameters): Write {
+  const parser = new AttributeParser();
+  const attributes = parser.item(request.Item ?? request.Key);
+  const { condition, update, size } = parseExpressions(
+    request,
+    kind === 'Update' ? 'UpdateExpression' : 'ConditionExpression',
+  );
+  if (kind !== 'Put' || condition !== undefined) refuseReserved(request.TableName);
+  const returnsOldOnFailure = request.ReturnValuesOnConditionCheckFailure === 'ALL_OLD';
+  return {
+    kind,
+    tableName: request.TableName,
+    attributes,
+    condition,
+    update,
+    size: size + parser.size,
+    returnsOldOnFailure,
+  };
+}
+
+/** Makes the checks that need only the table, and returns the key of the row. */
+export function checkWrite(table: Table, { kind, attributes, update }: Write): Parts {
+  const key = kind === 'Put' ? table.keyOfItem(attributes) : table.keyOf(attributes);
+  if (kind === 'Put') table.checkIndexKeys(attributes);
+  const changed = update && table.keyNames.find((name) => update.has(name));
+  if (changed !== undefined)
+    throw invalidParameter(`Cannot update attribute ${changed}. This attribute is part of the key`);
+  return key;
+}
+
+/** Reads the row and checks the condition, but writes nothing. `onKey` may refuse the key. */
+export async function planWrite(
+  context: Context,
+  tx: Transaction,
+  write: Write,
+  onKey?: (key: Parts) => void,
+): Promise<Plan> {
+  const { kind, tableName, attributes, condition, update } = write;
+  if (isReserved(tableName)) return { write, apply: () => context.putReserved(tx, tableName, toFields(attributes)) };
+  const table = await tableIn(context, tx, tableName);
+  const key = checkWrite(table, write);
+  onKey?.(key);
+  const row = await tx.committedEntry(key);
+  if (kind !== 'ConditionCheck') await refuseUnknownIndexes(context, table);
+  const old = row && validatedIfPossible(key, row.value);
+  const origins: Origins | undefined = kind === 'Update' ? new Map() : undefined;
+  let oldItem: Item | undefined;
+  const before = (): Item | undefined => (oldItem ??= row && table.itemOf(key, old, origins));
+  if (condition !== undefined && !matches(condition, before() ?? {})) {
+    const fields = write.returnsOldOnFailure && row ? { Item: before() } : {};
+    throw new ApiError('ConditionalCheckFailedException', 'The conditional request failed', fields);
+  }
+  if (kind === 'ConditionCheck') return { write, table, before, after: before, apply: () => {} };
+  if (kind === 'Delete') return { write, table, before, apply: () => tx.delete(key) };
+
+  const updated = kind === 'Update' ? applyUpdate(update ?? new Map(), before() ?? attributes) : undefined;
+  if (updated !== undefined) table.checkIndexKeys(updated.item, before());
+  const encoded = encodeToFit(
+    key,
+    table.valueOf(updated?.item ?? attributes, old, origins),
+    pick(attributes, table.keyNames),
+  );
+  const expiryIn = (value: unknown): Date | undefined =>
+    expiryOf(table.definition, key, value, routerOf(context.db).environment.clock.wallMs());
+  let expireAt = setsExpiry(table.definition) ? expiryIn(decodeOf(key, encoded)) : undefined;
+  // An update keeps an expiry that TypeScript has set.
+  if (updated && row?.expiresAt && row.expiresAt.getTime() !== expiryIn(old)?.getTime()) expireAt ??= row.expiresAt;
+  const stored = expiring(key, encoded, { expireAt });
+  const after = (): Item | undefined => table.itemOf(key, decodeOf(key, encoded));
+  return { write, table, before, after, written: updated?.written, apply: () => tx.writeValue(key, stored) };
+}
+
+/** A row that does not fit the schema can still be corrected, replaced or deleted. */
+function validatedIfPossible(key: Parts, value: unknown): unknown {
+  try {
+    return valueStored(key, value);
+  } catch (error) {
+    if (error instanceof DtpError && error.code === 'value-invalid') return value;
+    throw error;
+  }
+}

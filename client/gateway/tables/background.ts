@@ -1,0 +1,202 @@
+/**
+ * Finishes the changes of a table that need many transactions: building and removing indexes, applying time to live, and deletion.
+ *
+ * The definition says what remains to be done, so any gateway that reads it continues the work. Each transaction checks the revision.
+ * Several gateways can therefore work at once, and a slow one cannot touch a later table or index of the same name.
+ */
+import { featureFamily } from '../../keys/feature-keys.ts';
+import { stateKeyOf } from '../../keys/indexes.ts';
+import { inSpace, type Parts } from '../../keys/space.ts';
+import { addEntries } from '../../layers/indexes/reindex.ts';
+import { definitionKey, progressKey, tableList, type TableDefinition } from '../../layers/tables/definition.ts';
+import { expiryOf, keyValuesOf } from '../../layers/tables/rows.ts';
+import type { Transaction } from '../../layers/transaction.ts';
+import { forgetUse } from '../../ranges/index-warnings.ts';
+import type { Conditions } from '../../ranges/selector.ts';
+import { inHalves } from '../../ranges/steps.ts';
+import { routerOf } from '../../router-of.ts';
+import { DtpError } from '../../wire/errors.ts';
+import { messageOf } from '../../wire/message-of.ts';
+import type { Context } from '../context.ts';
+import { Table } from './table.ts';
+
+type Host = Pick<Context, 'db' | 'spaces'>;
+
+interface Work {
+  done: Promise<void>;
+  /** The latest definition that a request has seen. */
+  seen: string;
+  failure?: string | undefined;
+  /** Undefined while the work runs. */
+  retryAtMs?: number;
+}
+
+class Superseded extends Error {}
+
+const stepKeys = 100;
+const retryMs = 1_000;
+/** After a failure that someone must correct, such as a missing permission or a row that does not fit in the index. */
+const pauseMs = 10_000;
+const works = new WeakMap<object, Map<string, Work>>();
+
+const stampOf = ({ id, revision }: TableDefinition): string => `${id} ${revision}`;
+const isChangingExpiry = ({ timeToLive }: TableDefinition): boolean =>
+  timeToLive !== undefined && timeToLive.status !== 'ENABLED';
+
+function isUnfinished(table: TableDefinition): boolean {
+  return (
+    table.status !== 'ACTIVE' || isChangingExpiry(table) || table.indexes.some(({ status }) => status !== 'ACTIVE')
+  );
+}
+
+/** Whether closing the handle would interrupt a change of a table. */
+export function isBusy(db: object): boolean {
+  return [...(works.get(db)?.values() ?? [])].some(({ retryAtMs }) => retryAtMs === undefined);
+}
+
+export function lastFailure({ db }: Host, name: string): string | undefined {
+  return works.get(db)?.get(name)?.failure;
+}
+
+/** Starts the work that the definition asks for, unless it is running. The promise never rejects. */
+export function resume({ db, spaces }: Host, definition: TableDefinition): Promise<void> | undefined {
+  if (!isUnfinished(definition)) return undefined;
+  const [{ name }, seen] = [definition, stampOf(definition)];
+  const byName = works.get(db) ?? new Map<string, Work>();
+  works.set(db, byName);
+  const last = byName.get(name);
+  if (
+    last !== undefined &&
+    (last.retryAtMs === undefined || (last.seen === seen && routerOf(db).nowMs() < last.retryAtMs))
+  ) {
+    last.seen = seen;
+    return last.done;
+  }
+  const work: Work = { done: Promise.resolve(), seen, failure: last?.seen === seen ? last.failure : undefined };
+  byName.set(name, work);
+  return (work.done = keepWorking({ db, spaces }, name, work));
+}
+
+async function keepWorking({ db, spaces }: Host, name: string, work: Work): Promise<void> {
+  const router = routerOf(db);
+  while (!router.closed) {
+    const { seen } = work;
+    try {
+      const definition = await db.get<TableDefinition | undefined>(definitionKey(name));
+      if (definition !== undefined && isUnfinished(definition))
+        await new Change(db, new Table(definition, spaces.get(name))).run();
+      else if (seen === work.seen) break;
+    } catch (error) {
+      if (error instanceof Superseded || router.closed || seen !== work.seen) continue;
+      if (error instanceof DtpError && (error.retryable || !error.definite)) {
+        await new Promise<void>((resolve) => router.later(retryMs, resolve));
+        continue;
+      }
+      work.retryAtMs = router.nowMs() + pauseMs;
+      // The work is left to a login that may change the table.
+      if (error instanceof DtpError && error.code === 'not-allowed') return;
+      const failure = messageOf(error);
+      if (failure !== work.failure)
+        router.environment.warn?.(`The change of the table ${name} cannot finish: ${failure}`);
+      work.failure = failure;
+      return;
+    }
+  }
+  works.get(db)?.delete(name);
+}
+
+/** The work for one revision. */
+class Change {
+  readonly #db: Host['db'];
+  readonly #table: Table;
+  readonly #stamp: string;
+
+  constructor(db: Host['db'], table: Table) {
+    this.#db = db;
+    this.#table = table;
+    this.#stamp = stampOf(table.definition);
+  }
+
+  async run(): Promise<void> {
+    const { name, definition, indexes } = this.#table;
+    const isDeleting = definition.status === 'DELETING';
+    const dropped = definition.indexes.filter(({ status }) => isDeleting || status === 'DELETING');
+    const built = isDeleting ? [] : indexes.filter(({ status }) => status === 'CREATING').map((index) => index.name);
+    const remove = (tx: Transaction, keys: readonly Parts[]): void => keys.forEach((key) => tx.delete(key));
+    if (isDeleting) await this.#overRows(remove);
+    else if (built.length > 0 || isChangingExpiry(definition))
+      await this.#overRows((tx, keys) => this.#refresh(tx, keys, built));
+    for (const index of dropped) {
+      await this.#inSteps({ startsWith: [featureFamily('index', name, index.name)] }, remove);
+      forgetUse(routerOf(this.#db), name, index.name);
+    }
+    await this.#step((tx) => {
+      for (const index of dropped) tx.delete(stateKeyOf(name, index.name));
+      for (const index of built) tx.set(stateKeyOf(name, index), false);
+      tx.delete(progressKey(name));
+      if (isDeleting) return remove(tx, [definitionKey(name), [tableList, name]]);
+      const { timeToLive, revision } = definition;
+      tx.set(definitionKey(name), {
+        ...definition,
+        revision: revision + 1,
+        status: 'ACTIVE',
+        indexes: indexes.map((index) => ({ ...index, status: 'ACTIVE' })),
+        timeToLive: timeToLive?.status === 'DISABLING' ? undefined : timeToLive && { ...timeToLive, status: 'ENABLED' },
+      } satisfies TableDefinition);
+    });
+  }
+
+  async #refresh(tx: Transaction, keys: readonly Parts[], built: readonly string[]): Promise<void> {
+    const { definition, space } = this.#table;
+    const nowMs = routerOf(this.#db).environment.clock.wallMs();
+    const applyExpiry = async (key: Parts): Promise<void> => {
+      const row = await tx.committedEntry(key);
+      const expireAt = row && expiryOf(definition, key, row.value, nowMs);
+      if (expireAt === undefined) return;
+      const isApplied = expireAt.getTime() === row?.expiresAt?.getTime();
+      // An expiry that did not come from the attribute outlasts time to live.
+      if (isApplied === (definition.timeToLive?.status === 'DISABLING'))
+        await tx.expire(key, isApplied ? null : { expireAt });
+    };
+    if (isChangingExpiry(definition)) await Promise.all(keys.map(applyExpiry));
+    const indexes = space.indexes.filter(({ name }) => built.includes(name));
+    if (indexes.length > 0) await addEntries(tx, { ...space, indexes }, keys, true);
+  }
+
+  async #overRows(change: (tx: Transaction, keys: readonly Parts[]) => void | Promise<void>): Promise<void> {
+    const { name, definition, space, rows } = this.#table;
+    const progress = await this.#db.get<{ stamp: string; after: Parts } | undefined>(progressKey(name));
+    await this.#inSteps(
+      { ...rows, after: progress?.stamp === this.#stamp ? progress.after : undefined },
+      (tx, keys) => {
+        tx.set(progressKey(name), { stamp: this.#stamp, after: keys.at(-1) });
+        const ofTable = keys.filter((key) => keyValuesOf(definition, key) !== undefined);
+        return change(
+          tx,
+          ofTable.map((key) => inSpace(space, [...key])),
+        );
+      },
+    );
+  }
+
+  async #inSteps(
+    selector: Conditions<Parts>,
+    change: (tx: Transaction, keys: readonly Parts[]) => void | Promise<void>,
+  ): Promise<void> {
+    let cursor: string | undefined;
+    do {
+      const page = this.#db.list(selector, { keysOnly: true, limit: 10 * stepKeys, cursor, at: 'now' });
+      const keys = (await page.toArray()).map(({ key }) => key);
+      while (keys.length > 0) await inHalves(keys.splice(0, stepKeys), (some) => this.#step((tx) => change(tx, some)));
+      cursor = page.cursor;
+    } while (cursor !== undefined);
+  }
+
+  #step(change: (tx: Transaction) => void | Promise<void>): Promise<void> {
+    return this.#db.transaction(async (tx) => {
+      const current = await tx.get<TableDefinition | undefined>(definitionKey(this.#table.name));
+      if (current === undefined || stampOf(current) !== this.#stamp) throw new Superseded();
+      await change(tx);
+    });
+  }
+}

@@ -1,0 +1,197 @@
+/** Validates CreateTable and UpdateTable, and turns them into definitions. */
+import { isDeepStrictEqual } from 'node:util';
+import { z } from 'zod';
+import type { IndexDefinition, KeySchema, TableDefinition } from '../../layers/tables/definition.ts';
+import { ApiError, invalidParameter, validationError } from '../api-error.ts';
+import { attributeName, listOf, newName, tableName } from '../shapes.ts';
+import { attributeTypesOf } from './description.ts';
+
+const globalIndexesMax = 20;
+const keyAttributesMax = 4;
+export const tagsMax = 50;
+
+const keyElement = z.strictObject({ AttributeName: attributeName, KeyType: z.enum(['HASH', 'RANGE']) });
+const attributes = listOf(
+  z.strictObject({ AttributeName: attributeName, AttributeType: z.enum(['B', 'N', 'S']) }),
+  0,
+  200,
+);
+const throughput = z.strictObject({ ReadCapacityUnits: z.int().min(1), WriteCapacityUnits: z.int().min(1) });
+const localIndex = z.strictObject({
+  IndexName: newName,
+  KeySchema: listOf(keyElement, 1, 2 * keyAttributesMax),
+  Projection: z.strictObject({
+    ProjectionType: z.enum(['ALL', 'INCLUDE', 'KEYS_ONLY']),
+    NonKeyAttributes: listOf(attributeName, 1, 20).optional(),
+  }),
+});
+const globalIndex = localIndex.extend({ ProvisionedThroughput: throughput.optional() });
+const indexUpdate = z.strictObject({
+  Create: globalIndex,
+  Update: z.strictObject({ IndexName: newName, ProvisionedThroughput: throughput }),
+  Delete: z.strictObject({ IndexName: newName }),
+});
+const off = z.boolean().refine((isOn) => !isOn, 'be false, because the gateway does not support this feature');
+const settings = {
+  BillingMode: z.enum(['PROVISIONED', 'PAY_PER_REQUEST']).optional(),
+  ProvisionedThroughput: throughput.optional(),
+  DeletionProtectionEnabled: z.boolean().optional(),
+  // Deployment tools spell out these defaults.
+  StreamSpecification: z.strictObject({ StreamEnabled: off }).optional(),
+  SSESpecification: z.strictObject({ Enabled: off.optional() }).optional(),
+  TableClass: z.enum(['STANDARD']).optional(),
+};
+
+export const tagKey = z.string().min(1).max(128);
+export const tags = listOf(z.strictObject({ Key: tagKey, Value: z.string().max(256) }), 0, tagsMax);
+export const createRequest = z.strictObject({
+  TableName: newName,
+  AttributeDefinitions: attributes,
+  KeySchema: listOf(keyElement, 1, 2),
+  LocalSecondaryIndexes: listOf(localIndex, 1, 5).optional(),
+  GlobalSecondaryIndexes: listOf(globalIndex, 1, globalIndexesMax).optional(),
+  Tags: tags.optional(),
+  ...settings,
+});
+export const updateRequest = z.strictObject({
+  TableName: tableName,
+  AttributeDefinitions: attributes.optional(),
+  GlobalSecondaryIndexUpdates: listOf(indexUpdate.partial(), 1, globalIndexesMax).optional(),
+  ...settings,
+});
+
+type Attributes = z.output<typeof attributes>;
+type UpdateRequest = z.output<typeof updateRequest>;
+
+export function defineTable(request: z.output<typeof createRequest>, id: string, createdMs: number): TableDefinition {
+  const { AttributeDefinitions: declared, LocalSecondaryIndexes = [], GlobalSecondaryIndexes = [] } = request;
+  if (request.KeySchema.length > declared.length)
+    throw validationError('Invalid KeySchema: Some index key attribute have no definition');
+  const table: TableDefinition = {
+    ...keySchemaOf(request.KeySchema, declared, 1),
+    name: request.TableName,
+    id,
+    createdMs,
+    revision: 0,
+    status: LocalSecondaryIndexes.length + GlobalSecondaryIndexes.length > 0 ? 'CREATING' : 'ACTIVE',
+    indexes: [],
+    timeToLive: undefined,
+    throughput: request.ProvisionedThroughput,
+    isProtected: request.DeletionProtectionEnabled ?? false,
+    tags: new Map(request.Tags?.map(({ Key, Value }) => [Key, Value])),
+  };
+  for (const index of LocalSecondaryIndexes) addIndex(table, index, declared, true);
+  for (const index of GlobalSecondaryIndexes) addIndex(table, index, declared, false);
+  if (attributeTypesOf(table).size !== declared.length)
+    throw invalidParameter(
+      'Number of attributes in KeySchema does not exactly match number of attributes defined in AttributeDefinitions',
+    );
+  checkBilling(table, request.BillingMode ?? 'PROVISIONED');
+  return table;
+}
+
+export function redefineTable(table: TableDefinition, request: UpdateRequest): void {
+  const {
+    AttributeDefinitions: declared = [],
+    GlobalSecondaryIndexUpdates: updates = [],
+    ProvisionedThroughput,
+  } = request;
+  const given = Object.keys(settings).filter((name) => name in request);
+  if (updates.length + given.length === 0)
+    throw validationError('UpdateTable needs at least one setting or index to change');
+  const isOnlyBilling = updates.length === 0 && request.DeletionProtectionEnabled === undefined;
+  if (
+    isOnlyBilling &&
+    request.BillingMode !== 'PAY_PER_REQUEST' &&
+    table.throughput &&
+    isDeepStrictEqual(ProvisionedThroughput, table.throughput)
+  )
+    throw validationError(
+      'The provisioned throughput for the table will not change. The requested value equals the current value.',
+    );
+  const types = attributeTypesOf(table);
+  for (const { AttributeName: name, AttributeType: type } of declared)
+    if ((types.get(name) ?? type) !== type)
+      throw invalidParameter(`The type of the key attribute ${name} cannot change`);
+  const mode = request.BillingMode ?? (table.throughput === undefined ? 'PAY_PER_REQUEST' : 'PROVISIONED');
+  if (mode === 'PAY_PER_REQUEST') for (const each of [table, ...table.indexes]) each.throughput = undefined;
+  table.throughput = ProvisionedThroughput ?? table.throughput;
+  table.isProtected = request.DeletionProtectionEnabled ?? table.isProtected;
+  const existing = (name: string): IndexDefinition => {
+    const index = table.indexes.find((each) => each.name === name && !each.isLocal);
+    if (index === undefined)
+      throw new ApiError('ResourceNotFoundException', `Requested resource not found: Index: ${name} not found`);
+    return index;
+  };
+  for (const update of updates) {
+    if (Object.keys(update).length !== 1)
+      throw invalidParameter('Each index update needs exactly one of Create, Update and Delete');
+    if (update.Create) addIndex(table, update.Create, declared, false);
+    if (update.Update) existing(update.Update.IndexName).throughput = update.Update.ProvisionedThroughput;
+    if (update.Delete) existing(update.Delete.IndexName).status = 'DELETING';
+  }
+  checkBilling(table, mode);
+}
+
+function checkBilling(table: TableDefinition, mode: UpdateRequest['BillingMode']): void {
+  for (const { name, throughput: given } of [
+    table,
+    ...table.indexes.filter((index) => !index.isLocal && index.status !== 'DELETING'),
+  ]) {
+    if ((given !== undefined) === (mode === 'PROVISIONED')) continue;
+    throw invalidParameter(
+      `ProvisionedThroughput ${given ? 'cannot' : 'must'} be specified for ${name} when BillingMode is ${mode}`,
+    );
+  }
+}
+
+/** `lengthMax` applies to the partition key and to the sort key. */
+function keySchemaOf(elements: z.output<typeof keyElement>[], declared: Attributes, lengthMax: number): KeySchema {
+  const partitionLength = elements.findLastIndex(({ KeyType }) => KeyType === 'HASH') + 1;
+  if (elements.slice(0, partitionLength || 1).some(({ KeyType }) => KeyType !== 'HASH'))
+    throw validationError('Invalid KeySchema: The HASH key must come first');
+  if (Math.max(partitionLength, elements.length - partitionLength) > lengthMax)
+    throw validationError(`Invalid KeySchema: At most ${lengthMax} HASH and ${lengthMax} RANGE attributes are allowed`);
+  if (new Set(elements.map(({ AttributeName }) => AttributeName)).size < elements.length)
+    throw validationError('Invalid KeySchema: Two elements have the same name');
+  const key = elements.map(({ AttributeName: name }) => {
+    const type = declared.find(({ AttributeName }) => AttributeName === name)?.AttributeType;
+    if (type === undefined)
+      throw invalidParameter(`Some index key attributes are not defined in AttributeDefinitions. Keys: [${name}]`);
+    return { name, type };
+  });
+  return { key, partitionLength };
+}
+
+function addIndex(
+  table: TableDefinition,
+  request: z.output<typeof globalIndex>,
+  declared: Attributes,
+  isLocal: boolean,
+): void {
+  const { IndexName: name, Projection, ProvisionedThroughput } = request;
+  const { ProjectionType: projection, NonKeyAttributes: included } = Projection;
+  if (isLocal && table.key.length === 1)
+    throw invalidParameter(
+      'Table KeySchema does not have a range key, which is required when specifying a LocalSecondaryIndex',
+    );
+  const schema = keySchemaOf(request.KeySchema, declared, isLocal ? 1 : keyAttributesMax);
+  if (isLocal && (schema.key.length === 1 || schema.key[0]?.name !== table.key[0]?.name))
+    throw invalidParameter(`The local index ${name} needs the hash key of the table, and a range key`);
+  if ((projection === 'INCLUDE') !== (included !== undefined))
+    throw invalidParameter(
+      `ProjectionType is ${projection}, but NonKeyAttributes is ${included ? '' : 'not '}specified`,
+    );
+  if (table.indexes.some((index) => index.name === name)) throw invalidParameter(`Duplicate index name: ${name}`);
+  table.indexes.push({
+    ...schema,
+    name,
+    isLocal,
+    projection,
+    included,
+    status: 'CREATING',
+    throughput: ProvisionedThroughput,
+  });
+  if (table.indexes.filter((index) => !index.isLocal).length > globalIndexesMax)
+    throw new ApiError('LimitExceededException', `A table can have at most ${globalIndexesMax} global indexes`);
+}
