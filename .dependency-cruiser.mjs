@@ -70,7 +70,7 @@ room(
   'client/database',
   'client/embedded',
 );
-room('client/gateway', '^client/gateway/', ...client, 'client/database', 'router-of');
+room('client/gateway', '^client/gateway/(?!handler/|server/)', ...client, 'client/database', 'router-of');
 // Adapters use only the public API.
 room('client/adapters', '^client/adapters/', 'client/index');
 
@@ -231,6 +231,17 @@ room(
 );
 // The dashboard is a client that shares its diagnoses and formats with the commands.
 room('dashboard', '^client/dashboard/(?!(site|model|worker-messages)[.]ts$)', ...commands, 'client', 'dashboard/site');
+// The gateway shares a node's log, metrics format, probes and token bucket.
+room('gateway/handler', '^client/gateway/handler/', ...rooms['client/gateway'].imports, 'client/gateway', 'runtime');
+const gateway = [
+  'gateway/handler',
+  ...rooms['gateway/handler'].imports,
+  'dashboard/site',
+  'http',
+  'counters',
+  'metrics',
+];
+room('gateway/server', '^client/gateway/server/', ...commands, ...gateway);
 room(
   'client/cli/main',
   '^client/cli/(main|commands)[.]ts$',
@@ -238,13 +249,14 @@ room(
   'client/cli/bulk',
   'client/cli/recovery',
   'dashboard',
+  'gateway/server',
 );
 
 const product = Object.keys(rooms).filter((name) => name !== 'scripts');
 room('simulator', '^node/testing/(?!index[.]ts$)', ...product);
 room('testing', '^node/testing/index[.]ts$', ...product, 'simulator');
-room('sim', '^test/sim/(?!planted/|workflows/|.*[.]test[.]ts$)', ...product, 'simulator');
-room('planted', '^test/sim/(planted|workflows)/(?!.*[.]test[.]ts$)', ...product, 'simulator', 'sim', 'testing');
+room('sim', '^test/sim/(?!planted/|workflows/|gateway/|.*[.]test[.]ts$)', ...product, 'simulator');
+room('planted', '^test/sim/(planted|workflows|gateway)/(?!.*[.]test[.]ts$)', ...product, 'simulator', 'sim', 'testing');
 room('released', '^test/(compat/released|npm)[.]ts$');
 // Ten million finished jobs would take hours, so their rows are written into the tables of stopped nodes.
 room('bench/finished-jobs', '^bench/queues/finished-jobs[.]ts$', ...product);

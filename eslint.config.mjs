@@ -21,7 +21,7 @@ const doors = [
   'client/participants/{http*,postgres*,mysql*,orm*,prisma,mongodb,sqlite}.ts', 'client/adapters/**', 'client/dashboard/**',
   'node/runtime/**', 'node/testing/**', 'node/main.ts', 'client/wire/{real-clock,real-environment,transport/websocket-connection}.ts',
   'client/config/{cluster-file,crash-note,find,growth-mark,key-source,login-variables,rescue-note,tls-options,view-note}.ts',
-  'client/wire/tls/**', 'client/cli/**', 'client/embedded/{engine,location}.ts', 'node/embedded/**',
+  'client/wire/tls/**', 'client/cli/**', 'client/gateway/server/**', 'client/embedded/{engine,location}.ts', 'node/embedded/**',
   'client/backup/{api,api-options,disk-folder,schedule,target}.ts', 'client/backup/s3/**',
   'node/process/{damage,embedded-directory,master-keys}.ts', 'node/encryption/**', 'client/layers/workflow/rejections.ts',
 ];

@@ -24,6 +24,7 @@ export const commandModules: Record<string, () => Promise<Register>> = {
   participants: async () => (await import('./cluster/participants.ts')).registerParticipants,
   status: async () => (await import('./cluster/status.ts')).registerStatus,
   dashboard: async () => (await import('../dashboard/command.ts')).registerDashboard,
+  gateway: async () => (await import('../gateway/server/command.ts')).registerGateway,
   verify: async () => (await import('./cluster/verify.ts')).registerVerify,
   compact: async () => (await import('./cluster/compact.ts')).registerCompact,
   export: async () => (await import('./interchange/export.ts')).registerExport,

@@ -44,19 +44,26 @@ export function configFile(named: string | undefined): string {
 /** All other commands report a mistyped `--data`. */
 const creating = new Set(['set', 'import', 'restore-cluster']);
 
-export function withConnectionOptions(command: Command): Command {
-  return command
+export function withConnectionOptions(command: Command, { hasLogin = true } = {}): Command {
+  command
     .addOption(new Option('--nodes <urls>', 'addresses of one or more nodes, such as ws://host:port,ws://host:port').argParser(addressesIn))
     .addOption(new Option('--config <file>', `the configuration file that lists the nodes (${configDefault})`).conflicts('nodes'))
     .addOption(new Option('--data <directory>', 'an embedded database; other processes may have it open').conflicts(['nodes', 'config']))
     .hook('preAction', () => void command.setOptionValue('createsData', command.parent?.parent === null && creating.has(command.name())))
-    .option('--tls-authority <file>', 'CA certificate of the nodes (default: DTP_TLS_AUTHORITY, or from the configuration)')
+    .option('--tls-authority <file>', 'CA certificate of the nodes (default: DTP_TLS_AUTHORITY, or from the configuration)');
+  if (hasLogin) command
     .option('--tls-certificate <file>', 'user certificate to log in with (default: DTP_TLS_CERTIFICATE)')
     .option('--tls-key <file>', 'private key of that certificate (default: the .key file beside it)')
+    .option('--user <name>', 'log in as this user, with DTP_PASSWORD or a password prompt (default: DTP_TOKEN or DTP_USER)');
+  return command
     .addOption(new Option('--timeout <ms>', 'how long to keep retrying').default(10_000).argParser(milliseconds))
-    .option('--user <name>', 'log in as this user, with DTP_PASSWORD or a password prompt (default: DTP_TOKEN or DTP_USER)')
     .option('--json', 'print results and errors as JSON, one object per line')
     .addHelpText('after', exitCodesHelp(command.name()));
+}
+
+export function parsePort(text: string): number {
+  if (/^\d{1,5}$/.test(text) && Number(text) <= 65_535) return Number(text);
+  throw new InputError(`--port takes a number from 0 to 65535, not ${text}`, 'usage');
 }
 
 function milliseconds(text: string): number {
@@ -100,7 +107,7 @@ export async function withDatabase<T>(options: ConnectionOptions, work: (db: Dat
 }
 
 /** A command never converts a database in plain text: that would lock out its applications. */
-function encryptionOf(location: string): EncryptionOptions | undefined {
+export function encryptionOf(location: string): EncryptionOptions | undefined {
   const directory = path.join(location, embeddedNodeId);
   const isPlain = existsSync(directory) && !hasKeyring(directory) && !hasKeyring(path.join(directory, 'data'));
   const settings = isPlain ? undefined : encryptionByVariables();
@@ -119,12 +126,12 @@ async function connectTo({ nodes, cluster, isLocal }: FoundCluster, credentials:
   }
 }
 
-function tlsOf(options: ConnectionOptions, { tls }: FoundCluster): TlsOptions | undefined {
+export function tlsOf(options: ConnectionOptions, { tls }: FoundCluster): TlsOptions | undefined {
   const { tlsAuthority: authority, tlsCertificate: certificate, tlsKey: key } = options;
   return completeTls((authority ?? certificate ?? key) === undefined ? undefined : { authority, certificate, key }, tls);
 }
 
-function clusterOf(config: string | undefined): FoundCluster {
+export function clusterOf(config: string | undefined): FoundCluster {
   if (config === undefined) return findCluster();
   const file = new ClusterFile(config);
   return { nodes: addressesBy(file), cluster: file.cluster, tls: file.tls, isLocal: false };

@@ -1,7 +1,7 @@
 /** `dtp dashboard`: connects like any other command, and serves the dashboard to a browser on this machine. */
 import { createInterface } from 'node:readline';
 import type { Command } from 'commander';
-import { withConnectionOptions, withDatabase, type ConnectionOptions } from '../cli/connection.ts';
+import { parsePort, withConnectionOptions, withDatabase, type ConnectionOptions } from '../cli/connection.ts';
 import { InputError } from '../cli/exit-codes.ts';
 import type { Terminal } from '../cli/output/terminal.ts';
 import type { Database } from '../index.ts';
@@ -19,11 +19,6 @@ Examples:
   dtp dashboard --data ./data         an embedded database
   dtp dashboard --user alice          with the rights of this user
   dtp dashboard --no-open --port 7100 on a server, for ssh -L 7100:127.0.0.1:7100`;
-
-function parsePort(text: string): number {
-  if (/^\d{1,5}$/.test(text) && Number(text) <= 65_535) return Number(text);
-  throw new InputError(`--port takes a number from 0 to 65535, not ${text}`, 'usage');
-}
 
 export function registerDashboard(program: Command, terminal: Terminal): void {
   const command = program

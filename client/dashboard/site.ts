@@ -145,7 +145,10 @@ export class Site {
 }
 
 /** Another site can point its own name at this address (DNS rebinding), and would then count as the same origin. */
-function foreignHost({ headers: { host = '' } }: IncomingMessage, visit: Visit): string | null {
+export function foreignHost(
+  { headers: { host = '' } }: IncomingMessage,
+  visit: Pick<Visit, 'isOwnHost'>,
+): string | null {
   const name = /^(?:\[(.*)\]|([^:]*))(?::\d+)?$/.exec(host.toLowerCase())?.slice(1).join('') ?? '';
   if (isIP(name) !== 0 || name === 'localhost' || visit.isOwnHost(name)) return null;
   return 'This host name is not allowed. Use the IP address or the name in the node’s URL, or run: npx dtp dashboard';

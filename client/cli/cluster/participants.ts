@@ -1,6 +1,4 @@
 /** `dtp participants`: lists the open branches of joined transactions, and finishes them. */
-import path from 'node:path';
-import { pathToFileURL } from 'node:url';
 import type { Command } from 'commander';
 import type { BranchReport, Database, Participant, RecoveryReport } from '../../index.ts';
 import { parseBranchName } from '../../layers/join/branch-name.ts';
@@ -10,6 +8,7 @@ import { register } from '../../layers/join/registry.ts';
 import { messageOf } from '../../wire/message-of.ts';
 import { withConnectionOptions, withDatabase, type ConnectionOptions } from '../connection.ts';
 import { exitCodes, InputError } from '../exit-codes.ts';
+import { exportsOf } from '../exports.ts';
 import { duration } from '../output/duration.ts';
 import { table, wrap, type Terminal } from '../output/terminal.ts';
 import { needsAttention } from '../../layers/join/survey.ts';
@@ -125,12 +124,7 @@ function lineOf({ branch, decision }: Omit<FinishedBranch, 'participant'>): stri
 }
 
 async function load(file: string): Promise<Participant[]> {
-  const module = (await import(pathToFileURL(path.resolve(file)).href).catch((error: unknown) => {
-    throw new InputError(`${file} cannot be loaded: ${messageOf(error)}`);
-  })) as Record<string, unknown>;
-  // A CommonJS module, or a default export, may hold them in an object or an array.
-  const exported = [...Object.values(module), ...Object.values(module['default'] ?? {})].flat();
-  const participants = [...new Set(exported.filter(isParticipant))];
+  const participants = (await exportsOf(file)).filter(isParticipant);
   const twice = participants.find(({ name }, i) => participants.findIndex((other) => other.name === name) !== i);
   if (twice !== undefined) throw new InputError(`${file} exports two participants named "${twice.name}"`);
   if (participants.length === 0) throw new InputError(`${file} exports no participant; see dtp help participants`);

@@ -4,12 +4,15 @@ import { featurePrefix, type Feature, type Prefix, type Role } from '../../index
 import { collect, printAccessChange } from '../output/access-text.ts';
 import { withConnectionOptions, withDatabase, type ConnectionOptions } from '../connection.ts';
 import { parseKey } from '../data/keys.ts';
+import { InputError } from '../exit-codes.ts';
 import { machineReadable, table, type Terminal } from '../output/terminal.ts';
 
 interface SetOptions extends ConnectionOptions {
   readonly read?: readonly string[];
   readonly write?: readonly string[];
   readonly feature?: readonly string[];
+  readonly table?: readonly string[];
+  readonly readTable?: readonly string[];
   readonly operate?: boolean;
   readonly admin?: boolean;
 }
@@ -25,6 +28,19 @@ Examples:
 function parseFeature(word: string): Prefix {
   const [feature, ...name] = word.split(':');
   return featurePrefix(feature as Feature, name.length === 0 ? undefined : name.join(':'));
+}
+
+/** A table's user writes its rows, indexes and receipts, but only reads its definition and the list of tables. */
+export function tableRights(name: string): { read: Prefix[]; write: Prefix[] } {
+  if (!/^[\w.-]+$/.test(name))
+    throw new InputError(`"${name}" is not the name of a table. Repeat the option for each table.`, 'usage');
+  const [, kind, target] = /^dtp\.(queue|saga|workflow|signal)\.(.+)$/.exec(name) ?? [];
+  const rows: Prefix[] =
+    kind === undefined
+      ? [[name], [[name]], featurePrefix('index', name)]
+      : [featurePrefix(kind === 'signal' ? 'workflow' : (kind as Feature), target)];
+  const own = featurePrefix('table', name);
+  return { read: [...rows, own, featurePrefix('table', '')], write: [...rows, [[...(own[0] as string[]), 'receipt']]] };
 }
 
 function parsePrefix(word: string): Prefix {
@@ -59,13 +75,20 @@ export function registerRole(program: Command, terminal: Terminal): void {
       'allow reading and writing its rows, such as queue:mails (repeatable)',
       collect,
     )
+    .option('--table <name>', 'allow reading and writing this table of dtp gateway (repeatable)', collect)
+    .option('--read-table <name>', 'allow only reading it (repeatable)', collect)
     .option('--operate', 'allow status, explain, verify, checkpoint and restart, which show keys but no values')
     .option('--admin', 'allow everything, including changes to users, roles and members')
     .addHelpText('after', help);
   withConnectionOptions(set).action(async (name: string, options: SetOptions) => {
-    const { read = [], write = [], feature = [], operate, admin } = options;
+    const { read = [], write = [], feature = [], table: tables = [], readTable = [], operate, admin } = options;
     const prefixes = (words: readonly string[]): Prefix[] => [...words.map(parsePrefix), ...feature.map(parseFeature)];
-    const rights = { read: prefixes(read), write: prefixes(write), operate, admin };
+    const rights = {
+      read: [...prefixes(read), ...[...tables, ...readTable].flatMap((each) => tableRights(each).read)],
+      write: [...prefixes(write), ...tables.flatMap((each) => tableRights(each).write)],
+      operate,
+      admin,
+    };
     printAccessChange(
       terminal,
       options,

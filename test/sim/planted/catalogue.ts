@@ -22,6 +22,7 @@ import { loadingBugs } from './bugs/loading.ts';
 import { movingBugs } from './bugs/moving.ts';
 import { placingBugs } from './bugs/placing.ts';
 import { queueBugs } from './bugs/queues.ts';
+import { gatewayBugs } from './bugs/gateway.ts';
 import { workflowBugs } from './bugs/workflows.ts';
 import { refillingBugs } from './bugs/refilling.ts';
 import { rememberingBugs } from './bugs/remembering.ts';
@@ -42,5 +43,5 @@ export const catalogue: readonly PlantedBug[] = [
   ...copyingBugs, ...compactingBugs,
   ...refillingBugs,
   ...auditBugs, ...encryptingBugs,
-  ...queueBugs, ...workflowBugs, ...ledgerBugs, ...backupBugs, ...loadingBugs,
+  ...queueBugs, ...workflowBugs, ...gatewayBugs, ...ledgerBugs, ...backupBugs, ...loadingBugs,
 ];

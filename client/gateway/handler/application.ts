@@ -1,0 +1,95 @@
+/** The application's definitions, and the reserved tables through which a Put reaches its queues, sagas and workflows. */
+import type { Key } from '../../keys/keys.ts';
+import { spaceOf, type SpaceDefinition } from '../../keys/space.ts';
+import { queue, type Queue } from '../../layers/queue/queue.ts';
+import type { SagaOutline } from '../../layers/saga/state.ts';
+import type { Transaction } from '../../layers/transaction.ts';
+import type { AnySignals, WorkflowOutline } from '../../layers/workflow/requests.ts';
+import { DtpError } from '../../wire/errors.ts';
+import { ApiError, validationError } from '../api-error.ts';
+import type { Context } from '../context.ts';
+
+const attributesOf = {
+  queue: ['message', 'id', 'delayMs', 'runAt', 'priority', 'orderBy', 'deduplicateMs', 'ifPresent'],
+  saga: ['input', 'id'],
+  workflow: ['input', 'id'],
+  signal: ['id', 'channel', 'value', 'signalId'],
+};
+
+export class Application {
+  readonly spaces = new Map<string, SpaceDefinition>();
+  readonly #queues = new Map<string, Queue>();
+  readonly #sagas = new Map<string, SagaOutline>();
+  readonly #workflows = new Map<string, WorkflowOutline<unknown, unknown, AnySignals>>();
+
+  /** Other values than spaces, queues, sagas and workflows are left out. @throws DtpError `invalid-argument`. */
+  constructor(exported: readonly unknown[] = []) {
+    for (const each of exported) {
+      const { all, family, feature, fn, schemas } = (each ?? {}) as Record<string, unknown>;
+      if (typeof all === 'function' && typeof family === 'function') add('spaces', this.spaces, spaceOf(all() as Key));
+      else if (typeof fn === 'function' && schemas !== undefined) add('workflows', this.#workflows, each);
+      else if (feature === 'saga') add('sagas', this.#sagas, each);
+      else if (feature === 'queue') add('queues', this.#queues, each);
+    }
+  }
+
+  get isEmpty(): boolean {
+    return this.spaces.size + this.#queues.size + this.#sagas.size + this.#workflows.size === 0;
+  }
+
+  readonly putReserved: Context['putReserved'] = (tx, table, attributes) => {
+    const [, kind = '', name = ''] = /^dtp\.(\w+)\.(.+)$/s.exec(table) ?? [];
+    if (!Object.hasOwn(attributesOf, kind)) {
+      const forms = Object.keys(attributesOf).map((each) => `dtp.${each}.<name>`);
+      throw new ApiError(
+        'ResourceNotFoundException',
+        `There is no table ${table}. The reserved tables are ${forms.join(', ')}.`,
+      );
+    }
+    const known = attributesOf[kind as keyof typeof attributesOf];
+    const stray = Object.keys(attributes).find((each) => !known.includes(each));
+    if (stray !== undefined) throw validationError(`${table} has no attribute ${stray}. It has ${known.join(', ')}.`);
+    const { message, input, value, ...others } = attributes;
+    // Mappers write an unset field as NULL. The layers check the types.
+    const options = Object.fromEntries(Object.entries(others).filter(([, each]) => each !== null)) as Record<
+      string,
+      never
+    >;
+    const workflow = this.#workflows.get(name) ?? name;
+    if (kind === 'queue') this.#enqueue(tx, name, message, options);
+    else if (kind === 'saga') tx.startSaga(this.#saga(name), input, options);
+    else if (kind === 'workflow') tx.startWorkflow(workflow, input, options);
+    else tx.signal(workflow, options['id']!, options['channel']! as string, value, { id: options['signalId'] });
+  };
+
+  #enqueue(tx: Transaction, name: string, message: unknown, { runAt, ...options }: Record<string, never>): void {
+    if (message === undefined) throw validationError(`An item of dtp.queue.${name} needs the attribute message.`);
+    tx.enqueue(this.#queues.get(name) ?? queue(name), message, {
+      ...options,
+      runAt: runAt === undefined ? undefined : timeOf(runAt),
+    });
+  }
+
+  #saga(name: string): SagaOutline {
+    const saga = this.#sagas.get(name);
+    if (saga !== undefined) return saga;
+    const advice = 'Export it from the module of dtp gateway --spaces.';
+    throw new ApiError(
+      'ResourceNotFoundException',
+      `The gateway does not know the steps of the saga ${name}. ${advice}`,
+    );
+  }
+}
+
+function add(what: string, all: Map<string, unknown>, definition: unknown): void {
+  const { name } = definition as { name: string };
+  if ((all.get(name) ?? definition) !== definition)
+    throw new DtpError('invalid-argument', `Two exported ${what} are named ${name}.`);
+  all.set(name, definition);
+}
+
+/** A number could be seconds or milliseconds, and a time without an offset could be in any zone. */
+function timeOf(given: unknown): Date {
+  if (typeof given === 'string' && /^\d{4}-\d\d-\d\d[T ][\d:.]+(Z|[+-]\d\d:?\d\d)$/.test(given)) return new Date(given);
+  throw validationError('runAt must be a time in ISO 8601 with an offset, such as 2030-01-31T08:00:00Z.');
+}

@@ -1,0 +1,55 @@
+/** Translates the client's errors. AWS clients repeat a request after status 500 or a `ThrottlingException`, and after nothing else. */
+import { DtpError, type ErrorCode } from '../../wire/errors.ts';
+import { ApiError, validationError } from '../api-error.ts';
+
+const ofInput: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+  'bound-crossed',
+  'index-not-built',
+  'invalid-argument',
+  'key-too-large',
+  'key-unsupported',
+  'not-supported',
+  'operand-unsupported',
+  'transaction-too-large',
+  'unique-violation',
+  'value-invalid',
+  'value-too-large',
+  'value-unsupported',
+]);
+
+export const throttled = (message: string): ApiError => new ApiError('ThrottlingException', message);
+export const isRepeated = ({ status, type }: ApiError): boolean => status >= 500 || type === 'ThrottlingException';
+
+/** Whether the error is the final answer to what the request asks for. */
+export function isRefusal(error: unknown): boolean {
+  return error instanceof ApiError ? !isRepeated(error) : error instanceof DtpError && ofInput.has(error.code);
+}
+
+export function responseTo(error: unknown): ApiError {
+  if (error instanceof ApiError) return error;
+  if (!(error instanceof DtpError))
+    return new ApiError(
+      'InternalServerError',
+      'The gateway failed. Its log has the cause, under the request ID.',
+      {},
+      500,
+    );
+  const { code } = error;
+  // The key of a definition means nothing to the caller.
+  const message = error.message.replace(/^Key \[ \[ '\\udfffdtp'.*?\]: /s, '');
+  if (ofInput.has(code)) return validationError(message);
+  if (code === 'overloaded') return throttled(message);
+  if (code === 'login-failed')
+    return new ApiError('UnrecognizedClientException', `${message} Pass a token of dtp user add as AWS_SESSION_TOKEN.`);
+  if (code !== 'not-allowed') return new ApiError('InternalServerError', message, {}, 500);
+  const advised = message.replace(/the rows of 'table:(.*)' \(dtp role set --feature\)/, (_, name: string) =>
+    name === '' ? 'the list of tables (dtp role set --table)' : `the table ${name} (dtp role set --table)`,
+  );
+  return new ApiError('AccessDeniedException', advised);
+}
+
+/** Status 400 keeps the client from repeating a write that has no receipt. */
+export function outcomeUnknown(cause: ApiError): ApiError {
+  const advice = 'Read before you repeat it, or send the header amz-sdk-invocation-id with each write.';
+  return new ApiError('OutcomeUnknown', `The write may have taken effect. ${advice} The cause: ${cause.message}`);
+}
