@@ -2,6 +2,7 @@
 import { clusterFileName } from '../../config/cluster-file.ts';
 import { withScheme } from '../../wire/transport/scheme.ts';
 import { InputError } from '../exit-codes.ts';
+import { gatewayCommand, gatewayFiles, gatewayPort } from './gateway.ts';
 import { configFolder, dataFolder, imageFiles, nameInFolder, packageContext } from './image.ts';
 import { keyFilesOf } from './master-keys.ts';
 import {
@@ -19,6 +20,7 @@ export const compose: Target = {
   dataDirectory: () => dataFolder,
   nodes: (_cluster, count) =>
     Array.from({ length: count }, (_, at) => ({ id: `n${at + 1}`, url: `wss://n${at + 1}:${defaultPort}` })),
+  gatewayHosts: () => ['gateway'],
 
   generate(deployment) {
     const { file, config, options } = deployment;
@@ -29,7 +31,10 @@ export const compose: Target = {
     const hostPort = (at: number): number => (options.port ?? defaultPort) + at;
     const project = {
       name: config.view.cluster.toLowerCase(),
-      services: Object.fromEntries(nodes.map((node, at) => [node.id, service(deployment, node, hostPort(at))])),
+      services: {
+        ...Object.fromEntries(nodes.map((node, at) => [node.id, service(deployment, node, hostPort(at))])),
+        ...(options.gateway === true && { gateway: gatewayService(deployment) }),
+      },
       volumes: Object.fromEntries(nodes.map(({ id }) => [id, {}])),
     };
     const published = nodes.map((_, at) => withScheme(`ws://127.0.0.1:${hostPort(at)}`, config.tls !== undefined));
@@ -46,20 +51,37 @@ function service(deployment: Deployment, { id, url }: { id: string; url: string 
   const port = portOf(url);
   const tls = deployment.file.tlsOf(id);
   const own = tls ? [tls.authority, tls.certificate, tls.key].map((each) => nameInFolder(deployment, each)) : [];
-  const bind = (name: string): object => ({
-    type: 'bind',
-    source: `./${escaped(name)}`,
-    target: `${configFolder}/${escaped(name)}`,
-    read_only: true,
-    bind: { create_host_path: false },
-  });
-  const probe = `fetch('http://127.0.0.1:${port}/readyz').then(({ ok }) => process.exit(ok ? 0 : 1), () => process.exit(1))`;
+  return {
+    ...container(deployment, ['node', '--id', id, '--listen', `:${port}`, '--data-directory', dataFolder, '--json']),
+    ports: [`127.0.0.1:${hostPort}:${port}`],
+    volumes: [
+      `${id}:${dataFolder}`,
+      ...[...new Set([clusterFileName, ...own, ...keyFilesOf(deployment)])].map((name) => bind(name)),
+    ],
+    healthcheck: healthcheck(`http://127.0.0.1:${port}`),
+  };
+}
+
+function gatewayService(deployment: Deployment): object {
+  return {
+    ...container(deployment, gatewayCommand(deployment)),
+    ports: [`127.0.0.1:${gatewayPort}:${gatewayPort}`],
+    volumes: Object.entries(gatewayFiles(deployment)).map(([name, source]) =>
+      bind(nameInFolder(deployment, source), name),
+    ),
+    // For the health check.
+    environment: { NODE_EXTRA_CA_CERTS: 'authority.pem' },
+    healthcheck: healthcheck(`https://127.0.0.1:${gatewayPort}`),
+  };
+}
+
+function container(deployment: Deployment, command: readonly string[]): object {
   return {
     build: {
       context: '.',
       additional_contexts: { [packageContext]: escaped(relativePath(deployment.folder, packageFolder())) },
     },
-    command: ['node', '--id', id, '--listen', `:${port}`, '--data-directory', dataFolder, '--json'],
+    command,
     // Only their owner can read the mounted keys.
     user: `\${DTP_CONTAINER_USER:-${process.getuid?.() ?? 1_000}:${process.getgid?.() ?? 1_000}}`,
     init: true,
@@ -70,11 +92,21 @@ function service(deployment: Deployment, { id, url }: { id: string; url: string 
     security_opt: ['no-new-privileges:true'],
     // A core dump would hold keys and values in plain text.
     ulimits: { nofile: 65_536, core: 0 },
-    ports: [`127.0.0.1:${hostPort}:${port}`],
-    volumes: [`${id}:${dataFolder}`, ...[...new Set([clusterFileName, ...own, ...keyFilesOf(deployment)])].map(bind)],
-    healthcheck: { test: ['CMD', 'node', '-e', probe], interval: '10s', timeout: '5s', start_period: '30m' },
   };
 }
+
+function healthcheck(origin: string): object {
+  const probe = `fetch('${origin}/readyz').then(({ ok }) => process.exit(ok ? 0 : 1), () => process.exit(1))`;
+  return { test: ['CMD', 'node', '-e', probe], interval: '10s', timeout: '5s', start_period: '30m' };
+}
+
+const bind = (name: string, target = name): object => ({
+  type: 'bind',
+  source: `./${escaped(name)}`,
+  target: `${configFolder}/${escaped(target)}`,
+  read_only: true,
+  bind: { create_host_path: false },
+});
 
 /** Compose substitutes variables in all values. */
 const escaped = (text: string): string => text.replaceAll('$', () => '$$');

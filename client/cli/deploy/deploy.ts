@@ -9,6 +9,7 @@ import { ClusterFile, clusterFileName } from '../../config/cluster-file.ts';
 import { findClusterFile, projectFolder } from '../../config/find.ts';
 import { InputError } from '../exit-codes.ts';
 import { compose } from './compose.ts';
+import { gatewayPort, issueGatewayCertificate, scrapesGateway } from './gateway.ts';
 import { kubernetes } from './kubernetes.ts';
 import { keyWarnings } from './master-keys.ts';
 import { createCluster } from './new-cluster.ts';
@@ -41,11 +42,18 @@ export async function deploy(name: TargetName, options: DeployOptions): Promise<
   }
   const folder = path.resolve(options.out ?? defaultFolder(name));
   const { file, isNew } = await configurationFor(name, folder, options);
-  const deployment = { folder, file, config: configOf(file), options };
+  const gateway = options.gateway ?? scrapesGateway(path.join(folder, scrapeFile));
+  const deployment = { folder, file, config: configOf(file), options: { ...options, gateway } };
+  const gatewayHosts = gateway ? targets[name].gatewayHosts(deployment) : [];
+  if (gateway) await issueGatewayCertificate(deployment, gatewayHosts);
   const generated = targets[name].generate(deployment);
-  const files = [...generated.files, ...prometheusFiles(deployment, generated.discovery)];
+  const files = [...generated.files, ...prometheusFiles(deployment, generated, gatewayHosts)];
   write(folder, files, options);
   const steps = [`cd ${shellWord(relativePath('', folder))}`, ...generated.steps, ...loginSteps(deployment)];
+  if (gateway)
+    steps.push(
+      `# The gateway is at https://${gatewayHosts[0]}:${gatewayPort}; its clients need authority.pem as AWS_CA_BUNDLE.`,
+    );
   return {
     for: name,
     folder,

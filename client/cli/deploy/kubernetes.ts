@@ -4,6 +4,7 @@ import { clusterFileName } from '../../config/cluster-file.ts';
 import { presentRelease } from '../../wire/release.ts';
 import { withScheme } from '../../wire/transport/scheme.ts';
 import { InputError } from '../exit-codes.ts';
+import { gatewayCommand, gatewayFiles, gatewayPort } from './gateway.ts';
 import { configFolder, dataFolder, imageFiles, nameInFolder, packageContext } from './image.ts';
 import { updateScript } from './kubernetes-update.ts';
 import { keyFilesOf } from './master-keys.ts';
@@ -30,6 +31,20 @@ interface Naming {
 /** A StatefulSet's name must leave room for a revision hash in a label of 63 characters. */
 const namePattern = /^[a-z]([a-z0-9-]{0,50}[a-z0-9])?$/;
 
+const podSettings = {
+  terminationGracePeriodSeconds: 30,
+  automountServiceAccountToken: false,
+  enableServiceLinks: false,
+  securityContext: {
+    runAsNonRoot: true,
+    runAsUser: 1_000,
+    runAsGroup: 1_000,
+    fsGroup: 1_000,
+    fsGroupChangePolicy: 'OnRootMismatch',
+    seccompProfile: { type: 'RuntimeDefault' },
+  },
+};
+
 export const kubernetes: Target = {
   dataDirectory: () => dataFolder,
 
@@ -46,21 +61,35 @@ export const kubernetes: Target = {
     }));
   },
 
+  gatewayHosts(deployment) {
+    const { name, namespace, domain } = namingOf(deployment);
+    return [domain.slice(name.length), `.${namespace}.svc`, `.${namespace}`, ''].map(
+      (suffix) => `${name}-gateway${suffix}`,
+    );
+  },
+
   generate(deployment) {
     const { folder, file, config, options } = deployment;
     const naming = namingOf(deployment);
     const { name, namespace, domain, port } = naming;
     const image = options.image ?? `dtp-cluster:${presentRelease.version}`;
     const certificates = certificatesOf(deployment);
+    const secrets = [{ name: `${name}-tls`, files: certificates }];
+    if (options.gateway === true) {
+      const files = Object.entries(gatewayFiles(deployment)).map(
+        ([key, source]) => `${key}=${nameInFolder(deployment, source)}`,
+      );
+      secrets.push({ name: `${name}-gateway`, files });
+    }
     const kustomization = {
       apiVersion: 'kustomize.config.k8s.io/v1beta1',
       kind: 'Kustomization',
       namespace,
-      resources: ['cluster.yaml'],
+      resources: ['cluster.yaml', ...(options.gateway === true ? ['gateway.yaml'] : [])],
       configMapGenerator: [{ name, files: [clusterFileName] }],
       // The name stays, so that nodes reload renewed certificates without a restart.
       ...(certificates.length > 0 && {
-        secretGenerator: [{ name: `${name}-tls`, files: certificates, options: { disableNameSuffixHash: true } }],
+        secretGenerator: secrets.map((each) => ({ ...each, options: { disableNameSuffixHash: true } })),
       }),
     };
     const resources = [service(naming), budget(deployment, naming), statefulSet(deployment, naming, image)];
@@ -71,6 +100,9 @@ export const kubernetes: Target = {
       files: [
         { name: 'kustomization.yaml', content: yamlText(comment, kustomization) },
         { name: 'cluster.yaml', content: yamlText(comment, ...resources) },
+        ...(options.gateway === true
+          ? [{ name: 'gateway.yaml', content: yamlText(comment, ...gateway(deployment, naming, image)) }]
+          : []),
         { name: 'update.sh', content: updateScript(name, namespace) },
         ...imageFiles,
       ],
@@ -88,6 +120,7 @@ export const kubernetes: Target = {
         ...(options.image === undefined ? [`Load ${image} into those machines, or name a registry with --image.`] : []),
       ],
       discovery: { dns_sd_configs: [{ names: [`_dtp._tcp.${domain}`] }] },
+      gatewayDiscovery: { dns_sd_configs: [{ names: [`_https._tcp.${name}-gateways${domain.slice(name.length)}`] }] },
     };
   },
 };
@@ -155,17 +188,7 @@ function statefulSet(deployment: Deployment, naming: Naming, image: string): obj
   const labelSelector = { matchLabels: labelsOf(naming) };
   const secret = { name: 'certs', secret: { secretName: `${name}-tls`, defaultMode: 0o440 } };
   const pod = {
-    terminationGracePeriodSeconds: 30,
-    automountServiceAccountToken: false,
-    enableServiceLinks: false,
-    securityContext: {
-      runAsNonRoot: true,
-      runAsUser: 1_000,
-      runAsGroup: 1_000,
-      fsGroup: 1_000,
-      fsGroupChangePolicy: 'OnRootMismatch',
-      seccompProfile: { type: 'RuntimeDefault' },
-    },
+    ...podSettings,
     affinity: {
       podAntiAffinity: {
         requiredDuringSchedulingIgnoredDuringExecution: [{ topologyKey: 'kubernetes.io/hostname', labelSelector }],
@@ -230,6 +253,56 @@ function container(deployment: Deployment, naming: Naming, image: string): objec
       ...(certificatesOf(deployment).length > 0 ? [certs] : []),
     ],
   };
+}
+
+/** Two gateways behind a service. The headless service lists them for Prometheus. */
+function gateway(deployment: Deployment, naming: Naming, image: string): object[] {
+  const name = `${naming.name}-gateway`;
+  const labels = { ...labelsOf(naming), 'app.kubernetes.io/name': 'dtp-gateway' };
+  const [metadata, selector] = [{ name, labels }, { matchLabels: labels }];
+  const probe = (urlPath: string): object => ({
+    httpGet: { path: urlPath, port: 'https', scheme: 'HTTPS' },
+    timeoutSeconds: 5,
+  });
+  const own = {
+    name: 'gateway',
+    image,
+    args: gatewayCommand(deployment),
+    ports: [{ name: 'https', containerPort: gatewayPort }],
+    livenessProbe: { ...probe('/livez'), failureThreshold: 6 },
+    readinessProbe: probe('/readyz'),
+    // The service still sends new connections for a moment.
+    lifecycle: { preStop: { exec: { command: ['sleep', '5'] } } },
+    resources: { requests: { cpu: '500m', memory: '256Mi' }, limits: { memory: '2Gi' } },
+    securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: ['ALL'] } },
+    volumeMounts: [{ name: 'certs', mountPath: configFolder, readOnly: true }],
+  };
+  const pod = {
+    ...podSettings,
+    topologySpreadConstraints: [
+      {
+        maxSkew: 1,
+        topologyKey: 'kubernetes.io/hostname',
+        whenUnsatisfiable: 'ScheduleAnyway',
+        labelSelector: selector,
+      },
+    ],
+    containers: [own],
+    volumes: [{ name: 'certs', secret: { secretName: name, defaultMode: 0o440 } }],
+  };
+  const spec = { selector: labels, ports: [{ name: 'https', port: gatewayPort }] };
+  const headless = { ...spec, clusterIP: 'None', publishNotReadyAddresses: true };
+  return [
+    { apiVersion: 'v1', kind: 'Service', metadata: { name: `${name}s`, labels }, spec: headless },
+    { apiVersion: 'v1', kind: 'Service', metadata, spec },
+    { apiVersion: 'policy/v1', kind: 'PodDisruptionBudget', metadata, spec: { maxUnavailable: 1, selector } },
+    {
+      apiVersion: 'apps/v1',
+      kind: 'Deployment',
+      metadata,
+      spec: { replicas: 2, selector, template: { metadata: { labels }, spec: pod } },
+    },
+  ];
 }
 
 /** A pod that the configuration does not list joins the cluster, so that the StatefulSet can be scaled up. */

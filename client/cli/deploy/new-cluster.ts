@@ -11,7 +11,7 @@ import { createKeyFile } from '../security/keygen.ts';
 import { newKeyFile } from './master-keys.ts';
 import { hostOf, type DeployOptions, type Target } from './target.ts';
 
-const certificateDays = 365;
+export const certificateDays = 365;
 
 /** The new cluster has the name, size and settings of the project's cluster, if there is one, but none of its data. */
 export async function createCluster(

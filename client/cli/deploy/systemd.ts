@@ -7,6 +7,7 @@ import { regionField, zoneOf } from '../../wire/placement/domains.ts';
 import type { Member } from '../../wire/placement/view.ts';
 import { InputError } from '../exit-codes.ts';
 import { configurationText, type Content } from '../local/configuration-text.ts';
+import { gatewayCommand, gatewayFiles } from './gateway.ts';
 import { keyFilesOf, keyPathsOf } from './master-keys.ts';
 import { defaultPort, hostOf, shellWord, type Deployment, type GeneratedFile, type Target } from './target.ts';
 
@@ -35,11 +36,14 @@ export const systemd: Target = {
     }));
   },
 
+  gatewayHosts: ({ file }) => [...new Set(file.nodes.map(({ url }) => hostOf(url)))],
+
   generate(deployment) {
     const { cluster, members } = deployment.config.view;
     const machines = new Map<string, Member[]>();
     for (const member of members)
       machines.set(hostOf(member.url), [...(machines.get(hostOf(member.url)) ?? []), member]);
+    const hasGateway = deployment.options.gateway === true;
     const installed = installedConfig(deployment);
     const keys = keyFilesOf(deployment).map((name) => {
       return { name, content: readFileSync(path.join(path.dirname(deployment.file.file), name)), isSecret: true };
@@ -52,10 +56,14 @@ export const systemd: Target = {
           name: `dtp-${cluster}@.service`,
           content: unit(cluster, installed.dataDirectory, keyPathsOf(deployment), deployment.config),
         },
-        { name: 'install.sh', content: installScript(cluster, ids, installed.dataDirectory) },
+        {
+          name: 'install.sh',
+          content: installScript(cluster, ids, installed.dataDirectory) + (hasGateway ? gatewayScript(cluster) : ''),
+        },
         { name: clusterFileName, content: installed.text },
         ...(installed.copiesTls ? ids.flatMap((id, at) => certificatesOf(deployment, id).slice(at === 0 ? 0 : 1)) : []),
         ...keys,
+        ...(hasGateway ? filesOfGateway(deployment, host) : []),
       ].map((each) => ({ ...each, name: `${folderOf(host)}/${each.name}` }));
     });
     const install = (host: string): string =>
@@ -217,3 +225,51 @@ systemctl daemon-reload
 systemctl enable --now ${ids.map((id) => `dtp-${cluster}@${id}`).join(' ')}
 `;
 }
+
+function filesOfGateway(deployment: Deployment, host: string): GeneratedFile[] {
+  const { cluster } = deployment.config.view;
+  const content = `# Written by dtp init --for systemd. Put your own changes into a drop-in: systemctl edit dtp-${cluster}-gateway
+[Unit]
+Description=dtp-cluster gateway of ${cluster}
+Wants=network-online.target
+After=network-online.target
+StartLimitIntervalSec=0
+
+[Service]
+Type=exec
+# This user cannot read the nodes' keys and data.
+User=dtp-gateway
+WorkingDirectory=${configFolder(cluster)}/gateway
+# May set GATEWAY_ARGUMENTS, such as --spaces.
+EnvironmentFile=-${configFolder(cluster)}/gateway/gateway.env
+ExecStart=/usr/bin/env node ${program} ${gatewayCommand(deployment, host).join(' ')} $GATEWAY_ARGUMENTS
+SyslogIdentifier=dtp-${cluster}-gateway
+Restart=on-failure
+RestartSec=2
+TimeoutStopSec=30
+LimitNOFILE=65536
+LimitCORE=0
+NoNewPrivileges=yes
+ProtectSystem=strict
+ProtectHome=read-only
+PrivateTmp=yes
+PrivateDevices=yes
+
+[Install]
+WantedBy=multi-user.target
+`;
+  const certificates = Object.entries(gatewayFiles(deployment)).map(([name, source]) => {
+    return { name: `gateway/${name}`, content: readFileSync(source), isSecret: name.endsWith('.key') };
+  });
+  return [{ name: `dtp-${cluster}-gateway.service`, content }, ...certificates];
+}
+
+const gatewayScript = (cluster: string): string => `
+id dtp-gateway >/dev/null 2>&1 || useradd --system --user-group --no-create-home --shell /usr/sbin/nologin dtp-gateway
+install -d -m 755 "$config/gateway"
+install -m 640 gateway/* "$config/gateway"
+chown root:dtp-gateway "$config"/gateway/*
+install -m 644 dtp-${cluster}-gateway.service "$DESTDIR/etc/systemd/system"
+systemctl daemon-reload
+systemctl enable --now dtp-${cluster}-gateway
+`;

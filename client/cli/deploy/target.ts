@@ -16,6 +16,7 @@ export interface DeployOptions {
   readonly image?: string;
   readonly force?: boolean;
   readonly encrypt?: boolean;
+  readonly gateway?: boolean;
 }
 
 export interface NodeEntry {
@@ -47,6 +48,8 @@ export interface Generated {
   readonly warnings: readonly string[];
   /** How Prometheus finds the nodes, if not at the addresses in the configuration. */
   readonly discovery?: object;
+  /** The same for the gateways. */
+  readonly gatewayDiscovery?: object;
 }
 
 export interface Target {
@@ -54,6 +57,8 @@ export interface Target {
   dataDirectory(cluster: string): string;
   /** The members of a new cluster. */
   nodes(cluster: string, count: number, options: DeployOptions): NodeEntry[];
+  /** The names under which clients reach the gateways. */
+  gatewayHosts(deployment: Deployment): string[];
   /** @throws InputError if the configuration does not fit the target. */
   generate(deployment: Deployment): Generated;
 }

@@ -101,6 +101,8 @@ export function registerInit(program: Command, terminal: Terminal): void {
     .option('--namespace <name>', 'for kubernetes: the namespace (default: default)', namespaceName)
     .option('--image <name>', 'for kubernetes: the image to build and run', imageName)
     .option('--encrypt', 'with --for: create a master key, and encrypt the data of the new cluster')
+    .option('--gateway', 'with --for: also run dtp gateway, on port 8000 with TLS')
+    .option('--no-gateway', 'with --for: leave out the gateway of an earlier run')
     .option('--force', 'with --for: replace generated files that differ; never the configuration or certificates')
     .option('--json', 'print the result as JSON')
     .addHelpText('after', `${exitCodesHelp('init', { isLocal: true })}\n${examples}`)

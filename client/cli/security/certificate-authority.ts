@@ -38,14 +38,14 @@ export function authorityRequest(cluster: string, validity: Validity): Request {
   return { ...validity, commonName: `dtp authority ${randomBytes(4).toString('hex')} of ${cluster}`, extensions };
 }
 
-/** `hosts` are for third-party clients, such as curl. */
+/** `hosts` are for third-party clients, such as curl. A user's certificate with hosts can serve a gateway. */
 export function subjectRequest(subject: Subject, hosts: readonly string[], validity: Validity): Request {
   const names = hosts.map((value) => ({ type: isIP(value) === 0 ? ('dns' as const) : ('ip' as const), value }));
   const extensions = [
     new x509.BasicConstraintsExtension(false, undefined, true),
     new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
     new x509.ExtendedKeyUsageExtension(
-      subject.kind === 'node' ? [usages.serverAuth, usages.clientAuth] : [usages.clientAuth],
+      subject.kind === 'node' || hosts.length > 0 ? [usages.serverAuth, usages.clientAuth] : [usages.clientAuth],
     ),
     new x509.SubjectAlternativeNameExtension([{ type: 'url', value: uriOf(subject) }, ...names]),
   ];

@@ -84,7 +84,11 @@ export function registerCerts(program: Command, terminal: Terminal, finish: (cod
     .description('issue certificates for these nodes, including nodes that have not joined yet')
     .option('--host <names>', 'additional host names and IP addresses, for third-party clients such as curl', hostsIn)
     .action(action(forNodes));
-  certs.command('user <names...>').description('issue certificates for these users').action(action(forUsers));
+  certs
+    .command('user <names...>')
+    .description('issue certificates for these users')
+    .option('--host <names>', 'host names and IP addresses, for a certificate that dtp gateway serves', hostsIn)
+    .action(action(forUsers));
   certs.command('renew').description('reissue all node and user certificates with new keys').action(action(renew));
   certs.command('list').description('list the certificates and their expiry dates').action(action(list));
   certs

@@ -1,10 +1,11 @@
 /** Validates manifests against the Kubernetes API schemas. */
+import { Deployment } from 'kubernetes-models/apps/v1/Deployment';
 import { StatefulSet } from 'kubernetes-models/apps/v1/StatefulSet';
 import { PodDisruptionBudget } from 'kubernetes-models/policy/v1/PodDisruptionBudget';
 import { Service } from 'kubernetes-models/v1/Service';
 import { parseAllDocuments } from 'yaml';
 
-const models = { Service, PodDisruptionBudget, StatefulSet };
+const models = { Service, PodDisruptionBudget, StatefulSet, Deployment };
 
 /** Returns the resources by kind. Throws if one is invalid. */
 export function validResources(text: string) {
