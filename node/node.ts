@@ -127,6 +127,14 @@ export class Node {
     return withFirstList(view, replicas);
   }
 
+  /** Moves the journal's writes into the table. `done` is not called if the node stops first. */
+  checkpoint(done: () => void): void {
+    this.#store.atRest((_rest, resume) => {
+      resume();
+      done();
+    });
+  }
+
   /** Hands over to the other nodes what clients want of it, then ends. */
   stop(done: () => void): void {
     const end = (): void => this.#end(done);

@@ -92,7 +92,7 @@ async function openEmbedded(
   const environment = environmentOf(complete);
   const engine = copy ?? loadEngine<Engine>(isMemory ? 'memory' : 'directory');
   const embedded = await engine.attach({ ...where, timeoutMs: settings.connectTimeoutMs });
-  const clone = isMemory ? (): Promise<Database> => openEmbedded(where, options, embedded.copy?.()) : undefined;
+  const clone = isMemory ? (): Promise<Database> => openEmbedded(where, options, embedded.copies) : undefined;
   try {
     return new Database(
       await Router.open(

@@ -39,8 +39,8 @@ export interface Attachment {
   dial(): Connection;
   /** Why the node cannot run, until it runs again. */
   readonly failure: DtpError | null;
-  /** Only in memory: an engine that starts from a copy of the present data. */
-  copy?(): Engine;
+  /** Only in memory: an engine that starts each node from a copy of this one’s data. */
+  readonly copies?: Engine;
   /** The last handle of the process stops the node. Never rejects. */
   detach(): Promise<void>;
 }

@@ -63,6 +63,12 @@ export class HostedNode {
     this.#runtime.accept(connection);
   }
 
+  async checkpoint(): Promise<void> {
+    if (!this.#isServing) return;
+    const taken = new Promise<void>((done) => this.#runtime.enter(() => this.#node?.checkpoint(done)));
+    await Promise.race([taken, this.stopping]);
+  }
+
   /** Finishes the commits in progress and takes a checkpoint. */
   stop(): void {
     if (!this.#isServing) return;

@@ -16,17 +16,21 @@ export async function attach(
 ): Promise<Attachment> {
   const { location, audit } = options;
   const config = { ...configFor(identity, embeddedUrl, { journalSegmentBytes }), audit };
+  let node: HostedNode | undefined;
   const supervisor = new Supervisor({
     location,
     dial: () => Promise.resolve(null),
     async start(log) {
-      const node = await HostedNode.start({ location, disk, config, log });
+      node = await HostedNode.start({ location, disk, config, log });
       return { node, released: node.closed.then(() => {}) };
     },
   });
-  const copy = (): Engine => {
-    const cloned = disk.clone();
-    return { attach: (given) => attach(given, cloned, identity) };
+  const copies: Engine = {
+    async attach(given) {
+      // Otherwise every copy would replay the journal.
+      await node?.checkpoint();
+      return attach(given, disk.clone(), identity);
+    },
   };
-  return Object.assign(await supervisor.attach(options), { copy });
+  return Object.assign(await supervisor.attach(options), { copies });
 }
