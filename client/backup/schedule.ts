@@ -33,8 +33,14 @@ export const dueInMs = async (target: Target, everyMs: number): Promise<number> 
   dueAfter(await newestIn(target), everyMs);
 
 /** Finds mistakes in the settings at the start, while the operator is still watching. */
-export function checkSchedule(job: Job): Promise<void> {
+export async function checkSchedule(job: Job): Promise<void> {
+  const nothing = (): Promise<void> => Promise.resolve();
+  // The lock needs the right to write there, and the snapshot needs a backup's rights in the cluster.
+  await job.target.hold(nothing, { waits: false }).catch((error: unknown) => {
+    if (!(error instanceof TargetBusy)) throw error;
+  });
   return job.connect(job.target.signal, async (cluster) => {
+    await cluster.during({ isBackup: true }, nothing);
     await checkEncryption(cluster, job);
     await checkSeries(cluster, job.target.folder());
   });

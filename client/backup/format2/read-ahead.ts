@@ -4,8 +4,9 @@ import { blockFileName } from './block-file.ts';
 
 /** Enough for most directories, and for the whole file of a small incremental backup. */
 const headBytes = 128 * 1_024;
-/** After this many reads in one file, the reader is taken to need all of it, and the next files too. */
+/** After this many reads in one file, or one long read, the reader is taken to need all of it, and the next files too. */
 const partsMax = 4;
+const partBytesMax = 256 * 1_024;
 
 type Fetched = Map<number, Promise<Buffer | null>>;
 
@@ -23,7 +24,7 @@ export function readingAhead(folder: Files, files: number, ahead: number): Files
   const read = async (name: string, range?: ByteRange): Promise<Buffer | null> => {
     const [file, { offset, length }] = [parseInt(name) - 1, range as ByteRange];
     if (file !== current) [current, parts] = [file, 0];
-    if (offset + length > headBytes && ++parts > partsMax)
+    if (offset + length > headBytes && (++parts > partsMax || length > partBytesMax))
       for (let next = file; next < Math.min(files, file + 1 + ahead); next++) void fetchInto(wholes, 1 + ahead, next);
     if (!wholes.has(file) && offset + length > headBytes) return folder.read(name, range);
     const bytes = await (wholes.get(file) ?? fetchInto(heads, requestsMax, file, { offset: 0, length: headBytes }));

@@ -34,7 +34,7 @@ afterAll(async () => {
 async function seeded(rows: number, bytes = 10): Promise<Database> {
   const db = await open(':memory:', { timeoutMs: 60_000 });
   opened.push(db);
-  await fill(db, rows, () => randomBytes(bytes).toString('base64'));
+  await fill(db, rows, () => randomBytes(bytes).toString('hex'));
   return db;
 }
 
@@ -155,7 +155,7 @@ it('does not take a wrong secret, bucket or endpoint for an absent backup', asyn
 });
 
 it('uploads in parallel, resumes only after the files that have arrived, and reads with few requests', async () => {
-  const [db, url] = [await seeded(4_000, 3_000), 's3://backups/large'];
+  const [db, url] = [await seeded(4_000, 2_000), 's3://backups/large'];
   const third = gate();
   const { s3, proxy } = await through(async (exchange) => {
     if (exchange.line.endsWith('2.blocks')) return third.opened.then(() => failure(403, 'AccessDenied'));

@@ -61,6 +61,8 @@ export async function startS3(): Promise<S3Server> {
     await stop();
     throw new Error(`SeaweedFS did not start: ${log}`);
   }
+  // A new master takes 15 s to add its other volumes, and the uploads after the first wait for that.
+  for (let i = 0; i < 3; i++) await isReady();
   const variables = {
     AWS_ENDPOINT_URL_S3: endpoint,
     AWS_REGION: region,

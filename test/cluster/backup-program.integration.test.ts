@@ -1,0 +1,72 @@
+/** `db.backup` and `db.restore` with real nodes and processes. */
+import { spawn } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import path from 'node:path';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { connect, verifyBackups, type Database } from '../../client/index.ts';
+import { useClusters, type TestCluster } from './harness.ts';
+
+const makeCluster = useClusters();
+
+async function logIn({ urls }: TestCluster, token: string): Promise<Database> {
+  const db = await connect({ nodes: urls, token, timeoutMs: 60_000, connectTimeoutMs: 60_000 });
+  onTestFinished(() => db.close());
+  return db;
+}
+
+it('an encrypted cluster with logins needs a key and rights, and its users are restored', async () => {
+  vi.stubEnv('TEST_KEY', randomBytes(32).toString('hex'));
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const encryption = { key: { environment: 'TEST_KEY' } };
+  const start = async (): Promise<[TestCluster, Database]> => {
+    const cluster = await makeCluster({ nodes: 1, config: { login: 'required', encryption } });
+    await cluster.start();
+    return [cluster, await logIn(cluster, (await cluster.dtp('user', 'rescue', '--node', 'n1')).stdout.trim())];
+  };
+  const [cluster, admin] = await start();
+  const series = path.join(cluster.directory, 'series');
+  await admin.set('a', 1);
+  await admin.access.addUser('root', { roles: ['admin'] });
+  const tokenOf = async (name: string, operate: boolean): Promise<string> => {
+    await admin.access.setRole(name, { read: [[]], operate });
+    await admin.access.addUser(name, { roles: [name] });
+    return (await admin.access.addToken(name)).token;
+  };
+  const [reader, operator] = [await tokenOf('shop', false), await tokenOf('backups', true)];
+  const options = { keep: 2, encryption };
+  await expect((await logIn(cluster, reader)).backup(series, { keep: 2 })).rejects.toMatchObject({
+    code: 'not-allowed',
+  });
+  await expect((await logIn(cluster, reader)).backup(series, { ...options, everyMs: 1_000 })).rejects.toMatchObject({
+    code: 'not-allowed',
+  });
+  const db = await logIn(cluster, operator);
+  await expect(db.backup(series, { keep: 2 })).rejects.toThrow('Pass the option encryption');
+  expect(await db.backup(series, options)).toMatchObject({ encrypted: true, access: 'not-allowed' });
+  await admin.backup(series, options);
+  const [other, empty] = await start();
+  await empty.restore(series, { encryption, access: true });
+  expect(await (await logIn(other, reader)).get('a')).toBe(1);
+});
+
+it('a second process continues a schedule whose writer was killed, prints nothing, and exits after close', async () => {
+  const { directory } = await makeCluster({ nodes: 1 });
+  const program = `
+    const db = await (await import('dtp-cluster')).open(process.argv[1] + '/embedded', { connectTimeoutMs: 60000 });
+    await db.add('starts', 1);
+    const onProgress = () => process.argv[2] === 'dies' && process.kill(process.pid, 'SIGKILL');
+    const onBackup = () => db.close();
+    await db.backup(process.argv[1] + '/series', { everyMs: 3600000, onProgress, onBackup, onError: console.error });
+    console.log(process.eventNames().filter((name) => String(name).startsWith('SIG')).length);`;
+  const run = async (role: string): Promise<unknown[]> => {
+    const child = spawn(process.execPath, ['--input-type=module', '-e', program, directory, role]);
+    onTestFinished(() => void child.kill('SIGKILL'));
+    let output = '';
+    for (const stream of [child.stdout, child.stderr]) stream.on('data', (text) => (output += text));
+    return [...(await once(child, 'close')), output];
+  };
+  expect(await run('dies')).toEqual([null, 'SIGKILL', '0\n']);
+  expect(await run('lives')).toEqual([0, null, '0\n']);
+  expect(await verifyBackups(path.join(directory, 'series'))).toMatchObject([{ keys: 1 }]);
+});
