@@ -22,7 +22,7 @@ import { GetCall, setCall, WriteCall, type SetOptions, type Written } from './tr
 import { lookupOf, type InputOf, type NumericKey, type Parts, type TypedKey, type ValuesOf } from './keys/space.ts';
 import { AuditLog } from './audit/audit-log.ts';
 import type {
-  BackupInfo, BackupOptions, BackupSchedule, BackupScheduleOptions, RestoreOptions, RestoreResult,
+  BackupInfo, BackupOptions, BackupSchedule, BackupScheduleOptions, ContinuousBackupOptions, RestoreOptions, RestoreResult,
 } from './backup/api-types.ts';
 import { backupApi, closeWithBackups } from './backup/calls.ts';
 import { DtpError } from './wire/errors.ts';
@@ -375,8 +375,8 @@ export class Database extends Administration {
     return new Workflows(this);
   }
 
-  /** Writes a consistent backup to a directory or to `s3://bucket/prefix`. With `everyMs`, it keeps adding to a series there. */
-  backup(target: string | URL, options: BackupScheduleOptions): Promise<BackupSchedule>;
+  /** Writes a consistent backup to a directory or to `s3://bucket/prefix`. With `everyMs` or `continuous`, it keeps adding to a series. */
+  backup(target: string | URL, options: BackupScheduleOptions | ContinuousBackupOptions): Promise<BackupSchedule>;
   backup(target: string | URL, options?: BackupOptions): Promise<BackupInfo>;
   async backup(target: string | URL, options: BackupOptions | BackupScheduleOptions = {}): Promise<BackupInfo | BackupSchedule> {
     return (await backupApi()).backup(this.#router, target, options);

@@ -5,7 +5,8 @@ export { open, type OpenOptions } from './embedded/open.ts';
 export type { EncryptionOptions, EncryptionStatus, KeySource, ReencryptionStatus } from './formats/encryption/options.ts';
 export { listBackups, verifyBackups } from './backup/calls.ts';
 export type {
-  BackupInfo, BackupOptions, BackupSchedule, BackupScheduleOptions, BackupStoreOptions, RestoreOptions, RestoreResult, S3Credentials,
+  BackupInfo, BackupOptions, BackupSchedule, BackupScheduleOptions, BackupStoreOptions, ContinuousBackupOptions,
+  RestoreOptions, RestoreResult, S3Credentials,
   S3Options,
 } from './backup/api-types.ts';
 export type { Compacted, CompactOptions } from './admin/compact.ts';

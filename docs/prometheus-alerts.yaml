@@ -266,6 +266,14 @@ groups:
           summary: '{{ $labels.cluster }} has had no backup for {{ $value | humanizeDuration }}'
           runbook: docs/runbook.md#there-is-no-recent-backup
 
+      - alert: DtpBackupBehind
+        expr: min by (cluster) (dtp_backup_lag_seconds) > 1
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'The continuous backup of {{ $labels.cluster }} is {{ $value | humanizeDuration }} behind'
+          runbook: docs/runbook.md#there-is-no-recent-backup
+
       # The lasting problems that have no rule of their own.
       - alert: DtpProblem
         expr: max by (cluster, problem) (dtp_problem{problem=~"encryption|history|loading|logins|survey-incomplete|tls|transactions-in-doubt"}) > 0

@@ -14,6 +14,8 @@ const efforts = {
   'deaths in a founding': [4, 60],
   'protocols in rounds': [1, 4],
   'backups under faults': [2, 100],
+  'streams under faults': [3, 100],
+  'segments of a stream': [3_000, 100_000],
   'indexes under faults': [3, 60],
   'hostile clients': [1, 50],
   'clients that meet under faults': [3, 60],

@@ -43,7 +43,7 @@ const store = {
   onProgress: callback,
   onNote: callback,
 };
-const series = { ...store, keep: count, fullEvery: count, unencrypted: flagOf, everyMs };
+const series = { ...store, keep: count, fullEvery: count, unencrypted: flagOf, everyMs, continuous: flagOf };
 export const checks = {
   store,
   backup: { ...series, since: checkedOnUse, at },

@@ -45,20 +45,27 @@ export interface BackupOptions extends BackupStoreOptions {
 export interface BackupScheduleOptions extends Omit<BackupOptions, 'since' | 'at'> {
   /** Adds a backup to the series at this interval, from a second to 24 days. */
   everyMs: number;
+  /** Also stores every change within a second, so that any moment can be restored. */
+  continuous?: boolean | undefined;
   onBackup?: ((backup: BackupInfo) => void) | undefined;
   /** Receives every failure. The schedule tries again within 30 s. */
   onError?: ((error: Error) => void) | undefined;
 }
 
+/** `everyMs` defaults to an hour. `onError` also receives gaps and a lag above a second; by default they are warnings. */
+export interface ContinuousBackupOptions extends Partial<BackupScheduleOptions> {
+  continuous: true;
+}
+
 export interface BackupSchedule extends AsyncDisposable {
-  /** The latest failure since this process last took a backup. */
+  /** The latest failure since this process last took a backup, or caught up with the changes. */
   readonly error: Error | undefined;
-  /** Interrupts a backup that is under way, and releases the lock. `db.close` does so too. */
+  /** Stores a continuous backup's last changes, interrupts a backup, and releases the lock. `db.close` does so too. */
   stop(): Promise<void>;
 }
 
 export interface RestoreOptions extends BackupStoreOptions {
-  /** Selects the newest backup at or before this version or time. */
+  /** Selects this moment of a continuous backup, or else the newest backup at or before it. */
   at?: number | Date | undefined;
   /** Also restores users and roles. */
   access?: boolean | undefined;
@@ -83,6 +90,8 @@ export interface BackupInfo {
   readonly written: Readonly<Record<'values' | 'deletions' | 'files' | 'bytes', number>>;
   /** Whether users and roles are included, which needs the admin right. */
   readonly access: 'included' | 'none' | 'not-allowed';
+  /** In a listing of a continuous backup: every moment from `time` up to this one can be restored. */
+  readonly restorableUntil?: string;
 }
 
 export interface RestoreResult extends Pick<BackupInfo, 'backup' | 'cluster' | 'instant' | 'time' | 'keys'> {

@@ -23,13 +23,16 @@ import { BackupFault, TargetFault } from './fault.ts';
 import { infoOf, inspectAll } from './inspect.ts';
 import { restoreCluster } from './restore-cluster.ts';
 import { backUp, checkKey, type Job } from './run.ts';
-import { checkSchedule, isTransient, keepSeries } from './schedule.ts';
-import { pickBackup } from './series.ts';
+import { checkSchedule, isTransient, keepSeries, type ScheduleOptions } from './schedule.ts';
+import { checkContinuous, Continuous, everyMsDefault } from './stream/continuous.ts';
+import { pickMoment } from './stream/pick.ts';
 import { Target, type TargetOptions } from './target.ts';
 
 interface Call<T> {
   readonly router: Router | null;
   readonly result: Promise<T>;
+  /** Runs before the call is stopped, and never rejects. */
+  flush?: () => Promise<void>;
   /** Never rejects. */
   stop(reason?: DtpError): Promise<void>;
 }
@@ -50,7 +53,8 @@ export function backup(
   location: unknown,
   options: BackupOptions | BackupScheduleOptions,
 ): Promise<BackupInfo | BackupSchedule> {
-  const isSchedule = (options as Partial<BackupScheduleOptions> | null)?.everyMs !== undefined;
+  const { everyMs, continuous } = (options as Partial<BackupScheduleOptions> | null) ?? {};
+  const isSchedule = everyMs !== undefined || Boolean(continuous);
   return isSchedule ? schedule(router, location, options as BackupScheduleOptions) : once(router, location, options);
 }
 
@@ -73,10 +77,14 @@ function once(router: Router, location: unknown, options: BackupOptions): Promis
 function schedule(router: Router, location: unknown, options: BackupScheduleOptions): Promise<BackupSchedule> {
   checkAll('a backup schedule', options, checks.schedule);
   return new Promise((resolve, reject) => {
+    const continuous = options.continuous === true ? new Continuous() : undefined;
     const stop = (): Promise<void> => call.stop();
     const handle = { error: undefined as Error | undefined, stop, [Symbol.asyncDispose]: stop };
     const onError = (cause: unknown): void => {
+      const before = handle.error?.message;
       handle.error = publicError(cause);
+      if (continuous && !options.onError && handle.error.message !== before)
+        router.environment.warn?.(`db.backup: ${handle.error.message}`);
       Promise.resolve(handle.error).then(options.onError).catch(ignore);
     };
     const call = start(router, location, options, async (target) => {
@@ -88,22 +96,42 @@ function schedule(router: Router, location: unknown, options: BackupScheduleOpti
       };
       const timer = router.later(checkMs, started);
       await checkKey(target)
-        .then(() => checkSchedule(job))
+        .then(() => (continuous ? checkContinuous : checkSchedule)(job))
         .catch((error: unknown) => {
           if (target.signal.aborted || !(isStarted || isTransient(error))) throw error;
           onError(error);
         })
         .finally(() => timer.cancel());
-      started();
-      await keepSeries(job, {
+      const settings: ScheduleOptions = {
         ...options,
+        everyMs: options.everyMs ?? everyMsDefault,
         onError,
         onBackup: (taken) => {
           handle.error = undefined;
           Promise.resolve(infoOf(taken.backup)).then(options.onBackup).catch(onError);
         },
+      };
+      if (continuous === undefined) {
+        started();
+        return keepSeries(job, settings);
+      }
+      // A small database is protected by the time that the call resolves.
+      const waiting = router.later(checkMs, () => {
+        if (!isStarted && !continuous.isStreaming && handle.error === undefined)
+          onAlert(`The continuous backup has not started yet: ${target.path} or the database is slow to answer.`);
+        started();
       });
+      const onHealthy = (): void => {
+        handle.error = undefined;
+        started();
+      };
+      const onAlert = (message: string): void => onError(new TargetFault('output', message));
+      await continuous
+        .keep(job, { ...settings, onHealthy, onAlert, onStandby: started })
+        .finally(() => waiting.cancel());
+      started();
     });
+    if (continuous) call.flush = () => continuous.flush().catch(onError);
     call.result.catch(reject);
   });
 }
@@ -117,7 +145,7 @@ export function restore(router: Router, location: unknown, options: RestoreOptio
     options.onProgress?.(work);
   };
   const { result } = start(router, location, options, async (target) => {
-    const picked = await pickBackup(target.folder(), at);
+    const picked = await pickMoment(target.folder(), at, onProgress);
     const { cluster, instant, time } = picked.manifest;
     hasBegun = true;
     const restored = await jobOf(router, target, options).connect(target.signal, (raw) =>
@@ -148,6 +176,11 @@ export function inspect(
     await inspectAll(target.folder(), {
       verify: method === 'verifyBackups' ? (each) => each.verify(options.onProgress) : undefined,
       onBackup: (each) => backups.push(infoOf(each)),
+      onSpan: ({ kind, from, to }) =>
+        backups.forEach((each, i) => {
+          if (kind === 'restorable' && from.instant <= each.instant && each.instant <= to.instant)
+            backups[i] = { ...each, restorableUntil: to.time };
+        }),
       onFault: (path, { message }) => faults.push({ backup: path, fault: message }),
     }).catch((error: unknown) => {
       const isEmpty = method === 'listBackups' && error instanceof BackupFault && error.kind === 'absent';
@@ -204,7 +237,8 @@ function start<T>(
       await Promise.allSettled(scratches.map((each) => rm(each, { recursive: true, force: true })));
       running.delete(call);
     });
-  const stop = (reason?: DtpError): Promise<void> => {
+  const stop = async (reason?: DtpError): Promise<void> => {
+    if (call.flush && !ended.signal.aborted) await call.flush();
     ended.abort(reason);
     return result.then(ignore, ignore);
   };

@@ -11,12 +11,13 @@ import { DtpError } from '../wire/errors.ts';
 import { dueMsOf, ExpiryKind, withExpiry, withoutExpiry } from '../wire/values/expiry.ts';
 import { keyBehind, keyRange } from '../wire/placement/key-range.ts';
 import { prefixesKey } from '../formats/ledger/rows.ts';
+import { addNames } from '../wire/messages/fields.ts';
 import { Tag } from '../wire/messages/messages.ts';
 import { limits } from '../wire/limits.ts';
 import { levelOfBackupBlocks } from '../wire/messages/backup-messages.ts';
 import { unpackRows } from '../wire/messages/packed-rows.ts';
 import { RangeFlag } from '../wire/messages/range-messages.ts';
-import { levelOfBackupRecord } from '../wire/messages/survey.ts';
+import { levelOfBackupRecord, type BackupStatus } from '../wire/messages/survey.ts';
 import type { Key, Version } from '../wire/messages/transaction.ts';
 import { BatchCall, type Put } from './batch-call.ts';
 import { drawLine } from './new-timeline.ts';
@@ -48,14 +49,14 @@ const bootstrapMs = 3_000;
 export class RawCluster {
   readonly calls: NodeCalls;
   readonly #router: Router;
-  readonly #options: OperationOptions;
+  readonly options: OperationOptions;
   readonly #absentKeys: readonly Key[];
 
   /** `timeoutMs` applies to each page and each transaction. */
   constructor(router: Router, options: OperationOptions = {}, absentKeys: readonly Key[] = []) {
     this.#absentKeys = absentKeys;
     this.#router = router;
-    this.#options = options;
+    this.options = options;
     this.calls = new NodeCalls(router, options);
   }
 
@@ -65,7 +66,7 @@ export class RawCluster {
 
   /** The same cluster, whose transactions also read this key, which must not exist. */
   alsoReading(key: Key): RawCluster {
-    return new RawCluster(this.#router, this.#options, [key]);
+    return new RawCluster(this.#router, this.options, [key]);
   }
 
   get putsPerCommitMax(): number {
@@ -136,7 +137,7 @@ export class RawCluster {
     return new BatchCall(
       this.#router,
       [...puts, ...this.#absentKeys.map((key) => ({ key, seen: 0 }))],
-      this.#options,
+      this.options,
     ).begin();
   }
 
@@ -149,15 +150,19 @@ export class RawCluster {
   }
 
   async drawLine(): Promise<void> {
-    return drawLine(this.#router, (await this.origin()).line, this.#options);
+    return drawLine(this.#router, (await this.origin()).line, this.options);
   }
 
   /** Whether the cluster's feature level allows block transfers. An older node would close the session. */
-  async hasBlocks(): Promise<boolean> {
+  hasBlocks(): Promise<boolean> {
+    return this.hasLevel(levelOfBackupBlocks);
+  }
+
+  async hasLevel(wanted: number): Promise<boolean> {
     const beganMs = this.#router.nowMs();
     for (;;) {
-      const nodes = (await statusOfMembers(this.#router, this.#options)).filter(({ reachable }) => reachable);
-      if (nodes.some(({ level }) => (level?.cluster ?? 1) >= levelOfBackupBlocks)) return true;
+      const nodes = (await statusOfMembers(this.#router, this.options)).filter(({ reachable }) => reachable);
+      if (nodes.some(({ level }) => (level?.cluster ?? 1) >= wanted)) return true;
       // A new cluster raises its level when all nodes have met.
       const isNew = nodes.some((node) => node['founded'] === false || node.level?.risesInMs === 0);
       const waitMs = nodes.length === 0 ? this.calls.timeoutMs : isNew ? bootstrapMs : 0;
@@ -173,12 +178,12 @@ export class RawCluster {
   async resumeLedger(backupRows: () => AsyncIterable<readonly Row[]>): Promise<void> {
     const page = await this.#pager({ from: prefixesKey, to: keyBehind(prefixesKey) }, present, 0).next(1);
     if (rowsIn(page).length === 0) return;
-    await ask(this.#router, (request) => [Tag.ledgerAdd, request, null, 0, ''], this.#options);
+    await ask(this.#router, (request) => [Tag.ledgerAdd, request, null, 0, ''], this.options);
     const { at } = await this.origin();
     const expired: Key[] = [];
     const send = async (): Promise<void> => {
       const keys = expired.splice(0, expiriesPerRequest);
-      await ask(this.#router, (request) => [Tag.ledgerExpire, request, at, keys], this.#options);
+      await ask(this.#router, (request) => [Tag.ledgerExpire, request, at, keys], this.options);
     };
     for await (const rows of backupRows()) {
       for (const { key, version, value } of rows)
@@ -189,21 +194,26 @@ export class RawCluster {
   }
 
   /** Lets the nodes report the age of the last backup. Below feature level 4 they cannot, and it does nothing. */
-  async recordBackup(atMs: number): Promise<void> {
-    const nodes = await statusOfMembers(this.#router, this.#options);
+  async recordBackup(atMs: number, names: { source?: string } = {}): Promise<void> {
+    const nodes = await statusOfMembers(this.#router, this.options);
     if (nodes.some(({ level }) => (level?.cluster ?? 1) >= levelOfBackupRecord))
-      await this.calls.askAny(0, (request) => [Tag.backupTaken, request, atMs], Tag.statusIs);
+      await this.calls.askAny(0, (request) => addNames([Tag.backupTaken, request, atMs], names), Tag.statusIs);
+  }
+
+  async backupStatus(): Promise<BackupStatus[]> {
+    const nodes = await statusOfMembers(this.#router, this.options);
+    return nodes.flatMap((node) => (node['backup'] as BackupStatus | undefined) ?? []);
   }
 
   /** A cluster that has never had logins refuses requests for its users. */
   async mayHaveUsers(): Promise<boolean> {
-    const nodes = (await statusOfMembers(this.#router, this.#options)).filter(({ reachable }) => reachable);
+    const nodes = (await statusOfMembers(this.#router, this.options)).filter(({ reachable }) => reachable);
     return nodes.length === 0 || nodes.some(({ access }) => access !== undefined);
   }
 
   async readAccess(): Promise<Uint8Array | 'none' | 'not-allowed'> {
     try {
-      return (await new Access(this.#router).export(this.#options)) ?? 'none';
+      return (await new Access(this.#router).export(this.options)) ?? 'none';
     } catch (error) {
       if (error instanceof DtpError && error.code === 'not-allowed') return error.code;
       throw error;
@@ -211,12 +221,12 @@ export class RawCluster {
   }
 
   async writeAccess(record: Uint8Array): Promise<void> {
-    await new Access(this.#router).import(record, this.#options);
+    await new Access(this.#router).import(record, this.options);
   }
 
   #pager({ from, to }: Bounds, moment: Moment, flags: number): Pager {
     const range = keyRange(from, to, this.#router.view.partitions);
-    return new Pager(this.#router, asking(this.#router, this.#options), {
+    return new Pager(this.#router, asking(this.#router, this.options), {
       range,
       moment,
       flags,
@@ -236,7 +246,7 @@ async function* readAhead(pager: Pager): AsyncGenerator<Row[]> {
   }
 }
 
-function rowsIn(page: Page): Row[] {
+export function rowsIn(page: Page): Row[] {
   const flat = unpackRows(page.rows);
   const rows: Row[] = [];
   for (let at = 0; at < flat.length; at += 3) {

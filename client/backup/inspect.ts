@@ -4,6 +4,7 @@ import { Backup } from './backup.ts';
 import { BackupFault } from './fault.ts';
 import { contentOf, type Folder } from './folder.ts';
 import { namesInSeries } from './series.ts';
+import { spansOf, type Span } from './stream/spans.ts';
 
 export function infoOf({
   folder,
@@ -27,11 +28,12 @@ export function infoOf({
 export interface Inspection {
   readonly verify: ((backup: Backup) => Promise<unknown>) | undefined;
   readonly onBackup: (backup: Backup) => void;
+  readonly onSpan: (span: Span) => void;
   readonly onFault: (path: string, fault: BackupFault) => void;
 }
 
 /** Processes every backup of a series, and then rejects if some are unusable. */
-export async function inspectAll(folder: Folder, { verify, onBackup, onFault }: Inspection): Promise<void> {
+export async function inspectAll(folder: Folder, { verify, onBackup, onSpan, onFault }: Inspection): Promise<void> {
   const names = await namesInSeries(folder);
   const faults: BackupFault[] = [];
   let backup: Backup | undefined;
@@ -52,7 +54,11 @@ export async function inspectAll(folder: Folder, { verify, onBackup, onFault }: 
       onFault(each.path, error);
     }
   }
+  const spans = faults.some(({ kind }) => kind === 'refused') ? [] : await spansOf(folder, verify !== undefined);
+  spans.forEach(onSpan);
   const kind = faults.every((fault) => fault.kind === 'refused') ? 'refused' : 'damaged';
   if (faults.length > 0)
     throw new BackupFault(kind, `${faults.length} of ${names.length} can't be restored: ${faults[0]?.message}`);
+  const damage = spans.find(({ fault }) => fault !== undefined)?.fault;
+  if (damage !== undefined) throw new BackupFault('damaged', `the stream of changes has a gap: ${damage}`);
 }

@@ -40,6 +40,9 @@ export interface Manifest {
   readonly next?: Key | number;
 }
 
+/** Identifies a state of a cluster, whichever files it is restored from. */
+export const momentId = ({ line, instant }: Pick<Manifest, 'line' | 'instant'>): string => `${line}@${instant}`;
+
 export type OnProgress = (work: Work) => void;
 
 export interface CopyOptions {

@@ -103,7 +103,7 @@ async function claim(cluster: RawCluster, backup: Backup, hasLedger: boolean): P
   }
   const mark = await cluster.during({}, unfinishedRestore);
   if (mark === null || mark.id === id) return mark;
-  throw partlyLoaded(cluster.name, mark.time);
+  throw partlyLoaded(cluster.name, mark);
 }
 
 async function hasOnlyMark(instant: RawSnapshot): Promise<boolean> {

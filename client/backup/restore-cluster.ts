@@ -4,6 +4,7 @@ import type { RawCluster } from './cluster.ts';
 import { BackupFault } from './fault.ts';
 import { bulkLoad, slowerBecause } from './load/bulk-load.ts';
 import { contentOfBackup } from './load/contents.ts';
+import { momentId } from './manifest.ts';
 import { restoreByTransactions, type Restored, type TransactionsOptions } from './restore-by-transactions.ts';
 
 export interface RestoreOptions extends Omit<TransactionsOptions, 'hasLedger'> {
@@ -23,6 +24,7 @@ export async function restoreCluster(
   const { hasLedger } = await backup.verify(options.onProgress);
   const restored = await restoreRows(cluster, backup, { ...options, hasLedger });
   await cluster.resumeLedger(() => backup.storedRows());
+  await cluster.recordBackup(0, { source: momentId(backup.manifest) });
   // Done last, because it may close this session.
   if (access !== null) await cluster.writeAccess(access);
   return restored;

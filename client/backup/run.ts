@@ -10,6 +10,7 @@ import { TargetFault } from './fault.ts';
 import type { Folder } from './folder.ts';
 import { draftName, type BackupFormat, type OnProgress } from './manifest.ts';
 import { extendSeries, intactManifest, namesInSeries, openBase, unfinishedName } from './series.ts';
+import { isSuccessor, pruneStream } from './stream/upkeep.ts';
 import { takeBackup } from './take.ts';
 import { Target } from './target.ts';
 
@@ -26,6 +27,7 @@ export interface RunOptions {
   readonly since?: string | undefined;
   readonly at?: number | Date | undefined;
   readonly format?: BackupFormat | undefined;
+  readonly continuous?: boolean | undefined;
   /** Each of these three makes the target a series. */
   readonly everyMs?: number | undefined;
   readonly keep?: number | undefined;
@@ -73,7 +75,8 @@ async function backUpHeld(job: Job, options: RunOptions): Promise<Taken> {
       await (isSingle ? folder : folder.folder(unfinishedName)).discardMismatchedDraft();
     const taken = isSingle
       ? { backup: await takeBackup(cluster, folder, { since, at, format, onProgress, onNote }), removed: [] }
-      : await extendSeries(cluster, folder, { keep, fullEvery, mayBuildOn, format, onProgress, onNote });
+      : await extendSeries(cluster, folder, { keep, fullEvery, mayBuildOn, isSuccessor, format, onProgress, onNote });
+    if (!isSingle) await pruneStream(folder, options.continuous === true);
     await cluster.recordBackup(Date.parse(taken.backup.manifest.time)).catch((error: unknown) => {
       if (!(error instanceof DtpError)) throw error;
       onNote(`The backup is complete, but the cluster could not record its time: ${error.message}`);

@@ -10,6 +10,7 @@ import { DtpError } from '../wire/errors.ts';
 import { TargetBusy, TargetFault } from './fault.ts';
 import { backUp, checkEncryption, type Job, type RunOptions, type Taken } from './run.ts';
 import { checkSeries, namesInSeries, timeMsOf } from './series.ts';
+import { isSuccessor } from './stream/upkeep.ts';
 import type { Target } from './target.ts';
 
 export interface ScheduleOptions extends RunOptions {
@@ -17,8 +18,14 @@ export interface ScheduleOptions extends RunOptions {
   readonly onBackup: (taken: Taken) => void;
   /** If it throws, the schedule ends with that error. */
   readonly onError: (error: unknown, retryMs: number) => void;
-  /** Keeps the lock between backups, and runs until the signal of the job's target aborts. It is restarted if it fails. */
-  readonly alongside?: ((job: Job, backUpNow: () => Promise<Taken>) => Promise<void>) | undefined;
+  readonly beforeBackup?: () => void;
+  /** Another process has the lock. */
+  readonly onStandby?: () => void;
+  /**
+   * Keeps the lock between backups, and runs until the signal of the job's target aborts. It is restarted if it fails.
+   * The scheduled backups start when it calls `ready`.
+   */
+  readonly alongside?: (job: Job, backUpNow: () => Promise<Taken>, ready: () => void) => Promise<void>;
 }
 
 const retryMsMax = 30_000;
@@ -42,7 +49,7 @@ export async function checkSchedule(job: Job): Promise<void> {
   return job.connect(job.target.signal, async (cluster) => {
     await cluster.during({ isBackup: true }, nothing);
     await checkEncryption(cluster, job);
-    await checkSeries(cluster, job.target.folder());
+    await checkSeries(cluster, job.target.folder(), isSuccessor);
   });
 }
 
@@ -60,6 +67,7 @@ export function keepSeries(job: Job, options: ScheduleOptions): Promise<void> {
   };
   const take = async (target: Target): Promise<Taken> => {
     const beganMs = performance.now();
+    options.beforeBackup?.();
     const taken = await backUp({ ...job, target }, options);
     [newest, dueAtMs] = [target.stored.pathTo(taken.backup.folder), beganMs + everyMs];
     options.onBackup(taken);
@@ -70,7 +78,8 @@ export function keepSeries(job: Job, options: ScheduleOptions): Promise<void> {
       await step().catch(async (error: unknown) => {
         if (signal.aborted) return;
         const ms = Math.min(everyMs, error instanceof TargetBusy ? standbyMs : retryMs);
-        if (!(error instanceof TargetBusy)) options.onError(error, ms);
+        if (error instanceof TargetBusy) options.onStandby?.();
+        else options.onError(error, ms);
         await sleep(ms, undefined, { signal }).catch(() => {});
       });
   };
@@ -82,8 +91,11 @@ export function keepSeries(job: Job, options: ScheduleOptions): Promise<void> {
     });
   if (alongside === undefined) return takeWhenDue(job.target);
   const runBoth = async (target: Target, abort: (reason: unknown) => void): Promise<void> => {
-    const other = repeat(target, standbyMs, () => alongside({ ...job, target }, () => inTurn(() => take(target))));
-    await Promise.all([takeWhenDue(target).catch(abort), other.catch(abort)]);
+    let scheduled: Promise<void> | undefined;
+    const ready = (): void => void (scheduled ??= takeWhenDue(target).catch(abort));
+    const backUpNow = (): Promise<Taken> => inTurn(() => take(target));
+    await repeat(target, standbyMs, () => alongside({ ...job, target }, backUpNow, ready)).catch(abort);
+    await scheduled;
     await Promise.allSettled([queue]);
     target.signal.throwIfAborted();
   };

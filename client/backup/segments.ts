@@ -67,14 +67,8 @@ export class SegmentWriter {
     return this.#length >= this.#bytesTarget;
   }
 
-  add({ key, version, value }: Row): void {
-    const buffer = this.#buffer;
-    let at = buffer.writeUInt16BE(key.length, this.#length);
-    at = buffer.writeInt32BE(value?.length ?? -1, at);
-    at = buffer.writeDoubleBE(version, at);
-    at += buffer.write(key, at, 'latin1');
-    if (value !== null) buffer.set(value, at);
-    this.#length = at + (value?.length ?? 0);
+  add(row: Row): void {
+    this.#length = putRow(this.#buffer, this.#length, row);
   }
 
   /** Resolves to the bytes written. */
@@ -100,7 +94,7 @@ export async function* readSegments(
         const row = rowAt(content, at);
         if (row.key >= to) return yield batch;
         if (row.key >= from) batch.push(row);
-        at += headBytes + row.key.length + (row.value?.length ?? 0);
+        at += bytesOf(row);
       }
       yield batch;
     }
@@ -118,7 +112,19 @@ async function firstFileFor(place: Place, files: number, key: string): Promise<n
   return low;
 }
 
-function rowAt(content: Buffer, at: number): Row {
+export const bytesOf = ({ key, value }: Row): number => headBytes + key.length + (value?.length ?? 0);
+
+/** Returns the offset behind the row. */
+export function putRow(buffer: Buffer, offset: number, { key, version, value }: Row): number {
+  let at = buffer.writeUInt16BE(key.length, offset);
+  at = buffer.writeInt32BE(value?.length ?? -1, at);
+  at = buffer.writeDoubleBE(version, at);
+  at += buffer.write(key, at, 'latin1');
+  if (value !== null) buffer.set(value, at);
+  return at + (value?.length ?? 0);
+}
+
+export function rowAt(content: Buffer, at: number): Row {
   const valueAt = at + headBytes + content.readUInt16BE(at);
   const valueBytes = content.readInt32BE(at + 2);
   return {

@@ -72,6 +72,8 @@ export interface SeriesOptions extends Omit<TakeOptions, 'since' | 'at'> {
   readonly fullEvery?: number | undefined;
   /** If it returns false, the next backup is a full one. */
   readonly mayBuildOn?: (base: Backup) => boolean;
+  /** Whether a restored cluster may continue the series. */
+  readonly isSuccessor?: (cluster: RawCluster, series: Folder) => Promise<boolean>;
 }
 
 export async function extendSeries(
@@ -84,12 +86,14 @@ export async function extendSeries(
   const renames = folder.rename !== undefined;
   const whole = renames ? await intactManifest(working) : null;
   if (whole !== null) await admit(folder, whole);
-  await checkSeries(cluster, folder);
+  const isTakenOver = await checkSeries(cluster, folder, options.isSuccessor);
   const nowMs = async (): Promise<number> => cluster.wallMsAt((await cluster.origin()).at);
   if (renames) await folder.remove(removedName);
-  if (renames && (await working.names()).includes(manifestName)) await discard(folder, unfinishedName);
+  if (renames && (await working.names()).some((name) => isTakenOver || name === manifestName))
+    await discard(folder, unfinishedName);
   await clearMarkers(folder, nowMs);
   const isFull =
+    isTakenOver ||
     (await namesInSeries(folder)).length === 0 ||
     (renames && (await intactManifest(working, draftName))?.since === null);
   const take = (since?: Backup): Promise<Backup> =>
@@ -122,22 +126,25 @@ function takeInPlace(cluster: RawCluster, series: Folder, options: TakeOptions):
 
 /**
  * Checks that the series belongs to this cluster. Otherwise backups of an empty replacement cluster would rotate out
- * the ones that are needed.
+ * the ones that are needed. Resolves to true for a successor that has no backup in it yet.
  */
-export async function checkSeries(cluster: RawCluster, folder: Folder): Promise<void> {
+export async function checkSeries(
+  cluster: RawCluster,
+  folder: Folder,
+  isSuccessor?: SeriesOptions['isSuccessor'],
+): Promise<boolean> {
   if ((await folder.names()).some((name) => name === manifestName || name === draftName)) {
     throw new BackupFault('refused', `${folder.path} holds a single backup. Specify another directory for a series.`);
   }
   for (const name of (await namesInSeries(folder)).reverse()) {
     const manifest = await intactManifest(folder.folder(name));
-    if (manifest !== null)
-      return checkOrigin(
-        folder.folder(name),
-        manifest,
-        await cluster.origin(),
-        'Start a new series in another directory.',
-      );
+    if (manifest === null) continue;
+    const here = await cluster.origin();
+    if (manifest.line !== here.line && (await isSuccessor?.(cluster, folder)) === true) return true;
+    checkOrigin(folder.folder(name), manifest, here, 'Start a new series in another directory.');
+    break;
   }
+  return false;
 }
 
 async function admit(folder: Folder, { time }: Manifest): Promise<Folder> {

@@ -18,7 +18,7 @@ const rowOverheadBytes = 200;
 export class Sorter {
   readonly #scratch: () => Folder;
   #folder: Folder | undefined;
-  readonly #onDuplicate: (earlier: Row, later: Row) => never;
+  readonly #onDuplicate: (earlier: Row, later: Row) => Row;
   readonly #memoryBytes: number;
   readonly #runs: Run[] = [];
   #runsMade = 0;
@@ -26,14 +26,10 @@ export class Sorter {
   #bytes = 0;
 
   /**
-   * `scratch` is called once, if the rows do not fit in memory. `onDuplicate` is called for a duplicate key, at the
-   * latest while `sorted` is read.
+   * `scratch` is called once, if the rows do not fit in memory. `onDuplicate` chooses between two rows of one key, or
+   * throws, at the latest while `sorted` is read.
    */
-  constructor(
-    scratch: () => Folder,
-    onDuplicate: (earlier: Row, later: Row) => never,
-    memoryBytes = 16 * 1_024 * 1_024,
-  ) {
+  constructor(scratch: () => Folder, onDuplicate: (earlier: Row, later: Row) => Row, memoryBytes = 16 * 1_024 * 1_024) {
     this.#scratch = scratch;
     this.#onDuplicate = onDuplicate;
     this.#memoryBytes = memoryBytes;
@@ -59,9 +55,9 @@ export class Sorter {
   }
 
   #sortedInMemory(): Row[] {
-    const rows = this.#rows.sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0));
-    const duplicate = rows.findIndex(({ key }, index) => key === rows[index + 1]?.key);
-    if (duplicate >= 0) this.#onDuplicate(rows[duplicate] as Row, rows[duplicate + 1] as Row);
+    const rows: Row[] = [];
+    for (const row of this.#rows.sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0)))
+      rows.push(rows.at(-1)?.key === row.key ? this.#onDuplicate(rows.pop() as Row, row) : row);
     return rows;
   }
 

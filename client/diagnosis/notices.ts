@@ -3,7 +3,7 @@ import { upgradeIn } from '../admin/upgrade.ts';
 import { formatDate } from '../cli/data/dates.ts';
 import { duration } from '../cli/output/duration.ts';
 import type { Key } from '../keys/keys.ts';
-import type { BackupStatus } from '../wire/messages/survey.ts';
+import { streamLagMsMax, type BackupStatus } from '../wire/messages/survey.ts';
 import { describeChange, describeDifferences } from './change-text.ts';
 import { remarkOnEncryption } from './encryption-text.ts';
 import { remarkOnHistory } from './history-text.ts';
@@ -225,6 +225,17 @@ const notices: readonly Notice[] = [
     commands: [run('Add a backup to a series', 'backup backups --keep 7')],
     manual: 'runbook.md#there-is-no-recent-backup',
   },
+  {
+    id: 'backup-behind',
+    find: (nodes) => {
+      const lagMs = streamLagMsOf(nodes) ?? 0;
+      return lagMs > streamLagMsMax ? [`The continuous backup is ${duration(lagMs)} behind`] : [];
+    },
+    title: 'The continuous backup is behind',
+    meaning: 'Its process has stopped, or cannot store the changes in time. A restore would lose them.',
+    commands: [run('If it was stopped for good', 'backup --retire')],
+    manual: 'runbook.md#there-is-no-recent-backup',
+  },
 ];
 
 export function noticesOf(nodes: readonly NodeReport[], formatKey?: (key: Key) => string): ClusterProblem[] {
@@ -240,7 +251,13 @@ function backupOf(nodes: readonly NodeReport[]): BackupStatus | undefined {
     .sort((a, b) => (b.atMs ?? 0) - (a.atMs ?? 0) || b.ageMs - a.ageMs)[0];
 }
 
+/** The smallest, because an isolated node gets no reports. */
+function streamLagMsOf(nodes: readonly NodeReport[]): number | undefined {
+  return nodes.flatMap(({ backup }) => backup?.lagMs ?? []).sort((a, b) => a - b)[0];
+}
+
 export function describeBackup(nodes: readonly NodeReport[]): string[] {
   const atMs = backupOf(nodes)?.atMs ?? null;
-  return atMs === null ? [] : [`Last backup: ${formatDate(new Date(atMs), { milliseconds: false })}`];
+  const stream = (streamLagMsOf(nodes) ?? Infinity) <= streamLagMsMax ? ', and continuously since' : '';
+  return atMs === null ? [] : [`Last backup: ${formatDate(new Date(atMs), { milliseconds: false })}${stream}`];
 }

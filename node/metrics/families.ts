@@ -262,5 +262,10 @@ function ofSafeguards({ auditLog: { status: audit }, lastBackup: { status: backu
       'The age of the last backup; the uptime if none is recorded.',
       backup && backup.ageMs / 1_000,
     ),
+    gauge(
+      'dtp_backup_lag_seconds',
+      'How far the continuous backup is behind; 0 if there is none.',
+      backup && (backup.lagMs ?? 0) / 1_000,
+    ),
   ];
 }

@@ -2,7 +2,7 @@
 import type { ErrorCode } from '../../client/wire/errors.ts';
 import { ticksPerMs } from '../../client/wire/instants.ts';
 import { limits } from '../../client/wire/limits.ts';
-import { addNames } from '../../client/wire/messages/fields.ts';
+import { addNames, namesOf } from '../../client/wire/messages/fields.ts';
 import { Tag } from '../../client/wire/messages/messages.ts';
 import { noPackedRows, summaryOf, unpackRows } from '../../client/wire/messages/packed-rows.ts';
 import {
@@ -122,11 +122,9 @@ export class ClientRanges {
     this.#options.localReads.read({ staleMs, at, keys: [], range, limit, flags: rowFlags, deadlineMs, use, fallBack });
   }
 
-  onWatch(
-    client: Client,
-    [, request, deadlineMs, epoch, from, to, first, end, wantedSince, resume, flags, timeline]: Watch,
-  ): void {
-    const { scans, watches, nowMs } = this.#options;
+  onWatch(client: Client, message: Watch): void {
+    const [, request, deadlineMs, epoch, from, to, first, end, wantedSince, resume, flags, timeline] = message;
+    const { scans, watches, nowMs, pageRowsMax: limit } = this.#options;
     const failed: ScanFailed = (code, why) => client.send([Tag.failed, request, code, why]);
     const since = this.#versionOf(wantedSince, flags);
     const rejection = this.#rejection(epoch, timeline, since);
@@ -135,6 +133,13 @@ export class ClientRanges {
     const deadlineAtMs = nowMs() + Math.min(deadlineMs, limits.deadlineMsMax);
     const withValues = (flags & RangeFlag.keysOnly) === 0;
     const done = this.#responder(client, request, false);
+    const at = namesOf(message)['upTo'] as Version;
+    // A continuous backup must not wait, and deletions of absent keys do it no harm.
+    if ((flags & RangeFlag.backup) !== 0 && Number.isSafeInteger(at) && at > since) {
+      const wanted = { range, at, since, resume, limit, withValues, isReverse: false, isNewest: false };
+      const read = (): void => scans.read({ ...wanted, deadlineAtMs, done: (page) => done(page), failed });
+      return scans.verify(at, range, deadlineAtMs, read, failed);
+    }
     const hint = (hints: unknown): void => done({ rows: noPackedRows, upTo: since, next: resume }, { hints });
     const hinted = (flags & RangeFlag.hints) === 0 ? undefined : hint;
     scans.verify(

@@ -54,7 +54,7 @@ export async function bulkLoad(
     const { mark, markVersion }: KnownMark = known;
     let next: LoadingMark;
     if (mark.phase === 'loading') {
-      if (mark.id !== content.id) throw partlyLoaded(cluster.name, mark.time);
+      if (mark.id !== content.id) throw partlyLoaded(cluster.name, mark);
       const layout = { partitions: router.view.partitions, leavesPerPartition: reports[0].leavesPerPartition };
       rows ??= await content.prepare(layout.partitions);
       const counts = await fillReplicas(calls, rows, { layout, markVersion, version: mark.version, isFresh }, options);
@@ -105,10 +105,12 @@ async function versionOnceClosed(calls: NodeCalls, markVersion: Version, emptyAt
   return null;
 }
 
-export function partlyLoaded(cluster: string, time: string | null): BackupFault {
+export function partlyLoaded(cluster: string, { id, time }: Pick<LoadContent, 'id' | 'time'>): BackupFault {
+  // A millisecond has many moments, so only the version in a `momentId` selects the same one again.
+  const at = id.split('@')[1] ?? time;
   const how =
     time === null
       ? 'partly loaded by dtp import --bulk, with other rows. Repeat that import'
-      : `partly restored from another backup, that of ${time}. Resume that restore (--at ${time})`;
+      : `partly restored from another backup, that of ${time}. Resume that restore (--at ${at})`;
   return new BackupFault('refused', `cluster "${cluster}" is ${how}, or start a new cluster.`);
 }

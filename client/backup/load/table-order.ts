@@ -6,6 +6,14 @@ import type { Sorter } from '../sorter.ts';
 
 const placeLength = 4;
 
+/** Prefixes the key, so that key order is table order. */
+export function placed({ key, version, value }: Row, partitions: number): Row {
+  const [partition, slot] = [partitionOf(key, partitions), slotOf(key)];
+  return { key: String.fromCharCode(partition >> 8, partition & 0xff, slot >> 8, slot & 0xff) + key, version, value };
+}
+
+export const unplaced = ({ key, version, value }: Row): Row => ({ key: key.slice(placeLength), version, value });
+
 /** Resolves to a function that reads the sorted rows, as often as needed. */
 export async function inTableOrder(
   source: Rows,
@@ -13,19 +21,12 @@ export async function inTableOrder(
   sorter: Sorter,
   onProgress: (rows: number) => void,
 ): Promise<() => Rows> {
-  const placed = (row: Row): Row => {
-    const [partition, slot] = [partitionOf(row.key, partitions), slotOf(row.key)];
-    return {
-      ...detached(row),
-      key: String.fromCharCode(partition >> 8, partition & 0xff, slot >> 8, slot & 0xff) + row.key,
-    };
-  };
   let done = 0;
   for await (const batch of source) {
-    await sorter.add(batch.map(placed));
+    await sorter.add(batch.map((row) => placed(detached(row), partitions)));
     onProgress((done += batch.length));
   }
   return async function* () {
-    for await (const batch of sorter.sorted()) yield batch.map((row) => ({ ...row, key: row.key.slice(placeLength) }));
+    for await (const batch of sorter.sorted()) yield batch.map(unplaced);
   };
 }

@@ -4,6 +4,12 @@ import { infoOf } from '../../backup/inspect.ts';
 import { backupFormats, type BackupFormat } from '../../backup/manifest.ts';
 import { backUp, checkKey, type Job, type Taken } from '../../backup/run.ts';
 import { checkSchedule, dueInMs, isTransient, keepSeries } from '../../backup/schedule.ts';
+import {
+  Continuous,
+  everyMsDefault,
+  retireContinuous,
+  type ContinuousOptions,
+} from '../../backup/stream/continuous.ts';
 import type { ConnectionOptions } from '../connection.ts';
 import { duration } from '../output/duration.ts';
 import { InputError } from '../exit-codes.ts';
@@ -19,6 +25,8 @@ interface BackupOptions extends ConnectionOptions {
   readonly at?: number | Date;
   readonly format?: BackupFormat;
   readonly every?: number;
+  readonly continuous?: boolean;
+  readonly retire?: boolean;
   readonly keep?: number;
   readonly fullEvery?: number;
   readonly unencrypted?: boolean;
@@ -34,10 +42,11 @@ Examples:
   dtp backup backups/tuesday --since backups/monday     incremental backup
   dtp backup backups/hourly --every 1h --keep 24        runs until stopped, for a service manager
   dtp backup backups/nightly --keep 7                   adds one backup to a series, for cron
+  dtp backup s3://bucket/shop --continuous --keep 48    can restore any moment of two days
   dtp backup --verify backups/hourly`;
 
 export function registerBackup(program: Command, terminal: Terminal): void {
-  const seriesOptions = ['every', 'keep', 'fullEvery'];
+  const seriesOptions = ['every', 'continuous', 'keep', 'fullEvery'];
   const writeOptions = [...seriesOptions, 'since', 'at', 'format', 'unencrypted'];
   withBulkOptions(
     program
@@ -46,7 +55,7 @@ export function registerBackup(program: Command, terminal: Terminal): void {
       .description(
         'Copy a consistent snapshot of all keys to a directory or s3://bucket/prefix. The cluster stays available.',
       )
-      .argument('<directory>', 'a new directory, or the directory of a backup series')
+      .argument('[directory]', 'a new directory, or the directory of a backup series')
       .addOption(new Option('--since <backup>', 'write only the changes since this backup').conflicts(seriesOptions))
       .addOption(atOption('back up a point in time within the history window').conflicts(seriesOptions))
       .option(
@@ -54,6 +63,7 @@ export function registerBackup(program: Command, terminal: Terminal): void {
         'keep running and add a backup to the series at this interval: 15m, 1h, 1d',
         intervalMs,
       )
+      .option('--continuous', 'keep running and also store every change within a second (default --every: 1h)')
       .option(
         '--keep <number>',
         'keep this many backups of the series, and the backups they depend on',
@@ -72,9 +82,22 @@ export function registerBackup(program: Command, terminal: Terminal): void {
       .addOption(
         new Option('--list', 'list the backups and their timestamps; needs no cluster').conflicts(writeOptions),
       )
+      .addOption(
+        new Option('--retire', 'end the alert for a continuous backup that was stopped for good').conflicts([
+          ...writeOptions,
+          'verify',
+          'list',
+        ]),
+      )
       .addOption(endpointOption())
       .addHelpText('after', help),
-  ).action(async (directory: string, options: BackupOptions) => {
+  ).action(async (directory: string | undefined, options: BackupOptions, command: Command) => {
+    if (options.retire === true) {
+      await withCluster(options, terminal, retireContinuous);
+      return terminal.out(options.json === true ? '{"retired":true}' : 'The cluster expects no continuous backup.');
+    }
+    if (directory === undefined)
+      command.error("error: missing required argument 'directory'", { code: 'commander.missingArgument' });
     const stop = new AbortController();
     const target = await targetAt(directory, options, stop.signal);
     if (options.verify === true || options.list === true) return inspectBackups(target.folder(), options, terminal);
@@ -85,14 +108,21 @@ export function registerBackup(program: Command, terminal: Terminal): void {
       keyAdvice:
         'Name a key file in DTP_ENCRYPTION_KEY_FILE, pass a configuration with "encryption", or use --unencrypted.',
     };
-    const { every } = options;
+    const continuous = options.continuous === true ? new Continuous() : undefined;
+    const { every = continuous && everyMsDefault } = options;
     if (every === undefined) {
       await checkKey(target);
       return report(await backUp(job, options), options, terminal);
     }
     await checkKey(target).catch((error: unknown) => job.onNote(transient(error).message));
-    for (const name of ['SIGINT', 'SIGTERM'] as const) process.on(name, () => stop.abort());
-    onEndOfShell(() => stop.abort());
+    let flushed: Promise<void> | undefined;
+    const end = (): void => {
+      flushed ??= continuous?.flush();
+      void Promise.allSettled([flushed]).then(() => stop.abort());
+    };
+    for (const name of ['SIGINT', 'SIGTERM'] as const) process.on(name, end);
+    onEndOfShell(end);
+    if (continuous) return continuous.keep(job, streamOptions(job, every, options, terminal)).then(() => flushed);
     const run = (held = target): Promise<void> => keepTaking({ ...job, target: held }, every, options, terminal);
     // A directory stays locked between backups. On S3, that would cost a request every few seconds.
     return target.remote === null ? target.hold(run, job) : run();
@@ -127,6 +157,30 @@ async function keepTaking(job: Job, everyMs: number, options: BackupOptions, ter
     onBackup: (taken) => report(taken, options, terminal),
     onError: (error, ms) => onNote(`No backup was taken; retrying in ${duration(ms)}. ${transient(error).message}`),
   });
+}
+
+function streamOptions(
+  { onNote }: Job,
+  everyMs: number,
+  options: BackupOptions,
+  terminal: Terminal,
+): ContinuousOptions {
+  let isHealthy = false;
+  const onAlert = (message: string): void => {
+    isHealthy = false;
+    onNote(message);
+  };
+  return {
+    ...options,
+    everyMs,
+    onAlert,
+    onBackup: (taken) => report(taken, options, terminal),
+    onError: (error, ms) => onAlert(`The backup has failed; retrying in ${duration(ms)}. ${transient(error).message}`),
+    onHealthy: () => {
+      if (!isHealthy) onNote('The continuous backup is up to date.');
+      isHealthy = true;
+    },
+  };
 }
 
 /** An error that needs an operator ends the command, so that the service shows as failed. */

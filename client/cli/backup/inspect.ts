@@ -30,6 +30,11 @@ export function inspectBackups(
           ? JSON.stringify({ ...infoOf(backup), verified: verify })
           : `${backupInWords(backup)}${verify ? '; verified' : ''}`,
       ),
+    onSpan: ({ kind, from, to, fault }) => {
+      const what = kind === 'gap' ? 'gap: no moment' : 'continuous: every moment';
+      const words = `${what} between ${from.time} and ${to.time} can be restored${fault ? `: ${fault}` : ''}`;
+      terminal.out(json ? JSON.stringify({ stream: kind, from, to, fault, verified: verify }) : words);
+    },
     onFault: (backup, { message }) =>
       terminal.out(json ? JSON.stringify({ backup, fault: message }) : `${backup}: unusable: ${message}`),
   });

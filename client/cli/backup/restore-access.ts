@@ -5,7 +5,7 @@ import { checkOrigin } from '../../backup/backup.ts';
 import { RawCluster } from '../../backup/cluster.ts';
 import { BackupFault } from '../../backup/fault.ts';
 import { mergeAccess, type AccessDifference, type AccessSelection } from '../../backup/restore-access.ts';
-import { pickBackup } from '../../backup/series.ts';
+import { pickMoment } from '../../backup/stream/pick.ts';
 import { routerOf } from '../../router-of.ts';
 import type { AccessRecord } from '../../wire/auth/access-record.ts';
 import { withConnectionOptions, withDatabase, type ConnectionOptions } from '../connection.ts';
@@ -43,8 +43,8 @@ export function registerRestoreAccess(program: Command, terminal: Terminal): voi
       .command('restore-access')
       .summary('restore users and roles from a backup')
       .description('Restore users and roles from a backup into the running cluster.')
-      .argument('<directory>', 'a backup, or a series (its newest backup is used)')
-      .addOption(atOption('use the newest backup at or before this time'))
+      .argument('<directory>', 'a backup, or a series (its newest state is used)')
+      .addOption(atOption('restore this moment of a continuous backup, or else the newest backup up to it'))
       .option('--only-user <name>', 'restore this user and its missing roles; repeatable', collect)
       .option('--only-role <name>', 'restore this role; repeatable', collect)
       .option('--dry-run', 'show the changes without applying them')
@@ -72,7 +72,7 @@ async function restoreAccess(
   directory: string,
   options: Options,
 ): Promise<{ time: string; differences: AccessDifference[] }> {
-  const backup = await pickBackup(await backupFolder(directory, options), options.at);
+  const backup = await pickMoment(await backupFolder(directory, options), options.at);
   const { folder, manifest } = backup;
   const bytes = await backup.access();
   if (bytes === null) {

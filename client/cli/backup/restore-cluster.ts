@@ -1,8 +1,9 @@
 /** `dtp restore-cluster`: restores a whole backup into a new cluster. */
 import type { Command } from 'commander';
 import { restoreCluster } from '../../backup/restore-cluster.ts';
-import { pickBackup } from '../../backup/series.ts';
+import { pickMoment } from '../../backup/stream/pick.ts';
 import type { ConnectionOptions } from '../connection.ts';
+import { withProgress } from '../output/progress.ts';
 import type { Terminal } from '../output/terminal.ts';
 import { atOption } from './arguments.ts';
 import { counted, partlyDone, withBulkOptions, withCluster } from './bulk.ts';
@@ -23,14 +24,15 @@ export function registerRestoreCluster(program: Command, terminal: Terminal): vo
       .command('restore-cluster')
       .summary('restore a backup into a new cluster')
       .description('Restore a backup into a new, empty cluster.')
-      .argument('<directory>', 'a backup, or a series (its newest backup is used)')
-      .addOption(atOption('use the newest backup at or before this time'))
+      .argument('<directory>', 'a backup, or a series (its newest state is used)')
+      .addOption(atOption('restore this moment of a continuous backup, or else the newest backup up to it'))
       .option('--access', 'also restore users and roles, replacing the existing ones')
       .addOption(endpointOption())
       .addHelpText('after', help),
   ).action(async (directory: string, options: ConnectionOptions & { at?: number | Date; access?: boolean }) => {
     const { at, access = false, json = false } = options;
-    const backup = await pickBackup(await backupFolder(directory, options), at);
+    const folder = await backupFolder(directory, options);
+    const backup = await withProgress(terminal, options, (show) => pickMoment(folder, at, show));
     const onNote = (note: string): void => terminal.note(json ? JSON.stringify({ note }) : note);
     const restored = await withCluster(options, terminal, (cluster, onProgress) =>
       restoreCluster(cluster, backup, { access, onProgress, onNote }).catch(partlyDone),

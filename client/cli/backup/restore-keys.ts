@@ -4,7 +4,7 @@ import { checkOrigin, type Backup } from '../../backup/backup.ts';
 import type { RawSnapshot, RawCluster } from '../../backup/cluster.ts';
 import { reconcile, type Comparison, type Tally } from '../../backup/reconcile.ts';
 import { join, keyOf, type Bounds, type Pair, type Row } from '../../backup/rows.ts';
-import { pickBackup } from '../../backup/series.ts';
+import { pickMoment } from '../../backup/stream/pick.ts';
 import { DtpError } from '../../index.ts';
 import { decodeKey } from '../../keys/keys.ts';
 import { wallMsOf } from '../../wire/instants.ts';
@@ -63,7 +63,7 @@ export function registerRestoreKeys(program: Command, terminal: Terminal, finish
         'Restore selected keys into the running cluster: from a backup or, with --at alone, from the cluster’s ' +
           'history.',
       )
-      .argument('[directory]', 'a backup, or a series (its newest backup is used)')
+      .argument('[directory]', 'a backup, or a series (its newest state is used)')
       .addOption(atOption('restore the state at this time, or the newest backup up to it'))
       .option('--dry-run', 'list the keys that would change, without changing them')
       .option('--overwrite', 'also restore keys whose value has changed')
@@ -78,7 +78,7 @@ export function registerRestoreKeys(program: Command, terminal: Terminal, finish
     if ((directory ?? options.at) === undefined)
       throw new InputError('specify a backup, or a recent time: --at 2m', 'usage');
     const backup =
-      directory === undefined ? null : await pickBackup(await backupFolder(directory, options), options.at);
+      directory === undefined ? null : await pickMoment(await backupFolder(directory, options), options.at);
     const tally = await withCluster(options, terminal, (cluster, show, db) =>
       cluster.during({}, (now) => {
         const job = { cluster, now, bounds, options, terminal, show, bypassed: new BypassedIndexes() };

@@ -57,6 +57,14 @@ export interface BackupStatus {
   readonly atMs: number | null;
   /** The node's uptime if none is recorded. */
   readonly ageMs: number;
+  /** How far the continuous backup is behind; absent if there is none. */
+  readonly lagMs?: number;
+  /** The `momentId` of what the cluster was restored from. */
+  readonly source?: string;
 }
 
 export const levelOfBackupRecord = 4;
+/** The most that a healthy continuous backup is behind. */
+export const streamLagMsMax = 1_000;
+/** How often a continuous backup reports its lag. */
+export const streamReportMs = 5_000;

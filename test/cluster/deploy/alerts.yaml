@@ -88,6 +88,8 @@ tests:
       - { series: 'dtp_ledger_unsealed_seconds{cluster="good"}', values: '299x90' }
       - { series: 'dtp_backup_age_seconds{cluster="bad"}', values: '94000x90' }
       - { series: 'dtp_backup_age_seconds{cluster="good"}', values: '93000x90' }
+      - { series: 'dtp_backup_lag_seconds{cluster="bad"}', values: '1.1x90' }
+      - { series: 'dtp_backup_lag_seconds{cluster="good"}', values: '0.9x90' }
       - { series: 'dtp_problem{cluster="bad", problem="encryption"}', values: '1x90' }
       - { series: 'dtp_problem{cluster="good", problem="none"}', values: '1x90' }
     promql_expr_test:
@@ -121,6 +123,7 @@ tests:
           - { value: 1, labels: '{alertname="DtpDeadLetters"}' }
           - { value: 1, labels: '{alertname="DtpLedgerBacklog"}' }
           - { value: 1, labels: '{alertname="DtpBackupOverdue"}' }
+          - { value: 1, labels: '{alertname="DtpBackupBehind"}' }
           - { value: 1, labels: '{alertname="DtpProblem"}' }
 
   # The targets of one cluster disappear, and later those of the other.

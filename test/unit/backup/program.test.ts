@@ -76,3 +76,13 @@ it('wrong arguments are refused before anything is created', async () => {
   expect(await listBackups(at('none'))).toEqual([]);
   expect(fs.existsSync(at('none'))).toBe(false);
 });
+
+it('a continuous backup has the write just before close', async () => {
+  const [db, copy] = [await closing(), await closing()];
+  await db.backup(at('continuous'), { continuous: true, onError: () => {} });
+  await db.set('last', 1);
+  await db.close();
+  const { time } = await copy.restore(at('continuous'));
+  expect(await copy.get('last')).toBe(1);
+  expect(await verifyBackups(at('continuous'))).toMatchObject([{ keys: 0, restorableUntil: time }]);
+});

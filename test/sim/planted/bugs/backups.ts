@@ -43,4 +43,44 @@ export const backupBugs: readonly PlantedBug[] = [
     wrong: 'A backup stores the rows of a table without checking them.',
     patches: [{ module: copy, find: '!isIntact($rows, $layout)', replace: '!isIntact(emptyBlock, $layout)' }],
   },
+  {
+    name: 'stream-splits-transaction',
+    wrong: 'A segment keeps the rows of a transaction that continues on the next page.',
+    patches: [
+      {
+        module: 'client/backup/stream/feed.ts',
+        find: '$rows.filter(({ version }) => version <= $to)',
+        replace: '$rows',
+      },
+    ],
+  },
+  {
+    name: 'stream-skips-failed-upload',
+    wrong: 'The stream moves on before its segment is stored.',
+    patches: [
+      {
+        module: 'client/backup/stream/writer.ts',
+        find: 'samplesAfter(this.$header, $rows)',
+        replace: '((this.#fetched = to), samplesAfter(this.$header, $rows))',
+      },
+    ],
+  },
+  {
+    name: 'moment-takes-whole-segment',
+    wrong: 'A restore applies the changes of its last segment that are after the moment.',
+    patches: [
+      { module: 'client/backup/stream/moment.ts', find: '$row.version > this.manifest.instant', replace: 'false' },
+    ],
+  },
+  {
+    name: 'stream-prunes-needed-chunk',
+    wrong: 'Retention removes the chunk with the changes after the oldest backup.',
+    patches: [
+      {
+        module: 'client/backup/stream/files.ts',
+        find: '$chunks.slice(0, $kept)',
+        replace: '$chunks.slice(0, $kept + 1)',
+      },
+    ],
+  },
 ];

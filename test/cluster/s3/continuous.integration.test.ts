@@ -1,0 +1,187 @@
+/** Continuous backups to a real S3 server, with killed processes and deleted disks. The benchmark measures the lag. */
+import { randomBytes } from 'node:crypto';
+import * as fs from 'node:fs';
+import path from 'node:path';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { listBackups, open, queue, space, type Database } from '../../../client/index.ts';
+import { start, succeed } from '../embedded-programs.ts';
+import { Dtp, eventually, useClusters } from '../harness.ts';
+import { Machine, untilInPlace } from '../members/machines.ts';
+import { startS3, type S3Server } from './seaweedfs.ts';
+
+const makeCluster = useClusters();
+const orders = space<{ item: string }>('order', { by: { item: (order) => order.item } });
+let server: S3Server;
+
+beforeAll(async () => {
+  server = await startS3();
+  Object.assign(process.env, server.variables);
+});
+afterAll(async () => {
+  for (const name of Object.keys(server.variables)) delete process.env[name];
+  await server.stop();
+});
+
+/** Commits each order with its job, and prints its version. */
+const shop = (opening: string): string => `
+  const { queue, space } = await import('${new URL('../../../dist/client/index.js', import.meta.url).href}');
+  const orders = space('order', { by: { item: (order) => order.item } });
+  ${opening}
+  await db.reindex(orders);
+  for (let id = 0; ; id++) {
+    await db.transaction((tx) => (tx.set(orders(id), { item: 'tea' }), tx.enqueue(queue('mails'), id)));
+    console.log((await db.list(['order'], { reverse: true, limit: 1 }).toArray())[0].version);
+    await new Promise((resume) => setTimeout(resume, 100));
+  }`;
+
+async function opened(location: string | string[], options = {}): Promise<Database> {
+  const db = await open(location, { timeoutMs: 60_000, ...options });
+  onTestFinished(() => db.close());
+  return db;
+}
+
+function untilStored(target: string): Promise<void> {
+  const now = new Date().toISOString();
+  return eventually(
+    'the stream has the present',
+    async () => (await listBackups(target)).at(-1)?.restorableUntil > now,
+  );
+}
+
+/** The kill may have come between a commit and its line. */
+async function expectOrders(db: Database, versions: string[], instant: number, least: number): Promise<void> {
+  const ids = (await db.list(orders.by.item.equals('tea')).toArray()).map(({ key }) => key[1]);
+  expect(ids.length).toBeGreaterThanOrEqual(least);
+  expect(ids.slice(0, versions.length)).toEqual([...versions.filter((each) => Number(each) <= instant).keys()]);
+  const mailed = [];
+  const worker = db.work(queue('mails'), ({ message }) => void mailed.push(message));
+  await eventually('the jobs run', () => mailed.length >= ids.length);
+  await worker.stop();
+  expect(mailed.sort((a, b) => a - b)).toEqual(ids);
+}
+
+it('one command brings back a killed application whose disk is gone, and it continues its series', async () => {
+  const { directory: home } = await makeCluster({ nodes: 1 });
+  const [data, target] = [path.join(home, 'app'), 's3://backups/embedded'];
+  const opening = `const db = await open(directory, patient);
+    await new Promise((onBackup) => db.backup('${target}', { continuous: true, onBackup }));`;
+  const application = start(data, shop(opening));
+  await application.prints(10);
+  await untilStored(target);
+  await application.prints(3);
+  await application.kill();
+  fs.rmSync(data, { recursive: true });
+
+  const { instant } = JSON.parse(await succeed(home, `restore-cluster ${target} --data app --json`));
+  const db = await opened(data);
+  await expectOrders(db, application.lines(), instant, 10);
+  const earlier = await opened(':memory:');
+  await earlier.restore(target, { at: Number(application.lines()[8]) });
+  expect(await earlier.count(orders.all())).toBe(9);
+  for (const other of [earlier, await opened(':memory:')])
+    await expect(other.backup(target, { continuous: true })).rejects.toMatchObject({ code: 'backup-refused' });
+
+  await db.backup(target, { continuous: true, onError: () => {} });
+  await untilStored(target);
+  await db.set('last', 1);
+  await db.close();
+  const [newest, former] = [await opened(':memory:'), await opened(':memory:')];
+  await newest.restore(target);
+  await former.restore(target, { at: instant });
+  expect([await newest.get('last'), await former.get('last')]).toEqual([1, undefined]);
+});
+
+it('the same holds for three nodes, through a join and the loss of a node', async () => {
+  const [cluster, target] = [await makeCluster({ nodes: 3, config: { partitions: 8 } }), 's3://backups/cluster'];
+  await cluster.start();
+  const backup = new Dtp(['backup', target, '--continuous'], cluster.directory);
+  await untilStored(target);
+  const opening = `const db = await open(${JSON.stringify(cluster.urls)}, patient);`;
+  const application = start(path.join(cluster.directory, 'app'), shop(opening));
+  await application.prints(5);
+  const fourth = await Machine.joining(cluster, 'n4', cluster.node('n1'));
+  await fourth.start();
+  const old = await opened(cluster.urls);
+  await untilInPlace(old, ['n1', 'n2', 'n3', 'n4'], 3);
+  await old.close();
+  await fourth.kill();
+  await application.prints(5);
+  const least = application.lines().length;
+  await untilStored(target);
+  backup.child.kill('SIGKILL');
+  await Promise.all([backup.ended, application.kill(), ...cluster.nodes.map((node) => node.kill())]);
+  fs.rmSync(cluster.dataDirectory, { recursive: true });
+
+  const empty = await makeCluster({ nodes: 3 });
+  await empty.start();
+  const { instant } = JSON.parse(await succeed(empty.directory, `restore-cluster ${target} --json`));
+  await expectOrders(await opened(empty.urls), application.lines(), instant, least);
+  expect(await succeed(empty.directory, `backup --verify ${target}`)).toMatch(/^.*verified\ncontinuous: .*$/);
+  await empty.stop();
+});
+
+it('the command encrypts, stores the last change at SIGTERM, hands over, and follows a new key', async () => {
+  const [first, second] = [randomBytes(32).toString('hex'), randomBytes(32).toString('hex')];
+  const cluster = await makeCluster({ nodes: 1 });
+  await cluster.start();
+  const db = await opened(cluster.urls);
+  const dtp = (line: string, key = second, former = {}): Dtp =>
+    new Dtp(line.split(' '), cluster.directory, undefined, { DTP_ENCRYPTION_KEY: key, ...former });
+  const both = { DTP_FORMER_ENCRYPTION_KEY: first };
+  const one = dtp('backup series --continuous', first);
+  await eventually('it runs', () => one.stderr.includes('up to date'));
+  const other = dtp('backup series --continuous', second, both);
+  await eventually('the other waits', () => other.stderr.includes('takes over'));
+  // Random bytes are not compressed, so they would show in a plain file.
+  const secret = randomBytes(4_000);
+  const { version } = await db.set('a', secret);
+  one.child.kill('SIGTERM');
+  await eventually('the other runs', () => other.stderr.includes('up to date'));
+  await db.set('a', 'last');
+  other.child.kill('SIGTERM');
+  expect(await Promise.all([one.ended, other.ended])).toMatchObject([{ code: 0 }, { code: 0 }]);
+  expect(other.stderr).not.toContain('gap');
+  const files = fs.readdirSync(path.join(cluster.directory, 'series'), { recursive: true, withFileTypes: true });
+  const stored = files.filter((each) => each.isFile()).map((each) => fs.readFileSync(path.join(each.path, each.name)));
+  expect(Buffer.concat(stored).includes(secret.subarray(2_000, 2_016))).toBe(false);
+
+  expect(await dtp('rekey --path series', second, both).ended).toMatchObject({ code: 0 });
+  await dtp(`restore-keys series --prefix a --overwrite --at ${version}`).ended;
+  expect(Buffer.from(await db.get('a'))).toEqual(secret);
+  await dtp('restore-keys series --prefix a --overwrite').ended;
+  expect(await db.get('a')).toBe('last');
+  expect(await cluster.dtp('backup')).toMatchObject({ code: 64 });
+  expect((await db.status())[0].backup).toHaveProperty('lagMs');
+  await succeed(cluster.directory, 'backup --retire');
+  expect((await db.status())[0].backup).not.toHaveProperty('lagMs');
+});
+
+it('a standby stores what it wrote after the writer closed, and an older copy of the directory is noticed', async () => {
+  const { directory: home } = await makeCluster({ nodes: 1 });
+  const [data, older, target] = [path.join(home, 'app'), path.join(home, 'older'), 's3://backups/standby'];
+  const errors: string[] = [];
+  const protect = async (directory: string): Promise<Database> => {
+    const db = await opened(directory);
+    await db.backup(target, { continuous: true, onError: ({ message }) => errors.push(message) });
+    return db;
+  };
+  const restoredKeys = async () => {
+    const db = await opened(':memory:');
+    await db.restore(target);
+    return (await db.list([]).toArray()).flatMap(({ key }) => key);
+  };
+  await (await protect(data)).close();
+  fs.cpSync(data, older, { recursive: true });
+  const [writer, standby] = [await protect(data), await protect(data)];
+  await writer.close();
+  await standby.set('late', 1);
+  await standby.close();
+  expect(await restoredKeys()).toEqual(['late']);
+  expect(errors.join()).not.toContain('gap');
+
+  const reverted = await protect(older);
+  await reverted.set('other', 1);
+  await reverted.close();
+  expect(await restoredKeys()).toEqual(['other']);
+  expect(errors.join()).toContain('has a gap');
+});

@@ -1,0 +1,263 @@
+import { expect, it } from 'vitest';
+import { RawCluster } from '../../../client/backup/cluster.ts';
+import type { Folder } from '../../../client/backup/folder.ts';
+import { restoreCluster } from '../../../client/backup/restore-cluster.ts';
+import { extendSeries, namesInSeries } from '../../../client/backup/series.ts';
+import { reportLag } from '../../../client/backup/stream/feed.ts';
+import { StreamFiles } from '../../../client/backup/stream/files.ts';
+import { pickMoment } from '../../../client/backup/stream/pick.ts';
+import { spansOf } from '../../../client/backup/stream/spans.ts';
+import { isSuccessor, pruneStream } from '../../../client/backup/stream/upkeep.ts';
+import { diagnose } from '../../../client/diagnosis/diagnose.ts';
+import { encodeKey } from '../../../client/keys/keys.ts';
+import { routerOf } from '../../../client/router-of.ts';
+import { effort } from '../../effort.ts';
+import { MemoryDisk } from '../../sim/memory-folder.ts';
+import { entriesIn, fill, inCluster } from './scene.ts';
+import { linesOf, startStream, stateOf } from './stream-scene.ts';
+
+function store() {
+  const disk = new MemoryDisk();
+  const series = disk.folder('series');
+  return {
+    disk,
+    series,
+    segments: () => [...disk.files.keys()].filter((path) => path.endsWith('.changes')).sort(),
+    valuesAt: async (at?: number | Date) =>
+      (await entriesIn((await pickMoment(series, at)).rows())).map(({ value }) => value),
+    kinds: async () => (await spansOf(series, true)).map(({ kind, fault }) => (fault ? 'damage' : kind)),
+  };
+}
+const shortHistory = { history: { windowMs: 2_000 } };
+
+it('restores by time and by version, also while idle, which takes few files', () =>
+  inCluster(async ({ db, raw, sleep, date }) => {
+    const { series, segments, valuesAt } = store();
+    await db.set('a', 0);
+    await extendSeries(raw, series, {});
+    const { version: beforeStream } = await db.set('a', 1);
+    await sleep(500);
+    const { stop, messages } = await startStream(raw, series);
+    await db.set('a', 2);
+    await sleep(25_000);
+    const idle = date();
+    expect(await valuesAt(idle)).toEqual([2]);
+    expect(segments().length).toBeLessThan(8);
+    await sleep(100);
+    const { version } = await db.delete('a');
+    await stop();
+    const moments = [beforeStream, idle, version - 1, version, undefined];
+    expect(await Promise.all(moments.map(valuesAt))).toEqual([[0], [2], [2], [], []]);
+    await expect(valuesAt(new Date(+idle + 60_000))).rejects.toThrow('The nearest restorable moment is');
+    expect(messages).toEqual([]);
+  }));
+
+it('keeps a transaction that spans pages in one file', () =>
+  inCluster(async ({ db, raw }) => {
+    const { series } = store();
+    const { stop, stream } = await startStream(raw, series, { segmentBytes: 100 });
+    await db.set('small', 1);
+    await fill(db, 8, () => Buffer.alloc(110_000));
+    await stop();
+    const { files } = stream.writer;
+    const counts = [];
+    for await (const [, { rows }] of files.readAll(files.after(0))) counts.push(rows.length);
+    expect(counts.filter(Boolean)).toEqual([1, 8]);
+  }));
+
+it('stays current during a slow backup, and outlasts an outage that is longer than the history window', () =>
+  inCluster(async ({ db, raw, sleep }) => {
+    const { disk, series, valuesAt, kinds } = store();
+    const problems = async () => diagnose({ nodes: await db.status() }).map(({ id }) => id);
+    const { kill, messages, backUpNow } = await startStream(raw, series);
+    disk.onChange = (path) => sleep(path.endsWith('.changes') ? 300 : 2_000);
+    const backingUp = backUpNow();
+    await db.set('a', 1);
+    await sleep(1_000);
+    expect(await valuesAt()).toEqual([1]);
+    await backingUp;
+    expect(messages).toEqual([]);
+
+    disk.onChange = () => Promise.reject(new Error('down'));
+    const { version } = await db.set('a', 2);
+    await db.set('a', 3);
+    await sleep(25_000);
+    expect(messages).toEqual(['Error: down', expect.stringContaining('s behind')]);
+    expect(await problems()).toEqual(['backup-behind']);
+    disk.onChange = () => {};
+    await sleep(1_000);
+    expect([await valuesAt(version), await kinds(), await problems()]).toEqual([[2], ['restorable'], []]);
+
+    await kill();
+    await sleep(11_000);
+    expect(await problems()).toEqual(['backup-behind']);
+    await reportLag(raw, null);
+    expect(await problems()).toEqual([]);
+  }, shortHistory));
+
+it('closes a gap in the history with a backup, and names the moments around it', () =>
+  inCluster(async ({ db, raw, sleep }) => {
+    const { series, valuesAt, kinds } = store();
+    const first = await startStream(raw, series);
+    await db.set('a', 1);
+    await first.stop();
+    const { version } = await db.set('a', 2);
+    await db.set('a', 3);
+    await sleep(30_000);
+    const { stop, messages } = await startStream(raw, series);
+    await db.set('a', 4);
+    await stop();
+    expect(messages).toEqual([expect.stringContaining('has a gap')]);
+    expect(await kinds()).toEqual(['restorable', 'gap', 'restorable']);
+    const refusal = String(await valuesAt(version).catch(String));
+    const nearest = [...refusal.matchAll(/--at (\d+)/g)].map(([, at]) => Number(at));
+    expect(await Promise.all([...nearest, undefined].map(valuesAt))).toEqual([[1], [3], [4]]);
+  }, shortHistory));
+
+it.each(['missing', 'corrupt', 'reordered', 'foreign'])('refuses the moments after a %s file', (damage) =>
+  inCluster(async ({ db, raw }) => {
+    const { disk, series, segments, valuesAt, kinds } = store();
+    const { stream, kill } = await startStream(raw, series);
+    const versions = [];
+    for (const value of [1, 2, 3]) {
+      versions.push((await db.set('a', value)).version);
+      await stream.flush();
+    }
+    await kill();
+    const [path, next] = segments().slice(-2);
+    const { value: segment } = await stream.writer.files.after(versions[1] - 1).next();
+    if (damage === 'missing') disk.files.delete(path);
+    if (damage === 'corrupt') disk.files.get(path)[40] ^= 1;
+    if (damage === 'reordered') disk.files.set(path, disk.files.get(next));
+    if (damage === 'foreign')
+      await new StreamFiles(series, 'other').write(segment, { since: 0, samples: [], rows: [] });
+    expect(await valuesAt(versions[0])).toEqual([1]);
+    for (const at of [versions[1], undefined]) await expect(valuesAt(at)).rejects.toMatchObject({ kind: 'damaged' });
+    expect(await kinds()).toEqual(['restorable', 'damage']);
+
+    const again = await startStream(raw, series);
+    // The writer only lists its files, so the next scheduled backup closes the other gaps.
+    if (damage !== 'missing') await again.backUpNow();
+    await db.set('a', 4);
+    await again.stop();
+    expect([await valuesAt(), await kinds()]).toEqual([[4], ['restorable', 'damage', 'restorable']]);
+  }),
+);
+
+it('does not continue a stream whose changes the database lacks', () =>
+  inCluster(async ({ db, raw }) => {
+    const { series, valuesAt } = store();
+    const { stop, stream } = await startStream(raw, series);
+    await stop();
+    const { files, stored: from, since } = stream.writer;
+    const row = { key: encodeKey('lost'), version: from + 1, value: Buffer.of(1) };
+    const segment = { chunk: files.newChunk(from, 'ff'), from, to: from + 1, timeMs: raw.wallMsAt(from) };
+    await files.write(segment, { since, samples: [[row.key, row.version]], rows: [row] });
+    await db.set('a', 2);
+    const again = await startStream(raw, series);
+    await again.stop();
+    expect([again.messages, await valuesAt()]).toEqual([[expect.stringContaining('lacks changes')], [2]]);
+  }));
+
+it('tolerates two writers, and prunes only what the oldest backup does not need', () =>
+  inCluster(async ({ db, raw, sleep }) => {
+    const { series, segments, kinds } = store();
+    const options = { keep: 2, fullEvery: 1, chunkSegments: 2 };
+    const [one, other] = [await startStream(raw, series, options), await startStream(raw, series, options)];
+    const [oldest] = segments();
+    const states = [];
+    for (let step = 0; step < 20; step++) {
+      if (step % 5 === 0) await one.backUpNow();
+      if (step === 13) await other.kill();
+      await db.set(['k', step % 7], step);
+      states.push(await stateOf(raw));
+      await sleep(300);
+    }
+    await one.stop();
+    expect(segments()).not.toContain(oldest);
+    expect(await kinds()).toEqual(['restorable']);
+    for (const { at, lines } of states.slice(10))
+      expect(await linesOf((await pickMoment(series, at)).rows())).toEqual(lines);
+    await sleep(500);
+    await extendSeries(raw, series, { keep: 1 });
+    await pruneStream(series, false);
+    expect(segments()).toEqual([]);
+  }));
+
+it('has the users of each moment, or says that it may not read them', () =>
+  inCluster(
+    async ({ db, raw, cluster, sleep, date }) => {
+      const { series } = store();
+      const { stop } = await startStream(raw, series);
+      const records = [];
+      for (const name of ['first', 'second']) {
+        await db.access.setRole(name, { read: [[name]] });
+        await sleep(1_000);
+        records.push([date(), Buffer.from(await db.access.export())]);
+        await sleep(100);
+      }
+      await stop();
+      for (const [at, record] of records) expect(await (await pickMoment(series, at)).access()).toEqual(record);
+      const narrow = await startStream(new RawCluster(routerOf(await cluster.connect({ user: 'job' }))), series);
+      await narrow.stop();
+      expect(narrow.messages).toEqual([expect.stringContaining('requires the admin right')]);
+    },
+    { roles: { backup: { read: [[]], operate: true } }, users: { job: ['backup'] } },
+  ));
+
+it('resumes an interrupted restore, and accepts only the newest moment as the successor', async () => {
+  const { series } = store();
+  const earlier = await inCluster(async ({ db, raw }) => {
+    const { stop } = await startStream(raw, series);
+    const { version } = await db.set('a', 1);
+    await db.set('a', 2);
+    await stop();
+    return version;
+  });
+  for (const at of [earlier, undefined])
+    await inCluster(
+      async ({ db, raw }) => {
+        const moment = await pickMoment(series, at);
+        const onProgress = ({ what }) => {
+          if (what === 'restoring') throw new Error('interrupted');
+        };
+        await expect(restoreCluster(raw, moment, { onProgress })).rejects.toThrow('interrupted');
+        const { instant } = moment.manifest;
+        await expect(restoreCluster(raw, await pickMoment(series, earlier - 1))).rejects.toThrow(`--at ${instant}`);
+        expect(await isSuccessor(raw, series)).toBe(false);
+        await restoreCluster(raw, await pickMoment(series, instant));
+        expect([await db.get('a'), await isSuccessor(raw, series)]).toEqual(at ? [1, false] : [2, true]);
+      },
+      { seed: 2 },
+    );
+});
+
+it('needs a listing per chunk to resume, and reads in parallel to restore', () =>
+  inCluster(async ({ raw, sleep, now }) => {
+    const { series } = store();
+    const { stop, stream } = await startStream(raw, series);
+    await stop();
+    const { files, stored, since } = stream.writer;
+    const count = effort('segments of a stream');
+    for (let i = 0, from = stored; i < count; i++, from++) {
+      const chunk = files.newChunk(from - (i % 990), 'ffffffff');
+      const rows = [{ key: encodeKey(['k', i % 10]), version: from + 1, value: Buffer.of(i % 100) }];
+      await files.write({ chunk, from, to: from + 1, timeMs: raw.wallMsAt(from) }, { since, samples: [], rows });
+    }
+    let requests = 0;
+    const roundTrip = () => (requests++, sleep(1));
+    const remote = (folder: Folder): Folder => ({
+      ...folder,
+      folder: (path) => remote(folder.folder(path)),
+      names: () => roundTrip().then(() => folder.names()),
+      read: (...what) => roundTrip().then(() => folder.read(...what)),
+    });
+    const beganMs = now();
+    const entries = await entriesIn((await pickMoment(remote(series))).rows());
+    expect(entries.map(({ value }) => value)).toEqual([90, 91, 92, 93, 94, 95, 96, 97, 98, 99]);
+    expect(now() - beganMs).toBeLessThan(count / 16);
+    requests = 0;
+    await (await startStream(raw, remote(series))).kill();
+    expect(requests).toBeLessThan(20 + count / 990);
+    expect(await namesInSeries(series)).toHaveLength(1);
+  }));
