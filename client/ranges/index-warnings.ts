@@ -19,6 +19,7 @@ import { unpackRows, type Cell } from '../wire/messages/packed-rows.ts';
 import { RangeFlag } from '../wire/messages/range-messages.ts';
 import type { Version } from '../wire/messages/transaction.ts';
 import { dueMsOf } from '../wire/values/expiry.ts';
+import { isBuilt } from './index-state.ts';
 import { present, type Moment } from './instant.ts';
 import { asking } from './page-call.ts';
 import { Pager } from './pages.ts';
@@ -151,7 +152,8 @@ async function findUncovered(
     );
   });
   const [row] = (await Promise.all(samples)).flat(2);
-  if (row === undefined) return undefined;
+  // The index may have been dropped during the check.
+  if (row === undefined || !(await isBuilt(router, lookup.index, present, calls))) return undefined;
   return (
     `Lookups in the ${lookup.index.label} miss the row ${inspect(decodeParts(row))}, and perhaps others: ` +
     `a command or program has written it without this index. ${advice}`

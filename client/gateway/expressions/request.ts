@@ -50,6 +50,8 @@ export interface Expressions {
 }
 
 const substitutedBytesMax = 2 * 1_024 * 1_024;
+/** About the length of one comparison in an expression. */
+const comparisonBytes = 16;
 /** More than the expressions of one request have room for. */
 const placeholdersMax = 4_096;
 
@@ -83,7 +85,7 @@ function parseLegacy(request: ExpressionParameters): Expressions {
     keyCondition: legacyCondition(request.KeyConditions, 'AND', parser),
     update: request.AttributeUpdates && legacyUpdate(request.AttributeUpdates, parser),
     projection: request.AttributesToGet && legacyProjection(request.AttributesToGet),
-    size: parser.size,
+    size: parser.size + comparisonBytes * (comparisons?.length ?? 0),
   };
 }
 

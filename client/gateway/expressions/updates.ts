@@ -2,7 +2,7 @@
 import { Big } from '../../layers/tables/numbers.ts';
 import { validationError, type ApiError } from '../api-error.ts';
 import { depthOf, itemBytesMax, itemSize, membersOf, nestingMax, setOwn, sizeOf, typeOf } from '../items/attributes.ts';
-import type { Attribute, Item } from '../items/attributes.ts';
+import { sortMembers, type Attribute, type Item, type ScalarType } from '../items/attributes.ts';
 import { parseNumber, tooDeep } from '../items/parse.ts';
 import type { Operand } from './conditions.ts';
 import { addPath, childOf, resolve, type Path, type PathTree, type Step } from './paths.ts';
@@ -85,7 +85,7 @@ function resultOf(action: Action, old: Attribute | undefined, item: Item): Attri
   if (value.L !== undefined) return combine('list_append', old, value);
   const members = new Set(membersOf(old));
   for (const member of membersOf(value) ?? []) members[kind === 'ADD' ? 'add' : 'delete'](member);
-  return members.size === 0 ? undefined : { [typeOf(old)]: [...members] };
+  return members.size === 0 ? undefined : { [typeOf(old)]: sortMembers(typeOf(old)[0] as ScalarType, members) };
 }
 
 function evaluate(operand: Operand, item: Item): Attribute {

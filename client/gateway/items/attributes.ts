@@ -97,3 +97,13 @@ export function compare(a: Attribute | undefined, b: Attribute | undefined): num
   if (a?.S !== undefined && b?.S !== undefined) return Buffer.compare(Buffer.from(a.S), Buffer.from(b.S));
   return a?.B !== undefined && b?.B !== undefined ? Buffer.compare(bytesOf(a.B), bytesOf(b.B)) : NaN;
 }
+
+/** The order in which DynamoDB returns the members of a set. */
+export function sortMembers(type: ScalarType, members: Iterable<string>): string[] {
+  if (type === 'N') return [...members].sort((a, b) => compare({ N: a }, { N: b }));
+  const withBytes = [...members].map((text) => ({
+    text,
+    bytes: Buffer.from(text, type === 'B' ? 'base64' : 'utf8').toString('latin1'),
+  }));
+  return withBytes.sort((a, b) => (a.bytes < b.bytes ? -1 : 1)).map(({ text }) => text);
+}

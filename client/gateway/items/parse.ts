@@ -2,7 +2,7 @@
 import { isPlainObject } from '../../keys/indexes.ts';
 import { Big, numberLimits } from '../../layers/tables/numbers.ts';
 import { ApiError, excerpt, invalidParameter, validationError } from '../api-error.ts';
-import { attributeTypes, bytesOf, itemBytesMax, nestingMax, scalarSize, setOwn } from './attributes.ts';
+import { attributeTypes, bytesOf, itemBytesMax, nestingMax, scalarSize, setOwn, sortMembers } from './attributes.ts';
 import type { Attribute, Item, ScalarType } from './attributes.ts';
 
 /** Leaves room for leading and trailing zeros. */
@@ -91,7 +91,7 @@ export class AttributeParser {
       const shown = given.slice(0, 100).filter((member) => typeof member === 'string');
       throw invalidParameter(`Input collection [${excerpt(shown.join(', '))}] contains duplicates.`);
     }
-    return [...members];
+    return sortMembers(type, members);
   }
 
   #scalar(type: ScalarType, given: unknown): string {

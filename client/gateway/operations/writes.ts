@@ -9,12 +9,14 @@ import { project } from '../expressions/paths.ts';
 import { itemBytesMax, pick, type Item } from '../items/attributes.ts';
 import { anyObject, entriesOf, listOf, parseRequest, tableName } from '../shapes.ts';
 import { isReserved, tableIn } from '../tables/catalog.ts';
+import { recentCount } from '../tables/description.ts';
 import { consumed, ReturnConsumedCapacity, wantsCapacity, writeCharges, type Charge } from './capacity.ts';
 import { checkWrite, parseWrite, planWrite } from './item-write.ts';
 import type { Plan, Write, WriteKind, WriteParameters } from './item-write.ts';
 import { allOrCancel, byTable, checkBatchLength, checkTransactionSize, distinctKeys } from './members.ts';
 
 const batchLengthMax = 25;
+const collectionCountMs = 60_000;
 /** Leaves room for keys, index entries and the receipt. */
 const partBytesMax = 0.75 * limits.transactionBytesMax;
 /** An item's encoding is at most this many times its size. The worst case is a set of numbers such as 1e125. */
@@ -51,9 +53,10 @@ const transactMember = z.strictObject({
   Delete: withKey,
   ConditionCheck: withKey.extend({ ConditionExpression: z.string() }),
 });
-const transactRequest = reporting.extend({
-  TransactItems: listOf(transactMember.partial(), 1, 100),
+const transactRequest = z.strictObject({
   ClientRequestToken: z.string().min(1).max(36).optional(),
+  TransactItems: listOf(transactMember.partial(), 1, 100),
+  ...reporting.shape,
 });
 
 type Metrics = [table: string, metrics: object];
@@ -73,9 +76,10 @@ async function metricsOf(
   for (const { table, write } of plans) {
     if (!table?.indexes.some(({ isLocal }) => isLocal) || write.kind === 'ConditionCheck') continue;
     const ItemCollectionKey = pick(write.attributes, table.keyNames.slice(0, 1));
-    const id = JSON.stringify([table.name, ItemCollectionKey]);
+    const id = JSON.stringify([table.definition.id, ItemCollectionKey]);
     if (found.has(id)) continue;
-    const items = plans.length + (await db.count(table.keyOfItem(write.attributes).slice(0, 1)));
+    const items =
+      plans.length + (await recentCount(db, id, table.keyOfItem(write.attributes).slice(0, 1), collectionCountMs).done);
     found.set(id, [
       table.name,
       { ItemCollectionKey, SizeEstimateRangeGB: [0, Math.ceil((items * itemBytesMax) / 2 ** 30)] },

@@ -127,11 +127,12 @@ class Change {
     else if (built.length > 0 || isChangingExpiry(definition))
       await this.#overRows((tx, keys) => this.#refresh(tx, keys, built));
     for (const index of dropped) {
+      // First, so that TypeScript's lookups fail instead of finding a part of the entries.
+      await this.#step((tx) => tx.delete(stateKeyOf(name, index.name)));
       await this.#inSteps({ startsWith: [featureFamily('index', name, index.name)] }, remove);
       forgetUse(routerOf(this.#db), name, index.name);
     }
     await this.#step((tx) => {
-      for (const index of dropped) tx.delete(stateKeyOf(name, index.name));
       for (const index of built) tx.set(stateKeyOf(name, index), false);
       tx.delete(progressKey(name));
       if (isDeleting) return remove(tx, [definitionKey(name), [tableList, name]]);

@@ -1,7 +1,7 @@
 /** Validates CreateTable and UpdateTable, and turns them into definitions. */
 import { isDeepStrictEqual } from 'node:util';
 import { z } from 'zod';
-import type { IndexDefinition, KeySchema, TableDefinition } from '../../layers/tables/definition.ts';
+import type { Billing, IndexDefinition, KeySchema, TableDefinition } from '../../layers/tables/definition.ts';
 import { ApiError, invalidParameter, validationError } from '../api-error.ts';
 import { attributeName, listOf, newName, tableName } from '../shapes.ts';
 import { attributeTypesOf } from './description.ts';
@@ -17,6 +17,8 @@ const attributes = listOf(
   200,
 );
 const throughput = z.strictObject({ ReadCapacityUnits: z.int().min(1), WriteCapacityUnits: z.int().min(1) });
+const onDemand = z.strictObject({ MaxReadRequestUnits: z.int().min(-1), MaxWriteRequestUnits: z.int().min(-1) });
+const billing = { ProvisionedThroughput: throughput.optional(), OnDemandThroughput: onDemand.partial().optional() };
 const localIndex = z.strictObject({
   IndexName: newName,
   KeySchema: listOf(keyElement, 1, 2 * keyAttributesMax),
@@ -25,21 +27,21 @@ const localIndex = z.strictObject({
     NonKeyAttributes: listOf(attributeName, 1, 20).optional(),
   }),
 });
-const globalIndex = localIndex.extend({ ProvisionedThroughput: throughput.optional() });
+const globalIndex = localIndex.extend(billing);
 const indexUpdate = z.strictObject({
   Create: globalIndex,
-  Update: z.strictObject({ IndexName: newName, ProvisionedThroughput: throughput }),
+  Update: z.strictObject({ IndexName: newName, ...billing }),
   Delete: z.strictObject({ IndexName: newName }),
 });
 const off = z.boolean().refine((isOn) => !isOn, 'be false, because the gateway does not support this feature');
 const settings = {
   BillingMode: z.enum(['PROVISIONED', 'PAY_PER_REQUEST']).optional(),
-  ProvisionedThroughput: throughput.optional(),
+  ...billing,
+  TableClass: z.enum(['STANDARD', 'STANDARD_INFREQUENT_ACCESS']).optional(),
   DeletionProtectionEnabled: z.boolean().optional(),
   // Deployment tools spell out these defaults.
   StreamSpecification: z.strictObject({ StreamEnabled: off }).optional(),
   SSESpecification: z.strictObject({ Enabled: off.optional() }).optional(),
-  TableClass: z.enum(['STANDARD']).optional(),
 };
 
 export const tagKey = z.string().min(1).max(128);
@@ -76,7 +78,7 @@ export function defineTable(request: z.output<typeof createRequest>, id: string,
     status: LocalSecondaryIndexes.length + GlobalSecondaryIndexes.length > 0 ? 'CREATING' : 'ACTIVE',
     indexes: [],
     timeToLive: undefined,
-    throughput: request.ProvisionedThroughput,
+    ...billingOf(request),
     isProtected: request.DeletionProtectionEnabled ?? false,
     tags: new Map(request.Tags?.map(({ Key, Value }) => [Key, Value])),
   };
@@ -99,7 +101,8 @@ export function redefineTable(table: TableDefinition, request: UpdateRequest): v
   const given = Object.keys(settings).filter((name) => name in request);
   if (updates.length + given.length === 0)
     throw validationError('UpdateTable needs at least one setting or index to change');
-  const isOnlyBilling = updates.length === 0 && request.DeletionProtectionEnabled === undefined;
+  const isOnlyBilling =
+    updates.length === 0 && given.every((name) => name === 'BillingMode' || name === 'ProvisionedThroughput');
   if (
     isOnlyBilling &&
     request.BillingMode !== 'PAY_PER_REQUEST' &&
@@ -114,8 +117,8 @@ export function redefineTable(table: TableDefinition, request: UpdateRequest): v
     if ((types.get(name) ?? type) !== type)
       throw invalidParameter(`The type of the key attribute ${name} cannot change`);
   const mode = request.BillingMode ?? (table.throughput === undefined ? 'PAY_PER_REQUEST' : 'PROVISIONED');
-  if (mode === 'PAY_PER_REQUEST') for (const each of [table, ...table.indexes]) each.throughput = undefined;
-  table.throughput = ProvisionedThroughput ?? table.throughput;
+  for (const each of [table, ...table.indexes]) each[mode === 'PROVISIONED' ? 'onDemand' : 'throughput'] = undefined;
+  Object.assign(table, billingOf(request, table));
   table.isProtected = request.DeletionProtectionEnabled ?? table.isProtected;
   const existing = (name: string): IndexDefinition => {
     const index = table.indexes.find((each) => each.name === name && !each.isLocal);
@@ -127,17 +130,26 @@ export function redefineTable(table: TableDefinition, request: UpdateRequest): v
     if (Object.keys(update).length !== 1)
       throw invalidParameter('Each index update needs exactly one of Create, Update and Delete');
     if (update.Create) addIndex(table, update.Create, declared, false);
-    if (update.Update) existing(update.Update.IndexName).throughput = update.Update.ProvisionedThroughput;
+    const changed = update.Update && existing(update.Update.IndexName);
+    if (changed) Object.assign(changed, billingOf(update.Update ?? {}, changed));
     if (update.Delete) existing(update.Delete.IndexName).status = 'DELETING';
   }
   checkBilling(table, mode);
 }
 
+function billingOf(request: Partial<UpdateRequest>, old: Billing = {}): Billing {
+  return {
+    throughput: request.ProvisionedThroughput ?? old.throughput,
+    onDemand: request.OnDemandThroughput ? { ...old.onDemand, ...request.OnDemandThroughput } : old.onDemand,
+    tableClass: request.TableClass ?? old.tableClass,
+  };
+}
+
 function checkBilling(table: TableDefinition, mode: UpdateRequest['BillingMode']): void {
-  for (const { name, throughput: given } of [
-    table,
-    ...table.indexes.filter((index) => !index.isLocal && index.status !== 'DELETING'),
-  ]) {
+  const indexes = table.indexes.filter((index) => !index.isLocal && index.status !== 'DELETING');
+  for (const { name, throughput: given, onDemand } of [table, ...indexes]) {
+    if (onDemand && mode === 'PROVISIONED')
+      throw invalidParameter(`OnDemandThroughput cannot be specified for ${name} when BillingMode is ${mode}`);
     if ((given !== undefined) === (mode === 'PROVISIONED')) continue;
     throw invalidParameter(
       `ProvisionedThroughput ${given ? 'cannot' : 'must'} be specified for ${name} when BillingMode is ${mode}`,
@@ -169,7 +181,7 @@ function addIndex(
   declared: Attributes,
   isLocal: boolean,
 ): void {
-  const { IndexName: name, Projection, ProvisionedThroughput } = request;
+  const { IndexName: name, Projection } = request;
   const { ProjectionType: projection, NonKeyAttributes: included } = Projection;
   if (isLocal && table.key.length === 1)
     throw invalidParameter(
@@ -183,15 +195,7 @@ function addIndex(
       `ProjectionType is ${projection}, but NonKeyAttributes is ${included ? '' : 'not '}specified`,
     );
   if (table.indexes.some((index) => index.name === name)) throw invalidParameter(`Duplicate index name: ${name}`);
-  table.indexes.push({
-    ...schema,
-    name,
-    isLocal,
-    projection,
-    included,
-    status: 'CREATING',
-    throughput: ProvisionedThroughput,
-  });
+  table.indexes.push({ ...schema, name, isLocal, projection, included, status: 'CREATING', ...billingOf(request) });
   if (table.indexes.filter((index) => !index.isLocal).length > globalIndexesMax)
     throw new ApiError('LimitExceededException', `A table can have at most ${globalIndexesMax} global indexes`);
 }

@@ -1,6 +1,7 @@
 /** The description of a table in responses. */
 import { LRUCache } from 'lru-cache';
 import type { IndexDefinition, KeySchema, TableDefinition, Throughput } from '../../layers/tables/definition.ts';
+import type { Selector } from '../../ranges/selector.ts';
 import { routerOf } from '../../router-of.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Context } from '../context.ts';
@@ -10,11 +11,18 @@ import { Table } from './table.ts';
 /** Gives the items and bytes of the table, or of one index. */
 type Sizes = (index?: IndexDefinition) => readonly [items: number, bytes: number];
 
+interface Count {
+  /** The result of the last count that has finished, or 0. */
+  rows: number;
+  dueMs: number;
+  done: Promise<number>;
+}
+
 const sampleRows = 1_000;
 const sampleBytes = 1_024 * 1_024;
 /** DynamoDB refreshes its figures at the same interval. */
 const recountMs = 6 * 3_600_000;
-const rowCounts = new WeakMap<object, LRUCache<string, { rows: number; dueMs: number }>>();
+const rowCounts = new WeakMap<object, LRUCache<string, Count>>();
 
 /** Exact for a small table. For a larger one, the first rows are scaled to a count that runs in the background. */
 export async function measure({ db }: Context, definition: TableDefinition): Promise<Sizes | undefined> {
@@ -24,7 +32,7 @@ export async function measure({ db }: Context, definition: TableDefinition): Pro
   try {
     for await (const { key, value } of db.list(table.rows)) {
       if (sample.length === sampleRows || bytes > sampleBytes) {
-        scale = Math.max(1, lastCount(db, table) / sample.length);
+        scale = Math.max(1, recentCount(db, definition.id, table.rows, recountMs).rows / sample.length);
         break;
       }
       sample.push(table.itemOf(key, value));
@@ -42,19 +50,18 @@ export async function measure({ db }: Context, definition: TableDefinition): Pro
   };
 }
 
-function lastCount(db: Context['db'], { definition, rows }: Table): number {
-  const counts = rowCounts.get(db) ?? new LRUCache({ max: 1_000 });
-  const count = counts.get(definition.id) ?? { rows: 0, dueMs: -Infinity };
-  rowCounts.set(db, counts.set(definition.id, count));
-  const nowMs = routerOf(db).nowMs();
-  if (nowMs >= count.dueMs) {
-    count.dueMs = nowMs + recountMs;
-    db.count(rows).then(
-      (counted) => (count.rows = counted),
-      () => (count.dueMs = nowMs),
-    );
-  }
-  return count.rows;
+/** Counts a range at most once in each interval. */
+export function recentCount(db: Context['db'], id: string, selector: Selector, intervalMs: number): Count {
+  const counts = rowCounts.get(db) ?? new LRUCache<string, Count>({ max: 1_000 });
+  const [last, nowMs] = [counts.get(id), routerOf(db).nowMs()];
+  if (last !== undefined && nowMs < last.dueMs) return last;
+  const count = { rows: last?.rows ?? 0, dueMs: nowMs + intervalMs, done: db.count(selector) };
+  count.done.then(
+    (rows) => (count.rows = rows),
+    () => (count.dueMs = nowMs),
+  );
+  rowCounts.set(db, counts.set(id, count));
+  return count;
 }
 
 export function attributeTypesOf(table: TableDefinition): Map<string, string> {
@@ -76,6 +83,7 @@ export function describe(table: TableDefinition, sizes?: Sizes): object {
         IndexStatus: index.status,
         Backfilling: (index.status === 'CREATING' && table.status === 'ACTIVE') || undefined,
         ProvisionedThroughput: throughputOf(index.throughput),
+        OnDemandThroughput: index.onDemand,
       }),
     };
   };
@@ -97,6 +105,8 @@ export function describe(table: TableDefinition, sizes?: Sizes): object {
     })),
     BillingModeSummary: { BillingMode: table.throughput === undefined ? 'PAY_PER_REQUEST' : 'PROVISIONED' },
     ProvisionedThroughput: throughputOf(table.throughput),
+    OnDemandThroughput: table.onDemand,
+    TableClassSummary: table.tableClass && { TableClass: table.tableClass },
     DeletionProtectionEnabled: table.isProtected,
     GlobalSecondaryIndexes: indexes(false),
     LocalSecondaryIndexes: indexes(true),

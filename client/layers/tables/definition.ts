@@ -20,24 +20,30 @@ export interface KeySchema {
   readonly partitionLength: number;
 }
 
-/** It is reported, and never enforced. */
 export interface Throughput {
   readonly ReadCapacityUnits: number;
   readonly WriteCapacityUnits: number;
 }
 
+/** It is reported, and never enforced. */
+export interface Billing {
+  /** Undefined for billing per request. */
+  throughput?: Throughput | undefined;
+  onDemand?: object | undefined;
+  tableClass?: string | undefined;
+}
+
 type Status = 'CREATING' | 'ACTIVE' | 'DELETING';
 
-export interface IndexDefinition extends KeySchema {
+export interface IndexDefinition extends KeySchema, Billing {
   readonly name: string;
   readonly isLocal: boolean;
   readonly projection: 'ALL' | 'KEYS_ONLY' | 'INCLUDE';
   readonly included: readonly string[] | undefined;
   status: Status;
-  throughput: Throughput | undefined;
 }
 
-export interface TableDefinition extends KeySchema {
+export interface TableDefinition extends KeySchema, Billing {
   readonly name: string;
   readonly id: string;
   readonly createdMs: number;
@@ -46,8 +52,6 @@ export interface TableDefinition extends KeySchema {
   status: Status;
   indexes: IndexDefinition[];
   timeToLive: { readonly attribute: string; status: 'ENABLING' | 'ENABLED' | 'DISABLING' } | undefined;
-  /** Undefined for billing per request. */
-  throughput: Throughput | undefined;
   isProtected: boolean;
   tags: Map<string, string>;
 }

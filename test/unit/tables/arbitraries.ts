@@ -99,3 +99,6 @@ export function parametersOf(parameter: string, expression: string, all: object)
     ExpressionAttributeValues: used.length === 0 ? undefined : Object.fromEntries(used),
   };
 }
+
+export const withSortedSets = (value: unknown) =>
+  JSON.parse(JSON.stringify(value), (name, each) => (/^[SNB]S$/.test(name) ? each.sort() : each));

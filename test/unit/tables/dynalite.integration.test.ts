@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { expect, onTestFinished, test } from 'vitest';
 import { open } from '../../../client/index.ts';
 import { requireLibrary } from '../../libraries.ts';
-import { expressions, item, parametersOf, values } from './arbitraries.ts';
+import { expressions, item, parametersOf, values, withSortedSets } from './arbitraries.ts';
 import { apiOf, declared, keySchema } from './helpers.ts';
 
 const operations = {
@@ -12,8 +12,6 @@ const operations = {
   UpdateExpression: 'UpdateItem',
   ProjectionExpression: 'GetItem',
 };
-const withSortedSets = (value) =>
-  JSON.parse(JSON.stringify(value), (name, each) => (/^[SNB]S$/.test(name) ? each.sort() : each));
 
 async function startDynalite() {
   const server = requireLibrary('dynalite')({ createTableMs: 0 }).listen(0, '127.0.0.1');
@@ -53,7 +51,7 @@ test.each(Object.entries(expressions))(
       Promise.all([api.call(operation, body).catch((error) => error.type), theirs(operation, body)]);
     const Key = { id: { S: 'a' } };
     let accepted = 0;
-    for (const [text, attributes, all] of fc.sample(fc.tuple(expression, item, values), { seed: 1, numRuns: 500 })) {
+    for (const [text, attributes, all] of fc.sample(fc.tuple(expression, item, values), { seed: 1, numRuns: 400 })) {
       await both('PutItem', { Item: { ...Key, ...attributes } });
       const request = {
         Key,

@@ -124,6 +124,13 @@ test('what is not supported is refused by name, and null means absent', () =>
       Tags: [{ Key: 'a', Value: '' }],
     };
     const ResourceArn = (await api.create(undefined, undefined, settings)).TableDescription.TableArn;
+    await api.call('UpdateTable', { OnDemandThroughput: { MaxReadRequestUnits: 1 }, TableClass: 'STANDARD' });
+    expect(
+      (await api.call('UpdateTable', { OnDemandThroughput: { MaxWriteRequestUnits: 2 } })).TableDescription,
+    ).toMatchObject({
+      OnDemandThroughput: { MaxReadRequestUnits: 1, MaxWriteRequestUnits: 2 },
+      TableClassSummary: { TableClass: 'STANDARD' },
+    });
     await api.send('TagResource', { ResourceArn, Tags: [{ Key: 'b', Value: '2' }] });
     await api.send('UntagResource', { ResourceArn, TagKeys: ['a'] });
     expect(await api.send('ListTagsOfResource', { ResourceArn })).toEqual({ Tags: [{ Key: 'b', Value: '2' }] });

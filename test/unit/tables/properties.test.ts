@@ -11,7 +11,7 @@ import { toAttribute, toItem, toValue } from '../../../client/gateway/items/valu
 import { encodeKey } from '../../../client/keys/keys.ts';
 import { Big, decimalOfParts, numberParts } from '../../../client/layers/tables/numbers.ts';
 import { decodeValue, encodeValue } from '../../../client/wire/values/values.ts';
-import { attributeOf, expressions, item, parametersOf, values } from './arbitraries.ts';
+import { attributeOf, expressions, item, parametersOf, values, withSortedSets } from './arbitraries.ts';
 
 const runs = { seed: 1, numRuns: 1_500 };
 const digits = fc.oneof(
@@ -43,7 +43,9 @@ test('every attribute is read as it was written, whatever it replaces', () => {
   const property = fc.property(attribute, attribute, (given, old) => {
     const parser = new AttributeParser();
     const stored = encodeValue(toValue(parser.attribute(given), toValue(old)));
-    expect(JSON.stringify(toAttribute(decodeValue(stored)))).toBe(JSON.stringify(given));
+    expect(JSON.stringify(withSortedSets(toAttribute(decodeValue(stored))))).toBe(
+      JSON.stringify(withSortedSets(given)),
+    );
     expect(parser.size).toBe(sizeOf(given));
   });
   fc.assert(property, runs);
@@ -96,6 +98,12 @@ test('operands and list positions refer to the item before the update', () => {
   expect(run({ UpdateExpression }, toItem({ a: 'a', b: 'b', l: [0, 1, 2, 3] }))).toEqual(
     toItem({ a: 'b', b: 'a', l: [0, 3, 'b', 'a'] }),
   );
+});
+
+test('sets are written in ascending order', () => {
+  const before = parseItem({ s: { SS: ['b', ''] }, n: { NS: ['10', '-1'] } });
+  const request = parametersOf('UpdateExpression', 'ADD n :n', { ':n': { NS: ['9'] } });
+  expect(run(request, before)).toEqual({ s: { SS: ['', 'b'] }, n: { NS: ['-1', '9', '10'] } });
 });
 
 test('lists, maps and sets are compared by content', () => {
