@@ -8,15 +8,17 @@ const issuesMax = 10;
 /** An object whose names are data. It is not `z.record`, which drops `__proto__`. */
 export const anyObject = z.custom<Record<string, unknown>>(isPlainObject, 'be an object');
 
-const nameOf = (lengthMin: number): z.ZodString =>
-  z
-    .string()
-    .min(lengthMin)
-    .max(255)
-    .regex(/^[\w.-]*$/, 'satisfy regular expression pattern: [a-zA-Z0-9_.-]+');
+/** Checks the type first, because zod would compare the `length` of any object, which can throw. */
+export const textOf = (min: number, max: number): z.ZodType<string> => z.string().pipe(z.string().min(min).max(max));
+
+const nameOf = (lengthMin: number): z.ZodType<string> =>
+  textOf(lengthMin, 255).refine(
+    (name) => /^[\w.-]*$/.test(name),
+    'satisfy regular expression pattern: [a-zA-Z0-9_.-]+',
+  );
 
 export const newName = nameOf(3);
-export const attributeName = z.string().min(1).max(255);
+export const attributeName = textOf(1, 255);
 export const arnPrefix = /^arn:[\w-]+:dynamodb:[\w-]*:\d*:table\//;
 export const tableName = z.preprocess(
   (given) => (typeof given === 'string' ? given.replace(arnPrefix, '') : given),

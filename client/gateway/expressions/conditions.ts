@@ -1,5 +1,15 @@
 /** Evaluates conditions and filters. */
-import { bytesOf, compare, isEqual, membersOf, typeOf, type Attribute, type Item } from '../items/attributes.ts';
+import {
+  bytesOf,
+  canonicalText,
+  compare,
+  identityOf,
+  isEqual,
+  membersOf,
+  remembered,
+  typeOf,
+} from '../items/attributes.ts';
+import type { Attribute, Item } from '../items/attributes.ts';
 import { resolve, type Path } from './paths.ts';
 
 export type Operand =
@@ -50,10 +60,14 @@ function valueOf(operand: Operand, item: Item): Found {
   if (operand.kind === 'value') return operand.value;
   if (operand.kind === 'path') return resolve(item, operand.path);
   // `size` is the only function that the parser allows here.
-  const of = valueOf(operand.operands[0]!, item) ?? {};
+  return lengthOf(valueOf(operand.operands[0]!, item) ?? {});
+}
+
+const elementsOf = remembered(({ L }) => new Set(L?.map(canonicalText)));
+const lengthOf = remembered((of): Found => {
   const content = of.S ?? of.L ?? membersOf(of) ?? (of.M && Object.keys(of.M)) ?? (of.B && bytesOf(of.B));
   return content === undefined ? undefined : { N: String(content.length) };
-}
+});
 
 function beginsWith(whole: Found, start: Found): boolean {
   if (whole?.S !== undefined && start?.S !== undefined) return whole.S.startsWith(start.S);
@@ -63,7 +77,7 @@ function beginsWith(whole: Found, start: Found): boolean {
 }
 
 function contains(whole: Attribute, part: Attribute): boolean {
-  if (whole.L !== undefined) return whole.L.some((each) => isEqual(each, part));
+  if (whole.L !== undefined) return elementsOf(whole).has(identityOf(part));
   if (part.S !== undefined) return (whole.S ?? whole.SS)?.includes(part.S) ?? false;
   if (part.N !== undefined) return whole.NS?.includes(part.N) ?? false;
   if (part.B === undefined) return false;

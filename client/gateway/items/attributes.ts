@@ -1,6 +1,5 @@
 /** Attribute values in the JSON form of the API. Numbers and base64 are in canonical form, so equal values have equal text. */
 import { Big } from '../../layers/tables/numbers.ts';
-import { own } from '../../layers/tables/rows.ts';
 
 /** Has exactly one member. */
 export interface Attribute {
@@ -69,26 +68,31 @@ export function depthOf({ L, M }: Attribute): number {
   return 1 + (L ?? Object.values(M ?? {})).reduce((depth, each) => Math.max(depth, depthOf(each)), 0);
 }
 
+/** One expression can refer to a large attribute two thousand times, so what takes a pass over its content is computed once. */
+export function remembered<T>(compute: (attribute: Attribute) => T): (attribute: Attribute) => T {
+  const results = new WeakMap<Attribute, T>();
+  return (attribute) => {
+    if (!results.has(attribute)) results.set(attribute, compute(attribute));
+    return results.get(attribute) as T;
+  };
+}
+
+/** The same text exactly for equal values. */
+export function canonicalText(attribute: Attribute): string {
+  const { L, M } = attribute;
+  if (L !== undefined) return `[${L.map(canonicalText).join()}]`;
+  if (M === undefined)
+    return typeOf(attribute) + JSON.stringify(membersOf(attribute)?.toSorted() ?? Object.values(attribute));
+  const members = Object.keys(M).map((name) => JSON.stringify(name) + canonicalText(M[name]!));
+  return `{${members.sort().join()}}`;
+}
+
+export const identityOf = remembered(canonicalText);
+
 export function isEqual(a: Attribute | undefined, b: Attribute | undefined): boolean {
   if (a === undefined || b === undefined) return false;
   const type = typeOf(a);
-  if (b[type] === undefined) return false;
-  if (a.L !== undefined) return a.L.length === b.L!.length && a.L.every((each, i) => isEqual(each, b.L![i]));
-  if (a.M !== undefined) {
-    const names = Object.keys(a.M);
-    return names.every((name) => isEqual(a.M![name], own(b.M, name))) && names.length === countOf(b.M!);
-  }
-  const [ours, theirs] = [membersOf(a), membersOf(b)!];
-  if (ours === undefined) return a[type] === b[type];
-  return ours.length === theirs.length && new Set([...ours, ...theirs]).size === ours.length;
-}
-
-const counts = new WeakMap<Item, number>();
-
-/** Cached, because `contains` compares one map with every element of a list. */
-function countOf(map: Item): number {
-  if (!counts.has(map)) counts.set(map, Object.keys(map).length);
-  return counts.get(map) as number;
+  return typeof b[type] === 'object' ? identityOf(a) === identityOf(b) : a[type] === b[type];
 }
 
 /** NaN unless both are strings, numbers or bytes. Strings are ordered by their UTF-8 bytes. */

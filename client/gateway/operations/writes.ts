@@ -7,7 +7,7 @@ import type { Context, Operation } from '../context.ts';
 import { legacy } from '../expressions/legacy.ts';
 import { project } from '../expressions/paths.ts';
 import { itemBytesMax, pick, type Item } from '../items/attributes.ts';
-import { anyObject, entriesOf, listOf, parseRequest, tableName } from '../shapes.ts';
+import { anyObject, entriesOf, listOf, parseRequest, tableName, textOf } from '../shapes.ts';
 import { isReserved, tableIn } from '../tables/catalog.ts';
 import { recentCount } from '../tables/description.ts';
 import { consumed, ReturnConsumedCapacity, wantsCapacity, writeCharges, type Charge } from './capacity.ts';
@@ -54,7 +54,7 @@ const transactMember = z.strictObject({
   ConditionCheck: withKey.extend({ ConditionExpression: z.string() }),
 });
 const transactRequest = z.strictObject({
-  ClientRequestToken: z.string().min(1).max(36).optional(),
+  ClientRequestToken: textOf(1, 36).optional(),
   TransactItems: listOf(transactMember.partial(), 1, 100),
   ...reporting.shape,
 });

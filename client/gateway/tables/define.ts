@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { z } from 'zod';
 import type { Billing, IndexDefinition, KeySchema, TableDefinition } from '../../layers/tables/definition.ts';
 import { ApiError, invalidParameter, validationError } from '../api-error.ts';
-import { attributeName, listOf, newName, tableName } from '../shapes.ts';
+import { attributeName, listOf, newName, tableName, textOf } from '../shapes.ts';
 import { attributeTypesOf } from './description.ts';
 
 const globalIndexesMax = 20;
@@ -44,8 +44,8 @@ const settings = {
   SSESpecification: z.strictObject({ Enabled: off.optional() }).optional(),
 };
 
-export const tagKey = z.string().min(1).max(128);
-export const tags = listOf(z.strictObject({ Key: tagKey, Value: z.string().max(256) }), 0, tagsMax);
+export const tagKey = textOf(1, 128);
+export const tags = listOf(z.strictObject({ Key: tagKey, Value: textOf(0, 256) }), 0, tagsMax);
 export const createRequest = z.strictObject({
   TableName: newName,
   AttributeDefinitions: attributes,

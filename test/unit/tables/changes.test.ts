@@ -187,3 +187,44 @@ test.each(Object.entries(ascending))('queries on %s keys give exactly the matchi
     }
   }),
 );
+
+test('a request with a wrong value in any place is answered or refused, and never causes an internal error', () =>
+  scenario(async ({ db }) => {
+    const api = apiOf(db);
+    await api.create();
+    const [TableName, Key] = ['things', item({ id: 'a' })];
+    const Update = {
+      TableName,
+      Key,
+      UpdateExpression: 'ADD #a :v',
+      ExpressionAttributeNames: { '#a': 'a' },
+      ExpressionAttributeValues: item({ ':v': new Set([1]) }),
+    };
+    const KeyConditions = { id: { ComparisonOperator: 'EQ', AttributeValueList: [Key.id] } };
+    const requests = {
+      UpdateTable: { TableName, ...addIndex },
+      UpdateItem: {
+        TableName,
+        Key,
+        AttributeUpdates: { b: { Action: 'PUT', Value: { B: 'AA==' } } },
+        Expected: KeyConditions,
+      },
+      Query: { TableName, KeyConditions, ExclusiveStartKey: Key, Limit: 1, AttributesToGet: ['a'] },
+      Scan: { TableName, Segment: 0, TotalSegments: 2 },
+      BatchGetItem: { RequestItems: { things: { Keys: [Key] } } },
+      BatchWriteItem: { RequestItems: { things: [{ PutRequest: { Item: item({ id: 'b', l: [{ m: true }] }) } }] } },
+      TransactWriteItems: { TransactItems: [{ Update }] },
+    };
+    function* damaged(value: unknown) {
+      yield* [null, [], [null], {}, { toString: 1, length: { toString: 1 } }, '', -1, 1e300, true];
+      for (const [name, member] of typeof value === 'object' ? Object.entries(value) : [])
+        for (const each of damaged(member)) yield Object.assign(structuredClone(value), { [name]: each });
+    }
+    const failures = [];
+    for (const [name, request] of Object.entries(requests))
+      for (const body of damaged(request))
+        await api
+          .send(name, body)
+          .catch((error) => error.status === 400 || failures.push(`${JSON.stringify(body)}: ${error}`));
+    expect(failures).toEqual([]);
+  }));

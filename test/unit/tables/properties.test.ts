@@ -118,6 +118,17 @@ test('lists, maps and sets are compared by content', () => {
     expect([isEqual(a, b), isEqual(b, a)]).toEqual([false, false]);
 });
 
+test('a condition goes through an attribute once, however often it names it', () => {
+  const passes = (times: number) => {
+    let count = 0;
+    const M = new Proxy({}, { ownKeys: () => (count++, []) });
+    const ConditionExpression = Array(times).fill('a = b OR size(a) = b OR contains(l, b)').join(' OR ');
+    run({ ConditionExpression }, { a: { M }, l: { L: [{ M }] }, ...toItem({ b: { x: 1 } }) });
+    return count;
+  };
+  expect([passes(1), passes(50)]).toEqual([3, 3]);
+});
+
 test('input beyond a limit is refused', () => {
   const nested = (depth: number) => JSON.parse(`${'{"L":['.repeat(depth)}{"S":""}${']}'.repeat(depth)}`);
   const before = parseItem({
