@@ -79,7 +79,7 @@ export class CommitCore {
       recovery: this.recovery,
       identities: options.ledger.histories.identities,
     });
-    this.participant = new Participant(options);
+    this.participant = new Participant({ ...options, coordinator: this.coordinator });
     this.orphans = new Orphans({ ...options, recovery: this.recovery, coordinator: this.coordinator });
     this.operatorDecision = new OperatorDecision({ ...options, recovery: this.recovery });
   }

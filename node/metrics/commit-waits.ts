@@ -86,6 +86,8 @@ class Timeline {
     if (kind === EventKind.queued) return this.#enter(text === null ? 'queue' : 'lock', atMs, self, text);
     if (kind === EventKind.confirming) return this.#enter('validate', atMs, self);
     if (kind === EventKind.decided) return this.#enter('finish', atMs, self);
+    // A sole replica sends no vote.
+    if (kind === EventKind.forced && about === Tag.vote && this.#phase === 'vote') return this.#close(atMs, self, 'ok');
     if (peer === null) return;
     if (kind === EventKind.lost) return this.#close(atMs, peer, 'lost');
     const round = kind === EventKind.sent ? rounds.get(about) : undefined;

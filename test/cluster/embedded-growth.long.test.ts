@@ -45,3 +45,28 @@ it('grows into a cluster under load, and outlives its first machine', async () =
   }
   expect([await total(db), existsSync(directory)]).toEqual([0, false]);
 });
+
+it('shrinks back to a sole replica under load, which is then killed', async () => {
+  const directory = newPath();
+  const cwd = path.dirname(directory);
+  const urls = (await freePorts(3)).map((port) => `ws://127.0.0.1:${port}`);
+  const program = start(directory, transfers('a', 50));
+  await program.prints(40);
+  const first = await serve(cwd, `--data data --url ${urls[0]}`);
+  for (const n of [2, 3])
+    await serve(cwd, `--join ${urls[0]} --id n${n} --url ${urls[n - 1]} --data-directory machine${n}`);
+  const db = await opened(urls.join());
+  await db.waitForChange();
+  for (const change of [{ replicas: 3 }, { replicas: 1, drain: ['n2', 'n3'] }]) {
+    await db.changeMembers(change);
+    await db.waitForChange();
+    await program.prints(40);
+  }
+  const { events } = await db.explain((await db.set('key', 1)).transaction);
+  expect(events.filter(({ what }) => what === 'sent')).toHaveLength(1);
+
+  // Its supervisor starts it again.
+  process.kill(JSON.parse(first.stdout.split('\n')[0]).pid, 'SIGKILL');
+  await program.prints(40);
+  expect([await program.finish(), await surplus(db, program), await total(db)]).toEqual(['0', [0, 0, 0, 0], 0]);
+});

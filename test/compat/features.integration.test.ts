@@ -9,6 +9,7 @@ import path from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import * as present from '../../client/index.ts';
 import { clusterStore, http, tccService } from '../../client/participants/http.ts';
+import { start, surplus, total, transfers } from '../cluster/embedded-programs.ts';
 import { eventually, runDtp } from '../cluster/harness.ts';
 import { shopOf } from './cc3bc00c/programs/shop.mjs';
 import { commandOf, load, released, thirdRelease } from './released.ts';
@@ -113,4 +114,18 @@ it('and 0.3.0 opens the directory again until the upgrade is finished', async ()
     await using db = await open(folder);
     expect((await db.add('opened', 1)).value).toBe(i + 1);
   }
+});
+
+it('and 0.3.0 finds every acknowledged commit of a killed program', async () => {
+  const folder = mkdtempSync(path.join(os.tmpdir(), 'dtp-features-'));
+  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+  const directory = path.join(folder, 'data');
+  const old = await load(release, 'client/index.js');
+  await (await old.open(directory)).close();
+  const program = start(directory, transfers('a', 0));
+  await program.prints(200);
+  await program.kill();
+  await using db = await old.open(directory);
+  expect(await total(db)).toBe(0);
+  expect(await surplus(db, program)).toEqual(Array(4).fill(expect.toBeOneOf([0, 1])));
 });

@@ -101,6 +101,8 @@ function changeRequestFor(
     case 'replace-empty':
       return { replace: node, url: member.url.replace(/\d+$/, (port) => String(Number(port) + 1)) };
     case 'replicas': {
+      // A scripted plan names the count.
+      if (amount >= 1) return { replicas: amount, join: joining(amount - ids.length) };
       const possible = Array.from({ length: Math.min(replicasMax, ids.length + spares.length) }, (_, i) => i + 1);
       const [replicas] = random.shuffled(
         possible.filter((count) => count >= replicasMin && count !== view.replicationFactor),

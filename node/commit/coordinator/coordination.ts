@@ -62,6 +62,8 @@ export interface Coordination {
   readonly acceptors: readonly Group[];
   readonly tallies: { size: number; majority: number; ok: number; no: number; absent: number }[];
   readonly members: readonly string[];
+  /** The coordinator is the only replica in that view, and the protocol commits on unanimous votes. */
+  readonly isSole: boolean;
   readonly votes: MemberVote[];
   readonly startedAtMs: number;
   /** When a majority of each group had voted OK; null before. */
@@ -124,6 +126,7 @@ export function newCoordination(
     acceptors: request.protocol.acceptors(topology.self, groups),
     tallies: groups.map(({ members: { length }, majority }) => ({ size: length, majority, ok: 0, no: 0, absent: 0 })),
     members,
+    isSole: members.length === 1 && members[0] === topology.self && request.protocol.hasFastPath === true,
     votes: members.map(() => Vote.none),
     startedAtMs, majorityAtMs: null, dataLosses,
     unacknowledged: new Set(), acknowledged: [],

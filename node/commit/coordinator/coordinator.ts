@@ -134,6 +134,10 @@ export class Coordinator {
     this.#coordinations.set(request.number, coordination);
     this.#undecided++;
     this.#options.piggyback?.preparing();
+    if (coordination.isSole) {
+      coordination.askedAtMs = coordination.startedAtMs;
+      return this.#ask(coordination, topology.self, request.timestamp);
+    }
     if (paths !== undefined && request.protocol.hasFastPath === true) coordination.path = paths.choose(coordination);
     if (coordination.path.partner === null) {
       coordination.askedAtMs = coordination.startedAtMs;
@@ -151,7 +155,7 @@ export class Coordinator {
     const sent = this.#options.outbox.send(member, member === path.partner ? addNames(prepare, { endorsed: true }) : prepare);
     if (!sent) return countVote(coordination, coordination.members.indexOf(member), absent, 0);
     coordination.unacknowledged.add(member);
-    this.#options.paths?.asked(member, coordination.askedAtMs ?? coordination.startedAtMs);
+    if (!coordination.isSole) this.#options.paths?.asked(member, coordination.askedAtMs ?? coordination.startedAtMs);
   }
 
   /**
@@ -202,6 +206,23 @@ export class Coordinator {
       coordination.refusal = { reason, key, holder };
     }
     this.#advance(coordination);
+  }
+
+  /**
+   * The short path: the durable OK vote of a sole replica is the decision, because every recovery asks that replica. If this returns true,
+   * the client is answered, and the caller must apply the commit. After a timeout, the proposed abort stands.
+   */
+  decideAlone({ node, incarnation, number }: TxnId, timestamp: number): boolean {
+    const coordination = this.#find(node, incarnation, number);
+    if (coordination?.isSole !== true || coordination.phase !== 'voting') return false;
+    this.#setOutcome(coordination, timestamp);
+    coordination.request.onOutcome(timestamp, coordination.refusal);
+    return true;
+  }
+
+  /** The outcome of such a commit is durable. Until then a restart would recover it, so its view and number must not be given up. */
+  finishAlone(number: number): void {
+    this.#coordinations.delete(number);
   }
 
   #votedOk(coordination: Coordination, from: string, message: VoteMessage, nowMs: number): void {
@@ -390,7 +411,7 @@ export class Coordinator {
     if (coordination.phase !== 'decided' && decision !== UNDECIDED) this.#decide(coordination, decision);
   }
 
-  #decide(coordination: Coordination, decision: Decision): void {
+  #setOutcome(coordination: Coordination, decision: Decision): void {
     invariant(
       coordination.phase !== 'decided' && decision !== UNDECIDED, 'a decision that is changed', coordination.id, coordination.outcome,
       decision,
@@ -399,6 +420,10 @@ export class Coordinator {
     coordination.phase = 'decided';
     coordination.outcome = decision;
     this.#undecided--;
+  }
+
+  #decide(coordination: Coordination, decision: Decision): void {
+    this.#setOutcome(coordination, decision);
     this.#options.piggyback?.deciding(decision === ABORT || coordination.request.protocol.answers !== 'when decided');
     for (let i = 0; i < coordination.members.length; i++) {
       const member = coordination.members[i] as string;

@@ -45,6 +45,8 @@ export interface ParticipantOptions {
   /** Which coordinators may have a vote; all, unless told. */
   readonly gate?: Pick<VoteGate, 'toldBy' | 'isOpenTo'>;
   readonly recorder?: Pick<ChangeRecorder, 'allows'>;
+  /** This node's coordinator, for transactions that have no other replica. */
+  readonly coordinator?: { decideAlone(id: TxnId, timestamp: number): boolean; finishAlone(number: number): void };
   /** Where what happens is noted for whoever asks how a transaction went; nothing depends on it. */
   readonly trace?: TraceRecorder;
 }
@@ -59,6 +61,7 @@ export class Participant {
   readonly #defer: (action: () => void) => void;
   readonly #gate: ParticipantOptions['gate'];
   readonly #recorder: ParticipantOptions['recorder'];
+  readonly #coordinator: ParticipantOptions['coordinator'];
   readonly #trace: TraceRecorder | undefined;
   readonly #pacer: ParticipantOptions['pacer'];
   /** Acknowledgements of outcomes that wait for the journal, by the coordinator's incarnation. */
@@ -85,6 +88,7 @@ export class Participant {
     this.#defer = defer;
     this.#gate = gate;
     this.#recorder = options.recorder;
+    this.#coordinator = options.coordinator;
     this.#trace = trace;
     this.#pacer = pacer;
   }
@@ -285,8 +289,18 @@ export class Participant {
     this.#store.whenDurable(() => this.#during(() => {
       if (isForeground) this.#pacer?.felt();
       this.#trace?.noteMessage(EventKind.forced, null, message);
-      this.#outbox.send(to, message);
+      if (message[0] !== Tag.vote || !this.#commitAlone(message)) this.#outbox.send(to, message);
     }));
+  }
+
+  /** Takes the place of the messages `vote`, `decide` and `decided`, and journals the same outcome. Returns false if they are needed. */
+  #commitAlone([, node, incarnation, number, , timestamp]: VoteMessage): boolean {
+    const coordinator = this.#coordinator;
+    if (coordinator?.decideAlone({ node, incarnation, number }, timestamp) !== true) return false;
+    this.#ledger.enter([Kind.outcome, node, incarnation, number, timestamp, null]);
+    this.#trace?.note(EventKind.applied, node, incarnation, number, 0, null, 0, timestamp);
+    this.#store.alongWithNext(() => coordinator.finishAlone(number));
+    return true;
   }
 
   /**

@@ -33,7 +33,7 @@ export interface Transition {
   /** Flat: to whom, which message. */
   readonly sends: readonly number[];
   readonly facts: readonly Fact[];
-  /** Is anything heard by the node itself but acknowledgements? */
+  /** Does the node learn an outcome, or send itself anything but acknowledgements? */
   readonly inward: boolean;
   readonly fault: string | null;
 }
@@ -205,7 +205,7 @@ export class Machine {
     const numberOf = (message: Letter['message']): number => (
       messages.numberOf({ message, incarnation: life.incarnation, enclosure: life.mover?.enclosureOf(message) ?? null }));
     const sends = life.said.flatMap(([to, message]) => (to === life.topology.self ? [] : [scope.nodes.indexOf(to), numberOf(message)]));
-    const inward = life.said.some(([to, [tag]]) => to === life.topology.self && tag !== Tag.decided);
+    const inward = life.facts.length > 0 || life.said.some(([to, [tag]]) => to === life.topology.self && tag !== Tag.decided);
     const { facts, hollow } = life;
     const next = this.#enter(life, { state, event: code });
     const fault = this.#states[next]!.fault ?? (this.#options.strict ? (hollow[0] ?? null) : null);

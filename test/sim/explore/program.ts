@@ -86,6 +86,9 @@ const ofMoves: readonly Run[] = [
   run('double/late', { crashes: 1 }),
   run('double/early', { breaks: 1, marks: 1 }),
   run('halve/early', { crashes: 1 }),
+  run('double/early', { crashes: 1, asks: 1, marks: 1 }),
+  run('double/race', { crashes: 1 }),
+  run('shrink/late', { crashes: 1, asks: 1 }),
   run('add/alone'),
   run('leave/early', { asks: 1, delays: 0, promptDisk: true }),
   ...(['2pc', 'o2pc', '3pc'] as const).flatMap((sibling) => [

@@ -104,6 +104,7 @@ export const layouts: Readonly<Record<string, Layout>> = {
   pass: moving('the only replica of x is replaced', [1], [2]),
   double: moving('x gets a second replica', [1], [1, 2]),
   halve: moving('x has two replicas, and the coordinator is removed', [1, 2], [2]),
+  shrink: moving('x has two replicas, and only the coordinator remains', [1, 2], [1]),
   add: moving('x gets a third replica', [1, 2], [1, 2, 3]),
   remove: moving('x has three replicas, and one is removed', [1, 2, 3], [1, 2]),
   replace: moving('x has three replicas, and one is replaced', [1, 2, 3], [1, 2, 4]),

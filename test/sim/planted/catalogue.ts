@@ -28,6 +28,7 @@ import { refillingBugs } from './bugs/refilling.ts';
 import { rememberingBugs } from './bugs/remembering.ts';
 import { replacingBugs } from './bugs/replacing.ts';
 import { roundBugs } from './bugs/rounds.ts';
+import { soleReplicaBugs } from './bugs/sole-replica.ts';
 import { steeringBugs } from './bugs/steering.ts';
 import { stoppingBugs } from './bugs/stopping.ts';
 import { storingBugs } from './bugs/storing.ts';
@@ -41,7 +42,7 @@ export const catalogue: readonly PlantedBug[] = [
   ...roundBugs, ...cachingBugs, ...stoppingBugs, ...tellingBugs, ...upgradingBugs,
   ...placingBugs, ...movingBugs, ...steeringBugs, ...listingBugs, ...localReadBugs, ...keepingBugs, ...joiningBugs, ...holdingBugs,
   ...copyingBugs, ...compactingBugs,
-  ...refillingBugs,
+  ...refillingBugs, ...soleReplicaBugs,
   ...auditBugs, ...encryptingBugs,
   ...queueBugs, ...workflowBugs, ...gatewayBugs, ...ledgerBugs, ...backupBugs, ...loadingBugs,
 ];
