@@ -4,7 +4,7 @@
  * The system goes on accepting writes to a file that has no name any more, and discards them when the file is closed.
  */
 import * as fs from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { TableDamaged } from './runtime.ts';
 import { syncDirectory } from './sync-directory.ts';
 
@@ -29,6 +29,24 @@ export function watchPlace(path: string): () => boolean {
       return !showsAbsence(error);
     }
   };
+}
+
+/**
+ * The same for a file that is flushed between any two checks. After a `stat`, Linux 6.13 and later give the next write a new timestamp,
+ * which its flush may have to store too. The link in /proc changes when the file is deleted, moved or replaced, and has no such cost.
+ */
+export function watchOpenFile(path: string, descriptor: number): () => boolean {
+  const isInPlace = watchPlace(path);
+  const [link, target] = [`/proc/self/fd/${descriptor}`, resolve(path)];
+  const isLinked = (): boolean => {
+    try {
+      return fs.readlinkSync(link) === target;
+    } catch {
+      return false;
+    }
+  };
+  // False without /proc, and for a path through a symbolic link, which may be redirected.
+  return isLinked() ? () => isLinked() || isInPlace() : isInPlace;
 }
 
 export function isGone(path: string): boolean {

@@ -71,6 +71,11 @@ export class RealLogFile implements LogFile {
     }
   }
 
+  /** -1 if the file could not be opened. */
+  get descriptor(): number {
+    return this.#descriptor;
+  }
+
   write(position: number, chunks: readonly Uint8Array[], done: Done): void {
     if (this.#closedIncarnations) throw new Error(`${this.#path} is closed`);
     if (this.#state === 'writing' || this.#waiting !== null) throw new Error(`${this.#path}: a write is under way already`);
@@ -103,6 +108,7 @@ export class RealLogFile implements LogFile {
     }
     this.#inline?.blocked(clock.monotonicMs() - beganAtMs);
     if (written < block.length) this.#step(write, write.position + written, [block.subarray(written)]);
+    // Not sooner, so that the other requests of this event-loop iteration share the next flush.
     else runLater(() => this.#end(write, null));
   }
 

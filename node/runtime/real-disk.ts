@@ -10,7 +10,7 @@ import { AuditFiles } from './audit-files.ts';
 import type { Cipher } from '../../client/formats/encryption/cipher.ts';
 import { keyringName } from '../../client/formats/encryption/keyring.ts';
 import { CompactableFile, removeUnfinishedCompaction } from './compactable-file.ts';
-import { checkTableNotLost, isGone, noteTableCreated, watchPlace } from './in-place.ts';
+import { checkTableNotLost, isGone, noteTableCreated, watchOpenFile } from './in-place.ts';
 import { RealLogFile, type InlinePolicy } from './log-file.ts';
 import { keptInside } from './refill-disk.ts';
 import { ReplaceableTable } from './replaceable-table.ts';
@@ -77,7 +77,7 @@ export class RealDisk implements Disk {
     const path = this.#path(name);
     this.#open.add(name);
     const file = new RealLogFile(path, sizeBytes, () => this.#open.delete(name), this.#inline);
-    const isInPlace = fs.existsSync(path) ? watchPlace(path) : () => false;
+    const isInPlace = fs.existsSync(path) ? watchOpenFile(path, file.descriptor) : () => false;
     const loss = (): Error | undefined => {
       const why = this.displacement() ?? (isInPlace() ? null : `${path} was deleted or replaced while it was open`);
       return why === null ? undefined : new Error(why);

@@ -56,6 +56,20 @@ describe('while the database is open', () => {
     expect(await reasonOf(db.get('key'))).toBe('replaced');
   });
 
+  it.each([
+    ['replaced', (file: string) => replace(file)],
+    ['in a replaced folder', (file: string) => replace(path.dirname(file))],
+    ['deleted', remove],
+  ])('a write to a journal file that is %s fails', async (_what, change) => {
+    const directory = newPath();
+    const log = new RealDisk(directory).openLog('log', 512);
+    const write = (): Promise<unknown> => new Promise((done) => log.write(0, [Buffer.of(1)], done));
+    expect(await write()).toBeUndefined();
+    change(path.join(directory, 'journal', 'log'));
+    expect(String(await write())).toContain('deleted or replaced');
+    log.close();
+  });
+
   it('the journal is deleted: it goes on in a new file, and nothing is lost', async () => {
     const directory = newPath();
     const db = await opened(directory);
