@@ -17,7 +17,7 @@ import type { Answer, Exchange, Peer, Request } from '../connection/peer.ts';
 import { Reservation } from './reservation.ts';
 import { backoffMs, errorOf, remedyFor } from '../connection/retry.ts';
 import type { Router } from '../connection/routing.ts';
-import { encodeBody, estimatedBytes } from '../wire/messages/codec.ts';
+import { encodeSharedBody, estimatedBytes } from '../wire/messages/codec.ts';
 import type { Timer } from '../wire/environment.ts';
 import { DtpError } from '../wire/errors.ts';
 import { addNames, fieldsOf, namesOf } from '../wire/messages/fields.ts';
@@ -84,7 +84,7 @@ export class Commit implements Exchange {
     this.#router = router;
     this.#committer = committer;
     this.#order = order;
-    this.#body = encodeBody(bodyOf(order));
+    this.#body = encodeSharedBody(bodyOf(order));
     this.#protocol = protocol;
     this.#wantsReservation = wantsReservation;
     this.#reservation = reservation;

@@ -106,9 +106,23 @@ export function encodeBody(body: Body): Uint8Array {
   return packr.pack(body);
 }
 
+/** Registered, because the embedded node has its own copy of this module. */
+const source = Symbol.for('dtp-cluster.body');
+type BodyBytes = Uint8Array & { [source]?: Body | undefined };
+
+/** A node in this thread takes the body along with the bytes, and need not decode them. The body must never change afterwards. */
+export function encodeSharedBody(body: Body): Uint8Array {
+  const bytes: BodyBytes = encodeBody(body);
+  bytes[source] = body;
+  return bytes;
+}
+
 /** @throws BadFrame, and nothing else, whatever the bytes. */
-export function decodeBody(bytes: Uint8Array): Body {
-  const body = decodePlain(bytes, 'a transaction body');
+export function decodeBody(bytes: BodyBytes): Body {
+  const shared = bytes[source];
+  // A node keeps the bytes for much longer than it needs the body.
+  if (shared !== undefined) bytes[source] = undefined;
+  const body = shared ?? decodePlain(bytes, 'a transaction body');
   const fault = bodyFaultOf(body);
   if (fault !== null) throw new BadFrame(fault);
   return body as Body;

@@ -1,5 +1,5 @@
 /** Access to the fields of a message by name: `fieldsOf(message).view` instead of `message[9]`. */
-import { declarations, type Message, type Tag } from './messages.ts';
+import { declarations, Tag, type Commit, type Message } from './messages.ts';
 
 type Declarations = typeof declarations;
 type FieldsByTag = { [N in keyof Declarations as Declarations[N]['tag']]: Declarations[N]['fields'] };
@@ -46,8 +46,15 @@ const readers = new Map(Object.entries(fieldNames).map(([tag, fields]) => [Numbe
 
 /** The fields are getters on the message, so the result can't be spread into another object. */
 export function fieldsOf<M extends Message>(message: M): Fields<M> {
+  if (message[0] === Tag.commit) return fieldsOfCommit(message) as Fields<M>;
   const Reader = readers.get(message[0]) as new (message: Message) => object;
   return new Reader(message) as Fields<M>;
+}
+
+/** A node reads each commit about ten times. V8 inlines this literal, but not the getters, whose code all messages share. */
+function fieldsOfCommit(commit: Commit): Fields<Commit> {
+  const { 1: request, 2: deadlineMs, 3: number, 4: epoch, 5: protocol, 6: lease, 7: wantTurn } = commit;
+  return { request, deadlineMs, number, epoch, protocol, lease, wantTurn, body: commit[8], operations: commit[9] };
 }
 
 const noNames = Object.freeze({});

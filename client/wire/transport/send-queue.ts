@@ -7,7 +7,15 @@ import { limits } from '../limits.ts';
 import { Tag, type Message } from '../messages/messages.ts';
 
 /** The frequent messages, which are not encoded within a thread. Others may hold objects that the receiver keeps or changes. */
-const shared: ReadonlySet<Tag> = new Set([Tag.get, Tag.read, Tag.values, Tag.commit, Tag.committed, Tag.grant]);
+const shared: ReadonlySet<Tag> = new Set([
+  Tag.get,
+  Tag.read,
+  Tag.values,
+  Tag.commit,
+  Tag.committed,
+  Tag.aborted,
+  Tag.grant,
+]);
 const mayBeShared = ([tag]: Message): boolean => shared.has(tag);
 
 export interface SendQueueOptions {

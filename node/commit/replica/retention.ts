@@ -30,18 +30,19 @@ export class RetainedOutcomes {
   readonly #histories = new Map<string, RetainedHistory>();
   readonly #retentionMs: number;
   readonly #removed: string[] = [];
+  #latest: { readonly id: TxnId; readonly history: RetainedHistory } | null = null;
 
   constructor(retentionMs: number) {
     this.#retentionMs = retentionMs;
   }
 
   add(id: TxnId, timestamp: number, nowMs: number): void {
-    this.#addTo(this.#historyOf(`${id.node}:${id.incarnation}`), id, id.number, timestamp, nowMs);
+    this.#addTo(this.#historyFor(id), id, id.number, timestamp, nowMs);
   }
 
   /** Adds the other members of a batch. Each commits `step` after the one before it. */
   addMembers(batch: TxnId, numbers: readonly number[], timestamp: number, step: number, nowMs: number): void {
-    const history = this.#historyOf(`${batch.node}:${batch.incarnation}`);
+    const history = this.#historyFor(batch);
     numbers.forEach((number, i) => this.#addTo(history, batch, number, timestamp + i * step, nowMs));
   }
 
@@ -118,6 +119,14 @@ export class RetainedOutcomes {
       return true;
     }
     return false;
+  }
+
+  /** Consecutive commits mostly have one coordinator, whose name then need not be built and hashed again. */
+  #historyFor(id: TxnId): RetainedHistory {
+    if (this.#latest?.id.node !== id.node || this.#latest.id.incarnation !== id.incarnation) {
+      this.#latest = { id, history: this.#historyOf(`${id.node}:${id.incarnation}`) };
+    }
+    return this.#latest.history;
   }
 
   #historyOf(name: string): RetainedHistory {
