@@ -1,5 +1,5 @@
 /** `npm run bench -- embedded`: `open(directory)` beside SQLite and plain LMDB. */
-import type { Command } from 'commander';
+import { Option, type Command } from 'commander';
 import { whole, wholes } from '../options.ts';
 import { milliseconds, number, say, table } from '../report/table.ts';
 import { benchmark, type BenchmarkRun } from '../runner/command.ts';
@@ -10,6 +10,7 @@ import {
   measureTakeovers,
   openContender,
   settleMs,
+  workloads,
   type Contender,
   type Rate,
   type Settings,
@@ -22,7 +23,8 @@ export function registerEmbedded(program: Command): void {
     .description('open(directory) beside better-sqlite3 and lmdb: rates, time to open, memory, idle load, takeover')
     .option('--seconds <n>', 'length of each run', whole(1, 600), 1)
     .option('--rounds <n>', 'runs of each store; also the number of takeovers', whole(1, 100), 3)
-    .option('--warm-up-seconds <n>', 'unmeasured load on each store before each row', whole(1, 600), 3)
+    .option('--warm-up-seconds <n>', 'unmeasured load on each store before each row', whole(1, 600), 5)
+    .addOption(new Option('--only <workload>', 'measure only the rates of this workload').choices(workloads))
     .option('--callers <n,n>', 'concurrent callers', wholes(1, 10_000), [1, 64])
     .option('--keys <n>', 'keys of 100-byte values', whole(2, 10_000_000), 10_000)
     .option('--idle-seconds <n>', 'over which the idle load is measured', whole(1, 600), 20);
@@ -33,12 +35,13 @@ async function measure(settings: Settings, run: BenchmarkRun): Promise<void> {
   if (sqlite === null) say('SQLite is left out. To include it: npm install --no-save better-sqlite3@12');
   await using workers = new Workers();
   const contenders = await openContenders(workers, sqlite);
-  const unused = await openContenders(workers, sqlite);
+  const unused = settings.only === undefined ? await openContenders(workers, sqlite) : [];
   const [rates, idle] = await Promise.all([
     measureRates(contenders, settings),
     Promise.all(unused.map((contender) => measureIdle(contender, settings))),
   ]);
   say(`\n${rateTable(contenders, rates)}\n`);
+  if (settings.only !== undefined) return void run.write({ results: { rates } });
   const processes = await Promise.all(
     contenders.map(async ({ worker, ...figures }, i) => ({
       ...figures,

@@ -13,6 +13,7 @@ export interface Settings {
   readonly callers: readonly number[];
   readonly warmUpSeconds: number;
   readonly idleSeconds: number;
+  readonly only?: WorkloadName;
 }
 
 export interface Contender {
@@ -34,7 +35,7 @@ export interface Rate {
 }
 
 const valueBytes = 100;
-const workloads: readonly WorkloadName[] = ['get', 'put', 'transfer'];
+export const workloads: readonly WorkloadName[] = ['get', 'put', 'transfer'];
 const takeoverRunMs = 1_000;
 /** By then the first checkpoint is taken, and V8 has collected the garbage of loading. */
 export const settleMs = 15_000;
@@ -59,7 +60,7 @@ async function verify({ title, worker }: Pick<Contender, 'title' | 'worker'>, wo
 
 export async function measureRates(contenders: readonly Contender[], settings: Settings): Promise<Rate[]> {
   const rates: Rate[] = [];
-  for (const workload of workloads) {
+  for (const workload of settings.only === undefined ? workloads : [settings.only]) {
     for (const { worker } of contenders) await worker.call('prepare', workload, settings.keys, valueBytes);
     for (const callers of settings.callers) {
       for (const { worker } of contenders) await worker.call('run', workload, callers, settings.warmUpSeconds * 1_000);
