@@ -81,6 +81,7 @@ export type { SignalOptions, StartWorkflowOptions } from './layers/workflow/requ
 export type { WorkflowResult } from './layers/workflow/rows.ts';
 export type { StepEvent } from './layers/workflow/steps.ts';
 export type { ResultOptions } from './layers/calls/await-result.ts';
+export type { HistoryOption } from './embedded/size-options.ts';
 export type { AuditOption } from './embedded/audit-option.ts';
 export type { AuditLog } from './audit/audit-log.ts';
 export type { AuditEntriesOptions, AuditEntry, AuditGap } from './audit/entries.ts';

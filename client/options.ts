@@ -83,6 +83,8 @@ export interface Settings {
   readonly encryption?: AttachOptions['encryption'];
   /** Set by `open` for memory. Resolves to a Database. */
   readonly clone?: (() => Promise<unknown>) | undefined;
+  /** Set by `open`. */
+  readonly readOnly?: boolean;
   /** Set by the dashboard, whose sessions need few heartbeats. */
   readonly isQuiet?: boolean;
   readonly cluster: string | null;

@@ -6,6 +6,7 @@
  * file and what is allowed there: a cluster whose members disagree on its shape is worse than none. Nothing here
  * touches a disk; content goes in, a configuration or the list of all its faults comes out.
  */
+import { historyLimits } from '../client/wire/embedded.ts';
 import { closestMatch } from 'leven';
 import { z } from 'zod';
 import { cleanAddress } from '../client/config/address.ts';
@@ -125,11 +126,12 @@ const store = section({
   headCacheEntries: whole(0, 100_000_000).default(200_000),
 });
 
+const { windowMs: historyMs, bytesMax: historyBytes } = historyLimits;
 const history = section({
   /** How far back snapshots and watches reach: time to notice a mistake, or to restart a consumer. */
-  windowMs: whole(100, 31_536_000_000).default(300_000),
+  windowMs: whole(historyMs.least, historyMs.most).default(historyMs.usual),
   /** What that may take of a node's disk. Beyond it the oldest goes before its time: five minutes of some 20,000 small writes a second. */
-  bytesMax: whole(0, 2 ** 40).default(1_024 * MiB),
+  bytesMax: whole(historyBytes.least, historyBytes.most).default(historyBytes.usual),
 });
 
 const healing = section({

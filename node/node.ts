@@ -260,6 +260,18 @@ export class Node {
     return digests;
   }
 
+  /** Whether the timeline ID exists. If not, its creation begins without waiting for a tick. */
+  requestTimeline(): boolean {
+    const { timeline } = this.#part;
+    this.#loopback.during(() => timeline.tick());
+    return timeline.current !== null;
+  }
+
+  /** How far its timestamps are ahead of the wall clock. */
+  get clockLeadMs(): number {
+    return this.#clock.leadMs;
+  }
+
   readonly #nowMs = (): number => this.#runtime.clock.monotonicMs();
 
   #begin(ready: (error?: Error) => void): void {

@@ -226,7 +226,7 @@ export function assemble(given: Surroundings): Parts {
   });
   const ledgerService = new LedgerService({
     ...common, ...basis, ...servants, ...reserved, pageRowsMax, randomUint32: () => runtime.randomUint32(),
-    ownCommits: new OwnCommits({ topology, commits: servants.commits }),
+    ownCommits: new OwnCommits({ topology, commits: servants.commits }), isReadOnly: runtime.disk.isReadOnly,
   });
   const auditLog = new AuditLog({
     ...common, ...reserved, runtime, levels, commits: servants.commits, login: given.login, settings: given.audit ?? undefined,
@@ -327,6 +327,8 @@ function servantsOf(
   const resolver = new Resolver({ ...common, recovery, blocked });
   const watermarks = new Watermarks({ topology, coordinator, commits, outbox: peers, contacts: peers.contacts });
   const sweeper = new Sweeper({ ...common, expiry, pacer });
+  // Its deletions would only fill the memory. A read still deletes the expired keys that it finds.
+  if (runtime.disk.isReadOnly === true) sweeper.stop();
   return { expiry, sweeper, reads, blocked, affinity, rounds, singleCoordinator, commits, clientReads, resolver, watermarks };
 }
 

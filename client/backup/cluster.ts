@@ -195,6 +195,7 @@ export class RawCluster {
 
   /** Lets the nodes report the age of the last backup. Below feature level 4 they cannot, and it does nothing. */
   async recordBackup(atMs: number, names: { source?: string } = {}): Promise<void> {
+    if (this.#router.settings.readOnly === true) return;
     const nodes = await statusOfMembers(this.#router, this.options);
     if (nodes.some(({ level }) => (level?.cluster ?? 1) >= levelOfBackupRecord))
       await this.calls.askAny(0, (request) => addNames([Tag.backupTaken, request, atMs], names), Tag.statusIs);

@@ -22,6 +22,7 @@ export interface ConnectionOptions {
   readonly nodes?: readonly string[];
   readonly config?: string;
   readonly data?: string;
+  readonly readOnly?: boolean;
   /** No flag: whether this command creates the database that `data` names. */
   readonly createsData?: boolean;
   readonly tlsAuthority?: string;
@@ -49,6 +50,7 @@ export function withConnectionOptions(command: Command, { hasLogin = true } = {}
     .addOption(new Option('--nodes <urls>', 'addresses of one or more nodes, such as ws://host:port,ws://host:port').argParser(addressesIn))
     .addOption(new Option('--config <file>', `the configuration file that lists the nodes (${configDefault})`).conflicts('nodes'))
     .addOption(new Option('--data <directory>', 'an embedded database; other processes may have it open').conflicts(['nodes', 'config']))
+    .option('--read-only', 'with --data: change no file, as on a read-only or full disk')
     .hook('preAction', () => void command.setOptionValue('createsData', command.parent?.parent === null && creating.has(command.name())))
     .option('--tls-authority <file>', 'CA certificate of the nodes (default: DTP_TLS_AUTHORITY, or from the configuration)');
   if (hasLogin) command
@@ -90,14 +92,16 @@ export async function untilComplete<T>(ask: () => Promise<T>, isComplete: (answe
 
 /** Connects, does the work and disconnects, whatever comes of it. */
 export async function withDatabase<T>(options: ConnectionOptions, work: (db: Database) => Promise<T>): Promise<T> {
-  const { nodes, config, data, createsData: create = false, timeout } = options;
+  const { nodes, config, data, createsData: create = false, readOnly = false, timeout } = options;
+  if (readOnly && data === undefined) throw new DtpError('invalid-argument', '--read-only needs --data.');
   const found = (nodes ?? data) === undefined ? clusterOf(config) : { nodes: nodes ?? [], cluster: undefined, isLocal: false };
   const credentials = { tls: tlsOf(options, found), ...await loginFor(options) };
   const db = data === undefined
     ? await connectTo(found, credentials, timeout)
     : await open(data, {
       // Whether a directory compacts by itself is the application's choice.
-      ...credentials, create, autoCompact: false, encryption: encryptionOf(data), connectTimeoutMs: timeout, timeoutMs: timeout,
+      ...credentials, create: create && !readOnly, readOnly,
+      autoCompact: false, encryption: encryptionOf(data), connectTimeoutMs: timeout, timeoutMs: timeout,
     });
   try {
     return await work(db);

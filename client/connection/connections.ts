@@ -257,7 +257,8 @@ export class Connections {
     this.#cluster = view.cluster;
     this.#placement = new Placement(view);
     const urls = new Map(view.members.map(({ id, url }) => [id, url]));
-    for (const id of urls.keys()) if (!this.#peers.has(id)) this.#peers.set(id, new Peer(id, this.#timers));
+    for (const id of urls.keys())
+      if (!this.#peers.has(id)) this.#peers.set(id, new Peer(id, this.#timers, this.#settings.readOnly));
     for (const entry of this.#links)
       if (entry.peer !== null && !urls.has(entry.peer.id)) this.#drop(entry, 'it is no longer a member');
     for (const id of this.#peers.keys()) if (!urls.has(id)) this.#peers.delete(id);

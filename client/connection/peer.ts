@@ -9,6 +9,7 @@
  * Large commits have a lane
  * of their own, so that small ones get past them, and so do reads, whose answers are large or small: how large, the last ones tell.
  */
+import { readOnlyRefusal } from './read-only.ts';
 import type { CallTimers } from './call-timers.ts';
 import type { Timer } from '../wire/environment.ts';
 import { DtpError } from '../wire/errors.ts';
@@ -145,8 +146,10 @@ export class Peer {
   readonly #timers: Pick<CallTimers, 'later'>;
   /** Runs while requests wait for company. */
   #companyTimer: Timer | null = null;
+  readonly #isReadOnly: boolean;
 
-  constructor(id: string, timers: Pick<CallTimers, 'later'>) {
+  constructor(id: string, timers: Pick<CallTimers, 'later'>, isReadOnly = false) {
+    this.#isReadOnly = isReadOnly;
     this.#timers = timers;
     this.id = id;
   }
@@ -314,8 +317,11 @@ export class Peer {
     this.#sent.set(id, request);
     request.isSent = true;
     const { compose, mayWait = false } = request.question;
-    if (!mayWait || this.#sent.size <= busyRequestsMin || session.version === 1) return session.send(compose(id, number));
-    session.sendAlong(compose(id, number));
+    const message = compose(id, number);
+    const refusal = this.#isReadOnly ? readOnlyRefusal(message, id) : null;
+    if (refusal !== null) return void this.#timers.later(0, () => this.#sent.get(id) === request && this.#answered(refusal));
+    if (!mayWait || this.#sent.size <= busyRequestsMin || session.version === 1) return session.send(message);
+    session.sendAlong(message);
     this.#companyTimer ??= this.#timers.later(companyMsMax, () => this.#sendWaiting());
   }
 

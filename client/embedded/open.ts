@@ -2,7 +2,7 @@
 import { encryptionOption } from '../config/key-source.ts';
 import { environmentOf, withNodes } from '../connection/connect-defaults.ts';
 import { Router } from '../connection/routing.ts';
-import { connect, Database } from '../database.ts';
+import { Database } from '../database.ts';
 import { placeHere } from '../failure.ts';
 import { connectOptionNames, flagOf, invalid, refuseUnknown, settingsOf, type ConnectOptions } from '../options.ts';
 import {
@@ -18,6 +18,7 @@ import type { Environment } from '../wire/environment.ts';
 import { auditSettingsOf, type AuditOption } from './audit-option.ts';
 import { loadEngine } from './engine.ts';
 import { memoryLocation, parseLocation } from './location.ts';
+import { addressSpaceOf, historyOf, type HistoryOption } from './size-options.ts';
 
 export interface OpenOptions extends Omit<ConnectOptions, 'nodes'> {
   /** Whether to create the database if the directory has none; by default true. */
@@ -28,6 +29,12 @@ export interface OpenOptions extends Omit<ConnectOptions, 'nodes'> {
   audit?: AuditOption | boolean | undefined;
   /** Encrypts the directory, also an existing one. Every process that opens it needs the key. No effect with addresses. */
   encryption?: EncryptionOptions | undefined;
+  /** How long and how many old versions are kept. A directory keeps the setting. */
+  history?: HistoryOption | undefined;
+  /** The address space that the table maps at first while this process runs the node; by default 64 GiB. */
+  addressSpaceBytes?: number | undefined;
+  /** Refuses all writes with `not-allowed`. A directory stays unchanged, and may be on a read-only or full disk. */
+  readOnly?: boolean | undefined;
   /** Receives the log of the node while it runs in this process. By default nothing is logged. */
   onLog?: ((event: LogEvent) => void) | undefined;
 }
@@ -38,6 +45,9 @@ const optionNames = {
   autoCompact: true,
   encryption: true,
   audit: true,
+  history: true,
+  addressSpaceBytes: true,
+  readOnly: true,
   onLog: true,
 };
 
@@ -58,21 +68,23 @@ export async function open(location: string | URL | readonly string[], options: 
   try {
     const parsed = parseLocation(location);
     refuseUnknown(options, optionNames, 'the options of open');
-    const {
-      create: createOption,
-      autoCompact: compactOption,
-      audit: auditOption,
-      encryption: encryptionGiven,
-      onLog,
-      ...connectOptions
-    } = options;
-    const create = flagOf('create', createOption ?? true);
-    const autoCompact = flagOf('autoCompact', compactOption ?? true);
-    const audit = auditSettingsOf(auditOption);
+    const { create, autoCompact, audit, encryption, history, addressSpaceBytes, readOnly, onLog, ...others } = options;
     if (onLog !== undefined && typeof onLog !== 'function') throw invalid('onLog', 'a function', onLog);
-    const encryption = encryptionOption(encryptionGiven);
-    if (typeof parsed !== 'string') return await connect({ ...connectOptions, nodes: parsed });
-    return await openEmbedded({ location: parsed, create, autoCompact, audit, encryption, onLog }, connectOptions);
+    const checked = {
+      create: flagOf('create', create ?? readOnly !== true),
+      autoCompact: flagOf('autoCompact', autoCompact ?? true),
+      audit: auditSettingsOf(audit),
+      encryption: encryptionOption(encryption),
+      history: historyOf(history),
+      addressSpaceBytes: addressSpaceOf(addressSpaceBytes),
+      readOnly: flagOf('readOnly', readOnly ?? false),
+      onLog,
+    };
+    if (checked.readOnly && checked.create) throw invalid('create', 'false with readOnly', create);
+    if (typeof parsed === 'string') return await openEmbedded({ ...checked, location: parsed }, others);
+    const complete = await withNodes({ ...others, nodes: parsed });
+    const settings = { ...settingsOf(complete), readOnly: checked.readOnly };
+    return new Database(await Router.open(settings, environmentOf(complete)));
   } catch (error) {
     placeHere(error, open);
     throw error;
@@ -88,7 +100,7 @@ async function openEmbedded(
   const given = { ...options, nodes: [embeddedUrl] };
   // Credentials in the environment are meant for a cluster, which a directory may become.
   const complete = isMemory ? given : await withNodes(given);
-  const settings = settingsOf(complete);
+  const settings = { ...settingsOf(complete), readOnly: where.readOnly === true };
   const environment = environmentOf(complete);
   const engine = copy ?? loadEngine<Engine>(isMemory ? 'memory' : 'directory');
   const embedded = await engine.attach({ ...where, timeoutMs: settings.connectTimeoutMs });

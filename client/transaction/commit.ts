@@ -9,6 +9,7 @@
  * what became of that very transaction, by its name; if it was never decided, asking decides it. The question is repeated, at
  * one node after another, until there is an answer or no time left.
  */
+import { readOnlyError } from '../connection/read-only.ts';
 import type { Obstacle } from '../connection/call.ts';
 import type { CallTrace } from '../connection/call-trace.ts';
 import { isOfFirstRelease, notSupported, refuseNewFeatures } from '../connection/first-release.ts';
@@ -127,6 +128,7 @@ export class Commit implements Exchange {
     this.#committer.trace?.sent(this, 'commit', peer.id);
     const size = this.#body.length + (this.#order.operations === null ? 0 : estimatedBytes(this.#order.operations));
     try {
+      if (this.#router.settings.readOnly === true && !this.#onlyReads) throw readOnlyError();
       if (isOfFirstRelease(peer)) refuseNewFeatures(peer, this.#order);
       if ((peer.session?.peer.level ?? 0) < (this.#order.level ?? 0)) throw notSupported(peer, 'this operation');
       const compose = (request: number, number: number): Message => this.#compose(peer, request, number);
@@ -212,7 +214,11 @@ export class Commit implements Exchange {
 
   /** Its view may be forgotten everywhere, and its outcome with it. What only reads has no effect, and can be sent again. */
   #isAsGoodAsUnsent(answer: Failed): boolean {
-    return fieldsOf(answer).code === 'wrong-view' && this.#order.writes.length === 0 && this.#order.operations === null;
+    return fieldsOf(answer).code === 'wrong-view' && this.#onlyReads;
+  }
+
+  get #onlyReads(): boolean {
+    return this.#order.writes.length === 0 && this.#order.operations === null;
   }
 
   #failed(answer: Failed, peer: Peer): void {

@@ -19,6 +19,13 @@ export interface LogEvent {
   readonly details: object;
 }
 
+export const historyLimits = {
+  windowMs: { least: 100, usual: 300_000, most: 31_536_000_000 },
+  bytesMax: { least: 0, usual: 2 ** 30, most: 2 ** 40 },
+} as const;
+
+export type HistorySettings = Readonly<Record<keyof typeof historyLimits, number>>;
+
 export interface AttachOptions {
   /** An absolute path, or `:memory:`. */
   readonly location: string;
@@ -28,6 +35,10 @@ export interface AttachOptions {
   readonly encryption?: (EncryptionOptions & { readonly directory: string }) | undefined;
   /** Null turns the audit log off. Without this, a directory keeps its settings. */
   readonly audit?: AuditSettings | null | undefined;
+  /** Without this, a directory keeps its settings. */
+  readonly history?: HistorySettings | undefined;
+  readonly addressSpaceBytes?: number | undefined;
+  readonly readOnly?: boolean;
   /** How long to wait for another process that holds the directory. */
   readonly timeoutMs: number;
   readonly onLog: ((event: LogEvent) => void) | undefined;

@@ -1,8 +1,10 @@
 /** The master keys with which a handle has opened a directory, or the fact that it has none. */
+import { join } from 'node:path';
 import { fetchMasterKeys, type EncryptionSettings } from '../../client/config/key-source.ts';
-import type { MasterKeys } from '../../client/formats/encryption/keyring.ts';
+import { keyIdOf, type MasterKeys } from '../../client/formats/encryption/keyring.ts';
 import { checkKeys, DirectoryEncryption, isEncryptedDirectory, isKeyOf } from '../encryption/directory-encryption.ts';
-import type { Log } from '../runtime/runtime.ts';
+import { cipherIn } from '../encryption/keyring-file.ts';
+import type { Log, NodeEncryption } from '../runtime/runtime.ts';
 import type { StoreLabel } from '../store/meta.ts';
 import { explain, failure } from './failures.ts';
 import { nodeDirectoryOf } from './layout.ts';
@@ -66,6 +68,19 @@ export class DirectoryKeys {
       isViewTold: false,
       log,
     });
+  }
+
+  /** Changes nothing, so a directory in plain text stays so. The cipher is the table's. */
+  openToRead(): NodeEncryption | undefined {
+    const cipher = cipherIn(join(this.#directory, 'data'), this.#masterKeys);
+    if (cipher === undefined || this.#masterKeys === undefined) return undefined;
+    const keyId = keyIdOf(this.#masterKeys.current);
+    return {
+      cipher,
+      status: () => ({ keyId, plainText: [], otherKey: [], earlierDataKeys: [] }),
+      rekey: (_reencrypts, done) => done(new Error('the database is open with readOnly')),
+      resume() {},
+    };
   }
 
   async #fetch(): Promise<void> {

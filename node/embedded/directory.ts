@@ -7,22 +7,27 @@ import type { Cipher } from '../../client/formats/encryption/cipher.ts';
 import type { Connection } from '../../client/wire/environment.ts';
 import type { DtpError } from '../../client/wire/errors.ts';
 import { startTimer } from '../../client/wire/real-clock.ts';
+import type { ClusterConfig } from '../config.ts';
 import { labelOf } from '../membership/store-label.ts';
 import type { DirectoryLock } from '../runtime/directory-lock.ts';
+import { runtimeFault } from '../runtime/file-lock.ts';
+import { mapSizes } from '../runtime/lmdb-table.ts';
 import { RealDisk } from '../runtime/real-disk.ts';
 import type { Log, Put } from '../runtime/runtime.ts';
 import { clearStage, isInterrupted } from '../runtime/staging.ts';
-import { readAuditSettings, storeAuditSettings } from './audit-settings.ts';
+import { warnOfBuildOutput } from './build-output.ts';
 import { DirectoryKeys } from './directory-keys.ts';
 import { clusterMemberFailure, failure, replacedFailure } from './failures.ts';
 import type { EmbeddedDisk } from './guarded-disk.ts';
 import { HostedNode } from './hosted-node.ts';
 import { InlineWrites } from './inline-writes.ts';
-import { checkHasTable, nodeDirectoryOf, noteStarted, prepareDirectory, readIdentity } from './layout.ts';
+import { checkHasTable, nodeDirectoryOf, noteStarted, prepareDirectory, readIdentity, segmentBytes } from './layout.ts';
 import { lockForApplication } from './precedence.ts';
+import { startReadOnly } from './read-only.ts';
 import { makeRoomToStart, watchRoom } from './reserve.ts';
 import { configFor, type Identity } from './settings.ts';
 import { dialDirectory, listenInDirectory } from './socket.ts';
+import { readSettings, storeSetting } from './stored-settings.ts';
 import { Supervisor, type Storage } from './supervisor.ts';
 import { lackOfRoomFor } from './table-room.ts';
 
@@ -41,16 +46,20 @@ const supervisors = new Map<string, { readonly storage: DirectoryStorage; readon
 const haltedTables = new Map<string, DtpError>();
 
 export async function attach(options: AttachOptions): Promise<Attachment> {
-  checkRuntime(options.location);
-  const keys = await DirectoryKeys.fetch(options.location, options.encryption);
-  const storage = new DirectoryStorage(options, prepareDirectory(options.location, options.create), keys);
+  const { location, create, readOnly = false } = options;
+  checkRuntime(location);
+  const keys = await DirectoryKeys.fetch(location, options.encryption);
+  const storage = new DirectoryStorage(options, prepareDirectory(location, create, { readOnly }), keys);
   await keys.check({ mayFetch: false });
-  if (options.audit !== undefined) await storeAuditSettings(nodeDirectoryOf(options.location), options.audit);
+  for (const name of ['audit', 'history'] as const)
+    if (!readOnly && options[name] !== undefined) await storeSetting(nodeDirectoryOf(location), name, options[name]);
   const attachment = await supervisorOf(storage).attach(options);
   try {
     // The directory may have been encrypted meanwhile.
     await keys.check({ mayFetch: true });
+    if (readOnly) return attachment;
     keys.checkEncrypted();
+    warnOfBuildOutput(location);
     return attachment;
   } catch (error) {
     await attachment.detach();
@@ -58,21 +67,20 @@ export async function attach(options: AttachOptions): Promise<Attachment> {
   }
 }
 
-/** The native module for file locks calls a function that some runtimes lack, which ends the process. */
 function checkRuntime(location: string): void {
-  const isOldBun = /^1\.[0-4]\./.test(process.versions['bun'] ?? '');
-  if (!isOldBun && !('Deno' in globalThis)) return;
+  if (runtimeFault === null) return;
   const advice = "Open ':memory:', or serve the directory with dtp node --data on Node.js and open its address.";
-  throw failure(location, 'not-supported', `${isOldBun ? 'Bun before 1.5' : 'Deno'} cannot lock a directory`, advice);
+  throw failure(location, 'not-supported', runtimeFault, advice);
 }
 
 function supervisorOf(storage: DirectoryStorage): Supervisor {
-  const shared = supervisors.get(storage.id);
+  const key = `${storage.id}:${storage.readOnly}`;
+  const shared = supervisors.get(key);
   if (shared?.storage.isReplaced === false) return shared.supervisor;
   const supervisor = new Supervisor(storage, () => {
-    if (supervisors.get(storage.id)?.storage === storage) supervisors.delete(storage.id);
+    if (supervisors.get(key)?.storage === storage) supervisors.delete(key);
   });
-  supervisors.set(storage.id, { storage, supervisor });
+  supervisors.set(key, { storage, supervisor });
   return supervisor;
 }
 
@@ -82,12 +90,17 @@ class DirectoryStorage implements Storage {
   readonly id: string;
   /** The node found its files replaced. The directory itself may be the same, so `id` need not show that. */
   isReplaced = false;
+  readonly readOnly: boolean;
   readonly #directory: string;
   readonly #identity: Identity;
   readonly #keys: DirectoryKeys;
   readonly #autoCompact: boolean;
+  readonly #addressSpaceBytes: number | undefined;
 
-  constructor({ location, autoCompact = true }: AttachOptions, identity: Identity, keys: DirectoryKeys) {
+  constructor(options: AttachOptions, identity: Identity, keys: DirectoryKeys) {
+    const { location, autoCompact = true, readOnly = false } = options;
+    this.readOnly = readOnly;
+    this.#addressSpaceBytes = options.addressSpaceBytes;
     this.#autoCompact = autoCompact;
     this.#keys = keys;
     this.location = location;
@@ -108,15 +121,17 @@ class DirectoryStorage implements Storage {
 
   async start(log: Log): ReturnType<Storage['start']> {
     const halted = haltedTables.get(this.id);
-    if (halted !== undefined) throw halted;
+    if (halted !== undefined && !this.readOnly) throw halted;
     this.#checkNotReplaced();
     await this.#keys.check({ mayFetch: true });
+    if (this.readOnly) return startReadOnly(this.location, this.#keys, log, () => this.#config());
     const lock = await lockForApplication(this.#directory);
     if (lock === null) return null;
     if (lock.warning !== undefined) log.warn({ directory: this.#directory }, lock.warning);
     try {
       const node = await this.#startNode(log);
       noteStarted(this.#directory, log);
+      await node.storeTimeline();
       return { node, released: this.#serve(node, lock, log) };
     } catch (error) {
       this.#noteHalt(error as DtpError);
@@ -125,16 +140,24 @@ class DirectoryStorage implements Storage {
     }
   }
 
-  async #startNode(log: Log): Promise<HostedNode> {
+  /** Throws if no node can run in the directory. */
+  #config(): ClusterConfig {
     const { location } = this;
     const note = readViewNote(this.#directory);
     if (note !== null && note.view.members.length > 1) throw clusterMemberFailure(location, note.view.members);
     if (isInterrupted(this.#directory))
       throw failure(location, 'damaged', 'a restore was interrupted', 'Run it again.');
     checkHasTable(location);
+    return configFor(this.#identity, note?.url ?? embeddedUrl, { ...storeSettings, journalSegmentBytes: segmentBytes });
+  }
+
+  async #startNode(log: Log): Promise<HostedNode> {
+    const { location } = this;
+    const config = this.#config();
     clearStage(this.#directory);
     const journalSegmentBytes = makeRoomToStart(this.#directory);
-    const config = configFor(this.#identity, note?.url ?? embeddedUrl, { ...storeSettings, journalSegmentBytes });
+    if (this.#addressSpaceBytes === undefined) mapSizes.delete(this.#directory);
+    else mapSizes.set(this.#directory, this.#addressSpaceBytes);
     const guard = (): void => this.#checkNotReplaced();
     const encryption = await this.#keys.open(labelOf(config.view, embeddedNodeId), log, guard);
     const disk = new DirectoryDisk(this.#directory, encryption?.tableCipher);
@@ -146,7 +169,8 @@ class DirectoryStorage implements Storage {
       config: {
         ...config,
         healing: { ...config.healing, compact: this.#autoCompact },
-        audit: readAuditSettings(this.#directory),
+        store: { ...config.store, journalSegmentBytes },
+        ...readSettings(this.#directory),
       },
     };
     const needsCheckpoint = disk.logs().length > segmentsAtStartMax || encryption?.wasConverted === true;
@@ -191,14 +215,16 @@ class DirectoryStorage implements Storage {
 class DirectoryDisk extends RealDisk implements EmbeddedDisk {
   readonly shortage: () => string | null;
   readonly #tableFile: string;
+  readonly #mapBytes: number | undefined;
 
   constructor(directory: string, cipher: Cipher | undefined) {
     super(directory, new InlineWrites(), cipher);
     this.shortage = watchRoom(directory);
+    this.#mapBytes = mapSizes.get(directory);
     this.#tableFile = join(directory, 'data', 'data.mdb');
   }
 
   lackOfRoomFor(puts: readonly Put[]): Error | null {
-    return lackOfRoomFor(this.#tableFile, puts);
+    return lackOfRoomFor(this.#tableFile, puts, this.#mapBytes);
   }
 }

@@ -10,6 +10,8 @@ import type { Reserving } from '../store/admission.ts';
 export interface EmbeddedDisk extends Disk, Reserving {
   /** The error with which a write to the table fails without being tried; null if there is room for it. */
   lackOfRoomFor?(puts: readonly Put[]): Error | null;
+  /** Whether another process has changed the data, so that the node must not answer any more. */
+  isOutdated?(): boolean;
 }
 
 export interface DiskGuard {
@@ -21,6 +23,7 @@ export interface DiskGuard {
 
 export class GuardedDisk implements Disk {
   readonly cipher: Disk['cipher'];
+  readonly isReadOnly: Disk['isReadOnly'];
   readonly freeBytes?: () => number;
   readonly auditFiles: LogFolder | undefined;
   readonly #disk: EmbeddedDisk;
@@ -33,6 +36,7 @@ export class GuardedDisk implements Disk {
     this.#disk = disk;
     this.#guard = guard;
     this.cipher = disk.cipher;
+    this.isReadOnly = disk.isReadOnly;
     if (disk.freeBytes) this.freeBytes = disk.freeBytes.bind(disk);
     const folder = disk.auditFiles;
     this.auditFiles = folder && {

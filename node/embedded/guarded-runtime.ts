@@ -39,6 +39,7 @@ export class GuardedRuntime implements Runtime {
   readonly #timers = new Set<Timer>();
   readonly #connections = new Set<Connection>();
   readonly #onFailure: (error: unknown) => void;
+  readonly #unguardedDisk: EmbeddedDisk;
   #onConnection: ((connection: Connection) => void) | null = null;
   #deferred: (() => void)[] = [];
   #isRunScheduled = false;
@@ -58,6 +59,7 @@ export class GuardedRuntime implements Runtime {
         }),
     };
     this.#onFailure = onFailure;
+    this.#unguardedDisk = disk;
     this.disk = new GuardedDisk(disk, {
       enter: (action) => this.#enterAndFinish(action),
       checkRunning: () => {
@@ -185,6 +187,7 @@ export class GuardedRuntime implements Runtime {
   #run(action: () => void): void {
     if (this.#isStopped) return;
     try {
+      if (this.#unguardedDisk.isOutdated?.() === true) throw new Error('another process has changed the data');
       action();
     } catch (error) {
       this.#fail(error);

@@ -2,6 +2,7 @@
 import { embeddedNodeId } from '../../client/wire/embedded.ts';
 import type { Connection } from '../../client/wire/environment.ts';
 import type { DtpError } from '../../client/wire/errors.ts';
+import { startTimer } from '../../client/wire/real-clock.ts';
 import type { ClusterConfig } from '../config.ts';
 import { Node } from '../node.ts';
 import type { Log, NodeEncryption } from '../runtime/runtime.ts';
@@ -16,6 +17,9 @@ export interface HostOptions {
   readonly log: Log;
   readonly encryption?: NodeEncryption | undefined;
 }
+
+/** A millisecond apart. A disk that refuses writes must not keep the database from opening. */
+const timelinePollsMax = 1_000;
 
 export class HostedNode {
   /** Resolves when the node takes no more connections: to the error, if it has failed. */
@@ -55,12 +59,26 @@ export class HostedNode {
     return this.#isServing;
   }
 
+  get clockLeadMs(): number {
+    return this.#node?.clockLeadMs ?? 0;
+  }
+
   connect(): Connection {
     return this.#runtime.connect();
   }
 
   accept(connection: Connection): void {
     this.#runtime.accept(connection);
+  }
+
+  /** Without a stored timeline ID, each read-only handle would make up its own, and seem to be another database. */
+  async storeTimeline(): Promise<void> {
+    let exists = false;
+    for (let polls = 0; this.#isServing && polls < timelinePollsMax; polls++) {
+      this.#runtime.enter(() => (exists = this.#node?.requestTimeline() === true));
+      if (exists) return;
+      await new Promise<void>((resume) => startTimer(resume, 1));
+    }
   }
 
   async checkpoint(): Promise<void> {
@@ -95,6 +113,7 @@ export class HostedNode {
   }
 
   #fail(error: unknown): void {
+    if (this.#options.disk.isOutdated?.() === true) return this.#close(null);
     const failure = explain(this.#options.location, error);
     this.#options.log.error({ error: failure.message, stack: (error as Error | null)?.stack }, 'the node has failed');
     this.#close(failure);

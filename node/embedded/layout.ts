@@ -43,14 +43,16 @@ export function readIdentity(directory: string): Identity | null {
 }
 
 /** Returns the identity of the database, which is created if necessary. Throws a DtpError, and then has changed nothing. */
-export function prepareDirectory(location: string, mayCreate: boolean): Identity {
+export function prepareDirectory(location: string, mayCreate: boolean, { readOnly = false } = {}): Identity {
   try {
     checkLocation(location);
     const directory = nodeDirectoryOf(location);
-    checkOwner(location, directory);
+    // Throws for a directory that this user may not enter, which would otherwise seem empty.
+    if (readOnly) fs.statSync(join(directory, identityFile), { throwIfNoEntry: false });
+    else checkOwner(location, directory);
     const identity = readIdentity(directory);
     if (identity !== null) {
-      checkRights(directory, { isDryRun: true });
+      if (!readOnly) checkRights(directory, { isDryRun: true });
       return identity;
     }
     checkNoOtherNode(location);

@@ -14,8 +14,8 @@ export async function attach(
   disk = new MemoryDisk(),
   identity = newIdentity(partitions),
 ): Promise<Attachment> {
-  const { location, audit } = options;
-  const config = { ...configFor(identity, embeddedUrl, { journalSegmentBytes }), audit };
+  const { location, audit, history } = options;
+  const config = { ...configFor(identity, embeddedUrl, { journalSegmentBytes }), audit, ...(history && { history }) };
   let node: HostedNode | undefined;
   const supervisor = new Supervisor({
     location,

@@ -17,6 +17,9 @@ const holders = { application: 1, nodeProcess: 2 } as const;
 /** A node process may have peers, to which clients should turn if it hangs. An application has none, and may block for a while. */
 const channelTo = (holder: number): Channel => ({ ...localChannel, needsNoHeartbeats: holder === holders.application });
 
+/** Bun 1.3 never closes a socket that was written to after the other process had ended. */
+const closingAtEnd = (socket: Socket): Socket => socket.once('end', () => socket.destroy());
+
 export interface SocketHandlers {
   readonly onConnection: (connection: Connection) => void;
   /** Given by an application, which hands the directory over when `dtp node` asks for it. */
@@ -31,7 +34,7 @@ export async function listenInDirectory(directory: string, handlers: SocketHandl
   const holder = onHandover === undefined ? holders.nodeProcess : holders.application;
   const silent = new Set<Socket>();
   const server = createServer((socket) => {
-    silent.add(socket.unref());
+    silent.add(closingAtEnd(socket).unref());
     socket.on('error', () => {}).on('close', () => silent.delete(socket));
     socket.once('data', ([request]: Buffer) => {
       silent.delete(socket);
@@ -96,7 +99,7 @@ function request(directory: string, what: number): Socket | null {
     // The attempt to take the directory reports what is wrong with it.
     return null;
   }
-  const socket = connect(address.path).unref();
+  const socket = closingAtEnd(connect(address.path)).unref();
   const release = (): void => {
     socket.off('connect', release).off('close', release);
     address.release();

@@ -27,6 +27,7 @@ export interface SealerOptions {
   readonly randomUint32: () => number;
   readonly nowMs: () => number;
   readonly log: Log;
+  readonly isReadOnly?: boolean | undefined;
 }
 
 interface Waiter {
@@ -74,6 +75,7 @@ export class Sealer {
 
   tick(): void {
     const { topology, outbox, nowMs } = this.#options;
+    if (this.#options.isReadOnly === true) return;
     const restedMs = nowMs() - this.#endedAtMs;
     if (restedMs < (this.#isIdle ? intervalMs.idle : intervalMs.busy)) return;
     const replicas = topology.coordinatorsOf(topology.partitionOf(headKey));
@@ -171,6 +173,12 @@ export class Sealer {
   }
 
   #append(head: StoredHead, records: readonly PendingRecord[], cursor: SealCursor): Task<StoredHead> {
+    // Salts are random, so a later writer's blocks would contradict the root of these.
+    if (this.#options.isReadOnly === true)
+      throw new DtpError(
+        'not-allowed',
+        'The ledger has unsealed changes. Call db.ledger.seal() without readOnly first.',
+      );
     const changes = records.flatMap((record) => record.changes);
     const salts = randomBytes(this.#options, saltBytes * changes.length);
     const entries = changes.map(({ kind, version, key, value }, i): Entry => ({

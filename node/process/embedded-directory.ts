@@ -5,7 +5,7 @@ import { readViewNote } from '../../client/config/view-note.ts';
 import { embeddedNodeId, embeddedUrl } from '../../client/wire/embedded.ts';
 import type { DtpError } from '../../client/wire/errors.ts';
 import type { ClusterConfig } from '../config.ts';
-import { readAuditSettings } from '../embedded/audit-settings.ts';
+import { readSettings } from '../embedded/stored-settings.ts';
 import { checkHasTable, nodeDirectoryOf, noteStarted, prepareDirectory, readIdentity } from '../embedded/layout.ts';
 import { configFor, type Identity } from '../embedded/settings.ts';
 import { listenInDirectory } from '../embedded/socket.ts';
@@ -56,11 +56,11 @@ export function embeddedConfig(identity: Identity, directory: string, args: Embe
   }
   if (url === embeddedUrl)
     end('usage', '--url is missing: the address at which to serve this database, as ws://host:port');
-  const audit = orElse(
-    () => readAuditSettings(directory),
+  const stored = orElse(
+    () => readSettings(directory),
     (error) => end('directory', (error as Error).message),
   );
-  return { ...configFor(identity, url), audit };
+  return { ...configFor(identity, url), ...stored };
 }
 
 /** Makes the node listen on the directory's socket too, for the applications that have opened the directory. */

@@ -8,6 +8,7 @@
 import * as fs from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
+import { loadBunLock } from './bun-lock.ts';
 
 export interface FileLock {
   /** Why other processes are not excluded, if this system or file system cannot lock files. */
@@ -16,11 +17,19 @@ export interface FileLock {
   release(options?: { readonly remove?: boolean }): void;
 }
 
-type TryLock = (descriptor: number) => boolean;
+type TryLock = (descriptor: number, options?: { readonly shared: boolean }) => boolean;
 
 const { O_CREAT, O_EXCL, O_NOFOLLOW = 0, O_RDWR } = fs.constants;
 /** How systems report that another holder has the lock. */
 const conflicts = new Set(['EAGAIN', 'EACCES', 'EBUSY']);
+
+const bun = process.versions['bun'] ?? '';
+const isOldBun = (process.platform === 'linux' ? /^1\.[0-2]\./ : /^1\.[0-4]\./).test(bun);
+/** Why this runtime cannot lock files, or null. A call of the native module would end its process. */
+export const runtimeFault: string | null =
+  isOldBun || 'Deno' in globalThis
+    ? `${isOldBun ? `Bun ${bun}` : 'Deno'} lacks uv_get_osfhandle, which the module for file locks needs`
+    : null;
 
 let tryLock: TryLock | undefined;
 
@@ -45,8 +54,34 @@ export function lockFile(file: string): FileLock | null {
   }
 }
 
+/** Runs `read` while no process has the lock; null if one has. It needs only the right to read, and creates no file. */
+export function whileUnlocked<T>(file: string, read: () => T, discard: (result: T) => void): T | null {
+  // A copy of a directory may lack the file, until its first holder creates it.
+  if (!fs.existsSync(file)) {
+    const result = read();
+    if (!fs.existsSync(file)) return result;
+    discard(result);
+  }
+  const descriptor = fs.openSync(file, 'r');
+  try {
+    return trySharedLock(descriptor) ? read() : null;
+  } finally {
+    fs.closeSync(descriptor);
+  }
+}
+
+function trySharedLock(descriptor: number): boolean {
+  try {
+    return (tryLock ??= loadAddon())(descriptor, { shared: true });
+  } catch (error) {
+    return !conflicts.has(codeOf(error));
+  }
+}
+
 /** Loaded at the first lock, so that a program that takes none loads nothing native. 1.6.0 crashes Node.js 20, hence the exact version. */
 function loadAddon(): TryLock {
+  if (runtimeFault !== null) throw new Error(runtimeFault);
+  if (bun !== '' && process.platform === 'linux') return loadBunLock();
   try {
     return (createRequire(import.meta.url)('fs-native-extensions') as { tryLock: TryLock }).tryLock;
   } catch (error) {
@@ -62,8 +97,8 @@ export function loadLinuxBuild(): TryLock {
   const binding = require(join(builds, `linux-${process.arch}`, 'fs-native-extensions.node')) as {
     tryLock(descriptor: number, offset: number, length: number, isExclusive: boolean): void;
   };
-  return (descriptor) => {
-    binding.tryLock(descriptor, 0, 0, true);
+  return (descriptor, options) => {
+    binding.tryLock(descriptor, 0, 0, options?.shared !== true);
     return true;
   };
 }

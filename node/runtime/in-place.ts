@@ -72,7 +72,13 @@ export function noteTableCreated(directory: string): void {
   if (fs.existsSync(join(directory, createdName))) return;
   try {
     // LMDB does not flush a new file, and the note must not outlive it in a power loss.
-    fs.writeFileSync(join(directory, 'data.mdb'), '', { flag: 'r+', flush: true });
+    // An empty writeFileSync with `flush` would not do: Bun 1.3 truncates the file even with the flag r+.
+    const descriptor = fs.openSync(join(directory, 'data.mdb'), 'r+');
+    try {
+      fs.fsyncSync(descriptor);
+    } finally {
+      fs.closeSync(descriptor);
+    }
     syncDirectory(directory);
     fs.writeFileSync(join(directory, createdName), '');
   } catch {

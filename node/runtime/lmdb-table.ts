@@ -16,7 +16,7 @@
  */
 import { statSync } from 'node:fs';
 import { constants } from 'node:os';
-import { dirname, join } from 'node:path';
+import { dirname, join, sep } from 'node:path';
 import { promisify } from 'node:util';
 import { open } from 'lmdb';
 import type { RootDatabase } from 'lmdb';
@@ -32,6 +32,8 @@ import { checkTableFile, lackOfRoom } from './table-file.ts';
  * large, while readers hold on to the old map; so begin with more than most tables ever need.
  */
 export const mapSizeBytes = 64 * 1_024 ** 3;
+/** Other sizes, by node directory. Each applies to all tables below it, such as the copies for compaction and encryption. */
+export const mapSizes = new Map<string, number>();
 
 /** Up to here a loop is faster than making a view to copy from. */
 const loopBytesMax = 48;
@@ -85,7 +87,7 @@ const keyEncoder = {
 
 /** `eventTurnBatching` opens a batch of its own for each turn, whose promise nobody else gets: when a commit fails it ends the process as an unhandled rejection. */
 const options = {
-  overlappingSync: false, encoding: 'binary', encoder, keyEncoder, eventTurnBatching: false, mapSize: mapSizeBytes,
+  overlappingSync: false, encoding: 'binary', encoder, keyEncoder, eventTurnBatching: false,
 } as const;
 
 /**
@@ -150,8 +152,9 @@ export class LmdbTable implements Table {
    * its new pages: otherwise their unused parts carry freed memory of this process to the disk, with values and keys in plain text.
    */
   constructor(directory: string, copies: TableCopies, onClosed: () => void, { isEncrypted = false } = {}) {
-    checkTableFile(directory, mapSizeBytes);
-    this.#database = reading(() => open<Buffer, Buffer>({ path: directory, ...options, noMemInit: !isEncrypted }));
+    const mapSize = [...mapSizes].find(([top]) => directory.startsWith(top + sep))?.[1] ?? mapSizeBytes;
+    checkTableFile(directory, mapSize);
+    this.#database = reading(() => open<Buffer, Buffer>({ path: directory, ...options, mapSize, noMemInit: !isEncrypted }));
     this.#file = join(directory, 'data.mdb');
     this.#copies = copies;
     this.#onClosed = onClosed;

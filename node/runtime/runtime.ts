@@ -125,6 +125,8 @@ export interface Log {
 export interface Disk {
   /** If present, the store encrypts its rows and journal blocks with it (store/encryption/). */
   readonly cipher?: Cipher | undefined;
+  /** Writes succeed, but no later run of the node will find them. */
+  readonly isReadOnly?: boolean | undefined;
   /** The files of the audit log. */
   readonly auditFiles?: LogFolder | undefined;
   /** The names of the log files, sorted. */

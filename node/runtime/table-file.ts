@@ -16,7 +16,10 @@ export class LimitTooLow extends Error {
 const firstBytes = 64 * 1_024;
 
 /** Throws `LimitTooLow`, `TableDamaged` or a system error if the table cannot be opened. */
-export function checkTableFile(directory: string, mapBytes: number): void {
+export function checkTableFile(directory: string, leastMapBytes: number): void {
+  const [table, locks] = [join(directory, 'data.mdb'), join(directory, 'lock.mdb')];
+  const fileBytes = fs.statSync(table, { throwIfNoEntry: false })?.size ?? 0;
+  const mapBytes = Math.max(leastMapBytes, fileBytes);
   const limit = addressSpaceLeft();
   if (limit < mapBytes) {
     const [wanted, left] = [mapBytes, limit].map((bytes) => `${Math.max(0, Math.floor(bytes / 1_024 ** 3))} GiB`);
@@ -25,8 +28,7 @@ export function checkTableFile(directory: string, mapBytes: number): void {
         `only ${left} more. Start it with unlimited address space: ulimit -v unlimited, or LimitAS=infinity for systemd.`,
     );
   }
-  const [table, locks] = [join(directory, 'data.mdb'), join(directory, 'lock.mdb')];
-  const isNew = !fs.existsSync(table) || fs.statSync(table).size === 0;
+  const isNew = fileBytes === 0;
   if (isNew || !fs.existsSync(locks)) tryRoom(join(directory, '.room'));
   if (!isNew) checkHeader(table);
 }
@@ -50,7 +52,7 @@ export async function lackOfRoom(table: string): Promise<string | null> {
 export const fileSizeLimit = (): number => numberIn('/proc/self/limits', /^Max file size +(\d+)/m);
 
 /** How many more bytes this process may map. */
-function addressSpaceLeft(): number {
+export function addressSpaceLeft(): number {
   return (
     numberIn('/proc/self/limits', /^Max address space +(\d+)/m) -
     1_024 * numberIn('/proc/self/status', /^VmSize:\s+(\d+)/m, 0)

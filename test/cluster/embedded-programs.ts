@@ -9,13 +9,15 @@ const client = new URL('../../dist/client/index.js', import.meta.url).href;
 let programs = 0;
 
 /** Runs a module that has `open`, `directory` and `patient` in scope. `limit` is an argument of ulimit. */
-export function start(directory, source, limit = '') {
+export function start(directory, source, limit = '', runtime = process.execPath) {
   const file = path.join(path.dirname(directory), `program-${programs++}.mjs`);
   const prelude = `import { open } from ${JSON.stringify(client)};
     const directory = ${JSON.stringify(directory)};
     const patient = { timeoutMs: 60_000, connectTimeoutMs: 60_000 };`;
   writeFileSync(file, `${prelude}\n${source}`);
-  const child = spawn('/bin/sh', ['-c', `${limit && `ulimit ${limit};`} exec "$0" "$@"`, process.execPath, file]);
+  const child = spawn('/bin/sh', ['-c', `${limit && `ulimit ${limit};`} exec "$0" "$@"`, runtime, file], {
+    env: { ...process.env, DO_NOT_TRACK: '1' },
+  });
   let [output, errors] = ['', ''];
   child.stdout.on('data', (data) => (output += String(data)));
   child.stderr.on('data', (data) => (errors += String(data)));

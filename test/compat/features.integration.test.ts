@@ -87,6 +87,9 @@ it.each(['plain', 'encrypted'])('in a directory that is %s', async (kind) => {
   const service = await startService();
   const root = await leaveUnfinished(directory, service.url, options);
 
+  await using reader = await present.open(directory, { ...options, readOnly: true });
+  expect(await reader.count(['user'])).toBe(3);
+
   await using db = await present.open(directory, options);
   await expectFinished(db, root);
   await expectConfirmed(db, service);

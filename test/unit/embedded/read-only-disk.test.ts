@@ -1,0 +1,61 @@
+import { truncateSync } from 'node:fs';
+import path from 'node:path';
+import fc from 'fast-check';
+import { expect, it, onTestFinished } from 'vitest';
+import { ReadOnlyDisk } from '../../../node/embedded/read-only-disk.ts';
+import { RealDisk } from '../../../node/runtime/real-disk.ts';
+import { TableDamaged, type Put, type Table } from '../../../node/runtime/runtime.ts';
+import { newPath } from './helpers.ts';
+
+/** Long keys make a deep tree, and long values get pages of their own. */
+const anyKey = fc
+  .tuple(fc.array(fc.constantFrom(0, 1, 128, 255), { minLength: 1, maxLength: 5 }), fc.constantFrom(0, 700))
+  .map(([start, more]) => Buffer.concat([Buffer.from(start), Buffer.alloc(more, 7)]));
+const anyValue = fc
+  .tuple(fc.constantFrom(0, 9, 300, 2_100, 9_000), fc.nat())
+  .map(([bytes, content]) => Buffer.alloc(bytes, String(content)));
+const putsOf = (seed: number): Put[] => fc.sample(fc.tuple(anyKey, fc.option(anyValue)), { seed, numRuns: 400 });
+const write = (table: Table, puts: Put[]) => new Promise((done) => table.write(puts, done));
+const whole = [Buffer.of(0), Buffer.alloc(9, 255)] as const;
+
+async function filled(): Promise<{ directory: string; table: Table }> {
+  const directory = newPath();
+  const table = new RealDisk(directory).openTable();
+  onTestFinished(() => new Promise<void>((done) => table.close(done)));
+  for (const seed of [1, 2]) await write(table, putsOf(seed));
+  return { directory, table };
+}
+
+function diskOf(directory: string): ReadOnlyDisk {
+  const disk = new ReadOnlyDisk(directory, undefined);
+  onTestFinished(() => disk.release());
+  return disk;
+}
+
+it('reads what LMDB reads, also with changes in memory', async () => {
+  const [{ directory }, { table: reference }] = [await filled(), await filled()];
+  const table = diskOf(directory).openTable();
+  for (const each of [table, reference]) await write(each, putsOf(3));
+  for (const [key] of [1, 3, 4].flatMap(putsOf))
+    expect(table.get(key)?.toString()).toBe(reference.get(key)?.toString());
+  for (const [from, to, isReverse] of fc.sample(fc.tuple(anyKey, anyKey, fc.boolean()), { seed: 5, numRuns: 30 })) {
+    const rowsOf = (each: Table) =>
+      [...each.range(from, to, isReverse)].map(({ key, value }) => key.toString('hex') + value.toString());
+    expect(rowsOf(table)).toEqual(rowsOf(reference));
+  }
+});
+
+it('reads no page after another commit, and reports a truncated file', async () => {
+  const { directory, table } = await filled();
+  const disk = diskOf(directory);
+  expect(disk.isOutdated()).toBe(false);
+  await write(table, putsOf(3));
+  expect(disk.isOutdated()).toBe(true);
+  expect(() => [...disk.openTable().range(...whole)]).toThrow('another process');
+  truncateSync(path.join(directory, 'data/data.mdb'), 65_536);
+  expect(() => [
+    ...diskOf(directory)
+      .openTable()
+      .range(...whole),
+  ]).toThrow(TableDamaged);
+});
