@@ -24,6 +24,7 @@ const settings = [
   '.ci/build.mjs',
   '.ci/bundle.mjs',
   '.ci/entries.mjs',
+  '.ci/tracing.mjs',
   '.ci/bundle-dashboard.mjs',
   'client/dashboard/page/tsconfig.json',
 ];

@@ -8,6 +8,7 @@ import { decode, encode } from '@jridgewell/sourcemap-codec';
 import { rolldown } from 'rolldown';
 import { engines, libraries, programs, publishTypes } from './entries.mjs';
 import { readJson, root } from './steps.mjs';
+import { withTracingHint, writeTracedFiles } from './tracing.mjs';
 
 const dist = path.join(root, 'dist');
 const isPackage = (id) => !id.startsWith('.') && !path.isAbsolute(id);
@@ -76,6 +77,7 @@ async function bundle(folder, entries, external) {
     entryFileNames: `[name].${extension}`,
     chunkFileNames: `[name].chunk.${extension}`,
     codeSplitting: folder !== 'esm' || { groups: [{ name: 'load', test: /load-(find|api)\.ts$/ }] },
+    exports: 'named',
     strict: true,
     comments: { jsdoc: false, annotation: folder === 'esm' },
     keepNames: true,
@@ -87,7 +89,7 @@ async function bundle(folder, entries, external) {
   for (const chunk of output.filter(({ type }) => type === 'chunk')) {
     // Only the copy that users step through keeps its indentation. The sources have no tabs, so no string changes.
     const code = folder === 'esm' ? chunk.code : withPlainExports(chunk.code).replaceAll(/^\t+/gm, '');
-    writeFileSync(path.join(dir, chunk.fileName), code);
+    writeFileSync(path.join(dir, chunk.fileName), withTracingHint(code, chunk));
     if (chunk.map) writeFileSync(path.join(dir, `${chunk.fileName}.map`), reducedMap(chunk, code));
   }
 }
@@ -97,5 +99,6 @@ for (const folder of ['esm', 'cjs', 'types', 'embedded'])
 await bundle('esm', libraries, isPackage);
 await bundle('cjs', { ...libraries, ...engines, ...programs }, (id) => isPackage(id) && !inlined.has(id));
 publishTypes();
+writeTracedFiles();
 // npm packs no lock file under its own name. The image of `dtp init --for` installs from this copy.
 writeFileSync(path.join(dist, 'node', 'image-lock.json'), JSON.stringify(readJson('package-lock.json')));

@@ -57,15 +57,34 @@ export function expiryAfter(lifeMs: number | undefined): Expiry {
   return lifeMs <= 0 ? { expireAt: new Date(0) } : { expireInMs: Math.ceil(lifeMs) };
 }
 
+/** Opens the database when it is first awaited, and again after a failure. */
+export class LazyDatabase implements PromiseLike<Database> {
+  readonly #open: () => Promise<Database>;
+  #db: Promise<Database> | undefined;
+
+  constructor(open: () => Promise<Database>) {
+    this.#open = open;
+  }
+
+  readonly then: PromiseLike<Database>['then'] = (opened, failed) => {
+    if (this.#db === undefined) (this.#db = this.#open()).catch(() => (this.#db = undefined));
+    return this.#db.then(opened, failed);
+  };
+
+  async close(): Promise<void> {
+    await (await this.#db?.catch(() => undefined))?.close();
+  }
+}
+
 export class Items {
-  readonly #db: Promise<Database>;
+  readonly #db: PromiseLike<Database>;
   readonly #prefix: readonly string[];
   /** By name: settles when all writes issued so far have. */
   readonly #writes = new Map<string, Promise<unknown>>();
   #clearing: Promise<unknown> = Promise.resolve();
 
   constructor(source: DatabaseSource, prefix: readonly string[]) {
-    this.#db = databaseOf(source);
+    this.#db = source instanceof LazyDatabase ? source : databaseOf(source);
     this.#prefix = prefix;
   }
 

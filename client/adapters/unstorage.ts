@@ -1,6 +1,7 @@
 /** A driver for unstorage, the storage of Nuxt and Nitro. */
 import type { Driver, StorageValue } from 'unstorage';
-import { Items, type AdapterOptions, type DatabaseSource } from './items.ts';
+import { open, type OpenOptions } from '../index.ts';
+import { Items, LazyDatabase, type AdapterOptions, type DatabaseSource } from './items.ts';
 import { checkAdapterOptions } from './options.ts';
 
 export interface DriverOptions extends AdapterOptions {
@@ -69,5 +70,29 @@ export function driver(db: DatabaseSource, options: DriverOptions = {}): Driver<
       };
     },
     dispose: async () => void (await Promise.all([...stops].map((stop) => stop()))),
+  };
+}
+
+export interface ConfiguredDriverOptions extends DriverOptions {
+  /** The first argument of `open`. */
+  location: string | readonly string[];
+  /** Its second argument. */
+  open?: OpenOptions | undefined;
+}
+
+/** The driver that the configuration of Nuxt or Nitro names. It opens the database at its first use, and closes it. */
+export default function configuredDriver(given: ConfiguredDriverOptions): Driver<DriverOptions> {
+  const { location, open: openOptions, ...options } = given;
+  // Nitro passes the driver's own name too.
+  Reflect.deleteProperty(options, 'driver');
+  // A build creates the driver too, and must not create the database.
+  const db = new LazyDatabase(() => open(location, openOptions));
+  const mounted = driver(db, options);
+  return {
+    ...mounted,
+    async dispose() {
+      await mounted.dispose?.();
+      await db.close();
+    },
   };
 }

@@ -2,7 +2,7 @@
  * Loads the embedded node from the installed package, in a way that bundlers do not follow.
  *
  * The node needs native modules, which cannot be bundled. Bundlers follow `import()` even in code that is never called, so it would
- * break the builds of programs that use only `connect`.
+ * break the builds of programs that use only `connect`. File tracers find the node through .ci/tracing.mjs.
  */
 import { Module } from 'node:module';
 import path from 'node:path';
@@ -28,7 +28,9 @@ export function loadEngine<Exports = Engine>(kind: 'memory' | 'directory' | 'loc
       if (root !== undefined) break;
     }
   }
-  const advice = `Install ${packageName} and its dependencies where the program runs. A bundle does not contain the embedded node.`;
+  const advice =
+    `Install ${packageName} and its dependencies where the program runs. A bundle does not contain the embedded node. ` +
+    `In Next.js, set serverExternalPackages: ['${packageName}'].`;
   const what = kind === 'lock' ? 'lock for backup directories' : 'embedded node';
   const message = `The ${what} cannot be loaded: ${String(cause).split('\n')[0]}. ${advice}`;
   throw new DtpError('not-supported', message, { advice }, { cause });

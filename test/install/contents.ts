@@ -45,11 +45,13 @@ export function missingIn(files: Files): string[] {
 export function packagesOf(files: Files): string[] {
   const loaded = [...files]
     .filter(([file]) => /^dist\/.*\.c?js$/.test(file))
+    // It names native builds for file tracers, and never runs.
+    .filter(([file]) => file !== 'dist/embedded/traced.cjs')
     .flatMap(([, text]) => {
       return [
-        ...text.matchAll(/^(?:import (?:.*?from )?|.*\brequire\(|.*\bcreateRequire\b.*\)\()["']([^."'][^"']*)["']/gm),
+        ...text.matchAll(/^(?:import (?:.*?from )?|.*\bcreateRequire\b.*\)\(|.*\brequire\()["']([^."'][^"']*)["']/gm),
       ].map(([, name = '']) => name);
     });
   const packages = loaded.map((name) => name.split('/', name.startsWith('@') ? 2 : 1).join('/'));
-  return [...new Set(packages.filter((name) => !isBuiltin(name)))].sort();
+  return [...new Set(packages.filter((name) => !isBuiltin(name) && !name.startsWith('bun:')))].sort();
 }

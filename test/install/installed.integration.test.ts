@@ -1,5 +1,5 @@
 /** The installed package: every way of loading it, against a cluster run by its own `dtp` command. */
-import { readFileSync, statSync } from 'node:fs';
+import { existsSync, readFileSync, statSync } from 'node:fs';
 import path from 'node:path';
 import { rolldown } from 'rolldown';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
@@ -229,6 +229,19 @@ it('loads lmdb only for a directory', async () => {
     console.log(before, hasLmdb());`,
   );
   expect(await project.run('native.mjs')).toBe('false true\n');
+});
+
+it.each([
+  ['a database', `require('dtp-cluster').open('./lazy')`],
+  ['dtp get', `import('${installed}/dist/client/cli/main.js')`],
+])('loads neither the gateway nor backups for %s', async (_name, program) => {
+  project.write('lazy.cjs', `${program}.then(() => console.log(Object.keys(require.cache).join('\\n')));`);
+  const chunks = (await project.run('lazy.cjs', 'get', '--help')).match(/^.*dist\/cjs\/.*/gm) ?? [];
+  const sources = chunks
+    .filter((file) => existsSync(`${file}.map`))
+    .flatMap((file) => JSON.parse(readFileSync(`${file}.map`, 'utf8')).sources);
+  expect(sources).toContain('../../client/database.ts');
+  expect(sources.filter((file) => /client\/(gateway\/|backup\/(s3\/|api|take))/.test(file))).toEqual([]);
 });
 
 it('runs the first example of the README, embedded and against the cluster', async () => {

@@ -1,6 +1,6 @@
 /** A project outside this repository that has installed the package from `npm pack`. */
 import { execFile, spawn, type ChildProcess } from 'node:child_process';
-import { mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { createInterface } from 'node:readline';
@@ -66,6 +66,7 @@ export class Project {
   }
 
   write(file: string, text: string): void {
+    mkdirSync(path.dirname(path.join(this.directory, file)), { recursive: true });
     writeFileSync(path.join(this.directory, file), text);
   }
 
