@@ -33,7 +33,7 @@ room('client/layers', '^client/layers/', 'client/wire', 'client', 'router-of');
 // A process's exclusive resources (its data directory and address) and its exit codes.
 room(
   'claims',
-  '^node/runtime/(directory-lock|file-lock|sync-directory|port/probe-address|port/listen-address|exit-codes)[.]ts$',
+  '^node/runtime/(directory-lock|file-lock|bun-lock|sync-directory|port/probe-address|port/listen-address|exit-codes)[.]ts$',
 );
 room('engine', '^client/embedded/engine[.]ts$', 'client/wire');
 room(
@@ -88,7 +88,7 @@ room('standstill', '^node/standstill[.]ts$');
 const ground = ['client/wire', 'invariant'];
 room(
   'runtime',
-  '^node/runtime/(?!(directory-lock|file-lock|sync-directory|port/probe-address|port/listen-address|exit-codes)[.]ts$)',
+  '^node/runtime/(?!(directory-lock|file-lock|bun-lock|sync-directory|port/probe-address|port/listen-address|exit-codes)[.]ts$)',
   ...ground,
   'claims',
   'client/config',
