@@ -3,7 +3,7 @@
  * request, so they go elsewhere. It also answers every commit sent to it before its sessions close, so no client has to
  * ask other nodes for an outcome.
  */
-import { fieldsOf } from '../../../../client/wire/messages/fields.ts';
+import { fieldsOf, namesOf } from '../../../../client/wire/messages/fields.ts';
 import { Tag, type Message } from '../../../../client/wire/messages/messages.ts';
 import { formatTxnId } from '../../../../client/wire/messages/transaction.ts';
 import { getOrAdd } from '../get-or-add.ts';
@@ -32,7 +32,12 @@ export class StopsAreNotFelt implements Rule {
         return;
       }
       case Tag.failed:
-        if (fieldsOf(message).code === 'not-ready' && this.#isStoppingWell(from)) {
+        // A redirect to another coordinator has the same code, but is also what a running node would answer.
+        if (
+          fieldsOf(message).code === 'not-ready' &&
+          namesOf(message)['redirected'] !== true &&
+          this.#isStoppingWell(from)
+        ) {
           this.#findings.violation(`${from} stops, and refuses ${to} without having announced the stop`);
         }
         this.#unanswered.get(`${to} ${from}`)?.delete(fieldsOf(message).request);

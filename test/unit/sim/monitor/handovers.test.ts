@@ -34,3 +34,8 @@ it('a node that stops gracefully answers every commit, and rejects no request', 
   expect(failuresIn(rulesFor(true), [commits('n1'), refuses('not-ready')])).toEqual([turnedAway]);
   expect(failuresIn(rulesFor(false), [commits('n1'), refuses('not-ready'), commits('n1'), asks])).toEqual([]);
 });
+
+it('a node that stops gracefully may still redirect a commit to the coordinator of its keys', () => {
+  const redirects: Sent = ['n1', 'c', [Tag.failed, 7, 'not-ready', '', { redirected: true }]];
+  expect(failuresIn(rulesFor(true), [commits('n1'), redirects])).toEqual([]);
+});
