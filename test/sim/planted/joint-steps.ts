@@ -8,6 +8,8 @@ type Change = (branch: Branch<SimulatedConnection>) => Partial<Branch<SimulatedC
 function withBranches(real: Sql, change: Change): Sql {
   return {
     name: real.name,
+    // Otherwise the kept decision would make up for a record that was deleted too early.
+    keepDecisionsMs: 1,
     commit: (name) => real.commit(name),
     rollback: (name) => real.rollback(name),
     pending: (prefix) => real.pending(prefix),
@@ -23,16 +25,18 @@ function withBranches(real: Sql, change: Change): Sql {
   };
 }
 
+const forgetful = (real: Sql): Sql => withBranches(real, (branch) => ({ finish: branch.finish?.bind(branch) }));
+
 /** Each sets up its fault and returns the participant that the client joins. */
 function momentsOf({ db, cluster, sleep }: Simulation): Record<string, (client: Database, real: Sql) => Sql> {
   const billing = cluster.database('billing');
-  const recover = (): Promise<unknown> => db.participants.recover(billing.participant(db));
+  const recover = (): Promise<unknown> => db.participants.recover(forgetful(billing.participant(db)));
   const crashBeforeCommit = (restart: () => void) => (_client: Database, real: Sql) => {
     billing.once('before', 'commit', () => {
       billing.crash();
       restart();
     });
-    return real;
+    return forgetful(real);
   };
   return {
     'the connection breaks before the commit': crashBeforeCommit(() => billing.restart()),

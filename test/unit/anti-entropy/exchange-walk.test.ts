@@ -46,6 +46,18 @@ describe('an exchange of replicas that differ', () => {
     expect(pair.a.exchange.counters.exchanges).toBe(1);
   });
 
+  it('in old versions of leaves that are larger than a question, finds all of them', () => {
+    const pair = new Pair(viewOf(2, 2, 1), { digestDepth: 1 });
+    const keys = Array.from({ length: 12_000 }, (_, i) => `k${i}`);
+    for (const [i, key] of keys.entries()) {
+      pair.a.write(key, i % 100 === 0 ? 10 : 30);
+      pair.b.write(key, i % 100 === 0 ? 20 : 30);
+    }
+    pair.connect();
+    pair.heal();
+    expect(keys.filter((key) => pair.a.replica.store.head(key)?.version === 10)).toEqual([]);
+  });
+
   it('in the value of one version sees it, says so and goes on', () => {
     const pair = new Pair(viewOf(2, 2, 4));
     for (let i = 0; i < 50; i++) for (const side of [pair.a, pair.b]) side.write(`k${i}`, 10 + i);
