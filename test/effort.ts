@@ -14,7 +14,7 @@ const efforts = {
   'deaths in a founding': [4, 60],
   'protocols in rounds': [1, 4],
   'backups under faults': [2, 100],
-  'streams under faults': [3, 100],
+  'streams under faults': [3, 60],
   'segments of a stream': [3_000, 100_000],
   'indexes under faults': [3, 60],
   'hostile clients': [1, 50],

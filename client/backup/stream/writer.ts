@@ -160,7 +160,9 @@ export class StreamWriter {
 
   async #append(from: Version, to: Version, header: Header, rows: readonly Row[]): Promise<void> {
     const { files } = this;
-    const chunk = (this.#chunk ??= { folder: files.newChunk(from, this.#cluster.newId().slice(0, 8)), segments: 0 });
+    // The next chunk may start at `to`, and must sort after this one even if the segment covers no time.
+    const start = Math.min(from, to - 1);
+    const chunk = (this.#chunk ??= { folder: files.newChunk(start, this.#cluster.newId().slice(0, 8)), segments: 0 });
     await files.write({ chunk: chunk.folder, from, to, timeMs: this.#cluster.wallMsAt(to) }, { ...header, rows });
     [this.stored, this.#header, this.#writtenAtMs] = [to, header, this.#nowMs];
     if (++chunk.segments >= (this.#options.chunkSegments ?? chunkSegmentsDefault)) this.endChunk();

@@ -52,6 +52,16 @@ it('restores by time and by version, also while idle, which takes few files', ()
     expect(messages).toEqual([]);
   }));
 
+it('orders its chunks by their versions alone, so that a writer resumes in the last one', () =>
+  inCluster(async ({ db, raw }) => {
+    const { stop, stream } = await startStream(raw, store().series, { chunkSegments: 1 });
+    await db.set('a', 1);
+    await stop();
+    const versions = (await stream.writer.files.chunks()).map((name) => parseInt(name));
+    expect(versions.length).toBeGreaterThan(1);
+    expect(versions).toEqual([...new Set(versions)]);
+  }));
+
 it('keeps a transaction that spans pages in one file', () =>
   inCluster(async ({ db, raw }) => {
     const { series } = store();
