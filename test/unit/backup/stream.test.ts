@@ -1,7 +1,9 @@
 import { expect, it } from 'vitest';
 import { RawCluster } from '../../../client/backup/cluster.ts';
 import type { Folder } from '../../../client/backup/folder.ts';
+import { bulkLoad } from '../../../client/backup/load/bulk-load.ts';
 import { restoreCluster } from '../../../client/backup/restore-cluster.ts';
+import { isTransient } from '../../../client/backup/schedule.ts';
 import { extendSeries, namesInSeries } from '../../../client/backup/series.ts';
 import { reportLag } from '../../../client/backup/stream/feed.ts';
 import { StreamFiles } from '../../../client/backup/stream/files.ts';
@@ -123,6 +125,30 @@ it('closes a gap in the history with a backup, and names the moments around it',
     const nearest = [...refusal.matchAll(/--at (\d+)/g)].map(([, at]) => Number(at));
     expect(await Promise.all([...nearest, undefined].map(valuesAt))).toEqual([[1], [3], [4]]);
   }, shortHistory));
+
+it('takes a backup after a bulk load, whose rows are in no change log', () =>
+  inCluster(async ({ raw }) => {
+    const { series, valuesAt } = store();
+    const { stop, messages } = await startStream(raw, series);
+    const rows = [[{ key: encodeKey('a'), version: 0, value: Buffer.of(7) }]];
+    const content = { id: 'import', time: null, prepare: async () => () => rows };
+    expect(await bulkLoad(raw, content, { what: 'importing', total: 1 })).toMatchObject({ keys: 1 });
+    await stop();
+    expect([await valuesAt(), messages.join()]).toEqual([[7], expect.stringContaining('has a gap')]);
+  }));
+
+it('continues without a gap after the cluster was down for longer than a request waits', () =>
+  inCluster(async ({ db, raw, cluster, sleep }) => {
+    const { series, valuesAt, kinds } = store();
+    const errors = [];
+    const { stop } = await startStream(raw, series, { onError: (error) => errors.push(error) });
+    await db.set('a', 1);
+    cluster.crash('n1');
+    await sleep(70_000);
+    await cluster.restart('n1');
+    await stop();
+    expect([await valuesAt(), await kinds(), errors.map(isTransient)]).toEqual([[1], ['restorable'], [true]]);
+  }));
 
 it.each(['missing', 'corrupt', 'reordered', 'foreign'])('refuses the moments after a %s file', (damage) =>
   inCluster(async ({ db, raw }) => {
