@@ -12,6 +12,7 @@ import { registerGrowth } from './growth/command.ts';
 import { registerHealing } from './healing/command.ts';
 import { registerIndexes } from './layers/command.ts';
 import { registerCompaction } from './compaction.ts';
+import { registerGateway } from './gateway/command.ts';
 import { registerLedger } from './ledger/command.ts';
 import { registerMembers } from './members/command.ts';
 import { registerLostNode } from './members/lost-node.ts';
@@ -48,6 +49,7 @@ Without a command: figures. Each has options of its own:
   npm run bench -- watches --figure expiry --expiring 100000
   npm run bench -- indexes --rows 10000
   npm run bench -- ledger
+  npm run bench -- gateway
   npm run bench -- encryption
   npm run bench -- security
   npm run bench -- participants
@@ -75,6 +77,7 @@ registerLists(program);
 registerWatches(program);
 registerIndexes(program);
 registerLedger(program);
+registerGateway(program);
 registerCompaction(program);
 registerEncryption(program);
 registerSecurity(program);
