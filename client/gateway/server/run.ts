@@ -82,7 +82,8 @@ function locate(options: GatewayOptions): {
   nodes: string[];
   isLocal: boolean;
 } {
-  const { data, timeout: timeoutMs } = options;
+  const { data, readOnly, timeout: timeoutMs } = options;
+  if (readOnly === true && data === undefined) throw new InputError('--read-only needs --data.', 'usage');
   const found =
     (options.nodes ?? data) === undefined
       ? clusterOf(options.config)
@@ -95,7 +96,7 @@ function locate(options: GatewayOptions): {
   const openAs: Open = (token) =>
     data === undefined
       ? connect({ ...common, token, nodes, cluster: found.cluster, connectTimeoutMs: Math.min(timeoutMs, 5_000) })
-      : open(data, { ...common, token, encryption: encryptionOf(data), connectTimeoutMs: timeoutMs });
+      : open(data, { ...common, token, readOnly, encryption: encryptionOf(data), connectTimeoutMs: timeoutMs });
   return { environment, openAs, nodes, isLocal: found.isLocal };
 }
 

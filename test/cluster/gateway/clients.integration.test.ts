@@ -26,7 +26,7 @@ beforeAll(async () => {
   );
   gateway = await startGateway(project.folder, ['--data', 'data', '--spaces', 'app.mjs']);
   db = await open(project.path('data'), { connectTimeoutMs: 60_000 });
-  await runClient(['/usr/bin/python3', '-c', example('python', gateway.url)]);
+  await runClient(['python3', '-c', example('python', gateway.url)]);
 });
 
 afterAll(async () => {
@@ -39,7 +39,7 @@ it('the manual’s Python example commits a row and a job, and awscli sees the t
     { balance: 5 },
     1,
   ]);
-  const listed = await runClient(['/usr/bin/aws', 'dynamodb', 'list-tables', '--endpoint-url', gateway.url], {
+  const listed = await runClient(['aws', 'dynamodb', 'list-tables', '--endpoint-url', gateway.url], {
     HOME: project.folder,
   });
   expect(JSON.parse(listed)).toEqual({ TableNames: ['account'] });
@@ -47,7 +47,7 @@ it('the manual’s Python example commits a row and a job, and awscli sees the t
 
 it('TypeScript and Python read each other’s rows, under the application’s schema', async () => {
   await db.set(['account', 'typescript'], { balance: 2n ** 70n, opened: new Date(0), tags: new Set(['grün']) });
-  expect(await runClient(['/usr/bin/python3', 'test/cluster/gateway/client.py', 'share', gateway.url])).toMatch(
+  expect(await runClient(['python3', 'test/cluster/gateway/client.py', 'share', gateway.url])).toMatch(
     /ValidationException.*balance/,
   );
   expect(await db.get(['account', 'python'])).toEqual({
@@ -142,4 +142,11 @@ it('promtool accepts the metrics, and the manual names them', async () => {
 it('SIGTERM ends the gateway, although the application’s module has a timer', async () => {
   gateway.child.kill('SIGTERM');
   expect(await gateway.ended).toMatchObject({ code: 0, stderr: '' });
+});
+
+it('--read-only serves reads and refuses writes', async () => {
+  gateway = await startGateway(project.folder, ['--data', 'data', '--read-only']);
+  const client = awsClient(gateway.url);
+  expect((await client.listTables({})).TableNames).toContain('account');
+  await expect(client.updateItem(increment('x'))).rejects.toMatchObject({ name: 'AccessDeniedException' });
 });

@@ -64,7 +64,7 @@ it('systemd: the unit’s command serves the users of the cluster, and never use
   ).toEqual([200, 401, 200]);
 
   const variables = { AWS_SESSION_TOKEN: root, AWS_CA_BUNDLE: project.path('out/certs/authority.pem') };
-  await runClient(['/usr/bin/python3', '-c', example('python', gateway.url)], variables);
+  await runClient(['python3', '-c', example('python', gateway.url)], variables);
   const as = (sessionToken?: string) =>
     awsClient(gateway.url, { credentials: { ...credentials, sessionToken }, requestHandler: { httpsAgent: agent } });
   await as(root).createTable(tableNamed('other'));

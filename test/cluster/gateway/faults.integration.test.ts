@@ -33,7 +33,7 @@ it('writes of boto3 and the JavaScript client take effect once, while responses 
   expect((await client.createTable(tableNamed('account'))).$metadata.attempts).toBe(2);
 
   let isDone = false;
-  const python = runClient(['/usr/bin/python3', 'test/cluster/gateway/client.py', 'transfer', endpoint]).finally(
+  const python = runClient(['python3', 'test/cluster/gateway/client.py', 'transfer', endpoint]).finally(
     () => (isDone = true),
   );
   await Promise.race([python, once(balancer, 'request')]);

@@ -32,9 +32,9 @@ export function awsClient(endpoint: string, options = {}) {
   return new DynamoDB({ endpoint, region: 'local', credentials, ...options });
 }
 
-/** The program inherits no credentials and no proxy. */
+/** The program inherits no credentials and no proxy. Without a PATH, Node.js finds the system's program, which has Debian's libraries. */
 export async function runClient([program = '', ...words]: string[], variables = {}): Promise<string> {
-  const env = { PATH: process.env['PATH'], ...awsVariables, ...variables };
+  const env = { ...awsVariables, ...variables };
   return (await promisify(execFile)(program, words, { env })).stdout.trim();
 }
 
