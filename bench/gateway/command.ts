@@ -122,9 +122,8 @@ async function paging({ items }: Options, stage: Stage): Promise<object> {
     if (seen.size !== size) throw new Error(`the scan found ${seen.size} of ${size} items`);
     results.push({ items: size, usPerItem: (1_000 * (usedMs() - beforeMs)) / size });
   }
-  say(
-    `\n${table([['items, in pages of 1,000', 'processor µs per item, gateway and one node'], ...results.map((each) => [number(each.items), number(each.usPerItem)])])}`,
-  );
+  const rows = results.map((each) => [number(each.items), number(each.usPerItem)]);
+  say(`\n${table([['items, in pages of 1,000', 'processor µs per item, gateway and one node'], ...rows])}`);
   return results;
 }
 

@@ -147,7 +147,8 @@ class Run {
     const attempt = (): Promise<Answer | null> => this.#attempt((handler) => send(handler, operation, body, headers));
     for (let attempts = 0; attempts < 5; attempts++) {
       let answer: Answer | null = null;
-      if (random.chance(0.2)) {
+      const isDelayed = random.chance(0.2);
+      if (isDelayed) {
         this.counts.delayed++;
         this.#background.push(sleep(random.between(0, random.pick([5, 2_000]))).then(attempt));
       } else if (random.chance(0.2)) {
