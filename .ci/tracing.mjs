@@ -21,12 +21,13 @@ const nativeFiles = platforms.flatMap((platform) => [
 
 /**
  * @vercel/nft follows the path, and Turbopack `require.resolve`. So would webpack, and Turbopack as a bundler, but both
- * know that the condition is false.
+ * know that the condition is false. esbuild and Bun would follow a literal, but not a variable.
  */
 const hint = `
 function filesForTracers() {
+  var file = '../embedded/traced.js';
   if (!process.env.NEXT_RUNTIME && typeof __webpack_require__ !== 'function')
-    return [__dirname + '/../embedded/traced.js', require.resolve('../embedded/traced.js')];
+    return [__dirname + '/../embedded/traced.js', require.resolve(file)];
 }
 `;
 

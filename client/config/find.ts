@@ -132,7 +132,8 @@ export function addressesBy(file: ClusterFile): string[] {
 }
 
 export function noConfiguration(): ClusterFileError {
-  if (existsSync(path.join(dataDirectoryDefault, embeddedNodeId, 'embedded.json'))) {
+  // A file tracer would evaluate `path.join`, and copy this file of the developer's database into the build's output.
+  if (existsSync(path.format({ dir: `${dataDirectoryDefault}/${embeddedNodeId}`, base: 'embedded.json' }))) {
     return new ClusterFileError(
       `There is no cluster in ${process.cwd()}, but ./${dataDirectoryDefault} holds an embedded database. ` +
         `To use it, pass --data ./${dataDirectoryDefault}, or in a program call open('./${dataDirectoryDefault}').`,

@@ -3,6 +3,7 @@ import { cpSync, existsSync } from 'node:fs';
 import path from 'node:path';
 import { expect, it } from 'vitest';
 import { requireLibrary } from '../libraries.ts';
+import { root } from '../tidy/sources.ts';
 import { application, runIn, deploy, expected, isolatePackages, addLibraries, newProject } from './traced.ts';
 
 it('runs from the output of Nitro, with the layout of pnpm and a configured storage driver', async () => {
@@ -26,6 +27,15 @@ it('runs from the output of Nitro, with the layout of pnpm and a configured stor
     body: JSON.stringify([expected, 1]),
     errors: expect.stringContaining('DTP_DATA_IN_BUILD_OUTPUT'),
   });
+});
+
+it('shows esbuild nothing of the embedded node', async () => {
+  const { warnings, metafile } = await requireLibrary('esbuild').build({
+    entryPoints: [path.join(root, 'dist/client/index.js')],
+    ...{ bundle: true, platform: 'node', write: false, metafile: true, logLevel: 'silent' },
+  });
+  const mentions = [...warnings.map(({ text }) => text), ...Object.keys(metafile.inputs)];
+  expect(mentions.filter((text) => /traced|lmdb/.test(text))).toEqual([]);
 });
 
 it('runs from the files that @vercel/nft lists for a CommonJS program', async () => {
