@@ -62,8 +62,13 @@ it('shrinks back to a sole replica under load, which is then killed', async () =
     await db.waitForChange();
     await program.prints(40);
   }
-  const { events } = await db.explain((await db.set('key', 1)).transaction);
-  expect(events.filter(({ what }) => what === 'sent')).toHaveLength(1);
+  // Too many keys for a batch, whose messages could be traced under another name.
+  const { name } = await db.transaction((tx) => {
+    for (let i = 0; i < 20; i++) tx.set(['key', i], i);
+    return tx;
+  });
+  const { events } = await db.explain(name);
+  expect(events.filter(({ what }) => what === 'sent')).toMatchObject([{ message: 'prepare' }]);
 
   // Its supervisor starts it again.
   process.kill(JSON.parse(first.stdout.split('\n')[0]).pid, 'SIGKILL');

@@ -192,9 +192,9 @@ function threw(subject: string, cause: unknown): DtpError {
 
 function withProgress(error: DtpError, written: number, sent: number): DtpError {
   const uncertain = error.definite ? 0 : sent;
-  const next = uncertain === 0 ? 'Then' : `The next ${uncertain} are either all written or not at all`;
+  const next = uncertain === 0 ? '' : `, and perhaps all of the next ${uncertain}`;
   const reason = error.message.replace('Nothing was written', 'Nothing more was written');
-  const message = `setMany wrote ${written} of the rows; resume with { skip: ${written} }. ${next}: ${reason}`;
+  const message = `setMany wrote ${written} of the rows${next}; resume with { skip: ${written} }. ${reason}`;
   const rest = [message, { ...error.details, written, uncertain }, { cause: error.cause ?? error }] as const;
   return error.definite ? new DtpError(error.code, ...rest) : new TransactionOutcomeUnknown(...rest);
 }
