@@ -70,8 +70,9 @@ it('shrinks back to a sole replica under load, which is then killed', async () =
   const { events } = await db.explain(name);
   expect(events.filter(({ what }) => what === 'sent')).toMatchObject([{ message: 'prepare' }]);
 
-  // Its supervisor starts it again.
   process.kill(JSON.parse(first.stdout.split('\n')[0]).pid, 'SIGKILL');
+  await first.ended;
+  await serve(cwd, `--data data --url ${urls[0]}`);
   await program.prints(40);
   expect([await program.finish(), await surplus(db, program), await total(db)]).toEqual(['0', [0, 0, 0, 0], 0]);
 });
