@@ -83,6 +83,8 @@ export interface Settings {
   readonly encryption?: AttachOptions['encryption'];
   /** Set by `open` for memory. Resolves to a Database. */
   readonly clone?: (() => Promise<unknown>) | undefined;
+  /** Of an embedded database, if this handle may write there. */
+  readonly dataDirectory?: string | undefined;
   /** Set by `open`. */
   readonly readOnly?: boolean;
   /** Set by the dashboard, whose sessions need few heartbeats. */

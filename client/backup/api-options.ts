@@ -1,6 +1,7 @@
 /** Checks the arguments of the public backup functions. */
 import { homedir } from 'node:os';
 import path from 'node:path';
+import { unescape } from 'node:querystring';
 import { fileURLToPath } from 'node:url';
 import { boundedInteger, checkOptions, flagOf, invalid } from '../options.ts';
 import { momentOf } from '../ranges/instant.ts';
@@ -11,10 +12,12 @@ type Checks = Record<string, (name: string, value: never) => unknown>;
 
 const count = (name: string, value: unknown): number => boundedInteger(name, value, Number.MAX_SAFE_INTEGER);
 const checkedOnUse = (): void => {};
+/** The error does not repeat the value, which may contain a secret. */
 const ofType =
-  (type: string) =>
+  (type: string, expected = `a ${type}`) =>
   (name: string, value: unknown): void => {
-    if (typeof value !== type) throw invalid(name, `a ${type}`, value);
+    if (typeof value !== type || Array.isArray(value) || value instanceof URL)
+      throw new DtpError('invalid-argument', `${name}: ${expected} expected.`, { argument: name });
   };
 const callback = ofType('function');
 
@@ -30,8 +33,6 @@ function everyMs(name: string, value: number): void {
 }
 
 function s3(name: string, value: object): void {
-  // The message does not repeat a URL, which may contain a secret.
-  if (typeof value === 'string') throw new DtpError('invalid-argument', 's3: an object such as { endpoint } expected.');
   checkAll(name, value, { endpoint: ofType('string'), region: ofType('string'), credentials: checkedOnUse });
 }
 
@@ -52,13 +53,14 @@ export const checks = {
 } satisfies Record<string, Checks>;
 
 export function checkAll(what: string, options: object, known: Checks): void {
+  ofType('object', 'an object')(`the options of ${what}`, options);
   checkOptions(options, known, `the options of ${what}`);
   for (const [name, value] of Object.entries(options)) if (value !== undefined) known[name]?.(name, value as never);
 }
 
 /** A path becomes absolute, so that a schedule does not follow the working directory. */
 export function locationOf(given: unknown): string {
-  const text = given instanceof URL ? (given.protocol === 'file:' ? given.href : decodeURI(given.href)) : given;
+  const text = given instanceof URL ? (given.protocol === 'file:' ? given.href : unescape(given.href)) : given;
   if (typeof text !== 'string' || /^\s*(:memory:)?$|\0/.test(text))
     throw new DtpError('invalid-argument', 'The location of a backup must be a directory or s3://bucket/prefix.');
   if (text.startsWith('file:///')) return fileURLToPath(text);

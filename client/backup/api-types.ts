@@ -48,11 +48,11 @@ export interface BackupScheduleOptions extends Omit<BackupOptions, 'since' | 'at
   /** Also stores every change within a second, so that any moment can be restored. */
   continuous?: boolean | undefined;
   onBackup?: ((backup: BackupInfo) => void) | undefined;
-  /** Receives every failure. The schedule tries again within 30 s. */
+  /** Receives every failure; by default they are warnings. The schedule tries again within 30 s. */
   onError?: ((error: Error) => void) | undefined;
 }
 
-/** `everyMs` defaults to an hour. `onError` also receives gaps and a lag above a second; by default they are warnings. */
+/** `everyMs` defaults to an hour. `onError` also receives gaps and a lag above a second. */
 export interface ContinuousBackupOptions extends Partial<BackupScheduleOptions> {
   continuous: true;
 }

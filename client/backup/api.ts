@@ -37,7 +37,7 @@ interface Call<T> {
   stop(reason?: DtpError): Promise<void>;
 }
 
-/** How long the start of a schedule waits for the check of its settings. */
+/** How long the start of a schedule waits for the check of its settings, and for a stream's first backup. */
 const checkMs = 5_000;
 const running = new Set<Call<unknown>>();
 const ignore = (): void => {};
@@ -83,25 +83,25 @@ function schedule(router: Router, location: unknown, options: BackupScheduleOpti
     const onError = (cause: unknown): void => {
       const before = handle.error?.message;
       handle.error = publicError(cause);
-      if (continuous && !options.onError && handle.error.message !== before)
+      if (!options.onError && handle.error.message !== before)
         router.environment.warn?.(`db.backup: ${handle.error.message}`);
       Promise.resolve(handle.error).then(options.onError).catch(ignore);
     };
+    const onAlert = (message: string): void => onError(new TargetFault('output', message));
+    let isStarted = false;
+    const started = (): void => {
+      isStarted = true;
+      timer.cancel();
+      resolve(handle);
+    };
     const call = start(router, location, options, async (target) => {
       const job = jobOf(router, target, options);
-      let isStarted = false;
-      const started = (): void => {
-        isStarted = true;
-        resolve(handle);
-      };
-      const timer = router.later(checkMs, started);
       await checkKey(target)
         .then(() => (continuous ? checkContinuous : checkSchedule)(job))
         .catch((error: unknown) => {
           if (target.signal.aborted || !(isStarted || isTransient(error))) throw error;
           onError(error);
-        })
-        .finally(() => timer.cancel());
+        });
       const settings: ScheduleOptions = {
         ...options,
         everyMs: options.everyMs ?? everyMsDefault,
@@ -116,23 +116,19 @@ function schedule(router: Router, location: unknown, options: BackupScheduleOpti
         return keepSeries(job, settings);
       }
       // A small database is protected by the time that the call resolves.
-      const waiting = router.later(checkMs, () => {
-        if (!isStarted && !continuous.isStreaming && handle.error === undefined)
-          onAlert(`The continuous backup has not started yet: ${target.path} or the database is slow to answer.`);
-        started();
-      });
       const onHealthy = (): void => {
         handle.error = undefined;
         started();
       };
-      const onAlert = (message: string): void => onError(new TargetFault('output', message));
-      await continuous
-        .keep(job, { ...settings, onHealthy, onAlert, onStandby: started })
-        .finally(() => waiting.cancel());
+      return continuous.keep(job, { ...settings, onHealthy, onAlert, onStandby: started });
+    });
+    const timer = router.later(checkMs, () => {
+      if (continuous?.isStreaming === false && handle.error === undefined)
+        onAlert('The continuous backup has not started yet: the store or the database is slow to answer.');
       started();
     });
     if (continuous) call.flush = () => continuous.flush().catch(onError);
-    call.result.catch(reject);
+    void call.result.catch(reject).then(started);
   });
 }
 
@@ -195,7 +191,7 @@ function jobOf(router: Router, target: Target, { onProgress = ignore, onNote = i
     target,
     connect: (signal, work) =>
       work(new RawCluster(router, { signal, timeoutMs: target.options.timeoutMs }), onProgress),
-    onNote,
+    onNote: (note) => onNote(withOptions(note)),
     keyAdvice: 'Pass the option encryption, or unencrypted: true.',
   };
 }
@@ -218,6 +214,7 @@ function start<T>(
     encryption: () => encryption,
     unencrypted: options.unencrypted,
     lockDirectory: (directory) => loadEngine<Pick<TargetOptions, 'lockDirectory'>>('lock').lockDirectory(directory),
+    dataDirectory: router?.settings.dataDirectory,
     makeScratch: () => {
       scratches.push(temporaryDirectory('dtp-sort-'));
       return scratches.at(-1) as string;
@@ -256,9 +253,15 @@ const targetCodes = {
   output: 'backup-unavailable',
 } as const;
 
+/** The shared code names the flags of the commands. */
+const withOptions = (message: string): string =>
+  message.replaceAll(/(?<=^|[ (])--(at|since|keep|access)(?: (\d+))?(?=[ .,)])/g, (_, name: string, value?: string) =>
+    value === undefined ? `the option ${name}` : `${name}: ${value}`,
+  );
+
 function publicError(error: unknown, details: Record<string, unknown> = {}): Error {
-  if (error instanceof BackupFault) return new DtpError(`backup-${error.kind}`, error.message, details);
-  if (error instanceof TargetFault) return new DtpError(targetCodes[error.ending], error.message);
+  if (error instanceof BackupFault) return new DtpError(`backup-${error.kind}`, withOptions(error.message), details);
+  if (error instanceof TargetFault) return new DtpError(targetCodes[error.ending], withOptions(error.message));
   if (error instanceof KeyError) return new DtpError('invalid-argument', error.message, { reason: error.code });
   return error as Error;
 }

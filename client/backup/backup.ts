@@ -5,7 +5,7 @@ import type { Layout } from '../formats/blocks/leaves.ts';
 import { BackupFault, damaged } from './fault.ts';
 import { contentOf, type Folder } from './folder.ts';
 import { blockFilePattern } from './format2/block-file.ts';
-import { checkBlockFiles } from './format2/block-files.ts';
+import { checkBlockFiles, checkLastBlocks } from './format2/block-files.ts';
 import { Chain } from './format2/chain.ts';
 import { accessName, draftName, manifestName, readManifest, type Manifest, type OnProgress } from './manifest.ts';
 import {
@@ -108,7 +108,9 @@ export class Backup {
   /** Checks the files that an incremental backup would rely on without reading them. In format 1 it reads them all. */
   async checkAsBase(): Promise<void> {
     if (this.manifest.format === 1) return;
-    for (const backup of this.chain) await checkBlockFiles(backup, backup.manifest.written.files);
+    // An object store checks its own data, and would charge for a download of the whole chain at every backup.
+    const check = this.folder.isRemote === true ? checkLastBlocks : checkBlockFiles;
+    for (const backup of this.chain) await check(backup, backup.manifest.written.files);
   }
 
   async access(): Promise<Uint8Array | null> {
@@ -150,7 +152,7 @@ async function whyNone(folder: Folder): Promise<BackupFault> {
   if (names.includes(draftName)) {
     return new BackupFault(
       'damaged',
-      `${folder.path} is an unfinished backup. To resume it, repeat the dtp backup command that started it.`,
+      `${folder.path} is an unfinished backup. To resume it, repeat the command or call that started it.`,
     );
   }
   if (names.some(isRowFile)) return damaged(`${folder.path}/${manifestName} is missing`);

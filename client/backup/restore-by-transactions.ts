@@ -86,7 +86,7 @@ export async function restoreByTransactions(
   }
   throw new BackupFault(
     'refused',
-    `another client keeps deleting keys of cluster "${cluster.name}". Stop it, and run this command again.`,
+    `another client keeps deleting keys of cluster "${cluster.name}". Stop it, and restore again.`,
   );
 }
 
@@ -159,7 +159,7 @@ async function fill(
       'refused',
       isOurs
         ? `another client wrote the key ${inspect(decodeKey(keyOf(pair)))} during the restore. ` +
-            'Stop that program, delete what it wrote, and run this command again.'
+            'Stop that program, delete what it wrote, and restore again.'
         : `cluster "${cluster.name}" is not empty, and nothing was written. Start a new cluster, or restore keys with dtp restore-keys.`,
     );
   };

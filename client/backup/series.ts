@@ -46,9 +46,11 @@ export async function pickBackup(folder: Folder, at: Version | Date = Infinity):
   }
   const found = chain.findLast(({ manifest }) => isOldEnough(manifest));
   if (found !== undefined) return found;
+  const oldest = chain[0]?.manifest ?? (await intactManifest(folder.folder(names[0] as string)));
+  const hint = typeof at === 'number' ? ' A number means a version, not a Unix time.' : '';
   throw new BackupFault(
     'absent',
-    `${folder.path} has no backup that old. To list its backups: dtp backup --list ${folder.path}`,
+    `${folder.path} has no backup that old. Its oldest is ${oldest ? `of ${oldest.time}` : 'damaged'}.${hint}`,
   );
 }
 
@@ -104,8 +106,7 @@ export async function extendSeries(
     const hasFormat = last?.manifest.format === (options.format ?? last?.manifest.format);
     const since =
       last && last.chain.length < fullEvery && hasFormat && options.mayBuildOn?.(last) !== false ? last : undefined;
-    // An object store checks its own data, and would charge for a download of the whole chain at every backup.
-    if (folder.isRemote !== true) await since?.checkAsBase();
+    await since?.checkAsBase();
     taken = await take(since);
   } catch (error) {
     if (!isDamage(error)) throw error;
@@ -141,7 +142,8 @@ export async function checkSeries(
     if (manifest === null) continue;
     const here = await cluster.origin();
     if (manifest.line !== here.line && (await isSuccessor?.(cluster, folder)) === true) return true;
-    checkOrigin(folder.folder(name), manifest, here, 'Start a new series in another directory.');
+    const advice = 'Start a new series in another directory. If this database has lost its data, restore it first.';
+    checkOrigin(folder.folder(name), manifest, here, advice);
     break;
   }
   return false;

@@ -145,7 +145,7 @@ async function begin(
   if ((await unfinishedRestore(instant)) !== null) {
     throw new BackupFault(
       'refused',
-      `cluster "${cluster.name}" is only partly restored. Let dtp restore-cluster finish first.`,
+      `cluster "${cluster.name}" is only partly restored. Let the restore finish first.`,
     );
   }
   const access = (await cluster.mayHaveUsers()) ? await cluster.readAccess() : 'none';

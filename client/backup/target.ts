@@ -12,9 +12,10 @@ import type { Folder } from './folder.ts';
 import { addressOf, parseS3Url } from './s3/address.ts';
 import type { Bucket } from './s3/bucket.ts';
 import { Lease } from './s3/lease.ts';
+import type { LocalOptions } from './s3/local-writers.ts';
 import { S3Folder } from './s3/s3-folder.ts';
 
-export interface TargetOptions {
+export interface TargetOptions extends LocalOptions {
   readonly s3: S3Options;
   readonly timeoutMs: number;
   readonly signal?: AbortSignal | undefined;
@@ -22,8 +23,6 @@ export interface TargetOptions {
   readonly encryption: () => EncryptionSettings | undefined;
   /** New backups are in plain text, even if the database is encrypted. */
   readonly unencrypted?: boolean | undefined;
-  /** Passed in, because it is native code that bundlers must not follow. */
-  readonly lockDirectory: (directory: string) => Promise<DirectoryLock>;
   /** Creates a temporary directory, which the caller removes. */
   readonly makeScratch: () => string;
 }
@@ -100,7 +99,7 @@ export class Target {
     let [remote, lock]: [Remote | null, DirectoryLock?] = [this.remote];
     try {
       if (!this.#isHeld && remote !== null) {
-        const lease = (lock = new Lease(remote.bucket, remote.prefix, signal, lose));
+        const lease = (lock = new Lease(remote.bucket, remote.prefix, signal, lose, this.options));
         if (!(await lease.take(waits))) throw new TargetBusy(this.path);
         remote = { ...remote, fence: lease.fence };
       } else if (!this.#isHeld) lock = await this.#lockDirectory();

@@ -105,10 +105,11 @@ async function openEmbedded(
   const engine = copy ?? loadEngine<Engine>(isMemory ? 'memory' : 'directory');
   const embedded = await engine.attach({ ...where, timeoutMs: settings.connectTimeoutMs });
   const clone = isMemory ? (): Promise<Database> => openEmbedded(where, options, embedded.copies) : undefined;
+  const dataDirectory = isMemory || settings.readOnly ? undefined : where.location;
   try {
     return new Database(
       await Router.open(
-        { ...settings, embedded, clone, encryption: where.encryption },
+        { ...settings, embedded, clone, dataDirectory, encryption: where.encryption },
         dialingThrough(embedded, environment),
       ),
     );

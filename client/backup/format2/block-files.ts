@@ -167,6 +167,14 @@ export class BlockFiles {
   }
 }
 
+/** Finds missing and truncated files. */
+export async function checkLastBlocks(place: Place, files: number): Promise<void> {
+  await inParallel([...Array(files).keys()], async (file) => {
+    const directory = await readDirectory(place, file);
+    if (directory.blocks.length > 0) await readBlocks(place, file, directory, directory.blocks.length - 1, 0);
+  });
+}
+
 /** Checks the checksums of all parts, without looking at the rows. */
 export async function checkBlockFiles(stored: Place, files: number): Promise<void> {
   const place = buffered(stored, files);

@@ -1,4 +1,5 @@
 /** Where a bucket is, and the credentials for it: from options, or else from the AWS variables. */
+import { readFileSync } from 'node:fs';
 import { posix } from 'node:path';
 import type { S3Credentials, S3Options } from '../api-types.ts';
 import { TargetFault } from '../fault.ts';
@@ -8,6 +9,8 @@ export interface Address {
   readonly region: string;
   /** Undefined for Amazon S3. */
   readonly endpoint: string | undefined;
+  /** The certificate authorities to trust, in place of the usual ones. */
+  readonly ca?: string | undefined;
 }
 
 export const regionPattern = /^[\w-]{1,64}$/;
@@ -19,12 +22,13 @@ const variable = (name: string): string | undefined => process.env[name]?.trim()
 export function parseS3Url(location: string): { bucket: string; prefix: string } | null {
   if (!/^[\s"']*([a-z][a-z\d+.-]+:[/\\]|s3:)/i.test(location)) return null;
   const [, bucket, path = ''] = /^s3:\/\/([a-z\d][\w.-]*)(\/[^\p{Cc}\p{Cs}]*)?$/iu.exec(location.trim()) ?? [];
-  if (bucket !== undefined) return { bucket, prefix: prefixOf(path) };
+  // Other tools take credentials and the endpoint from a query.
+  if (bucket !== undefined && !/\?[\w.-]+=/.test(path)) return { bucket, prefix: prefixOf(path) };
   // The location is not repeated, because it may contain a secret.
   throw new TargetFault(
     'usage',
-    'a backup is in a directory or at s3://bucket/prefix. Put the address of the store into AWS_ENDPOINT_URL, and ' +
-      'the credentials into AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.',
+    'a backup is in a directory or at s3://bucket/prefix, without a query. Put the address of the store into ' +
+      'AWS_ENDPOINT_URL, and the credentials into AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.',
   );
 }
 
@@ -39,7 +43,12 @@ export function addressOf(bucket: string, options: S3Options): Address {
   const url = endpoint?.replace('{bucket}', bucket);
   if (url !== undefined && !(/^https?:\/\/[^@?#]+$/i.test(url) && URL.canParse(url)))
     throw new TargetFault('input', 'the S3 endpoint must be a URL such as https://host:port, without credentials.');
-  return { bucket, region, endpoint };
+  const bundle = /^http:/i.test(url ?? '') ? undefined : variable('AWS_CA_BUNDLE');
+  try {
+    return { bucket, region, endpoint, ca: bundle && readFileSync(bundle, 'utf8') };
+  } catch (error) {
+    throw new TargetFault('input', `the file in AWS_CA_BUNDLE can't be read: ${(error as Error).message}`);
+  }
 }
 
 /** The encoding that the signature assumes. S3 would read a literal plus sign as a space. */

@@ -111,8 +111,11 @@ export class Bucket {
         const { message, code } = Object(error) as NodeJS.ErrnoException;
         return message || (code ?? String(error));
       });
-      if (typeof outcome !== 'string' && isAnswer(outcome, request)) return outcome;
-      const isTransient = typeof outcome === 'string' ? this.#hasAnswered : isTemporary(outcome);
+      if (typeof outcome !== 'string' && isAnswer(outcome, request)) {
+        this.#hasAnswered = true;
+        return outcome;
+      }
+      const isTransient = typeof outcome === 'string' ? this.#hasAnswered : isTemporary(outcome, this.#hasAnswered);
       if (typeof outcome !== 'string') this.#adapt(outcome, request);
       untilMs = Math.min(untilMs, performance.now() + this.#timeoutMs);
       if (isTransient ? performance.now() >= untilMs : ++doubts >= doubtfulAttempts)
@@ -144,13 +147,17 @@ export class Bucket {
     await request.fence?.();
     const response = await exchange(
       url,
-      { method, headers: Object.fromEntries(headers), signal, timeout: stallMs },
+      { method, headers: Object.fromEntries(headers), signal, timeout: stallMs, ca: this.#address.ca },
       body,
     );
-    this.#hasAnswered = true;
+    this.#hasAnswered ||= response.status >= 500;
     this.#skewMs = Date.parse(response.headers.date ?? '') - Date.now() || 0;
     const isObject = method === 'GET' && query === undefined && response.status < 300;
-    return isObject ? response : { ...response, xml: xmlIn(response.body) };
+    if (isObject) return response;
+    const [xml, token] = [xmlIn(response.body), headers.get('x-amz-security-token')];
+    if (token && typeof xml.Error?.Message === 'string')
+      xml.Error.Message = xml.Error.Message.replaceAll(token, '<session token>');
+    return { ...response, xml };
   }
 
   async #signingKeys(
@@ -184,17 +191,19 @@ export class Bucket {
   #fault(method: string, key: string, outcome: Response | string): TargetFault {
     const verb = { GET: 'read', PUT: 'written' }[method] ?? 'deleted';
     const what = `${this.url}/${key} can't be ${verb} at ${new URL(urlOf(this.#address, '')).origin}`;
-    if (typeof outcome === 'string')
-      return new TargetFault('output', `${what}: ${outcome.trim()}. Check the endpoint and the network.`);
+    if (typeof outcome === 'string') {
+      const advice = outcome.includes('certificate') ? 'its authority in AWS_CA_BUNDLE' : 'the network';
+      return new TargetFault('output', `${what}: ${outcome.trim()}. Check the endpoint and ${advice}.`);
+    }
     const message = String(outcome.xml?.Error?.Message ?? 'not a response of S3').replaceAll(/\p{Cc}/gu, ' ');
     const cause = `${what}: ${codeOf(outcome) || `HTTP ${outcome.status}`} (${message.slice(0, 300)})`;
-    if (isTemporary(outcome)) return new TargetFault('output', `${cause}. Try again later.`);
+    if (isTemporary(outcome, this.#hasAnswered)) return new TargetFault('output', `${cause}. Try again later.`);
     if (isDenial(outcome))
       return new TargetFault(
         'denied',
         `${cause}. Check the credentials, and their rights to list, get, put and delete.`,
       );
-    return new TargetFault('input', `${cause}. Check the bucket, the endpoint and the region.`);
+    return new TargetFault('input', `${cause}. Check the bucket, the region and the endpoint (without the bucket).`);
   }
 }
 
@@ -210,8 +219,10 @@ function isAnswer(response: Response, { query }: Request): boolean {
   return status === 412 || status === 416 || codeOf(response) === 'NoSuchKey';
 }
 
-function isTemporary(response: Response): boolean {
+function isTemporary(response: Response, hasAnswered: boolean): boolean {
   const { status, xml } = response;
+  // A reverse proxy answers so while the store behind it restarts.
+  if (status === 404 && codeOf(response) === '') return hasAnswered;
   if (status === 200) return xml?.Error !== undefined || response.body.includes('<ListBucketResult');
   return (
     (status >= 500 && status !== 501) || [307, 408, 409, 429].includes(status) || transferErrors.has(codeOf(response))
@@ -227,7 +238,7 @@ function xmlIn(body: Buffer): Xml {
 }
 
 /** `fetch` cannot tell a stalled upload from a slow one, and frameworks replace it with a version that caches. */
-function exchange(url: URL, options: http.RequestOptions, body: Uint8Array | undefined): Promise<Response> {
+function exchange(url: URL, options: https.RequestOptions, body: Uint8Array | undefined): Promise<Response> {
   return new Promise((resolve, reject) => {
     const request = (url.protocol === 'https:' ? https : http).request(url, options, (response) => {
       const chunks: Buffer[] = [];

@@ -8,6 +8,7 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Bucket, Listed } from './bucket.ts';
+import { lockWriter, type LocalOptions, type Unlock } from './local-writers.ts';
 
 const expiryMs = 15_000;
 /** Shorter than the expiry, because the store's times are rounded to seconds and a request takes time to arrive. */
@@ -23,6 +24,8 @@ export class Lease {
   readonly #prefix: string;
   readonly #signal: AbortSignal;
   readonly #onLost: () => void;
+  readonly #local: LocalOptions;
+  #unlock: Unlock | null = null;
   #id: string | undefined;
   /** The monotonic clock stands still while a machine is suspended, so the store's clock counts too. */
   #renewed = { localMs: -Infinity, storeMs: 0 };
@@ -30,7 +33,8 @@ export class Lease {
   #timer: NodeJS.Timeout | undefined;
 
   /** `onLost` must abort the signal. */
-  constructor(bucket: Bucket, prefix: string, signal: AbortSignal, onLost: () => void) {
+  constructor(bucket: Bucket, prefix: string, signal: AbortSignal, onLost: () => void, local: LocalOptions) {
+    this.#local = local;
     this.#bucket = bucket;
     this.#prefix = `${prefix}.writers/`;
     this.#signal = signal;
@@ -65,16 +69,22 @@ export class Lease {
     } catch {
       // The caller's result matters more.
     }
+    await this.#unlock?.();
   }
 
   async #claim(): Promise<boolean> {
+    // Without the right to delete, a writer would wait for its own entries.
+    await this.#delete(randomUUID());
     // A new name each time, so that a late deletion of the last entry cannot remove this one.
     const id = (this.#id = randomUUID());
+    await this.#unlock?.();
+    this.#unlock = await lockWriter('new', id, this.#local);
     const began = this.#now();
     await this.#put(id);
     const others = await this.#others();
     if (others.some(this.#isLive)) return this.#delete(id).then(() => false);
-    await Promise.all([this.#put(holderName), ...others.map(({ name }) => this.#delete(name))]);
+    // The read only checks that right.
+    await Promise.all([this.#put(holderName), this.#get(id), ...others.map(({ name }) => this.#delete(name))]);
     this.#renewed = began;
     // The next write repeats a failed renewal, and reports its error.
     this.#timer = setInterval(() => void this.#renew().catch(() => {}), renewalMs).unref();
@@ -84,7 +94,11 @@ export class Lease {
   #renew(): Promise<void> {
     const renew = async (): Promise<void> => {
       const began = this.#now();
-      await this.#put(this.#id as string);
+      await this.#put(this.#id as string).catch((error: Error) => {
+        // MinIO limits the versions of an object. The next lease has a new name.
+        if (error.message.includes('MaxVersionsExceeded')) this.#onLost();
+        throw error;
+      });
       if (!this.#isValid && (await this.#hasSuccessor())) this.#onLost();
       this.#signal.throwIfAborted();
       this.#renewed = began;
@@ -95,8 +109,7 @@ export class Lease {
   /** A pause or an outage ends the lease only if another writer has come meanwhile. */
   async #hasSuccessor(): Promise<boolean> {
     if ((await this.#others()).some(this.#isLive)) return true;
-    const { body } = await this.#bucket.send('GET', this.#prefix + holderName, { signal: this.#signal });
-    return body.toString() !== this.#id;
+    return (await this.#get(holderName)) !== this.#id;
   }
 
   #now(): { localMs: number; storeMs: number } {
@@ -116,7 +129,17 @@ export class Lease {
     const entries = await this.#bucket.list(this.#prefix, this.#signal);
     // An entry must not seem expired only because the listing was slow.
     this.#listedMs = this.#bucket.nowMs() - (performance.now() - beganMs);
-    return entries.filter(({ name }) => name !== this.#id && name !== holderName);
+    const others: Listed[] = [];
+    for (const entry of entries.filter(({ name }) => name !== this.#id && name !== holderName)) {
+      const unlock = await lockWriter('dead', entry.name, this.#local);
+      if (unlock === null) others.push(entry);
+      else await this.#delete(entry.name).finally(unlock);
+    }
+    return others;
+  }
+
+  async #get(name: string): Promise<string> {
+    return (await this.#bucket.send('GET', this.#prefix + name, { signal: this.#signal })).body.toString();
   }
 
   #put(name: string): Promise<unknown> {

@@ -1,5 +1,5 @@
 /** A schedule that also writes the stream. `dtp backup --continuous` and `db.backup` share this. */
-import { levelOfBackupRecord } from '../../wire/messages/survey.ts';
+import { levelOfBackupRecord, streamReportMs } from '../../wire/messages/survey.ts';
 import { startTimer } from '../../wire/real-clock.ts';
 import type { RawCluster } from '../cluster.ts';
 import { BackupFault, TargetFault } from '../fault.ts';
@@ -14,13 +14,16 @@ export type ContinuousOptions = Omit<ScheduleOptions, 'alongside'> & Pick<Stream
 export const everyMsDefault = 3_600_000;
 /** Container runtimes kill a process ten seconds after SIGTERM. */
 const flushMsMax = 7_000;
+/** A standby raises an alert at this lag. It asks the nodes at one in several attempts to get the lock. */
+const silenceMs = 4 * streamReportMs;
+const attemptsPerCheck = 4;
 
 export function checkContinuous(job: Job): Promise<void> {
   return job.connect(job.target.signal, async (cluster) => {
     // Without an answer, the level would seem too low.
     await cluster.origin();
     if (!(await cluster.hasLevel(levelOfBackupRecord))) {
-      const advice = 'Upgrade all nodes, and run dtp upgrade --finish.';
+      const advice = 'Upgrade all nodes, and run dtp upgrade --finish (with --data for an embedded database).';
       throw new BackupFault('refused', `a continuous backup needs feature level ${levelOfBackupRecord}. ${advice}`);
     }
     // From now on the nodes expect reports, so a backup that never gets going raises the alert too.
@@ -49,6 +52,17 @@ export class Continuous {
   keep(job: Job, options: ContinuousOptions): Promise<void> {
     let isStandby = false;
     const attempted = (error?: unknown): void => this.#waiting.splice(0).forEach((resume) => resume(error));
+    let [attempts, isBehind] = [0, false];
+    const blocked = `the process with the lock of ${job.target.path} has not stored this database’s changes.`;
+    // The lock may belong to a dead process on another machine, or to a copy of this database.
+    const checkWriter = async (cluster: RawCluster): Promise<void> => {
+      const [wasBehind, nodes] = [isBehind, await cluster.backupStatus()];
+      if (!isStandby || nodes.length === 0) return;
+      // A restored database has no backup of its own at first.
+      isBehind = nodes.every(({ lagMs = 0, source, atMs }) => lagMs > silenceMs || (source && atMs === null));
+      if (isBehind && !wasBehind) options.onAlert(`The continuous backup is waiting: ${blocked}`);
+      if (wasBehind && !isBehind) options.onHealthy();
+    };
     this.#hasBegun = true;
     return keepSeries(job, {
       ...options,
@@ -57,16 +71,18 @@ export class Continuous {
         options.onError(error, retryMs);
       },
       onStandby: () => {
-        attempted();
+        attempted(isBehind ? new Error(blocked) : undefined);
         if (!isStandby) job.onNote(`Another process has the lock of ${job.target.path}. This one takes over after it.`);
         isStandby = true;
         options.onStandby?.();
+        if (isBehind || attempts++ % attemptsPerCheck === 0)
+          job.connect(job.target.signal, checkWriter).catch(() => {});
       },
       // A backup and the changes after it then have the same key, and are pruned together.
       beforeBackup: () => this.#stream?.writer.endChunk(),
       alongside: async (held, backUpNow, ready) => {
         const { target, onNote } = held;
-        isStandby = false;
+        isStandby = isBehind = false;
         const onHealthy = (): void => {
           ready();
           options.onHealthy();

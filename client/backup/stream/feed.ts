@@ -1,6 +1,7 @@
 /** What a continuous backup asks of the cluster. */
 import { asking } from '../../ranges/page-call.ts';
 import { accessKey } from '../../wire/auth/access-record.ts';
+import { DtpError } from '../../wire/errors.ts';
 import { addNames } from '../../wire/messages/fields.ts';
 import { Tag } from '../../wire/messages/messages.ts';
 import { RangeFlag, type Watch } from '../../wire/messages/range-messages.ts';
@@ -42,8 +43,24 @@ export async function readUsers({ calls }: RawCluster): Promise<Row> {
   return { key: accessKey, version: version as Version, value: value as Value };
 }
 
-/** False if the data directory was replaced by an older copy, which has the same timeline but another past. */
-export function hasSamples(cluster: RawCluster, line: string, at: Version, { samples }: Header): Promise<boolean> {
+/**
+ * False for a clone or a copied data directory, which has the same timeline but another past. The original has the
+ * stream's newest change, and no other up to `at`. If its history does not reach back that far, the samples decide.
+ */
+export async function hasSamePast(cluster: RawCluster, line: string, at: Version, header: Header): Promise<boolean> {
+  const { newest } = header;
+  const hasChanges = async (since: Version, upTo: Version): Promise<boolean> =>
+    (await readChanges(cluster, { line, since, upTo, bytesMax: 1 })).rows.length > 0;
+  try {
+    if (await hasChanges(newest ?? header.since, at)) return false;
+    if (newest !== undefined) return await hasChanges(newest - 1, newest);
+  } catch (error) {
+    if (!(error instanceof DtpError && error.code === 'history-gone')) throw error;
+  }
+  return hasSamples(cluster, line, at, header);
+}
+
+function hasSamples(cluster: RawCluster, line: string, at: Version, { samples }: Header): Promise<boolean> {
   return cluster.during({ at, line, isUrgent: true }, async (snapshot) => {
     for (const [key, version] of samples) {
       let found = 0;

@@ -31,6 +31,8 @@ export interface Segment {
 export interface Header {
   /** The stream was written without a gap from this timestamp on. */
   readonly since: Version;
+  /** The version of the newest change after `since`. */
+  readonly newest?: Version | undefined;
   /** A few recently changed keys, with their versions at `to`; 0 if absent. */
   readonly samples: readonly (readonly [Key, Version])[];
 }

@@ -90,6 +90,7 @@ export class Stream {
         if (signal.aborted) return;
         if (error instanceof BackupFault && error.kind === 'refused') throw error;
         if (this.#isDue('error', repeatMs)) onError(error, intervalMs);
+        this.#hasAlerted ||= this.lagMs > streamLagMsMax;
       }
       if (!signal.aborted) await this.#pause(Math.max(0, nextAtMs - this.#nowMs));
     }
@@ -174,6 +175,8 @@ export class Stream {
     const { lagMs } = this;
     if (lagMs <= streamLagMsMax) {
       if (this.#hasAlerted && this.#due.check > 0) this.#options.onHealthy();
+      // The next outage is news, however soon it comes.
+      if (this.#hasAlerted) this.#due.error = 0;
       this.#hasAlerted = false;
     } else if (this.#isDue('alert', repeatMs)) {
       this.#hasAlerted = true;

@@ -9,7 +9,7 @@ import type { RawCluster } from '../cluster.ts';
 import { BackupFault } from '../fault.ts';
 import type { Folder } from '../folder.ts';
 import type { Row } from '../rows.ts';
-import { hasSamples, readChanges, readUsers, samplesAfter } from './feed.ts';
+import { hasSamePast, readChanges, readUsers, samplesAfter } from './feed.ts';
 import { heartbeatMs, StreamFiles, type Header } from './files.ts';
 
 export interface WriterOptions {
@@ -78,10 +78,12 @@ export class StreamWriter {
       this.stored = this.#fetched = last.to;
       const content = await files.read(last);
       if (content instanceof BackupFault) return this.#restart('its last file is damaged');
-      this.#header = { since: content.since, samples: content.samples };
+      this.#header = { since: content.since, newest: content.newest, samples: content.samples };
       return this.#unlessGone(async () => {
-        if (!(await hasSamples(this.#cluster, this.line, last.to, content)))
-          await this.#restart('the database lacks changes that the backup has');
+        if (!(await hasSamePast(this.#cluster, this.line, last.to, content)))
+          await this.#restart(
+            `this database lacks changes or has others, as a copy does (--at ${last.to} is the original)`,
+          );
       });
     }
     await this.#restart(null);
@@ -105,7 +107,8 @@ export class StreamWriter {
         });
         const isUsersDue = users !== null && users.version <= to && users.version !== this.#usersVersion;
         if (rows.length > 0 || isUsersDue || isLast || beganMs - this.#writtenAtMs >= heartbeatMs) {
-          const header = { since: this.since, samples: samplesAfter(this.#header, rows) };
+          const newest = rows.at(-1)?.version ?? this.#header.newest;
+          const header = { since: this.since, newest, samples: samplesAfter(this.#header, rows) };
           await this.#append(this.stored, to, header, isUsersDue ? [...rows, users] : rows);
           if (isUsersDue) this.#usersVersion = users.version;
         }

@@ -23,6 +23,7 @@ export function targetAt(location: string, options: Options, signal?: AbortSigna
     encryption: () => encryptionFor(options),
     unencrypted: options.unencrypted,
     lockDirectory,
+    dataDirectory: options.readOnly === true ? undefined : options.data,
     makeScratch: () => makeScratch('dtp-sort-'),
   });
 }

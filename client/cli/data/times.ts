@@ -36,8 +36,11 @@ function dateOf(flag: string, text: string): Date | undefined {
 export function parseInstant(flag: string, text: string): ReadTimestamp {
   if (text === 'now') return text;
   if (/^\d+$/.test(text) && Number.isSafeInteger(Number(text))) return Number(text);
-  const agoMs = spanMsOf(text.replace(/^-| ago$/, ''));
-  const date = agoMs === undefined ? dateOf(flag, text) : new Date(Math.max(0, Date.now() - agoMs));
+  const span = text.replace(/^-| ago$/, '').replaceAll(/(?:second|minute|hour|day)s?/g, (unit) => unit.charAt(0));
+  const agoMs = spanMsOf(span.replaceAll(/(?<=[a-z]) (?=\d)/g, ''));
+  // As PostgreSQL and Go write a zone.
+  const time = text.replace(/(?<=:[\d.]+[+-]\d\d)$/, ':00').replace(/(?<= [+-]\d{4}) [A-Z]+$/, '');
+  const date = agoMs === undefined ? dateOf(flag, time) : new Date(Math.max(0, Date.now() - agoMs));
   if (date === undefined) throw new InputError(`${flag} takes ${instantHelp}; not ${text}`, 'usage');
   return date;
 }

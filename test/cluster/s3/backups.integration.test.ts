@@ -154,6 +154,51 @@ it('does not take a wrong secret, bucket or endpoint for an absent backup', asyn
   await expect(db.backup('s3://backups/x', { since: directory })).rejects.toThrow('in one bucket');
 });
 
+it.each([/^DELETE/, /^GET [^?]*$/, /list-type/])(
+  'a continuous backup is refused without the right to %s',
+  async (kind) => {
+    const { s3 } = await through((each) => (kind.test(each.line) ? failure(403, 'AccessDenied') : each.forward()));
+    const db = await seeded(0);
+    await expect(db.backup('s3://backups/rights', { s3, continuous: true })).rejects.toThrow('AccessDenied');
+  },
+);
+
+it('a missing or truncated file of the base causes a full backup', async () => {
+  const [db, url, name] = [await seeded(20), 's3://backups/base', '000001.blocks'];
+  const full = async (): Promise<Target['stored']> => {
+    const { backup, since } = await db.backup(url, { keep: 9 });
+    expect(since).toBeNull();
+    return (await at(backup)).stored;
+  };
+  await (await full()).remove(name);
+  const second = await full();
+  await second.write(name, (await second.read(name))!.subarray(0, -1));
+  await full();
+});
+
+it('a lease ends when its object can have no more versions', async () => {
+  const { proxy } = await through();
+  const target = await at('s3://backups/versions', proxy.endpoint);
+  const holding = target.hold(async ({ stored }) => {
+    proxy.handle = (each) => (/^PUT .*writers/.test(each.line) ? failure(400, 'MaxVersionsExceeded') : later(each));
+    for (const name of ['a', 'b']) await stored.write(name, Buffer.from(name));
+  });
+  await expect(holding).rejects.toThrow('another dtp is writing');
+});
+
+it('a restored database that waits for the lease says that its changes are not stored', async () => {
+  const [db, restored, url, onError] = [await seeded(1), await seeded(0), 's3://backups/waiting', vi.fn()];
+  await (await db.backup(url, { continuous: true, onError: () => {} })).stop();
+  await restored.restore(url);
+  const target = await at(url);
+  await target.hold(async () => {
+    await restored.backup(url, { continuous: true, onError });
+    await vi.waitUntil(() => onError.mock.calls.join().includes('is waiting'), patiently);
+    await restored.close();
+  });
+  expect(String(onError.mock.lastCall)).toContain('stopped without its last changes');
+});
+
 it('uploads in parallel, resumes only after the files that have arrived, and reads with few requests', async () => {
   const [db, url] = [await seeded(4_000, 2_000), 's3://backups/large'];
   const third = gate();

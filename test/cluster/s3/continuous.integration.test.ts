@@ -91,6 +91,23 @@ it('one command brings back a killed application whose disk is gone, and it cont
   expect([await newest.get('last'), await former.get('last')]).toEqual([1, undefined]);
 });
 
+it('an application that restarts after a kill does not wait for its own lease', async () => {
+  const [data, target] = [path.join((await makeCluster({ nodes: 1 })).directory, 'app'), 's3://backups/restart'];
+  const opening = `const db = await open(directory, patient);
+    await new Promise((onBackup) => db.backup('${target}', { continuous: true, onBackup }));`;
+  const application = start(data, shop(opening));
+  await application.prints(5);
+  await application.kill();
+  const [db, restored, messages] = [await opened(data), await opened(':memory:'), [] as unknown[]];
+  const onNote = (message: unknown): void => void messages.push(message);
+  await db.set('last', 1);
+  await (await db.backup(target, { continuous: true, onNote, onError: onNote })).stop();
+  expect(messages.join()).not.toMatch(/lock|gap/);
+  await restored.restore(target);
+  expect(await restored.get('last')).toBe(1);
+  expect(fs.readdirSync(data)).toEqual(['n1']);
+});
+
 it('the same holds for three nodes, through a join and the loss of a node', async () => {
   const [cluster, target] = [await makeCluster({ nodes: 3, config: { partitions: 8 } }), 's3://backups/cluster'];
   await cluster.start();

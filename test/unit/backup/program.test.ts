@@ -5,6 +5,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { afterAll, expect, it, onTestFinished, vi } from 'vitest';
 import { listBackups, open, queue, space, verifyBackups, type Database } from '../../../client/index.ts';
+import { wallMsOf } from '../../../client/wire/instants.ts';
 
 const directory = fs.mkdtempSync(path.join(os.tmpdir(), 'dtp-cluster-test-'));
 afterAll(() => fs.rmSync(directory, { recursive: true }));
@@ -22,6 +23,7 @@ it('a clone and a restored chain have the indexes, jobs and expiry times, and ar
   await db.reindex(users);
   await db.set(users(1), { email: 'a' }, { expireAt });
   await db.backup(at('full'));
+  await expect(db.backup(at('full'))).rejects.toThrow('use the option keep');
   await db.enqueue(mails, 'hello');
   expect(await db.backup(at('next'), { since: at('full') })).toMatchObject({ since: at('full'), encrypted: false });
   const [clone, restored] = [await closing(db.clone()), await closing()];
@@ -73,6 +75,9 @@ it('wrong arguments are refused before anything is created', async () => {
   for (const options of wrong)
     await expect(db.backup(at('none'), options as never)).rejects.toMatchObject({ code: 'invalid-argument' });
   await expect(db.backup(at('none'), { signal: AbortSignal.abort() })).rejects.toMatchObject({ code: 'cancelled' });
+  const url = new URL('https://id:hidden@store.invalid');
+  for (const s3 of [url, url.href, [url], { endpoint: url }])
+    await expect(db.backup(at('none'), { s3 } as never)).rejects.toThrow(/^[\w :]+ expected\.$/);
   expect(await listBackups(at('none'))).toEqual([]);
   expect(fs.existsSync(at('none'))).toBe(false);
 });
@@ -85,4 +90,22 @@ it('a continuous backup has the write just before close', async () => {
   const { time } = await copy.restore(at('continuous'));
   expect(await copy.get('last')).toBe(1);
   expect(await verifyBackups(at('continuous'))).toMatchObject([{ keys: 0, restorableUntil: time }]);
+});
+
+it.each(['original', 'clone'])('a clone does not continue a stream after deletions in the %s', async (changed) => {
+  const [db, restored, onError] = [await closing(), await closing(), vi.fn()];
+  await db.set('a', 1);
+  await db.backup(at(changed), { continuous: true, onError });
+  const clone = await closing(db.clone());
+  const each = changed === 'clone' ? clone : db;
+  await each.delete('a');
+  await each.set('brief', 1);
+  const { version } = await each.delete('brief');
+  // A clone's clock starts ahead. Changes after the stream's end would be a valid continuation.
+  await vi.waitUntil(() => Date.now() > wallMsOf(version) + 5, 10_000);
+  await db.close();
+  await (await clone.backup(at(changed), { continuous: true, onError })).stop();
+  await restored.restore(at(changed));
+  expect(await restored.get('a')).toBe(await clone.get('a'));
+  expect(onError.mock.calls.join()).toMatch(/as a copy does \(at: \d+/);
 });

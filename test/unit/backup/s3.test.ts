@@ -1,7 +1,12 @@
+import * as fs from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import { addressOf, parseS3Url, urlOf } from '../../../client/backup/s3/address.ts';
 import { Bucket } from '../../../client/backup/s3/bucket.ts';
-import { startProxy } from '../../cluster/s3/proxy.ts';
+import { lockWriter } from '../../../client/backup/s3/local-writers.ts';
+import { lockDirectory } from '../../../node/runtime/directory-lock.ts';
+import { failure, startProxy, type Reply } from '../../cluster/s3/proxy.ts';
 import { credentials } from '../../cluster/s3/seaweedfs.ts';
 
 afterEach(() => vi.unstubAllEnvs());
@@ -9,14 +14,22 @@ afterEach(() => vi.unstubAllEnvs());
 it('no URL becomes a local directory', () => {
   expect(parseS3Url(' S3://b//x/y/\n')).toEqual({ bucket: 'b', prefix: 'x/y/' });
   expect(parseS3Url('s3://b')).toEqual({ bucket: 'b', prefix: '' });
-  for (const path of ['s3', 'monday-03:30/x']) expect(parseS3Url(path)).toBeNull();
-  for (const url of ['s3:/b/x', 's3:b', '"s3://b"', 'gs://b', 's3://id:secret@b', 's3://host:9000/b'])
+  for (const name of ['s3', 'monday-03:30/x']) expect(parseS3Url(name)).toBeNull();
+  for (const url of [
+    's3:/b/x',
+    's3:b',
+    '"s3://b"',
+    'gs://b',
+    's3://id:secret@b',
+    's3://host:9000/b',
+    's3://b/x?secret-key=y',
+  ])
     expect(() => parseS3Url(url)).toThrow('s3://bucket/prefix');
 });
 
 it('options come before the AWS variables, and those before Amazon S3', () => {
   const url = (bucket: string, options = {}): string => urlOf(addressOf(bucket, options), 'a b/+');
-  for (const name of ['AWS_REGION', 'AWS_ENDPOINT_URL', 'AWS_ENDPOINT_URL_S3']) vi.stubEnv(name, '');
+  for (const name of ['AWS_REGION', 'AWS_ENDPOINT_URL', 'AWS_ENDPOINT_URL_S3', 'AWS_CA_BUNDLE']) vi.stubEnv(name, '');
   vi.stubEnv('AWS_DEFAULT_REGION', 'eu-west-1');
   expect(url('b')).toBe('https://b.s3.eu-west-1.amazonaws.com/a%20b/%2B');
   expect(url('b.c', { region: 'cn-north-1' })).toBe('https://s3.cn-north-1.amazonaws.com.cn/b.c/a%20b/%2B');
@@ -24,6 +37,8 @@ it('options come before the AWS variables, and those before Amazon S3', () => {
   expect(url('b')).toBe('http://store.invalid/s3/b/a%20b/%2B');
   expect(url('b', { endpoint: 'https://{bucket}.store.invalid' })).toBe('https://b.store.invalid/a%20b/%2B');
   expect(() => url('b', { endpoint: 'store.invalid:9000' })).toThrow('must be a URL');
+  vi.stubEnv('AWS_CA_BUNDLE', 'absent.pem');
+  expect(() => url('b', { endpoint: 'https://store.invalid' })).toThrow('AWS_CA_BUNDLE');
 });
 
 it('the keys of a full page stay text, with any number of XML references', async () => {
@@ -35,4 +50,30 @@ it('the keys of a full page stay text, with any number of XML references', async
   const bucket = new Bucket(addressOf('b', proxy), { credentials }, 3_000);
   const names = (await bucket.list('', new AbortController().signal)).map(({ name }) => name);
   expect(names).toEqual(['007', 'true', ' x ', ...Array<string>(997).fill(`&lt;''"`)]);
+});
+
+it('outlasts the 404 of a reverse proxy, and does not repeat a session token', async () => {
+  const proxy = await startProxy('http://unused.invalid');
+  onTestFinished(() => proxy.close());
+  const replies: Reply[] = [200, 404, 404, 404, 200].map((status) => ({ status, body: 'text' }));
+  proxy.handle = () => replies.shift() ?? failure(400, 'InvalidToken');
+  const options = { credentials: { ...credentials, sessionToken: 'injected' } };
+  const bucket = new Bucket(addressOf('b', proxy), options, 60_000);
+  const get = () => bucket.send('GET', 'key', { signal: new AbortController().signal });
+  expect([await get(), await get()]).toMatchObject([{ status: 200 }, { status: 200 }]);
+  await expect(get()).rejects.toThrow('InvalidToken (<session token>)');
+});
+
+it('a writer counts as dead only if it has left its own directory unlocked', async () => {
+  const [dataDirectory, copy] = [1, 2].map(() => fs.mkdtempSync(path.join(os.tmpdir(), 'dtp-cluster-test-')));
+  onTestFinished(() => [dataDirectory, copy].forEach((each) => fs.rmSync(each, { recursive: true })));
+  const options = { dataDirectory, lockDirectory: vi.fn(lockDirectory) };
+  await lockWriter('new', 'a', options);
+  fs.cpSync(dataDirectory, copy, { recursive: true });
+  for (const id of ['a', 'unknown']) expect(await lockWriter('dead', id, options)).toBeNull();
+  expect(await lockWriter('dead', 'a', { ...options, dataDirectory: copy })).toBeNull();
+  await (await options.lockDirectory.mock.results[0].value).release();
+  const unlock = await lockWriter('dead', 'a', options);
+  await unlock();
+  expect(fs.readdirSync(dataDirectory)).toEqual([]);
 });

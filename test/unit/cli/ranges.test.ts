@@ -18,6 +18,9 @@ it('a read timestamp is a version, a time, or a duration into the past', () => {
   expect([parseInstant('--at', '2026'), parseInstant('--at', '2026-01-31')]).toEqual([2_026, new Date('2026-01-31')]);
   for (const text of ['2h', '-2h', '2h ago'])
     expect((Date.now() - Number(parseInstant('--at', text))) / 3_600_000).toBeCloseTo(2, 1);
+  expect((Date.now() - Number(parseInstant('--at', '1 hour 30 minutes ago'))) / 3_600_000).toBeCloseTo(1.5, 1);
+  for (const text of ['2026-01-31 08:00:00+08', '2026-01-31 08:00:00.000 +0800 CST'])
+    expect(parseInstant('--at', text)).toEqual(new Date('2026-01-31'));
   expect(() => parseInstant('--at', 'yesterday')).toThrow('--at takes');
 });
 
