@@ -53,7 +53,8 @@ export function entriesOf<T extends z.ZodType>(
     );
 }
 
-export function parseRequest<T extends z.ZodType>(schema: T, body: unknown): z.output<T> {
+/** With `isTerse`, a number out of range is named as in the request and not shown, as DynamoDB does for a Query. */
+export function parseRequest<T extends z.ZodType>(schema: T, body: unknown, isTerse = false): z.output<T> {
   const result = schema.safeParse(body);
   if (result.success) return result.data;
   const { issues } = result.error;
@@ -68,19 +69,19 @@ export function parseRequest<T extends z.ZodType>(schema: T, body: unknown): z.o
   const unknown = issues.find((issue) => issue.code === 'unrecognized_keys');
   if (nulls.length > 0 && issues.every((issue) => issue.code !== 'unrecognized_keys' || issue.keys.length <= 100)) {
     for (const path of nulls) Reflect.deleteProperty(at(path.slice(0, -1)) as object, path.at(-1) as string);
-    return parseRequest(schema, body);
+    return parseRequest(schema, body, isTerse);
   }
   if (unknown !== undefined)
     throw validationError(
       `The gateway does not support the parameter ${excerpt([...unknown.path, unknown.keys[0]].join('.'))}`,
     );
-  const messages = issues.slice(0, issuesMax).map((issue) => describe(issue, at(issue.path)));
+  const messages = issues.slice(0, issuesMax).map((issue) => describe(issue, at(issue.path), isTerse));
   throw validationError(
     `${messages.length} validation error${messages.length > 1 ? 's' : ''} detected: ${messages.join('; ')}`,
   );
 }
 
-function describe(issue: z.core.$ZodIssue, value: unknown): string {
+function describe(issue: z.core.$ZodIssue, value: unknown, isTerse: boolean): string {
   const steps = issue.path.map((step) =>
     typeof step === 'number' ? `${step + 1}.member` : String(step).replace(/^./, (first) => first.toLowerCase()),
   );
@@ -96,6 +97,8 @@ function describe(issue: z.core.$ZodIssue, value: unknown): string {
   if (issue.code === 'too_small') constraint = `have ${measure} greater than or equal to ${issue.minimum}`;
   if (issue.code === 'too_big') constraint = `have ${measure} less than or equal to ${issue.maximum}`;
   if (issue.code === 'invalid_value') constraint = `satisfy enum value set: [${issue.values.join(', ')}]`;
+  if (isTerse && typeof value === 'number')
+    return `Value at '${excerpt(issue.path.join('.'))}' failed to satisfy constraint: Member must ${constraint}`;
   return `Value '${shown(value)}' ${start} ${constraint}`;
 }
 

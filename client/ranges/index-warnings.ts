@@ -156,7 +156,8 @@ async function findUncovered(
   if (row === undefined || !(await isBuilt(router, lookup.index, present, calls))) return undefined;
   return (
     `Lookups in the ${lookup.index.label} miss the row ${inspect(decodeParts(row))}, and perhaps others: ` +
-    `a command or program has written it without this index. ${advice}`
+    `a command or program has written it without this index. ${advice}` +
+    (lookup.index.isOfTable ? ' For a table of the gateway, tableSpace gives that space.' : '')
   );
 }
 

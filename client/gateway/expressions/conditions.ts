@@ -3,10 +3,12 @@ import {
   bytesOf,
   canonicalText,
   compare,
+  contentOf,
   identityOf,
   isEqual,
   membersOf,
   remembered,
+  scalarOf,
   typeOf,
 } from '../items/attributes.ts';
 import type { Attribute, Item } from '../items/attributes.ts';
@@ -60,10 +62,11 @@ function valueOf(operand: Operand, item: Item): Found {
   if (operand.kind === 'value') return operand.value;
   if (operand.kind === 'path') return resolve(item, operand.path);
   // `size` is the only function that the parser allows here.
-  return lengthOf(valueOf(operand.operands[0]!, item) ?? {});
+  const found = valueOf(operand.operands[0]!, item);
+  return found && lengthOf(found);
 }
 
-const elementsOf = remembered(({ L }) => new Set(L?.map(canonicalText)));
+const elementsOf = remembered((of) => new Set(membersOf(of) ?? of.L?.map(canonicalText)));
 const lengthOf = remembered((of): Found => {
   const content = of.S ?? of.L ?? membersOf(of) ?? (of.M && Object.keys(of.M)) ?? (of.B && bytesOf(of.B));
   return content === undefined ? undefined : { N: String(content.length) };
@@ -71,15 +74,26 @@ const lengthOf = remembered((of): Found => {
 
 function beginsWith(whole: Found, start: Found): boolean {
   if (whole?.S !== undefined && start?.S !== undefined) return whole.S.startsWith(start.S);
-  if (whole?.B === undefined || start?.B === undefined) return false;
-  const bytes = bytesOf(start.B);
-  return bytes.equals(bytesOf(whole.B).subarray(0, bytes.length));
+  return whole?.B !== undefined && start?.B !== undefined && contentOf(whole).startsWith(contentOf(start));
 }
 
 function contains(whole: Attribute, part: Attribute): boolean {
   if (whole.L !== undefined) return elementsOf(whole).has(identityOf(part));
-  if (part.S !== undefined) return (whole.S ?? whole.SS)?.includes(part.S) ?? false;
-  if (part.N !== undefined) return whole.NS?.includes(part.N) ?? false;
-  if (part.B === undefined) return false;
-  return whole.B === undefined ? (whole.BS?.includes(part.B) ?? false) : bytesOf(whole.B).includes(bytesOf(part.B));
+  if (`${typeOf(part)}S` in whole) return elementsOf(whole).has(scalarOf(part)!);
+  if (whole.S !== undefined && part.S !== undefined) return includes(whole.S, part.S);
+  return whole.B !== undefined && part.B !== undefined && includes(contentOf(whole), contentOf(part));
+}
+
+/** V8's search is linear only for parts of up to 250 characters, so longer ones use that of Knuth, Morris and Pratt. */
+function includes(whole: string, part: string): boolean {
+  if (part.length <= 250 || part.length > whole.length) return whole.includes(part);
+  const borders = new Int32Array(part.length);
+  const extend = (matched: number, code: number): number => {
+    while (matched > 0 && part.charCodeAt(matched) !== code) matched = borders[matched - 1]!;
+    return part.charCodeAt(matched) === code ? matched + 1 : 0;
+  };
+  for (let at = 1; at < part.length; at++) borders[at] = extend(borders[at - 1]!, part.charCodeAt(at));
+  let matched = 0;
+  for (let at = 0; at < whole.length && matched < part.length; at++) matched = extend(matched, whole.charCodeAt(at));
+  return matched === part.length;
 }

@@ -50,8 +50,8 @@ export interface Expressions {
 }
 
 const substitutedBytesMax = 2 * 1_024 * 1_024;
-/** About the length of one comparison in an expression. */
-const comparisonBytes = 16;
+/** About the length of one operand in an expression. */
+const operandBytes = 8;
 /** More than the expressions of one request have room for. */
 const placeholdersMax = 4_096;
 
@@ -80,12 +80,13 @@ function parseLegacy(request: ExpressionParameters): Expressions {
   const comparisons = request.Expected ?? request.QueryFilter ?? request.ScanFilter;
   if (request.ConditionalOperator !== undefined && comparisons === undefined)
     throw validationError('ConditionalOperator needs Expected, QueryFilter or ScanFilter');
+  const operands = (comparisons ?? []).reduce((sum, [, each]) => sum + 1 + (each.AttributeValueList?.length ?? 0), 0);
   return {
     condition: legacyCondition(comparisons, request.ConditionalOperator, parser),
     keyCondition: legacyCondition(request.KeyConditions, 'AND', parser),
     update: request.AttributeUpdates && legacyUpdate(request.AttributeUpdates, parser),
     projection: request.AttributesToGet && legacyProjection(request.AttributesToGet),
-    size: parser.size + comparisonBytes * (comparisons?.length ?? 0),
+    size: parser.size + operandBytes * (operands + (request.AttributesToGet?.length ?? 0)),
   };
 }
 

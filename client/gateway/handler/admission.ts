@@ -3,7 +3,7 @@
  * are unknown until they arrive. Most are small, so a request waits for its turn instead of being refused.
  */
 import type { Clock } from '../../wire/environment.ts';
-import { throttled } from './errors.ts';
+import { throttled } from '../errors.ts';
 
 const itemsMax = 256;
 const itemsOfRequestMax = 100;

@@ -1,13 +1,16 @@
 /** The application's definitions, and the reserved tables through which a Put reaches its queues, sagas and workflows. */
 import type { Key } from '../../keys/keys.ts';
+import type { Validator } from '../../keys/schema.ts';
 import { spaceOf, type SpaceDefinition } from '../../keys/space.ts';
 import { queue, type Queue } from '../../layers/queue/queue.ts';
 import type { SagaOutline } from '../../layers/saga/state.ts';
 import type { Transaction } from '../../layers/transaction.ts';
 import type { AnySignals, WorkflowOutline } from '../../layers/workflow/requests.ts';
 import { DtpError } from '../../wire/errors.ts';
+import { decodeValue } from '../../wire/values/values.ts';
 import { ApiError, validationError } from '../api-error.ts';
 import type { Context } from '../context.ts';
+import { encodeToFit } from '../items/schema.ts';
 
 const attributesOf = {
   queue: ['message', 'id', 'delayMs', 'runAt', 'priority', 'orderBy', 'deduplicateMs', 'ifPresent'],
@@ -55,11 +58,17 @@ export class Application {
       string,
       never
     >;
-    const workflow = this.#workflows.get(name) ?? name;
-    if (kind === 'queue') this.#enqueue(tx, name, message, options);
-    else if (kind === 'saga') tx.startSaga(this.#saga(name), input, options);
-    else if (kind === 'workflow') tx.startWorkflow(workflow, input, options);
-    else tx.signal(workflow, options['id']!, options['channel']! as string, value, { id: options['signalId'] });
+    const fit = (given: unknown, validator: Validator | undefined): unknown =>
+      validator === undefined || given === undefined ? given : decodeValue(encodeToFit(validator, [name], given));
+    const workflow = this.#workflows.get(name);
+    if (kind === 'queue') this.#enqueue(tx, name, fit(message, this.#queues.get(name)?.validator), options);
+    else if (kind === 'saga') tx.startSaga(this.#saga(name), fit(input, this.#saga(name).validator), options);
+    else if (kind === 'workflow') tx.startWorkflow(workflow ?? name, fit(input, workflow?.schemas.input), options);
+    else {
+      const channel: string = options['channel']!;
+      const fitting = fit(value, workflow?.schemas.signals?.get(channel));
+      tx.signal(workflow ?? name, options['id']!, channel, fitting, { id: options['signalId'] });
+    }
   };
 
   #enqueue(tx: Transaction, name: string, message: unknown, { runAt, ...options }: Record<string, never>): void {

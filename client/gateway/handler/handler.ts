@@ -3,10 +3,10 @@ import type { Database } from '../../database.ts';
 import type { Environment } from '../../wire/environment.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { ApiError } from '../api-error.ts';
-import { operationNamed } from '../operations/index.ts';
+import { operationNamed, resumeAll } from '../operations/index.ts';
 import { Admission, itemsIn } from './admission.ts';
 import { Application } from './application.ts';
-import { isRepeated, outcomeUnknown, responseTo } from './errors.ts';
+import { isRepeated, outcomeUnknown, responseTo } from '../errors.ts';
 import { parseBody } from './json.ts';
 import { loginIn, Logins, type Open } from './logins.ts';
 import { Writes } from './receipts.ts';
@@ -48,7 +48,11 @@ export class Handler {
   readonly #admission: Admission;
 
   constructor(environment: Environment, open: Open, application = new Application()) {
-    this.logins = new Logins(environment, open);
+    this.logins = new Logins(environment, async (token) => {
+      const db = await open(token);
+      void resumeAll({ db, spaces: application.spaces });
+      return db;
+    });
     this.#application = application;
     this.#admission = new Admission(environment.clock);
   }

@@ -7,6 +7,8 @@ import { ApiError, validationError } from '../api-error.ts';
 const depthMax = 200;
 /** A parsed value takes up to thirty times the bytes of its text. */
 const valuesMax = 1_000_000;
+/** A new name costs ten times as much as a repeated one. No single item has room for this many. */
+const namesMax = 150_000;
 
 export const malformed = (message: string): ApiError => new ApiError('SerializationException', message);
 
@@ -24,15 +26,23 @@ export function parseBody(bytes: Buffer): { text: string; body: object } {
   return { text, body };
 }
 
-const [quote, backslash, comma, openList, closeList, openObject, closeObject] = Buffer.from('"\\,[]{}');
+const [quote, backslash, comma, colon, openList, closeList, openObject, closeObject] = Buffer.from('"\\,:[]{}');
 
 function checkStructure(bytes: Buffer): void {
   let depth = 0;
   let values = 0;
+  let textHash = 0;
+  const names = new Set<number>();
   for (let at = 0; at < bytes.length; at++) {
     const byte = bytes[at];
     if (byte === quote) {
-      for (at++; at < bytes.length && bytes[at] !== quote; at++) if (bytes[at] === backslash) at++;
+      for (at++, textHash = 0; at < bytes.length && bytes[at] !== quote; at++) {
+        if (bytes[at] === backslash) at++;
+        textHash = (Math.imul(textHash, 65_599) + bytes[at]!) | 0;
+      }
+    } else if (byte === colon) {
+      if (names.add(textHash).size > namesMax)
+        throw validationError(`The request has more than ${namesMax} different names. Send fewer items at once.`);
     } else if (byte === closeList || byte === closeObject) depth--;
     else if (byte === comma || byte === openList || byte === openObject) {
       if (byte !== comma && ++depth > depthMax)

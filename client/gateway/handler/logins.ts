@@ -7,7 +7,7 @@ import type { Environment, Timer } from '../../wire/environment.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { messageOf } from '../../wire/message-of.ts';
 import { isBusy } from '../operations/index.ts';
-import { throttled } from './errors.ts';
+import { throttled } from '../errors.ts';
 
 /** Without a token, it must not use any credentials. */
 export type Open = (token: string | undefined) => Promise<Database>;

@@ -9,7 +9,7 @@ import { routerOf } from '../../router-of.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { ApiError } from '../api-error.ts';
 import type { Context } from '../context.ts';
-import { isRefusal, responseTo } from './errors.ts';
+import { isRefusal, responseTo } from '../errors.ts';
 import { canonicalJson } from './json.ts';
 import { Receipt, receiptMs, type Outcome } from './receipt.ts';
 

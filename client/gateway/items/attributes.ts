@@ -95,19 +95,32 @@ export function isEqual(a: Attribute | undefined, b: Attribute | undefined): boo
   return typeof b[type] === 'object' ? identityOf(a) === identityOf(b) : a[type] === b[type];
 }
 
+/** One character for each byte. */
+const binaryText = (type: AttributeType, text: string): string =>
+  Buffer.from(text, type === 'B' ? 'base64' : 'utf8').toString('latin1');
+
+/** For a string or bytes. */
+export const contentOf = remembered((attribute) => binaryText(typeOf(attribute), scalarOf(attribute)!));
+
+const compareTexts = (a: string, b: string): number => (a < b ? -1 : Number(a !== b));
+const integerLength = (decimal: string): number => (decimal.includes('.') ? decimal.indexOf('.') : decimal.length);
+
+function compareDecimals(a: string, b: string): number {
+  const isNegative = a.startsWith('-');
+  if (isNegative !== b.startsWith('-')) return isNegative ? -1 : 1;
+  const order = integerLength(a) - integerLength(b) || compareTexts(a, b);
+  return isNegative ? 0 - order : order;
+}
+
 /** NaN unless both are strings, numbers or bytes. Strings are ordered by their UTF-8 bytes. */
 export function compare(a: Attribute | undefined, b: Attribute | undefined): number {
-  if (a?.N !== undefined && b?.N !== undefined) return Number(a.N) - Number(b.N) || Big(a.N).cmp(b.N);
-  if (a?.S !== undefined && b?.S !== undefined) return Buffer.compare(Buffer.from(a.S), Buffer.from(b.S));
-  return a?.B !== undefined && b?.B !== undefined ? Buffer.compare(bytesOf(a.B), bytesOf(b.B)) : NaN;
+  if (a === undefined || b?.[typeOf(a)] === undefined || scalarOf(a) === undefined) return NaN;
+  return a.N === undefined ? compareTexts(contentOf(a), contentOf(b)) : compareDecimals(a.N, b.N!);
 }
 
 /** The order in which DynamoDB returns the members of a set. */
 export function sortMembers(type: ScalarType, members: Iterable<string>): string[] {
-  if (type === 'N') return [...members].sort((a, b) => compare({ N: a }, { N: b }));
-  const withBytes = [...members].map((text) => ({
-    text,
-    bytes: Buffer.from(text, type === 'B' ? 'base64' : 'utf8').toString('latin1'),
-  }));
-  return withBytes.sort((a, b) => (a.bytes < b.bytes ? -1 : 1)).map(({ text }) => text);
+  if (type === 'N') return [...members].sort(compareDecimals);
+  const withBytes = [...members].map((text) => ({ text, bytes: binaryText(type, text) }));
+  return withBytes.sort((a, b) => compareTexts(a.bytes, b.bytes)).map(({ text }) => text);
 }

@@ -7,6 +7,8 @@ import type { Attribute, Item, ScalarType } from './attributes.ts';
 
 /** Leaves room for leading and trailing zeros. */
 const numberLengthMax = 1_000;
+/** Numbers are handled without exponents, so the five characters of 1e125 cost as much as 126. */
+const addedZerosMax = 500_000;
 const emptySetMessages = {
   S: 'An string set  may not be empty',
   N: 'An number set  may not be empty',
@@ -36,6 +38,7 @@ export function parseNumber(text: string): string {
 /** Stops as soon as all that it has parsed exceeds a size. */
 export class AttributeParser {
   size = 0;
+  #addedZeros = 0;
   readonly #sizeMax: number;
   readonly #subject: string;
 
@@ -97,6 +100,8 @@ export class AttributeParser {
   #scalar(type: ScalarType, given: unknown): string {
     if (typeof given !== 'string') throw malformed(`${type} must be a string`);
     const text = type === 'N' ? parseNumber(given) : given;
+    if ((this.#addedZeros += text.length - given.length) > addedZerosMax)
+      throw validationError(`${this.#subject} has numbers whose exponents stand for more than ${addedZerosMax} zeros`);
     this.#count(scalarSize(type, text));
     if (type !== 'B') return text;
     if (text.length % 4 !== 0 || !/^[A-Za-z\d+/]*={0,2}$/.test(text)) throw malformed('B must be base64 with padding');

@@ -1,10 +1,14 @@
 /** Encodes a foreign value for the application's schema. A client of the API cannot say that it means a bigint or a Date. */
 import { types } from 'node:util';
 import { isPlainObject } from '../../keys/indexes.ts';
+import type { Validator } from '../../keys/schema.ts';
 import type { Parts } from '../../keys/space.ts';
-import { encodeFor } from '../../keys/stored.ts';
+import { withKey } from '../../keys/stored.ts';
+import { decimalOf } from '../../layers/tables/numbers.ts';
 import { own, type Fields } from '../../layers/tables/rows.ts';
 import { DtpError } from '../../wire/errors.ts';
+import { decodeValue, encodeValue } from '../../wire/values/values.ts';
+import { excerpt, validationError } from '../api-error.ts';
 import { setOwn, type Item } from './attributes.ts';
 import { dateOf, toValue } from './values.ts';
 
@@ -18,13 +22,22 @@ interface Issue {
 const roundsMax = 2;
 
 /** Converts what the schema expects in another type, and adds the key attributes that it requires. It may change `value`. */
-export function encodeToFit(key: Parts, value: unknown, keyAttributes: Item): Uint8Array {
+export function encodeToFit(
+  validator: Validator | undefined,
+  key: Parts,
+  value: unknown,
+  keyAttributes: Item = {},
+): Uint8Array {
   const root: Fields = { value };
   for (let round = 0; ; round++) {
     try {
-      return encodeFor(key, root.value);
+      if (validator === undefined) return encodeValue(value);
+      const encoded = validator.encode(key, root.value);
+      refuseRounding(root.value, decodeValue(encoded), 'value');
+      return encoded;
     } catch (error) {
-      if (round === roundsMax || !(error instanceof DtpError) || error.code !== 'value-invalid') throw error;
+      if (round === roundsMax || !(error instanceof DtpError) || error.code !== 'value-invalid')
+        throw withKey(error, key);
       const convertedSets = new Set<unknown>();
       for (const { path = [], expected } of error.details.issues as Issue[]) {
         const steps = ['value', ...Array.from(path, (step) => String(typeof step === 'object' ? step.key : step))];
@@ -42,6 +55,21 @@ export function encodeToFit(key: Parts, value: unknown, keyAttributes: Item): Ui
   }
 }
 
+/** A schema that coerces would round a bigint, or turn a `{ $decimal }` into meaningless text. */
+function refuseRounding(given: unknown, stored: unknown, path: string): void {
+  if (typeof given !== 'object' && typeof given !== 'bigint') return;
+  const decimal = decimalOf(given);
+  if (decimal === undefined) {
+    const [before, after] = [given, stored].map((each) =>
+      containerOf(types.isSet(each) || types.isMap(each) ? [...each] : each),
+    );
+    // Members of a set that are rounded to the same number merge.
+    const lost = types.isSet(stored) ? NaN : undefined;
+    for (const name in before) refuseRounding(before[name], own(after, name) ?? lost, `${path}.${name}`);
+  } else if (typeof stored === 'number' ? decimalOf(stored) !== decimal : stored === '[object Object]')
+    throw validationError(`The schema cannot hold the number ${decimal} at ${excerpt(path)} exactly.`);
+}
+
 function containerOf(value: unknown): Fields | undefined {
   return isPlainObject(value) || Array.isArray(value) ? (value as Fields) : undefined;
 }
@@ -49,5 +77,6 @@ function containerOf(value: unknown): Fields | undefined {
 function converted(value: unknown, expected: string): unknown {
   if (types.isSet(value)) return new Set([...value].map((each) => converted(each, expected)));
   if (Number.isSafeInteger(value) && /\bbigint\b/i.test(expected)) return BigInt(value as number);
+  if (typeof value === 'bigint' && /\bnumber\b/i.test(expected)) return toValue({ N: String(value) }, 0);
   return typeof value === 'string' && /\bdate\b/i.test(expected) ? (dateOf(value) ?? value) : value;
 }

@@ -2,10 +2,13 @@
 import { types } from 'node:util';
 import { decimalOf, hasOnly } from '../../layers/tables/numbers.ts';
 import { fieldsOf, needsEscape, own, type Fields } from '../../layers/tables/rows.ts';
+import { validationError } from '../api-error.ts';
 import { bytesOf, membersOf, scalarOf, setOwn, typeOf, type Attribute, type Item } from './attributes.ts';
 
 /** The value that each attribute came from. With it, whatever an update leaves alone is stored exactly as it was. */
 export type Origins = Map<Attribute, unknown>;
+
+const collisionsMax = 100;
 
 export function toAttribute(value: unknown, origins?: Origins): Attribute {
   const attribute = convert(value, origins);
@@ -56,7 +59,21 @@ export function toValue(attribute: Attribute, old?: unknown, origins?: Origins):
   const models = types.isSet(old) ? [...old] : [];
   const byText = new Map(models.map((each) => [scalarOf(toAttribute(each)), each]));
   const type = typeOf(attribute)[0] as string;
-  return new Set(members.map((text) => toValue({ [type]: text }, byText.get(text) ?? models[0])));
+  return new Set(hashable(members.map((text) => toValue({ [type]: text }, byText.get(text) ?? models[0]))));
+}
+
+/** V8 hashes only the lowest 64 bits of a bigint, so a Set of numbers such as 1e70, 2e70, ... takes quadratic time in every reader. */
+function hashable(keys: unknown[]): unknown[] {
+  const counts = new Map<bigint, number>();
+  for (const key of keys) {
+    if (typeof key !== 'bigint') continue;
+    const low = BigInt.asUintN(64, key);
+    const count = (counts.get(low) ?? 0) + 1;
+    if (count > collisionsMax)
+      throw validationError(`At most ${collisionsMax} integers of a set can be equal modulo 2^64. Use a list.`);
+    counts.set(low, count);
+  }
+  return keys;
 }
 
 export function toFields(item: Item, old?: Fields, origins?: Origins): Fields {
@@ -96,7 +113,10 @@ function typedValueOf(map: Item, old: unknown, origins: Origins | undefined): un
   if (old === undefined || Object.keys(map).length !== 1) return undefined;
   const { $number, $set, $map } = map;
   if (typeof old === 'number' && /^(NaN|-?Infinity)$/.test($number?.S ?? '')) return Number($number?.S);
-  if (types.isSet(old) && $set?.L !== undefined) return new Set(toValue($set, [...old], origins) as unknown[]);
+  if (types.isSet(old) && $set?.L !== undefined)
+    return new Set(hashable(toValue($set, [...old], origins) as unknown[]));
   if (!types.isMap(old) || !$map?.L?.every((pair) => pair.L?.length === 2)) return undefined;
-  return new Map(toValue($map, [...old], origins) as [unknown, unknown][]);
+  const pairs = toValue($map, [...old], origins) as [unknown, unknown][];
+  hashable(pairs.map(([key]) => key));
+  return new Map(pairs);
 }

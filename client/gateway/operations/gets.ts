@@ -1,13 +1,14 @@
 /** GetItem, BatchGetItem and TransactGetItems. */
 import { z } from 'zod';
-import type { Operation } from '../context.ts';
+import type { Context, Operation } from '../context.ts';
 import { legacy } from '../expressions/legacy.ts';
 import { project } from '../expressions/paths.ts';
 import { parseExpressions } from '../expressions/request.ts';
 import { itemSize, type Item } from '../items/attributes.ts';
 import { parseItem } from '../items/parse.ts';
 import { anyObject, entriesOf, listOf, parseRequest, tableName } from '../shapes.ts';
-import { tableIn, withRecentTable } from '../tables/catalog.ts';
+import { tableIn, withTables } from '../tables/catalog.ts';
+import type { Table } from '../tables/table.ts';
 import { consumed, readUnits, ReturnConsumedCapacity, type Charge } from './capacity.ts';
 import { allOrCancel, checkBatchLength, checkTransactionSize, distinctKeys } from './members.ts';
 
@@ -29,20 +30,57 @@ const transactRequest = z.strictObject({
   ReturnConsumedCapacity,
 });
 
+async function readBatch(context: Context, request: z.output<typeof batchRequest>, tables: Table[]): Promise<object> {
+  const groups = request.RequestItems.map(([name, given], i) => {
+    const table = tables[i]!;
+    const { projection } = parseExpressions(given, 'ProjectionExpression');
+    const keys = given.Keys.map((each) => table.keyOf(parseItem(each)));
+    return { table, keys, name, given, projection, items: [] as Item[], unprocessed: [] as unknown[] };
+  });
+  const distinct = distinctKeys('batch');
+  const wanted = groups.flatMap((group) =>
+    group.keys.map((key, i) => ({ group, key: distinct(key), given: group.given.Keys[i] })),
+  );
+  const charges: Charge[] = [];
+  for (let bytes = 0; wanted.length > 0;) {
+    const some = wanted.splice(0, readsAtOnce);
+    const rows = bytes > batchBytesMax ? [] : await Promise.all(some.map(({ key }) => context.db.entry(key)));
+    for (const [i, { group, key, given }] of some.entries()) {
+      const item = rows[i] && group.table.itemOf(key, rows[i].value);
+      const size = itemSize(item);
+      if ((bytes += size) > batchBytesMax) {
+        group.unprocessed.push(given);
+        continue;
+      }
+      if (item !== undefined) group.items.push(project(item, group.projection));
+      charges.push([group.name, readUnits(size, group.given.ConsistentRead)]);
+    }
+  }
+  const incomplete = groups.filter(({ unprocessed }) => unprocessed.length > 0);
+  return {
+    Responses: Object.fromEntries(groups.map(({ name, items }) => [name, items])),
+    UnprocessedKeys: Object.fromEntries(
+      incomplete.map(({ name, given, unprocessed }) => [name, { ...given, Keys: unprocessed }]),
+    ),
+    ConsumedCapacity: consumed(request, () => charges),
+  };
+}
+
 export const getOperations: Record<string, Operation> = {
   async GetItem(context, body) {
     const request = parseRequest(getRequest, body);
     const attributes = parseItem(request.Key);
     const { projection } = parseExpressions(request, 'ProjectionExpression');
-    const { table, key } = await withRecentTable(context, request.TableName, (table) => ({
-      table,
-      key: table.keyOf(attributes),
-    }));
-    const row = await context.db.entry(key);
-    const item = row && table.itemOf(key, row.value);
+    const item = await withTables(context, [request.TableName], async (table) => {
+      const key = table.keyOf(attributes);
+      const row = await context.db.entry(key);
+      return row && table.itemOf(key, row.value);
+    });
     return {
       Item: item && project(item, projection),
-      ConsumedCapacity: consumed(request, () => [[table.name, readUnits(itemSize(item), request.ConsistentRead)]])?.[0],
+      ConsumedCapacity: consumed(request, () => [
+        [request.TableName, readUnits(itemSize(item), request.ConsistentRead)],
+      ])?.[0],
     };
   },
 
@@ -53,44 +91,8 @@ export const getOperations: Record<string, Operation> = {
       request.RequestItems.map(([, { Keys }]) => Keys.length),
       keysMax,
     );
-    const groups = await Promise.all(
-      request.RequestItems.map(async ([name, given]) => {
-        const { projection } = parseExpressions(given, 'ProjectionExpression');
-        const attributes = given.Keys.map(parseItem);
-        const found = await withRecentTable(context, name, (table) => ({
-          table,
-          keys: attributes.map((each) => table.keyOf(each)),
-        }));
-        return { ...found, name, given, projection, items: [] as Item[], unprocessed: [] as unknown[] };
-      }),
-    );
-    const distinct = distinctKeys('batch');
-    const wanted = groups.flatMap((group) =>
-      group.keys.map((key, i) => ({ group, key: distinct(key), given: group.given.Keys[i] })),
-    );
-    const charges: Charge[] = [];
-    for (let bytes = 0; wanted.length > 0;) {
-      const some = wanted.splice(0, readsAtOnce);
-      const rows = bytes > batchBytesMax ? [] : await Promise.all(some.map(({ key }) => context.db.entry(key)));
-      for (const [i, { group, key, given }] of some.entries()) {
-        const item = rows[i] && group.table.itemOf(key, rows[i].value);
-        const size = itemSize(item);
-        if ((bytes += size) > batchBytesMax) {
-          group.unprocessed.push(given);
-          continue;
-        }
-        if (item !== undefined) group.items.push(project(item, group.projection));
-        charges.push([group.name, readUnits(size, group.given.ConsistentRead)]);
-      }
-    }
-    const incomplete = groups.filter(({ unprocessed }) => unprocessed.length > 0);
-    return {
-      Responses: Object.fromEntries(groups.map(({ name, items }) => [name, items])),
-      UnprocessedKeys: Object.fromEntries(
-        incomplete.map(({ name, given, unprocessed }) => [name, { ...given, Keys: unprocessed }]),
-      ),
-      ConsumedCapacity: consumed(request, () => charges),
-    };
+    const names = request.RequestItems.map(([name]) => name);
+    return withTables(context, names, (...tables) => readBatch(context, request, tables));
   },
 
   async TransactGetItems(context, body) {

@@ -6,7 +6,7 @@ import { pageOperations } from './pages.ts';
 import { tableOperations } from './tables.ts';
 import { writeOperations } from './writes.ts';
 
-export { isBusy } from '../tables/background.ts';
+export { isBusy, resumeAll } from '../tables/background.ts';
 
 const operations = new Map(
   Object.entries({ ...getOperations, ...writeOperations, ...pageOperations, ...tableOperations }),

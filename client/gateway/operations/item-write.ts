@@ -16,8 +16,9 @@ import { pick, type Item } from '../items/attributes.ts';
 import { AttributeParser } from '../items/parse.ts';
 import { encodeToFit } from '../items/schema.ts';
 import { toFields, type Origins } from '../items/values.ts';
-import { isReserved, refuseReserved, refuseUnknownIndexes, tableIn } from '../tables/catalog.ts';
+import { isReserved, refuseReserved, tableIn } from '../tables/catalog.ts';
 import type { Table } from '../tables/table.ts';
+import { refuseUnknownIndexes } from '../tables/unknown-indexes.ts';
 
 export type WriteKind = 'Put' | 'Update' | 'Delete' | 'ConditionCheck';
 
@@ -68,7 +69,7 @@ export function parseWrite(kind: WriteKind, request: WriteParameters): Write {
 }
 
 /** Makes the checks that need only the table, and returns the key of the row. */
-export function checkWrite(table: Table, { kind, attributes, update }: Write): Parts {
+function checkWrite(table: Table, { kind, attributes, update }: Write): Parts {
   const key = kind === 'Put' ? table.keyOfItem(attributes) : table.keyOf(attributes);
   if (kind === 'Put') table.checkIndexKeys(attributes);
   const changed = update && table.keyNames.find((name) => update.has(name));
@@ -90,7 +91,7 @@ export async function planWrite(
   const key = checkWrite(table, write);
   onKey?.(key);
   const row = await tx.committedEntry(key);
-  if (kind !== 'ConditionCheck') await refuseUnknownIndexes(context, table);
+  if (kind !== 'ConditionCheck') await refuseUnknownIndexes(context.db, table);
   const old = row && validatedIfPossible(key, row.value);
   const origins: Origins | undefined = kind === 'Update' ? new Map() : undefined;
   let oldItem: Item | undefined;
@@ -105,6 +106,7 @@ export async function planWrite(
   const updated = kind === 'Update' ? applyUpdate(update ?? new Map(), before() ?? attributes) : undefined;
   if (updated !== undefined) table.checkIndexKeys(updated.item, before());
   const encoded = encodeToFit(
+    table.space.validator,
     key,
     table.valueOf(updated?.item ?? attributes, old, origins),
     pick(attributes, table.keyNames),

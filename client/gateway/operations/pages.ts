@@ -14,7 +14,7 @@ import { itemSize, pick, type Item } from '../items/attributes.ts';
 import { parseItem } from '../items/parse.ts';
 import { anyObject, newName, parseRequest, tableName } from '../shapes.ts';
 import { lastFailure } from '../tables/background.ts';
-import { withStableTable } from '../tables/catalog.ts';
+import { withTables } from '../tables/catalog.ts';
 import type { Table } from '../tables/table.ts';
 import { consumed, readUnits, ReturnConsumedCapacity } from './capacity.ts';
 import { reading } from './gets.ts';
@@ -24,7 +24,7 @@ const pageBytesMax = 1_024 * 1_024;
 /** An index that shows little of each row still reads all of it. */
 const rowBytesMax = 16 * pageBytesMax;
 /** Items times the size of the expressions. A page with a huge filter ends early, so that other requests get their turn. */
-const workMax = 32 * 1_024 * 1_024;
+const workMax = 8 * 1_024 * 1_024;
 /** A lookup fetches its rows at once, so it starts with few until their size is known. */
 const firstLookupRows = 25;
 
@@ -163,7 +163,7 @@ function readPage(context: Context, request: Request): Promise<object> {
     partitions: shareOf(context, request),
     itemsMax: Math.min(Limit, Math.ceil(workMax / size)),
   };
-  return withStableTable(context, request.TableName, async (table) => {
+  const read = async (table: Table): Promise<object> => {
     const index = indexOf(context, table, request, expressions);
     const filtered =
       keyCondition && (index ?? table.definition).key.find(({ name }) => namesIn(condition).includes(name));
@@ -184,12 +184,13 @@ function readPage(context: Context, request: Request): Promise<object> {
       LastEvaluatedKey: last && pick(last, table.keyNamesIn(index)),
       ConsumedCapacity: consumed(request, () => [[table.name, readUnits(bytes, ConsistentRead), index]])?.[0],
     };
-  });
+  };
+  return withTables(context, [request.TableName], read, request.IndexName !== undefined);
 }
 
 export const pageOperations: Record<string, Operation> = {
   async Query(context, body) {
-    const request = parseRequest(queryRequest, body);
+    const request = parseRequest(queryRequest, body, true);
     if (request.KeyConditionExpression === undefined && !request.KeyConditions?.length)
       throw validationError(
         'Either the KeyConditions or KeyConditionExpression parameter must be specified in the request.',

@@ -8,11 +8,12 @@ import { routerOf } from '../../router-of.ts';
 import { ApiError, invalidParameter, validationError } from '../api-error.ts';
 import type { Context, Operation } from '../context.ts';
 import { arnPrefix, attributeName, listOf, parseRequest, tableName } from '../shapes.ts';
-import { resume } from '../tables/background.ts';
-import { distrust, refuseReserved, refuseUnknownIndexes } from '../tables/catalog.ts';
+import { isUnfinished, resume } from '../tables/background.ts';
+import { refuseReserved } from '../tables/catalog.ts';
 import { createRequest, defineTable, redefineTable, tagKey, tags, tagsMax, updateRequest } from '../tables/define.ts';
 import { describe, measure } from '../tables/description.ts';
 import { Table } from '../tables/table.ts';
+import { refuseUnknownIndexes } from '../tables/unknown-indexes.ts';
 
 /** A response waits this long for the background work, so that a small table is ready without polling. */
 const finishWaitMs = 1_000;
@@ -54,13 +55,13 @@ async function save(context: Context, tx: Transaction, table: TableDefinition): 
     if (status === 'CREATING' && table.status !== 'DELETING' && (await tx.has(stateKeyOf(table.name, name))))
       throw invalidParameter(`The space ${table.name} already has an index named ${name}. Choose another name.`);
   tx.set(definitionKey(table.name), { ...table, revision: table.revision + 1 });
+  tx.set([tableList, table.name], isUnfinished(table));
 }
 
 async function commit(context: Context, name: string, change: (tx: Transaction) => Promise<object>): Promise<object> {
   refuseReserved(name);
   const response = await context.write([name], change);
-  distrust(context, name);
-  // The change has committed, so a failure of this read must not reach the client. The next request then starts the work.
+  // The change has committed, so a failure of this read must not reach the client. The next search then finds the work.
   const finished = read(context, name).then(
     (table) => table && resume(context, table),
     () => {},
@@ -89,6 +90,8 @@ function alter(
 
 export const tableOperations: Record<string, Operation> = {
   async CreateTable(context, body) {
+    if (!('TableName' in Object(body)))
+      throw validationError("The parameter 'TableName' is required but was not present in the request");
     const { environment } = routerOf(context.db);
     const digits = Array.from({ length: 4 }, () => environment.randomUint32().toString(16).padStart(8, '0')).join('');
     const id = digits.replace(/(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-');
@@ -99,7 +102,6 @@ export const tableOperations: Record<string, Operation> = {
       if (await read(context, table.name, tx))
         throw new ApiError('ResourceInUseException', `Table already exists: ${table.name}`);
       await save(context, tx, table);
-      tx.set([tableList, table.name], true);
       return { TableDescription: describe(table, sizes) };
     });
   },
@@ -125,11 +127,12 @@ export const tableOperations: Record<string, Operation> = {
   },
 
   async DeleteTable(context, body) {
-    return alter(context, parseRequest(named, body).TableName, (table) => {
+    return alter(context, parseRequest(named, body).TableName, async (table) => {
       if (table.isProtected)
         throw validationError(
           `The table ${table.name} is protected against deletion. Disable deletion protection first.`,
         );
+      await refuseUnknownIndexes(context.db, new Table(table, context.spaces.get(table.name)));
       table.status = 'DELETING';
       return { TableDescription: describe(table) };
     });
@@ -143,7 +146,7 @@ export const tableOperations: Record<string, Operation> = {
         throw validationError(`TimeToLive is active on a different AttributeName: ${table.timeToLive.attribute}`);
       if (setsExpiry(table) === Enabled)
         throw validationError(`TimeToLive is already ${Enabled ? 'enabled' : 'disabled'}`);
-      await refuseUnknownIndexes(context, new Table(table, context.spaces.get(TableName)));
+      await refuseUnknownIndexes(context.db, new Table(table, context.spaces.get(TableName)));
       table.timeToLive = { attribute, status: Enabled ? 'ENABLING' : 'DISABLING' };
       return { TimeToLiveSpecification };
     });

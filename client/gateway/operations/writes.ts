@@ -2,16 +2,17 @@
 import { z } from 'zod';
 import type { Transaction } from '../../layers/transaction.ts';
 import { limits } from '../../wire/limits.ts';
-import { validationError } from '../api-error.ts';
+import { ApiError, validationError } from '../api-error.ts';
 import type { Context, Operation } from '../context.ts';
 import { legacy } from '../expressions/legacy.ts';
 import { project } from '../expressions/paths.ts';
+import { isRepeated, responseTo } from '../errors.ts';
 import { itemBytesMax, pick, type Item } from '../items/attributes.ts';
 import { anyObject, entriesOf, listOf, parseRequest, tableName, textOf } from '../shapes.ts';
-import { isReserved, tableIn } from '../tables/catalog.ts';
+import { isReserved } from '../tables/catalog.ts';
 import { recentCount } from '../tables/description.ts';
 import { consumed, ReturnConsumedCapacity, wantsCapacity, writeCharges, type Charge } from './capacity.ts';
-import { checkWrite, parseWrite, planWrite } from './item-write.ts';
+import { parseWrite, planWrite } from './item-write.ts';
 import type { Plan, Write, WriteKind, WriteParameters } from './item-write.ts';
 import { allOrCancel, byTable, checkBatchLength, checkTransactionSize, distinctKeys } from './members.ts';
 
@@ -19,8 +20,8 @@ const batchLengthMax = 25;
 const collectionCountMs = 60_000;
 /** Leaves room for keys, index entries and the receipt. */
 const partBytesMax = 0.75 * limits.transactionBytesMax;
-/** An item's encoding is at most this many times its size. The worst case is a set of numbers such as 1e125. */
-const expansionMax = 80;
+/** How much larger than its JSON an item's encoding can be. The worst case is a set of short numbers. */
+const expansionMax = 3;
 
 const conditional = z.strictObject({
   TableName: tableName,
@@ -132,7 +133,7 @@ function inParts(writes: readonly Write[]): Write[][] {
   const parts: Write[][] = [];
   let room = 0;
   for (const write of writes) {
-    const bytes = Math.min(limits.valueBytesMax, write.size * expansionMax);
+    const bytes = Math.min(limits.valueBytesMax, Buffer.byteLength(JSON.stringify(write.attributes)) * expansionMax);
     if (bytes > room) {
       parts.push([]);
       room = partBytesMax;
@@ -143,13 +144,10 @@ function inParts(writes: readonly Write[]): Write[][] {
   return parts;
 }
 
-/** Refuses an invalid batch before its first part is written. */
-async function checkBatch(context: Context, tx: Transaction, writes: readonly Write[]): Promise<void> {
-  const distinct = distinctKeys('batch');
-  for (const name of tablesOf(writes).filter((each) => !isReserved(each))) {
-    const table = await tableIn(context, tx, name);
-    for (const write of writes) if (write.tableName === name) distinct(checkWrite(table, write));
-  }
+function partlyWritten(cause: unknown, count: number): unknown {
+  const error = responseTo(cause);
+  if (count === 0 || isRepeated(error)) return cause;
+  return new ApiError(error.type, `Only the first ${count} requests of the batch were applied. ${error.message}`);
 }
 
 export const writeOperations: Record<string, Operation> = {
@@ -176,16 +174,21 @@ export const writeOperations: Record<string, Operation> = {
     const reports: { charges: Charge[]; metrics: Metrics[] }[] = [];
     for (const [number, part] of parts.entries()) {
       const change = async (tx: Transaction): Promise<(typeof reports)[number]> => {
-        if (number === 0 && parts.length > 1) await checkBatch(context, tx, writes);
         const distinct = distinctKeys('batch');
-        const plans = await Promise.all(part.map((write) => planWrite(context, tx, write, distinct)));
+        // The first part plans all writes, so that an invalid item refuses the batch before anything is written.
+        const planned = (number === 0 ? writes : part).map((write) => planWrite(context, tx, write, distinct));
+        const plans = (await Promise.all(planned)).slice(0, part.length);
         for (const plan of plans) await plan.apply();
         return {
           charges: wantsCapacity(request) ? chargesOf(plans) : [],
           metrics: await metricsOf(context, request, plans),
         };
       };
-      reports.push(await context.write(tablesOf(part), change, number));
+      try {
+        reports.push(await context.write(tablesOf(part), change, number));
+      } catch (error) {
+        throw partlyWritten(error, writes.indexOf(part[0]!));
+      }
     }
     const metrics = reports.flatMap((report) => report.metrics);
     return {

@@ -2,7 +2,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { gunzipSync } from 'node:zlib';
 import { ApiError } from '../api-error.ts';
-import { throttled } from '../handler/errors.ts';
+import { throttled } from '../errors.ts';
 import { malformed } from '../handler/json.ts';
 
 const mebibyte = 1_024 * 1_024;

@@ -10,7 +10,7 @@ import { expositionType } from '../../../node/metrics/exposition.ts';
 import type { Log, WebAnswer } from '../../../node/runtime/runtime.ts';
 import { foreignHost } from '../../dashboard/site.ts';
 import { ApiError } from '../api-error.ts';
-import { isRepeated, responseTo, throttled } from '../handler/errors.ts';
+import { isRepeated, responseTo, throttled } from '../errors.ts';
 import { failure, type Handler, type Request, type Response } from '../handler/handler.ts';
 import { loginIn } from '../handler/logins.ts';
 import { Bodies, serverLimits, type ServerLimits } from './bodies.ts';

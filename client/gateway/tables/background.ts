@@ -19,6 +19,7 @@ import { DtpError } from '../../wire/errors.ts';
 import { messageOf } from '../../wire/message-of.ts';
 import type { Context } from '../context.ts';
 import { Table } from './table.ts';
+import { refuseUnknownIndexes } from './unknown-indexes.ts';
 
 type Host = Pick<Context, 'db' | 'spaces'>;
 
@@ -27,23 +28,28 @@ interface Work {
   /** The latest definition that a request has seen. */
   seen: string;
   failure?: string | undefined;
+  isDenied?: boolean;
   /** Undefined while the work runs. */
   retryAtMs?: number;
 }
 
 class Superseded extends Error {}
 
+/** For this long, a gateway reads rows without checking their table's definition again. A deletion waits longer before it begins. */
+export const trustMs = 200;
+const searchIntervalMs = 10_000;
 const stepKeys = 100;
 const retryMs = 1_000;
 /** After a failure that someone must correct, such as a missing permission or a row that does not fit in the index. */
 const pauseMs = 10_000;
 const works = new WeakMap<object, Map<string, Work>>();
 
+const isDenial = (error: unknown): boolean => error instanceof DtpError && error.code === 'not-allowed';
 const stampOf = ({ id, revision }: TableDefinition): string => `${id} ${revision}`;
 const isChangingExpiry = ({ timeToLive }: TableDefinition): boolean =>
   timeToLive !== undefined && timeToLive.status !== 'ENABLED';
 
-function isUnfinished(table: TableDefinition): boolean {
+export function isUnfinished(table: TableDefinition): boolean {
   return (
     table.status !== 'ACTIVE' || isChangingExpiry(table) || table.indexes.some(({ status }) => status !== 'ACTIVE')
   );
@@ -56,6 +62,27 @@ export function isBusy(db: object): boolean {
 
 export function lastFailure({ db }: Host, name: string): string | undefined {
   return works.get(db)?.get(name)?.failure;
+}
+
+/** Continues the changes that stopped gateways have left, now and at intervals until the handle closes. Never rejects. */
+export async function resumeAll(host: Host, denied = new Set<string>()): Promise<void> {
+  const router = routerOf(host.db);
+  // Each refusal is an entry in the audit log, so it is not provoked twice.
+  const resumeTable = async (name: string): Promise<void> => {
+    if (denied.has(name) || works.get(host.db)?.get(name)?.isDenied) return;
+    try {
+      const definition = await host.db.get<TableDefinition | undefined>(definitionKey(name));
+      if (definition !== undefined) void resume(host, definition);
+    } catch (error) {
+      if (isDenial(error)) denied.add(name);
+    }
+  };
+  try {
+    for await (const { key, value } of host.db.list([tableList])) if (value) await resumeTable(key[1] as string);
+  } catch (error) {
+    if (isDenial(error)) return;
+  }
+  if (!router.closed) router.later(searchIntervalMs, () => void resumeAll(host, denied), router.environment.background);
 }
 
 /** Starts the work that the definition asks for, unless it is running. The promise never rejects. */
@@ -94,7 +121,8 @@ async function keepWorking({ db, spaces }: Host, name: string, work: Work): Prom
       }
       work.retryAtMs = router.nowMs() + pauseMs;
       // The work is left to a login that may change the table.
-      if (error instanceof DtpError && error.code === 'not-allowed') return;
+      work.isDenied = isDenial(error);
+      if (work.isDenied) return;
       const failure = messageOf(error);
       if (failure !== work.failure)
         router.environment.warn?.(`The change of the table ${name} cannot finish: ${failure}`);
@@ -123,8 +151,11 @@ class Change {
     const dropped = definition.indexes.filter(({ status }) => isDeleting || status === 'DELETING');
     const built = isDeleting ? [] : indexes.filter(({ status }) => status === 'CREATING').map((index) => index.name);
     const remove = (tx: Transaction, keys: readonly Parts[]): void => keys.forEach((key) => tx.delete(key));
-    if (isDeleting) await this.#overRows(remove);
-    else if (built.length > 0 || isChangingExpiry(definition))
+    if (isDeleting || isChangingExpiry(definition)) await refuseUnknownIndexes(this.#db, this.#table);
+    if (isDeleting) {
+      await new Promise<void>((resolve) => routerOf(this.#db).later(1.25 * trustMs, resolve));
+      await this.#overRows(remove);
+    } else if (built.length > 0 || isChangingExpiry(definition))
       await this.#overRows((tx, keys) => this.#refresh(tx, keys, built));
     for (const index of dropped) {
       // First, so that TypeScript's lookups fail instead of finding a part of the entries.
@@ -136,6 +167,7 @@ class Change {
       for (const index of built) tx.set(stateKeyOf(name, index), false);
       tx.delete(progressKey(name));
       if (isDeleting) return remove(tx, [definitionKey(name), [tableList, name]]);
+      tx.set([tableList, name], false);
       const { timeToLive, revision } = definition;
       tx.set(definitionKey(name), {
         ...definition,

@@ -1,17 +1,15 @@
 /** Finds tables by name, with a cache for each database handle. */
 import { LRUCache } from 'lru-cache';
-import { featureFamily } from '../../keys/feature-keys.ts';
 import { decodeOf } from '../../keys/stored.ts';
 import { definitionKey, type TableDefinition } from '../../layers/tables/definition.ts';
 import type { Transaction } from '../../layers/transaction.ts';
 import { forgetUse } from '../../ranges/index-warnings.ts';
 import { routerOf } from '../../router-of.ts';
 import { GetCall } from '../../transaction/single.ts';
-import { DtpError } from '../../wire/errors.ts';
 import type { Value } from '../../wire/messages/transaction.ts';
 import { ApiError, validationError } from '../api-error.ts';
 import type { Context } from '../context.ts';
-import { resume } from './background.ts';
+import { resume, trustMs } from './background.ts';
 import { Table } from './table.ts';
 
 interface Cached {
@@ -20,11 +18,7 @@ interface Cached {
   trustedUntilMs: number;
 }
 
-/** For this long, a read of single items may miss that another gateway has deleted the table. */
-const trustMs = 1_000;
-const indexCheckIntervalMs = 10_000;
 const caches = new WeakMap<object, LRUCache<string, Cached>>();
-const indexChecks = new WeakMap<Table, number>();
 
 export const isReserved = (name: string): boolean => name.startsWith('dtp.');
 
@@ -39,11 +33,6 @@ function cacheOf({ db }: Context): LRUCache<string, Cached> {
   let cache = caches.get(db);
   if (cache === undefined) caches.set(db, (cache = new LRUCache({ max: 1_000 })));
   return cache;
-}
-
-export function distrust(context: Context, name: string): void {
-  const cached = cacheOf(context).get(name);
-  if (cached !== undefined) cached.trustedUntilMs = -Infinity;
 }
 
 function remember(context: Context, name: string, stored: Value): Cached {
@@ -68,7 +57,7 @@ export async function tableIn(context: Context, tx: Transaction, name: string): 
   return remember(context, name, (await tx.committedValue(definitionKey(name))).value).table;
 }
 
-async function currentTable(context: Context, name: string): Promise<Table> {
+async function currentTable(context: Context, name: string): Promise<Cached> {
   refuseReserved(name);
   const router = routerOf(context.db);
   const askedMs = router.nowMs();
@@ -78,52 +67,32 @@ async function currentTable(context: Context, name: string): Promise<Table> {
     await new GetCall(router, definitionKey(name), {}, (_version, value) => value).begin(),
   );
   cached.trustedUntilMs = askedMs + trustMs;
-  return cached.table;
+  return cached;
 }
 
-/** Applies `use` to a recent definition. Only the current definition can refuse a request. */
-export async function withRecentTable<R>(context: Context, name: string, use: (table: Table) => R): Promise<R> {
-  const cached = cacheOf(context).get(name);
-  try {
-    if (cached !== undefined && routerOf(context.db).nowMs() < cached.trustedUntilMs) return use(cached.table);
-  } catch (error) {
-    if (!(error instanceof ApiError)) throw error;
-  }
-  return use(await currentTable(context, name));
-}
-
-/** Repeats `read` until the definition is unchanged after it, so that it cannot return the remains of a deleted index. */
-export async function withStableTable<R>(
+/**
+ * Repeats `read` until the definitions are unchanged after it, so that it cannot return the remains of a deleted table or index.
+ * Rows outlast their definition by `trustMs`, so a recent check suffices for a successful read that uses no index.
+ */
+export async function withTables<R>(
   context: Context,
-  name: string,
-  read: (table: Table) => Promise<R>,
+  names: readonly string[],
+  read: (...tables: Table[]) => Promise<R>,
+  usesIndex = false,
 ): Promise<R> {
-  let table = cacheOf(context).get(name)?.table ?? (await currentTable(context, name));
+  const current = (): Promise<Cached[]> => Promise.all(names.map((name) => currentTable(context, name)));
+  const cached = names.map((name) => cacheOf(context).get(name));
+  let used = cached.every((each) => each !== undefined) ? cached : await current();
   for (;;) {
-    const { id, revision } = table.definition;
-    const result = read(table);
-    await Promise.allSettled([result]);
-    table = await currentTable(context, name);
-    if (table.definition.id === id && table.definition.revision === revision) return result;
+    const result = read(...used.map(({ table }) => table));
+    const mayTrust = await result.then(
+      () => !usesIndex,
+      () => false,
+    );
+    const nowMs = routerOf(context.db).nowMs();
+    if (mayTrust && used.every(({ trustedUntilMs }) => nowMs < trustedUntilMs)) return result;
+    const latest = await current();
+    if (used.every(({ stored }, i) => stored.equals(latest[i]!.stored))) return result;
+    used = latest;
   }
-}
-
-/** A write without the application's index functions would leave its indexes incomplete, and its unique values unchecked. */
-export async function refuseUnknownIndexes({ db }: Context, table: Table): Promise<void> {
-  const nowMs = routerOf(db).nowMs();
-  if (nowMs < (indexChecks.get(table) ?? -Infinity)) return;
-  const known = [...table.space.indexes, ...table.definition.indexes].map(({ name }) => name);
-  try {
-    for await (const { key } of db.list([featureFamily('index', table.name)], { keysOnly: true })) {
-      if (known.includes(key[1] as string)) continue;
-      throw validationError(
-        `The space ${table.name} has the index ${String(key[1])}, which the gateway cannot maintain without its definition. ` +
-          'Start the gateway with --spaces, or drop the index with db.reindex.',
-      );
-    }
-  } catch (error) {
-    // A role for a space without indexes need not cover them.
-    if (!(error instanceof DtpError) || error.code !== 'not-allowed') throw error;
-  }
-  indexChecks.set(table, nowMs + indexCheckIntervalMs);
 }

@@ -18,7 +18,12 @@ const attributes = listOf(
 );
 const throughput = z.strictObject({ ReadCapacityUnits: z.int().min(1), WriteCapacityUnits: z.int().min(1) });
 const onDemand = z.strictObject({ MaxReadRequestUnits: z.int().min(-1), MaxWriteRequestUnits: z.int().min(-1) });
-const billing = { ProvisionedThroughput: throughput.optional(), OnDemandThroughput: onDemand.partial().optional() };
+const warm = z.strictObject({ ReadUnitsPerSecond: z.int().min(1), WriteUnitsPerSecond: z.int().min(1) });
+const billing = {
+  WarmThroughput: warm.partial().optional(),
+  ProvisionedThroughput: throughput.optional(),
+  OnDemandThroughput: onDemand.partial().optional(),
+};
 const localIndex = z.strictObject({
   IndexName: newName,
   KeySchema: listOf(keyElement, 1, 2 * keyAttributesMax),
@@ -141,6 +146,7 @@ function billingOf(request: Partial<UpdateRequest>, old: Billing = {}): Billing 
   return {
     throughput: request.ProvisionedThroughput ?? old.throughput,
     onDemand: request.OnDemandThroughput ? { ...old.onDemand, ...request.OnDemandThroughput } : old.onDemand,
+    warm: { ...old.warm, ...request.WarmThroughput },
     tableClass: request.TableClass ?? old.tableClass,
   };
 }

@@ -84,6 +84,7 @@ export function describe(table: TableDefinition, sizes?: Sizes): object {
         Backfilling: (index.status === 'CREATING' && table.status === 'ACTIVE') || undefined,
         ProvisionedThroughput: throughputOf(index.throughput),
         OnDemandThroughput: index.onDemand,
+        WarmThroughput: warmThroughputOf(index),
       }),
     };
   };
@@ -106,6 +107,7 @@ export function describe(table: TableDefinition, sizes?: Sizes): object {
     BillingModeSummary: { BillingMode: table.throughput === undefined ? 'PAY_PER_REQUEST' : 'PROVISIONED' },
     ProvisionedThroughput: throughputOf(table.throughput),
     OnDemandThroughput: table.onDemand,
+    WarmThroughput: warmThroughputOf(table),
     TableClassSummary: table.tableClass && { TableClass: table.tableClass },
     DeletionProtectionEnabled: table.isProtected,
     GlobalSecondaryIndexes: indexes(false),
@@ -117,6 +119,12 @@ export function describe(table: TableDefinition, sizes?: Sizes): object {
 
 function keySchemaOf({ key, partitionLength }: KeySchema): object[] {
   return key.map(({ name }, i) => ({ AttributeName: name, KeyType: i < partitionLength ? 'HASH' : 'RANGE' }));
+}
+
+/** Terraform waits for this status. The figures are DynamoDB's defaults. */
+function warmThroughputOf({ throughput, warm, status }: TableDefinition | IndexDefinition): object {
+  const { ReadCapacityUnits = 12_000, WriteCapacityUnits = 4_000 } = throughput ?? {};
+  return { ReadUnitsPerSecond: ReadCapacityUnits, WriteUnitsPerSecond: WriteCapacityUnits, ...warm, Status: status };
 }
 
 function throughputOf(throughput: Throughput | undefined): object {

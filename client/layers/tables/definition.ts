@@ -3,7 +3,7 @@
  *
  *   [[table, name, 'definition'], 0]   the definition, which every write to the table reads
  *   [[table, name, 'definition'], 1]   the progress of a pass over its rows
- *   [[table, ''], name]                the list of tables, which has its own permission
+ *   [[table, ''], name]                the list of tables, which has its own permission; true while a change is unfinished
  */
 import { featureFamily } from '../../keys/feature-keys.ts';
 import type { Parts } from '../../keys/space.ts';
@@ -30,6 +30,7 @@ export interface Billing {
   /** Undefined for billing per request. */
   throughput?: Throughput | undefined;
   onDemand?: object | undefined;
+  warm?: object | undefined;
   tableClass?: string | undefined;
 }
 

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { tableRights } from '../../../client/cli/security/role.ts';
 import { loginsMax } from '../../../client/gateway/handler/logins.ts';
-import { queue, saga, workflow } from '../../../client/index.ts';
+import { queue, saga, space, workflow } from '../../../client/index.ts';
 import { increment, tableNamed } from '../../sim/gateway/requests.ts';
 import { invocation, withGateway } from './simulated.ts';
 
@@ -72,6 +72,50 @@ it('names what is wrong with an item of a reserved table', () =>
         status: 400,
         message: expect.stringMatching(text),
       });
+  }));
+
+const amounts = z.object({ cents: z.bigint(), rate: z.coerce.number(), email: z.string(), note: z.string() }).partial();
+const account = space(TableName, amounts, { by: { email: ({ email }) => email }, unique: ['email'] });
+const pay = workflow('pay', async (_wf, input) => input, { schema: amounts });
+
+it('gives schemas the type of number that they expect, and refuses to round', () =>
+  withGateway({ exported: [account, pay, queue('pay', amounts)] }, async ({ db, call }) => {
+    const requests = (M: object) => [
+      { TableName, Item: { ...get.Key, ...M } },
+      reserved('queue.pay', { message: { M } }),
+      reserved('workflow.pay', { ...get.Key, input: { M } }),
+    ];
+    for (const request of requests({ rate: { N: '9007199254740993' } }))
+      expect((await call('PutItem', request)).message).toMatch('9007199254740993 at value.rate');
+    for (const request of requests({ cents: { N: '5' }, rate: { N: '1e20' } }))
+      expect((await call('PutItem', request)).result).toBe('ok');
+    db.runWorkflow(pay);
+    expect((await db.workflowResult(pay, 'a')).result).toEqual({ cents: 5n, rate: 1e20 });
+  }));
+
+it('applies nothing of a refused batch, or says how much', () =>
+  withGateway({ exported: [account] }, async ({ db, call }) => {
+    await db.set(account('holder'), { email: 'taken' });
+    const batch = async (bytes: number, email: object) => {
+      const items = [...'abcdef'].map((S) => ({ id: { S }, note: { S: 'x'.repeat(bytes) } }));
+      const requests = [...items, { id: { S: 'last' }, email }].map((Item) => ({ PutRequest: { Item } }));
+      const { message } = await call('BatchWriteItem', { RequestItems: { account: requests } });
+      return `${(await db.count([TableName])) - 1} rows. ${message}`;
+    };
+    expect(await batch(10_000, { S: 'taken' })).toMatch(/^0 rows. Key .* unique/);
+    expect(await batch(200_000, { N: '1' })).toMatch(/^0 rows. The value .* expected string/);
+    expect(await batch(200_000, { S: 'taken' })).toMatch(/^6 rows. Only the first 6 requests .* unique/);
+  }));
+
+it('bypasses no unknown index, by a role that cannot see it or by deleting the table', () =>
+  withGateway({ users: {} }, async ({ db, call, userOf }) => {
+    await db.set(account('holder'), { email: 'taken' });
+    const ann = await userOf('ann', TableName);
+    const { read, write } = tableRights(TableName);
+    const isOther = (prefix: unknown) => !String(prefix).includes('index');
+    await db.access.setRole('ann', { read: read.filter(isOther), write: write.filter(isOther) });
+    expect((await call('UpdateItem', increment('a'), ann)).result).toBe('AccessDeniedException');
+    expect((await call('DeleteTable', { TableName })).message).toMatch('--spaces');
   }));
 
 it('leaves permissions to the nodes, also for what it has cached', () =>

@@ -87,6 +87,7 @@ it('refuses malformed and oversized requests with their cause', async () => {
     ['['.repeat(100_000), {}, 400, 'nesting'],
     [JSON.stringify([`"${'['.repeat(1_000)}`]), {}, 400, 'JSON object'],
     [`[${'0,'.repeat(1_000_001)}0]`, {}, 400, 'JSON values'],
+    [`{${Array.from({ length: 160_000 }, (_, at) => `"${at}":0`)}}`, {}, 400, 'different names'],
     ['{}', gzip, 400, 'not valid gzip'],
     ['{}', { 'content-encoding': 'br' }, 400, 'br is not supported'],
     [huge, {}, 413, '3000000 bytes'],

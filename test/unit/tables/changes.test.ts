@@ -3,8 +3,10 @@ import { expect, test, vi } from 'vitest';
 import { matches } from '../../../client/gateway/expressions/conditions.ts';
 import { parseExpressions } from '../../../client/gateway/expressions/request.ts';
 import { compare } from '../../../client/gateway/items/attributes.ts';
+import { Handler } from '../../../client/gateway/handler/handler.ts';
 import { isBusy } from '../../../client/gateway/operations/index.ts';
 import { featurePrefix, tableSpace } from '../../../client/index.ts';
+import { routerOf } from '../../../client/router-of.ts';
 import { scenario, upTo } from '../queues/helpers.ts';
 import { apiOf, declared, index, item } from './helpers.ts';
 
@@ -64,6 +66,67 @@ test('another gateway finishes a change, and the first cannot harm a successor o
     await deleter();
     expect(await db.count(['things'])).toBe(250);
   }));
+
+test('a gateway that gets no request finishes changes, at its start and later', () =>
+  scenario(async (simulation) => {
+    const { db, cluster, sleep } = simulation;
+    await fill(db, 150);
+    await apiOf(db).create();
+    await interrupted(simulation, 'UpdateTable', addIndex);
+    await new Handler(routerOf(db).environment, () => cluster.connect()).logins.use('', () => sleep(1_000));
+    expect(await db.count(entries)).toBe(150 + 1);
+    await interrupted(simulation, 'DeleteTable');
+    await sleep(11_000);
+    expect([await db.count(entries), await db.count(['things'])]).toEqual([0, 0]);
+  }));
+
+test('a get never applies the key of a deleted table to its successor', () =>
+  scenario(async ({ db, cluster }) => {
+    const [one, other] = [apiOf(db), apiOf(await cluster.connect())];
+    await one.create();
+    await other.get('a');
+    await one.call('DeleteTable');
+    await one.create({ name: 'S' }, ['name']);
+    await one.put({ name: 'a' });
+    await expect(other.get('a')).rejects.toThrow('does not match the schema');
+  }));
+
+test('describes the warm throughput for which Terraform waits', () =>
+  scenario(async ({ db }) => {
+    const api = apiOf(db);
+    await api.create();
+    await api.call('UpdateTable', { ...addIndex, WarmThroughput: { ReadUnitsPerSecond: 13_000 } });
+    expect((await api.call('DescribeTable')).Table).toMatchObject({
+      WarmThroughput: { Status: 'ACTIVE', ReadUnitsPerSecond: 13_000 },
+      GlobalSecondaryIndexes: [{ WarmThroughput: { Status: 'ACTIVE' } }],
+    });
+  }));
+
+test('refuses numbers that would cost far more than their text', () =>
+  scenario(async ({ db }) => {
+    const api = apiOf(db);
+    await api.create();
+    const put = (count: number) =>
+      api.call('PutItem', { Item: { id: { S: 'a' }, set: { NS: upTo(count).map((i) => `${i + 1}e120`) } } });
+    await put(100);
+    await expect(put(101)).rejects.toThrow('modulo 2^64');
+    await expect(put(5_000)).rejects.toThrow('zeros');
+  }));
+
+test('contains finds long parts of repetitive text', () => {
+  const text = (length: number) =>
+    fc.string({
+      unit: fc.constantFrom('a'.repeat(90), `${'a'.repeat(89)}b`),
+      minLength: length,
+      maxLength: length + 2,
+    });
+  for (const [whole, part] of fc.sample(fc.tuple(text(12), text(3)), { seed: 1, numRuns: 300 })) {
+    const request = { FilterExpression: 'contains(whole, :p)', ExpressionAttributeValues: item({ ':p': part }) };
+    expect(matches(parseExpressions(request, 'FilterExpression').condition, item({ whole }))).toBe(
+      whole.includes(part),
+    );
+  }
+});
 
 test('a build that a row prevents says why, and continues once the row is corrected', () =>
   scenario(async ({ db, until }) => {

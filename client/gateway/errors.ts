@@ -1,6 +1,6 @@
 /** Translates the client's errors. AWS clients repeat a request after status 500 or a `ThrottlingException`, and after nothing else. */
-import { DtpError, type ErrorCode } from '../../wire/errors.ts';
-import { ApiError, validationError } from '../api-error.ts';
+import { DtpError, type ErrorCode } from '../wire/errors.ts';
+import { ApiError, validationError } from './api-error.ts';
 
 const ofInput: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'bound-crossed',

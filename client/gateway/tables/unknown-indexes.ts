@@ -1,0 +1,30 @@
+/** A write without the application's index functions would leave its indexes incomplete, and its unique values unchecked. */
+import type { Database } from '../../database.ts';
+import { featureFamily } from '../../keys/feature-keys.ts';
+import { routerOf } from '../../router-of.ts';
+import { validationError } from '../api-error.ts';
+import type { Table } from './table.ts';
+
+const intervalMs = 1_000;
+const checks = new WeakMap<Table, { readonly untilMs: number; readonly done: Promise<void> }>();
+
+/** Also rejects if the login may not read the space's indexes. */
+export function refuseUnknownIndexes(db: Database, table: Table): Promise<void> {
+  const [last, nowMs] = [checks.get(table), routerOf(db).nowMs()];
+  if (last !== undefined && nowMs < last.untilMs) return last.done;
+  const done = check(db, table);
+  checks.set(table, { untilMs: nowMs + intervalMs, done });
+  done.catch(() => checks.delete(table));
+  return done;
+}
+
+async function check(db: Database, table: Table): Promise<void> {
+  const known = [...table.space.indexes, ...table.definition.indexes].map(({ name }) => name);
+  for await (const { key } of db.list([featureFamily('index', table.name)], { keysOnly: true })) {
+    if (known.includes(key[1] as string)) continue;
+    throw validationError(
+      `The space ${table.name} has the index ${String(key[1])}, which the gateway cannot maintain without its definition. ` +
+        'Start the gateway with --spaces, or drop the index with db.reindex.',
+    );
+  }
+}
