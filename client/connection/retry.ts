@@ -1,4 +1,5 @@
 /** When something failed: whether to try again, where, and after what pause. */
+import { readOnlyError, readOnlyMessage } from './read-only.ts';
 import { doubledMs } from '../wire/backoff.ts';
 import type { Environment } from '../wire/environment.ts';
 import { DtpError, isErrorCode, type ErrorCode } from '../wire/errors.ts';
@@ -35,6 +36,7 @@ export function remedyFor(answer: Failed): Remedy {
 
 export function errorOf(answer: Failed): DtpError {
   const { code, message } = fieldsOf(answer);
+  if (message === readOnlyMessage) return readOnlyError();
   return isErrorCode(code) ? new DtpError(code, message) : new DtpError('unavailable', `${code}: ${message}`);
 }
 

@@ -246,6 +246,11 @@ export class Commit implements Exchange {
   /** Asks the next node what became of the transaction. */
   #resolve(): void {
     this.#timer = null;
+    // A read-only node stores nothing, so the next node gives the same names to other transactions. Reads can be checked again.
+    if (this.#router.settings.readOnly === true) {
+      this.#stage = 'routing';
+      return this.#later(() => this.#route(null));
+    }
     if (this.#stage !== 'resolving') this.#router.stats.lost++;
     this.#stage = 'resolving';
     const txn = this.#txn as TxnId;

@@ -1,4 +1,5 @@
 /** The participants that one database handle has used, each with its records, cleanup and recovery. */
+import { readOnlyError } from '../../connection/read-only.ts';
 import { routerOf } from '../../router-of.ts';
 import type { Handle } from '../handle.ts';
 import { Cleanup } from './cleanup.ts';
@@ -19,6 +20,8 @@ export class Registration {
   readonly recovery: Recovery;
 
   constructor(db: Handle, participant: Participant) {
+    // Recovery from a snapshot of the disk would roll back the branches of all transactions that have committed since.
+    if (routerOf(db).settings.readOnly === true) throw readOnlyError();
     this.participant = participant;
     this.records = new Records(db, participant.name);
     this.cleanup = new Cleanup(routerOf(db), this.records, () => this.participant);
