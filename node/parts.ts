@@ -207,7 +207,7 @@ export function assemble(given: Surroundings): Parts {
   const pageRowsMax = Math.min(limits.pageRowsMax, given.sizes?.rowsPerAnswer ?? limits.pageRowsMax);
   const ranges = rangePartsOf({
     ...common, ...given.history, levels, gate, pacer, pageRowsMax, hedgeMs: timing.readHedgeDelayMs,
-    freeBytes: () => runtime.disk.freeBytes?.() ?? 0,
+    freeBytes: () => runtime.disk.freeBytes?.() ?? 0, isReadOnly: runtime.disk.isReadOnly,
   });
   const basis = { clockReadings: new ClockReadings({ ...common, levels }), levels, placement, peers, gate, pacer, core, ...ranges };
   const healers = healersOf(given, common, pacer);

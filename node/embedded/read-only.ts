@@ -43,7 +43,7 @@ export async function startReadOnly(
     found.disk.release();
     throw error;
   });
-  // No later writer learns at which timestamps this node has read. Its versions exceed only those that are in the past.
+  // No later writer learns at which versions this node has expired keys. Its versions exceed only those that are in the past.
   const leadMs = node.clockLeadMs;
   if (leadMs > 0 && leadMs <= leadMsMax) await new Promise<void>((resume) => startTimer(resume, leadMs + 1));
   return { node, released: node.closed.then(() => found.disk.release()) };

@@ -22,7 +22,8 @@ export interface ClosedTimestampsOptions {
     readonly admission: Pick<Store['admission'], 'refusal'>;
   };
   readonly ledger: Pick<Ledger, 'readWatermarks' | 'enter'>;
-  readonly clock: Pick<HybridClock, 'observe' | 'last'>;
+  readonly clock: Pick<HybridClock, 'observe' | 'last' | 'wall'>;
+  readonly isReadOnly?: boolean | undefined;
   readonly during: (work: () => void) => void;
 }
 
@@ -44,9 +45,11 @@ export class ClosedTimestamps {
 
   /** The latest timestamp at which a read of the newest data can be served. Finite only while a sole node's disk rejects writes. */
   get servableUpTo(): Version {
-    const { store } = this.#options;
-    if (!this.#isAlone || store.admission.refusal === null) return Number.POSITIVE_INFINITY;
-    return Math.max(this.#durableCeiling, store.past.newest, store.versions.tombstones.collectedMax);
+    const { store, clock, isReadOnly = false } = this.#options;
+    if (!isReadOnly && (!this.#isAlone || store.admission.refusal === null)) return Number.POSITIVE_INFINITY;
+    const stored = Math.max(this.#durableCeiling, store.past.newest, store.versions.tombstones.collectedMax);
+    // The versions of a later writer exceed only what is stored, and the time of day.
+    return isReadOnly ? Math.max(stored, store.past.history.horizon, clock.wall) : stored;
   }
 
   get #isAlone(): boolean {
@@ -68,6 +71,7 @@ export class ClosedTimestamps {
    */
   whenDurable(at: Version, then: (isDurable: boolean) => void): void {
     const { store, ledger, clock, during } = this.#options;
+    if (this.#options.isReadOnly === true) return then(true);
     if (at + ceilingLead / 2 > ledger.readWatermarks.ceiling && store.admission.refusal === null) {
       const ceiling = Math.max(at, clock.last) + ceilingLead;
       ledger.enter([Kind.ceiling, ceiling]);

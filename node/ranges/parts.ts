@@ -19,7 +19,7 @@ export type RangePartsOptions = ClosedTimestampsOptions &
   ScansOptions &
   HistoryTransferOptions &
   Omit<ScanAnswersOptions, 'closedTimestamps' | 'turnBudget'> &
-  Omit<WatchesOptions, 'scans'> & { readonly log: Pick<Log, 'warn'> };
+  Omit<WatchesOptions, 'scans' | 'closedTimestamps'> & { readonly log: Pick<Log, 'warn'> };
 
 export interface RangeParts {
   readonly closedTimestamps: ClosedTimestamps;
@@ -47,7 +47,7 @@ export function rangePartsOf(options: RangePartsOptions): RangeParts {
     scanAnswers: new ScanAnswers({ ...options, closedTimestamps, turnBudget, malformedKeys }),
     horizon: new Horizon({ ...options, closedTimestamps }),
     listeners: new Listeners({ ...options, turnBudget }),
-    watches: new Watches({ ...options, scans }),
+    watches: new Watches({ ...options, scans, closedTimestamps }),
     historyTransfer: new HistoryTransfer(options),
     rangeGuard: new RangeGuard(options),
   };

@@ -21,6 +21,7 @@ import { omitVoidDeletions } from './void-deletions.ts';
 export interface WatchesOptions {
   readonly topology: Topology;
   readonly clock: { readonly now: number };
+  readonly closedTimestamps: { readonly servableUpTo: Version };
   readonly outbox: Outbox;
   readonly scans: Pick<Scans, 'read'>;
   readonly nowMs: () => number;
@@ -92,7 +93,7 @@ export class Watches {
     this.#byName.set(name, question);
     this.#listening.set(request, question);
     // The watch is catching up, perhaps on a period in which this replica was down.
-    const lately = clock.now - waitMs * ticksPerMs;
+    const lately = Math.min(clock.now, this.#options.closedTimestamps.servableUpTo) - waitMs * ticksPerMs;
     if (resume !== null || since < lately - waitMsMax * ticksPerMs) return this.#put(request, lately);
     const members = cover(this.#options, watcher.range, () => 1);
     const listen: Listen = [Tag.listen, request, waitMs, from, to, first, end, since];
