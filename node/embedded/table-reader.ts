@@ -22,12 +22,29 @@ const inPage = { flags: 18, pointerBytes: 20, body: 24 } as const;
 /** A node begins with its child's page number in a branch, and with its value's size in a leaf. */
 const inNode = { flags: 4, keyBytes: 6, key: 8 } as const;
 const flags = { branch: 1, leaf: 2, overflows: 1 } as const;
+const pageNumberBytes = 8;
 const cachedPagesMax = 4_096;
 
 const countOf = (page: Buffer): number => page.readUInt16LE(inPage.pointerBytes) >> 1;
 const nodeAt = (page: Buffer, i: number): number => inPage.body + page.readUInt16LE(inPage.body + 2 * i);
 const keyEnd = (page: Buffer, node: number): number => node + inNode.key + page.readUInt16LE(node + inNode.keyBytes);
 const numberAt = (bytes: Buffer, at: number): number => bytes.readUIntLE(at, 6);
+const isInline = (page: Buffer, node: number): boolean =>
+  (page.readUInt16LE(node + inNode.flags) & flags.overflows) === 0;
+const isOfKind = (page: Buffer, kind: number): boolean =>
+  (page.readUInt16LE(inPage.flags) & (flags.branch | flags.leaf)) === kind;
+
+/** Whether all nodes lie within the page. The store checks their content. */
+function isSound(page: Buffer, kind: number): boolean {
+  if (!isOfKind(page, kind) || countOf(page) === 0 || inPage.body + 2 * countOf(page) > page.length) return false;
+  for (let i = 0; i < countOf(page); i++) {
+    const node = nodeAt(page, i);
+    if (node + inNode.key > page.length) return false;
+    const valueBytes = isInline(page, node) ? page.readUInt32LE(node) : pageNumberBytes;
+    if (keyEnd(page, node) + (kind === flags.leaf ? valueBytes : 0) > page.length) return false;
+  }
+  return true;
+}
 
 /** The first node whose key is not below this one. */
 const search = (page: Buffer, key: Buffer): number =>
@@ -37,6 +54,7 @@ export class TableReader {
   readonly #file: string;
   readonly #descriptor: number;
   readonly #isInPlace: () => boolean;
+  readonly #fileBytes: number;
   readonly #pageBytes: number;
   readonly #meta: Buffer;
   readonly #pages = new LRUCache<number, Buffer>({ max: cachedPagesMax });
@@ -49,7 +67,13 @@ export class TableReader {
     this.#descriptor = fs.openSync(file, 'r');
     try {
       this.#isInPlace = watchPlace(file);
+      this.#fileBytes = fs.fstatSync(this.#descriptor).size;
       this.#pageBytes = this.#bytes(inMeta.pageBytes, 4).readUInt32LE();
+      if (
+        this.#pageBytes < inMeta.end ||
+        this.#bytes(this.#pageBytes + inMeta.pageBytes, 4).readUInt32LE() !== this.#pageBytes
+      )
+        throw new TableDamaged(`the header of ${file} is damaged`);
       this.#meta = this.#newestMeta();
       if (this.#meta.readUInt16LE(inMeta.version) !== 2) throw new TableDamaged(`${file} has an unknown LMDB version`);
     } catch (error) {
@@ -97,22 +121,18 @@ export class TableReader {
 
   #row(page: Buffer, node: number): Row {
     const [at, size] = [keyEnd(page, node), page.readUInt32LE(node)];
-    const value =
-      (page.readUInt16LE(node + inNode.flags) & flags.overflows) === 0
-        ? Buffer.from(page.subarray(at, at + size))
-        : this.#validBytes(numberAt(page, at) * this.#pageBytes + inPage.body, size);
+    const value = isInline(page, node)
+      ? Buffer.from(page.subarray(at, at + size))
+      : this.#validBytes(numberAt(page, at) * this.#pageBytes + inPage.body, size);
     return { key: Buffer.from(page.subarray(node + inNode.key, at)), value };
   }
 
   #page(number: number, kind: number): Buffer {
     const cached = this.#pages.get(number);
-    if (cached !== undefined) return cached;
+    if (cached !== undefined && isOfKind(cached, kind)) return cached;
     const page = this.#validBytes(number * this.#pageBytes, this.#pageBytes);
-    let isSound = numberAt(page, 0) === number && (page.readUInt16LE(inPage.flags) & kind) !== 0;
-    isSound &&= inPage.body + 2 * countOf(page) <= page.length;
-    for (let i = 0; isSound && i < countOf(page); i++)
-      isSound = nodeAt(page, i) + inNode.key <= page.length && keyEnd(page, nodeAt(page, i)) <= page.length;
-    if (!isSound) throw new TableDamaged(`page ${number} of ${this.#file} is damaged`);
+    if (numberAt(page, 0) !== number || !isSound(page, kind))
+      throw new TableDamaged(`page ${number} of ${this.#file} is damaged`);
     this.#pages.set(number, page);
     return page;
   }
@@ -130,8 +150,8 @@ export class TableReader {
 
   #bytes(position: number, length: number): Buffer {
     if (this.#isClosed) throw new Error(`${this.#file} is closed`);
-    const bytes = Buffer.allocUnsafe(length);
-    if (!Number.isSafeInteger(position) || fs.readSync(this.#descriptor, bytes, 0, length, position) < length)
+    const bytes = position + length <= this.#fileBytes ? Buffer.allocUnsafe(length) : null;
+    if (bytes === null || fs.readSync(this.#descriptor, bytes, 0, length, position) < length)
       throw new TableDamaged(`${this.#file} ends too early`);
     return bytes;
   }

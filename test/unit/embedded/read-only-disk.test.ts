@@ -1,4 +1,4 @@
-import { truncateSync } from 'node:fs';
+import { mkdirSync, readFileSync, truncateSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import fc from 'fast-check';
 import { expect, it, onTestFinished } from 'vitest';
@@ -42,6 +42,36 @@ it('reads what LMDB reads, also with changes in memory', async () => {
     const rowsOf = (each: Table) =>
       [...each.range(from, to, isReverse)].map(({ key, value }) => key.toString('hex') + value.toString());
     expect(rowsOf(table)).toEqual(rowsOf(reference));
+  }
+});
+
+it('reports impossible sizes in a page as damage', async () => {
+  const [directory, copy] = [newPath(), newPath()];
+  const table = new RealDisk(directory).openTable();
+  await write(table, [
+    [Buffer.from('large'), Buffer.alloc(90_000)],
+    [Buffer.from('small'), Buffer.alloc(9)],
+  ]);
+  await new Promise<void>((done) => table.close(done));
+  mkdirSync(path.join(copy, 'data'), { recursive: true });
+  const intact = readFileSync(path.join(directory, 'data/data.mdb'));
+  const [large, small] = [intact.indexOf('large') - 8, intact.indexOf('small') - 8];
+  const [pageSize, rowCount] = [48, small - (small % intact.readUInt32LE(48)) + 20];
+  for (const [at, byte] of [
+    [large, 255],
+    [small, 255],
+    [pageSize, 0],
+    [rowCount, 0],
+  ] as const) {
+    writeFileSync(path.join(copy, 'data/data.mdb'), Buffer.from(intact).fill(byte, at, at + 4));
+    expect(
+      () => [
+        ...diskOf(copy)
+          .openTable()
+          .range(...whole),
+      ],
+      `byte ${at}`,
+    ).toThrow(TableDamaged);
   }
 });
 
