@@ -9,7 +9,7 @@ import { mkdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
 import type { Server } from 'node:net';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { format, join } from 'node:path';
 import { lockFile } from './file-lock.ts';
 
 export interface DirectoryLock {
@@ -87,7 +87,8 @@ function isListed(name: string): boolean {
 }
 
 async function bindPath(name: string, platform: NodeJS.Platform): Promise<Server[] | null> {
-  const address = platform === 'win32' ? `\\\\.\\pipe\\${name}` : join(tmpdir(), `${name}.sock`);
+  // For `join`, a file tracer would search the temporary directory and take every socket along.
+  const address = platform === 'win32' ? `\\\\.\\pipe\\${name}` : format({ dir: tmpdir(), base: `${name}.sock` });
   const server = await bind(address) ?? (await isStale(address) ? await bindAgain(address) : null);
   return server && [server];
 }
