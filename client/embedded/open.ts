@@ -31,7 +31,7 @@ export interface OpenOptions extends Omit<ConnectOptions, 'nodes'> {
   encryption?: EncryptionOptions | undefined;
   /** How long and how many old versions are kept. A directory keeps the setting. */
   history?: HistoryOption | undefined;
-  /** The address space that the table maps at first while this process runs the node; by default 64 GiB. */
+  /** The address space that the table maps at first while this process runs the node; by default up to 64 GiB. */
   addressSpaceBytes?: number | undefined;
   /** Refuses all writes with `not-allowed`. A directory stays unchanged, and may be on a read-only or full disk. */
   readOnly?: boolean | undefined;

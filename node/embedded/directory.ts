@@ -11,10 +11,11 @@ import type { ClusterConfig } from '../config.ts';
 import { labelOf } from '../membership/store-label.ts';
 import type { DirectoryLock } from '../runtime/directory-lock.ts';
 import { runtimeFault } from '../runtime/file-lock.ts';
-import { mapSizes } from '../runtime/lmdb-table.ts';
+import { mapSizeBytes, mapSizes } from '../runtime/lmdb-table.ts';
 import { RealDisk } from '../runtime/real-disk.ts';
 import type { Log, Put } from '../runtime/runtime.ts';
 import { clearStage, isInterrupted } from '../runtime/staging.ts';
+import { addressSpaceLeft } from '../runtime/table-file.ts';
 import { warnOfBuildOutput } from './build-output.ts';
 import { DirectoryKeys } from './directory-keys.ts';
 import { clusterMemberFailure, failure, replacedFailure } from './failures.ts';
@@ -156,8 +157,11 @@ class DirectoryStorage implements Storage {
     const config = this.#config();
     clearStage(this.#directory);
     const journalSegmentBytes = makeRoomToStart(this.#directory);
-    if (this.#addressSpaceBytes === undefined) mapSizes.delete(this.#directory);
-    else mapSizes.set(this.#directory, this.#addressSpaceBytes);
+    // A compaction maps a second table, and the application needs its share too.
+    const fitting = Math.min(mapSizeBytes, 2 ** 20 * Math.ceil(addressSpaceLeft() / 4 / 2 ** 20));
+    const mapBytes = this.#addressSpaceBytes ?? fitting;
+    if (mapBytes === mapSizeBytes) mapSizes.delete(this.#directory);
+    else mapSizes.set(this.#directory, mapBytes);
     const guard = (): void => this.#checkNotReplaced();
     const encryption = await this.#keys.open(labelOf(config.view, embeddedNodeId), log, guard);
     const disk = new DirectoryDisk(this.#directory, encryption?.tableCipher);
@@ -215,16 +219,14 @@ class DirectoryStorage implements Storage {
 class DirectoryDisk extends RealDisk implements EmbeddedDisk {
   readonly shortage: () => string | null;
   readonly #tableFile: string;
-  readonly #mapBytes: number | undefined;
 
   constructor(directory: string, cipher: Cipher | undefined) {
     super(directory, new InlineWrites(), cipher);
     this.shortage = watchRoom(directory);
-    this.#mapBytes = mapSizes.get(directory);
     this.#tableFile = join(directory, 'data', 'data.mdb');
   }
 
   lackOfRoomFor(puts: readonly Put[]): Error | null {
-    return lackOfRoomFor(this.#tableFile, puts, this.#mapBytes);
+    return lackOfRoomFor(this.#tableFile, puts);
   }
 }

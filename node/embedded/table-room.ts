@@ -6,12 +6,7 @@
  */
 import { statfsSync, statSync } from 'node:fs';
 import type { Put } from '../runtime/runtime.ts';
-import { addressSpaceLeft, fileSizeLimit } from '../runtime/table-file.ts';
-
-/** A put copies a leaf and a branch page, and the pages further up are shared. */
-const copiedBytesPerPut = 2 * 4_096;
-/** For the top of the tree and the free list. */
-const slackBytes = 128 * 1_024;
+import { fileSizeLimit, growthBytes } from '../runtime/table-file.ts';
 
 /** Zero means that the disk is full, and infinity that the file system reports no sizes. */
 export function freeBytesAt(path: string): number {
@@ -20,18 +15,13 @@ export function freeBytesAt(path: string): number {
 }
 
 /** Null if the puts fit into the table's file. */
-export function lackOfRoomFor(file: string, puts: readonly Put[], mapBytes = Infinity): Error | null {
+export function lackOfRoomFor(file: string, puts: readonly Put[]): Error | null {
   const stats = statSync(file, { throwIfNoEntry: false });
   // The directory was removed, which the journal reports.
   if (stats === undefined) return null;
-  const rowBytes = puts.reduce((sum, [key, value]) => sum + key.length + (value?.length ?? 0), 0);
-  // A page that has split is half empty.
-  const neededBytes = Math.min(stats.size, puts.length * copiedBytesPerPut) + 2 * rowBytes + slackBytes;
+  const neededBytes = growthBytes(stats.size, puts);
   const refusal = (code: string, why: string): Error => Object.assign(new Error(why), { code });
   if (freeBytesAt(file) < neededBytes) return refusal('ENOSPC', 'no space left on the disk');
-  // LMDB maps a table that outgrows its map again at twice the size, and crashes if it cannot.
-  if (stats.size + neededBytes > mapBytes && addressSpaceLeft() < 3 * (stats.size + neededBytes))
-    return refusal('ENOMEM', 'the table has outgrown addressSpaceBytes, and this process cannot map more (ulimit -v)');
   if (stats.size + neededBytes <= fileSizeLimit()) return null;
   return refusal('EFBIG', 'the file has reached this process’s file size limit (ulimit -f)');
 }

@@ -20,12 +20,13 @@ import { dirname, join, sep } from 'node:path';
 import { promisify } from 'node:util';
 import { open } from 'lmdb';
 import type { RootDatabase } from 'lmdb';
+import { runLater } from '../../client/wire/real-clock.ts';
 import { beginPoolWork } from './ending.ts';
 import { TableDamaged, TableHalted, tableKeyBytesMax } from './runtime.ts';
 import { beginRead, confirmRead, endRead } from './lmdb-read-buffer.ts';
 import type { Allocate, CopySteps, Put, Table } from './runtime.ts';
 import { copyKeyring, type TableCopies } from './table-copies.ts';
-import { checkTableFile, lackOfRoom } from './table-file.ts';
+import { addressSpaceLeft, checkTableFile, growthBytes, lackOfRoom } from './table-file.ts';
 
 /**
  * Address space mapped at the start, not memory and not disk. A table that outgrows it is mapped again, twice as
@@ -34,6 +35,8 @@ import { checkTableFile, lackOfRoom } from './table-file.ts';
 export const mapSizeBytes = 64 * 1_024 ** 3;
 /** Other sizes, by node directory. Each applies to all tables below it, such as the copies for compaction and encryption. */
 export const mapSizes = new Map<string, number>();
+/** For other writes in progress, and for the heap. */
+const mapSlackBytes = 32 * 1_024 ** 2;
 
 /** Up to here a loop is faster than making a view to copy from. */
 const loopBytesMax = 48;
@@ -141,6 +144,7 @@ export class LmdbTable implements Table {
   #file: string;
   readonly #copies: TableCopies;
   readonly #onClosed: () => void;
+  readonly #hasAddressLimit = Number.isFinite(addressSpaceLeft());
   #isCopying = false;
   #hasLeaks = false;
   #brokenInRow = 0;
@@ -210,6 +214,8 @@ export class LmdbTable implements Table {
     for (const [key] of puts) {
       if (key.length === 0 || key.length > tableKeyBytesMax) throw new RangeError(`a key has 1 to ${tableKeyBytesMax} bytes, not ${key.length}`);
     }
+    const refusal = this.#hasAddressLimit ? this.#lackOfAddressSpace(puts) : null;
+    if (refusal !== null) return runLater(() => done(refusal));
     const database = this.#database;
     let previous: Promise<boolean> | null = null;
     const committed = despiteFakeTimers(() => database.batch(() => {
@@ -232,6 +238,19 @@ export class LmdbTable implements Table {
         void reason(error, this.#file).then((cause) => queueMicrotask(() => done(this.#judge(cause))));
       },
     );
+  }
+
+  /** LMDB doubles a full map and keeps the old ones. If that fails, it goes on with unrelated memory as its pages. */
+  #lackOfAddressSpace(puts: readonly Put[]): Error | null {
+    try {
+      const stats = reading(() => this.#database.getStats()) as Record<'mapSize' | 'pageSize' | 'lastPageNumber', number>;
+      const bytes = stats.pageSize * stats.lastPageNumber;
+      const needed = bytes + growthBytes(bytes, puts) + mapSlackBytes;
+      if (needed < stats.mapSize || 4 * needed - 2 * stats.mapSize < addressSpaceLeft()) return null;
+      return Object.assign(new Error('the table has outgrown its map, and this process cannot map more (ulimit -v)'), { code: 'ENOMEM' });
+    } catch (error) {
+      return error as Error;
+    }
   }
 
   #judge(error: Error): Error {

@@ -5,7 +5,7 @@
 import * as fs from 'node:fs';
 import { stat, statfs } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { TableDamaged } from './runtime.ts';
+import { TableDamaged, type Put } from './runtime.ts';
 
 /** The process has resource limits under which no node can run. */
 export class LimitTooLow extends Error {
@@ -22,7 +22,9 @@ export function checkTableFile(directory: string, leastMapBytes: number): void {
   const mapBytes = Math.max(leastMapBytes, fileBytes);
   const limit = addressSpaceLeft();
   if (limit < mapBytes) {
-    const [wanted, left] = [mapBytes, limit].map((bytes) => `${Math.max(0, Math.floor(bytes / 1_024 ** 3))} GiB`);
+    const [wanted, left] = [mapBytes, limit].map((bytes) =>
+      bytes < 2 ** 33 ? `${Math.max(0, Math.floor(bytes / 2 ** 20))} MiB` : `${Math.floor(bytes / 2 ** 30)} GiB`,
+    );
     throw new LimitTooLow(
       `the data table needs ${wanted} of address space, which uses no memory, and this process may map ` +
         `only ${left} more. Start it with unlimited address space: ulimit -v unlimited, or LimitAS=infinity for systemd.`,
@@ -31,6 +33,18 @@ export function checkTableFile(directory: string, leastMapBytes: number): void {
   const isNew = fileBytes === 0;
   if (isNew || !fs.existsSync(locks)) tryRoom(join(directory, '.room'));
   if (!isNew) checkHeader(table);
+}
+
+/** A put copies a leaf and a branch page, and the pages further up are shared. */
+const copiedBytesPerPut = 2 * 4_096;
+/** For the top of the tree and the free list. */
+const slackBytes = 128 * 1_024;
+
+/** At most how much the puts add to a table of this size. */
+export function growthBytes(tableBytes: number, puts: readonly Put[]): number {
+  const rowBytes = puts.reduce((sum, [key, value]) => sum + key.length + (value?.length ?? 0), 0);
+  // A page that has split is half empty.
+  return Math.min(tableBytes, puts.length * copiedBytesPerPut) + 2 * rowBytes + slackBytes;
 }
 
 /** The most that one commit needs: a checkpoint slice and the tree pages above it. */

@@ -56,6 +56,8 @@ describe('readOnly', () => {
     await writer.enqueue(mail, 'hello');
     if (state === 'closed') await writer.close();
     const db = await opened(directory, readOnly);
+    const none = async () => [];
+    const participant = { name: 'bank', begin: none, commit: none, rollback: none, pending: none };
     const writes = [
       () => db.set('key', 1),
       () => db.setMany([['key', 1]]),
@@ -70,12 +72,19 @@ describe('readOnly', () => {
       () => db.ledger.add('user'),
       () => db.checkpoint('n1', 'point'),
       () => db.compact(),
+      async () => db.participants.add(participant),
+      () => db.transaction((tx) => tx.join(participant)),
+      () => db.participants.recover(participant).then(({ failures }) => Promise.reject(failures[0].error)),
       () => db.heal(),
       () => db.restart('n1'),
       () => db.maintenance({ nodes: ['n1'], forMs: 60_000 }),
       () => new Promise((_resolve, onError) => void db.work(mail, () => onError('the job ran'), { onError })),
     ];
-    const refusal = { code: 'not-allowed', message: expect.stringContaining('read-only') };
+    const refusal = {
+      code: 'not-allowed',
+      message: expect.stringContaining('read-only'),
+      advice: expect.stringContaining('readOnly'),
+    };
     for (const write of writes)
       expect({ [String(write)]: await failureOf(write()) }).toMatchObject({ [String(write)]: refusal });
     expect(await db.list(user.by.city.equals('Oslo')).toArray()).toHaveLength(1);
@@ -104,6 +113,40 @@ describe('readOnly', () => {
       expect((await watch.next()).value.changes).toMatchObject([{ value: round }]);
       await writer.close();
     }
+  });
+
+  it('does not take the outcome of a later writer’s transaction for its own', async () => {
+    const source = `import { execFileSync } from 'node:child_process';
+      if (process.argv[2]) {
+        const db = await open(directory, patient);
+        for (let i = 0; i < 5; i++) await db.setMany([['a', +process.argv[2]], ['b', 100 - process.argv[2]]]);
+        process.exit();
+      }
+      // Synchronous, so that the reader's node notices the writer only at the next request.
+      const amounts = ['100', '0', '0'];
+      const write = () => amounts.length && execFileSync(process.execPath, [process.argv[1], amounts.shift()]);
+      write();
+      const db = await open(directory, { ...patient, readOnly: true });
+      console.log(await db.transaction(async (tx) => String(await tx.get('a').finally(write) + await tx.get('b').finally(write))));`;
+    expect(await start(newPath(), source).ended).toBe('0 100');
+  });
+
+  it('keeps a snapshot and a watch right while the clock is behind the stored versions', async () => {
+    const directory = newPath();
+    const ahead = 'data:text/javascript,const { now } = Date; Date.now = () => now() + 60_000;';
+    const source = `import { execFileSync } from 'node:child_process';
+      if (process.argv[2]) await (await open(directory, patient)).set(['key', 0], 0);
+      else execFileSync(process.execPath, ['--import', '${ahead}', process.argv[1], 'write']);`;
+    expect(await start(directory, source).ended).toBe('0');
+    const db = await opened(directory, readOnly);
+    await sleep(1_500);
+    const [watch, snapshot] = [db.watch(['key'], { heartbeatMs: Infinity }), await db.snapshot()];
+    await watch.ready;
+    const change = watch.next();
+    await sleep(2_500);
+    await (await opened(directory)).set(['key', 1], 1);
+    expect(await snapshot.count(['key'])).toBe(1);
+    expect((await change).value.changes).toMatchObject([{ value: 1 }]);
   });
 
   it('gives no ledger root that a later writer would contradict', async () => {
@@ -179,7 +222,8 @@ it.each([{ windowMs: 100 }, { bytesMax: 0 }])('keeps the history setting %j in t
 });
 
 it('runs, grows, compacts and encrypts in a small address space', async () => {
-  const source = `console.log(await open(directory).catch(({ details }) => details.reason));
+  const source = `console.log(await open(directory, { addressSpaceBytes: 2 ** 36 }).catch(({ details }) => details.reason));
+    await (await open(directory, patient)).close();
     const small = { ...patient, addressSpaceBytes: 2 ** 24 };
     let db = await open(directory, small);
     for (let i = 0; i < 60; i++) await db.set(['row', i], Buffer.alloc(400_000, i));
@@ -188,6 +232,21 @@ it('runs, grows, compacts and encrypts in a small address space', async () => {
     await db.compact();
     console.log(String(await db.count(['row'])));`;
   expect(await start(newPath(), source, '-v 16000000').ended).toBe('0 limit\n60');
+});
+
+it('refuses a copy of the table that outgrows the address space', async () => {
+  const directory = newPath();
+  const source = `import { execSync } from 'node:child_process';
+    import { readFileSync } from 'node:fs';
+    const db = await open(directory, patient);
+    for (let i = 0; i < 300; i++) await db.set(['row', i], Buffer.alloc(400_000));
+    await db.close();
+    const used = /VmSize:\\s+(\\d+)/.exec(readFileSync('/proc/self/status', 'utf8'))[1] * 1024;
+    execSync('prlimit --core=0 --pid ' + process.pid + ' --as=' + (used + 350 * 2 ** 20));
+    const options = { addressSpaceBytes: 2 ** 24, encryption: ${JSON.stringify(encryption)} };
+    console.log(await open(directory, options).catch(({ details }) => details.reason));`;
+  expect(await start(directory, source).ended).toBe('0 limit');
+  expect(await (await opened(directory)).count(['row'])).toBe(300);
 });
 
 it('warns once of a directory in the output of a build, but not of a link that leads out of it', async () => {
