@@ -55,7 +55,9 @@ it('reports impossible sizes in a page as damage', async () => {
   await new Promise<void>((done) => table.close(done));
   mkdirSync(path.join(copy, 'data'), { recursive: true });
   const intact = readFileSync(path.join(directory, 'data/data.mdb'));
-  const [large, small] = [intact.indexOf('large') - 8, intact.indexOf('small') - 8];
+  // The rows lie at the end of the third page. Its unused part may contain anything.
+  const rowOf = (key: string): number => intact.lastIndexOf(key, 3 * intact.readUInt32LE(48)) - 8;
+  const [large, small] = [rowOf('large'), rowOf('small')];
   const [pageSize, rowCount] = [48, small - (small % intact.readUInt32LE(48)) + 20];
   for (const [at, byte] of [
     [large, 255],
