@@ -33,16 +33,19 @@ export class Receipt {
   readonly #secret: string;
   readonly #request: string;
 
-  /** `secret` identifies the login and the write. `request` is a digest of the request. */
-  constructor(environment: Environment, table: string, secret: string, request: string) {
+  /**
+   * `request` is a digest of the login and the request. The row's key depends on `id` alone, because a client may rotate its token
+   * between attempts. Nodes do not say whose a token is, so another login gets a refusal and never the outcome.
+   */
+  constructor(environment: Environment, table: string, id: string, login: string, request: string) {
     this.#environment = environment;
     this.#family = featureFamily(
       'table',
       table,
       'receipt',
-      hash('sha256', `name ${secret}`, 'base64url').slice(0, digestLength),
+      hash('sha256', `name ${id}`, 'base64url').slice(0, digestLength),
     );
-    this.#secret = secret;
+    this.#secret = `${login}\n${id}`;
     this.#request = request.slice(0, digestLength);
   }
 
@@ -68,7 +71,8 @@ export class Receipt {
     if (row === undefined) return undefined;
     if (row[0] !== this.#request) {
       const message =
-        'A different request had the same ClientRequestToken or amz-sdk-invocation-id within the last ten minutes.';
+        'A request with other content or another session token had the same ClientRequestToken or amz-sdk-invocation-id ' +
+        'within the last ten minutes. That request may have taken effect; this one has not.';
       throw new ApiError('IdempotentParameterMismatchException', message);
     }
     if (row.length === 1) return { response: {} };

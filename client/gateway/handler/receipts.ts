@@ -91,7 +91,7 @@ export class Writes {
     );
     const request = this.#digest;
     const table = tables[0] as string;
-    return this.#ids.map((id) => new Receipt(environment, table, `${login}\n${part}\n${id}`, request));
+    return this.#ids.map((id) => new Receipt(environment, table, `${part}\n${id}`, login, request));
   }
 }
 

@@ -64,6 +64,11 @@ export function scalarSize(type: ScalarType, text: string): number {
   return 2 + (e >> 1) - ((e - c.length + 1) >> 1) + (s < 0 ? 1 : 0);
 }
 
+export function valueCount(attribute: Attribute): number {
+  const inner = attribute.L ?? Object.values(attribute.M ?? {});
+  return membersOf(attribute)?.length ?? inner.reduce((count, each) => count + valueCount(each), 1);
+}
+
 export function depthOf({ L, M }: Attribute): number {
   return 1 + (L ?? Object.values(M ?? {})).reduce((depth, each) => Math.max(depth, depthOf(each)), 0);
 }

@@ -4,7 +4,7 @@ import type { Context, Operation } from '../context.ts';
 import { legacy } from '../expressions/legacy.ts';
 import { project } from '../expressions/paths.ts';
 import { parseExpressions } from '../expressions/request.ts';
-import { itemSize, type Item } from '../items/attributes.ts';
+import { itemSize, valueCount, type Item } from '../items/attributes.ts';
 import { parseItem } from '../items/parse.ts';
 import { anyObject, entriesOf, listOf, parseRequest, tableName } from '../shapes.ts';
 import { tableIn, withTables } from '../tables/catalog.ts';
@@ -14,6 +14,8 @@ import { allOrCancel, checkBatchLength, checkTransactionSize, distinctKeys } fro
 
 const keysMax = 100;
 const batchBytesMax = 16 * 1_024 * 1_024;
+/** A short number takes far more time and memory than its size suggests. */
+const batchValuesMax = 250_000;
 /** Limits what a batch of large items reads beyond the size of its response. */
 const readsAtOnce = 25;
 
@@ -42,16 +44,20 @@ async function readBatch(context: Context, request: z.output<typeof batchRequest
     group.keys.map((key, i) => ({ group, key: distinct(key), given: group.given.Keys[i] })),
   );
   const charges: Charge[] = [];
-  for (let bytes = 0; wanted.length > 0;) {
+  let [bytes, values] = [0, 0];
+  const isFull = (): boolean => bytes > batchBytesMax || values > batchValuesMax;
+  while (wanted.length > 0) {
     const some = wanted.splice(0, readsAtOnce);
-    const rows = bytes > batchBytesMax ? [] : await Promise.all(some.map(({ key }) => context.db.entry(key)));
+    const rows = isFull() ? [] : await Promise.all(some.map(({ key }) => context.db.entry(key)));
     for (const [i, { group, key, given }] of some.entries()) {
-      const item = rows[i] && group.table.itemOf(key, rows[i].value);
+      const item = isFull() ? undefined : rows[i] && group.table.itemOf(key, rows[i].value);
       const size = itemSize(item);
-      if ((bytes += size) > batchBytesMax) {
+      bytes += size;
+      if (isFull()) {
         group.unprocessed.push(given);
         continue;
       }
+      values += valueCount({ M: item ?? {} });
       if (item !== undefined) group.items.push(project(item, group.projection));
       charges.push([group.name, readUnits(size, group.given.ConsistentRead)]);
     }

@@ -121,18 +121,18 @@ it('does not report a failed condition from a cached item that it could not vali
     ]);
   }));
 
-it('keeps the receipts of users apart, and their content from other readers of the table', () =>
+it('applies no write again under another token, and keeps its response from other readers of the table', () =>
   withGateway({ users: {} }, async ({ db, call, userOf }) => {
     const [ann, bob] = [await userOf('ann', TableName), await userOf('bob', TableName)];
-    const add = async (user: object) =>
-      (
-        await call(
-          'UpdateItem',
-          { ...increment('confidential'), ReturnValues: 'ALL_NEW' },
-          { ...user, ...invocation('1') },
-        )
-      ).Attributes.n.N;
-    expect([await add(ann), await add(bob), await add(ann)]).toEqual(['1', '2', '1']);
+    const add = (user: object) =>
+      call('UpdateItem', { ...increment('confidential'), ReturnValues: 'ALL_NEW' }, { ...user, ...invocation('1') });
+    const first = { Attributes: { n: { N: '1' } } };
+    expect([await add(ann), await add(bob), await add(ann)]).toMatchObject([
+      first,
+      { result: 'IdempotentParameterMismatchException' },
+      first,
+    ]);
+    expect(await db.get([TableName, 'confidential'])).toEqual({ n: 1 });
     const rows = await db.list(receipts).toArray();
-    expect(rows.map(({ value }) => Buffer.from(value.at(-1)).includes('confidential'))).toEqual([false, false]);
+    expect(rows.map(({ value }) => Buffer.from(value.at(-1)).includes('confidential'))).toEqual([false]);
   }));

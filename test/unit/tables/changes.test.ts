@@ -113,6 +113,18 @@ test('refuses numbers that would cost far more than their text', () =>
     await expect(put(5_000)).rejects.toThrow('zeros');
   }));
 
+test('a batch of gets ends early after many small values', () =>
+  scenario(async ({ db }) => {
+    const api = apiOf(db);
+    await api.create();
+    for (const id of 'abc') await db.set(['things', id], { list: Array(130_000).fill(true) });
+    const things = { Keys: [...'abc'].map((id) => item({ id })), ProjectionExpression: 'id' };
+    expect(await api.send('BatchGetItem', { RequestItems: { things } })).toEqual({
+      Responses: { things: things.Keys.slice(0, 2) },
+      UnprocessedKeys: { things: { ...things, Keys: things.Keys.slice(2) } },
+    });
+  }));
+
 test('contains finds long parts of repetitive text', () => {
   const text = (length: number) =>
     fc.string({
