@@ -51,6 +51,13 @@ export function matches(condition: Condition | undefined, item: Item): boolean {
   return condition.conditions.some((each) => matches(each, item)) === (condition.kind === 'OR');
 }
 
+/** The most characters that `contains` would search. */
+export function searchedLength(condition: Condition, item: Item): number {
+  if ('conditions' in condition) return condition.conditions.reduce((sum, each) => sum + searchedLength(each, item), 0);
+  const whole = condition.kind === 'contains' ? valueOf(condition.operands[0]!, item) : undefined;
+  return (whole?.S ?? whole?.B ?? '').length;
+}
+
 /** The top-level attributes that a condition reads. */
 export function namesIn(node: Condition | Operand | undefined): string[] {
   if (node === undefined || node.kind === 'value') return [];

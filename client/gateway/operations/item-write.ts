@@ -8,7 +8,7 @@ import { routerOf } from '../../router-of.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { ApiError, invalidParameter } from '../api-error.ts';
 import type { Context } from '../context.ts';
-import { matches } from '../expressions/conditions.ts';
+import { matches, searchedLength } from '../expressions/conditions.ts';
 import type { PathTree } from '../expressions/paths.ts';
 import { parseExpressions, type ExpressionParameters, type Expressions } from '../expressions/request.ts';
 import { applyUpdate } from '../expressions/updates.ts';
@@ -96,6 +96,7 @@ export async function planWrite(
   const origins: Origins | undefined = kind === 'Update' ? new Map() : undefined;
   let oldItem: Item | undefined;
   const before = (): Item | undefined => (oldItem ??= row && table.itemOf(key, old, origins));
+  if (condition !== undefined) limitSearch(tx, searchedLength(condition, before() ?? {}));
   if (condition !== undefined && !matches(condition, before() ?? {})) {
     const fields = write.returnsOldOnFailure && row ? { Item: before() } : {};
     throw new ApiError('ConditionalCheckFailedException', 'The conditional request failed', fields);
@@ -119,6 +120,17 @@ export async function planWrite(
   const stored = expiring(key, encoded, { expireAt });
   const after = (): Item | undefined => table.itemOf(key, decodeOf(key, encoded));
   return { write, table, before, after, written: updated?.written, apply: () => tx.writeValue(key, stored) };
+}
+
+const searched = new WeakMap<object, number>();
+
+/** Hundreds of `contains` on each of a hundred large items would stall all other requests for a minute. */
+function limitSearch(tx: Transaction, length: number): void {
+  if (length === 0) return;
+  const total = (searched.get(tx.attempt()) ?? 0) + length;
+  if (total > 50_000_000)
+    throw invalidParameter('The conditions would search more than 50 MB. Use fewer calls of contains');
+  searched.set(tx.attempt(), total);
 }
 
 /** A row that does not fit the schema can still be corrected, replaced or deleted. */

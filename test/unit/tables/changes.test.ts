@@ -140,6 +140,30 @@ test('contains finds long parts of repetitive text', () => {
   }
 });
 
+test('the conditions of a transaction share a limit on what they search', () =>
+  scenario(async ({ db }) => {
+    const api = apiOf(db);
+    await api.create();
+    for (const id of ['a', 'b']) await api.put({ id, t: 'x'.repeat(300_000) });
+    const check = (id: string) => ({
+      ConditionCheck: {
+        TableName: 'things',
+        Key: item({ id }),
+        ConditionExpression: Array(100).fill('contains(t, :x)').join(' AND '),
+        ExpressionAttributeValues: item({ ':x': 'x' }),
+      },
+    });
+    const send = (...ids: string[]) => api.send('TransactWriteItems', { TransactItems: ids.map(check) });
+    expect([await send('a'), await send('b')]).toEqual([{}, {}]);
+    await expect(send('a', 'b')).rejects.toMatchObject({
+      fields: {
+        CancellationReasons: expect.arrayContaining([
+          { Code: 'ValidationError', Message: expect.stringContaining('50 MB') },
+        ]),
+      },
+    });
+  }));
+
 test('a build that a row prevents says why, and continues once the row is corrected', () =>
   scenario(async ({ db, until }) => {
     const api = apiOf(db);
