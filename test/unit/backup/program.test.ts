@@ -5,7 +5,8 @@ import os from 'node:os';
 import path from 'node:path';
 import { afterAll, expect, it, onTestFinished, vi } from 'vitest';
 import { listBackups, open, queue, space, verifyBackups, type Database } from '../../../client/index.ts';
-import { wallMsOf } from '../../../client/wire/instants.ts';
+import { RawCluster } from '../../../client/backup/cluster.ts';
+import { routerOf } from '../../../client/router-of.ts';
 
 const directory = fs.mkdtempSync(path.join(os.tmpdir(), 'dtp-cluster-test-'));
 afterAll(() => fs.rmSync(directory, { recursive: true }));
@@ -102,7 +103,7 @@ it.each(['original', 'clone'])('a clone does not continue a stream after deletio
   await each.set('brief', 1);
   const { version } = await each.delete('brief');
   // A clone's clock starts ahead. Changes after the stream's end would be a valid continuation.
-  await vi.waitUntil(() => Date.now() > wallMsOf(version) + 5, 10_000);
+  await vi.waitUntil(async () => (await new RawCluster(routerOf(db)).origin()).at >= version, 10_000);
   await db.close();
   await (await clone.backup(at(changed), { continuous: true, onError })).stop();
   await restored.restore(at(changed));

@@ -43,7 +43,7 @@ export class Authority {
 
   async of(subject: Subject, validity = days(-1, 365)): Promise<Files> {
     return {
-      ...(await issue(subjectRequest(subject, ['127.0.0.1'], validity), this.own)),
+      ...(await issue(subjectRequest(subject, subject.kind === 'node' ? ['127.0.0.1'] : [], validity), this.own)),
       authority: this.own.certificate,
     };
   }

@@ -20,7 +20,7 @@ export const workflowBugs: readonly PlantedBug[] = [
     'A run continues before its joined database has committed.',
     'log',
     '$run?.heldBy === undefined',
-    'true',
+    '$run?.heldBy === undefined || $run.heldBy.length >= 0',
   ),
   bug(
     'key-changes',
