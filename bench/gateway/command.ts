@@ -152,22 +152,24 @@ async function memory({ callers }: Options, stage: Stage): Promise<object> {
       'batches of lists of 100,000 numbers',
       'BatchGetItem',
       JSON.stringify({ RequestItems: { [TableName]: { Keys: listKeys } } }),
-      // Each takes seconds.
-      3,
     ],
     ['unread scans', 'Scan', JSON.stringify({ TableName })],
   ] as const;
   const results = [];
-  for (const [name, operation, body, requests = callers] of loads) {
+  for (const [name, operation, body] of loads) {
     await using own = new Stage();
     const gateway = await startGateway(own, site);
     const [bytes, beforeMs] = [Buffer.from(body), processorMs(gateway.pid)];
     const ask = (): Promise<number> => gateway.abandon(operation, bytes);
-    const refused = (await Promise.all(Array.from({ length: requests }, ask))).filter(
-      (status) => status !== 200,
-    ).length;
+    const refused = (await Promise.all(Array.from({ length: callers }, ask))).filter((status) => status !== 200).length;
     const peakMiB = Number(/VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${gateway.pid}/status`, 'utf8'))?.[1]) / 1_024;
-    results.push({ name, requests, refused, msPerRequest: (processorMs(gateway.pid) - beforeMs) / requests, peakMiB });
+    results.push({
+      name,
+      requests: callers,
+      refused,
+      msPerRequest: (processorMs(gateway.pid) - beforeMs) / callers,
+      peakMiB,
+    });
   }
   const rows = results.map(({ name, ...values }) => [name, ...Object.values(values).map((each) => number(each))]);
   say(
