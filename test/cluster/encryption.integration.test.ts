@@ -8,7 +8,7 @@ import { seedsFor } from '../effort.ts';
 import { contentOf } from '../unit/embedded/helpers.ts';
 import { filesWith, newSecret } from '../unit/encryption/helpers.ts';
 import { untilCaughtUp } from './caught-up.ts';
-import { eventually, runDtp, untilWhole, useClusters } from './harness.ts';
+import { eventually, runDtp, untilApplied, untilWhole, useClusters } from './harness.ts';
 
 const makeCluster = useClusters();
 const secrets = [newSecret(), newSecret(), newSecret()];
@@ -38,6 +38,7 @@ beforeAll(async () => {
   await untilWhole(db);
   await db.ledger.add('recorded');
   await db.transaction((tx) => ['kept', 'deleted', 'recorded'].forEach((key, i) => tx.set(key, secrets[i])));
+  await untilApplied(db);
   await db.checkpoint('n1', 'before');
   await db.transaction((tx) => ['deleted', 'recorded'].forEach((key) => tx.delete(key)));
   await db.ledger.seal();

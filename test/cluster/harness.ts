@@ -49,6 +49,15 @@ export function untilWhole(db: Database): Promise<void> {
   });
 }
 
+/** A commit is acknowledged before all replicas have applied it. This needs a cluster whose nodes store all partitions. */
+export function untilApplied(db: Database): Promise<void> {
+  return eventually('every node has applied every commit', async () => {
+    const nodes = await db.status();
+    const digests = new Set(nodes.map((node) => node.reachable && node['digest']));
+    return digests.size === 1 && nodes.every((node) => node.reachable && (node['transactions'] as { locks: number }).locks === 0);
+  });
+}
+
 export class TestNode {
   readonly id: string;
   readonly url: string;

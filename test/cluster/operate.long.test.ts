@@ -8,7 +8,7 @@ import { encodeKey, type Key } from '../../client/keys/keys.ts';
 import { RealDisk } from '../../node/runtime/real-disk.ts';
 import type { Put } from '../../node/runtime/runtime.ts';
 import { dataBounds, decodeRow, keyOfDataKey } from '../../node/store/rows.ts';
-import { eventually, untilWhole, useClusters, type TestCluster } from './harness.ts';
+import { eventually, untilApplied, untilWhole, useClusters, type TestCluster } from './harness.ts';
 
 const makeCluster = useClusters();
 
@@ -117,6 +117,7 @@ describe('recovery points', () => {
     const { cluster, db } = await start();
     const keys = Array.from({ length: 60 }, (_, i): Key => ['item', i]);
     await db.transaction((tx) => keys.forEach((key, i) => tx.set(key, `old ${i}`)));
+    await untilApplied(db);
     await db.checkpoint('n1', 'old');
     for (const [i, key] of keys.entries()) {
       if (i % 3 === 0) await db.delete(key);
