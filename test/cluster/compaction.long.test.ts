@@ -9,6 +9,7 @@ import { released } from '../compat/released.ts';
 import { tryCompaction } from '../sim/planted/compaction.ts';
 import { newPath, opened } from '../unit/embedded/helpers.ts';
 import { addFreePages, deletedTablesOf, expectRows, fileOf, fill, MiB, stageOf, startLoad } from './compaction.ts';
+import { untilCaughtUp } from './caught-up.ts';
 import { eventually, nodeProgram, untilWhole, useClusters } from './harness.ts';
 
 const makeCluster = useClusters();
@@ -147,6 +148,8 @@ it('replicas compact by themselves in turn under load, also when the first dies 
   await untilWhole(db);
   await stop();
   await expectRows(db);
+  // The killed node has missed writes.
+  await untilCaughtUp(db);
   expect((await db.verify()).identical).toBe(true);
 });
 
