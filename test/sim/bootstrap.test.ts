@@ -115,7 +115,7 @@ describe('a bootstrap', () => {
     stage.start('n4');
     await stage.world.until(() => stage.ids.some((id) => stage.statusOf(id)?.['founded'] === true), 10_000);
     const [first] = stage.ids.filter((id) => stage.statusOf(id)?.['founded'] === true);
-    expect(factsOn(stage.world.host(String(first)).disk)).toMatchObject({ level: 4, replicas: {} });
+    expect(factsOn(stage.world.host(String(first)).disk)).toMatchObject({ level: 5, replicas: {} });
   });
 
   it('completed by the first release keeps the ring, whatever was proposed on the disks before', async () => {

@@ -11,6 +11,7 @@ export const releases = {
   first: { protocolVersion: 1, level: 1 },
   second: { protocolVersion: 2, level: 2 },
   third: { protocolVersion: 2, level: 3 },
+  fourth: { protocolVersion: 2, level: 4 },
   present: { protocolVersion, level: presentRelease.level },
   next: { protocolVersion, level: presentRelease.level + 1 },
 } as const satisfies Record<string, Release>;
@@ -42,6 +43,7 @@ const exchanges: readonly (readonly ReleaseName[])[] = [
   ['first', 'present'],
   ['second', 'present'],
   ['third', 'present'],
+  ['fourth', 'present'],
   ['present', 'next'],
   releaseNames,
 ];

@@ -73,8 +73,8 @@ describe('a data directory', () => {
     ],
     [
       'a level that it does not support',
-      { format: 5, level: 5, uses: [] },
-      /belongs to a cluster at feature level 5; this version supports level 4/,
+      { format: 5, level: 6, uses: [] },
+      /belongs to a cluster at feature level 6; this version supports level 5/,
     ],
   ];
   it.each(unsupportedLabels)('with %s is left unchanged', (_what, fields, message) => {
