@@ -34,6 +34,7 @@ export { SimulationFailed } from './api/failure.ts';
 export { participantConformance, type ConformanceSubject } from './participants/conformance.ts';
 export type { SimulatedDatabase, SimulatedParticipantOptions } from './participants/simulated-database.ts';
 export type { DatabaseStep, SimulatedConnection } from './participants/simulated-driver.ts';
+export type { ResourceLimits } from './world/limits.ts';
 export type { Random } from './world/random.ts';
 
 export interface SimulateOptions {

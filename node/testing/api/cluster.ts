@@ -13,6 +13,7 @@ import { FrameWatch } from '../faults/frame-watch.ts';
 import { SimulatedDatabase } from '../participants/simulated-database.ts';
 import type { SimRuntime } from '../world/runtime.ts';
 import type { Latency } from '../world/latency.ts';
+import { limitResources, type ResourceLimits } from '../world/limits.ts';
 import type { Random } from '../world/random.ts';
 import { Chaos, chaosLevels, type ChaosLevel } from './chaos.ts';
 import type { Driver } from './driver.ts';
@@ -223,7 +224,19 @@ export class TestCluster {
     return this.#lasting(() => (faults.delayMs -= ms));
   }
 
-  /** Ends all partitions, slow links and slow disks that the test made. */
+  /** Limits the links, disks or processors of these nodes. Work beyond a limit waits. Until `heal`, its own or the cluster's. */
+  limit(nodes: readonly string[], limits: ResourceLimits): { heal(): void } {
+    return this.#lasting(limitResources(this.#sim.world, nodes.map((node) => this.#knownNode(node)), this.nodes, limits));
+  }
+
+  /** Pauses a node or a client for `pauseMs` of every `everyMs`, as a processor quota does. Until `heal`, its own or the cluster's. */
+  stutter(host: string, pauseMs: number, everyMs: number): { heal(): void } {
+    if (!Number.isFinite(pauseMs) || !Number.isFinite(everyMs) || pauseMs <= 0 || pauseMs >= everyMs)
+      throw new RangeError(`stutter: a pause above 0 ms and a longer period expected, not ${inspect(pauseMs)} and ${inspect(everyMs)}`);
+    return this.#lasting(this.#sim.world.host(this.#known(host)).stutter(pauseMs, everyMs));
+  }
+
+  /** Ends all partitions, delays, limits and stutters that the test made. */
   heal(): void {
     for (const heal of [...this.#heals]) heal();
   }

@@ -89,6 +89,7 @@ export class SimConnection implements Connection {
     if (this.#state === 'closing' || this.#state === 'closed') return;
     this.#options.onFrame('send', frame);
     if (!this.process.effect()) return;
+    this.process.processor.chargeFrame(frame, 'send');
     this.#options.onSent(frame);
     if (this.#state === 'open') this.#transmit(frame);
     else this.#early.push(frame);
@@ -173,6 +174,7 @@ export class SimConnection implements Connection {
       this.#trace.record(this.#options.name, 'receive', item.bytes);
       this.#options.onFrame('receive', item.bytes);
       if (this.process.condition !== 'dead') this.#options.onReceived(item.bytes);
+      this.process.processor.chargeFrame(item.bytes, 'receive');
       this.onFrame(item.bytes);
     }
     return true;

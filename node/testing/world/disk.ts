@@ -8,11 +8,14 @@
  *
  * Faults come from whoever drives the simulation: `faults` is looked at whenever something begins.
  */
+import type { Timer } from '../../../client/wire/environment.ts';
+import { Setting } from '../setting.ts';
 import { drawLatency } from './latency.ts';
 import type { Latency } from './latency.ts';
+import { prices } from './prices.ts';
 import type { SimProcess } from './process.ts';
 import type { Random } from './random.ts';
-import type { Scheduler } from './scheduler.ts';
+import type { Event, Scheduler } from './scheduler.ts';
 import { TableImage } from './table-image.ts';
 import type { Trace } from './trace.ts';
 import { TurnWork } from './turn-work.ts';
@@ -44,6 +47,9 @@ export interface DiskImage {
   readonly lastFlush?: SimDisk['lastFlush'];
 }
 
+/** Concurrent writes to a limited disk take turns in pieces of this size. */
+const pieceBytes = 32_768;
+
 export class SimDisk {
   readonly name: string;
   readonly scheduler: Scheduler;
@@ -52,6 +58,8 @@ export class SimDisk {
   /** This disk is always slower than the others by so much. */
   extraMs = 0;
   readonly faults: DiskFaults = { full: false, readOnly: false, delayMs: 0, logFailureChance: 0, tableFailureChance: 0 };
+  /** A limit that the journal and the table share, as on a cloud volume. */
+  readonly bytesPerMs = new Setting(Infinity);
   readonly turnWork: TurnWork;
   readonly #options: DiskOptions;
   /** Only the open handle of a log changes its bytes. */
@@ -70,12 +78,13 @@ export class SimDisk {
   onLogWrite: ((bytes: Buffer) => void) | null = null;
   #mountedBy: SimProcess | null = null;
   #delayedUntilMs = 0;
+  #freeAtMs = 0;
   readonly #commitWatches = new Set<() => void>();
 
   constructor(name: string, scheduler: Scheduler, random: Random, trace: Trace, options: DiskOptions) {
     this.name = name;
     this.scheduler = scheduler;
-    this.turnWork = new TurnWork(scheduler);
+    this.turnWork = new TurnWork(scheduler, () => this.#mountedBy?.processor.charge(prices.rowRead));
     this.random = random;
     this.trace = trace;
     this.#options = options;
@@ -107,6 +116,18 @@ export class SimDisk {
     const ms = drawLatency(this.random, this.#options.flush) + bytes / this.#options.bytesPerMs + this.extraMs + this.faults.delayMs;
     if (this.faults.delayMs > 0) this.#delayedUntilMs = Math.max(this.#delayedUntilMs, this.scheduler.nowMs + ms);
     return ms;
+  }
+
+  /** Calls `done` when so many bytes have passed the limit and are durable. */
+  write(bytes: number, done: () => void): Timer {
+    const { scheduler } = this;
+    const next = (left: number): Event => {
+      if (left <= 0 || this.bytesPerMs.now === Infinity) return scheduler.after(this.durationMs(bytes), null, done);
+      this.#freeAtMs = Math.max(this.#freeAtMs, scheduler.nowMs) + Math.min(left, pieceBytes) / this.bytesPerMs.now;
+      return scheduler.at(this.#freeAtMs, null, () => (event = next(left - pieceBytes)));
+    };
+    let event = next(bytes);
+    return { cancel: () => scheduler.cancel(event) };
   }
 
   /** Whether a write that began during a fault is still delayed by it. */

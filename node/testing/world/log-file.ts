@@ -1,8 +1,9 @@
 /** A log file of a simulated disk, open in one process. */
+import type { Timer } from '../../../client/wire/environment.ts';
 import type { LogFile } from '../../runtime/runtime.ts';
 import type { SimDisk } from './disk.ts';
+import { prices } from './prices.ts';
 import type { SimProcess } from './process.ts';
-import type { Event } from './scheduler.ts';
 
 /** A drive writes a sector whole or not at all; between sectors anything goes. */
 const sectorBytes = 512;
@@ -33,7 +34,7 @@ export class SimLogFile implements LogFile {
   #waiting: Write | null = null;
   #writing: Write | null = null;
   /** The end of what the disk is doing for this file. */
-  #completion: Event | null = null;
+  #completion: Timer | null = null;
 
   constructor(disk: SimDisk, process: SimProcess, name: string, sizeBytes: number, onClosed: () => void) {
     this.#disk = disk;
@@ -51,6 +52,7 @@ export class SimLogFile implements LogFile {
     if (this.#state === 'writing' || this.#waiting !== null) throw new Error(`${this.#name}: a write is under way already`);
     if (!this.#process.effect()) return;
     const write = { position, bytes: Buffer.concat(chunks), originals: chunks, done };
+    this.#process.processor.charge(prices.flush + write.bytes.length * prices.byte);
     if (!this.#name.startsWith(auditFolder)) this.#disk.onLogWrite?.(write.bytes);
     if (this.#state === 'filling') this.#waiting = write;
     else this.#begin(write);
@@ -115,7 +117,7 @@ export class SimLogFile implements LogFile {
   }
 
   #after(bytes: number, action: () => void): void {
-    this.#completion = this.#disk.scheduler.after(this.#disk.durationMs(bytes), null, () => {
+    this.#completion = this.#disk.write(bytes, () => {
       this.#completion = null;
       action();
     });
@@ -129,7 +131,7 @@ export class SimLogFile implements LogFile {
   /** The process has ended: of what the disk had under way, anything may be there. */
   #cut(): void {
     if (this.#completion === null) return;
-    this.#disk.scheduler.cancel(this.#completion);
+    this.#completion.cancel();
     if (this.#writing !== null) this.#tear(this.#writing);
     else if (this.#state === 'filling') {
       const missing = this.#sizeBytes - this.#bytes.length;

@@ -9,6 +9,8 @@
  * A pause is what SIGSTOP or a long garbage collection does: the world goes on, clocks go on, bytes and completions
  * pile up in the kernel; then all of it arrives at once, as if nothing had happened.
  */
+import type { Setting } from '../setting.ts';
+import { Processor } from './processor.ts';
 import type { Actor, Event, Scheduler } from './scheduler.ts';
 import type { Trace } from './trace.ts';
 
@@ -33,6 +35,7 @@ export interface ProcessOptions {
   /** Which of the host's processes it is, from 1. */
   readonly generation: number;
   readonly usesPromises: boolean;
+  readonly processorSpeed: Setting<number>;
 }
 
 export class SimProcess implements Actor {
@@ -40,6 +43,7 @@ export class SimProcess implements Actor {
   readonly host: string;
   readonly generation: number;
   readonly usesPromises: boolean;
+  readonly processor: Processor;
   readonly #scheduler: Scheduler;
   readonly #trace: Trace;
   readonly #atEnd: ((exit: Exit) => void)[] = [];
@@ -53,13 +57,14 @@ export class SimProcess implements Actor {
   #effects = 0;
   #effectsLeft = Infinity;
 
-  constructor(scheduler: Scheduler, trace: Trace, { host, generation, usesPromises }: ProcessOptions) {
+  constructor(scheduler: Scheduler, trace: Trace, { host, generation, usesPromises, processorSpeed }: ProcessOptions) {
     this.#scheduler = scheduler;
     this.#trace = trace;
     this.name = `${host}#${generation}`;
     this.host = host;
     this.generation = generation;
     this.usesPromises = usesPromises;
+    this.processor = new Processor(scheduler, this, processorSpeed);
   }
 
   get condition(): 'running' | 'paused' | 'dead' {
@@ -131,6 +136,10 @@ export class SimProcess implements Actor {
 
   hold(event: Event): void {
     this.#held.push(event);
+  }
+
+  queues(event: Event): boolean {
+    return this.processor.queues(event);
   }
 
   failed(error: unknown): void {

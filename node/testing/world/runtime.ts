@@ -66,6 +66,10 @@ export class SimRuntime implements Runtime {
     this.encryption = { cipher, status: () => status, rekey: (_reencrypts, done) => this.defer(() => done()), resume: () => {} };
   }
 
+  busyShare(): number {
+    return this.process.processor.busyShare();
+  }
+
   randomUint32(): number {
     return this.#random.uint32();
   }

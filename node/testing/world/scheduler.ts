@@ -23,6 +23,8 @@ export interface Actor {
   readonly usesPromises: boolean;
   /** Keeps an event that came due while the actor is paused. */
   hold(event: Event): void;
+  /** True if its processor is busy, and will run the event later. */
+  queues?(event: Event): boolean;
   /** Its code threw. Throws again if that is a bug rather than a way to end. */
   failed(error: unknown): void;
 }
@@ -166,6 +168,7 @@ export class Scheduler {
       actor.hold(event);
       return false;
     }
+    if (actor.queues?.(event) === true) return false;
     try {
       event.action();
     } catch (error) {

@@ -1,4 +1,5 @@
 /** The table of a simulated disk, open in one process. As in LMDB, all that waits goes into the next commit. */
+import type { Timer } from '../../../client/wire/environment.ts';
 import { tableKeyBytesMax } from '../../runtime/runtime.ts';
 import type { CopySteps, Put, Table } from '../../runtime/runtime.ts';
 import type { SimDisk } from './disk.ts';
@@ -18,7 +19,7 @@ export class SimTable implements Table {
   readonly #onClosed: () => void;
   #waiting: Batch[] = [];
   #committing: Batch[] = [];
-  #completion: Event | null = null;
+  #completion: Timer | null = null;
   #copying: Event | null = null;
   #closed: (() => void) | null = null;
   #lent: Buffer[] = [];
@@ -102,9 +103,9 @@ export class SimTable implements Table {
     if (this.#waiting.length === 0) return this.#closeIfAsked();
     this.#committing = this.#waiting;
     this.#waiting = [];
-    const { faults, random, scheduler } = this.#disk;
+    const { faults, random } = this.#disk;
     const fails = faults.full || faults.readOnly || (faults.tableFailureChance > 0 && random.chance(faults.tableFailureChance));
-    this.#completion = scheduler.after(this.#disk.durationMs(sizeOf(this.#committing)), null, () => {
+    this.#completion = this.#disk.write(sizeOf(this.#committing), () => {
       this.#completion = null;
       const batches = this.#committing;
       this.#committing = [];
@@ -139,7 +140,7 @@ export class SimTable implements Table {
   /** The process has ended: of the commit under way, the first batches may be there. */
   #cut(): void {
     if (this.#completion === null) return;
-    this.#disk.scheduler.cancel(this.#completion);
+    this.#completion.cancel();
     const kept = this.#disk.random.below(this.#committing.length + 1);
     this.#disk.trace.record(this.#disk.name, 'commit cut', `${kept} of ${this.#committing.length} batches are there`);
     this.#apply(this.#committing.slice(0, kept));

@@ -8,14 +8,17 @@ export class TurnWork {
   /** The most rows of one event. A test may reset it. */
   mostRows = 0;
   readonly #scheduler: Pick<Scheduler, 'steps'>;
+  readonly #onRow: () => void;
   #step = -1;
   #rows = 0;
 
-  constructor(scheduler: Pick<Scheduler, 'steps'>) {
+  constructor(scheduler: Pick<Scheduler, 'steps'>, onRow: () => void) {
+    this.#onRow = onRow;
     this.#scheduler = scheduler;
   }
 
   rowRead(): void {
+    this.#onRow();
     if (this.#step !== this.#scheduler.steps) [this.#step, this.#rows] = [this.#scheduler.steps, 0];
     this.mostRows = Math.max(this.mostRows, ++this.#rows);
     if (this.#rows > rowsPerTurnMax) throw new Error(`a node read more than ${rowsPerTurnMax} rows in one turn`);

@@ -6,6 +6,7 @@
  * await nothing but what the simulation resolves.
  */
 import type { Release } from '../../../client/wire/environment.ts';
+import { Setting } from '../setting.ts';
 import { SimClock } from './clock.ts';
 import { defaultDisk, SimDisk } from './disk.ts';
 import type { DiskOptions } from './disk.ts';
@@ -144,6 +145,8 @@ export class Host {
   readonly name: string;
   readonly disk: SimDisk;
   readonly clock: SimClock;
+  /** 1 is about one core of a server (prices.ts). By default, work takes no time. */
+  readonly processorSpeed = new Setting(Infinity);
   /** Of the processes that are started from now on. */
   release: Release | undefined;
   readonly #world: World;
@@ -176,7 +179,9 @@ export class Host {
   boot(): SimRuntime {
     if (this.#process !== null) throw new Error(`${this.name} runs ${this.#process.name} already`);
     const { scheduler, network, trace } = this.#world;
-    const process = new SimProcess(scheduler, trace, { host: this.name, generation: ++this.#generation, usesPromises: this.#usesPromises });
+    const process = new SimProcess(scheduler, trace, {
+      host: this.name, generation: ++this.#generation, usesPromises: this.#usesPromises, processorSpeed: this.processorSpeed,
+    });
     this.#process = process;
     process.onEnd((exit) => {
       this.#process = null;
@@ -206,5 +211,17 @@ export class Host {
   /** Holds the process that runs, if one does, for so long. */
   pause(forMs: number): void {
     this.#process?.pause(forMs);
+  }
+
+  /** Pauses its processes for `pauseMs` of every `everyMs`. Returns a function that ends this after the current pause. */
+  stutter(pauseMs: number, everyMs: number): () => void {
+    let isOver = false;
+    const pause = (): void => {
+      if (isOver) return;
+      this.pause(pauseMs);
+      this.#world.after(everyMs, pause);
+    };
+    pause();
+    return () => void (isOver = true);
   }
 }
