@@ -1,8 +1,7 @@
 /**
  * Reads the access record (users and roles) and updates it by compare-and-set, so that concurrent changes are not lost.
  */
-import { timeoutMsOf, type OperationOptions } from '../options.ts';
-import { pause } from '../connection/retry.ts';
+import { type OperationOptions } from '../options.ts';
 import type { Router } from '../connection/routing.ts';
 import { decodeAccess, encodeAccess, firstRecord, type AccessRecord } from '../wire/auth/access-record.ts';
 import { DtpError } from '../wire/errors.ts';
@@ -11,6 +10,7 @@ import { Tag, type Committed, type Message, type Values } from '../wire/messages
 import { isSame, keyBytes, randomBytes } from '../wire/auth/scram.ts';
 import type { Value, Version } from '../wire/messages/transaction.ts';
 import { NodeCall } from './node-call.ts';
+import { retryRequest, type RequestAttempt } from './retry-request.ts';
 
 /** A committed change of users or roles. */
 export interface AccessChange {
@@ -27,27 +27,7 @@ interface NodeRecord {
   readonly bytes: Value;
 }
 
-const retryPauseMs = 50;
 const spreadMsMax = 1_000;
-
-/** Retries transient errors and unknown outcomes until the timeout. */
-async function withRetries<R>(
-  router: Router,
-  options: OperationOptions | undefined,
-  attempt: (inTime: OperationOptions, nth: number) => Promise<R>,
-): Promise<R> {
-  const deadlineAtMs = router.nowMs() + timeoutMsOf(options?.timeoutMs, router.settings.timeoutMs);
-  for (let nth = 0; ; nth++) {
-    try {
-      return await attempt({ ...options, timeoutMs: Math.max(1, Math.floor(deadlineAtMs - router.nowMs())) }, nth);
-    } catch (error) {
-      const isTransient =
-        error instanceof DtpError && error.code !== 'cancelled' && (error.retryable || !error.definite);
-      if (!isTransient || router.nowMs() + 2 * retryPauseMs >= deadlineAtMs) throw error;
-    }
-    await pause(router.environment, retryPauseMs);
-  }
-}
 
 async function recordAt(router: Router, node: string, options: OperationOptions): Promise<NodeRecord> {
   if (router.members.find(({ id }) => id === node)?.peer.session?.version === 1) {
@@ -77,7 +57,7 @@ async function newest(router: Router, options: OperationOptions): Promise<[NodeR
 
 /** Resolves to null if the cluster has no access record. */
 export function readAccess(router: Router, options: OperationOptions | undefined): Promise<Value> {
-  return withRetries(router, options, async (inTime) => (await newest(router, inTime))[0].bytes);
+  return retryRequest(router, options, async ({ inTime }) => (await newest(router, inTime()))[0].bytes);
 }
 
 export function recordOf({ environment }: Router, bytes: Value): AccessRecord {
@@ -96,9 +76,9 @@ export async function changeAccess(
 ): Promise<AccessChange> {
   // An update whose outcome is unknown. It includes the version that it replaces, so resending it is safe.
   let open: { readonly seen: Version; readonly bytes: Uint8Array } | null = null;
-  const attempt = async (inTime: OperationOptions, nth: number): Promise<Omit<NodeRecord, 'bytes'>> => {
-    const holders = await newest(router, inTime);
-    const held = holders[nth % holders.length] as NodeRecord;
+  const attempt = async ({ inTime, failures }: RequestAttempt): Promise<Omit<NodeRecord, 'bytes'>> => {
+    const holders = await newest(router, inTime());
+    const held = holders[failures % holders.length] as NodeRecord;
     if (open !== null && held.version > open.seen) {
       if (isSame(held.bytes, open.bytes)) return held;
       throw new DtpError('change-refused', 'Users or roles were changed concurrently.');
@@ -113,7 +93,7 @@ export async function changeAccess(
     try {
       const answer = await new NodeCall<Committed>(
         router,
-        inTime,
+        inTime(),
         held.node,
         message,
         Tag.committed,
@@ -125,7 +105,7 @@ export async function changeAccess(
       throw error;
     }
   };
-  const { node, version } = await withRetries(router, options, attempt).catch((cause: unknown) => {
+  const { node, version } = await retryRequest(router, options, attempt).catch((cause: unknown) => {
     if (open === null) throw cause;
     const advice = 'Check the current state with dtp user list and dtp role list.';
     throw new DtpError(
@@ -141,8 +121,9 @@ export async function changeAccess(
 }
 
 async function confirms(router: Router, node: string, version: Version): Promise<boolean> {
-  return withRetries(router, { timeoutMs: spreadMsMax }, async (inTime) => {
-    if ((await recordAt(router, node, inTime)).version < version) throw new DtpError('not-ready', `Node ${node} lags.`);
+  return retryRequest(router, { timeoutMs: spreadMsMax }, async ({ inTime }) => {
+    if ((await recordAt(router, node, inTime())).version < version)
+      throw new DtpError('not-ready', `Node ${node} lags.`);
     return true;
   }).catch(() => false);
 }

@@ -1,13 +1,11 @@
 /** Has nodes compact their table files, one after the other, and waits for them. */
-import { pause } from '../connection/retry.ts';
 import type { Router } from '../connection/routing.ts';
 import { checkOptions, invalid } from '../options.ts';
 import { DtpError } from '../wire/errors.ts';
 import type { CompactedSizes, CompactionFailure, CompactionStatus } from '../wire/messages/compaction-messages.ts';
-import { fieldsOf } from '../wire/messages/fields.ts';
-import { Tag, type StatusIs } from '../wire/messages/messages.ts';
-import { NodeCall } from './node-call.ts';
+import { Tag, type Message } from '../wire/messages/messages.ts';
 import { statusOfMembers, withoutAbsentEvacuated, type NodeStatus } from './status.ts';
+import { pollNode } from './poll-node.ts';
 
 export interface CompactOptions {
   /** Only this node, or these. Default: all nodes that answer. */
@@ -27,13 +25,11 @@ export interface Compacted extends CompactedSizes {
 }
 
 const optionNames: Record<keyof CompactOptions, true> = { node: true, onProgress: true, signal: true, timeoutMs: true };
-const pollIntervalMs = 100;
 const answerMs = 5_000;
 /** Long enough for a restart, or for another process to take over an embedded database. */
 const silenceMsMax = 60_000;
 /** The copy itself may be what ends the node. */
 const attemptsMax = 3;
-const transientCodes = ['unreachable', 'deadline-exceeded', 'not-ready', 'overloaded'];
 
 export async function compact(router: Router, options: CompactOptions = {}): Promise<Compacted> {
   checkOptions(options, optionNames, 'the options of compact');
@@ -84,33 +80,20 @@ async function compactNode(
   { onProgress, signal }: CompactOptions,
   untilMs: number,
 ): Promise<CompactedSizes | CompactionFailure> {
-  const ask = async (tag: typeof Tag.compact | typeof Tag.status): Promise<NodeStatus | null> => {
-    const asking = { signal, timeoutMs: Math.max(1, Math.ceil(Math.min(answerMs, untilMs - router.nowMs()))) };
-    try {
-      const call = new NodeCall<StatusIs>(router, asking, node, (request) => [tag, request], Tag.statusIs, null);
-      return fieldsOf(await call.begin()).status as NodeStatus;
-    } catch (error) {
-      if (error instanceof DtpError && transientCodes.includes(error.code)) return null;
-      throw error;
-    }
-  };
   /** The incarnation that has the request. A restart discards the copy, so the node is asked again. */
   let asked: unknown;
-  for (let attempts = 0, answeredAtMs = router.nowMs(); router.nowMs() < untilMs;) {
-    const status = await ask(asked === undefined ? Tag.compact : Tag.status);
-    if (status !== null) {
-      answeredAtMs = router.nowMs();
-      asked ??= status['incarnation'];
-      const { progress, last } = (asked === status['incarnation'] && status.compaction) || {};
-      if (progress !== undefined) onProgress?.({ node, ...progress });
-      else if (last !== undefined) return last;
-      else if (++attempts < attemptsMax) asked = undefined;
-      else return { code: 'unavailable', problem: `it restarted during each of ${attemptsMax} attempts` };
-    } else if (router.nowMs() - answeredAtMs > silenceMsMax) {
-      throw new DtpError('unreachable', `Node ${node} stopped answering during its compaction.`, { node });
-    }
-    await pause(router.environment, pollIntervalMs);
+  let attempts = 0;
+  const compose = (request: number): Message => [asked === undefined ? Tag.compact : Tag.status, request];
+  for await (const status of pollNode(router, node, { signal, silenceMsMax, untilMs, compose })) {
+    asked ??= status['incarnation'];
+    const { progress, last } = (asked === status['incarnation'] && status.compaction) || {};
+    if (progress !== undefined) onProgress?.({ node, ...progress });
+    else if (last !== undefined) return last;
+    else if (++attempts < attemptsMax) asked = undefined;
+    else return { code: 'unavailable', problem: `it restarted during each of ${attemptsMax} attempts` };
   }
+  if (router.nowMs() < untilMs)
+    throw new DtpError('unreachable', `Node ${node} stopped answering during its compaction.`, { node });
   throw new DtpError(
     'deadline-exceeded',
     `Node ${node} has not compacted within timeoutMs. If it has begun, it goes on.`,

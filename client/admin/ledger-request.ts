@@ -2,7 +2,6 @@
 import { NodeCall } from './node-call.ts';
 import { notSupported } from '../connection/first-release.ts';
 import type { Peer } from '../connection/peer.ts';
-import { backoffMs, pause } from '../connection/retry.ts';
 import type { Router } from '../connection/routing.ts';
 import { checkOperationOptions, timeoutMsOf, type OperationOptions } from '../options.ts';
 import { DtpError } from '../wire/errors.ts';
@@ -15,6 +14,7 @@ import {
   type LedgerRequest,
 } from '../wire/messages/ledger-messages.ts';
 import { Tag } from '../wire/messages/messages.ts';
+import { retryRequest } from './retry-request.ts';
 
 export type Compose = (request: number) => LedgerRequest;
 
@@ -46,25 +46,16 @@ export async function ask(
   change: string | null = null,
 ): Promise<Fields<LedgerAnswer>> {
   checkOperationOptions(options);
-  const timeoutMs = timeoutMsOf(options.timeoutMs, router.settings.timeoutMs);
-  const deadlineAtMs = router.nowMs() + timeoutMs;
-  let unknown: DtpError | undefined;
-  for (let failures = 0, moves = 0; ;) {
+  const attemptMsMax = attemptShare * timeoutMsOf(options.timeoutMs, router.settings.timeoutMs);
+  let moves = 0;
+  return retryRequest(router, options, ({ inTime }) => {
     // The first of these seals in the background, so asking it avoids conflicts.
     const live = router.liveNodes(router.partitionOf(headKey), '');
     const peers = live.length > 0 ? live : router.members.map(({ peer }) => peer);
-    const leftMs = Math.min(deadlineAtMs - router.nowMs(), peers.length > 1 ? attemptShare * timeoutMs : timeoutMs);
-    const attempt = { signal: options.signal, timeoutMs: Math.max(1, Math.floor(leftMs)) };
-    try {
-      return await askNode(router, peers[moves % peers.length] as Peer, compose, attempt, change);
-    } catch (error) {
-      if (!(error instanceof DtpError)) throw error;
-      if (error.code === 'outcome-unknown') unknown = error;
-      else if (error.code === 'cancelled' || error.code === 'closed') throw unknown ?? error;
-      else if (!error.retryable) throw error;
-      if (error.code !== 'conflict' && error.code !== 'overloaded') moves++;
-      await pause(router.environment, backoffMs(router.environment, ++failures));
-      if (router.nowMs() >= deadlineAtMs) throw unknown ?? error;
-    }
-  }
+    const attempt = inTime(peers.length > 1 ? attemptMsMax : Infinity);
+    return askNode(router, peers[moves % peers.length] as Peer, compose, attempt, change).catch((error: unknown) => {
+      if (error instanceof DtpError && error.code !== 'conflict' && error.code !== 'overloaded') moves++;
+      throw error;
+    });
+  });
 }

@@ -1,7 +1,6 @@
 /** Suspends and resumes self-healing for some members. */
-import { pause } from '../connection/retry.ts';
 import type { Router } from '../connection/routing.ts';
-import { checkOptions, invalid, refuseUnknown, timeoutMsOf, type OperationOptions } from '../options.ts';
+import { checkOptions, invalid, refuseUnknown, type OperationOptions } from '../options.ts';
 import { DtpError } from '../wire/errors.ts';
 import { fieldsOf } from '../wire/messages/fields.ts';
 import { levelOfHealing, maintenanceMsMax } from '../wire/messages/healing-messages.ts';
@@ -11,6 +10,7 @@ import { domainOf, type DomainKind } from '../wire/placement/domains.ts';
 import type { Member } from '../wire/placement/view.ts';
 import { NodeCall } from './node-call.ts';
 import { bestInformedFirst, statusOfMembers, type NodeStatus } from './status.ts';
+import { retryRequest, type RequestAttempt } from './retry-request.ts';
 
 export interface MaintenanceRequest {
   readonly nodes?: readonly string[] | undefined;
@@ -24,7 +24,6 @@ export interface MaintenanceRequest {
 type Kind = 'node' | DomainKind;
 
 const attemptMsMax = 3_000;
-const retryPauseMs = 100;
 
 export async function maintenance(
   router: Router,
@@ -32,33 +31,27 @@ export async function maintenance(
   options: OperationOptions | undefined,
 ): Promise<readonly MaintenanceWindow[]> {
   checkOptions(options, { timeoutMs: true, signal: true }, 'the options of maintenance');
-  const untilMs = router.nowMs() + timeoutMsOf(options?.timeoutMs, router.settings.timeoutMs);
-  const inTime = (): OperationOptions => ({
-    ...options,
-    timeoutMs: Math.max(retryPauseMs, Math.min(attemptMsMax, Math.floor(untilMs - router.nowMs()))),
-  });
-  let unknown: DtpError | undefined;
-  for (let attempt = 0; ; attempt++) {
-    try {
-      const nodes = await statusOfMembers(router, inTime());
-      const able = ableIn(nodes);
-      const node = able[attempt % able.length];
-      if (node === undefined) throw new DtpError('unreachable', `No node answers: ${router.describeNodes()}.`);
-      if (request === undefined) return node.maintenance ?? [];
-      const members = router.view.members.filter(({ id }) => nodes.some((each) => each.id === id));
-      const ids = idsFor(request, members);
-      const compose = (number: number): Message => [Tag.maintain, number, ids, request.forMs];
-      const call = new NodeCall<StatusIs>(router, inTime(), node.id, compose, Tag.statusIs, 'change the maintenance');
-      return (fieldsOf(await call.begin()).status as { maintenance: MaintenanceWindow[] }).maintenance;
-    } catch (error) {
-      if (!(error instanceof DtpError)) throw error;
-      // A repetition only sets the same window again.
-      if (!error.definite) unknown = error;
-      const isFinal = error.code === 'cancelled' || (error.definite && !error.retryable);
-      if (isFinal || router.nowMs() + 2 * retryPauseMs >= untilMs) throw unknown ?? error;
-    }
-    await pause(router.environment, retryPauseMs);
-  }
+  // A repetition only sets the same window again.
+  const attempt = async ({ failures, inTime }: RequestAttempt): Promise<readonly MaintenanceWindow[]> => {
+    const nodes = await statusOfMembers(router, inTime(attemptMsMax));
+    const able = ableIn(nodes);
+    const node = able[failures % able.length];
+    if (node === undefined) throw new DtpError('unreachable', `No node answers: ${router.describeNodes()}.`);
+    if (request === undefined) return node.maintenance ?? [];
+    const members = router.view.members.filter(({ id }) => nodes.some((each) => each.id === id));
+    const ids = idsFor(request, members);
+    const compose = (number: number): Message => [Tag.maintain, number, ids, request.forMs];
+    const call = new NodeCall<StatusIs>(
+      router,
+      inTime(attemptMsMax),
+      node.id,
+      compose,
+      Tag.statusIs,
+      'change the maintenance',
+    );
+    return (fieldsOf(await call.begin()).status as { maintenance: MaintenanceWindow[] }).maintenance;
+  };
+  return retryRequest(router, options, attempt);
 }
 
 /** A node of an earlier release would close the session. */

@@ -14,6 +14,7 @@ import { NodeCall } from './node-call.ts';
 import { statusOfMembers, type NodeStatus } from './status.ts';
 import { refusal } from './change-request.ts';
 import { upgradeIn } from './upgrade.ts';
+import { retryRequest, type RequestAttempt } from './retry-request.ts';
 
 const retryPauseMs = 100;
 /** How long to wait for a cluster that has just started, or for a handle that has only its first connection. */
@@ -59,24 +60,23 @@ export async function propose(
     checkLevelOfRegions(
       await statusOfMembers(router, { ...options, timeoutMs: Math.ceil((inTime().timeoutMs ?? 0) / 2) }),
     );
-  let mayBeCommitted = false;
-  for (let attempt = 0; ; attempt++) {
+  let [mayBeCommitted, isOutdated] = [false, false];
+  const attempt = async ({ failures }: RequestAttempt): Promise<VersionedView> => {
     try {
       const nodes = nodesToAsk(router);
-      return await ask(router, inTime(), nodes[attempt % nodes.length] as string, message, 'change the members');
+      return await ask(router, inTime(), nodes[failures % nodes.length] as string, message, 'change the members');
     } catch (error) {
       if (!(error instanceof DtpError)) throw error;
       mayBeCommitted ||= !error.definite;
       // A node that has not reached the base view also answers `view-changed`.
       const seen =
         mayBeCommitted || error.code === 'view-changed' ? await newestView(router, inTime()).catch(() => null) : null;
-      const isOutdated = seen !== null && seen.view.proposedAt > proposal.basis;
-      if (isOutdated && mayBeCommitted && isFulfilled(proposal, seen.view)) return seen;
-      const isOver = isOutdated || finalCodes.has(error.code) || router.nowMs() + 2 * retryPauseMs >= deadlineAtMs;
-      if (isOver) throw mayBeCommitted ? unknownOutcome(error) : error;
+      isOutdated = seen !== null && seen.view.proposedAt > proposal.basis;
+      if (seen !== null && isOutdated && mayBeCommitted && isFulfilled(proposal, seen.view)) return seen;
+      throw error.definite ? error : unknownOutcome(error);
     }
-    await pause(router.environment, retryPauseMs);
-  }
+  };
+  return retryRequest(router, inTime(), attempt, ({ code }) => !isOutdated && !finalCodes.has(code));
 }
 
 async function untilBootstrapped(router: Router, inTime: () => OperationOptions): Promise<void> {

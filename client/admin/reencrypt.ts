@@ -1,5 +1,4 @@
 /** Has nodes rewrite their data with new data keys, and waits until none of them needs an earlier one. */
-import { pause } from '../connection/retry.ts';
 import type { Router } from '../connection/routing.ts';
 import type { EncryptionStatus, ReencryptionStatus } from '../formats/encryption/options.ts';
 import { checkOptions, invalid, type OperationOptions } from '../options.ts';
@@ -8,6 +7,7 @@ import { Tag, type Message, type StatusIs } from '../wire/messages/messages.ts';
 import { NodeCall } from './node-call.ts';
 import { rekeyMsMin, remainsOf } from './rekey.ts';
 import { absentEvacuated, statusOfMembers, type NodeStatus } from './status.ts';
+import { pollNode } from './poll-node.ts';
 
 export interface ReencryptOptions {
   /** Only this node. Default: all nodes, one after the other. */
@@ -25,8 +25,6 @@ const optionNames: Record<keyof ReencryptOptions, true> = {
   signal: true,
   timeoutMs: true,
 };
-const pollIntervalMs = 100;
-const answerMs = 2_000;
 
 export async function reencrypt(router: Router, options: ReencryptOptions = {}): Promise<void> {
   checkOptions(options, optionNames, 'the options of reencrypt');
@@ -65,14 +63,11 @@ export async function reencryptNode(
   const compose = (request: number): Message => [Tag.reencrypt, request];
   const asking: OperationOptions = { signal, timeoutMs: Math.max(timeoutMs, rekeyMsMin) };
   await new NodeCall<StatusIs>(router, asking, node, compose, Tag.statusIs, 're-encrypt its data').begin();
-  for (let answeredAtMs = router.nowMs(); router.nowMs() - answeredAtMs < timeoutMs;) {
-    const nodes = await statusOfMembers(router, { signal, timeoutMs: Math.min(timeoutMs, answerMs) });
-    const encryption = nodes.find(({ id }) => id === node)?.encryption;
-    const progress = encryption?.reencryption;
-    if (encryption !== undefined && (progress === undefined || progress.problem !== undefined)) return encryption;
-    if (progress !== undefined) onProgress?.({ node, ...progress });
-    await pause(router.environment, pollIntervalMs);
-    if (progress !== undefined) answeredAtMs = router.nowMs();
+  for await (const { encryption } of pollNode(router, node, { signal, silenceMsMax: timeoutMs })) {
+    if (encryption === undefined) break;
+    const progress = encryption.reencryption;
+    if (progress === undefined || progress.problem !== undefined) return encryption;
+    onProgress?.({ node, ...progress });
   }
   throw new DtpError('unreachable', `Node ${node} does not answer. It goes on re-encrypting at its next start.`, {
     node,

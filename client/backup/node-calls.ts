@@ -1,11 +1,12 @@
 /** Requests to a named node or to any node, for the block transfers of backups and bulk loads. */
 import { NodeCall } from '../admin/node-call.ts';
 import type { Answer } from '../connection/peer.ts';
-import { backoffMs, pause } from '../connection/retry.ts';
+import { pause } from '../connection/retry.ts';
 import type { Router } from '../connection/routing.ts';
 import type { OperationOptions } from '../options.ts';
 import { DtpError } from '../wire/errors.ts';
 import type { Message } from '../wire/messages/messages.ts';
+import { isTransient, retryRequest } from '../admin/retry-request.ts';
 
 type AnswerOf<T> = Extract<Answer, readonly [T, ...unknown[]]>;
 
@@ -39,9 +40,7 @@ export class NodeCalls {
       const options = { timeoutMs, signal: this.#signal };
       return (await new NodeCall<Answer>(router, options, node, compose, answerTag, null).begin()) as AnswerOf<T>;
     } catch (error) {
-      const isTransient =
-        error instanceof DtpError && (error.retryable || !error.definite) && error.code !== 'cancelled';
-      if (isTransient) return error;
+      if (isTransient(error)) return error;
       throw error;
     }
   }
@@ -53,18 +52,15 @@ export class NodeCalls {
     answerTag: T,
   ): Promise<AnswerOf<T>> {
     const { router } = this;
-    const untilMs = router.nowMs() + this.timeoutMs;
-    for (let failures = 0; ;) {
+    return retryRequest(router, { timeoutMs: this.timeoutMs }, async ({ failures, inTime }) => {
       const live = router.liveNodes(partition, '');
       const node = live[failures % live.length]?.id ?? (router.members[0] as { id: string }).id;
-      const timeoutMs = Math.max(1, Math.ceil(Math.min(attemptMs, untilMs - router.nowMs())));
+      const { timeoutMs } = inTime(attemptMs);
       const deadlineMs = Math.ceil(nodesShare * timeoutMs);
       const answer = await this.ask(node, (request) => compose(request, deadlineMs), answerTag, timeoutMs);
-      if (!(answer instanceof DtpError)) return answer;
-      await this.pause(backoffMs(router.environment, ++failures));
-      // A last attempt with hardly any time would replace the cause with a timeout.
-      if (untilMs - router.nowMs() < Math.min(attemptMs, this.timeoutMs) / 4) throw answer;
-    }
+      if (answer instanceof DtpError) throw answer;
+      return answer;
+    });
   }
 
   pause(ms: number): Promise<void> {
