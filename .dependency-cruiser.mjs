@@ -17,8 +17,12 @@ const room = (name, files, ...imports) => {
 room('scripts', '^[.]ci/');
 // Messages carry the stored formats, and the formats use the protocol's encodings.
 room('client/wire', '^client/(wire|formats)/');
+// A process's exclusive resources (its data directory and address) and its exit codes.
+const claims =
+  '(directory-lock|file-lock|bun-lock|sync-directory|replace-file|port/probe-address|port/listen-address|exit-codes)[.]ts$';
+room('claims', `^node/runtime/${claims}`);
 // Nodes, clients and commands share one configuration reader.
-room('client/config', '^client/config/', 'client/wire');
+room('client/config', '^client/config/', 'client/wire', 'claims');
 // In order: code shared by all calls, the administrative calls, and the `Database` class that exposes them.
 room(
   'client',
@@ -30,11 +34,6 @@ room('router-of', '^client/router-of[.]ts$', 'client');
 room('client/admin', '^client/admin/', 'client/wire', 'client');
 // Features that are built on transaction hooks. The client core does not import them.
 room('client/layers', '^client/layers/', 'client/wire', 'client', 'router-of');
-// A process's exclusive resources (its data directory and address) and its exit codes.
-room(
-  'claims',
-  '^node/runtime/(directory-lock|file-lock|bun-lock|sync-directory|port/probe-address|port/listen-address|exit-codes)[.]ts$',
-);
 room('engine', '^client/embedded/engine[.]ts$', 'client/wire');
 room(
   'client/backup',
@@ -86,14 +85,7 @@ room('keyrings', '^node/encryption/(keyring-file|find-data)[.]ts$', 'client/wire
 room('invariant', '^node/invariant[.]ts$', 'client/wire');
 room('standstill', '^node/standstill[.]ts$');
 const ground = ['client/wire', 'invariant'];
-room(
-  'runtime',
-  '^node/runtime/(?!(directory-lock|file-lock|bun-lock|sync-directory|port/probe-address|port/listen-address|exit-codes)[.]ts$)',
-  ...ground,
-  'claims',
-  'client/config',
-  'dashboard/site',
-);
+room('runtime', `^node/runtime/(?!${claims})`, ...ground, 'claims', 'client/config', 'dashboard/site');
 // The counters that components update. The rest of node/metrics reads the components.
 room('counters', '^node/metrics/(histogram|requests|series)[.]ts$', ...ground, 'runtime');
 room(

@@ -7,6 +7,7 @@ import { setImmediate } from 'node:timers/promises';
 import { syncDirectoryAsync } from '../../node/runtime/sync-directory.ts';
 import { damaged, TargetFault } from './fault.ts';
 import type { ByteRange, Folder } from './folder.ts';
+import { replaceOwnFile } from '../../node/runtime/replace-file.ts';
 
 const remedies: Record<string, string> = {
   ENOSPC: 'the disk is full. Free some space',
@@ -34,14 +35,9 @@ export function fileFault(error: unknown, file: string, verb: 'read' | 'written'
 export type Content = Uint8Array | AsyncIterable<string>;
 
 export async function replaceFile(file: string, content: Content, isDurable: boolean): Promise<void> {
-  const temporary = path.join(path.dirname(file), `.${path.basename(file)}.part`);
   try {
-    await fs.rm(temporary, { force: true });
-    await fs.writeFile(temporary, content, { mode: 0o600, flag: 'wx', flush: isDurable });
-    await fs.rename(temporary, file);
-    if (isDurable) await syncDirectoryAsync(path.dirname(file));
+    await replaceOwnFile(file, content, { mode: 0o600, isDurable });
   } catch (error) {
-    await fs.rm(temporary, { force: true }).catch(() => {});
     throw fileFault(error, file, 'written');
   }
 }

@@ -6,8 +6,9 @@
  * would bootstrap a second cluster after losing its disk.
  */
 import { readFileSync } from 'node:fs';
-import { rename, rm, writeFile } from 'node:fs/promises';
+import { rm } from 'node:fs/promises';
 import { addressesIn } from './find.ts';
+import { replaceOwnFile } from '../../node/runtime/replace-file.ts';
 
 export class GrowthMark {
   readonly file: string;
@@ -33,8 +34,7 @@ export class GrowthMark {
     this.#written = this.#written
       .then(async () => {
         if (urls.length === 0) return rm(this.file, { force: true });
-        await writeFile(`${this.file}.new`, `${urls.join('\n')}\n`, { flush: true });
-        await rename(`${this.file}.new`, this.file);
+        await replaceOwnFile(this.file, `${urls.join('\n')}\n`);
       })
       .catch(onError);
   }

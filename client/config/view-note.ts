@@ -6,10 +6,10 @@
  * it is always a committed one.
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { rename, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { crc32 } from 'node:zlib';
 import { decodeView, encodeView, type VersionedView } from '../wire/placement/full-view-codec.ts';
+import { replaceOwnFile } from '../../node/runtime/replace-file.ts';
 
 const noteName = 'view.json';
 
@@ -70,10 +70,7 @@ export async function writeViewNote(directory: string, { url, version, view, isG
     ...(isGuarded === true && { isGuarded }),
   };
   const forPeople = { cluster: view.cluster, epoch: view.epoch };
-  await writeFile(`${file}.new`, `${JSON.stringify({ ...forPeople, ...fields, checksum: checksumOf(fields) })}\n`, {
-    flush: true,
-  });
-  await rename(`${file}.new`, file);
+  await replaceOwnFile(file, `${JSON.stringify({ ...forPeople, ...fields, checksum: checksumOf(fields) })}\n`);
 }
 
 /** Keeps a running node's note up to date. Of the views that arrive during a write, only the last is written next. */

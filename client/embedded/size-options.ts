@@ -14,12 +14,18 @@ function within(name: string, value: number, { least, most }: { least: number; m
   throw invalid(name, `a whole number from ${least} to ${most}`, value);
 }
 
-export function historyOf(option: HistoryOption | undefined): HistorySettings | undefined {
+/** Has only the fields that were given, because a directory keeps its other setting. `{}` resets both. */
+export function historyOf(option: HistoryOption | undefined): Partial<HistorySettings> | undefined {
   if (option === undefined) return undefined;
   refuseUnknown(option, historyLimits, 'history');
-  const valueOf = (name: keyof HistorySettings): number =>
-    within(`history.${name}`, option[name] ?? historyLimits[name].usual, historyLimits[name]);
-  return { windowMs: valueOf('windowMs'), bytesMax: valueOf('bytesMax') };
+  const given = Object.entries(option).filter(([, value]) => value !== undefined && value !== null) as [
+    keyof HistorySettings,
+    number,
+  ][];
+  if (given.length === 0) return { windowMs: historyLimits.windowMs.usual, bytesMax: historyLimits.bytesMax.usual };
+  return Object.fromEntries(
+    given.map(([name, value]) => [name, within(`history.${name}`, value, historyLimits[name])]),
+  );
 }
 
 const MiB = 2 ** 20;

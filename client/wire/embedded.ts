@@ -36,7 +36,7 @@ export interface AttachOptions {
   /** Null turns the audit log off. Without this, a directory keeps its settings. */
   readonly audit?: AuditSettings | null | undefined;
   /** Without this, a directory keeps its settings. */
-  readonly history?: HistorySettings | undefined;
+  readonly history?: Partial<HistorySettings> | undefined;
   readonly addressSpaceBytes?: number | undefined;
   readonly readOnly?: boolean;
   /** How long to wait for another process that holds the directory. */

@@ -52,8 +52,10 @@ export async function attach(options: AttachOptions): Promise<Attachment> {
   const keys = await DirectoryKeys.fetch(location, options.encryption);
   const storage = new DirectoryStorage(options, prepareDirectory(location, create, { readOnly }), keys);
   await keys.check({ mayFetch: false });
-  for (const name of ['audit', 'history'] as const)
-    if (!readOnly && options[name] !== undefined) await storeSetting(nodeDirectoryOf(location), name, options[name]);
+  const [directory, { audit, history }] = [nodeDirectoryOf(location), options];
+  if (!readOnly && audit !== undefined) await storeSetting(directory, 'audit', () => audit);
+  if (!readOnly && history !== undefined)
+    await storeSetting(directory, 'history', (stored) => ({ ...stored, ...history }));
   const attachment = await supervisorOf(storage).attach(options);
   try {
     // The directory may have been encrypted meanwhile.

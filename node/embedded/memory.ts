@@ -15,7 +15,8 @@ export async function attach(
   identity = newIdentity(partitions),
 ): Promise<Attachment> {
   const { location, audit, history } = options;
-  const config = { ...configFor(identity, embeddedUrl, { journalSegmentBytes }), audit, ...(history && { history }) };
+  const defaults = configFor(identity, embeddedUrl, { journalSegmentBytes });
+  const config = { ...defaults, audit, history: { ...defaults.history, ...history } };
   let node: HostedNode | undefined;
   const supervisor = new Supervisor({
     location,

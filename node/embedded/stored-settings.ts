@@ -11,6 +11,7 @@ import { startTimer } from '../../client/wire/real-clock.ts';
 import { syncDirectory } from '../runtime/sync-directory.ts';
 import { explain, failure } from './failures.ts';
 import { lockForApplication } from './precedence.ts';
+import { replaceFile } from '../runtime/replace-file.ts';
 
 const pollMs = 20;
 /** A process that was started with the same settings needs only a moment to store them. */
@@ -52,15 +53,16 @@ function read<T>(directory: string, name: keyof StoredSettings, isValid: (found:
 export async function storeSetting<Name extends keyof StoredSettings>(
   directory: string,
   name: Name,
-  settings: StoredSettings[Name],
+  change: (stored: StoredSettings[Name]) => StoredSettings[Name],
 ): Promise<void> {
   const location = dirname(directory);
+  const stored = (): StoredSettings[Name] => readSettings(directory)[name];
   try {
-    for (let waitedMs = 0; !isDeepStrictEqual(readSettings(directory)[name], settings); waitedMs += pollMs) {
+    for (let waitedMs = 0; !isDeepStrictEqual(stored(), change(stored())); waitedMs += pollMs) {
       const lock = await lockForApplication(directory);
       if (lock !== null) {
         try {
-          return write(directory, name, settings);
+          return write(directory, name, change(stored()));
         } finally {
           await lock.release();
         }
@@ -76,10 +78,7 @@ export async function storeSetting<Name extends keyof StoredSettings>(
 
 function write(directory: string, name: string, settings: object | null): void {
   const file = join(directory, `${name}.json`);
-  if (settings === null) fs.rmSync(file, { force: true });
-  else {
-    fs.writeFileSync(`${file}.new`, `${JSON.stringify(settings)}\n`, { flush: true });
-    fs.renameSync(`${file}.new`, file);
-  }
+  if (settings !== null) return replaceFile(file, `${JSON.stringify(settings)}\n`);
+  fs.rmSync(file, { force: true });
   syncDirectory(directory);
 }

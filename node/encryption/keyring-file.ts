@@ -11,7 +11,7 @@ import {
   type Keyring,
   type MasterKeys,
 } from '../../client/formats/encryption/keyring.ts';
-import { syncDirectory } from '../runtime/sync-directory.ts';
+import { replaceFile } from '../runtime/replace-file.ts';
 
 export const tableName = 'data.mdb';
 /** Beside a table, while a copy of it is written (convert-table.ts). */
@@ -46,26 +46,7 @@ export function ensureCipherIn(directory: string, masterKeys: MasterKeys): Ciphe
 
 /** Atomic and durable. The file keeps its owner and mode, also if root rewrites it. */
 export function writeKeyring(directory: string, dataKeys: readonly Buffer[], masterKey: Buffer): void {
-  const file = join(directory, keyringName);
-  const draft = join(directory, `.${keyringName}.${randomBytes(4).toString('hex')}`);
-  const before = fs.statSync(file, { throwIfNoEntry: false });
-  try {
-    const text = encodeKeyring(dataKeys, masterKey, randomBytes);
-    fs.writeFileSync(draft, text, {
-      flag: 'wx',
-      flush: true,
-      mode: before === undefined ? 0o660 : before.mode & 0o777,
-    });
-    if (before !== undefined && process.geteuid?.() === 0) fs.chownSync(draft, before.uid, before.gid);
-    fs.renameSync(draft, file);
-  } catch (error) {
-    fs.rmSync(draft, { force: true });
-    throw error;
-  }
-  syncDirectory(directory);
-  // A crash may have left a draft that an earlier master key can read.
-  for (const name of fs.readdirSync(directory))
-    if (name.startsWith(`.${keyringName}.`)) fs.rmSync(join(directory, name), { force: true });
+  replaceFile(join(directory, keyringName), encodeKeyring(dataKeys, masterKey, randomBytes), 0o660);
 }
 
 export interface Rewrapped {

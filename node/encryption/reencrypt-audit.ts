@@ -2,9 +2,7 @@
 import * as fs from 'node:fs';
 import { join } from 'node:path';
 import type { Cipher } from '../../client/formats/encryption/cipher.ts';
-import { syncDirectory } from '../runtime/sync-directory.ts';
-
-const draftName = '.encrypting';
+import { replaceFile } from '../runtime/replace-file.ts';
 
 export function auditFilesIn(directory: string): string[] {
   const folder = join(directory, 'audit');
@@ -45,14 +43,5 @@ export function reencryptAuditFile(file: string, cipher: Cipher, keyNumber: numb
     const plain = cipher.decrypt(Buffer.from(line, 'base64'), place) ?? Buffer.from(line, 'latin1');
     return cipher.encrypt(plain, place).toString('base64');
   });
-  if (after === before) return;
-  const bytes = Buffer.from(after, 'latin1');
-  const draft = join(file, '..', draftName);
-  try {
-    fs.writeFileSync(draft, bytes, { flush: true, mode: fs.statSync(file).mode & 0o777 });
-    fs.renameSync(draft, file);
-  } finally {
-    fs.rmSync(draft, { force: true });
-  }
-  syncDirectory(join(file, '..'));
+  if (after !== before) replaceFile(file, Buffer.from(after, 'latin1'));
 }

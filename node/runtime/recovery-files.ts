@@ -11,6 +11,7 @@ import * as fs from 'node:fs';
 import { dirname, join } from 'node:path';
 import { keptInside } from './refill-disk.ts';
 import { syncDirectory } from './sync-directory.ts';
+import { replaceFile } from './replace-file.ts';
 
 export interface SwitchPlan {
   /** Part of the name of the directories to which the previous data is moved. */
@@ -49,10 +50,7 @@ export function copyStore(from: string, to: string): void {
 /** The commit point of the recovery. */
 export function commitSwitch(dataDirectory: string, plan: SwitchPlan): void {
   for (const member of plan.members) syncDirectory(stageOf(join(dataDirectory, member)));
-  const file = planFile(dataDirectory);
-  fs.writeFileSync(`${file}.new`, `${JSON.stringify(plan)}\n`, { flush: true });
-  fs.renameSync(`${file}.new`, file);
-  syncDirectory(dataDirectory);
+  replaceFile(planFile(dataDirectory), `${JSON.stringify(plan)}\n`);
 }
 
 export function pendingSwitch(dataDirectory: string): SwitchPlan | null {

@@ -18,6 +18,7 @@ import { keyringName } from '../../client/formats/encryption/keyring.ts';
 import { presentRelease } from '../../client/wire/release.ts';
 import { syncDirectory } from './sync-directory.ts';
 import { copyKeyring } from './table-copies.ts';
+import { replaceFile } from './replace-file.ts';
 
 export interface Instant {
   readonly wallMs: number;
@@ -192,11 +193,7 @@ export class RealRefillDisk implements RefillDisk {
 
   #write(note: Note): void {
     const file = join(this.#directory, 'refill.json');
-    fs.writeFileSync(`${file}.new`, `${JSON.stringify({ ...note, checksum: crc32(JSON.stringify(note)) })}\n`, {
-      flush: true,
-    });
-    fs.renameSync(`${file}.new`, file);
-    syncDirectory(this.#directory);
+    replaceFile(file, `${JSON.stringify({ ...note, checksum: crc32(JSON.stringify(note)) })}\n`);
     this.#note = note;
   }
 }

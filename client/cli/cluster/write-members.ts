@@ -1,5 +1,5 @@
 /** Writes the cluster's members into a configuration file, preserving all other content and comments. */
-import { chmodSync, chownSync, readFileSync, realpathSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { readFileSync, realpathSync } from 'node:fs';
 import {
   parse,
   type ArrayNode,
@@ -13,6 +13,7 @@ import { withScheme } from '../../wire/transport/scheme.ts';
 import { ClusterFile } from '../../config/cluster-file.ts';
 import { ClusterFileError } from '../../config/fault.ts';
 import { decodeText } from '../../config/text.ts';
+import { replaceFile } from '../../../node/runtime/replace-file.ts';
 
 type Members = Pick<Shape, 'members' | 'replicationFactor'>;
 
@@ -29,20 +30,6 @@ export function writeMembers(file: string, shape: Members): void {
     throw new ClusterFileError(
       `${file}: can’t be written: ${(error as Error).message}. Specify a writable copy with --config.`,
     );
-  }
-}
-
-/** Replaces the file atomically and preserves its permissions. */
-function replaceFile(file: string, text: string): void {
-  const { mode, uid, gid } = statSync(file);
-  const draft = `${file}.new`;
-  try {
-    writeFileSync(draft, text);
-    chmodSync(draft, mode);
-    if (process.getuid?.() === 0) chownSync(draft, uid, gid);
-    renameSync(draft, file);
-  } finally {
-    rmSync(draft, { force: true });
   }
 }
 

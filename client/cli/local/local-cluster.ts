@@ -7,7 +7,7 @@
  * replaced. The file always lists the initial members; the view notes beside the data record later joins and removals.
  */
 import { randomBytes } from 'node:crypto';
-import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { DirectoryLocked, lockDirectory, lockName } from '../../../node/runtime/directory-lock.ts';
 import type { DirectoryLock } from '../../../node/runtime/directory-lock.ts';
@@ -17,6 +17,7 @@ import { addressesBy, homeFileName, localDirectoryName, originalOf } from '../..
 import { changedViewIn } from '../../config/known-members.ts';
 import type { FullView } from '../../index.ts';
 import { InputError } from '../exit-codes.ts';
+import { replaceFile } from '../../../node/runtime/replace-file.ts';
 
 const firstPort = 7_101;
 const portMax = 65_535;
@@ -181,10 +182,4 @@ async function take(port: number): Promise<boolean> {
   if (isFree) taken.set(port, lock);
   else await lock.release();
   return isFree;
-}
-
-/** Replaces the file atomically, because other processes may be reading it. */
-function replaceFile(file: string, text: string): void {
-  writeFileSync(`${file}.new`, text);
-  renameSync(`${file}.new`, file);
 }
