@@ -129,9 +129,13 @@ export function checkOptions(options: object | undefined, known: object, what: s
   if (timeoutMs !== undefined) boundedInteger('timeoutMs', timeoutMs, Number.MAX_SAFE_INTEGER);
 }
 
-/** For a method without options, declared with `...extra: []`. Other arguments pass, such as the index that `forEach` adds. */
+/**
+ * For a method without options, declared with `...extra: []`. Other arguments pass, such as the index that `forEach` adds. So do
+ * `signal`, `timeoutMs` and the like, which a helper that serves both `db` and `tx` hands on. Those of the transaction apply.
+ */
 export function refuseOptions([options]: readonly unknown[], method: string): void {
-  const name = options !== undefined && isRecord(options) ? Object.keys(options)[0] : undefined;
+  if (options === undefined || !isRecord(options)) return;
+  const name = Object.keys(options).find((each) => !Object.hasOwn(operationOptionNames, each));
   if (name === undefined) return;
   throw new DtpError('invalid-argument', `${method} takes no options, so ${name} would have no effect.`, { argument: name });
 }

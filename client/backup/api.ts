@@ -27,6 +27,7 @@ import { checkSchedule, isTransient, keepSeries, type ScheduleOptions } from './
 import { checkContinuous, Continuous, everyMsDefault } from './stream/continuous.ts';
 import { pickMoment } from './stream/pick.ts';
 import { Target, type TargetOptions } from './target.ts';
+import { causeOf } from '../partial-work.ts';
 
 interface Call<T> {
   readonly router: Router | null;
@@ -154,8 +155,7 @@ export function restore(router: Router, location: unknown, options: RestoreOptio
     // The error claims that nothing was written, which is true only of the last step.
     const isInterruption = cause.retryable || cause.code === 'closed' || cause.code === 'history-gone';
     if (!hasWritten && !(hasBegun && isInterruption)) throw cause;
-    const why = cause.message.replace('Nothing was written: ', '');
-    const message = `The restore was interrupted, and some keys may have been written. Cause: ${why}`;
+    const message = `The restore was interrupted, and some keys may have been written. Cause: ${causeOf(cause)}`;
     throw new DtpError('outcome-unknown', message, { advice: 'Restore the same backup again to resume.' }, { cause });
   });
 }

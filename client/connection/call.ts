@@ -140,7 +140,8 @@ export abstract class Call<R> implements Abortable {
     }
     const { obstacle } = this;
     if (why !== 'deadline-exceeded' || obstacle === null) {
-      return new DtpError(why, `${this.subject}Nothing was written: ${event}.${this.remark}`, details, options);
+      const interruption = `${event}.${this.remark}`;
+      return new DtpError(why, `${this.subject}Nothing was written: ${interruption}`, { ...details, interruption }, options);
     }
     if (obstacle === 'unreachable') {
       if (this.#isLockedOut) return this.#lockedOut();

@@ -22,6 +22,8 @@ export interface IndexSpan {
   /** `unnamed` is an object such as `{}`, and `unset` one such as `{ end: undefined }`. */
   readonly bounds: 'none' | 'unnamed' | 'unset' | 'set';
   readonly form: LookupForm;
+  /** The error for bounds of two types. It is thrown on use, because `deleteAll` with `everything` accepts them. */
+  readonly refusal: DtpError | undefined;
   /** The index is unique, and `from` is the key of the entry for exactly the given parts. */
   readonly isOfOneValue: boolean;
 }
@@ -69,9 +71,11 @@ export function spanOf(index: Index, form: LookupForm, args: readonly unknown[])
   // An upper bound of Infinity means "no limit", also for bigints.
   const typed = values.filter((bound) => bound !== Infinity || bound === start || bound === after);
   const [type, ...others] = typed.map((bound) => partTypeAt(encode(bound), prefix.length) as PartType);
+  let refusal: DtpError | undefined;
   if (others.some((other) => other !== type)) {
     const message = `The bounds ${inspect(bounds)} of the ${index.label} have different types. Give all in the type that the index holds.`;
-    throw new DtpError('invalid-argument', message, { argument: 'bounds', value: bounds });
+    refusal = new DtpError('invalid-argument', message, { argument: 'bounds', value: bounds });
+    if (form === 'range') throw refusal;
   }
   if (values.length > 0) lower.push(prefix + (type ?? (partTypeAt(encode(0n), prefix.length) as PartType)).from);
   if (type !== undefined) upper.push(prefix + type.to);
@@ -83,6 +87,7 @@ export function spanOf(index: Index, form: LookupForm, args: readonly unknown[])
     boundType: type?.name,
     bounds: hasBounds ? (values.length > 0 ? 'set' : withoutValue) : 'none',
     form,
+    refusal,
     isOfOneValue: index.isUnique && !hasBounds && parts.length > 0,
   };
 }
@@ -98,6 +103,7 @@ function isBounds(given: unknown): given is IndexBounds {
 export function unboundedError({ label, space, name }: Index, method: string): DtpError {
   const message =
     `${method}: the lookup in the ${label} has an object in which no bound has a value, so it would match every row. ` +
-    'Use .equals(value) for a value from a request, and leave the object out to select all rows.';
+    'Use .equals(value) for a value from a request, and leave the object out to select all rows.' +
+    (method === 'deleteAll' ? ' To accept such bounds, add { everything: true }.' : '');
   return new DtpError('invalid-argument', message, { argument: 'selector', space, index: name });
 }

@@ -24,6 +24,7 @@ import { asking } from './page-call.ts';
 import { Pager } from './pages.ts';
 import { select, type Selector } from './selector.ts';
 import { inHalves } from './steps.ts';
+import { reportingProgress, type Progress } from '../partial-work.ts';
 
 /** `timeoutMs` applies to each batch. */
 export interface DeleteAllOptions extends WriteOptions {
@@ -82,19 +83,37 @@ export async function deleteAll(
     throw new DtpError('invalid-argument', message, { argument: 'selector', value: selector });
   }
   const pager = new Pager(router, asking(router, each), { range, gap, moment: present, flags: RangeFlag.keysOnly });
-  let deleted = 0;
+  let [deleted, uncertain] = [0, 0];
   const batchKeys = Math.ceil(stepKeysMax / (1 + (space?.indexes.length ?? 0)));
   const deleteSome = async (keys: readonly EncodedKey[]): Promise<void> => {
-    await run((tx) => keys.forEach((key) => tx.delete(inSpace(space, decodeParts(key)))), each);
+    await run((tx) => keys.forEach((key) => tx.delete(inSpace(space, decodeParts(key)))), each).catch(
+      (error: unknown) => {
+        if (error instanceof DtpError && !error.definite) uncertain += keys.length;
+        throw error;
+      },
+    );
     deleted += keys.length;
     onProgress?.(deleted);
   };
-  for (let keysMax = stepKeysMax; !pager.isDone; keysMax *= windowGrowth) {
-    const keys = inTableOrder(await nextKeys(pager, keysMax), router.view.partitions, (key) => key);
-    await inBatches(keys, batchKeys, (batch) => inHalves(batch, deleteSome));
-  }
-  await warnOfFamilies(router, selection, { timeoutMs: each.timeoutMs, signal: each.signal, wasEmpty: deleted === 0 });
-  return deleted;
+  const deletePages = async (): Promise<number> => {
+    for (let keysMax = stepKeysMax; !pager.isDone; keysMax *= windowGrowth) {
+      const keys = inTableOrder(await nextKeys(pager, keysMax), router.view.partitions, (key) => key);
+      await inBatches(keys, batchKeys, (batch) => inHalves(batch, deleteSome));
+    }
+    await warnOfFamilies(router, selection, {
+      timeoutMs: each.timeoutMs,
+      signal: each.signal,
+      wasEmpty: deleted === 0,
+    });
+    return deleted;
+  };
+  return reportingProgress(deletePages, () => deletionProgress(deleted, uncertain));
+}
+
+/** `uncertain` counts the keys of transactions whose outcome is unknown. */
+export function deletionProgress(deleted: number, uncertain = 0): Progress {
+  const summary = `deleteAll deleted ${deleted} of the keys${uncertain === 0 ? '' : `, and perhaps ${uncertain} more`}`;
+  return { hasChanged: deleted + uncertain > 0, summary, counts: { deleted } };
 }
 
 /** A variable that is accidentally undefined must not widen the range. One of several bounds may be left open. */

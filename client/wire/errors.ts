@@ -37,7 +37,7 @@ export const errorCodes = {
   'invalid-argument': { definite: true, retryable: false, advice: 'Read the message: it names the argument and what is allowed.' },
   'history-gone': { definite: true, retryable: false, advice: 'List the current data and start again from there, or raise '
     + 'history.windowMs.' },
-  'lease-lost': { definite: true, retryable: false, advice: 'The job runs again. If this recurs, raise leaseMs or timeoutMs.' },
+  'lease-lost': { definite: true, retryable: false, advice: 'The job runs again, unless it was cancelled. If this recurs, raise leaseMs or timeoutMs.' },
   'not-supported': { definite: true, retryable: false, advice: 'Upgrade all nodes, then run dtp upgrade --finish.' },
   'unknown-protocol': { definite: true, retryable: false, advice: 'Use one of the commit protocols that the message lists.' },
   'not-blocked': { definite: true, retryable: false, advice: 'Only a transaction whose coordinator is down can be decided manually; dtp status lists them.' },
@@ -83,9 +83,9 @@ export class DtpError extends Error {
     this.details = details;
   }
 
-  /** True if the operation certainly had no effect. */
+  /** True if the operation certainly had no effect. False after some transactions of a longer call have committed. */
   get definite(): boolean {
-    return errorCodes[this.code].definite;
+    return errorCodes[this.code].definite && this.details['partial'] !== true;
   }
 
   /** True if the same call may succeed later, unchanged. */

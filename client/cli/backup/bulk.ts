@@ -7,6 +7,7 @@ import { withConnectionOptions, withDatabase, type ConnectionOptions } from '../
 import { InputError } from '../exit-codes.ts';
 import { withProgress, type Show } from '../output/progress.ts';
 import type { Terminal } from '../output/terminal.ts';
+import { causeOf } from '../../partial-work.ts';
 
 /** Defaults to the longest timeout, so that a node restart does not abort a long job. */
 export function withBulkOptions(command: Command): Command {
@@ -31,9 +32,8 @@ export function withCluster<T>(
 export function partlyDone(error: unknown, howToResume = 'run the same command again to resume'): never {
   if (!(error instanceof DtpError) || (error.definite && !error.retryable && error.code !== 'history-gone'))
     throw error;
-  const why = error.message.replace('Nothing was written: ', '');
   throw new InputError(
-    `the command was interrupted, and some keys may have been written; ${howToResume}. Cause: ${why}`,
+    `the command was interrupted, and some keys may have been written; ${howToResume}. Cause: ${causeOf(error)}`,
     'unknown',
   );
 }

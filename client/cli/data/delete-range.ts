@@ -6,6 +6,7 @@ import { BypassedIndexes } from './bypassed-indexes.ts';
 import { parseKey } from './keys.ts';
 import { hintAtOthers, type RangeOptions } from './ranges.ts';
 import { machineReadable, type Terminal } from '../output/terminal.ts';
+import { causeOf } from '../../partial-work.ts';
 
 export interface DeleteOptions extends ConnectionOptions, RangeOptions {
   readonly dryRun?: boolean;
@@ -42,9 +43,9 @@ export async function deleteRange(selector: Selector, options: DeleteOptions, te
     const count = await db.deleteAll(selector, { dryRun, everything, onProgress }).catch((error: unknown) => {
       if (error instanceof DtpError && error.details['argument'] === 'selector')
         throw new InputError(error.message.replace('{ everything: true }', '--everything'), 'usage');
-      if (deleted === 0 || !(error instanceof DtpError)) throw error;
+      if (!(error instanceof DtpError) || error.details['partial'] !== true) throw error;
       // The exit code of the failed transaction would imply that nothing was deleted.
-      const message = `${keysText(deleted)} deleted, then a transaction failed; run the command again. Cause: ${error.message}`;
+      const message = `${keysText(deleted)} deleted, then a transaction failed; run the command again. Cause: ${causeOf(error)}`;
       throw new InputError(message, 'unknown');
     });
     if (json) return terminal.out(machineReadable({ count, deleted: !dryRun }));

@@ -9,13 +9,14 @@ import { inHalves } from '../../ranges/steps.ts';
 import { routerOf } from '../../router-of.ts';
 import type { SetOptions } from '../../transaction/single.ts';
 import type { Timer } from '../../wire/environment.ts';
-import { DtpError, TransactionOutcomeUnknown } from '../../wire/errors.ts';
+import { DtpError } from '../../wire/errors.ts';
 import { limits } from '../../wire/limits.ts';
 import { messageOf } from '../../wire/message-of.ts';
 import type { Handle } from '../handle.ts';
 import { entriesOf } from '../indexes/entries.ts';
 import { keepExpiry } from './expiry.ts';
 import { untilDeadline } from './writes.ts';
+import { withProgress } from '../../partial-work.ts';
 
 /** A row's own expiry options replace those of the call. */
 export type SetManyRow<K extends Key = Key> = readonly [key: K, value: InputOf<K>, expiry?: ValueExpiry | undefined];
@@ -89,10 +90,21 @@ class RowWriter {
     } catch (error) {
       // Not awaited, because a generator that hangs would not return either.
       (async () => this.#source.return?.())().catch(() => {});
-      throw withProgress(error instanceof DtpError ? error : threw('The next row', error), this.#written, this.#sent);
+      throw this.#withProgress(error instanceof DtpError ? error : threw('The next row', error));
     } finally {
       this.#options.signal?.removeEventListener('abort', wake);
     }
+  }
+
+  #withProgress(error: DtpError): DtpError {
+    const [written, uncertain] = [this.#written, error.definite ? 0 : this.#sent];
+    const next = uncertain === 0 ? '' : `, and perhaps all of the next ${uncertain}`;
+    return withProgress(error, {
+      hasChanged: written > (this.#options.skip ?? 0),
+      summary: `setMany wrote ${written} of the rows${next}`,
+      howToResume: `resume with { skip: ${written} }`,
+      counts: { written, uncertain },
+    });
   }
 
   async #readAll(): Promise<void> {
@@ -188,13 +200,4 @@ function encodeRow(row: unknown, defaults: ValueExpiry): EncodedRow {
 /** Also wraps a DtpError, whose code would otherwise seem to describe the rows. */
 function threw(subject: string, cause: unknown): DtpError {
   return new DtpError('invalid-argument', `${subject} caused an error: ${messageOf(cause)}`, {}, { cause });
-}
-
-function withProgress(error: DtpError, written: number, sent: number): DtpError {
-  const uncertain = error.definite ? 0 : sent;
-  const next = uncertain === 0 ? '' : `, and perhaps all of the next ${uncertain}`;
-  const reason = error.message.replace('Nothing was written', 'Nothing more was written');
-  const message = `setMany wrote ${written} of the rows${next}; resume with { skip: ${written} }. ${reason}`;
-  const rest = [message, { ...error.details, written, uncertain }, { cause: error.cause ?? error }] as const;
-  return error.definite ? new DtpError(error.code, ...rest) : new TransactionOutcomeUnknown(...rest);
 }

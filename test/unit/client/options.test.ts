@@ -90,6 +90,13 @@ it.each([
   });
 });
 
+it('the reads of a transaction accept the options that a helper also passes to db', () =>
+  simulate({ nodes: 1 }, async ({ db }) => {
+    await db.set('k', 1);
+    const read = (reader) => reader.get('k', { signal: new AbortController().signal, timeoutMs: 1_000 });
+    expect(await db.transaction(read)).toBe(1);
+  }));
+
 it('a call refuses what it would ignore', async () => {
   await simulate({ nodes: 1 }, async ({ db }) => {
     await expect(db.get('k', AbortSignal.abort())).rejects.toThrow(/an object expected/);

@@ -1,0 +1,58 @@
+import { expect, it } from 'vitest';
+import { retryRequest } from '../../../client/admin/retry-request.ts';
+import { DtpError, space } from '../../../client/index.ts';
+import { routerOf } from '../../../client/router-of.ts';
+import { simulate } from '../../../node/testing/index.ts';
+
+const row = space<{ n: unknown }>('row', { by: { n: ({ n }) => n } });
+const rows = (count) => Array.from({ length: count }, (_, n) => [row(n), { n }]);
+
+it.each([
+  ['deleteAll of a range', (db, options) => db.deleteAll(['row'], options)],
+  ['deleteAll of a lookup', (db, options) => db.deleteAll(row.by.n.range({ start: 0 }), options)],
+])('an interrupted %s reports what it has deleted', (_name, call) =>
+  simulate({ nodes: 1 }, async ({ db }) => {
+    await db.setMany(rows(700));
+    const stop = new AbortController();
+    const error = await call(db, { signal: stop.signal, onProgress: () => stop.abort() }).catch((cause) => cause);
+    const deleted = 700 - (await db.count(['row']));
+    expect(error).toMatchObject({ code: 'cancelled', definite: false, details: { partial: true, deleted } });
+    expect(error.message).toBe(
+      `deleteAll deleted ${deleted} of the keys; repeat the call to resume. Cause: the AbortSignal fired.`,
+    );
+    await expect(call(db, { signal: stop.signal })).rejects.toMatchObject({ code: 'cancelled', definite: true });
+  }),
+);
+
+it('setMany is definite only if that call wrote nothing', () =>
+  simulate({ nodes: 1 }, async ({ db }) => {
+    const given = [...rows(2), ['bad', Symbol()]];
+    await expect(db.setMany(given)).rejects.toMatchObject({ definite: false, details: { written: 2 } });
+    await expect(db.setMany(given, { skip: 2 })).rejects.toMatchObject({ definite: true, details: { written: 2 } });
+  }));
+
+it.each([
+  { failures: ['outcome-unknown', 'unreachable', 'not-allowed'], reported: 'outcome-unknown' },
+  { failures: ['outcome-unknown', 'cancelled'], reported: 'outcome-unknown' },
+  { failures: ['unreachable', 'cancelled'], reported: 'cancelled' },
+  { failures: ['unavailable', 'deadline-exceeded'], reported: 'unavailable' },
+])('a request that fails with $failures reports $reported', ({ failures: codes, reported }) =>
+  simulate({ nodes: 1 }, async ({ db }) => {
+    const request = ({ failures }) => Promise.reject(new DtpError(codes[failures] ?? codes.at(-1), 'failed'));
+    await expect(retryRequest(routerOf(db), { timeoutMs: 500 }, request)).rejects.toMatchObject({ code: reported });
+  }),
+);
+
+it.each([
+  { bounds: {}, left: [] },
+  { bounds: { end: undefined }, left: [] },
+  { bounds: { end: 5 }, left: [9, true] },
+  { bounds: { start: 'b', end: 5 }, left: ['a', 9, true] },
+])('with everything, deleteAll takes the lookup $bounds in the order of keys', ({ bounds, left }) =>
+  simulate({ nodes: 1 }, async ({ db }) => {
+    await db.setMany(['a', 'c', 1n, 1, 9, true].map((n, i) => [row(i), { n }]));
+    const count = await db.deleteAll(row.by.n(bounds), { everything: true, dryRun: true });
+    expect(await db.deleteAll(row.by.n(bounds), { everything: true })).toBe(count);
+    expect((await db.list(row).toArray()).map(({ value }) => value.n)).toEqual(left);
+  }),
+);
