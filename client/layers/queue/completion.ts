@@ -8,6 +8,7 @@ import type { Transaction } from '../transaction.ts';
 import type { Claim } from './claims.ts';
 import { isTransient, type Consumer } from './consumer.ts';
 import { jobCancelled, leaseLost } from './lease.ts';
+import { identityOf, setOrigin } from './origin.ts';
 import { advanceChain, retireId } from './remove.ts';
 import type { Envelope } from './rows.ts';
 import { claimedVersion, isSuccessor, startSuccessor } from './successors.ts';
@@ -100,6 +101,7 @@ export class Completions {
         entries.map((entry) => entry?.value),
       );
       hasReachedEffects = (effects as Effects<unknown>) !== noEffects;
+      if (hasReachedEffects) setOrigin(tx, identityOf(keys.name, ...claims.map(({ envelope }) => envelope)));
       const returned = await effects(tx);
       // A repetition that fails must not replace the result of a commit whose outcome is unknown.
       tx.attempt().afterOutcome(({ kind }) => void (kind === 'unknown' && (result = returned)));

@@ -33,6 +33,8 @@ export class Consumer {
   readonly router: Router;
   readonly keys: QueueKeys;
   readonly clock: ClusterClock;
+  /** The end of the last backoff that this consumer has started, in the cluster's time. */
+  retryDueAt = 0;
   readonly #onError: ErrorListener | undefined;
   readonly #ending = new AbortController();
   readonly #context = new AsyncResource('DTP_CONSUMER');
@@ -66,6 +68,11 @@ export class Consumer {
   /** Calls the application in a fresh copy of the async context in which the consumer was started, so that `enterWith` cannot leak. */
   inOwnContext<R>(fn: () => R): R {
     return this.#context.runInAsyncScope(() => new AsyncResource('DTP_JOB')).runInAsyncScope(fn);
+  }
+
+  /** Makes `idle` wait for a retry. */
+  noteRetry(dueAt: number): void {
+    this.retryDueAt = Math.max(this.retryDueAt, dueAt);
   }
 
   random(): number {

@@ -4,6 +4,7 @@ import { release, type Claim } from './claims.ts';
 import { isTransient, type Consumer } from './consumer.ts';
 import { DeadLetterHook, type DeadLetterListener } from './dead-letters.ts';
 import { errorText, stackOf } from './error-text.ts';
+import { isA } from './outage.ts';
 import { put, putInLane } from './place.ts';
 import { PermanentError, RetryLater } from './queue.ts';
 import { advanceChain, retireId, unmarkStuck } from './remove.ts';
@@ -47,18 +48,7 @@ const postponeMsMax = 60_000;
 /** Ends the marker of a stuck message if a worker that does not know such markers has finished it. */
 const stuckMarkerMs = 3_600_000;
 
-/** `instanceof` throws for a revoked proxy. */
-export function isA<T>(thrown: unknown, type: new (...args: never[]) => T): thrown is T {
-  try {
-    return thrown instanceof type;
-  } catch {
-    return false;
-  }
-}
-
 export class Failures {
-  /** The end of the last backoff that this worker has started. */
-  retryDueAt = 0;
   readonly #hook: DeadLetterHook;
   readonly #consumer: Consumer;
   readonly #settings: RetrySettings;
@@ -115,7 +105,7 @@ export class Failures {
     delete envelope.committed;
     tx.delete(keys.message(place, place.position));
     putInLane(tx, router, keys, envelope);
-    this.retryDueAt = Math.max(this.retryDueAt, envelope.dueAt);
+    this.#consumer.noteRetry(envelope.dueAt);
   }
 
   /** Frees the messages of all leases that have ended. */

@@ -6,16 +6,10 @@ import { isTransient, type Consumer } from './consumer.ts';
 import { limitOf } from './queue.ts';
 import { kindOf, lanesOf, timeOf, type Settings } from './rows.ts';
 
-export interface Activity {
-  readonly isBusy: () => boolean;
-  /** The end of the last backoff that this worker has started, in the cluster's time. */
-  readonly retryDueAt: () => number;
-}
-
 const pollMsMin = 10;
 const pollMsMax = 250;
 
-export async function untilIdle(consumer: Consumer, activity: Activity, options: OperationOptions = {}): Promise<void> {
+export async function untilIdle(consumer: Consumer, isBusy: () => boolean, options: OperationOptions = {}): Promise<void> {
   refuseUnknown(options, { timeoutMs: true, signal: true }, 'the options of idle');
   const { router, keys } = consumer;
   const timeoutMs = limitOf('timeoutMs', options.timeoutMs ?? Infinity);
@@ -27,7 +21,7 @@ export async function untilIdle(consumer: Consumer, activity: Activity, options:
       throw new DtpError('deadline-exceeded', `Queue ${keys.name} was not idle within ${timeoutMs} ms.`);
     try {
       const limit = { signal, timeoutMs: Math.max(1, Math.min(leftMs(), 10_000)) };
-      if (!activity.isBusy() && !(await hasWork(consumer, activity, limit)) && !activity.isBusy()) return;
+      if (!isBusy() && !(await hasWork(consumer, limit)) && !isBusy()) return;
     } catch (error) {
       if (!isTransient(error) && (error as DtpError).code !== 'history-gone' && !consumer.hasEnded) throw error;
     }
@@ -38,7 +32,8 @@ export async function untilIdle(consumer: Consumer, activity: Activity, options:
 }
 
 /** Reads all lanes at one timestamp, because a job can enqueue another as it ends. */
-async function hasWork({ db, keys, router }: Consumer, activity: Activity, limit: OperationOptions): Promise<boolean> {
+async function hasWork(consumer: Consumer, limit: OperationOptions): Promise<boolean> {
+  const { db, keys, router } = consumer;
   const list = db.list<Settings>(keys.control('settings'), limit);
   const [settings] = await list.toArray();
   const at = list.at as number;
@@ -46,7 +41,7 @@ async function hasWork({ db, keys, router }: Consumer, activity: Activity, limit
   const firsts = await Promise.all(
     lanes.map((lane) => db.list(keys.lane(lane), { ...limit, at, limit: 1, keysOnly: true }).toArray()),
   );
-  const delayed = Math.max(wallMsOf(at), Math.ceil(activity.retryDueAt()));
+  const delayed = Math.max(wallMsOf(at), Math.ceil(consumer.retryDueAt));
   const dueBy = { immediate: Infinity, delayed, dated: router.wallMsAt(at) };
   return lanes.some(({ lane }, i) => firsts[i]?.some(({ key }) => timeOf(key[1] as string) <= dueBy[kindOf(lane)]));
 }

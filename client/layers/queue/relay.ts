@@ -206,7 +206,7 @@ export class Relay<Message> implements Worker {
   }
 
   idle(options?: OperationOptions): Promise<void> {
-    return untilIdle(this.#consumer, { isBusy: () => false, retryDueAt: () => 0 }, options);
+    return untilIdle(this.#consumer, () => false, options);
   }
 
   [Symbol.asyncDispose](): Promise<void> {

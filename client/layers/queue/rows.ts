@@ -56,6 +56,8 @@ export interface Envelope {
   readonly body: Uint8Array;
   readonly id?: string;
   readonly deduplicateMs?: number;
+  /** Present if a job's transaction enqueued the message. See origin.ts. */
+  readonly origin?: string;
   readonly priority?: number;
   /** The end of a delay or backoff, in the cluster's time. It replaces `runAt`. */
   readonly dueAt?: number;

@@ -28,6 +28,8 @@ interface Batching {
 }
 
 interface Extras {
+  /** The worker leaves other messages to other workers. */
+  readonly accepts?: (envelope: Envelope) => boolean;
   readonly batches?: Batching;
   readonly onDeadLetter?: QueueWorkOptions['onDeadLetter'];
 }
@@ -64,6 +66,7 @@ export class QueueWorker<Message> implements Worker {
   readonly #context: JobContext<Message>;
   readonly #concurrency: number;
   readonly #batches: Batching;
+  readonly #accepts: (envelope: Envelope) => boolean;
   readonly #wakeup: Wakeup;
   readonly #lease: Lease;
   readonly #control: Control;
@@ -103,7 +106,7 @@ export class QueueWorker<Message> implements Worker {
     handler: JobContext<Message>['handler'],
     options: WorkOptions = {},
     policy = retryThenDeadLetter,
-    { batches = { size: 1, waitMs: 0 }, onDeadLetter }: Extras = {},
+    { batches = { size: 1, waitMs: 0 }, onDeadLetter, accepts = () => true }: Extras = {},
   ) {
     refuseUnknown(options, workOptionNames, 'the options of the worker');
     const consumer = new Consumer(db, queue, options.onError);
@@ -118,6 +121,7 @@ export class QueueWorker<Message> implements Worker {
     const timeoutMs = limitOf('timeoutMs', options.timeoutMs ?? 300_000);
     this.#concurrency = checkRange('concurrency', options.concurrency ?? 1, 1, Math.floor(10_000 / batches.size));
     this.#batches = batches;
+    this.#accepts = accepts;
     this.#consumer = consumer;
     const onHandled = (run: JobRun<Message>): void => this.#freeSlot(run);
     this.#context = { consumer, queue, handler, timeoutMs, completions, failures, onHandled };
@@ -161,8 +165,7 @@ export class QueueWorker<Message> implements Worker {
   }
 
   idle(options?: OperationOptions): Promise<void> {
-    const retryDueAt = (): number => this.#context.failures.retryDueAt;
-    return untilIdle(this.#consumer, { isBusy: () => this.#held.size > 0, retryDueAt }, options);
+    return untilIdle(this.#consumer, () => this.#held.size > 0, options);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -246,6 +249,7 @@ export class QueueWorker<Message> implements Worker {
     const admission = (): ((envelope: Envelope) => boolean) => {
       let takesSuspect = !holdsSuspect;
       return (envelope) => {
+        if (!this.#accepts(envelope)) return false;
         if (this.#context.failures.isOnLastChance(envelope)) {
           needsTurn = true;
           return false;
@@ -267,7 +271,7 @@ export class QueueWorker<Message> implements Worker {
   /** The job is claimed only now, so that a crash of the jobs before it cannot be blamed on it. */
   async #useTurn(lease: string): Promise<void> {
     try {
-      const [next] = await this.#claim(this.#turnLane as Lane, { lease, count: 1, admission: () => () => true });
+      const [next] = await this.#claim(this.#turnLane as Lane, { lease, count: 1, admission: () => this.#accepts });
       if (next === undefined || lease !== this.#lease.id) return;
       // Another worker may have taken the job meanwhile.
       if (this.#stopped !== undefined || !this.#context.failures.isOnLastChance(next.envelope))
