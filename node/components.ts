@@ -44,6 +44,7 @@ export function componentsOf(
     pacer: parts.pacer,
     exchange: parts.exchange,
     peers,
+    health: parts.health,
     core: parts.core,
     // After the core, so that a transaction which the core ends in this tick is not reported as `outcome-unknown`.
     commits,

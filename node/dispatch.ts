@@ -61,6 +61,7 @@ const ofMembership = ({
   commits,
   clockReadings,
   healer,
+  health,
 }: Parts): PeerHandlers => ({
   [Tag.clockWanted]: (from, message) => clockReadings.onWanted(from, message),
   [Tag.clockIs]: (from, message) => clockReadings.onAnswer(from, message),
@@ -72,6 +73,7 @@ const ofMembership = ({
   },
   [Tag.restarting]: (from) => healer.absences.announced(from, 'restarting'),
   [Tag.health]: (from, message) => healer.onHealth(from, message),
+  [Tag.condition]: (from, message) => health.onCondition(from, message),
   [Tag.farewell]: (from) => peers.onFarewell(from),
   [Tag.holding]: (from, message) => notices.onHolding(from, message),
   [Tag.notice]: (from, message) => {

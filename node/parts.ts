@@ -22,6 +22,7 @@ import { RebalanceCoordinator } from './moves/rebalance-coordinator.ts';
 import type { ViewAdoption } from './moves/views.ts';
 import type { Loopback } from './membership/outbox.ts';
 import { ClockReadings } from './commit/clock-readings.ts';
+import { MemberHealth } from './membership/health.ts';
 import { Levels } from './membership/levels.ts';
 import { Peers } from './membership/peers.ts';
 import { PlacementAgreement, type PlacementAgreementOptions } from './membership/placement-agreement.ts';
@@ -131,6 +132,7 @@ export interface Parts extends RangeParts, AccessParts, BackupParts {
   readonly healer: Healer;
   readonly maintenance: Maintenance;
   readonly peers: Peers;
+  readonly health: MemberHealth;
   readonly core: CommitCore;
   readonly commits: Commits;
   readonly rounds: Rounds;
@@ -192,7 +194,8 @@ export function assemble(given: Surroundings): Parts {
     histories: ledger.histories, levels, placement, received, refused, removed, url, configured, flush: store.diskHealth.flush,
   });
   levels.reportTo(peers);
-  const common = commonOf(given, peers);
+  const health = new MemberHealth({ ...timing, topology, peers, store, levels, nowMs: () => runtime.clock.monotonicMs() });
+  const common = commonOf(given, peers, health);
   const gate = new VoteGate(topology.self, ledger.histories.identities, (node) => topology.view.members.some(({ id }) => id === node));
   const pacer = new Pacer({ ...common, bytesPerSecondMax: healing.bytesPerSecondMax });
   const piggyback = new Piggyback({
@@ -209,7 +212,7 @@ export function assemble(given: Surroundings): Parts {
     ...common, ...given.history, levels, gate, pacer, pageRowsMax, hedgeMs: timing.readHedgeDelayMs,
     freeBytes: () => runtime.disk.freeBytes?.() ?? 0, isReadOnly: runtime.disk.isReadOnly,
   });
-  const basis = { clockReadings: new ClockReadings({ ...common, levels }), levels, placement, peers, gate, pacer, core, ...ranges };
+  const basis = { clockReadings: new ClockReadings({ ...common, levels }), levels, placement, peers, health, gate, pacer, core, ...ranges };
   const healers = healersOf(given, common, pacer);
   const servants = servantsOf(given, common, { ...basis, ...healers });
   const rejoining = rejoiningOf(given, common, { ...basis, ...healers, ...servants });
@@ -246,10 +249,10 @@ export function assemble(given: Surroundings): Parts {
   return { ...parts, ...administrationOf(given, common, parts) };
 }
 
-function commonOf({ runtime, topology, store, ledger, clock, trace, loopback, healing }: Surroundings, peers: Peers) {
+function commonOf({ runtime, topology, store, ledger, clock, trace, loopback, healing }: Surroundings, peers: Peers, health: MemberHealth) {
   const during = (work: () => void): void => loopback.during(work);
   return {
-    topology, store, ledger, clock, trace, during, incarnation: store.incarnation, log: runtime.log, outbox: trace.listenTo(peers),
+    topology, store, ledger, clock, trace, health, during, incarnation: store.incarnation, log: runtime.log, outbox: trace.listenTo(peers),
     nowMs: () => runtime.clock.monotonicMs(),
     diskRoom: new DiskRoom({ ...healing, topology, disk: runtime.disk, nowMs: () => runtime.clock.monotonicMs() }),
     defer: (action: () => void) => runtime.defer(action),

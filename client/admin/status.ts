@@ -7,6 +7,7 @@ import type { ChangeStatus } from '../wire/messages/change-status.ts';
 import type { CompactionStatus } from '../wire/messages/compaction-messages.ts';
 import { fieldsOf } from '../wire/messages/fields.ts';
 import type { HealingAction, MaintenanceWindow } from '../wire/messages/healing.ts';
+import type { UnhealthyMember } from '../wire/messages/health.ts';
 import { Tag } from '../wire/messages/messages.ts';
 import type { PortStatus } from '../wire/messages/port-status.ts';
 import type { TunedValue } from '../wire/messages/tuning.ts';
@@ -51,6 +52,8 @@ export interface NodeStatus extends Member {
   /** What the node is healing or waiting to heal. Nodes before 0.4.0 report neither this nor `maintenance`. */
   readonly healing?: readonly HealingAction[];
   readonly maintenance?: readonly MaintenanceWindow[];
+  /** The members that give no timely, durable votes to a majority. Nodes before 0.5.0 do not report this. */
+  readonly unhealthy?: readonly UnhealthyMember[];
   /** The TLS state and unauthenticated connections. */
   readonly port?: PortStatus;
   readonly history?: NodeHistory | null;

@@ -21,6 +21,7 @@ import { goesByRounds, type Rounds } from '../commit/coordinator/rounds.ts';
 import type { Reads } from '../commit/reads/quorum-reads.ts';
 import type { BlockedView } from '../commit/recovery/blocked.ts';
 import type { Ledger } from '../commit/replica/ledger.ts';
+import type { MemberHealth } from '../membership/health.ts';
 import type { Levels } from '../membership/levels.ts';
 import type { Peers } from '../membership/peers.ts';
 import type { PlacementAgreement } from '../membership/placement-agreement.ts';
@@ -48,6 +49,7 @@ export interface StatusOptions extends ChangeStatusSources, ActivityOptions {
   readonly timeline: ClusterTimeline;
   readonly loading: { readonly status: object | null };
   readonly peers: Peers;
+  readonly health: MemberHealth;
   readonly core: CommitCore;
   readonly commits: Commits;
   readonly rounds: Rounds;
@@ -134,6 +136,7 @@ export class Status {
       placement: this.#options.placement.status,
       membership: changeStatusOf(this.#options),
       healing: this.#options.healingReport.actions,
+      unhealthy: this.#options.health.unhealthy,
       maintenance: this.#options.maintenance.status,
       transactions: this.#transactions,
       progress: this.#progress,

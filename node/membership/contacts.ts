@@ -19,9 +19,18 @@ const recentMs = 3_000;
 /** In a smaller cluster there is nothing to save. */
 const membersMin = 6;
 
-const routineTags: ReadonlySet<Tag> = new Set([Tag.marks, Tag.claims, Tag.clockWanted, Tag.clockIs, Tag.health]);
+const routineTags: ReadonlySet<Tag> = new Set([
+  Tag.marks,
+  Tag.claims,
+  Tag.clockWanted,
+  Tag.clockIs,
+  Tag.health,
+  Tag.condition,
+]);
 
 export class Contacts {
+  /** Members whose health is in doubt. Rare heartbeats would miss most of their pauses. */
+  watched: ReadonlySet<string> = new Set();
   readonly #options: ContactsOptions;
   #neighbours: ReadonlySet<string> = new Set();
   /** Nodes addressed since the last check. This is cheaper than reading the clock for each message. */
@@ -52,7 +61,7 @@ export class Contacts {
 
   isDistant(node: string): boolean {
     const { levels, nowMs } = this.#options;
-    if (levels.current === 1 || this.#neighbours.has(node)) return false;
+    if (levels.current === 1 || this.#neighbours.has(node) || this.watched.has(node)) return false;
     if (this.#addressed.delete(node)) this.#closeUntilMs.set(node, nowMs() + recentMs);
     return nowMs() >= (this.#closeUntilMs.get(node) ?? 0);
   }

@@ -11,6 +11,7 @@ const unreported: Delay = [-1, -1];
 export class MeasuredDistances implements Distances, Measured {
   readonly distance: Delay = [0, 0];
   delays: DelayReport = noDelays;
+  isUnhealthy = false;
   measurements = 0;
   readonly #self: string;
   readonly #sessions: ReadonlyMap<string, Measured>;
@@ -43,6 +44,11 @@ export class MeasuredDistances implements Distances, Measured {
   update(flush: Delay): void {
     this.#report(this.#self, flush);
     for (const [node, { distance }] of this.#sessions) this.#report(node, distance);
+  }
+
+  reportHealth(isHealthy: boolean): void {
+    if (this.isUnhealthy === isHealthy) this.measurements++;
+    this.isUnhealthy = !isHealthy;
   }
 
   #report(node: string, delay: Delay): void {

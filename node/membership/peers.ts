@@ -163,6 +163,10 @@ export class Peers implements Outbox, LevelListener {
     for (const session of this.#sessions.values()) session.sendQueued();
   }
 
+  get sessions(): ReadonlyMap<string, Session> {
+    return this.#sessions;
+  }
+
   isUp(node: string): boolean {
     return node === this.#options.topology.self || this.#sessions.get(node)?.open === true;
   }

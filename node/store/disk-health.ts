@@ -52,6 +52,7 @@ export class DiskHealth {
   readonly #changed: () => void;
   readonly #parts: Record<DiskPart, Part> = { journal: sound(), table: sound() };
   #troubles = 0;
+  #lastFlushMs = 0;
   readonly flush = new FlushDelay();
   /** The durations of successful writes. */
   readonly latency: Record<DiskPart, Histogram> = { journal: new Histogram(), table: new Histogram() };
@@ -67,6 +68,18 @@ export class DiskHealth {
   of(name: DiskPart): string | null {
     const { sinceMs, problem } = this.#parts[name];
     return sinceMs === null ? null : `the ${name} can’t be written: ${problem}`;
+  }
+
+  /** The ages of the writes in progress, and the duration of the journal's last one. */
+  get writes(): { isRejecting: boolean; journalMs: number; tableMs: number; lastFlushMs: number } {
+    const { journal, table } = this.#parts;
+    const nowMs = this.#clock.monotonicMs();
+    return {
+      isRejecting: journal.failuresInRow + table.failuresInRow > 0,
+      journalMs: nowMs - (journal.writingSinceMs ?? nowMs),
+      tableMs: nowMs - (table.writingSinceMs ?? nowMs),
+      lastFlushMs: this.#lastFlushMs,
+    };
   }
 
   get status(): DiskStatus {
@@ -100,6 +113,7 @@ export class DiskHealth {
     if (writingSinceMs !== null) {
       const tookMs = this.#clock.monotonicMs() - writingSinceMs;
       this.latency[name].observe(tookMs);
+      if (name === 'journal') this.#lastFlushMs = tookMs;
       if (name === 'journal') this.flush.flushed(tookMs);
     }
     Object.assign(part, { writingSinceMs: null, failuresInRow: 0, sinceMs: null });

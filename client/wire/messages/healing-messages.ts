@@ -1,13 +1,17 @@
 /** The messages with which a cluster replaces absent members (PROTOCOL.md, *Self-healing*). */
 import { limits } from '../limits.ts';
-import { atMost, bool, epoch, message, name, orNull, partitionList, request, uint } from './field-types.ts';
+import { atMost, bool, check, epoch, message, name, orNull, partitionList, request, uint } from './field-types.ts';
+import { healthFaults, type HealthFault } from './health.ts';
 
 export const levelOfHealing = 4;
+/** From this level on, nodes share what they observe, and heal members that are connected but unhealthy. */
+export const levelOfHealth = 5;
 
 /** Maintenance that is forgotten must not turn self-healing off for good. */
 export const maintenanceMsMax = 30 * 86_400_000;
 
 const members = atMost(limits.membersMax, name);
+const fault = check<HealthFault>((value) => typeof value === 'string' && Object.hasOwn(healthFaults, value));
 
 export const healingMessages = {
   /* Between nodes */
@@ -27,6 +31,13 @@ export const healingMessages = {
   ),
   /** An operator has asked the sender to restart. */
   restarting: message(221),
+  /** See `Condition` in node/membership/health.ts. A complaint is a member, its share in percent and its fault. */
+  condition: message(
+    248,
+    ['ownFault', orNull(fault)],
+    ['isOverloaded', bool],
+    ['complaints', atMost(limits.membersMax, name, uint, fault)],
+  ),
 
   /* Between client and node */
   /** Suspends self-healing for these members; 0 resumes it. The answer is `statusIs`, with only `maintenance`. */

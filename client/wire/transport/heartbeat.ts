@@ -21,11 +21,16 @@ export interface HeartbeatOptions extends LivenessOptions {
 }
 
 const intervalsPerBeatAtRest = 10;
+/** A peer that keeps talking but answers no heartbeat must not fill the memory. */
+const unansweredMax = 1_024;
 
 export class Heartbeat {
   readonly distance: DelayEstimate;
   /** Of this process, at its latest heartbeat. */
   lagMs = 0;
+  lastRoundTripMs = 0;
+  /** When each unanswered heartbeat was sent, oldest first. */
+  readonly #unanswered: number[] = [];
   #timerSetAtMs = 0;
   readonly #environment: Environment;
   readonly #connection: Pick<Connection, 'receivedBytes'>;
@@ -75,6 +80,12 @@ export class Heartbeat {
     return this.#roundTripMs;
   }
 
+  /** The age of the oldest unanswered heartbeat, or 0. */
+  get unansweredMs(): number {
+    const [sentAtMs] = this.#unanswered;
+    return sentAtMs === undefined ? 0 : this.#environment.clock.monotonicMs() - sentAtMs;
+  }
+
   get phi(): number {
     return this.#liveness.phi(this.#environment.clock.monotonicMs());
   }
@@ -104,6 +115,7 @@ export class Heartbeat {
   /** The answer to the heartbeat that was sent at that instant. */
   measure(sentAtMs: number, nowMs: number, peerLagMs = 0): void {
     this.#answered++;
+    this.lastRoundTripMs = nowMs - (this.#unanswered.shift() ?? nowMs);
     this.#awaited.get(this.#answered)?.();
     this.#awaited.delete(this.#answered);
     const sampleMs = nowMs - sentAtMs;
@@ -146,6 +158,7 @@ export class Heartbeat {
 
   #send(nowMs: number): void {
     this.#sent++;
+    if (this.#unanswered.length < unansweredMax) this.#unanswered.push(nowMs);
     this.#beat(nowMs);
   }
 

@@ -11,7 +11,9 @@ import type { DelayReport } from './delay-report.ts';
 export interface Measured {
   readonly distance: Delay;
   readonly delays: DelayReport;
-  /** Changes whenever the other two may have. */
+  /** By the judgement of most other nodes (node/membership/health.ts). */
+  readonly isUnhealthy?: boolean;
+  /** Changes whenever the other fields may have. */
   readonly measurements: number;
 }
 
@@ -29,6 +31,7 @@ interface Cost {
   readonly distance: Delay;
   readonly work: Delay;
   readonly flush: Delay;
+  readonly isUnhealthy: boolean;
 }
 
 interface Ranking {
@@ -82,8 +85,10 @@ export class Routes {
     const known = this.#leaders.get(group);
     if (known?.measurements === measurements) return known.order;
     const costs = this.#costs('commit', group);
-    const bestMs = Math.min(...costs.map(({ work }) => work[high]));
-    const slow = costs.filter(({ work }) => isMuchSlower(work[low], bestMs)).map(({ node }) => node);
+    const bestMs = Math.min(...costs.filter(({ isUnhealthy }) => !isUnhealthy).map(({ work }) => work[high]));
+    const slow = costs
+      .filter(({ work, isUnhealthy }) => isUnhealthy || isMuchSlower(work[low], bestMs))
+      .map(({ node }) => node);
     const order = [...group.filter((node) => !slow.includes(node)), ...slow];
     this.#leaders.set(group, { measurements, order });
     return order;
@@ -121,8 +126,9 @@ export class Routes {
       const measured = this.#measured(node);
       if (measured !== null) live.set(node, measured);
     }
-    return [...live].map(([node, { distance, delays }]) => ({
+    return [...live].map(([node, { distance, delays, isUnhealthy = false }]) => ({
       node,
+      isUnhealthy,
       distance,
       flush: delays.get(node) ?? [0, 0],
       work: [workMs(work, node, group, live, low), workMs(work, node, group, live, high)],
@@ -132,6 +138,7 @@ export class Routes {
 
 /** Load raises only the upper bounds, so it can postpone a change of order but cannot cause or undo one. */
 function isBehind(one: Cost, other: Cost, wasBehind: boolean): boolean {
+  if (one.isUnhealthy !== other.isUnhealthy) return one.isUnhealthy;
   const bound = wasBehind ? low : high;
   const workGapMs = one.work[low] - other.work[bound];
   const gapMs =

@@ -39,7 +39,7 @@ export { refusal };
 
 export interface SessionOptions extends HeartbeatOptions {
   /** Of a node: what it reports in its answers to heartbeats. */
-  readonly own?: { readonly delays: DelayReport };
+  readonly own?: { readonly delays: DelayReport; readonly isUnhealthy?: boolean };
   /** Of a client that dials. */
   readonly login?: Login | undefined;
   /** From dialing, or accepting, to the end of the greeting. */
@@ -100,6 +100,7 @@ type State = 'connecting' | 'greeting' | 'open' | 'closed';
 export class Session {
   /** The peer's latest report. */
   delays = noDelays;
+  isUnhealthy = false;
   /** The number of answered heartbeats. */
   measurements = 0;
   #sentDelays = noDelays;
@@ -226,6 +227,14 @@ export class Session {
     return this.#heartbeat?.roundTripMs ?? 0;
   }
 
+  get lastRoundTripMs(): number {
+    return this.#heartbeat?.lastRoundTripMs ?? 0;
+  }
+
+  get unansweredMs(): number {
+    return this.#heartbeat?.unansweredMs ?? 0;
+  }
+
   /** The round trip without queueing. */
   get distance(): Delay {
     return this.#heartbeat?.distance.bounds ?? [0, Number.POSITIVE_INFINITY];
@@ -349,7 +358,8 @@ export class Session {
   }
 
   #measure(pong: Pong, nowMs: number): void {
-    const { delays, lagMs } = namesOf(pong);
+    const { delays, lagMs, unhealthy } = namesOf(pong);
+    this.isUnhealthy = unhealthy === true;
     if (this.peer.role === 'node') this.delays = decodeDelays(delays) ?? this.delays;
     this.measurements++;
     this.#heartbeat?.measure(fieldsOf(pong).sentAtMs, nowMs, typeof lagMs === 'number' && lagMs > 0 ? lagMs : 0);
@@ -359,6 +369,7 @@ export class Session {
     let pong: Pong = [Tag.pong, fieldsOf(ping).sentAtMs];
     const lagMs = this.#heartbeat?.lagMs ?? 0;
     if (lagMs > 0 && this.#options.own !== undefined) pong = addNames(pong, { lagMs });
+    if (this.#options.own?.isUnhealthy === true) pong = addNames(pong, { unhealthy: true });
     const delays = this.#options.own?.delays ?? noDelays;
     this.send(delays === this.#sentDelays ? pong : addNames(pong, { delays: encodeDelays(delays) }));
     this.#sentDelays = delays;

@@ -150,6 +150,7 @@ export const samples: { readonly [K in Tag]: MessageOf<K> } = {
   [Tag.inspectLoad]: [Tag.inspectLoad, 1, true, 16, Uint8Array.of(2, 0, 0)],
   [Tag.loadState]: [Tag.loadState, 1, 'store-1 7 5', 1, timestamp, bytes, 16, [0, 1], 0, false, timestamp, timestamp, 2, [17]],
   [Tag.health]: [Tag.health, 3, ['n2'], [], ['n4'], [1, 7], false, true, false, 4_096, null],
+  [Tag.condition]: [Tag.condition, 'slow-disk', false, ['n2', 15, 'late']],
   [Tag.restarting]: [Tag.restarting],
   [Tag.maintain]: [Tag.maintain, 1, ['n2'], 7_200_000],
   [Tag.backupTaken]: [Tag.backupTaken, 1, 1_700_000_000_000],
