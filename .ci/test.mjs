@@ -72,6 +72,9 @@ const env = {
   ...(isLong && { DTP_CLUSTER_PARTS: names.join() }),
   // Tests bring their own certificates. Reading the machine's would slow down each of the many processes that they start.
   NODE_EXTRA_CA_CERTS: undefined,
+  // No test may use the machine's cloud role, or fill the user's cache.
+  AWS_EC2_METADATA_DISABLED: 'true',
+  DTP_BACKUP_CACHE: path.join(directory, 'backup-cache'),
   DTP_CLUSTER_NPM_CERTS: process.env['NODE_EXTRA_CA_CERTS'],
 };
 

@@ -33,7 +33,14 @@ function everyMs(name: string, value: number): void {
 }
 
 function s3(name: string, value: object): void {
-  checkAll(name, value, { endpoint: ofType('string'), region: ofType('string'), credentials: checkedOnUse });
+  checkAll(name, value, {
+    endpoint: ofType('string'),
+    region: ofType('string'),
+    credentials: checkedOnUse,
+    serverSideEncryption: ofType('string'),
+    kmsKeyId: ofType('string'),
+    proxy: (name, proxy: unknown) => proxy === false || ofType('string', 'a URL or false')(name, proxy),
+  });
 }
 
 const store = {

@@ -8,13 +8,19 @@ export interface S3Credentials {
   readonly sessionToken?: string | undefined;
 }
 
-/** Each defaults to its AWS variable. */
+/** Each defaults to its environment variable. */
 export interface S3Options {
   /** The URL of a store other than Amazon S3. */
   endpoint?: string | undefined;
   region?: string | undefined;
   /** A function is called again after a minute, and when the store rejects its result. */
   credentials?: S3Credentials | (() => S3Credentials | Promise<S3Credentials>) | undefined;
+  /** Asks the store to encrypt each upload, as some bucket policies demand. With `kmsKeyId`, the default is `aws:kms`. */
+  serverSideEncryption?: 'AES256' | 'aws:kms' | 'aws:kms:dsse' | undefined;
+  /** The ID, alias or ARN of the KMS key for server-side encryption. */
+  kmsKeyId?: string | undefined;
+  /** The URL of an HTTP proxy that every request must use, or false for none. */
+  proxy?: string | false | undefined;
 }
 
 export interface BackupStoreOptions {

@@ -5,7 +5,7 @@ import type { Layout } from '../formats/blocks/leaves.ts';
 import { BackupFault, damaged } from './fault.ts';
 import { contentOf, type Folder } from './folder.ts';
 import { blockFilePattern } from './format2/block-file.ts';
-import { checkBlockFiles, checkLastBlocks } from './format2/block-files.ts';
+import { checkBlockFiles, checkSizes } from './format2/block-files.ts';
 import { Chain } from './format2/chain.ts';
 import { accessName, draftName, manifestName, readManifest, type Manifest, type OnProgress } from './manifest.ts';
 import {
@@ -108,9 +108,12 @@ export class Backup {
   /** Checks the files that an incremental backup would rely on without reading them. In format 1 it reads them all. */
   async checkAsBase(): Promise<void> {
     if (this.manifest.format === 1) return;
-    // An object store checks its own data, and would charge for a download of the whole chain at every backup.
-    const check = this.folder.isRemote === true ? checkLastBlocks : checkBlockFiles;
-    for (const backup of this.chain) await check(backup, backup.manifest.written.files);
+    for (const backup of this.chain) {
+      // An object store checks its own data, and would charge for a download of the whole chain at every backup.
+      const sizes = await backup.folder.sizes?.();
+      if (sizes === undefined) await checkBlockFiles(backup, backup.manifest.written.files);
+      else checkSizes(backup, backup.manifest.written, sizes);
+    }
   }
 
   async access(): Promise<Uint8Array | null> {

@@ -39,6 +39,7 @@ export class EncryptedFolder implements Folder {
   readonly path: string;
   readonly isRemote: boolean;
   readonly rename: Folder['rename'];
+  readonly sizes?: () => Promise<Map<string, number>>;
   readonly #inner: Folder;
   readonly #context: Context;
   #hasCurrentKey = false;
@@ -54,6 +55,8 @@ export class EncryptedFolder implements Folder {
     this.path = inner.path;
     this.isRemote = inner.isRemote === true;
     this.rename = inner.rename?.bind(inner);
+    const sizes = inner.sizes?.bind(inner);
+    if (sizes !== undefined) this.sizes = async () => this.#plainSizes(await sizes());
     this.#inner = inner;
     this.#context = context;
   }
@@ -86,6 +89,11 @@ export class EncryptedFolder implements Folder {
 
   async names(): Promise<string[]> {
     return (await this.#inner.names()).filter((name) => name !== keyringName);
+  }
+
+  async cache(): Promise<Folder | null> {
+    const cache = (await this.#inner.cache?.()) ?? null;
+    return cache && new EncryptedFolder(cache, this.#context);
   }
 
   /** Rejects with KeyError or BackupFault. */
@@ -183,6 +191,11 @@ export class EncryptedFolder implements Folder {
       if (piece.length < pieceBytes) break;
     }
     return Buffer.concat(pieces);
+  }
+
+  #plainSizes(stored: Map<string, number>): Map<string, number> {
+    const plain = (bytes: number): number => bytes - overheadBytes * (Math.floor(bytes / storedPieceBytes) + 1);
+    return stored.has(keyringName) ? new Map([...stored].map(([name, bytes]) => [name, plain(bytes)])) : stored;
   }
 
   #damaged(name: string): Error {

@@ -14,6 +14,12 @@ export interface Folder {
   /** The target of a symbolic link, or null if this is not a link. */
   target(): Promise<Folder | null>;
   names(): Promise<string[]>;
+  /** Those of the subfolders that hold a file. Only on S3, where a versioned bucket may go on listing emptied ones. */
+  occupied?(names: readonly string[]): Promise<string[]>;
+  /** The sizes of the files, NaN if unknown. Only on S3. */
+  sizes?(): Promise<Map<string, number>>;
+  /** A lasting folder on this machine that belongs to this one. Only on S3. */
+  cache?(): Promise<Folder | null>;
   /** Null if there is no such file. A range is cut off at the end of the file. */
   read(name: string, range?: ByteRange): Promise<Buffer | null>;
   /** Atomic and durable. A crash can leave only a temporary file whose name starts with a dot. */

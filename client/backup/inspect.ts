@@ -3,8 +3,10 @@ import type { BackupInfo } from './api-types.ts';
 import { Backup } from './backup.ts';
 import { BackupFault } from './fault.ts';
 import { contentOf, type Folder } from './folder.ts';
+import type { OnProgress } from './manifest.ts';
 import { namesInSeries } from './series.ts';
 import { spansOf, type Span } from './stream/spans.ts';
+import { SeriesVerifier } from './verify-chain.ts';
 
 export function infoOf({
   folder,
@@ -26,7 +28,7 @@ export function infoOf({
 }
 
 export interface Inspection {
-  readonly verify: ((backup: Backup) => Promise<unknown>) | undefined;
+  readonly verify: ((backup: { verify(onProgress?: OnProgress): Promise<void> }) => Promise<unknown>) | undefined;
   readonly onBackup: (backup: Backup) => void;
   readonly onSpan: (span: Span) => void;
   readonly onFault: (path: string, fault: BackupFault) => void;
@@ -36,11 +38,14 @@ export interface Inspection {
 export async function inspectAll(folder: Folder, { verify, onBackup, onSpan, onFault }: Inspection): Promise<void> {
   const names = await namesInSeries(folder);
   const faults: BackupFault[] = [];
+  const opened = await openAll(names.length === 0 ? [folder] : names.map((name) => folder.folder(name)));
+  const verifier = new SeriesVerifier([...opened.values()].filter((each) => each instanceof Backup));
   let backup: Backup | undefined;
-  for (const each of names.length === 0 ? [folder] : names.map((name) => folder.folder(name))) {
+  for (const [each, found] of opened) {
     try {
-      backup = await Backup.open(each, backup);
-      await verify?.(backup);
+      if (found instanceof BackupFault) throw found;
+      backup = found;
+      await verify?.({ verify: (onProgress) => verifier.verify(found, onProgress) });
       // For a single backup, list its whole chain, because --at can select any backup in it.
       for (const shown of names.length === 0 && !verify ? backup.chain : [backup]) onBackup(shown);
     } catch (error) {
@@ -61,4 +66,18 @@ export async function inspectAll(folder: Folder, { verify, onBackup, onSpan, onF
     throw new BackupFault(kind, `${faults.length} of ${names.length} can't be restored: ${faults[0]?.message}`);
   const damage = spans.find(({ fault }) => fault !== undefined)?.fault;
   if (damage !== undefined) throw new BackupFault('damaged', `the stream of changes has a gap: ${damage}`);
+}
+
+async function openAll(folders: readonly Folder[]): Promise<Map<Folder, Backup | BackupFault>> {
+  const opened = new Map<Folder, Backup | BackupFault>();
+  let last: Backup | undefined;
+  for (const folder of folders) {
+    try {
+      opened.set(folder, (last = await Backup.open(folder, last)));
+    } catch (error) {
+      if (!(error instanceof BackupFault)) throw error;
+      opened.set(folder, error);
+    }
+  }
+  return opened;
 }

@@ -127,6 +127,14 @@ export function addUnordered(sums: Sums, { key, value }: Row, sign: 1 | -1 = 1):
   sums.crc32 = (sums.crc32 + sign * crc32(value, crc32(key))) >>> 0;
 }
 
+/** Adds or subtracts sums of format 2, and returns `sums`. */
+export function addSums(sums: Sums, other: Sums, sign: 1 | -1 = 1): Sums {
+  sums.keys += sign * other.keys;
+  sums.bytes += sign * other.bytes;
+  sums.crc32 = (sums.crc32 + sign * other.crc32) >>> 0;
+  return sums;
+}
+
 export function sumsInWords({ keys, bytes, crc32: sum }: Sums): string {
   return `${keys} keys of ${bytes} bytes with checksum ${sum.toString(16).padStart(8, '0')}`;
 }

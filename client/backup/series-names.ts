@@ -28,7 +28,8 @@ export async function namesInSeries(series: Folder): Promise<string[]> {
   const names = await series.names();
   const hidden = new Set(marked(names, removedMarker));
   for (const name of marked(names, unfinishedMarker)) if (!(await hasManifest(series, name))) hidden.add(name);
-  return names.filter((name) => namePattern.test(name) && !hidden.has(name)).sort((a, b) => parseInt(a) - parseInt(b));
+  const listed = names.filter((name) => namePattern.test(name) && !hidden.has(name));
+  return ((await (series.stored ?? series).occupied?.(listed)) ?? listed).sort((a, b) => parseInt(a) - parseInt(b));
 }
 
 /** Reads the time from the name, which works even if the manifest is damaged. */

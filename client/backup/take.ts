@@ -30,6 +30,8 @@ import { unfinishedRestore } from './restore-by-transactions.ts';
 import { noSums } from './rows.ts';
 import { readSealed, readSegments, writeSealed } from './segments.ts';
 import { withUploads } from './uploads.ts';
+import { RowIndex } from './format2/row-index.ts';
+import { namePattern } from './series-names.ts';
 
 export interface TakeOptions extends CopyOptions {
   readonly since?: Backup | undefined;
@@ -75,6 +77,9 @@ async function complete(
   try {
     const draft = unfinished ?? (await begin(cluster, instant, folder, options));
     const [{ id }, { since }] = [draft, options];
+    // Only a series has a lock, and one chain that goes on.
+    const series = folder.folder('..');
+    const cache = namePattern.test(series.pathTo(folder)) ? await series.cache?.() : null;
     const manifest = await withUploads(folder, (files) =>
       draft.format === 1
         ? copyKeys(instant, { folder: files, id }, draft, since, options)
@@ -84,6 +89,7 @@ async function complete(
             draft,
             since?.chain ?? [],
             options,
+            cache ? new RowIndex(cache, options.onNote) : null,
           ),
     );
     await writeManifest(folder, manifest);

@@ -12,12 +12,8 @@ import { DtpError } from '../wire/errors.ts';
 const packageName = 'dtp-cluster';
 
 export function loadEngine<Exports = Engine>(kind: 'memory' | 'directory' | 'lock'): Exports {
-  // In a bundle, the URL of this module may be missing, or be a path on the build machine.
-  const origins = [import.meta.url as string | undefined, process.argv[1], path.join(process.cwd(), 'index.js')];
   let cause: unknown;
-  for (const origin of origins.filter(isLocalFile)) {
-    // webpack would replace a `createRequire` that is imported by name with `undefined`.
-    const load = Module.createRequire(origin);
+  for (const load of requirersOfApplication()) {
     let root: string | undefined;
     try {
       root = path.dirname(load.resolve(`${packageName}/package.json`));
@@ -34,6 +30,14 @@ export function loadEngine<Exports = Engine>(kind: 'memory' | 'directory' | 'loc
   const what = kind === 'lock' ? 'lock for backup directories' : 'embedded node';
   const message = `The ${what} cannot be loaded: ${String(cause).split('\n')[0]}. ${advice}`;
   throw new DtpError('not-supported', message, { advice }, { cause });
+}
+
+/** A `require` for each place from which the application's packages may be reachable. */
+export function requirersOfApplication(): NodeJS.Require[] {
+  // In a bundle, the URL of this module may be missing, or be a path on the build machine.
+  const origins = [import.meta.url as string | undefined, process.argv[1], path.join(process.cwd(), 'index.js')];
+  // webpack would replace a `createRequire` that is imported by name with `undefined`.
+  return origins.filter(isLocalFile).map((origin) => Module.createRequire(origin));
 }
 
 function isLocalFile(origin: string | undefined): origin is string {

@@ -83,7 +83,7 @@ export async function open(location: string | URL | readonly string[], options: 
     if (checked.readOnly && checked.create) throw invalid('create', 'false with readOnly', create);
     if (typeof parsed === 'string') return await openEmbedded({ ...checked, location: parsed }, others);
     const complete = await withNodes({ ...others, nodes: parsed });
-    const settings = { ...settingsOf(complete), readOnly: checked.readOnly };
+    const settings = { ...settingsOf(complete), readOnly: checked.readOnly, encryption: checked.encryption };
     return new Database(await Router.open(settings, environmentOf(complete)));
   } catch (error) {
     placeHere(error, open);

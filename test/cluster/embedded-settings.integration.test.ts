@@ -221,6 +221,13 @@ it.each([{ windowMs: 100 }, { bytesMax: 0 }])('keeps the history setting %j in t
     .toMatchObject({ code: 'history-gone' });
 });
 
+it('a partial history option keeps the other field', async () => {
+  const directory = newPath();
+  await (await opened(directory, { history: { windowMs: 100 } })).close();
+  await opened(directory, { history: { bytesMax: 0 } });
+  await expect(opened(directory, { history: { windowMs: 100, bytesMax: 0 } })).resolves.toBeDefined();
+});
+
 it('runs, grows, compacts and encrypts in a small address space', async () => {
   const source = `console.log(await open(directory, { addressSpaceBytes: 2 ** 36 }).catch(({ details }) => details.reason));
     await (await open(directory, patient)).close();

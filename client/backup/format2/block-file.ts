@@ -113,7 +113,7 @@ export async function readDirectory(place: Place, file: number): Promise<Directo
 export async function readBlocks(
   place: Place,
   file: number,
-  { blocks }: Directory,
+  { blocks }: Pick<Directory, 'blocks'>,
   nth: number,
   bytesMax: number,
 ): Promise<Buffer[]> {

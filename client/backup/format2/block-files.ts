@@ -1,28 +1,30 @@
 /** The files of one backup in format 2, written in table order and read by leaf. */
 import { BlockWriter } from '../../formats/blocks/block.ts';
-import { byLeaf, leafDigestBytes, type Layout } from '../../formats/blocks/leaves.ts';
+import { byLeaf, type Layout } from '../../formats/blocks/leaves.ts';
 import { inParallel } from '../folder.ts';
 import type { Place } from '../segments.ts';
 import {
+  blockFileName,
   readBlocks,
   readDirectory,
   writeBlockFile,
   type BlockEntry,
-  type Directory,
+  type StoredBlock,
   type LeafEntry,
 } from './block-file.ts';
 import { readingAhead } from './read-ahead.ts';
+import { damaged } from '../fault.ts';
 
-/** An incremental backup reads one block of its base for each changed leaf. */
+/** Without a row index, an incremental backup reads one block of its base for each changed leaf. */
 const blocksPerFile = 64;
 /** Opening a file costs as much as reading and checking several blocks. */
 const readAheadBytes = 1_024 * 1_024;
 
-/** A chain reads all its backups at once, so only those with many files hold further ones in memory. */
-const buffered = ({ folder, id }: Place, files: number): Place => ({
-  id,
-  folder: folder.isRemote === true ? readingAhead(folder, files, Math.min(3, files >> 2)) : folder,
-});
+/** By what the caller is going to read: after how many requests for a remote file the rest of it is fetched at once. */
+const partsMax = { all: 0, some: 16 } as const;
+export type Share = keyof typeof partsMax;
+
+type OnFile = (file: number, blocks: readonly StoredBlock[], leaves: readonly LeafEntry[]) => Promise<void> | undefined;
 
 export class BlockFileWriter {
   /** The totals of the finished files. */
@@ -30,6 +32,7 @@ export class BlockFileWriter {
   bytes: number;
   readonly #place: Place;
   readonly #fileBytes: number;
+  readonly #onFile: OnFile;
   /** The blocks of the next file, as offsets in `#rows`. */
   #blocks: { readonly lastLeaf: number; readonly start: number; readonly end: number }[] = [];
   #leaves: LeafEntry[] = [];
@@ -38,7 +41,8 @@ export class BlockFileWriter {
   #blockStart = 0;
   #lastLeaf = 0;
 
-  constructor(place: Place, fileBytes: number, { files, bytes }: { files: number; bytes: number }) {
+  constructor(place: Place, fileBytes: number, { files, bytes }: { files: number; bytes: number }, onFile: OnFile) {
+    this.#onFile = onFile;
     this.#place = place;
     this.#fileBytes = fileBytes;
     this.files = files;
@@ -67,7 +71,7 @@ export class BlockFileWriter {
     const { view } = this.#rows;
     const blocks = this.#blocks.map(({ lastLeaf, start, end }) => ({ lastLeaf, rows: view.subarray(start, end) }));
     this.bytes += await writeBlockFile(this.#place, this.files, blocks, this.#leaves);
-    this.files++;
+    await this.#onFile(this.files++, blocks, this.#leaves);
     [this.#blocks, this.#leaves, this.#blockStart] = [[], [], 0];
     this.#rows.truncate(0);
   }
@@ -79,38 +83,47 @@ export class BlockFileWriter {
   }
 }
 
-/** Keeps one directory and a few blocks in memory, so reading leaves in order reads each block once. */
+/** Keeps the places of all blocks and the rows of a few in memory, so reading leaves in order reads each block once. */
 export class BlockFiles {
   readonly #place: Place;
   readonly #layout: Layout;
   /** By file, the last leaf with rows in it or before it. */
   readonly #lastLeaves: number[] = [];
   readonly #isListed: Uint8Array;
-  #directory: { readonly file: number; readonly content: Directory } | null = null;
+  readonly #blocksByFile: readonly (readonly BlockEntry[])[];
   #block: { readonly file: number; readonly nth: number; readonly leaves: Map<number, Buffer> } | null = null;
   /** The blocks that follow that one. It reads ahead only as much as it has read without a gap. */
   #ahead: Buffer[] = [];
   #bytesInOrder = 0;
 
-  /** Reads the directories, and writes the digests of their leaves into `digests`. */
-  static async open(place: Place, layout: Layout, files: number, digests: Buffer): Promise<BlockFiles> {
-    const opened = new BlockFiles(buffered(place, files), layout);
-    const lastLeaves = await inParallel([...Array(files).keys()], async (file) => {
-      const { blocks, leaves } = await opened.#directoryOf(file);
-      for (const { leaf, digest } of leaves) {
-        opened.#isListed[leaf] = 1;
-        digests.set(digest, leaf * leafDigestBytes);
+  /** Reads the directories, and reports the digests of their leaves. */
+  static async open(
+    place: Place,
+    layout: Layout,
+    files: number,
+    share: Share,
+    onLeaf: (entry: LeafEntry) => unknown,
+  ): Promise<BlockFiles> {
+    const isListed = new Uint8Array(layout.partitions * layout.leavesPerPartition);
+    const blocksByFile = await inParallel([...Array(files).keys()], async (file) => {
+      const { blocks, leaves } = await readDirectory(place, file);
+      for (const entry of leaves) {
+        isListed[entry.leaf] = 1;
+        onLeaf(entry);
       }
-      return blocks.at(-1)?.lastLeaf;
+      return blocks;
     });
-    for (const leaf of lastLeaves) opened.#lastLeaves.push(leaf ?? opened.#lastLeaves.at(-1) ?? -1);
-    return opened;
+    const folder =
+      place.folder.isRemote === true ? readingAhead(place.folder, blocksByFile, partsMax[share]) : place.folder;
+    return new BlockFiles({ folder, id: place.id }, layout, blocksByFile, isListed);
   }
 
-  private constructor(place: Place, layout: Layout) {
+  private constructor(place: Place, layout: Layout, blocksByFile: (readonly BlockEntry[])[], isListed: Uint8Array) {
     this.#place = place;
     this.#layout = layout;
-    this.#isListed = new Uint8Array(layout.partitions * layout.leavesPerPartition);
+    this.#blocksByFile = blocksByFile;
+    this.#isListed = isListed;
+    for (const blocks of blocksByFile) this.#lastLeaves.push(blocks.at(-1)?.lastLeaf ?? this.#lastLeaves.at(-1) ?? -1);
   }
 
   has(leaf: number): boolean {
@@ -125,7 +138,7 @@ export class BlockFiles {
 
   async *rowsOf(leaf: number): AsyncGenerator<Buffer> {
     for (let file = this.#firstFileOf(leaf); file < this.#lastLeaves.length; file++) {
-      const directory = await this.#directoryOf(file);
+      const directory = { blocks: this.#blocksByFile[file] as readonly BlockEntry[] };
       for (let nth = 0; nth < directory.blocks.length; nth++) {
         const { lastLeaf } = directory.blocks[nth] as BlockEntry;
         if (lastLeaf < leaf) continue;
@@ -160,24 +173,26 @@ export class BlockFiles {
     }
     return low;
   }
-
-  async #directoryOf(file: number): Promise<Directory> {
-    if (this.#directory?.file !== file) this.#directory = { file, content: await readDirectory(this.#place, file) };
-    return this.#directory.content;
-  }
 }
 
-/** Finds missing and truncated files. */
-export async function checkLastBlocks(place: Place, files: number): Promise<void> {
-  await inParallel([...Array(files).keys()], async (file) => {
-    const directory = await readDirectory(place, file);
-    if (directory.blocks.length > 0) await readBlocks(place, file, directory, directory.blocks.length - 1, 0);
-  });
+/** Finds missing and truncated files in a listing. */
+export function checkSizes(
+  { folder }: Place,
+  written: { files: number; bytes: number },
+  sizes: ReadonlyMap<string, number>,
+): void {
+  let total = 0;
+  for (let file = 0; file < written.files; file++) {
+    const size = sizes.get(blockFileName(file));
+    if (size === undefined) throw damaged(`${folder.path}/${blockFileName(file)} is missing`);
+    total += size;
+  }
+  if (total !== written.bytes && !Number.isNaN(total))
+    throw damaged(`${folder.path} is damaged: its files have ${total} bytes instead of ${written.bytes}`);
 }
 
 /** Checks the checksums of all parts, without looking at the rows. */
-export async function checkBlockFiles(stored: Place, files: number): Promise<void> {
-  const place = buffered(stored, files);
+export async function checkBlockFiles(place: Place, files: number): Promise<void> {
   for (let file = 0; file < files; file++) {
     const directory = await readDirectory(place, file);
     for (let nth = 0; nth < directory.blocks.length;)

@@ -8,7 +8,8 @@ import { damaged } from '../fault.ts';
 import type { Manifest } from '../manifest.ts';
 import type { Row } from '../rows.ts';
 import type { Place } from '../segments.ts';
-import { BlockFiles } from './block-files.ts';
+import type { LeafEntry } from './block-file.ts';
+import { BlockFiles, type Share } from './block-files.ts';
 
 export type Link = Place & { readonly manifest: Manifest };
 
@@ -20,10 +21,11 @@ export class Chain {
   readonly #path: string;
 
   /** `links` starts with the full backup. Without any, the content is empty. */
-  static async open(links: readonly Link[], layout: Layout): Promise<Chain> {
+  static async open(links: readonly Link[], layout: Layout, share: Share = 'all'): Promise<Chain> {
     const chain = new Chain(layout, links.at(-1)?.folder.path ?? '');
+    const onLeaf = ({ leaf, digest }: LeafEntry): void => chain.digests.set(digest, leaf * leafDigestBytes);
     for (const link of links)
-      chain.#backups.push(await BlockFiles.open(link, layout, link.manifest.written.files, chain.digests));
+      chain.#backups.push(await BlockFiles.open(link, layout, link.manifest.written.files, share, onLeaf));
     return chain;
   }
 
@@ -74,7 +76,7 @@ export function isIntact(block: Buffer, { partitions }: Layout): boolean {
   }
 }
 
-async function* withChanges(base: Blocks, changes: Blocks): AsyncGenerator<Buffer> {
+export async function* withChanges(base: Blocks, changes: Blocks): AsyncGenerator<Buffer> {
   for await (const [earlier, later] of aligned(base, changes)) {
     const rows = new BlockParts();
     joinRows(earlier, later, (before, change) => {

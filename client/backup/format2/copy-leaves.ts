@@ -10,15 +10,22 @@ import { digestAt, LeafDigest, type Layout } from '../../formats/blocks/leaves.t
 import { aligned, BlockParts, emptyBlock, joinRows } from '../../formats/blocks/merge.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
 import { writeManifest, type CopyOptions, type Manifest } from '../manifest.ts';
-import { addUnordered, noSums, type Sums } from '../rows.ts';
+import { addSums, addUnordered, noSums, type Sums } from '../rows.ts';
 import type { Place } from '../segments.ts';
 import { BlockFileWriter } from './block-files.ts';
 import { rowOf, Chain, isIntact, type Link } from './chain.ts';
 import type { ChangedLeaf, SnapshotBlocks } from './snapshot-blocks.ts';
+import { summaryInIndex, summaryOfRow, type RowIndex, type RowSummary } from './row-index.ts';
 
 const fileBytesDefault = 4 * 1_024 * 1_024;
 /** Files end with a leaf, because a backup can resume only there. A large leaf ends a file at this multiple. */
 const filledMax = 2;
+
+interface Base {
+  /** The backups themselves, or their row indexes. */
+  readonly chain: Chain;
+  readonly summaryOf: (row: BlockReader) => RowSummary;
+}
 
 /** The differences between the base and the snapshot in one leaf. */
 class LeafChanges {
@@ -28,21 +35,24 @@ class LeafChanges {
   values = 0;
   deletions = 0;
   readonly #instant: Version;
+  readonly #summaryOf: Base['summaryOf'];
 
-  constructor(baseDigest: Buffer, instant: Version) {
-    this.digest = new LeafDigest(baseDigest);
+  constructor({ chain, summaryOf }: Base, leaf: number, instant: Version) {
+    this.digest = new LeafDigest(digestAt(chain.digests, leaf));
     this.#instant = instant;
+    this.#summaryOf = summaryOf;
   }
 
   replace(before: BlockReader | null, now: BlockReader | null): void {
-    if (before?.version === now?.version && before?.checksum === now?.checksum) return;
     if (before !== null) {
-      this.digest.subtract(before);
-      addUnordered(this.sums, rowOf(before), -1);
+      const { head, sums } = this.#summaryOf(before);
+      if (head.version === now?.version && head.checksum === now.checksum) return;
+      this.digest.subtract(head);
+      addSums(this.sums, sums(), -1);
     }
     if (now !== null) {
       this.digest.add(now);
-      addUnordered(this.sums, rowOf(now), 1);
+      addUnordered(this.sums, rowOf(now));
       this.rows.keep(now);
       this.values++;
     } else if (before !== null) {
@@ -58,16 +68,19 @@ export async function copyLeaves(
   { next, ...manifest }: Manifest,
   bases: readonly Link[],
   { segmentBytes = fileBytesDefault, onProgress }: CopyOptions,
+  index: RowIndex | null,
 ): Promise<Manifest> {
   const { instant, sums, written } = manifest;
-  const base = await Chain.open(bases, manifest.layout as Layout);
-  const writer = new BlockFileWriter(place, segmentBytes, written);
+  const indexes = await index?.of(bases);
+  const chain = await Chain.open(indexes ?? bases, manifest.layout as Layout, 'some');
+  const base = { chain, summaryOf: indexes ? summaryInIndex : summaryOfRow };
+  const writer = new BlockFileWriter(place, segmentBytes, written, (...file) => index?.add(place.id, ...file));
   const flush = async (): Promise<void> => {
     await writer.flush();
     [written.files, written.bytes] = [writer.files, writer.bytes];
   };
   const since = bases.at(-1)?.manifest.instant ?? 0;
-  for await (const leaves of snapshot.changedLeaves(base.layout, base.digests, next as number, since)) {
+  for await (const leaves of snapshot.changedLeaves(chain.layout, chain.digests, next as number, since)) {
     for (const changed of leaves) {
       const { leaf } = changed;
       const changes =
@@ -77,9 +90,7 @@ export async function copyLeaves(
       writer.endLeaf(leaf, changes.digest.bytes);
       written.values += changes.values;
       written.deletions += changes.deletions;
-      sums.keys += changes.sums.keys;
-      sums.bytes += changes.sums.bytes;
-      sums.crc32 = (sums.crc32 + changes.sums.crc32) >>> 0;
+      addSums(sums, changes.sums);
       if (writer.filled < 1) continue;
       await flush();
       await writeManifest(place.folder, { ...manifest, next: leaf + 1 });
@@ -91,28 +102,32 @@ export async function copyLeaves(
 }
 
 /** Resolves to null unless the result matches the majority's digest. */
-async function fromRecentRows(base: Chain, changed: ChangedLeaf, instant: Version): Promise<LeafChanges | null> {
+async function fromRecentRows(base: Base, changed: ChangedLeaf, instant: Version): Promise<LeafChanges | null> {
   const { leaf, digest, rows } = changed;
-  if (digest === null || !isIntact(rows, base.layout)) return null;
-  const changes = new LeafChanges(digestAt(base.digests, leaf), instant);
+  if (digest === null || !isIntact(rows, base.chain.layout)) return null;
+  let changes = new LeafChanges(base, leaf, instant);
   const apply = (before: BlockReader | null, recent: BlockReader | null): void => {
     if (recent !== null) changes.replace(before, recent.tombstone ? null : recent);
   };
-  if (!base.has(leaf)) joinRows(emptyBlock, rows, apply);
-  else for await (const [before, recent] of aligned(base.rowsOf(leaf), [rows])) joinRows(before, recent, apply);
+  // If all recent rows have new keys, the digests alone prove that, and the base need not be read.
+  joinRows(emptyBlock, rows, apply);
+  if (base.chain.has(leaf) && !digest.equals(changes.digest.bytes)) {
+    changes = new LeafChanges(base, leaf, instant);
+    for await (const [before, recent] of aligned(base.chain.rowsOf(leaf), [rows])) joinRows(before, recent, apply);
+  }
   return changes.digest.bytes.equals(digest) ? changes : null;
 }
 
 /** Passes the rows to the writer as they arrive, because the leaf may be larger than memory. */
 async function fromWholeLeaf(
-  base: Chain,
+  base: Base,
   leaf: number,
   instant: Version,
   snapshot: SnapshotBlocks,
   writer: BlockFileWriter,
 ): Promise<LeafChanges> {
-  const changes = new LeafChanges(digestAt(base.digests, leaf), instant);
-  for await (const [before, now] of aligned(base.rowsOf(leaf), snapshot.wholeLeaf(base.layout, leaf))) {
+  const changes = new LeafChanges(base, leaf, instant);
+  for await (const [before, now] of aligned(base.chain.rowsOf(leaf), snapshot.wholeLeaf(base.chain.layout, leaf))) {
     joinRows(before, now, (earlier, later) => changes.replace(earlier, later));
     writer.add(leaf, changes.rows.take());
     if (writer.filled >= filledMax) await writer.flush();

@@ -1,35 +1,41 @@
-/** Turns the many small reads of block files into few requests to a remote folder. */
-import { filesOf, requestsMax, type ByteRange, type Files } from '../folder.ts';
-import { blockFileName } from './block-file.ts';
+/** Turns the many small reads of blocks into few requests to a remote folder. */
+import { filesOf, type ByteRange, type Files } from '../folder.ts';
+import { blockFileName, type BlockEntry } from './block-file.ts';
 
-/** Enough for most directories, and for the whole file of a small incremental backup. */
-const headBytes = 128 * 1_024;
-/** After this many reads in one file, or one long read, the reader is taken to need all of it, and the next files too. */
-const partsMax = 4;
-const partBytesMax = 256 * 1_024;
+interface Rest {
+  readonly offset: number;
+  readonly bytes: Promise<Buffer | null>;
+}
 
-type Fetched = Map<number, Promise<Buffer | null>>;
-
-/** Holds at most `1 + ahead` whole files. */
-export function readingAhead(folder: Files, files: number, ahead: number): Files {
-  const [heads, wholes]: [Fetched, Fetched] = [new Map(), new Map()];
+/**
+ * After `partsMax` reads in one file, the reader is taken to need the rest of it, and the next files too. A chain reads
+ * all its backups at once, so only those with many files hold further ones in memory.
+ */
+export function readingAhead(folder: Files, blocksByFile: readonly (readonly BlockEntry[])[], partsMax: number): Files {
+  const ahead = Math.min(3, blocksByFile.length >> 2);
+  const rests = new Map<number, Rest>();
   let [current, parts] = [-1, 0];
-  const fetchInto = (cache: Fetched, most: number, file: number, range?: ByteRange): Promise<Buffer | null> => {
-    const fetched = cache.get(file) ?? folder.read(blockFileName(file), range);
+  const fetchRest = (file: number, offset = blocksByFile[file]?.[0]?.offset): void => {
+    const last = blocksByFile[file]?.at(-1);
+    if (rests.has(file) || last === undefined || offset === undefined) return;
+    // The reader asks for one more byte, to see whether something follows the last block.
+    const bytes = folder.read(blockFileName(file), { offset, length: last.offset + last.length + 1 - offset });
     // The reader may stop before it gets to this file.
-    fetched.catch(() => {});
-    if (cache.set(file, fetched).size > most) cache.delete(cache.keys().next().value as number);
-    return fetched;
+    bytes.catch(() => {});
+    if (rests.set(file, { offset, bytes }).size > 1 + ahead) rests.delete(rests.keys().next().value as number);
   };
   const read = async (name: string, range?: ByteRange): Promise<Buffer | null> => {
     const [file, { offset, length }] = [parseInt(name) - 1, range as ByteRange];
     if (file !== current) [current, parts] = [file, 0];
-    if (offset + length > headBytes && (++parts > partsMax || length > partBytesMax))
-      for (let next = file; next < Math.min(files, file + 1 + ahead); next++) void fetchInto(wholes, 1 + ahead, next);
-    if (!wholes.has(file) && offset + length > headBytes) return folder.read(name, range);
-    const bytes = await (wholes.get(file) ?? fetchInto(heads, requestsMax, file, { offset: 0, length: headBytes }));
+    if (++parts > partsMax) {
+      fetchRest(file, offset);
+      for (let next = file + 1; next <= file + ahead; next++) fetchRest(next);
+    }
+    const rest = rests.get(file);
+    if (rest === undefined || offset < rest.offset) return folder.read(name, range);
+    const bytes = await rest.bytes;
     await folder.yieldTurn?.();
-    return bytes && bytes.subarray(offset, offset + length);
+    return bytes && bytes.subarray(offset - rest.offset, offset - rest.offset + length);
   };
   return { ...filesOf(folder), read };
 }

@@ -1,7 +1,7 @@
-/** Where a bucket is, and the credentials for it: from options, or else from the AWS variables. */
+/** Where a bucket is, and how it encrypts: from options, or else from environment variables. */
 import { readFileSync } from 'node:fs';
 import { posix } from 'node:path';
-import type { S3Credentials, S3Options } from '../api-types.ts';
+import type { S3Options } from '../api-types.ts';
 import { TargetFault } from '../fault.ts';
 
 export interface Address {
@@ -16,7 +16,7 @@ export interface Address {
 export const regionPattern = /^[\w-]{1,64}$/;
 
 /** A secret that was mounted from a file often ends in a line break, and an unset one is often empty. */
-const variable = (name: string): string | undefined => process.env[name]?.trim() || undefined;
+export const variable = (name: string): string | undefined => process.env[name]?.trim() || undefined;
 
 /** Null for a directory. Any other URL is refused, because it would silently become a directory on this machine. */
 export function parseS3Url(location: string): { bucket: string; prefix: string } | null {
@@ -64,19 +64,21 @@ export function urlOf({ bucket, region, endpoint }: Address, key: string, query:
   return `${root}/${key.split('/').map(encode).join('/')}${search.length > 0 ? '?' : ''}${search.join('&')}`;
 }
 
-export async function credentialsOf({ credentials }: S3Options): Promise<S3Credentials> {
-  const fromVariables = {
-    accessKeyId: variable('AWS_ACCESS_KEY_ID'),
-    secretAccessKey: variable('AWS_SECRET_ACCESS_KEY'),
-    sessionToken: variable('AWS_SESSION_TOKEN'),
+const algorithms = ['AES256', 'aws:kms', 'aws:kms:dsse'];
+
+/** The headers with which an upload asks for server-side encryption. */
+export function encryptionHeadersOf(options: S3Options): Record<string, string> {
+  const isGiven = (options.serverSideEncryption ?? options.kmsKeyId) !== undefined;
+  const keyId = isGiven ? options.kmsKeyId?.trim() : variable('DTP_S3_KMS_KEY_ID');
+  const named = isGiven ? options.serverSideEncryption : variable('DTP_S3_SERVER_SIDE_ENCRYPTION');
+  if (named === undefined && keyId === undefined) return {};
+  const algorithm = algorithms.find((each) => each.toLowerCase() === (named ?? 'aws:kms').trim().toLowerCase());
+  if (algorithm === undefined)
+    throw new TargetFault('input', `server-side encryption must be one of ${algorithms.join(', ')}, not "${named}".`);
+  if (keyId !== undefined && (algorithm === 'AES256' || !/^[!-~]+$/.test(keyId)))
+    throw new TargetFault('input', 'a KMS key must be an ID, alias or ARN, and needs aws:kms or aws:kms:dsse.');
+  return {
+    'x-amz-server-side-encryption': algorithm,
+    ...(keyId !== undefined && { 'x-amz-server-side-encryption-aws-kms-key-id': keyId }),
   };
-  const found = { ...(typeof credentials === 'function' ? await credentials() : (credentials ?? fromVariables)) };
-  const parts = [found.accessKeyId, found.secretAccessKey, found.sessionToken || 'none'];
-  if (parts.every((part) => typeof part === 'string' && /^[ -~]+$/.test(part))) return found as S3Credentials;
-  throw new TargetFault(
-    'denied',
-    credentials === undefined
-      ? 'S3 needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Profiles and metadata services are not read.'
-      : 's3.credentials must give accessKeyId and secretAccessKey, each as one line of text.',
-  );
 }

@@ -1,13 +1,14 @@
 /** Signed requests to one bucket, with retries. */
 import { getFips, hash, subtle } from 'node:crypto';
-import http from 'node:http';
-import https from 'node:https';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { AwsV4Signer } from 'aws4fetch';
 import { XMLParser } from 'fast-xml-parser';
 import type { S3Credentials, S3Options } from '../api-types.ts';
 import { TargetFault } from '../fault.ts';
-import { credentialsOf, regionPattern, urlOf, type Address } from './address.ts';
+import { encryptionHeadersOf, regionPattern, urlOf, type Address } from './address.ts';
+import { credentialSourceOf, type CredentialSource } from './credentials.ts';
+import { Route, type HttpResponse } from './route.ts';
+import { doubledMs } from '../../wire/backoff.ts';
 
 export interface Request {
   readonly signal: AbortSignal;
@@ -20,17 +21,14 @@ export interface Request {
   readonly fence?: (() => Promise<void>) | undefined;
 }
 
-interface Response {
-  readonly status: number;
-  readonly headers: http.IncomingHttpHeaders;
-  readonly body: Buffer;
+interface Response extends HttpResponse {
   readonly xml?: Xml;
 }
 
 interface Xml {
   readonly Error?: { Code?: string; Message?: string; Region?: string };
   readonly ListBucketResult?: {
-    Contents?: { Key: string; LastModified: string }[];
+    Contents?: { Key: string; LastModified: string; Size?: string }[];
     CommonPrefixes?: { Prefix: string }[];
     IsTruncated?: string;
     NextContinuationToken?: string;
@@ -41,6 +39,8 @@ export interface Listed {
   /** Without the prefix. The name of a folder ends with a slash. */
   readonly name: string;
   readonly modifiedMs: number;
+  /** NaN for a folder, and if the store does not report it. */
+  readonly bytes: number;
 }
 
 const parser = new XMLParser({
@@ -59,7 +59,13 @@ const credentialsMs = 60_000;
 
 export class Bucket {
   readonly url: string;
-  readonly #options: S3Options;
+  /** Unlike `url`, it tells buckets of one name in different stores apart. */
+  readonly httpUrl: string;
+  readonly #credentials: CredentialSource;
+  readonly #uploadHeaders: Record<string, string>;
+  /** Attempts take turns among these, until the store has answered on one. */
+  #routes: Route[];
+  #wasDenied = false;
   readonly #timeoutMs: number;
   #address: Address;
   #login: { credentials: Promise<S3Credentials>; untilMs: number; cache: Map<string, ArrayBuffer> } | undefined;
@@ -71,7 +77,10 @@ export class Bucket {
   constructor(address: Address, options: S3Options, timeoutMs: number) {
     this.url = `s3://${address.bucket}`;
     this.#address = address;
-    this.#options = options;
+    this.httpUrl = urlOf(address, '');
+    this.#credentials = credentialSourceOf(options, address.region);
+    this.#uploadHeaders = encryptionHeadersOf(options);
+    this.#routes = Route.allTo(this.httpUrl, options);
     this.#timeoutMs = timeoutMs;
   }
 
@@ -85,10 +94,10 @@ export class Bucket {
     const query: Record<string, string> = { 'list-type': '2', prefix, ...(!isRecursive && { delimiter: '/' }) };
     for (;;) {
       const page = (await this.send('GET', '', { query, signal })).xml?.ListBucketResult ?? {};
-      for (const { Key, LastModified } of page.Contents ?? [])
-        listed.push({ name: Key.slice(prefix.length), modifiedMs: Date.parse(LastModified) });
+      for (const { Key, LastModified, Size } of page.Contents ?? [])
+        listed.push({ name: Key.slice(prefix.length), modifiedMs: Date.parse(LastModified), bytes: Number(Size) });
       for (const { Prefix } of page.CommonPrefixes ?? [])
-        listed.push({ name: Prefix.slice(prefix.length), modifiedMs: 0 });
+        listed.push({ name: Prefix.slice(prefix.length), modifiedMs: 0, bytes: NaN });
       // Consoles create an empty object with the name of the folder.
       if (page.IsTruncated !== 'true') return listed.filter(({ name }) => name !== '');
       const token = page.NextContinuationToken;
@@ -102,30 +111,36 @@ export class Bucket {
   async send(method: 'GET' | 'PUT' | 'DELETE', key: string, request: Request): Promise<Response> {
     const { signal } = request;
     let [untilMs, doubts] = [Infinity, 0];
+    let refusal: { route: Route; outcome: Response } | undefined;
     for (let attempt = 0; ; attempt++) {
       // The limit grows, because a slow link looks like a stall while the system's send buffer drains.
       const stallMs = Math.max(1_000, (this.#timeoutMs * Math.min(attempt + 1, 6)) / 6);
-      const outcome = await this.#attempt(method, key, request, stallMs).catch((error: unknown) => {
+      const route = this.#routes[attempt % this.#routes.length] as Route;
+      const outcome = await this.#attempt(route, method, key, request, stallMs).catch((error: unknown) => {
         signal.throwIfAborted();
         if (error instanceof TargetFault) throw error;
         const { message, code } = Object(error) as NodeJS.ErrnoException;
         return message || (code ?? String(error));
       });
       if (typeof outcome !== 'string' && isAnswer(outcome, request)) {
-        this.#hasAnswered = true;
+        [this.#hasAnswered, this.#routes] = [true, [route]];
         return outcome;
       }
       const isTransient = typeof outcome === 'string' ? this.#hasAnswered : isTemporary(outcome, this.#hasAnswered);
+      if (typeof outcome !== 'string' && codeOf(outcome) !== '') refusal = { route, outcome };
       if (typeof outcome !== 'string') this.#adapt(outcome, request);
       untilMs = Math.min(untilMs, performance.now() + this.#timeoutMs);
-      if (isTransient ? performance.now() >= untilMs : ++doubts >= doubtfulAttempts)
-        throw this.#fault(method, request.query?.['prefix'] ?? key, outcome);
-      const waitMs = Math.min(backoffMs.most, backoffMs.first * 2 ** attempt);
+      if (isTransient ? performance.now() >= untilMs : ++doubts > (doubtfulAttempts - 1) * this.#routes.length) {
+        // The store's own answer says more than the failure of another route.
+        const last = refusal === undefined || refusal.route === route ? { route, outcome } : refusal;
+        throw this.#fault(last.route, method, request.query?.['prefix'] ?? key, last.outcome);
+      }
+      const waitMs = doubledMs(backoffMs.first, attempt, backoffMs.most);
       await sleep((waitMs * (1 + Math.random())) / 2, undefined, { signal });
     }
   }
 
-  async #attempt(method: string, key: string, request: Request, stallMs: number): Promise<Response> {
+  async #attempt(route: Route, method: string, key: string, request: Request, stallMs: number): Promise<Response> {
     const { signal, query, body, range, condition } = request;
     // Without this header, aws4fetch leaves the body unsigned and the store does not check it.
     const digest = await subtle.digest('SHA-256', (body ?? Buffer.alloc(0)) as Uint8Array<ArrayBuffer>);
@@ -137,6 +152,7 @@ export class Bucket {
         'x-amz-content-sha256': Buffer.from(digest).toString('hex'),
         // A bucket with Object Lock requires it.
         ...(body && !getFips() && { 'content-md5': hash('md5', body, 'base64') }),
+        ...(method === 'PUT' && this.#uploadHeaders),
         ...(range !== undefined && { range }),
         ...(this.#takesConditions && condition),
       },
@@ -145,7 +161,7 @@ export class Bucket {
       datetime: new Date(this.nowMs()).toISOString().replaceAll(/[:-]|\.\d+/g, ''),
     }).sign();
     await request.fence?.();
-    const response = await exchange(
+    const response = await route.exchange(
       url,
       { method, headers: Object.fromEntries(headers), signal, timeout: stallMs, ca: this.#address.ca },
       body,
@@ -165,10 +181,11 @@ export class Bucket {
   ): Promise<{ accessKeyId: string; secretAccessKey: string; cache: Map<string, ArrayBuffer> }> {
     if (this.#login === undefined || performance.now() > this.#login.untilMs)
       this.#login = {
-        credentials: credentialsOf(this.#options),
+        credentials: this.#credentials({ forceRefresh: this.#wasDenied }),
         untilMs: performance.now() + credentialsMs,
         cache: new Map(),
       };
+    this.#wasDenied = false;
     const { credentials, cache } = this.#login;
     try {
       const { accessKeyId, secretAccessKey, sessionToken } = await within(credentials, this.#timeoutMs, signal);
@@ -183,14 +200,14 @@ export class Bucket {
   #adapt(response: Response, { condition }: Request): void {
     const region = response.headers['x-amz-bucket-region'] ?? response.xml?.Error?.Region;
     if (typeof region === 'string' && regionPattern.test(region)) this.#address = { ...this.#address, region };
-    if (isDenial(response)) this.#login = undefined;
+    if (isDenial(response)) [this.#login, this.#wasDenied] = [undefined, true];
     if (condition !== undefined && (response.status === 501 || codeOf(response) === 'NotImplemented'))
       this.#takesConditions = false;
   }
 
-  #fault(method: string, key: string, outcome: Response | string): TargetFault {
+  #fault(route: Route, method: string, key: string, outcome: Response | string): TargetFault {
     const verb = { GET: 'read', PUT: 'written' }[method] ?? 'deleted';
-    const what = `${this.url}/${key} can't be ${verb} at ${new URL(urlOf(this.#address, '')).origin}`;
+    const what = `${this.url}/${key} can't be ${verb} at ${new URL(urlOf(this.#address, '')).origin}${route.description}`;
     if (typeof outcome === 'string') {
       const advice = outcome.includes('certificate') ? 'its authority in AWS_CA_BUNDLE' : 'the network';
       return new TargetFault('output', `${what}: ${outcome.trim()}. Check the endpoint and ${advice}.`);
@@ -198,11 +215,17 @@ export class Bucket {
     const message = String(outcome.xml?.Error?.Message ?? 'not a response of S3').replaceAll(/\p{Cc}/gu, ' ');
     const cause = `${what}: ${codeOf(outcome) || `HTTP ${outcome.status}`} (${message.slice(0, 300)})`;
     if (isTemporary(outcome, this.#hasAnswered)) return new TargetFault('output', `${cause}. Try again later.`);
-    if (isDenial(outcome))
-      return new TargetFault(
-        'denied',
-        `${cause}. Check the credentials, and their rights to list, get, put and delete.`,
-      );
+    if (codeOf(outcome) === 'InvalidObjectState') {
+      const advice = 'The object is archived. Restore it in the store, and exempt this prefix from rules that archive.';
+      return new TargetFault('refused', `${cause}. ${advice}`);
+    }
+    if (outcome.status === 407) return new TargetFault('denied', `${cause}. Check the login in the proxy's URL.`);
+    if (isDenial(outcome)) {
+      const advice = 'Check the credentials, and their rights to list, get, put and delete.';
+      const policy =
+        ' If the bucket demands encrypted uploads, set DTP_S3_SERVER_SIDE_ENCRYPTION or DTP_S3_KMS_KEY_ID.';
+      return new TargetFault('denied', `${cause}. ${advice}${method === 'PUT' ? policy : ''}`);
+    }
     return new TargetFault('input', `${cause}. Check the bucket, the region and the endpoint (without the bucket).`);
   }
 }
@@ -235,23 +258,6 @@ function xmlIn(body: Buffer): Xml {
   } catch {
     return {};
   }
-}
-
-/** `fetch` cannot tell a stalled upload from a slow one, and frameworks replace it with a version that caches. */
-function exchange(url: URL, options: https.RequestOptions, body: Uint8Array | undefined): Promise<Response> {
-  return new Promise((resolve, reject) => {
-    const request = (url.protocol === 'https:' ? https : http).request(url, options, (response) => {
-      const chunks: Buffer[] = [];
-      response.on('data', (chunk: Buffer) => chunks.push(chunk)).on('error', reject);
-      response.on('end', () => {
-        resolve({ status: response.statusCode ?? 0, headers: response.headers, body: Buffer.concat(chunks) });
-        // A store that refuses an upload may stop reading it.
-        if (!request.writableFinished) request.destroy();
-      });
-    });
-    request.on('timeout', () => request.destroy(new Error('the connection has stalled')));
-    request.on('error', reject).end(body);
-  });
 }
 
 /** The application's function must not be able to block `stop` or `db.close`. */

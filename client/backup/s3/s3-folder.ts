@@ -5,6 +5,7 @@ import { inParallel, type ByteRange, type Folder } from '../folder.ts';
 import { draftName } from '../manifest.ts';
 import { prefixOf } from './address.ts';
 import type { Bucket, Request } from './bucket.ts';
+import { cacheFolderOf } from './cache-folder.ts';
 
 interface Context extends Pick<Request, 'signal' | 'fence'> {
   readonly bucket: Bucket;
@@ -38,6 +39,25 @@ export class S3Folder implements Folder {
   async names(): Promise<string[]> {
     const { bucket, signal } = this.#context;
     return [...new Set((await bucket.list(this.#prefix, signal)).map(({ name }) => name.replace(/\/$/, '')))];
+  }
+
+  /** One listing covers all names with the same first character. */
+  async occupied(names: readonly string[]): Promise<string[]> {
+    const { bucket, signal } = this.#context;
+    const found = new Set<string | undefined>();
+    for (const first of new Set(names.map(([character]) => character as string)))
+      for (const { name } of await bucket.list(this.#prefix + first, signal, { isRecursive: true }))
+        if (!name.endsWith('/')) found.add((first + name).split('/')[0]);
+    return names.filter((name) => found.has(name));
+  }
+
+  async sizes(): Promise<Map<string, number>> {
+    const { bucket, signal } = this.#context;
+    return new Map((await bucket.list(this.#prefix, signal)).map(({ name, bytes }) => [name, bytes]));
+  }
+
+  cache(): Promise<Folder | null> {
+    return cacheFolderOf(this.#context.bucket.httpUrl + this.#prefix);
   }
 
   async read(name: string, part?: ByteRange): Promise<Buffer | null> {

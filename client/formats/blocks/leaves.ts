@@ -43,7 +43,7 @@ export function byLeaf(block: Uint8Array, leavesPerPartition: number): Map<numbe
   return leaves;
 }
 
-interface RowHead {
+export interface RowHead {
   readonly key: Key;
   readonly version: Version;
   readonly checksum: number;

@@ -1,0 +1,122 @@
+/** Roles, server-side encryption and proxies, against mocks on loopback. */
+import { execFile, execFileSync } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
+import http from 'node:http';
+import https from 'node:https';
+import net from 'node:net';
+import { promisify } from 'node:util';
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { listBackups, verifyBackups } from '../../../client/index.ts';
+import { newPath, opened } from '../../unit/embedded/helpers.ts';
+import { listening, startMockStore } from './mock-store.ts';
+
+const target = 's3://bucket/shop';
+const inRepository = (file) => new URL(`../../../${file}`, import.meta.url).pathname;
+
+beforeEach(() => {
+  for (const name of Object.keys(process.env)) if (/_proxy$/i.test(name)) vi.stubEnv(name, '');
+});
+afterEach(() => vi.unstubAllEnvs());
+
+const role = {
+  AccessKeyId: 'ROLE',
+  SecretAccessKey: 'secret',
+  Token: 'token',
+  SessionToken: 'token',
+  Expiration: '2099-01-01T00:00:00Z',
+};
+const element = (name, content) => `<${name}>${content}</${name}>`;
+const roles = {
+  ECS: { answer: JSON.stringify(role), variables: (url) => ({ AWS_CONTAINER_CREDENTIALS_FULL_URI: url }) },
+  EKS: {
+    answer: ['AssumeRoleWithWebIdentityResponse', 'AssumeRoleWithWebIdentityResult', 'Credentials'].reduceRight(
+      (content, name) => element(name, content),
+      Object.entries(role)
+        .map((entry) => element(...entry))
+        .join(''),
+    ),
+    variables: (url, file) => ({
+      AWS_ENDPOINT_URL_STS: url,
+      AWS_ROLE_ARN: 'arn:aws:iam::000000000000:role/backup',
+      AWS_WEB_IDENTITY_TOKEN_FILE: file,
+    }),
+  },
+};
+
+it.each(Object.entries(roles))('a command uses the role of %s', async (_name, { answer, variables }) => {
+  const [store, directory, file] = [await startMockStore(), newPath(), newPath()];
+  await (await opened(directory)).set('key', 1);
+  writeFileSync(file, 'token');
+  store.refuses = ({ headers }) => !headers.authorization.includes('=ROLE/') && 'AccessDenied';
+  const url = await listening(http.createServer((_request, response) => response.end(answer)));
+  const env = {
+    ...variables(url, file),
+    HOME: newPath(),
+    AWS_EC2_METADATA_DISABLED: 'true',
+    AWS_ENDPOINT_URL: store.s3.endpoint,
+  };
+  const backUp = (cwd) =>
+    promisify(execFile)(
+      process.execPath,
+      [inRepository('dist/client/cli/main.js'), 'backup', target, '--data', directory],
+      { cwd, env },
+    );
+  await expect(backUp(directory)).rejects.toThrow('npm install @aws-sdk/credential-provider-node');
+  await backUp(inRepository('.ci/libraries'));
+  expect(store.objects.has('shop/manifest.json')).toBe(true);
+});
+
+it('every upload asks for server-side encryption, and an archived object is named as such', async () => {
+  const [store, db] = [await startMockStore(), await opened(':memory:')];
+  await db.set('key', 1);
+  const header = 'x-amz-server-side-encryption';
+  store.refuses = ({ method, headers }) =>
+    (method === 'PUT') !== (headers[header] === 'aws:kms' && headers[`${header}-aws-kms-key-id`] === 'alias/a') &&
+    'AccessDenied';
+  await expect(db.backup(target, { s3: store.s3 })).rejects.toThrow('DTP_S3_SERVER_SIDE_ENCRYPTION');
+  await expect(db.backup(target, { s3: { ...store.s3, serverSideEncryption: 'yes' } })).rejects.toThrow(
+    'one of AES256',
+  );
+  await db.backup(target, { s3: { ...store.s3, kmsKeyId: 'alias/a' }, keep: 2 });
+  vi.stubEnv('DTP_S3_KMS_KEY_ID', 'alias/a\n');
+  await db.backup(target, { s3: store.s3, keep: 2 });
+  store.refuses = ({ key }) => key.endsWith('.blocks') && 'InvalidObjectState';
+  await expect(verifyBackups(target, { s3: store.s3 })).rejects.toThrow('The object is archived');
+});
+
+it('uses the proxy of the environment, unless it is exempt or cannot reach the store', async () => {
+  const [store, behindProxy, db] = [await startMockStore(), await startMockStore(), await opened(':memory:')];
+  await db.set('key', 1);
+  vi.stubEnv('HTTP_PROXY', behindProxy.s3.endpoint);
+  await db.backup(target, { s3: store.s3 });
+  expect(store.requests).toEqual([]);
+  expect(await listBackups(target, { s3: { ...store.s3, proxy: false } })).toEqual([]);
+  vi.stubEnv('NO_PROXY', 'localhost, 127.0.0.1');
+  expect(await listBackups(target, { s3: store.s3 })).toEqual([]);
+  expect(await listBackups(target, { s3: { ...store.s3, proxy: behindProxy.s3.endpoint } })).toHaveLength(1);
+  vi.stubEnv('NO_PROXY', '');
+  vi.stubEnv('HTTP_PROXY', await listening(http.createServer((_request, response) => response.writeHead(502).end())));
+  expect(await listBackups(target, { s3: store.s3 })).toEqual([]);
+});
+
+it('tunnels TLS, checks the name of the store, and gives up on a silent proxy', async () => {
+  const [store, bundle, logins] = [await startMockStore(), newPath(), new Set()];
+  const request = 'req -x509 -newkey ed25519 -nodes -keyout - -subj /CN=store -addext subjectAltName=IP:127.0.0.1';
+  const pem = execFileSync('openssl', request.split(' '), { stdio: 'pipe' });
+  writeFileSync(bundle, pem);
+  vi.stubEnv('AWS_CA_BUNDLE', bundle);
+  const endpoint = await listening(https.createServer({ key: pem, cert: pem }, store.handle), 'https');
+  const tunnel = http.createServer().on('connect', ({ headers }, socket) => {
+    logins.add(headers['proxy-authorization']);
+    socket.on('error', () => {}).write('HTTP/1.1 200 OK\r\n\r\n');
+    socket.pipe(net.connect(+new URL(endpoint).port, '127.0.0.1').on('error', () => {})).pipe(socket);
+  });
+  const proxy = (await listening(tunnel)).replace('//', '//ann:p%40ss@');
+  vi.stubEnv('HTTPS_PROXY', proxy.replace('http://', ''));
+  expect(await listBackups(target, { s3: { ...store.s3, endpoint } })).toEqual([]);
+  expect([...logins]).toEqual([`Basic ${btoa('ann:p@ss')}`]);
+  const misnamed = { ...store.s3, proxy, endpoint: endpoint.replace('127.0.0.1', '127.0.0.2') };
+  await expect(listBackups(target, { s3: misnamed })).rejects.toThrow(/through the proxy http:..127.*certificate/);
+  const silent = { ...store.s3, endpoint, proxy: await listening(net.createServer()) };
+  await expect(listBackups(target, { s3: silent, timeoutMs: 100 })).rejects.toThrow('the proxy does not answer');
+});
