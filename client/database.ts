@@ -36,7 +36,7 @@ import type { Handler } from './layers/queue/job.ts';
 import type { Queue } from './layers/queue/queue.ts';
 import { Relay, type Publish, type RelayOptions } from './layers/queue/relay.ts';
 import { removeSchedule, setSchedule, setSchedules, type Schedule, type ScheduleOptions } from './layers/queue/schedules.ts';
-import type { QueueWorkOptions, Worker, WorkOptions } from './layers/queue/work-options.ts';
+import type { QueueWorkOptions, SchemaWorkOptions, Worker, WorkOptions } from './layers/queue/work-options.ts';
 import { work } from './layers/queue/worker.ts';
 import { sagaResult, unfinishedSagas, type SagaResultOptions, type UnfinishedSaga } from './layers/saga/results.ts';
 import { runSaga } from './layers/saga/runner.ts';
@@ -346,7 +346,7 @@ export class Database extends Administration {
   }
 
   /** Executes the actions and compensations of all sagas of this name, until `stop`. */
-  runSaga(saga: Saga<unknown, unknown>, options?: WorkOptions): Worker {
+  runSaga(saga: Saga<unknown, unknown>, options?: SchemaWorkOptions): Worker {
     return runSaga(this, saga, options);
   }
 

@@ -69,7 +69,7 @@ export type { Job } from './layers/queue/job.ts';
 export type { Publish, RelayedMessage, RelayOptions } from './layers/queue/relay.ts';
 export type { Schedule, ScheduleOptions } from './layers/queue/schedules.ts';
 export type { EnqueueEvent, JobEvent } from './layers/queue/tracing.ts';
-export type { QueueWorkOptions, StopOptions, Worker, WorkOptions } from './layers/queue/work-options.ts';
+export type { QueueWorkOptions, SchemaWorkOptions, StopOptions, Worker, WorkOptions } from './layers/queue/work-options.ts';
 export type { AbortSagaOptions, SkipStepOptions } from './layers/saga/operate.ts';
 export { saga, type Saga, type SagaOptions, type SagaStep, type StepContext } from './layers/saga/saga.ts';
 export type { SagaResultOptions, UnfinishedSaga } from './layers/saga/results.ts';

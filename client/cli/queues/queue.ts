@@ -1,6 +1,7 @@
 /** `dtp queue`: the state of queues, their dead letters, and pausing. */
 import type { Command } from 'commander';
 import type { Database, DeadLetter, QueueStatus } from '../../index.ts';
+import { reportingProgress, type Progress } from '../../partial-work.ts';
 import { withConnectionOptions, withDatabase, type ConnectionOptions } from '../connection.ts';
 import { exitCodes, InputError } from '../exit-codes.ts';
 import { duration } from '../output/duration.ts';
@@ -114,12 +115,19 @@ export function registerQueue(program: Command, terminal: Terminal, finish: (cod
       .action(async (name: string, ids: string[], options: ConnectionOptions & { readonly all?: boolean }) => {
         if ((options.all === true) === ids.length > 0) throw new InputError('Give either ids or --all.', 'usage');
         let count = 0;
-        await withDatabase(options, async (db) => {
+        const takeAll = async (db: Database): Promise<void> => {
           for (const id of options.all === true ? await deadIds(db, name) : ids) {
             if (await db.queues[action](name, id)) count++;
             else if (options.all !== true) missing(name, id);
           }
+        };
+        const progress = (): Progress => ({
+          hasChanged: count > 0,
+          summary: `Dead letters ${done}: ${count}`,
+          counts: { [done]: count },
+          howToResume: 'repeat the command for the others',
         });
+        await withDatabase(options, (db) => reportingProgress(() => takeAll(db), progress));
         terminal.out(
           options.json === true ? machineReadable({ queue: name, [done]: count }) : `Dead letters ${done}: ${count}`,
         );

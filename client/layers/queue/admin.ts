@@ -24,6 +24,8 @@ function keysOf(queue: QueueName | string): QueueKeys {
 /** A retried dead letter starts without these fields. */
 const attemptFields: readonly string[] = [
   'failures',
+  'outages',
+  'batchMax',
   'lostLeases',
   'excusedLeases',
   'lostBy',
@@ -97,7 +99,11 @@ export class Queues {
 
   /** Sets the limit for all workers together, in place of the previous one. `null` removes it. */
   async limit(queue: QueueName | string, limit: QueueLimit | null, options?: TransactionOptions): Promise<void> {
-    return this.#change(keysOf(plainQueue(queue)), { limit: checkLimit(limit) }, options);
+    return this.#change(
+      keysOf((queue as QueueName)?.feature === 'workflow' ? queue : plainQueue(queue)),
+      { limit: checkLimit(limit) },
+      options,
+    );
   }
 
   /** In the order of their ids. */

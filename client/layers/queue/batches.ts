@@ -3,11 +3,13 @@ import { invalid, refuseUnknown, type TransactionOptions } from '../../options.t
 import { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
 import type { Transaction } from '../transaction.ts';
+import { Batching } from './batching.ts';
 import { retryThenDeadLetter } from './failures.ts';
 import { JobRun, type Job } from './job.ts';
 import { isCancellation } from './lease.ts';
+import { codeOf } from './outage.ts';
 import { checkRange, RetryLater, type Queue } from './queue.ts';
-import { workOptionNames, type QueueWorkOptions, type Worker } from './work-options.ts';
+import { queueWorkOptionNames, type QueueWorkOptions, type Worker } from './work-options.ts';
 import { QueueWorker } from './worker.ts';
 
 export interface Batch<Message = unknown> {
@@ -38,7 +40,7 @@ interface Member<Message> {
   failure?: { readonly error: unknown };
 }
 
-const optionNames = { ...workOptionNames, onDeadLetter: true, size: true, waitMs: true } as const;
+const optionNames = { ...queueWorkOptionNames, size: true, waitMs: true } as const;
 
 export function workBatches<Message>(
   db: Handle<Transaction>,
@@ -48,33 +50,38 @@ export function workBatches<Message>(
 ): Worker {
   if (typeof handler !== 'function') throw invalid('handler', 'a function', handler);
   refuseUnknown(options, optionNames, 'the options of workBatches');
-  const { size = 100, waitMs = 0, onDeadLetter, ...others } = options;
+  const { size = 100, waitMs = 0, onDeadLetter, invalidMessages, ...others } = options;
+  const batching = new Batching(checkRange('size', size, 1, 1_000), checkRange('waitMs', waitMs, 0, 3_600_000));
   let members = new Map<Job<Message>, Member<Message>>();
   const join = (job: Job<Message>, run: JobRun<Message>): Promise<void> =>
     new Promise((resolve, reject) => void members.set(job, { run, resolve, reject }));
   const onStarted = (): void => {
     const started = members;
     members = new Map();
-    if (started.size > 0) void runBatch(started, handler);
+    if (started.size > 0) void runBatch(started, handler, batching);
   };
-  const batches = {
-    size: checkRange('size', size, 1, 1_000),
-    waitMs: checkRange('waitMs', waitMs, 0, 3_600_000),
+  return new QueueWorker(db, queue, join, others, retryThenDeadLetter, {
+    batching,
     onStarted,
-  };
-  return new QueueWorker(db, queue, join, others, retryThenDeadLetter, { batches, onDeadLetter });
+    onDeadLetter,
+    invalidMessages,
+  });
 }
 
 /** Never rejects. */
 async function runBatch<Message>(
   members: ReadonlyMap<Job<Message>, Member<Message>>,
   handler: BatchHandler<Message>,
+  batching: Batching,
 ): Promise<void> {
   const [jobs, all] = [[...members.keys()], [...members.values()]];
   const controller = new AbortController();
   let cancelled = 0;
   let isOver = false;
   let completion: Promise<unknown> | undefined;
+  let doneError: unknown;
+  const openRuns = (): JobRun<Message>[] =>
+    all.filter(({ run, failure }) => failure === undefined && !run.isDone).map(({ run }) => run);
   const onAbort = (reason: DtpError): void => {
     if (!isCancellation(reason) || ++cancelled === all.length) controller.abort(reason);
   };
@@ -91,8 +98,8 @@ async function runBatch<Message>(
       member.failure ??= { error };
     },
     done(fn, options) {
-      const runs = all.filter(({ run, failure }) => failure === undefined && !run.isDone).map(({ run }) => run);
-      const committed = JobRun.doneTogether(runs, fn, options);
+      const committed = JobRun.doneTogether(openRuns(), fn, options);
+      committed.catch((error: unknown) => (doneError = error));
       completion = committed;
       return committed;
     },
@@ -104,12 +111,30 @@ async function runBatch<Message>(
     // A handler that returns because of the signal has not done the work.
     if (completion === undefined) controller.signal.throwIfAborted();
   } catch (error) {
+    // The handler may have wrapped the error of `done` in its own.
+    const tooLarge = [error, doneError].find((each) => codeOf(each) === 'transaction-too-large');
+    const isSplit = tooLarge !== undefined && split(openRuns(), batching, tooLarge);
     // The other jobs are not at fault if one of them was cancelled.
-    common = { error: isCancellation(error) ? new RetryLater({ delayMs: 0 }) : error };
+    common = { error: isSplit || isCancellation(error) ? new RetryLater({ delayMs: 0 }) : error };
   }
   isOver = true;
   for (const { resolve, reject, failure = common } of all) {
     if (failure === undefined) resolve();
     else reject(failure.error);
   }
+}
+
+/** The function of `done` is written for the whole batch, so the handler must run again for each half. False for a single job. */
+function split<Message>(runs: readonly JobRun<Message>[], batching: Batching, cause: unknown): boolean {
+  if (runs.length < 2) return false;
+  const { consumer } = runs[0] as JobRun<Message>;
+  const size = batching.split(
+    runs.map(({ claim }) => claim),
+    consumer.router.nowMs(),
+  );
+  for (const run of runs) run.forRetry.batchMax = size;
+  const message = `A batch of ${runs.length} jobs does not fit into a transaction, and runs again in batches of ${size}.`;
+  const advice = 'Lower the size option of workBatches, so that the handler is not repeated.';
+  consumer.report(new DtpError('transaction-too-large', message, { advice }, { cause }));
+  return true;
 }

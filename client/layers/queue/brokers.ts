@@ -1,7 +1,7 @@
 /** Adapters for `db.relay`. They use the application's own broker client, so this package depends on none. */
-import { invalid, refuseUnknown } from '../../options.ts';
+import { flagOf, invalid, refuseUnknown } from '../../options.ts';
 import { checkName, checkRange, yearMs } from './queue.ts';
-import { blame, type Publish, type RelayedMessage } from './relay.ts';
+import { blame, warnThrough, type Publish, type RelayedMessage } from './relay.ts';
 
 export interface EncodeOptions<Message> {
   /** By default JSON, with a bigint as a decimal string, bytes as base64, a Set as an array and a Map as an array of pairs. */
@@ -13,6 +13,14 @@ export interface RedisStreamOptions<Message> extends EncodeOptions<Message> {
   deduplicateMs?: number | undefined;
   /** After each batch, the stream is trimmed to its newest entries, whether or not the others were read. By default no limit. */
   maxLength?: number | undefined;
+}
+
+export interface JetStreamOptions<Message> extends EncodeOptions<Message> {
+  /**
+   * Whether a chosen id gets a colon and a unique suffix in `Nats-Msg-Id`. By default true. Without the suffix, NATS drops a different
+   * message that reuses the id within the stream's `duplicate_window`.
+   */
+  idSuffix?: boolean | undefined;
 }
 
 /** An ioredis client, or a function that sends one command through another client. */
@@ -77,8 +85,20 @@ export function redisStream<Message>(
 }
 
 /** A header cannot hold line breaks, and loses leading and trailing spaces. The encoding also leaves no colon in the id. */
-function natsIdOf({ id, deduplicationId = id }: RelayedMessage): string {
-  return (deduplicationId === id ? [id] : [id, deduplicationId]).map(encodeURIComponent).join(':');
+function natsIds(idSuffix: boolean | undefined): (message: RelayedMessage, signal: AbortSignal) => string {
+  const hasSuffix = flagOf('idSuffix', idSuffix ?? true);
+  let mustWarn = idSuffix === undefined;
+  return ({ id, deduplicationId = id }, signal) => {
+    if (!hasSuffix || deduplicationId === id) return encodeURIComponent(id);
+    if (mustWarn)
+      warnThrough(
+        signal,
+        'jetStream appends a colon and a unique suffix to a chosen id in Nats-Msg-Id. ' +
+          'Pass idSuffix: false if consumers take the whole header as the id, or true to hide this warning.',
+      );
+    mustWarn = false;
+    return [id, deduplicationId].map(encodeURIComponent).join(':');
+  };
 }
 
 /** White space ends the subject in the NATS protocol, and not every client checks for it. */
@@ -96,21 +116,22 @@ function encoderOf<Message>({ encode = toJson }: EncodeOptions<Message>): (messa
 export function jetStream<Message>(
   client: JetStreamClient,
   subject: string | ((message: RelayedMessage<Message>) => string),
-  options: EncodeOptions<Message> = {},
+  options: JetStreamOptions<Message> = {},
 ): Publish<Message> {
-  refuseUnknown(options, { encode: true }, 'the options of jetStream');
+  refuseUnknown(options, { encode: true, idSuffix: true }, 'the options of jetStream');
   // The plain connection also has `publish`, but it waits for no acknowledgement.
   if (typeof client?.publish !== 'function' || 'subscribe' in client)
     throw invalid('client', 'a JetStream client, as jetstream(connection) returns it,', typeof client);
   if (typeof subject !== 'function') checkSubject(checkName('subject', subject));
   const encode = encoderOf(options);
+  const natsIdOf = natsIds(options.idSuffix);
   return async (messages, { signal }) => {
     // One at a time: after a rejected message, no later one may be stored.
     for (const each of messages) {
       signal.throwIfAborted();
       try {
         const name = typeof subject === 'function' ? checkSubject(subject(each)) : subject;
-        await client.publish(name, Buffer.from(encode(each.message)), { msgID: natsIdOf(each) });
+        await client.publish(name, Buffer.from(encode(each.message)), { msgID: natsIdOf(each, signal) });
       } catch (error) {
         throw blame(error, each.id);
       }

@@ -1,6 +1,7 @@
 /** Cancels and replaces jobs, and empties queues. Deleting a message ends its claim, so the job's `done` cannot commit. */
 import type { Router } from '../../connection/routing.ts';
 import type { Key } from '../../keys/keys.ts';
+import { reportingProgress } from '../../partial-work.ts';
 import type { Row } from '../../ranges/rows.ts';
 import type { Conditions } from '../../ranges/selector.ts';
 import { inHalves } from '../../ranges/steps.ts';
@@ -16,6 +17,7 @@ import { advanceChain, retireId } from './remove.ts';
 import { addressOf, isPlace, lanesOf, QueueKeys } from './rows.ts';
 import type { Chain, Envelope, LaneHead, Link, Settings } from './rows.ts';
 import { pagesOf, withHistory } from './scan.ts';
+import { registerUse } from './settings.ts';
 import { isSuccessor, setSuccessor, successorIn } from './successors.ts';
 
 /** The worker deletes a notice when the handler has ended. The expiry is for a queue that has no worker left. */
@@ -81,13 +83,8 @@ export async function bury(
 
 /** Must precede any change to a message by someone who has not claimed it. Resolves to the lease that has. */
 export async function beginEdit(tx: Transaction, keys: QueueKeys, { address }: Located): Promise<string | undefined> {
-  const [holder] = await Promise.all([holderOf(tx, keys, address), markEdited(tx, keys)]);
+  const [holder] = await Promise.all([holderOf(tx, keys, address), registerUse(tx, keys, 'edits')]);
   return holder;
-}
-
-async function markEdited(tx: Transaction, keys: QueueKeys): Promise<void> {
-  const settings = (await tx.get<Settings | undefined>(keys.control('settings'))) ?? {};
-  if (settings.isEdited !== true) tx.set(keys.control('settings'), { ...settings, isEdited: true });
 }
 
 async function remove(
@@ -139,13 +136,20 @@ export async function purge(db: Handle, keys: QueueKeys): Promise<number> {
       });
     }
   };
-  for (let pass = 0; pass < purgePassesMax; pass++) {
-    if (pass > 0 && (await withHistory(db, isEmpty))) break;
-    for (const prefix of keys.chainedShards()) await empty({ prefix });
-    for (const lane of lanesOf(await db.get<Settings | undefined>(keys.control('settings'))))
-      await empty({ prefix: keys.lane(lane) });
-  }
-  return purged;
+  const passes = async (): Promise<number> => {
+    for (let pass = 0; pass < purgePassesMax; pass++) {
+      if (pass > 0 && (await withHistory(db, isEmpty))) break;
+      for (const prefix of keys.chainedShards()) await empty({ prefix });
+      for (const lane of lanesOf(await db.get<Settings | undefined>(keys.control('settings'))))
+        await empty({ prefix: keys.lane(lane) });
+    }
+    return purged;
+  };
+  return reportingProgress(passes, () => ({
+    hasChanged: purged > 0,
+    summary: `The purge of ${keys.name} cancelled ${purged} jobs`,
+    counts: { purged },
+  }));
 }
 
 /** The rows are those of one lane, or all in none. */
@@ -162,7 +166,7 @@ async function removeRows(
     isPresumed ? rows : Promise.all(rows.map(({ key }) => tx.entry<Envelope>(key))),
     isPlace(first) ? tx.get<LaneHead | undefined>(keys.head(first)) : undefined,
     tx.getMany(rows.flatMap(({ value }) => (value.orderBy === undefined ? [] : [keys.chain(value.orderBy)]))),
-    markEdited(tx, keys),
+    registerUse(tx, keys, 'edits'),
   ]);
   let count = 0;
   for (const [i, { key, version }] of rows.entries()) {

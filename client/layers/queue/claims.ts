@@ -1,5 +1,5 @@
 /**
- * Claims messages for a lease, and releases them. A claim writes only the lane's head. A release rewrites the messages, so the version
+ * Claims messages for a lease. A claim writes only the lane's head. A release rewrites the messages, so the version
  * of a message is the fencing token of its claim.
  */
 import type { Key } from '../../keys/keys.ts';
@@ -12,7 +12,6 @@ import type { Lane } from './lanes.ts';
 import type { Allowance } from './limits.ts';
 import { crashesOf, emptyHead, kindOf, lowest, timeOf } from './rows.ts';
 import type { Envelope, LaneHead, LaneName, Place, QueueLimit, Settings } from './rows.ts';
-import { isSuccessor, startSuccessor } from './successors.ts';
 
 export interface Claim extends Place {
   readonly lease: string;
@@ -50,9 +49,7 @@ interface Found {
 
 /** Keeps a head below the size limit of a value. */
 const claimsPerLaneMax = 10_000;
-const releasesPerTransaction = 128;
-/** This many messages of the largest size fit into a transaction. */
-const largeReleasesPerTransaction = 4;
+const skippedPerPage = 100;
 
 /** A message that was present at two crashes may be the cause. A worker holds one at a time, so that the others can finish. */
 export const isSuspect = (envelope: Envelope): boolean => crashesOf(envelope) >= 2;
@@ -149,13 +146,13 @@ async function readReported(
   return rows.flat();
 }
 
-async function findFree(
+export async function findFree(
   consumer: Consumer,
-  { priority, lane }: LaneName,
+  { priority, lane, skipped }: Lane,
   head: LaneHead,
   start: string,
-  { holds, lease, count, held, admission }: ClaimRequest,
-  rows: readonly MessageRow[] | undefined,
+  { holds, lease, count, held, admission }: Pick<ClaimRequest, 'holds' | 'lease' | 'count' | 'held' | 'admission'>,
+  rows?: readonly MessageRow[],
 ): Promise<Found> {
   const { db, keys, clock } = consumer;
   const all = Object.values(head.claims).flat();
@@ -166,7 +163,8 @@ async function findFree(
   const kind = kindOf(lane);
   // While the cluster's time stands still, the search may have to pass many delays that began later than others.
   const isStalled = kind === 'delayed' && clock.horizonMs > clock.nowMs + 1_000;
-  const list = db.list<Envelope>(selector, { pageSize: isStalled ? 1_000 : Math.min(1_000, count + claimed.size + 1) });
+  const pageSize = count + claimed.size + (skipped === undefined ? 1 : skippedPerPage);
+  const list = db.list<Envelope>(selector, { pageSize: isStalled ? 1_000 : Math.min(1_000, pageSize) });
   const found: Found = { claims: [], waitMs: Infinity };
   const leave = (position: string, waitMs: number): void => {
     found.next ??= position;
@@ -202,48 +200,4 @@ async function findFree(
   if (waiting === undefined) return found;
   const claims = found.claims.filter(({ envelope }) => !holds.isHeld(envelope));
   return { ...found, claims, skipped: lowest(found.skipped, waiting.position) };
-}
-
-/** Must write or delete the message, which ends its claim. */
-export type Rewrite = (tx: Transaction, place: Place, envelope: Envelope) => void | Promise<void>;
-
-/** Frees those of the positions that the lease still holds. It can be repeated. */
-export async function release(
-  { db, keys, router, clock }: Consumer,
-  { priority, lane }: LaneName,
-  lease: string,
-  positions: readonly string[],
-  rewrite: Rewrite,
-): Promise<void> {
-  const name = { priority, lane };
-  const releaseSome = (some: readonly string[]): Promise<void> =>
-    db.transaction(async (tx) => {
-      const head = (await tx.get<LaneHead | undefined>(keys.head(name))) ?? emptyHead;
-      const { [lease]: held = [], ...others } = head.claims;
-      const freed = held.filter((position) => some.includes(position));
-      const kept = held.filter((position) => !some.includes(position));
-      const envelopes = await tx.getMany<Envelope | undefined>(freed.map((position) => keys.message(name, position)));
-      let { floor } = head;
-      for (const [i, position] of freed.entries()) {
-        const envelope = envelopes[i];
-        if (envelope === undefined) continue;
-        const place = { ...name, position };
-        if (isSuccessor(envelope, place)) await startSuccessor(tx, router, keys, place, envelope);
-        else await rewrite(tx, place, envelope);
-        floor = lowest(floor, position);
-      }
-      // Written even if unchanged, so that a claim with an unknown outcome can no longer commit.
-      const claims = kept.length === 0 ? others : { ...others, [lease]: kept };
-      tx.set(keys.head(name), { floor, claims, sharedAtMs: head.sharedAtMs ?? clock.calendarMs });
-    });
-  for (let at = 0, size = releasesPerTransaction; at < positions.length;) {
-    try {
-      await releaseSome(positions.slice(at, at + size));
-      at += size;
-    } catch (error) {
-      const isTooLarge = error instanceof DtpError && error.code === 'transaction-too-large';
-      if (!isTooLarge || size === largeReleasesPerTransaction) throw error;
-      size = largeReleasesPerTransaction;
-    }
-  }
 }

@@ -3,12 +3,13 @@ import assert from 'node:assert';
 import { AsyncResource } from 'node:async_hooks';
 import type { Key } from '../../keys/keys.ts';
 import type { TransactionOptions } from '../../options.ts';
-import { DtpError, TransactionOutcomeUnknown } from '../../wire/errors.ts';
+import { TransactionOutcomeUnknown } from '../../wire/errors.ts';
 import type { Transaction } from '../transaction.ts';
 import type { Claim } from './claims.ts';
 import { isTransient, type Consumer } from './consumer.ts';
 import { jobCancelled, leaseLost } from './lease.ts';
 import { identityOf, setOrigin } from './origin.ts';
+import { codeOf, isBlockage } from './outage.ts';
 import { advanceChain, retireId } from './remove.ts';
 import type { Envelope } from './rows.ts';
 import { claimedVersion, isSuccessor, startSuccessor } from './successors.ts';
@@ -36,6 +37,7 @@ const roundsMax = 5;
 export class Completions {
   readonly #consumer: Consumer;
   readonly #isCurrent: (claim: Claim) => boolean;
+  readonly #onBlocked: (claim: Claim) => void;
   readonly #abandoned = new WeakSet<Claim>();
   readonly #pending: Pending[] = [];
   readonly #pendingOrdered: Pending[] = [];
@@ -43,7 +45,9 @@ export class Completions {
   readonly #flushAsWorker = AsyncResource.bind(() => this.#flush());
   #batchesInFlight = 0;
 
-  constructor(consumer: Consumer, isCurrent: (claim: Claim) => boolean) {
+  /** `onBlocked` is called if a completion waits for a held key. */
+  constructor(consumer: Consumer, isCurrent: (claim: Claim) => boolean, onBlocked: (claim: Claim) => void) {
+    this.#onBlocked = onBlocked;
     this.#consumer = consumer;
     this.#isCurrent = (claim) => isCurrent(claim) && !this.#abandoned.has(claim);
   }
@@ -113,6 +117,7 @@ export class Completions {
       } catch (error) {
         mayBeCommitted ||= isUnknown(error);
         if (hasReachedEffects) roundsLeft--;
+        else if (options?.timeoutMs === undefined) void this.#noticeBlockage(claims, error);
         if (isCallersLimit(error, options)) roundsLeft = 0;
         hasReachedEffects = false;
         const goesOn = isTransient(error) && isCurrent() && options?.signal?.aborted !== true;
@@ -123,6 +128,10 @@ export class Completions {
         else throw error;
       }
     }
+  }
+
+  async #noticeBlockage(claims: readonly Claim[], error: unknown): Promise<void> {
+    if (await isBlockage(this.#consumer, error)) for (const claim of claims) this.#onBlocked(claim);
   }
 
   /** A notice is written together with the deletion of its message, so it needs no validation. */
@@ -188,7 +197,6 @@ export class Completions {
   }
 }
 
-const codeOf = (error: unknown): string | undefined => (error instanceof DtpError ? error.code : undefined);
 const isUnknown = (error: unknown): boolean => codeOf(error) === 'outcome-unknown';
 
 /** Another round would exceed the `timeoutMs` or `maxAttempts` that the caller of `done` has set. */

@@ -28,7 +28,7 @@ export class Control {
   readonly #onChange: (leaseEnded: boolean) => void;
   readonly #scheduler: Scheduler;
   readonly #leases: OverdueLeases;
-  readonly #liveLeases = new Set<string>();
+  readonly liveLeases = new Set<string>();
   /** Both times of the clock at its last step, relative to the local timers. */
   #offsets = [0, 0];
   #readAtMs = -Infinity;
@@ -38,26 +38,25 @@ export class Control {
     this.#consumer = consumer;
     this.#onChange = onChange;
     this.limiter = new Limiter(consumer);
-    this.#scheduler = new Scheduler(consumer);
+    this.#scheduler = new Scheduler(consumer, () => this.isPaused);
     this.#leases = new OverdueLeases(consumer);
     void consumer.loop(() => this.#follow());
   }
 
-  /**
-   * Deletes the notices of cancelled jobs that this lease no longer holds, or whose lease has ended. Resolves to
-   * whether there were any.
-   */
-  async deleteNotices(lease: string, held: Iterable<Place>): Promise<boolean> {
-    const { db, keys } = this.#consumer;
+  /** The positions of the cancelled jobs that this lease no longer holds, or whose lease has ended. */
+  spentNotices(lease: string | undefined, held: () => Iterable<Place>): string[] {
+    if (this.cancelled.size === 0) return [];
     const ended = new Set<string>();
     for (const [position, holder] of this.cancelled)
-      if (holder === lease || !this.#liveLeases.has(holder)) ended.add(position);
-    if (ended.size > 0) for (const { position } of held) ended.delete(position);
-    if (ended.size === 0) return false;
-    const some = [...ended].slice(0, noticesPerTransaction);
-    await db.transaction((tx) => some.forEach((position) => tx.delete(keys.control('cancelled', position))));
-    for (const position of some) this.cancelled.delete(position);
-    return true;
+      if (holder === lease || !this.liveLeases.has(holder)) ended.add(position);
+    if (ended.size > 0) for (const { position } of held()) ended.delete(position);
+    return [...ended].slice(0, noticesPerTransaction);
+  }
+
+  async deleteNotices(positions: readonly string[]): Promise<void> {
+    const { db, keys } = this.#consumer;
+    await db.transaction((tx) => positions.forEach((position) => tx.delete(keys.control('cancelled', position))));
+    for (const position of positions) this.cancelled.delete(position);
   }
 
   async #follow(): Promise<void> {
@@ -67,7 +66,7 @@ export class Control {
     clock.observe(list.at);
     this.isPaused = false;
     this.cancelled.clear();
-    this.#liveLeases.clear();
+    this.liveLeases.clear();
     this.#scheduler.reset();
     for (const row of rows) this.#apply(row);
     // Even without a usage row, this was the limiter's first look.
@@ -84,11 +83,12 @@ export class Control {
 
   #apply({ key: [, kind, name], value, version }: Row): void {
     if (kind === 'lease') this.#leases.observe(name as string, version, value as number | undefined);
-    if (kind === 'lease') this.#liveLeases[value === undefined ? 'delete' : 'add'](name as string);
+    if (kind === 'lease') this.liveLeases[value === undefined ? 'delete' : 'add'](name as string);
     if (kind === 'settings') {
       const { paused, limit } = (value ?? {}) as Settings;
       [this.isPaused, this.limit] = [paused === true, limit];
       this.limiter.limitChanged();
+      this.#scheduler.wake();
     }
     if (kind === 'usage') this.limiter.observe(value as Usage | undefined, version);
     if (kind === 'cancelled' && value === undefined) this.cancelled.delete(name as string);

@@ -4,6 +4,7 @@ import { decodeValue } from '../../wire/values/values.ts';
 import type { Transaction } from '../transaction.ts';
 import { isTransient, type Consumer } from './consumer.ts';
 import { errorText } from './error-text.ts';
+import { isOutage } from './outage.ts';
 import { attemptsOf, idOf, timeOf, type AttemptError, type Envelope } from './rows.ts';
 
 export interface DeadLetter {
@@ -55,7 +56,7 @@ export class DeadLetterHook {
     let isRunning = false;
     tx.attempt().afterOutcome((outcome) => {
       if (outcome.kind === 'committed') this.#errors.delete(serial);
-      if (outcome.kind === 'failed' && (isRunning || !isTransient(outcome.error)))
+      if (outcome.kind === 'failed' && !isOutage(outcome.error) && (isRunning || !isTransient(outcome.error)))
         this.#errors.set(serial, [...errors.slice(-roundsMax), outcome.error]);
     });
     if (errors.length >= roundsMax) return new Error('onDeadLetter did not commit', { cause: errors.at(-1) });

@@ -7,6 +7,7 @@ import { limits } from '../../wire/limits.ts';
 import type { Handle } from '../handle.ts';
 import { put } from './place.ts';
 import { timeOf, type Address, type Envelope, type QueueKeys } from './rows.ts';
+import { registerOutside } from './settings.ts';
 
 interface Edit<R> {
   /** Reads ahead, together with the other edits, so that they share their round trips. */
@@ -20,7 +21,10 @@ const editsByAttempt = new WeakMap<object, Edits>();
 
 export function editsOf(tx: Transaction, db: Handle): Edits {
   const attempt = tx.attempt();
-  if (!editsByAttempt.has(attempt)) editsByAttempt.set(attempt, new Edits(db));
+  if (!editsByAttempt.has(attempt)) {
+    editsByAttempt.set(attempt, new Edits(db));
+    registerOutside(tx, db);
+  }
   return editsByAttempt.get(attempt) as Edits;
 }
 

@@ -10,6 +10,7 @@ import { editsOf } from './edits.ts';
 import { dueAtHome, homeOf, nextId } from './ids.ts';
 import { splitOptions } from './limited.ts';
 import { Locator } from './locate.ts';
+import { contentOf, hasOrigin, originOf } from './origin.ts';
 import { admit, reserve } from './place.ts';
 import {
   checkDelay,
@@ -22,6 +23,7 @@ import {
   type Queue,
 } from './queue.ts';
 import { idOf, nextSerial, QueueKeys, timeMax, type Envelope } from './rows.ts';
+import { registerUse } from './settings.ts';
 import { captureTrace } from './tracing.ts';
 
 export interface EnqueueOptions {
@@ -72,13 +74,13 @@ type Call = [queue: Queue<unknown, unknown>, message: unknown, options?: Enqueue
 
 /** Returns the message's id. */
 export function enqueue(tx: Transaction, db: Handle, ...call: Call): string {
-  const addition = additionOf(db, ...call);
+  const addition = additionOf(tx, db, ...call);
   void addMessage(tx, db, addition);
   return idOf(addition.envelope);
 }
 
 export function tryEnqueue(tx: Transaction, db: Handle, ...call: Call): PromiseLike<Enqueued> {
-  const addition = additionOf(db, ...call);
+  const addition = additionOf(tx, db, ...call);
   return addMessage(tx, db, addition) ?? Promise.resolve({ id: idOf(addition.envelope), outcome: 'added' });
 }
 
@@ -94,7 +96,7 @@ export async function enqueueAlone(
   return db.transaction((tx) => tryEnqueue(tx, db, queue, message, own), common);
 }
 
-function additionOf(db: Handle, ...[queue, message, options = {}]: Call): Addition {
+function additionOf(tx: Transaction, db: Handle, ...[queue, message, options = {}]: Call): Addition {
   checkQueue(queue);
   const router = routerOf(db);
   const [body, fields, delayMs] = [encodeMessage(queue, message), fieldsOf(options), delayMsOf(options)];
@@ -104,7 +106,11 @@ function additionOf(db: Handle, ...[queue, message, options = {}]: Call): Additi
   const dueAt = delayMs > 0 ? clockOf(router).expectedDelayStartMs + delayMs : (runAt ?? 0);
   const serial = id === undefined ? nextId(router, priority, kind, dueAt) : nextSerial(router);
   const keys = new QueueKeys(ifPresent === 'replace' ? plainQueue(queue) : queue);
-  return { keys, envelope: { serial, body, ...fields, ...captureTrace(queue.name) }, delayMs, ifPresent };
+  // Sagas and workflows keep their identity in their own rows.
+  const isFollowUp = queue.feature === 'queue' && hasOrigin(tx);
+  const origin = isFollowUp ? originOf(tx, `message\0${queue.name}\0${id ?? contentOf(body)}`) : undefined;
+  const envelope = { serial, body, ...fields, ...(origin !== undefined && { origin }), ...captureTrace(queue.name) };
+  return { keys, envelope, delayMs, ifPresent };
 }
 
 function fieldsOf(options: EnqueueOptions): Partial<Envelope> {
@@ -149,12 +155,18 @@ export function addMessage(tx: Transaction, db: Handle, addition: Addition): Pro
   const { keys, envelope, delayMs = 0, ifPresent, skipsIfBusy = false } = addition;
   const reads = keysToRead(keys, envelope);
   const id = idOf(envelope);
-  if (delayMs === 0 && reads.length === 0) return void tx.set(keys.at(homeOf(id), id), envelope);
+  if (delayMs === 0 && reads.length === 0 && envelope.priority === undefined)
+    return void tx.set(keys.at(homeOf(id), id), envelope);
   const locator = ifPresent === 'replace' ? new Locator(db, keys, id) : undefined;
   let stored = envelope;
   const prepare = async (within: Transaction): Promise<void> => {
     const start = delayMs > 0 ? delayStartMs(within, db, keys) : undefined;
-    const [startMs] = await Promise.all([start, within.getMany(reads), locator?.find(within)]);
+    const [startMs] = await Promise.all([
+      start,
+      within.getMany(reads),
+      locator?.find(within),
+      registerUse(within, keys, envelope.priority),
+    ]);
     if (startMs !== undefined) stored = { ...envelope, dueAt: startMs + delayMs };
   };
   const add = async (within: Transaction): Promise<Enqueued['outcome']> => {
@@ -181,10 +193,9 @@ async function addAtHome(tx: Transaction, db: Handle, keys: QueueKeys, envelope:
   return 'added';
 }
 
-function keysToRead(keys: QueueKeys, { id, orderBy, priority }: Envelope): Key[] {
+function keysToRead(keys: QueueKeys, { id, orderBy }: Envelope): Key[] {
   const read: Key[] = [];
   if (id !== undefined) read.push(keys.usedId(id));
   if (orderBy !== undefined) read.push(keys.chain(orderBy));
-  if (priority !== undefined) read.push(keys.control('settings'));
   return read;
 }

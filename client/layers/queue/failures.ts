@@ -1,12 +1,13 @@
 /** What happens to a message whose handler failed or whose worker died: another attempt, or a dead letter. */
 import type { Transaction } from '../transaction.ts';
-import { release, type Claim } from './claims.ts';
+import type { Claim } from './claims.ts';
 import { isTransient, type Consumer } from './consumer.ts';
 import { DeadLetterHook, type DeadLetterListener } from './dead-letters.ts';
 import { errorText, stackOf } from './error-text.ts';
 import { isA } from './outage.ts';
 import { put, putInLane } from './place.ts';
 import { PermanentError, RetryLater } from './queue.ts';
+import { release } from './release.ts';
 import { advanceChain, retireId, unmarkStuck } from './remove.ts';
 import { crashesOf, readHeads, type AttemptError, type Envelope, type Place } from './rows.ts';
 import { claimedVersion, isSuccessor, startSuccessor } from './successors.ts';
@@ -29,6 +30,9 @@ export interface Failure {
   readonly kind: 'counted' | 'final' | 'postponed' | 'lost';
 }
 
+/** What a failed attempt is due to. `other` is for example a schema that refuses the message, or a saga's missing step. */
+export type Fault = 'job' | 'outage' | 'other';
+
 /** Decides within the transaction that records the failure. Sagas have a policy of their own. */
 export type FailurePolicy = (
   tx: Transaction,
@@ -49,6 +53,8 @@ const postponeMsMax = 60_000;
 const stuckMarkerMs = 3_600_000;
 
 export class Failures {
+  /** The leases and lanes whose release is under way. */
+  readonly #recovering = new Set<string>();
   readonly #hook: DeadLetterHook;
   readonly #consumer: Consumer;
   readonly #settings: RetrySettings;
@@ -67,14 +73,18 @@ export class Failures {
   }
 
   /** Does nothing if the claim has ended, so it can be repeated. */
-  record(claim: Claim, thrown: unknown, isAtFault: boolean): Promise<void> {
+  record(claim: Claim, thrown: unknown, fault: Fault, forRetry: Partial<Envelope>): Promise<void> {
     const { db, keys, router } = this.#consumer;
     const key = keys.message(claim, claim.position);
-    const { failures = 0, postponements = 0 } = claim.envelope;
+    const { failures = 0, outages = 0 } = claim.envelope;
+    // A workflow's message can start below 0, which shortens the backoff in workers of 0.4.0.
+    const postponements = Math.max(0, claim.envelope.postponements ?? 0);
+    const isAtFault = fault === 'job';
     const counts = isAtFault
       ? { failures: failures + 1, postponements: 0 }
       : {
           postponements: postponements + 1,
+          ...(fault === 'outage' && { outages: outages + 1, wasInterrupted: true as const }),
           ...(isA(thrown, Error) && isTransient(thrown) && { wasInterrupted: true as const }),
         };
     const kind = !isAtFault ? 'postponed' : isA(thrown, PermanentError) ? 'final' : 'counted';
@@ -83,7 +93,7 @@ export class Failures {
       if (entry === undefined || claimedVersion(entry, claim) !== claim.version) return;
       if (isSuccessor(entry.value, claim)) return startSuccessor(tx, router, keys, claim, entry.value);
       unmarkStuck(tx, keys, claim.envelope);
-      if (isA(thrown, RetryLater)) return this.#retry(tx, claim, claim.envelope, thrown.delayMs);
+      if (isA(thrown, RetryLater)) return this.#retry(tx, claim, { ...claim.envelope, ...forRetry }, thrown.delayMs);
       if (claim.envelope.isGap === true) return this.#retry(tx, claim, claim.envelope, 0);
       const failure = this.#failure({ ...claim.envelope, ...counts }, thrown, kind);
       if (await this.#gaveUp(tx, claim, failure)) return;
@@ -108,17 +118,22 @@ export class Failures {
     this.#consumer.noteRetry(envelope.dueAt);
   }
 
-  /** Frees the messages of all leases that have ended. */
-  async recover(): Promise<void> {
+  /** Frees the messages of all leases that have ended. Each lane continues in the background, because one may be blocked. */
+  async recover(onFreed: () => void): Promise<void> {
     const { db, keys } = this.#consumer;
     const heads = await readHeads(db, keys);
     for (const lease of new Set(heads.flatMap(({ claims }) => Object.keys(claims)))) {
       if ((await db.get(keys.control('lease', lease))) !== undefined) continue;
       // The lease may have claimed more before it ended. Now its claims are final.
       for (const head of await readHeads(db, keys)) {
-        await release(this.#consumer, head, lease, head.claims[lease] ?? [], (tx, place, envelope) =>
-          this.#recordLostLease(tx, place, envelope, lease),
-        );
+        const [name, positions] = [`${lease} ${head.priority} ${head.lane}`, head.claims[lease]];
+        if (positions === undefined || this.#recovering.has(name)) continue;
+        this.#recovering.add(name);
+        const free = (): Promise<void> =>
+          release(this.#consumer, head, lease, positions, (tx, place, envelope) =>
+            this.#recordLostLease(tx, place, envelope, lease),
+          ).finally(onFreed);
+        void this.#consumer.persist(free).then(() => this.#recovering.delete(name));
       }
     }
   }

@@ -6,9 +6,10 @@ import type { Transaction } from '../transaction.ts';
 import type { Claim } from './claims.ts';
 import { noEffects, type Completions, type Effects } from './completion.ts';
 import type { Consumer } from './consumer.ts';
-import type { Failures } from './failures.ts';
+import type { Failures, Fault } from './failures.ts';
 import { isCancellation, jobCancelled, leaseLost } from './lease.ts';
-import { isA } from './outage.ts';
+import { identityOf, withOrigin } from './origin.ts';
+import { clusterAnswers, codeOf, isA, isOutage, isTimeout } from './outage.ts';
 import { Progress } from './progress.ts';
 import { decodeMessage, RetryLater, type Queue } from './queue.ts';
 import { attemptsOf, idOf, timeOf } from './rows.ts';
@@ -18,7 +19,7 @@ export interface Job<Message = unknown> {
   /** The same in every attempt. Pass it to other systems as an idempotency key. */
   readonly id: string;
   readonly message: Message;
-  /** 1 for the first attempt. Failures and lost leases both count. */
+  /** 1 for the first attempt. Failures, outages and lost leases all raise it. */
   readonly attempt: number;
   readonly enqueuedAt: Date;
   /** The occurrence, for the job of a schedule. */
@@ -42,9 +43,6 @@ export interface Job<Message = unknown> {
 
 export type Handler<Message> = (job: Job<Message>) => unknown;
 
-/** How long the cluster has to show that it is not the reason for a timeout. */
-const probeMs = 1_000;
-
 export interface JobContext<Message> {
   readonly consumer: Consumer;
   readonly queue: Queue<Message, unknown>;
@@ -52,8 +50,9 @@ export interface JobContext<Message> {
   readonly timeoutMs: number;
   readonly completions: Completions;
   readonly failures: Failures;
-  /** The handler has returned, and only the removal of its message is left. */
-  readonly onHandled: (run: JobRun<Message>) => void;
+  /** Called when the schema refuses a message. Returns whether that counts as a failure of the job. */
+  readonly onInvalid: () => boolean;
+  readonly leaveSlot: (claim: Claim) => void;
 }
 
 class DeliveredJob<Message> implements Job<Message> {
@@ -95,6 +94,8 @@ export class JobRun<Message> {
   isAtFault = true;
   /** The id that `onError` gets. */
   subject: string;
+  /** Stored in the message if the attempt ends with `RetryLater`. */
+  readonly forRetry: { batchMax?: number; round?: number } = {};
   onAbort: ((reason: DtpError) => void) | undefined;
   #progress: Progress | undefined;
   readonly #context: JobContext<Message>;
@@ -137,6 +138,16 @@ export class JobRun<Message> {
     return this.#progress.set(value);
   }
 
+  /** The job stops counting towards the concurrency, although its outcome is not yet recorded. */
+  leaveSlot(): void {
+    this.#context.leaveSlot(this.claim);
+  }
+
+  withOrigin<R>(cause: string, fn: () => R): R {
+    const { round = 0 } = this.claim.envelope;
+    return withOrigin(`${cause} ${round}`, fn, () => void (this.forRetry.round = round + 1));
+  }
+
   cancel(): void {
     if (this.#isRevoked) return;
     this.#isRevoked = true;
@@ -166,10 +177,29 @@ export class JobRun<Message> {
     if (!isIntended) consumer.report(failure.error, this.subject);
     if (this.#state === 'completed') return;
     this.#state = 'failed';
-    await consumer.persist(
-      () => failures.record(this.claim, failure.error, failure.isAtFault),
-      () => !this.#isRevoked,
-    );
+    const fault = failure.isAtFault ? await this.#faultOf(failure.error) : 'other';
+    const record = (): Promise<void> =>
+      failures.record(this.claim, failure.error, fault, this.forRetry).catch((error: unknown) => {
+        // The record may be waiting for a held key, and other jobs need not wait with it.
+        this.leaveSlot();
+        throw error;
+      });
+    await consumer.persist(record, () => !this.#isRevoked);
+  }
+
+  async #faultOf(error: unknown): Promise<Fault> {
+    if (isOutage(error)) return 'outage';
+    return isTimeout(error) && !this.#isRevoked && !(await clusterAnswers(this.consumer)) ? 'outage' : 'job';
+  }
+
+  /** Decodes a message or a saga's input. Another version of the program may have a schema that accepts it. */
+  decode<Value>(queue: Queue<Value, unknown>, id: string, body: Uint8Array): Value {
+    try {
+      return decodeMessage(queue, id, body);
+    } catch (error) {
+      if (codeOf(error) === 'value-invalid') this.isAtFault = this.#context.onInvalid();
+      throw error;
+    }
   }
 
   /** The time limit is for the application's code. While the job only waits for the cluster to commit, the timer starts again. */
@@ -189,10 +219,7 @@ export class JobRun<Message> {
 
   /** The function of `done` may itself be waiting for a read. */
   async #hangsInEffects(): Promise<boolean> {
-    const { db, keys } = this.#context.consumer;
-    if (this.#effectsRunning === 0) return false;
-    const probe = db.get(keys.control('lease', this.claim.lease), { timeoutMs: probeMs });
-    return (await probe.catch(() => undefined)) !== undefined && this.#effectsRunning > 0;
+    return this.#effectsRunning > 0 && (await clusterAnswers(this.consumer)) && this.#effectsRunning > 0;
   }
 
   done<R>(fn?: Effects<R>, options?: TransactionOptions): Promise<R> {
@@ -208,33 +235,22 @@ export class JobRun<Message> {
   }
 
   async #handle(): Promise<void> {
-    const { queue, handler, onHandled } = this.#context;
+    const { queue, handler } = this.#context;
     if (this.claim.envelope.isGap === true) return this.done();
     try {
-      const traceContext = this.claim.envelope.trace;
-      const job = new DeliveredJob(this, this.#message());
-      if (!jobChannel.hasSubscribers) await handler(job, this);
-      else
-        await traceJob({ queue: queue.name, id: job.id, attempt: job.attempt, traceContext }, () => handler(job, this));
+      const { envelope } = this.claim;
+      const job = new DeliveredJob(this, this.decode(queue, idOf(envelope), envelope.body));
+      const call = (): unknown => this.withOrigin(identityOf(queue.name, envelope), () => handler(job, this));
+      if (!jobChannel.hasSubscribers) await call();
+      else await traceJob({ queue: queue.name, id: job.id, attempt: job.attempt, traceContext: envelope.trace }, call);
     } catch (error) {
       await this.#completion?.catch(() => {});
       throw error;
     }
     // If `done` failed, the job fails. Completing it now would lose the handler's writes.
     const completion = this.#completion ?? this.done();
-    if (!this.#hasEffects) onHandled(this);
+    if (!this.#hasEffects) this.leaveSlot();
     await completion;
-  }
-
-  /** Another version of the program may have a schema that accepts the message. */
-  #message(): Message {
-    const { envelope } = this.claim;
-    try {
-      return decodeMessage(this.#context.queue, idOf(envelope), envelope.body);
-    } catch (error) {
-      this.isAtFault = !(error instanceof DtpError && error.code === 'value-invalid');
-      throw error;
-    }
   }
 
   static #complete<M, R>(runs: readonly JobRun<M>[], fn?: Effects<R>, options?: TransactionOptions): Promise<R> {

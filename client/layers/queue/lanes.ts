@@ -20,6 +20,12 @@ export interface Lane extends LaneName {
   skipped?: string | undefined;
   /** When a delay may have passed although the cluster's time stands still, by the local timers. */
   checkAtMs?: number | undefined;
+  /** The worker's last unfinished claim or release in this lane. It never rejects. */
+  task?: Promise<void> | undefined;
+  /** Whether that task has run out of time although the cluster answers. */
+  isBlocked?: boolean;
+  /** The claims that have failed since the last success. */
+  failures?: number;
 }
 
 const watchedChangesPerSecondMax = 500;
@@ -55,7 +61,7 @@ export class Lanes {
   }
 
   note(place: Place, isReported = false): void {
-    const lane = this.#laneOf(place);
+    const lane = this.laneOf(place);
     const others = lane.next === undefined ? [] : lane.reported;
     const knowsAll =
       isReported && kindOf(lane.lane) === 'immediate' && others !== undefined && others.length < reportedMax;
@@ -74,14 +80,27 @@ export class Lanes {
     }
   }
 
+  get busy(): Lane[] {
+    return [...this.#lanes.values()].filter(({ task }) => task !== undefined);
+  }
+
+  /** Whether `refresh` must precede `choose`. */
+  get isStale(): boolean {
+    return !this.#isWatching && this.#consumer.router.nowMs() - this.#probedAtMs > probeIntervalMs;
+  }
+
+  refresh(): Promise<void> {
+    return this.#probe('floor');
+  }
+
   /** The lane with the oldest due message of the highest priority. `spread` picks any lane of that priority instead. */
-  async choose(spread: boolean): Promise<Lane | undefined> {
+  choose(spread: boolean, priorityMin: number): Lane | undefined {
     const { router } = this.#consumer;
-    if (!this.#isWatching && router.nowMs() - this.#probedAtMs > probeIntervalMs) await this.#probe('floor');
-    const due = [...this.#lanes.values()]
+    const due = this.#available(priorityMin)
       .filter((lane) => this.#msUntilDue(lane) <= 0)
       .sort((a, b) => b.priority - a.priority || ((a.next as string) < (b.next as string) ? -1 : 1));
-    if (due.length === 0) {
+    // With a minimum, another claim is under way, and its lane may have more.
+    if (due.length === 0 && priorityMin === -Infinity) {
       this.#dryAtMs = router.nowMs();
       this.#ranDry.notify();
       if (this.#probedAtMs > -Infinity) this.#maySweep.notify();
@@ -90,8 +109,12 @@ export class Lanes {
     return due[equals > 1 ? Math.floor(this.#consumer.random() * equals) : 0];
   }
 
-  get msUntilDue(): number {
-    return Math.min(...[...this.#lanes.values()].map((lane) => this.#msUntilDue(lane)));
+  msUntilDue(priorityMin: number): number {
+    return Math.min(...this.#available(priorityMin).map((lane) => this.#msUntilDue(lane)));
+  }
+
+  #available(priorityMin: number): Lane[] {
+    return [...this.#lanes.values()].filter(({ priority, task }) => priority >= priorityMin && task === undefined);
   }
 
   #msUntilDue({ lane, next, checkAtMs = Infinity }: Lane): number {
@@ -102,7 +125,7 @@ export class Lanes {
     return Math.min(timeOf(next) - clock.nowMs, checkAtMs - router.nowMs());
   }
 
-  #laneOf({ priority, lane }: LaneName): Lane {
+  laneOf({ priority, lane }: LaneName): Lane {
     const name = `${priority} ${lane}`;
     if (!this.#lanes.has(name)) this.#lanes.set(name, { priority, lane });
     return this.#lanes.get(name) as Lane;
@@ -167,7 +190,7 @@ export class Lanes {
       const { floor, claims } =
         heads.find((head) => head.priority === name.priority && head.lane === name.lane) ?? emptyHead;
       // A claim in this lane is still to come, and will pass all recent messages.
-      if (from === 'floor' && floor < recent && this.#laneOf(name).next !== undefined) return [];
+      if (from === 'floor' && floor < recent && this.laneOf(name).next !== undefined) return [];
       if (from === 'start' && floor === '') return [];
       const claimed = new Set(Object.values(claims).flat());
       const start = from === 'floor' ? lowest(recent, floor) : '';

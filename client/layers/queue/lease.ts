@@ -35,6 +35,7 @@ export class Lease {
   id: string | undefined;
   readonly #consumer: Consumer;
   readonly #leaseMs: number;
+  readonly #tag: string;
   readonly #onChange: () => void;
   readonly #holdsJobs: () => boolean;
   readonly #wakeup: Wakeup;
@@ -45,7 +46,14 @@ export class Lease {
   #wasBlocked = false;
   #isSurrendering = false;
 
-  constructor(consumer: Consumer, leaseMs: number, onChange: () => void, holdsJobs: () => boolean = () => false) {
+  constructor(
+    consumer: Consumer,
+    leaseMs: number,
+    onChange: () => void,
+    holdsJobs: () => boolean = () => false,
+    tag = '',
+  ) {
+    this.#tag = tag;
     this.#consumer = consumer;
     this.#leaseMs = leaseMs;
     this.#onChange = onChange;
@@ -96,7 +104,7 @@ export class Lease {
   async #renew(): Promise<void> {
     const { db, keys, router } = this.#consumer;
     const isNew = this.id === undefined;
-    const id = this.id ?? nextSerial(router);
+    const id = this.id ?? nextSerial(router) + this.#tag;
     const key = keys.control('lease', id);
     let sentAtMs = 0;
     const outcome = db.transaction(async (tx) => {

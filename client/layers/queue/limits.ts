@@ -9,7 +9,7 @@ import { invalid, refuseUnknown } from '../../options.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import type { Consumer } from './consumer.ts';
 import { checkRange, yearMs } from './queue.ts';
-import { nextSerial, readHeads, type Place, type QueueLimit } from './rows.ts';
+import { nextSerial, readHeads, type LaneHead, type LaneName, type QueueLimit } from './rows.ts';
 
 interface Starts {
   readonly id: string;
@@ -164,14 +164,20 @@ export class Limiter {
   /** A cancelled job counts until its handler has ended, and that of a dead worker until it is recovered. */
   async #heldByOthers(lease: string): Promise<number> {
     const { db, keys } = this.#consumer;
-    const isHeld = async (place: Place): Promise<boolean> =>
-      (await db.entry(keys.message(place, place.position))) !== undefined ||
-      (await db.get(keys.control('cancelled', place.position))) !== undefined;
-    const places = (await readHeads(db, keys)).flatMap(({ priority, lane, claims }) =>
-      Object.entries(claims).flatMap(([holder, positions]) =>
-        holder === lease ? [] : positions.map((position) => ({ priority, lane, position })),
-      ),
-    );
-    return (await Promise.all(places.map(isHeld))).filter(Boolean).length;
+    // Unlike a read of each message, a list does not wait for one that a joined transaction holds.
+    const endedIn = async (lane: LaneName, positions: readonly string[]): Promise<string[]> => {
+      const [first, last] = [positions[0], positions.at(-1)];
+      if (first === undefined) return [];
+      const range = { prefix: keys.lane(lane), start: keys.message(lane, first), end: keys.message(lane, `${last} `) };
+      const present = new Set((await db.list(range, { keysOnly: true }).toArray()).map(({ key }) => key[1]));
+      return positions.filter((position) => !present.has(position));
+    };
+    const heldIn = async (head: LaneName & LaneHead): Promise<number> => {
+      const positions = Object.entries(head.claims).flatMap(([holder, some]) => (holder === lease ? [] : some));
+      const ended = await endedIn(head, positions.sort());
+      const notices = await Promise.all(ended.map((position) => db.get(keys.control('cancelled', position))));
+      return positions.length - notices.filter((notice) => notice === undefined).length;
+    };
+    return sum(await Promise.all((await readHeads(db, keys)).map(heldIn)));
   }
 }

@@ -2,6 +2,7 @@
  * Identifies what a job's transaction starts. After a restore the job runs again, and the sagas, runs and messages that it starts must
  * get the idempotency keys that other systems have already seen.
  */
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { hash } from 'node:crypto';
 import type { Transaction } from '../../transaction/transaction.ts';
 import { idOf, type Envelope } from './rows.ts';
@@ -39,3 +40,35 @@ export function originOf(tx: Transaction, subject: string): string | undefined {
 }
 
 export const contentOf = (encoded: Uint8Array): string => hash('sha256', encoded);
+
+/** The running handler or step. `uses` counts the transactions that have committed a start, by subject. */
+const scopes = new AsyncLocalStorage<{
+  readonly cause: string;
+  readonly onUse: (() => void) | undefined;
+  uses?: Map<string, number>;
+}>();
+let isTracking = false;
+
+/** Enables `withOrigin`. Async contexts slow down all promises on older Node.js, so programs with plain queues go without. */
+export function trackOrigins(): void {
+  isTracking = true;
+}
+
+/** Gives an origin to the transactions that a handler makes by itself. `onUse` is called when one has committed a start. */
+export function withOrigin<R>(cause: string, fn: () => R, onUse?: () => void): R {
+  return isTracking ? scopes.run({ cause, onUse }, fn) : fn();
+}
+
+/** Also works outside `done`. Such a transaction commits again with each attempt, so only a chosen id makes it the same start. */
+export function originOfChosenId(tx: Transaction, subject: string): string | undefined {
+  const scope = scopes.getStore();
+  if (hasOrigin(tx) || scope === undefined) return originOf(tx, subject);
+  const uses = (scope.uses ??= new Map<string, number>());
+  const use = uses.get(subject) ?? 0;
+  tx.attempt().afterOutcome(({ kind }) => {
+    if (kind !== 'committed') return;
+    uses.set(subject, use + 1);
+    scope.onUse?.();
+  });
+  return digest('handler', scope.cause, subject, use);
+}

@@ -4,7 +4,8 @@ import type { Key } from '../../keys/keys.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import { isGeneratedId, isOldSerial } from './ids.ts';
 import { gapIdPrefix, idOf, nextLane, nextSerial, positionAt } from './rows.ts';
-import type { Address, Chain, Envelope, Link, Place, QueueKeys, Settings } from './rows.ts';
+import type { Address, Chain, Envelope, Link, Place, QueueKeys } from './rows.ts';
+import { registerUse } from './settings.ts';
 
 /**
  * Stores a message away from its home, and returns its key. A generated id is from now on stored like one of the caller's, so that
@@ -51,18 +52,10 @@ export function putInLane(tx: Transaction, router: Router, keys: QueueKeys, enve
   return put(tx, keys, newPlace(router, envelope, serial), envelope);
 }
 
-export async function registerPriority(tx: Transaction, keys: QueueKeys, { priority }: Envelope): Promise<void> {
-  if (priority === undefined) return;
-  const settings = (await tx.get<Settings | undefined>(keys.control('settings'))) ?? {};
-  const { priorities = [] } = settings;
-  if (!priorities.includes(priority))
-    tx.set(keys.control('settings'), { ...settings, priorities: [...priorities, priority] });
-}
-
 /** Resolves to where a new message belongs: at `place`, or behind the other messages of its ordering key. */
 export async function reserve(tx: Transaction, keys: QueueKeys, envelope: Envelope, place: Place): Promise<Address> {
   const { orderBy } = envelope;
-  await registerPriority(tx, keys, envelope);
+  await registerUse(tx, keys, envelope.priority);
   if (orderBy !== undefined) {
     const { first, end } = (await tx.get<Chain | undefined>(keys.chain(orderBy))) ?? { first: 0, end: 0 };
     tx.set(keys.chain(orderBy), { first, end: end + 1 });

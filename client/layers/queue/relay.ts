@@ -88,6 +88,13 @@ export function blame(error: unknown, id: string): unknown {
   return error;
 }
 
+const relays = new WeakMap<AbortSignal, Consumer>();
+
+/** Lets an adapter issue a warning through the relay that has called it with this signal. */
+export function warnThrough(signal: AbortSignal, text: string): void {
+  relays.get(signal)?.router.environment.warn?.(text);
+}
+
 const isPausedIn = async (tx: Transaction, { keys }: Consumer): Promise<boolean> =>
   (await tx.get<Settings | undefined>(keys.control('settings')))?.paused === true;
 
@@ -376,7 +383,7 @@ export class Relay<Message> implements Worker {
       return {
         // A producer can write any row of its queue, and a broker's client may take a list for several arguments.
         id: checkName('id', id, 512),
-        deduplicationId: serial,
+        deduplicationId: id === serial ? serial : (envelope.origin ?? serial),
         ...(trace && { traceContext: trace }),
         message: decodeMessage(this.#queue, id, body),
         orderBy,
@@ -389,6 +396,7 @@ export class Relay<Message> implements Worker {
 
   async #publishInTime(messages: readonly RelayedMessage<Message>[]): Promise<void> {
     const controller = new AbortController();
+    relays.set(controller.signal, this.#consumer);
     const timer = this.#consumer.timer(this.#timeoutMs);
     try {
       const publish = (): unknown => this.#publish(messages, { signal: controller.signal });

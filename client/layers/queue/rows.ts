@@ -18,6 +18,8 @@ export type LaneKind = keyof typeof laneKinds;
 export const laneNumbers = Array.from({ length: 16 }, (_, lane) => lane);
 export const kindOf = (lane: number): LaneKind =>
   lane < laneKinds.delayed[0] ? 'immediate' : lane < laneKinds.dated[0] ? 'delayed' : 'dated';
+/** Another lane for messages that are due. */
+export const laneAfter = (lane: number): number => (lane + 1) % laneKinds.immediate[1];
 const shards = 8;
 
 export interface LaneName {
@@ -56,8 +58,10 @@ export interface Envelope {
   readonly body: Uint8Array;
   readonly id?: string;
   readonly deduplicateMs?: number;
-  /** Present if a job's transaction enqueued the message. See origin.ts. */
+  /** Present if a schedule or a job's transaction enqueued the message. See origin.ts. */
   readonly origin?: string;
+  /** How often the handler has started something and then thrown `RetryLater`. The next round's starts are new ones. */
+  readonly round?: number;
   readonly priority?: number;
   /** The end of a delay or backoff, in the cluster's time. It replaces `runAt`. */
   readonly dueAt?: number;
@@ -71,6 +75,10 @@ export interface Envelope {
   /** How often the message was restored from a backup, and the version of its commit in the first cluster. */
   readonly restored?: readonly [times: number, committed: number];
   readonly failures?: number;
+  /** Attempts that failed because the cluster or a joined database was unavailable. */
+  readonly outages?: number;
+  /** The largest batch in which the job may run, after a larger one did not fit into a transaction. */
+  readonly batchMax?: number;
   readonly lostLeases?: number;
   /** How many of the lost leases are known not to have been crashes. */
   readonly excusedLeases?: number;
@@ -140,7 +148,8 @@ export interface Settings {
 export const lanesOf = ({ priorities = [] }: Settings = {}): LaneName[] =>
   [0, ...priorities].flatMap((priority) => laneNumbers.map((lane) => ({ priority, lane })));
 export const idOf = ({ id, serial }: Envelope): string => id ?? serial;
-export const attemptsOf = ({ failures = 0, lostLeases = 0 }: Envelope): number => failures + lostLeases;
+export const attemptsOf = ({ failures = 0, lostLeases = 0, outages = 0 }: Envelope): number =>
+  failures + lostLeases + outages;
 export const crashesOf = ({ lostLeases = 0, excusedLeases = 0 }: Envelope): number => lostLeases - excusedLeases;
 export const shardOf = (text: string): number => xxh32(encodeKey([text])) % shards;
 
@@ -162,15 +171,15 @@ type ControlKind = 'settings' | 'relay' | 'schedule' | 'lease' | 'usage' | 'reor
 
 export class QueueKeys {
   readonly name: string;
-  readonly #feature: QueueName['feature'];
+  readonly feature: QueueName['feature'];
 
   constructor({ feature, name }: QueueName) {
-    this.#feature = feature;
+    this.feature = feature;
     this.name = name;
   }
 
   family(...parts: PlainPart[]): readonly PlainPart[] {
-    return featureFamily(this.#feature, this.name, ...parts);
+    return featureFamily(this.feature, this.name, ...parts);
   }
 
   /** All families that start with these parts. */

@@ -5,6 +5,8 @@ import { Wakeup, type Consumer } from './consumer.ts';
 import { occurrenceAfter } from './cron.ts';
 import { addMessage, checkPriority } from './enqueue.ts';
 import { errorText } from './error-text.ts';
+import { identityOf } from './origin.ts';
+import { isBlockage } from './outage.ts';
 import { nextSerial } from './rows.ts';
 import { calendarTime, type StoredSchedule } from './schedules.ts';
 
@@ -19,11 +21,15 @@ const unusableMs = 60_000;
 export class Scheduler {
   readonly #consumer: Consumer;
   readonly #schedules = new Map<string, StoredSchedule>();
+  /** The schedules that have a transaction of their own under way, because one of them may be waiting for a held key. */
+  readonly #apart = new Set<string>();
+  readonly #isPaused: () => boolean;
   readonly #wakeup: Wakeup;
   /** The time at which the schedules were last compared with the clock. */
   #checkedAtMs = Infinity;
 
-  constructor(consumer: Consumer) {
+  constructor(consumer: Consumer, isPaused: () => boolean) {
+    this.#isPaused = isPaused;
     this.#consumer = consumer;
     this.#wakeup = new Wakeup(consumer);
     void consumer.loop(() => this.#step());
@@ -50,14 +56,41 @@ export class Scheduler {
     if (this.#schedules.size === 0) return this.#wakeup.wait();
     if (clock.calendarMs < this.#checkedAtMs - missedAfterMs) await this.#rewind(await calendarTime(db, keys));
     this.#checkedAtMs = clock.calendarMs;
-    const dueAt = (nowMs: number): string[] =>
-      [...this.#schedules].filter(([, { nextAt }]) => nextAt <= nowMs).map(([name]) => name);
-    if (dueAt(clock.calendarMs).length > 0) {
+    if (this.#earliestMs <= clock.calendarMs) {
       const nowMs = await calendarTime(db, keys);
-      await this.#update(dueAt(nowMs), (tx, name, schedule) => this.#fire(tx, name, schedule, nowMs));
+      const due = (): string[] => this.#active.filter(([, { nextAt }]) => nextAt <= nowMs).map(([name]) => name);
+      try {
+        await this.#fireAll(due(), nowMs);
+      } catch (error) {
+        if (await isBlockage(this.#consumer, error)) for (const name of due()) void this.#fireApart(name);
+        throw error;
+      }
     }
-    const earliest = [...this.#schedules.values()].reduce((least, { nextAt }) => Math.min(least, nextAt), Infinity);
-    await this.#wakeup.wait(earliest - clock.calendarMs);
+    await this.#wakeup.wait(this.#earliestMs - clock.calendarMs);
+  }
+
+  /** The occurrences during a pause are missed, like those without a worker. */
+  get #active(): [string, StoredSchedule][] {
+    const isPaused = this.#isPaused();
+    return [...this.#schedules].filter(
+      ([name, { missed }]) => !this.#apart.has(name) && (!isPaused || missed === 'all'),
+    );
+  }
+
+  get #earliestMs(): number {
+    return this.#active.reduce((least, [, { nextAt }]) => Math.min(least, nextAt), Infinity);
+  }
+
+  #fireAll(names: readonly string[], nowMs: number): Promise<void> {
+    return this.#update(names, (tx, name, schedule) => this.#fire(tx, name, schedule, nowMs));
+  }
+
+  async #fireApart(name: string): Promise<void> {
+    const { db, keys } = this.#consumer;
+    this.#apart.add(name);
+    await this.#consumer.persist(async () => this.#fireAll([name], await calendarTime(db, keys)));
+    this.#apart.delete(name);
+    this.wake();
   }
 
   /** After the clocks were ahead, the stored occurrence is not the next one. */
@@ -106,7 +139,11 @@ export class Scheduler {
           ...(priority !== 0 && { priority }),
           ...(overlap !== undefined && { orderBy: `schedule:${name}` }),
         };
-        void addMessage(tx, db, { keys, envelope, skipsIfBusy: overlap === 'skip' });
+        void addMessage(tx, db, {
+          keys,
+          envelope: { ...envelope, origin: identityOf(keys.name, envelope) },
+          skipsIfBusy: overlap === 'skip',
+        });
       }
       nextAt = occurrenceAfter(schedule, isMissed ? nowMs - missedAfterMs : nextAt);
     }

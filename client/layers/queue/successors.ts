@@ -4,9 +4,10 @@
  */
 import type { Router } from '../../connection/routing.ts';
 import type { Transaction, VersionedValue } from '../../transaction/transaction.ts';
-import { admit, put, putGap, registerPriority } from './place.ts';
+import { admit, put, putGap } from './place.ts';
 import { advanceChain, unmarkStuck } from './remove.ts';
 import { nextSerial, type Chain, type Envelope, type Gap, type Place, type QueueKeys } from './rows.ts';
+import { registerUse } from './settings.ts';
 
 /** A recovery by 0.3.0 leaves `follows` in the message, but counts a lost lease. */
 export const isSuccessor = ({ follows, lostLeases }: Envelope, { position }: Place): boolean =>
@@ -55,7 +56,7 @@ export async function setSuccessor(
 ): Promise<void> {
   const gap = next.orderBy === running.value.orderBy ? await reserveGap(tx, router, keys, running.value) : undefined;
   const follows = { position: place.position, version: claimedVersion(running, place), orderBy: next.orderBy, gap };
-  await registerPriority(tx, keys, next);
+  await registerUse(tx, keys, next.priority);
   unmarkStuck(tx, keys, running.value);
   tx.set(keys.message(place, place.position), { ...next, orderBy: running.value.orderBy, follows });
 }

@@ -1,52 +1,45 @@
 /** Claims messages and runs the handler for them, up to a number at a time. */
 import assert from 'node:assert';
 import { invalid, refuseUnknown, type OperationOptions } from '../../options.ts';
-import { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
 import type { Transaction } from '../transaction.ts';
-import { claim, isSuspect, release, type Claim, type ClaimRequest, type Rewrite } from './claims.ts';
+import { Batching } from './batching.ts';
+import { ClaimTable } from './claim-table.ts';
+import { Claimer, type ClaimOrder } from './claimer.ts';
+import { isSuspect, type Claim } from './claims.ts';
 import { Completions } from './completion.ts';
 import { Consumer, Wakeup } from './consumer.ts';
 import { Control } from './control.ts';
 import { Failures, retryThenDeadLetter } from './failures.ts';
-import { Holds } from './holds.ts';
 import { untilIdle } from './idle.ts';
 import { isolationOf, type Isolation, type Member } from './isolation.ts';
 import { JobRun, type Handler, type JobContext } from './job.ts';
-import { Lanes, type Lane } from './lanes.ts';
+import type { Lane } from './lanes.ts';
 import { Lease, leaseMsOf } from './lease.ts';
-import { checkRange, limitOf, yearMs, type Queue } from './queue.ts';
-import type { Envelope, LaneName } from './rows.ts';
-import { cleanUpMs, graceMsOf, workOptionNames } from './work-options.ts';
+import { nextStep, type Step, type WorkerFacts } from './next-step.ts';
+import { Pace } from './pace.ts';
+import { checkRange, limitOf, type Queue } from './queue.ts';
+import type { Envelope } from './rows.ts';
+import { cleanUpMs, graceMsOf, invalidMessageRule, retrySettingsOf } from './work-options.ts';
+import { queueWorkOptionNames, workOptionNames } from './work-options.ts';
 import type { QueueWorkOptions, StopOptions, Worker, WorkOptions } from './work-options.ts';
 
-interface Batching {
-  readonly size: number;
-  readonly waitMs: number;
+interface Extras extends Pick<QueueWorkOptions, 'onDeadLetter' | 'invalidMessages'> {
+  /** The worker leaves other messages to other workers. */
+  readonly accepts?: (envelope: Envelope, liveLeases: ReadonlySet<string>) => boolean;
+  /** Appended to the id of each lease, for other workers to see. */
+  readonly leaseTag?: string;
+  readonly batching?: Batching;
   /** Called when the handler has been called for each job of a batch. */
   readonly onStarted?: () => void;
 }
 
-interface Extras {
-  /** The worker leaves other messages to other workers. */
-  readonly accepts?: (envelope: Envelope) => boolean;
-  readonly batches?: Batching;
-  readonly onDeadLetter?: QueueWorkOptions['onDeadLetter'];
-}
-
-const claimSizeMax = 256;
 /** No job starts while this many have been handled but not yet removed. They would run again after a crash. */
 const uncommittedMax = 512;
-/** A worker claims ahead as many jobs as it finished in this time. */
-const prefetchWindowMs = 100;
-/** Jobs claimed ahead are released if none of them starts for this long. */
-const prefetchIdleMs = 500;
-/** After a conflict over a lane, the worker picks lanes at random for this long. */
-const spreadMs = 1_000;
-/** While claims still find jobs, a batch that is not full waits this long beyond its `waitMs`. */
+/** While claims still find jobs, a batch that is not full waits this long beyond its `waitMs` and one claim. */
 const fillMs = 250;
-/** A claim that validates its messages needs a key for each. */
-const batchClaimSizeMax = 900;
+/** The answer of `accepts` can change, so a worker asks again after this time. */
+const revisitMs = 10_000;
 
 export function work<Message>(
   db: Handle<Transaction>,
@@ -55,50 +48,36 @@ export function work<Message>(
   options: QueueWorkOptions = {},
 ): Worker {
   if (typeof handler !== 'function') throw invalid('handler', 'a function', handler);
-  refuseUnknown(options, { ...workOptionNames, onDeadLetter: true }, 'the options of the worker');
-  const { onDeadLetter, ...others } = options;
+  refuseUnknown(options, queueWorkOptionNames, 'the options of the worker');
+  const { onDeadLetter, invalidMessages, ...others } = options;
   const runJob: Handler<Message> = (job) => handler(job);
-  return new QueueWorker(db, queue, runJob, others, retryThenDeadLetter, { onDeadLetter });
+  return new QueueWorker(db, queue, runJob, others, retryThenDeadLetter, { onDeadLetter, invalidMessages });
 }
 
 export class QueueWorker<Message> implements Worker {
   readonly #consumer: Consumer;
   readonly #context: JobContext<Message>;
-  readonly #concurrency: number;
-  readonly #batches: Batching;
-  readonly #accepts: (envelope: Envelope) => boolean;
+  readonly #settings: Extras & { readonly concurrency: number; readonly batching: Batching };
+  readonly #table: ClaimTable<JobRun<Message>>;
+  readonly #pace = new Pace();
   readonly #wakeup: Wakeup;
   readonly #lease: Lease;
   readonly #control: Control;
-  readonly #lanes: Lanes;
-  readonly #holds: Holds;
-  readonly #claiming: Promise<void>;
+  readonly #claimer: Claimer;
+  readonly #stepping: Promise<void>;
   readonly #isolation: Isolation;
-  readonly #member: Member = { isBusy: () => this.#running.size > 0, onChange: () => this.#turnChanged() };
-  /** The claim that has the turn to run alone. */
-  #isolated: Claim | undefined;
-  /** Where the job is for which this worker has taken the turn. */
-  #turnLane: Lane | undefined;
-  #isClaiming = false;
-  /** All claims of the current lease that are not finished or released. */
-  readonly #held = new Set<Claim>();
-  /** The held claims that have not started. */
-  #prefetched: Claim[] = [];
-  /** The runs whose outcome is not yet recorded. Their claims are held, unless they were revoked. */
-  readonly #running = new Set<JobRun<Message>>();
-  /** Those of the running ones that count towards the concurrency. The jobs of a batch share a slot. */
-  readonly #handling = new Map<JobRun<Message>, { jobs: number }>();
-  #busySlots = 0;
+  readonly #member: Member = { isBusy: () => this.#table.runCount > 0, onChange: () => this.#reconsider() };
+  /** Set while this worker has the turn to run a job alone: where the job is, and its claim once it runs. */
+  #turn: { readonly lane: Lane; readonly claim?: Claim } | undefined;
+  /** The lane in which a pending claim has admitted a suspect. */
+  #suspectLane: Lane | undefined;
   /** Whether the last step found nothing more to claim. */
   #isDry = false;
-  /** The runs that stop counting in the next turn of the event loop. */
-  readonly #handled: JobRun<Message>[] = [];
-  #pace = { startMs: 0, finished: 0, before: 0 };
+  /** The jobs that leave their slots in the next turn of the event loop. */
+  readonly #handled: Claim[] = [];
   #progressAtMs = 0;
-  #conflictAtMs = -Infinity;
   #stopped: Promise<void> | undefined;
   #endGrace: (() => void) | undefined;
-  #onIdle: (() => void) | undefined;
 
   constructor(
     db: Handle<Transaction>,
@@ -106,52 +85,55 @@ export class QueueWorker<Message> implements Worker {
     handler: JobContext<Message>['handler'],
     options: WorkOptions = {},
     policy = retryThenDeadLetter,
-    { batches = { size: 1, waitMs: 0 }, onDeadLetter, accepts = () => true }: Extras = {},
+    extras: Extras = {},
   ) {
     refuseUnknown(options, workOptionNames, 'the options of the worker');
+    const { batching = new Batching(1, 0) } = extras;
     const consumer = new Consumer(db, queue, options.onError);
-    const retries = {
-      maxAttempts: limitOf('maxAttempts', options.maxAttempts ?? 10),
-      maxLostLeases: limitOf('maxLostLeases', options.maxLostLeases ?? 5),
-      backoffMs: checkRange('backoffMs', options.backoffMs ?? 1_000, 0, yearMs),
-      backoffMaxMs: checkRange('backoffMaxMs', options.backoffMaxMs ?? 3_600_000, 0, yearMs),
-    };
-    const failures = new Failures(consumer, retries, policy, onDeadLetter);
-    const completions = new Completions(consumer, (each) => this.#held.has(each));
+    const pace = this.#pace;
+    const table = new ClaimTable<JobRun<Message>>(({ jobs, startMs }) => pace.handled(jobs, startMs, this.#nowMs));
+    const leaveSlot = (claim: Claim): void => this.#freeSlot(claim);
+    const onInvalid = invalidMessageRule(consumer, extras.invalidMessages);
+    const failures = new Failures(consumer, retrySettingsOf(options), policy, extras.onDeadLetter);
+    const completions = new Completions(consumer, (each) => table.isHeld(each), leaveSlot);
     const timeoutMs = limitOf('timeoutMs', options.timeoutMs ?? 300_000);
-    this.#concurrency = checkRange('concurrency', options.concurrency ?? 1, 1, Math.floor(10_000 / batches.size));
-    this.#batches = batches;
-    this.#accepts = accepts;
+    const concurrency = checkRange('concurrency', options.concurrency ?? 1, 1, Math.floor(10_000 / batching.sizeMax));
+    this.#settings = { ...extras, concurrency, batching };
     this.#consumer = consumer;
-    const onHandled = (run: JobRun<Message>): void => this.#freeSlot(run);
-    this.#context = { consumer, queue, handler, timeoutMs, completions, failures, onHandled };
+    this.#table = table;
+    this.#context = { consumer, queue, handler, timeoutMs, completions, failures, onInvalid, leaveSlot };
     this.#wakeup = new Wakeup(consumer);
-    const holdsJobs = (): boolean => this.#held.size > 0 || this.#isClaiming;
-    this.#lease = new Lease(consumer, leaseMsOf(options.leaseMs), () => this.#leaseChanged(), holdsJobs);
+    const holdsJobs = (): boolean => table.heldCount > 0 || this.#claimer.lanes.busy.length > 0;
+    this.#lease = new Lease(
+      consumer,
+      leaseMsOf(options.leaseMs),
+      () => this.#leaseChanged(),
+      holdsJobs,
+      extras.leaseTag,
+    );
     this.#isolation = isolationOf(consumer);
     this.#isolation.add(this.#member);
     consumer.signal.addEventListener('abort', () => {
       this.#leaseChanged();
       this.#isolation.remove(this.#member);
     });
-    this.#lanes = new Lanes(consumer, () => this.#wakeup.notify());
-    this.#holds = new Holds(consumer, () => {
-      this.#lanes.revisitSkipped();
-      this.#wakeup.notify();
-    });
+    const onChange = (): void => this.#wakeup.notify();
+    const onReleased = (claim: Claim): void => this.#revoke(claim);
+    this.#claimer = new Claimer({ consumer, table, lease: this.#lease, pace, onReleased, onChange });
     const leaseEnded = new Wakeup(consumer);
     this.#control = new Control(consumer, (hasEnded) => {
       if (hasEnded) leaseEnded.notify();
       this.#dropCancelled();
-      this.#wakeup.notify();
+      onChange();
     });
     void consumer.loop(async () => {
       await leaseEnded.wait();
-      await consumer.persist(() => failures.recover());
-      this.#control.limiter.claimEnded();
-      this.#wakeup.notify();
+      await consumer.persist(() => failures.recover(() => this.#claimEnded()));
+      this.#claimEnded();
     });
-    this.#claiming = consumer.loop(
+    if (extras.accepts !== undefined)
+      void consumer.loop(() => consumer.sleep(revisitMs).then(() => this.#reconsider()));
+    this.#stepping = consumer.loop(
       () => this.#step(),
       () => this.#stopped === undefined,
     );
@@ -165,7 +147,7 @@ export class QueueWorker<Message> implements Worker {
   }
 
   idle(options?: OperationOptions): Promise<void> {
-    return untilIdle(this.#consumer, () => this.#held.size > 0, options);
+    return untilIdle(this.#consumer, () => this.#table.heldCount > 0, options);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -174,284 +156,282 @@ export class QueueWorker<Message> implements Worker {
 
   async #stop(grace: Promise<void>): Promise<void> {
     this.#wakeup.notify();
-    if (this.#isolated === undefined) this.#endTurn();
-    const drain = async (): Promise<void> => {
-      await this.#claiming;
-      await this.#release(this.#prefetched.splice(0));
-      const { limiter } = this.#control;
-      // If this fails, another worker does it when the lease has ended.
-      if (limiter.isUnsettled) await limiter.settle(this.#lease.id ?? '', 0).catch(() => {});
-      if (this.#running.size > 0) await new Promise<void>((resolve) => (this.#onIdle = resolve));
-    };
-    await Promise.race([drain(), grace]);
-    for (const run of this.#running) run.revoke('the worker was stopped');
-    const cleanUp = this.#releaseOnce([...this.#held])
-      .catch(() => {})
-      .then(() => this.#lease.surrender());
+    if (this.#turn?.claim === undefined) this.#endTurn();
+    await Promise.race([this.#drain(), grace]);
+    for (const run of this.#table.runs()) run.revoke('the worker was stopped');
+    const cleanUp = this.#claimer.releaseAll().then(() => this.#lease.surrender());
     await this.#consumer.waitFor(cleanUp, cleanUpMs);
     this.#consumer.end();
   }
 
-  #turnChanged(): void {
-    this.#lanes.revisitSkipped();
+  async #drain(): Promise<void> {
+    const until = async (isMet: () => boolean): Promise<void> => {
+      while (!isMet() && !this.#consumer.hasEnded) await this.#wakeup.wait();
+    };
+    const { limiter } = this.#control;
+    await this.#stepping;
+    await until(() => {
+      this.#claimer.release(this.#table.beginRelease());
+      return this.#claimer.lanes.busy.every(({ isBlocked }) => isBlocked === true);
+    });
+    // If this fails, another worker does it when the lease has ended.
+    if (limiter.isUnsettled) await limiter.settle(this.#lease.id ?? '', 0).catch(() => {});
+    await until(() => this.#table.runCount === 0);
+  }
+
+  #reconsider(): void {
+    this.#claimer.lanes.revisitSkipped();
     this.#startJobs();
     this.#wakeup.notify();
   }
 
   #endTurn(): void {
-    this.#isolated = undefined;
-    this.#lanes.revisitSkipped();
+    this.#turn = undefined;
+    this.#claimer.lanes.revisitSkipped();
     this.#isolation.end(this.#member);
   }
 
   #leaseChanged(): void {
-    for (const run of this.#running) run.revoke(this.#consumer.hasEnded ? 'the worker has ended' : 'its lease expired');
-    this.#held.clear();
-    this.#prefetched = [];
+    const why = this.#consumer.hasEnded ? 'the worker has ended' : 'its lease expired';
+    for (const run of this.#table.runs()) run.revoke(why);
+    for (const claim of this.#table.held()) this.#table.revoke(claim);
+    assert(this.#table.heldCount === 0, 'a claim outlasts its lease');
     this.#endTurn();
     this.#wakeup.notify();
   }
 
   async #step(): Promise<void> {
-    const { router } = this.#consumer;
-    assert(this.#prefetched.length <= this.#held.size, 'a job waits to start without a claim');
     this.#startJobs();
-    const { limiter, limit, isPaused } = this.#control;
-    const hasClaims = this.#prefetched.length > 0;
-    const patienceMs = prefetchIdleMs + (this.#freeSlots > 0 ? this.#batches.waitMs : 0);
-    const releaseInMs = hasClaims ? this.#progressAtMs + patienceMs - router.nowMs() : Infinity;
-    if (hasClaims && (isPaused || releaseInMs <= 0 || this.#exceedsLimit))
-      return this.#release(this.#prefetched.splice(0));
-    const lease = this.#lease.id;
-    if (lease === undefined) return this.#wakeup.wait();
-    if (limiter.isUnsettled) return limiter.settle(lease, this.#prefetched.length);
-    if (this.#control.cancelled.size > 0 && (await this.#control.deleteNotices(lease, this.#held))) return;
-    if (this.#isolated === undefined && this.#freeSlots > 0 && this.#isolation.isGranted(this.#member))
-      return this.#useTurn(lease);
-    // Under a limit, a job that is claimed ahead would use up another worker's share.
-    const ahead = limit === undefined ? this.#recentlyFinished() : 0;
-    const count = Math.min(this.#claimSizeMax, this.#room + ahead, limit?.jobs ?? Infinity, limit?.running ?? Infinity);
-    const hasEnough = count <= 0 || (this.#room <= 0 && this.#prefetched.length > ahead / 2);
-    if (isPaused || this.#isolation.isTaken || hasEnough) return this.#wakeup.wait(releaseInMs);
-    const limitedMs = limiter.waitMs;
-    const lane = limitedMs > 0 ? undefined : await this.#lanes.choose(router.nowMs() - this.#conflictAtMs < spreadMs);
-    this.#isDry = lane === undefined;
-    if (lane === undefined) {
-      const startInMs = hasClaims && this.#freeSlots > 0 ? this.#fillInMs : Infinity;
-      return this.#wakeup.wait(Math.min(releaseInMs, startInMs, limitedMs > 0 ? limitedMs : this.#lanes.msUntilDue));
+    const notices = this.#control.spentNotices(this.#lease.id, () => this.#table.held());
+    const step = nextStep(this.#facts(notices.length > 0));
+    switch (step.kind) {
+      case 'release':
+        this.#pace.forgetJobs();
+        return this.#claimer.release(this.#table.beginRelease());
+      case 'record-starts':
+        return this.#control.limiter.settle(this.#leaseId, this.#table.waiting.length);
+      case 'delete-notices':
+        return this.#control.deleteNotices(notices);
+      case 'use-turn':
+        return this.#useTurn();
+      case 'claim':
+        return this.#claimIfDue(step);
+      case 'wait':
+        return this.#wait(step.waitMs);
     }
-    return this.#claimMore(lane, lease, count);
   }
 
-  async #claimMore(lane: Lane, lease: string, count: number): Promise<void> {
-    const holdsSuspect = [...this.#held].some(({ envelope }) => isSuspect(envelope));
-    let needsTurn = false;
-    const admission = (): ((envelope: Envelope) => boolean) => {
-      let takesSuspect = !holdsSuspect;
-      return (envelope) => {
-        if (!this.#accepts(envelope)) return false;
-        if (this.#context.failures.isOnLastChance(envelope)) {
-          needsTurn = true;
-          return false;
-        }
-        if (!isSuspect(envelope)) return true;
-        const isAdmitted = takesSuspect;
-        takesSuspect = false;
-        return isAdmitted;
-      };
+  #facts(hasSpentNotices: boolean): WorkerFacts {
+    const { concurrency, batching } = this.#settings;
+    const nowMs = this.#nowMs;
+    const isGranted = this.#turn?.claim === undefined && this.#isolation.isGranted(this.#member);
+    return {
+      nowMs,
+      hasLease: this.#lease.id !== undefined,
+      isPaused: this.#control.isPaused,
+      concurrency,
+      freeSlots: this.#freeSlots,
+      batch: { size: batching.sizeAt(nowMs), waitMs: batching.waitMs },
+      waiting: this.#table.waiting.length,
+      progressAtMs: this.#progressAtMs,
+      pending: this.#claimer.pending,
+      pace: this.#pace.estimate(nowMs),
+      limit: this.#control.limit,
+      exceedsLimit: this.#exceedsLimit,
+      hasUnrecordedStarts: this.#control.limiter.isUnsettled,
+      hasSpentNotices,
+      turn: isGranted ? 'granted' : this.#isolation.isTaken ? 'taken' : 'free',
     };
-    const claims = await this.#claim(lane, { lease, count, admission });
-    if (lease === this.#lease.id) this.#accept(claims);
-    const isTurnFree = !this.#isolation.isTaken && this.#isolated === undefined;
-    if (!needsTurn || !isTurnFree || this.#stopped !== undefined || lease !== this.#lease.id) return;
-    this.#turnLane = lane;
-    this.#isolation.take(this.#member, this.#consumer);
+  }
+
+  #wait(ms: number): Promise<void> {
+    return this.#wakeup.wait(Math.min(ms, this.#startInMs));
+  }
+
+  #claimIfDue({ count, priorityMin, waitMs }: Step & { kind: 'claim' }): Promise<void> | void {
+    const { lanes } = this.#claimer;
+    const limitedMs = this.#control.limiter.waitMs;
+    if (limitedMs <= 0 && lanes.isStale) return lanes.refresh();
+    const lane = limitedMs > 0 ? undefined : this.#claimer.choose(priorityMin);
+    this.#isDry = lane === undefined && this.#claimer.pending.length === 0;
+    if (lane !== undefined) return this.#claimMore(lane, count);
+    return this.#wait(Math.min(waitMs, limitedMs > 0 ? limitedMs : lanes.msUntilDue(priorityMin)));
+  }
+
+  #claimMore(lane: Lane, count: number): void {
+    const lease = this.#leaseId;
+    let needsTurn = false;
+    let hasLeftSuspect = false;
+    const admits = (envelope: Envelope): boolean => {
+      if (!this.#accepts(envelope)) return false;
+      if (this.#context.failures.isOnLastChance(envelope)) {
+        needsTurn = true;
+        return false;
+      }
+      if (!isSuspect(envelope)) return true;
+      const isAdmitted = !this.#hasSuspect;
+      if (isAdmitted) this.#suspectLane = lane;
+      else hasLeftSuspect = true;
+      return isAdmitted;
+    };
+    const admission = (): typeof admits => {
+      if (this.#suspectLane === lane) this.#suspectLane = undefined;
+      return admits;
+    };
+    const onEnd = (claims: readonly Claim[]): void => {
+      const hasMetSuspect = hasLeftSuspect || this.#suspectLane === lane;
+      if (this.#suspectLane === lane) this.#suspectLane = undefined;
+      this.#add(claims);
+      // The suspect for which others were left may have finished meanwhile, or its claim may have failed.
+      if (hasMetSuspect && !this.#hasSuspect) this.#claimer.lanes.revisitSkipped();
+      const isTurnFree = !this.#isolation.isTaken && this.#turn?.claim === undefined;
+      if (!needsTurn || !isTurnFree || this.#stopped !== undefined || lease !== this.#lease.id) return;
+      this.#turn = { lane };
+      this.#isolation.take(this.#member, this.#consumer);
+    };
+    this.#claim(lane, { count, admission, onEnd });
   }
 
   /** The job is claimed only now, so that a crash of the jobs before it cannot be blamed on it. */
-  async #useTurn(lease: string): Promise<void> {
-    try {
-      const [next] = await this.#claim(this.#turnLane as Lane, { lease, count: 1, admission: () => this.#accepts });
-      if (next === undefined || lease !== this.#lease.id) return;
+  #useTurn(): Promise<void> | void {
+    assert(this.#turn !== undefined, 'the turn was granted to a worker that has not taken it');
+    const { lane } = this.#turn;
+    if (lane.isBlocked === true) return this.#endTurn();
+    if (lane.task !== undefined) return this.#wakeup.wait();
+    const onEnd = (claims: readonly Claim[]): void => {
+      const [claim] = claims;
       // Another worker may have taken the job meanwhile.
-      if (this.#stopped !== undefined || !this.#context.failures.isOnLastChance(next.envelope))
-        return this.#accept([next]);
-      this.#held.add(next);
-      this.#isolated = next;
-      this.#start([next]);
+      if (
+        claim === undefined ||
+        this.#stopped !== undefined ||
+        !this.#context.failures.isOnLastChance(claim.envelope)
+      ) {
+        this.#add(claims);
+        return this.#endTurn();
+      }
+      this.#table.add(claims);
+      this.#turn = { lane, claim };
+      this.#start(claims);
       this.#dropCancelled();
-    } finally {
-      if (this.#isolated === undefined) this.#endTurn();
-    }
+    };
+    this.#claim(lane, { count: 1, admission: () => (envelope) => this.#accepts(envelope), onEnd });
   }
 
-  async #claim(lane: Lane, wish: Pick<ClaimRequest, 'lease' | 'count' | 'admission'>): Promise<readonly Claim[]> {
-    let attempted: readonly Claim[] = [];
-    const onAttempt = (claims: readonly Claim[]): void => void (attempted = claims);
-    const onConflict = (): void => void (this.#conflictAtMs = this.#consumer.router.nowMs());
-    const allowance: ClaimRequest['allowance'] = async (tx, limit) => {
-      const allowed = await this.#control.limiter.allowance(tx, limit, wish.lease, () => this.#held.size);
-      return { ...allowed, jobs: Math.max(0, Math.min(allowed.jobs, this.#room)) };
+  #claim(lane: Lane, order: Pick<ClaimOrder, 'count' | 'admission' | 'onEnd'>): void {
+    const lease = this.#leaseId;
+    const allowance: ClaimOrder['allowance'] = async (tx, limit) => {
+      // Claims overlap only if the limit is new. The table lacks what the other one has taken.
+      if (this.#claimer.pending.length > 1) return { jobs: 0, take: () => {} };
+      const allowed = await this.#control.limiter.allowance(tx, limit, lease, () => this.#table.heldCount);
+      const room = this.#freeSlots * this.#settings.batching.sizeAt(this.#nowMs) - this.#table.waiting.length;
+      return { ...allowed, jobs: Math.max(0, Math.min(allowed.jobs, room)) };
     };
-    const request = {
-      ...wish,
-      allowance,
-      holds: this.#holds,
-      held: positionsIn(lane, [...this.#held]),
-      onAttempt,
-      onConflict,
-    };
-    this.#isClaiming = true;
-    try {
-      const claims = await claim(this.#consumer, lane, request);
-      if (claims === undefined) this.#lease.lose(wish.lease);
-      return claims ?? [];
-    } catch (error) {
-      if (error instanceof DtpError && !error.definite) await this.#release(attempted);
-      throw error;
-    } finally {
-      this.#isClaiming = false;
-    }
+    this.#claimer.claim(lane, { ...order, lease, allowance });
   }
 
-  #accept(claims: readonly Claim[]): void {
-    if (this.#prefetched.length === 0) this.#progressAtMs = this.#consumer.router.nowMs();
-    for (const each of claims) this.#held.add(each);
-    this.#prefetched.push(...claims);
-    // The sort is stable, so it keeps the order within a priority.
-    this.#prefetched.sort((a, b) => b.priority - a.priority);
+  #accepts(envelope: Envelope): boolean {
+    return this.#settings.accepts?.(envelope, this.#control.liveLeases) ?? true;
+  }
+
+  #add(claims: readonly Claim[]): void {
+    if (this.#table.waiting.length === 0) this.#progressAtMs = this.#nowMs;
+    this.#table.add(claims);
     this.#dropCancelled();
     this.#startJobs();
+    if (this.#table.waiting.length > 0)
+      this.#settings.batching.findFollowed(this.#consumer, claims, () => this.#wakeup.notify());
+  }
+
+  get #nowMs(): number {
+    return this.#consumer.router.nowMs();
+  }
+
+  get #leaseId(): string {
+    assert(this.#lease.id !== undefined, 'the worker acts without a lease');
+    return this.#lease.id;
+  }
+
+  get #hasSuspect(): boolean {
+    return this.#suspectLane !== undefined || this.#table.held().some(({ envelope }) => isSuspect(envelope));
   }
 
   get #freeSlots(): number {
-    const uncommitted = Math.ceil((this.#running.size - uncommittedMax) / this.#batches.size);
-    return this.#concurrency - Math.max(this.#busySlots, uncommitted);
+    const { concurrency, batching } = this.#settings;
+    const uncommitted = Math.ceil((this.#table.runCount - uncommittedMax) / batching.sizeMax);
+    return concurrency - Math.max(this.#table.busySlots, uncommitted);
   }
 
-  /** How many more jobs could start now. */
-  get #room(): number {
-    return this.#freeSlots * this.#batches.size - this.#prefetched.length;
+  /** Whether the jobs that wait to start were claimed before the limit, or under a lease that may no longer count. */
+  get #exceedsLimit(): boolean {
+    if (this.#control.limit === undefined) return false;
+    return this.#lease.isOverdue || this.#table.waiting.some(({ isCounted }) => isCounted !== true);
   }
 
-  get #claimSizeMax(): number {
-    return Math.min(batchClaimSizeMax, Math.max(claimSizeMax, 2 * this.#batches.size));
-  }
-
-  /** How much longer the claimed jobs wait for their batch to fill. */
-  get #fillInMs(): number {
-    const { size, waitMs } = this.#batches;
-    const { jobs = size, running = size } = this.#control.limit ?? {};
-    if (this.#prefetched.length >= Math.min(size, jobs, running)) return 0;
-    return this.#progressAtMs + waitMs + (this.#isDry ? 0 : fillMs) - this.#consumer.router.nowMs();
+  /** The time until the next job or batch starts, if nothing else changes. */
+  get #startInMs(): number {
+    const { waiting } = this.#table;
+    const { batching } = this.#settings;
+    const isHalted = this.#stopped !== undefined || this.#control.isPaused || this.#isolation.isTaken;
+    if (isHalted || waiting.length === 0 || this.#freeSlots <= 0 || this.#exceedsLimit) return Infinity;
+    const { jobs = Infinity, running = Infinity } = this.#control.limit ?? {};
+    if (waiting.length >= Math.min(batching.sizeAt(this.#nowMs), jobs, running)) return 0;
+    const claimingMs = this.#isDry ? 0 : fillMs + this.#pace.claimMs;
+    return this.#progressAtMs + batching.waitMsFor(waiting) + claimingMs - this.#nowMs;
   }
 
   #dropCancelled(): void {
     const { cancelled } = this.#control;
     if (cancelled.size === 0) return;
-    for (const each of this.#prefetched) if (cancelled.has(each.position)) this.#forget(each);
-    this.#prefetched = this.#prefetched.filter((each) => this.#held.has(each));
-    for (const run of this.#running) if (cancelled.has(run.claim.position)) run.cancel();
-  }
-
-  #leaveSlot(run: JobRun<Message>): void {
-    const slot = this.#handling.get(run);
-    this.#handling.delete(run);
-    if (slot !== undefined && --slot.jobs === 0) this.#busySlots--;
+    for (const claim of this.#table.waiting.filter(({ position }) => cancelled.has(position))) this.#revoke(claim);
+    for (const run of this.#table.runs()) if (cancelled.has(run.claim.position)) run.cancel();
   }
 
   /** In the next turn of the event loop, or a series of synchronous handlers would keep the lease from being renewed. */
-  #freeSlot(run: JobRun<Message>): void {
-    if (this.#handled.push(run) > 1) return;
+  #freeSlot(claim: Claim): void {
+    if (this.#handled.push(claim) > 1) return;
     this.#consumer.router.environment.defer(() => {
-      for (const each of this.#handled.splice(0)) this.#leaveSlot(each);
+      for (const each of this.#handled.splice(0)) this.#table.leaveSlot(each);
       this.#startJobs();
       this.#wakeup.notify();
     });
   }
 
   #startJobs(): void {
-    while (this.#freeSlots > 0 && this.#stopped === undefined && !this.#control.isPaused && !this.#isolation.isTaken) {
-      if (this.#prefetched.length === 0 || this.#fillInMs > 0 || this.#exceedsLimit) return;
-      this.#start(this.#prefetched.splice(0, this.#batches.size));
-    }
-  }
-
-  /** Whether the jobs that wait to start were claimed before the limit, or under a lease that may no longer count. */
-  get #exceedsLimit(): boolean {
-    if (this.#control.limit === undefined) return false;
-    return this.#lease.isOverdue || this.#prefetched.some(({ isCounted }) => isCounted !== true);
+    while (this.#startInMs <= 0) this.#start(this.#settings.batching.next(this.#table.waiting, this.#nowMs));
   }
 
   #start(claims: readonly Claim[]): void {
-    assert(this.#busySlots < this.#concurrency, 'a job starts beyond the concurrency');
-    const slot = { jobs: claims.length };
-    this.#busySlots++;
-    this.#progressAtMs = this.#consumer.router.nowMs();
-    for (const next of claims) {
-      assert(
-        this.#held.has(next) && next.lease === this.#lease.id,
-        'a job starts without a claim of the current lease',
-      );
-      const run = new JobRun(this.#context, next);
-      this.#running.add(run);
-      this.#handling.set(run, slot);
-      void run.run().then(() => this.#finished(run));
-    }
+    const { concurrency, onStarted } = this.#settings;
+    assert(this.#table.busySlots < concurrency, 'a job starts beyond the concurrency');
+    assert(
+      claims.every(({ lease }) => lease === this.#lease.id),
+      'a job starts without a claim of the current lease',
+    );
+    const runs = claims.map((claim) => new JobRun(this.#context, claim));
+    this.#progressAtMs = this.#nowMs;
+    this.#table.start(runs, this.#progressAtMs);
+    for (const run of runs) void run.run().then(() => this.#finished(run.claim));
     if (this.#control.limit?.jobs !== undefined) this.#control.limiter.isUnsettled = true;
-    if (this.#batches.onStarted !== undefined) this.#consumer.inOwnContext(this.#batches.onStarted);
+    if (onStarted !== undefined) this.#consumer.inOwnContext(onStarted);
   }
 
-  #finished(run: JobRun<Message>): void {
-    this.#running.delete(run);
-    this.#leaveSlot(run);
-    assert(this.#handling.size <= this.#running.size, 'a finished job still counts towards the concurrency');
-    this.#forget(run.claim);
-    this.#recentlyFinished();
-    this.#pace.finished++;
-    if (run.claim === this.#isolated) this.#endTurn();
+  #finished(claim: Claim): void {
+    this.#table.remove(claim);
+    this.#claimEnded(claim);
+    if (claim === this.#turn?.claim) this.#endTurn();
     this.#isolation.jobEnded();
     this.#startJobs();
-    this.#wakeup.notify();
-    if (this.#running.size === 0) this.#onIdle?.();
   }
 
-  #forget(finished: Claim): void {
-    this.#held.delete(finished);
+  #revoke(claim: Claim): void {
+    this.#table.revoke(claim);
+    this.#claimEnded(claim);
+  }
+
+  /** Without an argument, the claim was another worker's. */
+  #claimEnded(claim?: Claim): void {
     this.#control.limiter.claimEnded();
-    if (isSuspect(finished.envelope)) this.#lanes.revisitSkipped();
+    if (claim !== undefined && isSuspect(claim.envelope)) this.#claimer.lanes.revisitSkipped();
+    this.#wakeup.notify();
   }
-
-  #recentlyFinished(): number {
-    const nowMs = this.#consumer.router.nowMs();
-    const ageMs = nowMs - this.#pace.startMs;
-    if (ageMs > prefetchWindowMs)
-      this.#pace = { startMs: nowMs, finished: 0, before: ageMs > 2 * prefetchWindowMs ? 0 : this.#pace.finished };
-    // The last job does not count, or a worker with slow jobs would claim ahead after each.
-    return Math.min(2 * this.#claimSizeMax, Math.max(this.#pace.finished - 1, this.#pace.before - 1, 0));
-  }
-
-  #release(claims: readonly Claim[]): Promise<void> {
-    return this.#consumer.persist(
-      () => this.#releaseOnce(claims),
-      () => claims[0]?.lease === this.#lease.id,
-    );
-  }
-
-  async #releaseOnce(claims: readonly Claim[]): Promise<void> {
-    const lanes = new Map(claims.map((each) => [`${each.priority} ${each.lane}`, each]));
-    const started = new Set([...this.#running].map((run) => run.claim.position));
-    const rewrite: Rewrite = (tx, place, envelope) => {
-      const key = this.#consumer.keys.message(place, place.position);
-      tx.set(key, started.has(place.position) ? { ...envelope, wasInterrupted: true } : envelope);
-    };
-    await Promise.all(
-      [...lanes.values()].map((each) => release(this.#consumer, each, each.lease, positionsIn(each, claims), rewrite)),
-    );
-    for (const each of claims) this.#forget(each);
-  }
-}
-
-function positionsIn({ priority, lane }: LaneName, claims: readonly Claim[]): string[] {
-  return claims.filter((each) => each.priority === priority && each.lane === lane).map(({ position }) => position);
 }

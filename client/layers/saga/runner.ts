@@ -10,10 +10,11 @@ import { applyEdits } from '../queue/edits.ts';
 import { errorText } from '../queue/error-text.ts';
 import { isExhausted, type FailurePolicy } from '../queue/failures.ts';
 import type { Job, JobRun } from '../queue/job.ts';
+import { setOrigin } from '../queue/origin.ts';
 import { isA } from '../queue/outage.ts';
-import { decodeMessage, RetryLater } from '../queue/queue.ts';
+import { RetryLater } from '../queue/queue.ts';
 import { attemptsOf } from '../queue/rows.ts';
-import { workOptionNames, type Worker, type WorkOptions } from '../queue/work-options.ts';
+import { workOptionNames, type SchemaWorkOptions, type Worker } from '../queue/work-options.ts';
 import { QueueWorker } from '../queue/worker.ts';
 import type { Transaction } from '../transaction.ts';
 import type { Saga, SagaStep, StepContext } from './saga.ts';
@@ -28,10 +29,10 @@ const stateBytesMax = 500 * 1_024;
 /** Shorter than for queues, so that a repaired compensation runs soon. */
 const backoffMaxMsDefault = 300_000;
 
-export function runSaga(db: Handle<Transaction>, saga: AnySaga, options: WorkOptions = {}): Worker {
+export function runSaga(db: Handle<Transaction>, saga: AnySaga, options: SchemaWorkOptions = {}): Worker {
   checkSaga(saga);
-  refuseUnknown(options, workOptionNames, 'the options of runSaga');
-  const settings = { ...options, backoffMaxMs: options.backoffMaxMs ?? backoffMaxMsDefault };
+  refuseUnknown(options, { ...workOptionNames, invalidMessages: true }, 'the options of runSaga');
+  const { invalidMessages, ...settings } = { ...options, backoffMaxMs: options.backoffMaxMs ?? backoffMaxMsDefault };
   const unstored: Unstored = new Map();
   return new QueueWorker(
     db,
@@ -39,6 +40,7 @@ export function runSaga(db: Handle<Transaction>, saga: AnySaga, options: WorkOpt
     (job, run) => runStep(saga, job, run, unstored).catch((error: unknown) => rethrow(saga, job, run, error)),
     settings,
     policyOf(saga),
+    { invalidMessages },
   );
 }
 
@@ -71,6 +73,10 @@ async function runStep(saga: AnySaga, job: Job<string>, run: JobRun<string>, uns
   // A worker that lost its claim during a pause must not run a later step.
   if (state?.job !== job.id) return;
   const name = state.steps[state.step] as string;
+  const id = `${saga.name}/${sagaId}/${name}`;
+  const idempotencyKey = idempotencyKeyOf(id, state);
+  // A step's job gets another id after a restore. A saga without a serial shares its keys with others of its id.
+  const origin = state.serial === undefined ? `${idempotencyKey} ${state.startedAt.getTime()}` : idempotencyKey;
   const isAction = state.cause === undefined;
   let completion: Promise<unknown> | undefined;
   let runs = 0;
@@ -81,6 +87,7 @@ async function runStep(saga: AnySaga, job: Job<string>, run: JobRun<string>, uns
         tx.deleteVersion(key, version);
         tx.set(key, state);
       }
+      setOrigin(tx, origin);
       const result = await fn(tx);
       await applyEdits(tx);
       const cause = isAction ? abortOf((await tx.get<SagaState | undefined>(key)) ?? state) : undefined;
@@ -92,7 +99,7 @@ async function runStep(saga: AnySaga, job: Job<string>, run: JobRun<string>, uns
     }, options);
     completion = committed;
     // The action may have had effects before this call, so it must not be given up because the cluster did not commit.
-    committed.catch((error: unknown) => void (run.isAtFault &&= !isTransient(error)));
+    committed.catch((error: unknown) => void (run.isAtFault &&= !(isA(error, DtpError) && isTransient(error))));
     return committed;
   };
   const success = Object.hasOwn(state.results, name) ? { result: state.results[name] } : earlier;
@@ -105,12 +112,11 @@ async function runStep(saga: AnySaga, job: Job<string>, run: JobRun<string>, uns
   // An interrupted action may have taken effect. It runs again, so that its outcome is known.
   if (cause !== undefined && lostLeases === undefined && wasInterrupted !== true)
     return job.done((tx) => store(tx, saga, sagaId, { ...state, step: firstToCompensate(step, state), cause }));
-  const id = `${saga.name}/${sagaId}/${name}`;
   const context: StepContext<unknown> = {
     sagaId,
     id,
-    idempotencyKey: idempotencyKeyOf(id, state),
-    input: decodeMessage(saga, sagaId, state.input),
+    idempotencyKey,
+    input: run.decode(saga, sagaId, state.input),
     results: decodeValue(encodeValue(state.results)) as SagaState['results'],
     attempt: job.attempt,
     signal: job.signal,
@@ -118,7 +124,7 @@ async function runStep(saga: AnySaga, job: Job<string>, run: JobRun<string>, uns
   };
   job.signal.throwIfAborted();
   run.isAtFault = true;
-  const result = await (isAction ? step.action(context) : step.compensate?.(context));
+  const result = await run.withOrigin(origin, () => (isAction ? step.action(context) : step.compensate?.(context)));
   if (completion !== undefined) return void (await completion);
   run.isAtFault = false;
   // An action that returns because of its signal has not done the work.
@@ -195,7 +201,7 @@ function policyOf(saga: AnySaga): FailurePolicy {
       store(tx, saga, id, { ...state, step: firstToCompensate(step, state), cause });
       return 'drop';
     }
-    const failures = attemptsOf(envelope) + (envelope.postponements ?? 0);
+    const failures = attemptsOf({ ...envelope, outages: 0 }) + (envelope.postponements ?? 0);
     const unlimitedJob = kind === 'postponed' || maxAttempts === Infinity ? state.job : undefined;
     tx.set(stateKey(saga.name, id), { ...state, failures, lastError: error.message, unlimitedJob });
     return 'retry';

@@ -6,6 +6,7 @@ import type { Transaction } from '../../transaction/transaction.ts';
 import type { Handle } from '../handle.ts';
 import { editsOf } from '../queue/edits.ts';
 import { enqueue } from '../queue/enqueue.ts';
+import { contentOf, originOf, originOfChosenId } from '../queue/origin.ts';
 import { checkName, encodeMessage, type Queue } from '../queue/queue.ts';
 import { nextSerial, QueueKeys, shardOf } from '../queue/rows.ts';
 
@@ -49,6 +50,7 @@ export type SagaResult =
   | { readonly status: 'completed'; readonly results: Readonly<Record<string, unknown>> }
   | { readonly status: 'compensated'; readonly failedStep: string; readonly error: string };
 
+const generatedIdLength = 26;
 const stuckAfterFailures = 3;
 
 /** Whether something that is retried without a limit keeps failing, so that the saga needs an operator. */
@@ -88,10 +90,16 @@ export function startSaga(
   refuseUnknown(options, { id: true }, 'the options of startSaga');
   const { name } = saga;
   const router = routerOf(db);
-  const id = options.id === undefined ? nextSerial(router) : checkName('id', options.id);
+  const chosenId = options.id === undefined ? undefined : checkName('id', options.id);
+  const encoded = encodeMessage(saga, input);
+  const origin =
+    chosenId === undefined
+      ? originOf(tx, `saga\0${name}\0${contentOf(encoded)}`)
+      : originOfChosenId(tx, `saga\0${name}\0${chosenId}`);
+  const id = chosenId ?? origin?.slice(0, generatedIdLength) ?? nextSerial(router);
   const state: Omit<SagaState, 'job'> = {
-    serial: nextSerial(router),
-    input: encodeMessage(saga, input),
+    serial: origin ?? nextSerial(router),
+    input: encoded,
     startedAt: new Date(router.environment.clock.wallMs()),
     steps: saga.steps.map((step) => step.name),
     step: 0,

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { restoreByTransactions } from '../../../client/backup/restore-by-transactions.ts';
 import { restoreCluster } from '../../../client/backup/restore-cluster.ts';
 import { takeBackup } from '../../../client/backup/take.ts';
-import { queue } from '../../../client/index.ts';
+import { queue, RetryLater, saga } from '../../../client/index.ts';
 import { routerOf } from '../../../client/router-of.ts';
 import { MemoryDisk } from '../../sim/memory-folder.ts';
 import { inCluster } from '../backup/scene.ts';
@@ -33,3 +33,58 @@ it('an outbox keeps its commit order through restores of both kinds, into cluste
     });
   }
 });
+
+it('what jobs, schedules and saga steps start again after a restore has the same keys, and no two share one', async () => {
+  const orders = queue('orders');
+  const work = async ({ db, sleep }, people) => {
+    const keys = {};
+    const announce = (step) => step.done((tx) => tx.enqueue(events, step.input, { id: step.input }));
+    const pay = saga('pay', [
+      { name: 'charge', action: (step) => void (keys[step.input] = step.idempotencyKey) },
+      { name: 'announce', action: announce },
+    ]);
+    db.runSaga(pay);
+    db.relay(events, (all) => all.forEach((each) => (keys[`event ${each.message}`] = each.deduplicationId)));
+    db.work(orders, async ({ message, done }) => {
+      await db.transaction((tx) => tx.startSaga(pay, `${message} outside`, { id: `${message} outside` }));
+      await done((tx) => {
+        tx.startSaga(pay, message, { id: message });
+        for (const person of people) tx.startSaga(pay, `${message} ${person}`);
+        if (message === 'job') tx.enqueue(orders, 'follow-up');
+      });
+    });
+    await sleep(11_000);
+    return keys;
+  };
+  let backup;
+  const before = await inCluster(async (scene) => {
+    await scene.db.enqueue(orders, 'job');
+    await scene.db.schedule(orders, 'rent', { cron: '10 * * * * *', message: 'schedule' });
+    backup = await takeBackup(scene.raw, new MemoryDisk().folder('b'));
+    return work(scene, ['ann', 'bob']);
+  });
+  const after = await inCluster(
+    (scene) => restoreCluster(scene.raw, backup, {}).then(() => work(scene, ['bob', 'ann'])),
+    { seed: 2 },
+  );
+  expect(after).toEqual(before);
+  expect(new Set(Object.values(before)).size).toBe(24);
+});
+
+it('a saga that reuses an expired id has new keys, whether the same job starts it or another', () =>
+  inCluster(async ({ db, sleep }) => {
+    const keys = [];
+    const pay = saga('pay', [{ name: 'charge', action: (step) => keys.push(step.idempotencyKey) }], {
+      keepResultMs: 1_000,
+    });
+    db.runSaga(pay);
+    await db.enqueue(events, null);
+    await db.enqueue(events, null, { delayMs: 6_000 });
+    let calls = 0;
+    db.work(events, async () => {
+      await db.transaction((tx) => tx.startSaga(pay, null, { id: 'rent' }));
+      if (++calls === 1) throw new RetryLater({ delayMs: 3_000 });
+    });
+    await sleep(7_000);
+    expect(new Set(keys).size).toBe(3);
+  }));
