@@ -9,7 +9,7 @@ import type { Claim } from './claims.ts';
 import { isTransient, type Consumer } from './consumer.ts';
 import { jobCancelled, leaseLost } from './lease.ts';
 import { identityOf, setOrigin } from './origin.ts';
-import { codeOf, isBlockage } from './outage.ts';
+import { codeOf, metHeldKey } from './outage.ts';
 import { advanceChain, retireId } from './remove.ts';
 import type { Envelope } from './rows.ts';
 import { claimedVersion, isSuccessor, startSuccessor } from './successors.ts';
@@ -30,7 +30,7 @@ const batchesInFlightMax = 2;
 const orderedBatch = { sizeMax: 32, bodyBytesMax: 16_384, maxAttempts: 2 } as const;
 /**
  * Repeating the commit is cheaper than repeating the handler, but writes that can never commit must fail the job. Rounds in which the
- * cluster does not answer are not counted.
+ * cluster does not answer, or a key is held, are not counted.
  */
 const roundsMax = 5;
 
@@ -116,11 +116,11 @@ export class Completions {
         return await db.transaction(complete, options);
       } catch (error) {
         mayBeCommitted ||= isUnknown(error);
-        if (hasReachedEffects) roundsLeft--;
-        else if (options?.timeoutMs === undefined) void this.#noticeBlockage(claims, error);
+        if (hasReachedEffects && !metHeldKey(error)) roundsLeft--;
         if (isCallersLimit(error, options)) roundsLeft = 0;
         hasReachedEffects = false;
         const goesOn = isTransient(error) && isCurrent() && options?.signal?.aborted !== true;
+        if (goesOn && roundsLeft > 0 && metHeldKey(error)) for (const claim of claims) this.#onBlocked(claim);
         if (goesOn && (mayBeCommitted || roundsLeft > 0)) await this.#consumer.backOff(round);
         else if (mayBeCommitted && !isUnknown(error) && (isTransient(error) || router.closed))
           throw new TransactionOutcomeUnknown('The job may have been completed.', {}, { cause: error });
@@ -128,10 +128,6 @@ export class Completions {
         else throw error;
       }
     }
-  }
-
-  async #noticeBlockage(claims: readonly Claim[], error: unknown): Promise<void> {
-    if (await isBlockage(this.#consumer, error)) for (const claim of claims) this.#onBlocked(claim);
   }
 
   /** A notice is written together with the deletion of its message, so it needs no validation. */

@@ -1,5 +1,6 @@
 /** Tells the failures of the cluster or a joined database from those of a job. */
 import { DtpError, type ErrorCode } from '../../wire/errors.ts';
+import { isLostConnection } from '../join/lost-connection.ts';
 import type { Consumer } from './consumer.ts';
 
 const outageCodes: readonly (ErrorCode | undefined)[] = [
@@ -26,7 +27,11 @@ export function isA<T>(thrown: unknown, type: new (...args: never[]) => T): thro
 
 export const codeOf = (error: unknown): ErrorCode | undefined => (isA(error, DtpError) ? error.code : undefined);
 
-export const isOutage = (error: unknown): boolean => outageCodes.includes(codeOf(error));
+/** Whether the call has waited for a key that is held until a joined database reports its decision. */
+export const metHeldKey = (error: unknown): boolean => isA(error, DtpError) && error.details['held'] !== undefined;
+
+export const isOutage = (error: unknown): boolean =>
+  outageCodes.includes(codeOf(error)) || metHeldKey(error) || isLostConnection(error);
 
 /** The cause can be an outage, a held key, or slow code of the application. */
 export const isTimeout = (error: unknown): boolean =>
@@ -42,5 +47,5 @@ export function clusterAnswers({ db, keys }: Consumer): Promise<boolean> {
 
 /** Whether a transaction of the queue's own ran out of time because of its keys, while others can proceed. */
 export async function isBlockage(consumer: Consumer, error: unknown): Promise<boolean> {
-  return isTimeout(error) && clusterAnswers(consumer);
+  return metHeldKey(error) || (isTimeout(error) && clusterAnswers(consumer));
 }
