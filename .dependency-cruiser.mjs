@@ -70,8 +70,9 @@ room(
   'client/embedded',
 );
 room('client/gateway', '^client/gateway/(?!handler/|server/)', ...client, 'client/database', 'router-of');
-// Adapters use only the public API.
-room('client/adapters', '^client/adapters/', 'client/index');
+// Adapters use only the public API, and report partial work as it does.
+room('adapters/deleting', '^client/adapters/deleting[.]ts$', 'client');
+room('client/adapters', '^client/adapters/(?!deleting[.]ts$)', 'client/index', 'adapters/deleting');
 
 // A node's port needs only the dashboard's HTTP side and its types, which import nothing of the client.
 room('dashboard/site', '^client/dashboard/(site|model|worker-messages)[.]ts$');

@@ -1,6 +1,7 @@
 /** The items of caches and session stores: any string as a name, a time to live, and calls that keep their order. */
 import { createHash } from 'node:crypto';
 import type { Database, Expiry, KeyPart, Selector } from '../index.ts';
+import { deleting } from './deleting.ts';
 
 /** Adapters never close it. */
 export type DatabaseSource = Database | PromiseLike<Database>;
@@ -98,6 +99,11 @@ export class Items {
     return (await this.#afterWritesOf(name)).has(keyOf(this.#prefix, name));
   }
 
+  async hasAny(start: string): Promise<boolean> {
+    const db = await this.#afterAllWrites();
+    return (await db.list(this.#selector(start), { keysOnly: true, limit: 1 }).toArray()).length > 0;
+  }
+
   async set(name: string, value: unknown, lifeMs?: number): Promise<void> {
     const isIllFormed = typeof value === 'string' && unpairedSurrogate.test(value);
     const stored: StoredItem = {
@@ -120,8 +126,13 @@ export class Items {
   clear(start = ''): Promise<void> {
     const cleared = this.#afterAllWrites().then(async (db) => {
       if (headOf(start) === start) return void (await db.deleteAll(this.#selector(start)));
-      for await (const { key, value } of db.list<StoredItem>(this.#selector(start)))
-        if (this.#nameOf(key, value).startsWith(start)) await db.delete(key);
+      await deleting('clear', async (counts) => {
+        for await (const { key, value } of db.list<StoredItem>(this.#selector(start))) {
+          if (!this.#nameOf(key, value).startsWith(start)) continue;
+          await db.delete(key);
+          counts.deleted++;
+        }
+      });
     });
     this.#clearing = cleared.catch(() => {});
     return cleared;

@@ -1,6 +1,7 @@
 /** A storage adapter for Keyv 5, and so for cache-manager and cacheable. */
 import { EventEmitter } from 'node:events';
 import type { Database } from '../index.ts';
+import { deleting } from './deleting.ts';
 import { databaseOf, Items, type AdapterOptions, type DatabaseSource } from './items.ts';
 import { checkAdapterOptions } from './options.ts';
 
@@ -53,7 +54,13 @@ export class KeyvStore extends EventEmitter {
 
   /** Resolves to whether any of the keys existed. */
   async deleteMany(keys: string[]): Promise<boolean> {
-    return (await Promise.all(keys.map((key) => this.delete(key)))).includes(true);
+    return deleting('deleteMany', async (counts) => {
+      const deletions = keys.map(async (key) => (await this.delete(key)) && counts.deleted++);
+      // The count is final only when all have ended.
+      await Promise.allSettled(deletions);
+      await Promise.all(deletions);
+      return counts.deleted > 0;
+    });
   }
 
   clear(): Promise<void> {

@@ -23,6 +23,7 @@ import {
 } from '@langchain/langgraph-checkpoint';
 import type { Database, KeyPart } from '../index.ts';
 import { readBlob, writeBlob, type BlobReference } from './blobs.ts';
+import { deleting } from './deleting.ts';
 import { databaseOf, type AdapterOptions, type DatabaseSource } from './items.ts';
 import { checkAdapterOptions } from './options.ts';
 
@@ -140,8 +141,12 @@ export class CheckpointSaver extends BaseCheckpointSaver {
   async deleteThread(id: string): Promise<void> {
     const thread = this.#threadOf({ configurable: { thread_id: id } });
     const db = await this.#db;
-    await db.deleteAll([thread, 'checkpoint']);
-    await db.deleteAll([thread]);
+    await deleting('deleteThread', async (counts) => {
+      for (const prefix of [[thread, 'checkpoint'], [thread]]) {
+        const before = counts.deleted;
+        await db.deleteAll(prefix, { onProgress: (deleted) => (counts.deleted = before + deleted) });
+      }
+    });
   }
 
   #threadOf(config: Config): Thread {

@@ -25,6 +25,7 @@ export const commandModules: Record<string, () => Promise<Register>> = {
   status: async () => (await import('./cluster/status.ts')).registerStatus,
   dashboard: async () => (await import('../dashboard/command.ts')).registerDashboard,
   gateway: async () => (await import('../gateway/server/command.ts')).registerGateway,
+  reindex: async () => (await import('../gateway/server/reindex.ts')).registerReindex,
   verify: async () => (await import('./cluster/verify.ts')).registerVerify,
   compact: async () => (await import('./cluster/compact.ts')).registerCompact,
   export: async () => (await import('./interchange/export.ts')).registerExport,

@@ -8,6 +8,8 @@ export interface Context {
   readonly db: Database;
   /** The application's spaces by name. It must be the same for all requests of a handle. */
   readonly spaces: ReadonlyMap<string, SpaceDefinition>;
+  /** Accepts writes that read back in another form, such as a time in another zone. */
+  readonly convertsValues?: boolean;
   /**
    * Runs `change` as a transaction that takes effect once, however often the request is repeated. `tables` are the names that it
    * touches, beginning with one that it writes. The result is JSON. A request with several transactions numbers them with `part`.

@@ -1,4 +1,5 @@
 /** Translates the client's errors. AWS clients repeat a request after status 500 or a `ThrottlingException`, and after nothing else. */
+import { featureOf } from '../keys/feature-keys.ts';
 import { DtpError, type ErrorCode } from '../wire/errors.ts';
 import { ApiError, validationError } from './api-error.ts';
 
@@ -35,17 +36,21 @@ export function responseTo(error: unknown): ApiError {
       500,
     );
   const { code } = error;
-  // The key of a definition means nothing to the caller.
-  const message = error.message.replace(/^Key \[ \[ '\\udfffdtp'.*?\]: /s, '');
+  const message = messageFor(error);
   if (ofInput.has(code)) return validationError(message);
-  if (code === 'overloaded') return throttled(message);
+  if (code === 'overloaded' || code === 'conflict') return throttled(message);
   if (code === 'login-failed')
     return new ApiError('UnrecognizedClientException', `${message} Pass a token of dtp user add as AWS_SESSION_TOKEN.`);
   if (code !== 'not-allowed') return new ApiError('InternalServerError', message, {}, 500);
-  const advised = message.replace(/the rows of 'table:(.*)' \(dtp role set --feature\)/, (_, name: string) =>
-    name === '' ? 'the list of tables (dtp role set --table)' : `the table ${name} (dtp role set --table)`,
-  );
-  return new ApiError('AccessDeniedException', advised);
+  return new ApiError('AccessDeniedException', message);
+}
+
+/** The key of a table's definition means nothing to the caller. */
+function messageFor({ code, message, details, advice }: DtpError): string {
+  const { feature, name } = featureOf(details['key']) ?? {};
+  if (feature !== 'table' || details['partial'] === true) return message;
+  const { problem } = details;
+  return typeof problem === 'string' ? problem : `The request for the table ${name} failed with ${code}. ${advice}`;
 }
 
 /** Status 400 keeps the client from repeating a write that has no receipt. */

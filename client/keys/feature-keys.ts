@@ -16,6 +16,13 @@ export function featureFamily(feature: Feature, ...parts: PlainPart[]): readonly
   return [featureMark, feature, ...parts];
 }
 
+/** Undefined unless the key is in a family of `featureFamily`. */
+export function featureOf(key: unknown): { feature: Feature; name: string } | undefined {
+  const family: unknown = Array.isArray(key) ? key[0] : undefined;
+  if (!Array.isArray(family) || family[0] !== featureMark) return undefined;
+  return { feature: family[1] as Feature, name: String(family[2]) };
+}
+
 /**
  * The prefix of all rows of a feature, or of those under one name, such as one queue or the indexes of one space.
  *

@@ -12,8 +12,10 @@ import { inspect } from '../inspect.ts';
 import { invalid } from '../options.ts';
 import { DtpError } from '../wire/errors.ts';
 import { limits } from '../wire/limits.ts';
+import { messageOf } from '../wire/message-of.ts';
 import { isTupleKey } from '../wire/placement/tuple-keys.ts';
 import { featureFamily } from './feature-keys.ts';
+import { withKeyArgument } from './key-argument.ts';
 import { decodeParts, type PlainPart } from './key-parts.ts';
 import { decodeKey, encodeKey, type EncodedKey, type KeyPart } from './keys.ts';
 
@@ -57,6 +59,8 @@ export class Index {
   readonly isOfTable: boolean;
   /** Holds `isUnique` once the index is built. */
   readonly stateKey: readonly KeyPart[];
+  /** About the index function. A definition has no handle, so the next one that uses it emits this. @internal */
+  warning: string | undefined;
   readonly #valuesOf: IndexFunction<unknown>;
 
   constructor(space: string, name: string, valuesOf: IndexFunction<unknown>, isUnique: boolean, isOfTable = false) {
@@ -70,12 +74,26 @@ export class Index {
 
   /** For messages. */
   get label(): string {
-    return `index ${inspect(this.name)} of space ${inspect(this.space)}`;
+    return labelOf(this.space, this.name);
   }
 
-  /** The entries of a row, by encoded key. */
+  /** The entries of a row, by encoded key. @throws DtpError `value-invalid`, with the function's error as its cause. */
   entriesOf(row: EncodedKey, rowValue: unknown): Map<EncodedKey, IndexEntry> {
-    const returned = this.#valuesOf(rowValue, decodeParts(row));
+    let returned: ReturnType<IndexFunction<unknown>>;
+    try {
+      returned = this.#valuesOf(rowValue, decodeParts(row));
+    } catch (cause) {
+      const [key, reason] = [decodeKey(row), messageOf(cause)];
+      const message = `Key ${inspect(key)}: the function of the ${this.label} threw: ${reason}`;
+      const advice = 'Correct or delete the row, or let the function return undefined for it.';
+      const issue = { source: 'stored', path: [], issues: [{ message: reason }] };
+      throw new DtpError(
+        'value-invalid',
+        message,
+        { space: this.space, index: this.name, key, ...issue, advice },
+        { cause },
+      );
+    }
     const entries = new Map<EncodedKey, IndexEntry>();
     for (const value of types.isSet(returned) ? returned : [returned]) {
       const parts: unknown[] = Array.isArray(value) ? value : [value];
@@ -129,19 +147,42 @@ export class Index {
   }
 }
 
+const labelOf = (space: string, name: string): string => `index ${inspect(name)} of space ${inspect(space)}`;
+
+/** The tuple encoding of the last part of an entry that is not unique. `encodeKey` would refuse it for a long row key. */
+const rowPartOf = (row: EncodedKey): string => `\x01${row.replaceAll('\0', '\0\xff')}\0`;
+
+/**
+ * The key that a program with the opposite `unique` gives this entry, unless that is too long. Both forms exist while a deployment
+ * changes `unique`, and they lie in the range of the same lookups.
+ */
+export function otherFormOf(entry: EncodedKey, row: EncodedKey): EncodedKey | undefined {
+  const part = rowPartOf(row);
+  if (entry.endsWith(part)) return entry.slice(0, -part.length);
+  return entry.length + part.length <= limits.keyBytesMax ? entry + part : undefined;
+}
+
+export function hasOwnForm({ isUnique }: Index, entry: EncodedKey, row: EncodedKey): boolean {
+  return entry.endsWith(rowPartOf(row)) !== isUnique;
+}
+
 export function stateKeyOf(space: string, name: string): readonly KeyPart[] {
   return [featureFamily('index', space), name];
 }
 
 /** @throws DtpError `invalid-argument`. */
-export function indexesOf(space: string, by: unknown = {}, unique: unknown = []): Index[] {
+export function indexesOf(space: string, by: unknown = {}, unique: unknown = [], passKey?: unknown): Index[] {
+  if (passKey !== undefined && typeof passKey !== 'boolean') throw invalid('passKey', 'true or false', passKey);
   if (!isPlainObject(by)) throw invalid('by', 'an object with a function for each index', by);
   const names = Object.keys(by);
   if (!Array.isArray(unique) || !unique.every((name) => names.includes(name as string)))
     throw invalid('unique', `an array of names from by (${names.join(', ')})`, unique);
   return Object.entries(by).map(([name, valuesOf]) => {
     if (typeof valuesOf !== 'function') throw invalid(`by.${name}`, 'a function of the value', valuesOf);
-    return new Index(space, name, valuesOf as IndexFunction<unknown>, unique.includes(name));
+    const warn = (message: string): void => void (index.warning = message);
+    const fn = withKeyArgument(valuesOf as (value: unknown) => IndexValue, passKey, labelOf(space, name), warn);
+    const index = new Index(space, name, fn, unique.includes(name));
+    return index;
   });
 }
 

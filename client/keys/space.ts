@@ -11,7 +11,7 @@ import type { PlainPart } from './key-parts.ts';
 import type { Key, KeyPart } from './keys.ts';
 import { DtpError } from '../wire/errors.ts';
 import { Validator, type Migrate, type Schema } from './schema.ts';
-import { invalid, refuseUnknown } from '../options.ts';
+import { invalid, refuseUnknown, type OperationOptions } from '../options.ts';
 import { spanOf, type IndexSpan, type LookupForm } from './index-span.ts';
 import { indexesOf, type Index, type IndexBounds, type IndexFunction, type IndexPart } from './indexes.ts';
 
@@ -114,6 +114,8 @@ export interface SpaceOptions<Value, Name extends string = string> {
   by?: Readonly<Record<Name, IndexFunction<Value>>> | undefined;
   /** The indexes in which no two rows may have the same value. */
   unique?: readonly Name[] | undefined;
+  /** Whether index functions get the row's key as their second argument. By default, those that use it do. */
+  passKey?: boolean | undefined;
 }
 
 export interface SchemaSpaceOptions<Value, Input, Name extends string = string> extends SpaceOptions<Value, Name> {
@@ -134,6 +136,13 @@ export interface SpaceDefinition {
   readonly indexes: readonly Index[];
   /** For a definition that is stored in the cluster. It runs before the commit of each changed row, and gives the current definition. */
   readonly beforeWrite?: (tx: unknown, key: Key) => Promise<SpaceDefinition>;
+  /** Reads the current form of a stored definition. @internal */
+  readonly current?: (options: OperationOptions) => Promise<SpaceDefinition>;
+  /**
+   * The gateway's callers can neither pass `onInvalid` nor catch the application's errors. So a value that does not fit the schema is
+   * read as it is stored, and the error of an index function stays a DtpError. @internal
+   */
+  readonly isOfGateway?: boolean;
 }
 
 /**
@@ -192,7 +201,12 @@ export function spaceFrom(definition: SpaceDefinition): unknown {
   });
 }
 
-const optionNames: Record<keyof SchemaSpaceOptions<unknown, unknown>, true> = { by: true, unique: true, migrate: true };
+const optionNames: Record<keyof SchemaSpaceOptions<unknown, unknown>, true> = {
+  by: true,
+  unique: true,
+  passKey: true,
+  migrate: true,
+};
 
 function isOptions(given: unknown): given is object {
   if (typeof given !== 'object' || given === null || '~standard' in given) return false;
@@ -205,11 +219,11 @@ function define(
   options: SchemaSpaceOptions<unknown, unknown> = {},
 ): SpaceDefinition {
   refuseUnknown(options, optionNames, `the options of space ${inspect(name)}`);
-  const { by, unique, migrate } = options;
+  const { by, unique, passKey, migrate } = options;
   if (migrate !== undefined && (typeof migrate !== 'function' || schema === undefined))
     throw invalid('migrate', 'a function, in a space with a schema,', migrate);
   const validator = schema === undefined ? undefined : new Validator(name, schema, migrate);
-  return { name, validator, indexes: indexesOf(name, by, unique) };
+  return { name, validator, indexes: indexesOf(name, by, unique, passKey) };
 }
 
 // Registered symbols: a space from the CommonJS copy of the package must work with a database from the ES module, and the reverse.
@@ -252,6 +266,12 @@ export function inSpace(definition: SpaceDefinition | undefined, key: KeyPart[])
 
 /** Applies the key's schema, if any, to a stored value. Throws `value-invalid`. */
 export function valueStored(key: Key, value: unknown): unknown {
-  const validator = spaceOf(key)?.validator;
-  return validator === undefined ? value : validator.read(key, value);
+  const space = spaceOf(key);
+  if (space?.validator === undefined) return value;
+  try {
+    return space.validator.read(key, value);
+  } catch (error) {
+    if (space.isOfGateway === true && error instanceof DtpError && error.code === 'value-invalid') return value;
+    throw error;
+  }
 }

@@ -1,5 +1,6 @@
 /** Encodes and decodes values. Errors include the key, because a transaction may set hundreds. */
 import { inspect } from '../inspect.ts';
+import { featureOf } from './feature-keys.ts';
 import type { Key } from './keys.ts';
 import { spaceOf, valueStored } from './space.ts';
 import { DtpError } from '../wire/errors.ts';
@@ -36,7 +37,8 @@ export function withKey(error: unknown, key: Key): unknown {
   return new DtpError(
     code,
     `Key ${inspect(key)}: ${message}`,
-    { ...details, key },
+    // A feature can report the problem without its internal key.
+    { ...details, key, ...(featureOf(key) && { problem: message }) },
     cause === undefined ? undefined : { cause },
   );
 }

@@ -6,7 +6,7 @@
  */
 import type { Router } from '../connection/routing.ts';
 import { inspect } from '../inspect.ts';
-import { rowKeyIn, type Index } from '../keys/indexes.ts';
+import { otherFormOf, rowKeyIn, type Index } from '../keys/indexes.ts';
 import { decodeParts } from '../keys/key-parts.ts';
 import type { EncodedKey, Key } from '../keys/keys.ts';
 import { partTypeAt } from '../keys/part-types.ts';
@@ -68,6 +68,7 @@ interface UsedIndex {
   readonly label: string;
   readonly coverage: Check;
   readonly boundType: Check;
+  readonly skipped: Check;
   /** The remaining keys of the space, plain and in families. */
   readonly scans: (Pager | undefined)[];
 }
@@ -81,7 +82,7 @@ export function noteUse(router: Router, { space, name, label }: Index): UsedInde
   if (!spaces.has(space) && spaces.size < spacesMax) spaces.set(space, new Map());
   const indexes = spaces.get(space);
   if (indexes?.has(name) === false)
-    indexes.set(name, { label, coverage: new Check(), boundType: new Check(), scans: [] });
+    indexes.set(name, { label, coverage: new Check(), boundType: new Check(), skipped: new Check(), scans: [] });
   return indexes?.get(name);
 }
 
@@ -101,6 +102,16 @@ export function warnIfBypassed(router: Router, key: Key): void {
       `The key ${inspect(key)} is written without the ${label}, so that index is not updated. ${advice}`,
     );
   }
+}
+
+/** Call it after the index has computed entries. */
+export function warnOfFunction(router: Router, index: Index): void {
+  if (index.warning !== undefined) router.environment.warn?.(index.warning);
+  index.warning = undefined;
+}
+
+export function warnOfSkipped(router: Router, index: Index, { message }: DtpError): void {
+  noteUse(router, index)?.skipped.report(router, `Lookups skip a row, and perhaps others. ${message}`);
 }
 
 const advice =
@@ -177,6 +188,12 @@ async function isCovered(
     // The schema or the index function rejects the value, so the entries that it should have are not known.
     return true;
   }
-  const stored = await Promise.all(entries.slice(0, sampleRows).map((entry) => readAt(router, entry, moment, calls)));
-  return stored.every((entry) => rowKeyIn(space.name, decodeOf(index.stateKey, entry.value)) === row);
+  warnOfFunction(router, index);
+  const isStored = async (entry: EncodedKey | undefined): Promise<boolean> =>
+    entry !== undefined &&
+    rowKeyIn(space.name, decodeOf(index.stateKey, (await readAt(router, entry, moment, calls)).value)) === row;
+  const found = entries
+    .slice(0, sampleRows)
+    .map(async (entry) => (await isStored(entry)) || isStored(otherFormOf(entry, row)));
+  return (await Promise.all(found)).every(Boolean);
 }

@@ -1,6 +1,6 @@
 /** Lookups outside transactions: reads a page of index entries, then the rows that they point to, at the same timestamp. */
 import type { Router } from '../connection/routing.ts';
-import { rowKeyIn } from '../keys/indexes.ts';
+import { hasOwnForm, otherFormOf, rowKeyIn } from '../keys/indexes.ts';
 import { decodeParts } from '../keys/key-parts.ts';
 import type { EncodedKey } from '../keys/keys.ts';
 import { inSpace, type LookupDefinition } from '../keys/space.ts';
@@ -8,12 +8,13 @@ import { decodeOf } from '../keys/stored.ts';
 import type { OperationOptions } from '../options.ts';
 import { GetCall } from '../transaction/single.ts';
 import { entryOf } from '../transaction/transaction.ts';
+import { DtpError } from '../wire/errors.ts';
 import { each } from '../wire/messages/flat.ts';
 import { unpackRows, type Cell } from '../wire/messages/packed-rows.ts';
 import { NEWEST } from '../wire/messages/range-messages.ts';
 import type { Value, Version } from '../wire/messages/transaction.ts';
 import { isBuilt, requireBuilt } from './index-state.ts';
-import { checkLookup } from './index-warnings.ts';
+import { checkLookup, warnOfFunction, warnOfSkipped } from './index-warnings.ts';
 import type { Moment } from './instant.ts';
 import type { Page } from './page-call.ts';
 import type { Pager } from './pages.ts';
@@ -26,19 +27,47 @@ export const lookupPageRows = 100;
 /** The row that an entry points to. */
 export interface Target extends Stored {
   readonly key: EncodedKey;
+  /** The result of `missingEntryOf`. */
+  readonly missingEntry?: EncodedKey | undefined;
+}
+
+/**
+ * An entry that was written with the opposite `unique` counts in place of the index's own, whose key this returns. If the row has
+ * both, only the own one counts, so that the row is found once.
+ */
+export async function missingEntryOf(
+  { index }: LookupDefinition,
+  entry: EncodedKey,
+  row: EncodedKey,
+  read: (key: EncodedKey) => Promise<Stored>,
+): Promise<EncodedKey | undefined> {
+  const own = hasOwnForm(index, entry, row) ? undefined : otherFormOf(entry, row);
+  if (own === undefined) return undefined;
+  return rowKeyIn(index.space, decodeOf(index.stateKey, (await read(own)).value)) === row ? undefined : own;
 }
 
 /** Undefined if the entry is stale, because its row was changed without the definition of the space or has expired. */
 export function rowOfEntry(
+  router: Router,
   { space, index }: LookupDefinition,
   entry: EncodedKey,
   target: Target,
-  { keysOnly }: RowOptions,
+  { keysOnly, onInvalid }: RowOptions,
   writtenAt = target.version,
 ): Row | undefined {
   const key = inSpace(space, decodeParts(target.key));
   const found = entryOf(key, target.version, target.value, writtenAt);
-  if (found === undefined || !index.entriesOf(target.key, found.value).has(entry)) return undefined;
+  if (found === undefined) return undefined;
+  try {
+    const entries = index.entriesOf(target.key, found.value);
+    warnOfFunction(router, index);
+    if (!entries.has(entry) && !entries.has(target.missingEntry ?? entry)) return undefined;
+  } catch (error) {
+    // A row that the index cannot hold matches no lookup. The list passes `value-invalid` on to `onInvalid`.
+    if (!(error instanceof DtpError) || (onInvalid !== undefined && error.code === 'value-invalid')) throw error;
+    warnOfSkipped(router, index, error);
+    return undefined;
+  }
   return keysOnly === true ? { key, ...found, value: undefined } : { key, ...found };
 }
 
@@ -83,7 +112,11 @@ export function lookupSource(
       const fetched = [...each<[EncodedKey, Version, Cell]>(unpackRows(page.rows), 3)].map(
         async ([entry, version, value]): Promise<[EncodedKey, Target | null]> => {
           const key = rowKeyIn(lookup.space.name, decodeOf(lookup.index.stateKey, value as Value));
-          return [entry, key === null ? null : { key, ...(await fetch(key, version)) }];
+          if (key === null) return [entry, null];
+          const missingEntry = await missingEntryOf(lookup, entry, key, (own) =>
+            readAt(router, own, entries.moment, calls),
+          );
+          return [entry, { key, missingEntry, ...(await fetch(key, version)) }];
         },
       );
       targets = new Map(await Promise.all(fetched));
@@ -92,7 +125,7 @@ export function lookupSource(
     },
     row: ({ key }) => {
       const target = targets?.get(key);
-      return target ? rowOfEntry(lookup, key, target, options) : undefined;
+      return target ? rowOfEntry(router, lookup, key, target, options) : undefined;
     },
   };
 }

@@ -196,6 +196,8 @@ function featureInWords(key: Key): string | null {
   const [feature, name] = key.slice(featureRange.from.length).split('\0');
   if (feature?.startsWith('\x02') !== true || name?.startsWith('\x02') !== true) return null;
   const right = Buffer.from(`${feature.slice(1)}:${name.slice(1)}`, 'latin1').toString();
+  if (right === 'table:') return 'the list of tables (dtp role set --table)';
+  if (/^table:[\w.-]{1,255}$/.test(right)) return `the table ${name.slice(1)} (dtp role set --table)`;
   return `the rows of ${inspect(right.slice(0, shownCharactersMax))} (dtp role set --feature)`;
 }
 

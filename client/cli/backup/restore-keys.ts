@@ -24,6 +24,7 @@ import { formatTypedJson } from '../data/typed-json.ts';
 import { atOption, boundsOf } from './arguments.ts';
 import { counted, partlyDone, withBulkOptions, withCluster } from './bulk.ts';
 import { backupFolder, endpointOption } from './location.ts';
+import { tableBoundsOf } from './table-bounds.ts';
 
 interface Options extends ConnectionOptions, RangeOptions {
   readonly at?: number | Date;
@@ -82,7 +83,11 @@ export function registerRestoreKeys(program: Command, terminal: Terminal, finish
     const tally = await withCluster(options, terminal, (cluster, show, db) =>
       cluster.during({}, (now) => {
         const job = { cluster, now, bounds, options, terminal, show, bypassed: new BypassedIndexes() };
-        const restored = backup === null ? fromHistory(job) : fromBackup(backup, job);
+        const restore = (each: Job): Promise<Tally> => (backup === null ? fromHistory(each) : fromBackup(backup, each));
+        const restored = restore(job).then(async (found) => {
+          const ofTable = isNothing(found) ? await tableBoundsOf(db, options) : undefined;
+          return ofTable === undefined ? found : restore({ ...job, bounds: ofTable });
+        });
         return restored.finally(() => job.bypassed.warn(db, 'write', options.json, terminal));
       }),
     );
@@ -185,7 +190,7 @@ function inWords(
   if (isNothing(tally))
     return (
       `There was no such key at ${time}. --prefix matches whole key parts; --starts-with matches the beginning ` +
-      'of a part.'
+      `of a part. For families, such as the items of a table with a sort key, use --starts-with '[["name"]]'.`
     );
   const would = dryRun ? 'would be ' : '';
   const rest: [number, string][] = [

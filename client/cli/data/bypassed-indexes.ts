@@ -33,7 +33,7 @@ export class BypassedIndexes {
       const names = states.map(({ key }) => String(key[1])).join(', ');
       const warning =
         `The space ${JSON.stringify(space)} has indexes (${names}), which this command does not update. ` +
-        `Until the application calls db.reindex for that space, ${effect}.`;
+        `Until you run dtp reindex or the application calls db.reindex for that space, ${effect}.`;
       terminal.note(isJson === true ? JSON.stringify({ warning }) : escapeControls(warning));
     };
     await Promise.allSettled([...this.#spaces].map(check));

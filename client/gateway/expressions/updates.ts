@@ -5,7 +5,7 @@ import { depthOf, itemBytesMax, itemSize, membersOf, nestingMax, setOwn, sizeOf,
 import { sortMembers, type Attribute, type Item, type ScalarType } from '../items/attributes.ts';
 import { parseNumber, tooDeep } from '../items/parse.ts';
 import type { Operand } from './conditions.ts';
-import { addPath, childOf, resolve, type Path, type PathTree, type Step } from './paths.ts';
+import { addPath, childOf, resolve, type Path, type PathNode, type PathTree, type Step } from './paths.ts';
 
 export type Action =
   | { readonly kind: 'SET'; readonly operand: Operand }
@@ -22,6 +22,13 @@ export interface Updated {
 
 const wrongType = (): ApiError => validationError('An operand in the update expression has an incorrect data type');
 const tooLarge = (): ApiError => validationError('Item size to update has exceeded the maximum allowed size');
+
+/** As in DynamoDB, such an update creates no item, although an empty update does. */
+export function onlyRemoves(update: Update): boolean {
+  const removes = ({ below, leaf }: PathNode<Action>): boolean =>
+    below.size > 0 ? onlyRemoves(below) : leaf.kind === 'REMOVE' || leaf.kind === 'DELETE';
+  return update.size > 0 && [...update.values()].every(removes);
+}
 
 export function applyUpdate(update: Update, before: Item): Updated {
   const written: PathTree = new Map();

@@ -1,30 +1,44 @@
 /**
  * Bounds the items that running requests can hold in memory. A small request can ask for a hundred items of 400 KB, and their sizes
  * are unknown until they arrive. Most are small, so a request waits for its turn instead of being refused.
+ *
+ * A request that waits for a key keeps its places. So no item, table or group may take all of them. A group is the requests with the
+ * same login, operation and tables.
  */
+import assert from 'node:assert';
 import type { Clock } from '../../wire/environment.ts';
 import { throttled } from '../errors.ts';
+import type { Demand } from './demand.ts';
 
-const itemsMax = 256;
-const itemsOfRequestMax = 100;
-/** A page ends after 1 MB, and the client reads ahead. */
-const itemsOfPage = 4;
-const waitMsMax = 5_000;
+/** Beyond `shared`, only a group that has fewer than `ofGroup` gets places. */
+const places = { shared: 256, ofGroup: 32, ofTable: 512, total: 768 };
+/** Writes of one item commit one after another. More at once would only conflict, and use up their deadlines. */
+const placesOfItem = { reads: 64, writes: 4 };
+/** These leave a part of the server's limits to other tables. */
+const ofTable = { requests: 768, bodyBytes: 32 * 1_024 * 1_024 };
+const smallBodyBytes = 16 * 1_024;
+const waitMsMax = { forPlaces: 5_000, forItem: 20_000 };
 
-/** `body` is not validated yet. */
-export function itemsIn(operation: string, body: object): number {
-  if (operation === 'Query' || operation === 'Scan') return itemsOfPage;
-  const { TransactItems, RequestItems } = body as Record<string, unknown>;
-  const lengthOf = (list: unknown): number => (Array.isArray(list) ? list.length : 0);
-  let items = lengthOf(TransactItems);
-  if (typeof RequestItems === 'object' && !Array.isArray(RequestItems))
-    for (const each of Object.values(RequestItems ?? {}) as ({ Keys?: unknown } | null)[])
-      items += lengthOf(each?.Keys ?? each);
-  return Math.min(itemsOfRequestMax, Math.max(1, items));
+/** Of an item, a group or a table. */
+interface Usage {
+  readonly name: string;
+  /** Of running requests. */
+  places: number;
+  /** These two include waiting requests. */
+  requests: number;
+  bodyBytes: number;
+}
+
+interface Ticket {
+  readonly demand: Demand;
+  readonly item: Usage | undefined;
+  readonly group: Usage;
+  readonly tables: readonly Usage[];
+  readonly usages: readonly Usage[];
 }
 
 interface Waiting {
-  readonly items: number;
+  readonly ticket: Ticket;
   readonly untilMs: number;
   readonly resolve: () => void;
   readonly reject: (error: Error) => void;
@@ -32,30 +46,96 @@ interface Waiting {
 
 export class Admission {
   readonly #clock: Clock;
+  readonly #usages = new Map<string, Usage>();
+  /** None of them fits, so a new request that fits takes nobody's turn. */
   readonly #waiting = new Set<Waiting>();
-  #free = itemsMax;
+  #places = 0;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  enter(items: number): Promise<void> | undefined {
-    if (this.#waiting.size === 0 && items <= this.#free) return void (this.#free -= items);
-    const untilMs = this.#clock.monotonicMs() + waitMsMax;
-    return new Promise((resolve, reject) => this.#waiting.add({ items, untilMs, resolve, reject }));
-  }
-
-  leave(items: number): void {
-    this.#free += items;
-    for (const next of this.#waiting) {
-      if (this.#clock.monotonicMs() > next.untilMs)
-        next.reject(throttled('The request has waited too long for earlier ones. Try again.'));
-      else if (next.items > this.#free) return;
-      else {
-        this.#free -= next.items;
-        next.resolve();
+  async run<R>(login: string, demand: Demand, work: () => Promise<R>): Promise<R> {
+    const ticket = this.#register(login, demand);
+    try {
+      await this.#enter(ticket);
+      try {
+        return await work();
+      } finally {
+        this.#occupy(ticket, -demand.items);
+        this.#admitWaiting();
       }
-      this.#waiting.delete(next);
+    } finally {
+      this.#unregister(ticket);
     }
   }
+
+  #register(login: string, demand: Demand): Ticket {
+    const usages: Usage[] = [];
+    const use = (name: string): Usage => {
+      const usage = this.#usages.get(name) ?? { name, places: 0, requests: 0, bodyBytes: 0 };
+      usage.requests++;
+      usage.bodyBytes += demand.bodyBytes;
+      this.#usages.set(name, usage);
+      usages.push(usage);
+      return usage;
+    };
+    const group = use(`${login}\n${demand.operation}\n${demand.tables.join()}`);
+    const item = demand.key === undefined ? undefined : use(`${group.name}\n${demand.key}`);
+    return { demand, item, group, tables: demand.tables.map(use), usages };
+  }
+
+  #unregister({ demand, usages }: Ticket): void {
+    for (const usage of usages) {
+      usage.bodyBytes -= demand.bodyBytes;
+      if (--usage.requests > 0) continue;
+      assert(usage.places === 0 && usage.bodyBytes === 0, 'a request returns all that it took');
+      this.#usages.delete(usage.name);
+    }
+  }
+
+  #enter(ticket: Ticket): Promise<void> | void {
+    const { demand, tables } = ticket;
+    const fits = this.#fits(ticket);
+    const full = tables.find(
+      ({ requests, bodyBytes }) =>
+        (!fits && requests > ofTable.requests) || (demand.bodyBytes > smallBodyBytes && bodyBytes > ofTable.bodyBytes),
+    );
+    if (full !== undefined) throw throttled(`Too many requests for the table ${full.name} are in progress. Try again.`);
+    if (fits) return this.#occupy(ticket, demand.items);
+    const untilMs = this.#clock.monotonicMs() + (isItemBusy(ticket) ? waitMsMax.forItem : waitMsMax.forPlaces);
+    return new Promise((resolve, reject) => this.#waiting.add({ ticket, untilMs, resolve, reject }));
+  }
+
+  #fits(ticket: Ticket): boolean {
+    if (isItemBusy(ticket)) return false;
+    const { items } = ticket.demand;
+    if (this.#places + items <= places.shared) return true;
+    if (ticket.group.places >= places.ofGroup || this.#places + items > places.total) return false;
+    // A request leaves as much of its table's room as it takes, so that large ones cannot keep small ones out.
+    return ticket.tables.every((table) => table.places + 2 * items <= places.ofTable);
+  }
+
+  #occupy({ usages }: Ticket, items: number): void {
+    this.#places += items;
+    for (const usage of usages) usage.places += items;
+    assert(this.#places >= 0 && this.#places <= places.total, 'running requests stay within the places');
+  }
+
+  #admitWaiting(): void {
+    const nowMs = this.#clock.monotonicMs();
+    for (const next of this.#waiting) {
+      if (nowMs > next.untilMs) next.reject(throttled('The request has waited too long for earlier ones. Try again.'));
+      else if (this.#fits(next.ticket)) {
+        this.#occupy(next.ticket, next.ticket.demand.items);
+        next.resolve();
+      } else continue;
+      this.#waiting.delete(next);
+    }
+    assert(this.#waiting.size === 0 || this.#places > 0, 'a request waits only while another runs');
+  }
+}
+
+function isItemBusy({ item, demand }: Ticket): boolean {
+  return item !== undefined && item.places >= placesOfItem[demand.operation === 'GetItem' ? 'reads' : 'writes'];
 }

@@ -10,7 +10,9 @@ import { DtpError } from '../../wire/errors.ts';
 import { decodeValue } from '../../wire/values/values.ts';
 import { ApiError, validationError } from '../api-error.ts';
 import type { Context } from '../context.ts';
+import { requireReadBack } from '../items/read-back.ts';
 import { encodeToFit } from '../items/schema.ts';
+import { toAttribute } from '../items/values.ts';
 
 const attributesOf = {
   queue: ['message', 'id', 'delayMs', 'runAt', 'priority', 'orderBy', 'deduplicateMs', 'ifPresent'],
@@ -58,8 +60,14 @@ export class Application {
       string,
       never
     >;
-    const fit = (given: unknown, validator: Validator | undefined): unknown =>
-      validator === undefined || given === undefined ? given : decodeValue(encodeToFit(validator, [name], given));
+    const fit = (given: unknown, validator: Validator | undefined): unknown => {
+      if (validator === undefined || given === undefined) return given;
+      const sent = toAttribute(given);
+      const fitting = decodeValue(encodeToFit(validator, [name], given));
+      // Only a worker reads the value, and it expects the output of its schema.
+      requireReadBack({ queue: 'message', signal: 'value' }[kind] ?? 'input', sent, toAttribute(fitting), true);
+      return fitting;
+    };
     const workflow = this.#workflows.get(name);
     if (kind === 'queue') this.#enqueue(tx, name, fit(message, this.#queues.get(name)?.validator), options);
     else if (kind === 'saga') tx.startSaga(this.#saga(name), fit(input, this.#saga(name).validator), options);

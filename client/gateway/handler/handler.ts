@@ -4,8 +4,9 @@ import type { Environment } from '../../wire/environment.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { ApiError } from '../api-error.ts';
 import { operationNamed, resumeAll } from '../operations/index.ts';
-import { Admission, itemsIn } from './admission.ts';
+import { Admission } from './admission.ts';
 import { Application } from './application.ts';
+import { demandOf } from './demand.ts';
 import { isRepeated, outcomeUnknown, responseTo } from '../errors.ts';
 import { parseBody } from './json.ts';
 import { loginIn, Logins, type Open } from './logins.ts';
@@ -46,8 +47,10 @@ export class Handler {
   readonly logins: Logins;
   readonly #application: Application;
   readonly #admission: Admission;
+  readonly #convertsValues: boolean;
 
-  constructor(environment: Environment, open: Open, application = new Application()) {
+  constructor(environment: Environment, open: Open, application = new Application(), convertsValues = false) {
+    this.#convertsValues = convertsValues;
     this.logins = new Logins(environment, async (token) => {
       const db = await open(token);
       void resumeAll({ db, spaces: application.spaces });
@@ -73,13 +76,8 @@ export class Handler {
         const invocation = headers['amz-sdk-invocation-id'] ?? headers['aws-sdk-invocation-id'];
         writes = new Writes(db, { login, operation, text, body, invocation, signedAt: headers['x-amz-date'] });
         const { spaces, putReserved } = this.#application;
-        const items = itemsIn(name, body);
-        await this.#admission.enter(items);
-        try {
-          return await run({ db, spaces, putReserved, write: writes.write }, body);
-        } finally {
-          this.#admission.leave(items);
-        }
+        const context = { db, spaces, putReserved, convertsValues: this.#convertsValues, write: writes.write };
+        return this.#admission.run(login, demandOf(context, name, body, bytes.length), () => run(context, body));
       });
       return { status: 200, body: JSON.stringify(response), operation, result: 'ok' };
     } catch (cause) {

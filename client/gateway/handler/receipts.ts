@@ -2,14 +2,16 @@
  * Makes a write take effect once, however often its request is repeated. The transaction stores its response as a receipt, and
  * a repetition finds that receipt through any gateway. A refusal gets a receipt too, so that a delayed attempt cannot commit after it.
  */
+import assert from 'node:assert';
 import { hash } from 'node:crypto';
 import type { Database } from '../../database.ts';
 import type { Transaction } from '../../layers/transaction.ts';
+import { causeOf } from '../../partial-work.ts';
 import { routerOf } from '../../router-of.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { ApiError } from '../api-error.ts';
 import type { Context } from '../context.ts';
-import { isRefusal, responseTo } from '../errors.ts';
+import { isRefusal, responseTo, throttled } from '../errors.ts';
 import { canonicalJson } from './json.ts';
 import { Receipt, receiptMs, type Outcome } from './receipt.ts';
 
@@ -65,6 +67,8 @@ export class Writes {
       outcome = await this.#db.transaction((tx) => attempt(tx, receipts, change, ++attempts === 1));
     } catch (error) {
       if (error instanceof DtpError && !error.definite) this.#mayHaveCommitted = true;
+      if (error instanceof DtpError && error.code === 'deadline-exceeded' && attempts > 1)
+        throw throttled(`The write has waited too long for others of the same items. Cause: ${causeOf(error)}`);
       if (!isRefusal(error)) throw error;
       const timeoutMs = Math.floor(deadlineAtMs - router.nowMs());
       // At its deadline, a transaction passes on the function's error without having validated the reads behind it.
@@ -90,7 +94,8 @@ export class Writes {
       'base64url',
     );
     const request = this.#digest;
-    const table = tables[0] as string;
+    const [table] = tables;
+    assert(table !== undefined, 'a write names the table of its receipt');
     return this.#ids.map((id) => new Receipt(environment, table, `${part}\n${id}`, login, request));
   }
 }
@@ -121,6 +126,7 @@ async function find(tx: Transaction, receipts: readonly Receipt[]): Promise<Outc
 
 function refuse(tx: Transaction, receipts: readonly Receipt[], error: unknown): Outcome {
   const { type, message, fields } = responseTo(error);
+  assert(tx.pendingChanges().length === 0, 'a refusal commits nothing but its receipt');
   const outcome: Outcome = { refusal: [type, message, fields] };
   receipts.at(-1)?.create(tx, outcome);
   return outcome;

@@ -76,7 +76,9 @@ function containerOf(value: unknown): Fields | undefined {
 
 function converted(value: unknown, expected: string): unknown {
   if (types.isSet(value)) return new Set([...value].map((each) => converted(each, expected)));
+  const decimal = decimalOf(value);
+  if (decimal !== undefined && /\bobject\b/i.test(expected)) return { $decimal: decimal };
   if (Number.isSafeInteger(value) && /\bbigint\b/i.test(expected)) return BigInt(value as number);
-  if (typeof value === 'bigint' && /\bnumber\b/i.test(expected)) return toValue({ N: String(value) }, 0);
+  if (decimal !== undefined && /\bnumber\b/i.test(expected)) return toValue({ N: decimal }, 0);
   return typeof value === 'string' && /\bdate\b/i.test(expected) ? (dateOf(value) ?? value) : value;
 }

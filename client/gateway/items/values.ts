@@ -90,10 +90,16 @@ export function escaped(fields: Fields): Fields {
   return needsEscape(fields) ? { $object: fields } : fields;
 }
 
+/** A fraction that no double holds has to be a `{ $decimal }`, so it says nothing about the type that the application wants. */
+function isChosenDecimal(value: unknown): boolean {
+  const decimal = hasOnly(value, '$decimal') ? decimalOf(value) : undefined;
+  return decimal !== undefined && typeof numberOf(decimal, undefined) !== 'object';
+}
+
 function numberOf(decimal: string, old: unknown): unknown {
   const nearest = Number(decimal);
   const isExact = decimalOf(nearest) === decimal;
-  if (hasOnly(old, '$decimal')) return { $decimal: decimal };
+  if (isChosenDecimal(old)) return { $decimal: decimal };
   if (decimal.includes('.')) return isExact ? nearest : { $decimal: decimal };
   const isNumber = typeof old === 'number' ? isExact : typeof old !== 'bigint' && Number.isSafeInteger(nearest);
   return isNumber ? nearest : BigInt(decimal);

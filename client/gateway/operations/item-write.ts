@@ -1,19 +1,21 @@
 /** The write of one item, alone or as a member of a batch or a transaction. It is parsed, then planned, then applied. */
+import assert from 'node:assert';
 import { expiring } from '../../keys/expiring.ts';
 import { valueStored, type Parts } from '../../keys/space.ts';
 import { decodeOf } from '../../keys/stored.ts';
-import { expiryOf, setsExpiry } from '../../layers/tables/rows.ts';
+import { expiryOf, own, setsExpiry } from '../../layers/tables/rows.ts';
 import type { Transaction } from '../../layers/transaction.ts';
 import { routerOf } from '../../router-of.ts';
-import { DtpError } from '../../wire/errors.ts';
 import { ApiError, invalidParameter } from '../api-error.ts';
 import type { Context } from '../context.ts';
 import { matches, searchedLength } from '../expressions/conditions.ts';
 import type { PathTree } from '../expressions/paths.ts';
 import { parseExpressions, type ExpressionParameters, type Expressions } from '../expressions/request.ts';
-import { applyUpdate } from '../expressions/updates.ts';
+import { applyUpdate, onlyRemoves } from '../expressions/updates.ts';
 import { pick, type Item } from '../items/attributes.ts';
+import { withHiddenFields } from '../items/hidden-fields.ts';
 import { AttributeParser } from '../items/parse.ts';
+import { requireReadBack } from '../items/read-back.ts';
 import { encodeToFit } from '../items/schema.ts';
 import { toFields, type Origins } from '../items/values.ts';
 import { isReserved, refuseReserved, tableIn } from '../tables/catalog.ts';
@@ -92,7 +94,7 @@ export async function planWrite(
   onKey?.(key);
   const row = await tx.committedEntry(key);
   if (kind !== 'ConditionCheck') await refuseUnknownIndexes(context.db, table);
-  const old = row && validatedIfPossible(key, row.value);
+  const old = row && valueStored(key, row.value);
   const origins: Origins | undefined = kind === 'Update' ? new Map() : undefined;
   let oldItem: Item | undefined;
   const before = (): Item | undefined => (oldItem ??= row && table.itemOf(key, old, origins));
@@ -105,21 +107,42 @@ export async function planWrite(
   if (kind === 'Delete') return { write, table, before, apply: () => tx.delete(key) };
 
   const updated = kind === 'Update' ? applyUpdate(update ?? new Map(), before() ?? attributes) : undefined;
+  if (row === undefined && update !== undefined && onlyRemoves(update)) return { write, table, apply: () => {} };
   if (updated !== undefined) table.checkIndexKeys(updated.item, before());
-  const encoded = encodeToFit(
-    table.space.validator,
-    key,
-    table.valueOf(updated?.item ?? attributes, old, origins),
-    pick(attributes, table.keyNames),
-  );
-  const expiryIn = (value: unknown): Date | undefined =>
-    expiryOf(table.definition, key, value, routerOf(context.db).environment.clock.wallMs());
-  let expireAt = setsExpiry(table.definition) ? expiryIn(decodeOf(key, encoded)) : undefined;
-  // An update keeps an expiry that TypeScript has set.
-  if (updated && row?.expiresAt && row.expiresAt.getTime() !== expiryIn(old)?.getTime()) expireAt ??= row.expiresAt;
+  const sent = updated?.item ?? attributes;
+  const given = table.valueOf(sent, old, origins);
+  let encoded = encodeToFit(table.space.validator, key, given, pick(attributes, table.keyNames));
+  if (updated && row)
+    encoded = withHiddenFields(
+      key,
+      encoded,
+      { stored: row.value, visible: old, updated: update?.size ? given : old },
+      update ?? new Map(),
+    );
+  const value = decodeOf(key, encoded);
+  const after = table.itemOf(key, value);
+  assert(after !== undefined, 'the key of a written item belongs to its table');
+  for (const name of new Set([...Object.keys(sent), ...(update?.keys() ?? [])] as string[]))
+    requireReadBack(name, own(sent, name), own(after, name), context.convertsValues === true);
+
+  const { definition } = table;
+  const expiryIn = (each: unknown): Date | undefined =>
+    expiryOf(definition, key, each, routerOf(context.db).environment.clock.wallMs());
+  let expireAt = setsExpiry(definition) ? expiryIn(value) : undefined;
+  // An update keeps the expiry that TypeScript has chosen, unless it writes a time to live.
+  if (updated && row && row.expiresAt?.getTime() !== expiryIn(old)?.getTime()) {
+    const isKept = definition.timeToLive?.status === 'ENABLED' && !update?.has(definition.timeToLive.attribute);
+    if (isKept || expireAt === undefined) expireAt = row.expiresAt;
+  }
   const stored = expiring(key, encoded, { expireAt });
-  const after = (): Item | undefined => table.itemOf(key, decodeOf(key, encoded));
-  return { write, table, before, after, written: updated?.written, apply: () => tx.writeValue(key, stored) };
+  return {
+    write,
+    table,
+    before,
+    after: () => after,
+    written: updated?.written,
+    apply: () => tx.writeValue(key, stored),
+  };
 }
 
 const searched = new WeakMap<object, number>();
@@ -131,14 +154,4 @@ function limitSearch(tx: Transaction, length: number): void {
   if (total > 50_000_000)
     throw invalidParameter('The conditions would search more than 50 MB. Use fewer calls of contains');
   searched.set(tx.attempt(), total);
-}
-
-/** A row that does not fit the schema can still be corrected, replaced or deleted. */
-function validatedIfPossible(key: Parts, value: unknown): unknown {
-  try {
-    return valueStored(key, value);
-  } catch (error) {
-    if (error instanceof DtpError && error.code === 'value-invalid') return value;
-    throw error;
-  }
 }

@@ -1,5 +1,6 @@
 /** Query and Scan. */
 import { z } from 'zod';
+import { inSpace, valueStored } from '../../keys/space.ts';
 import type { IndexDefinition } from '../../layers/tables/definition.ts';
 import { keyValuesOf } from '../../layers/tables/rows.ts';
 import type { Share } from '../../ranges/selector.ts';
@@ -134,7 +135,7 @@ async function readItems(
     for await (const { key, value } of rows) {
       const item = table.itemOf(
         key,
-        validator && keyValuesOf(table.definition, key) ? validator.read(key, value) : value,
+        validator && keyValuesOf(table.definition, key) ? valueStored(inSpace(table.space, [...key]), value) : value,
       );
       if (item === undefined) {
         skipped++;

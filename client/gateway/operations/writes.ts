@@ -1,6 +1,8 @@
 /** PutItem, UpdateItem, DeleteItem, BatchWriteItem and TransactWriteItems. */
 import { z } from 'zod';
 import type { Transaction } from '../../layers/transaction.ts';
+import { withProgress } from '../../partial-work.ts';
+import { DtpError } from '../../wire/errors.ts';
 import { limits } from '../../wire/limits.ts';
 import { ApiError, validationError } from '../api-error.ts';
 import type { Context, Operation } from '../context.ts';
@@ -146,7 +148,11 @@ function inParts(writes: readonly Write[]): Write[][] {
 
 function partlyWritten(cause: unknown, count: number): unknown {
   const error = responseTo(cause);
-  if (count === 0 || isRepeated(error)) return cause;
+  if (count === 0) return cause;
+  const summary = `The first ${count} requests of the batch were applied`;
+  if (isRepeated(error) && cause instanceof DtpError)
+    return withProgress(cause, { hasChanged: true, summary, counts: {} });
+  if (error.status >= 500) return cause;
   return new ApiError(error.type, `Only the first ${count} requests of the batch were applied. ${error.message}`);
 }
 

@@ -1,4 +1,5 @@
 /** Reads and writes HTTP bodies within a budget of memory that all connections share. */
+import assert from 'node:assert';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { gunzipSync } from 'node:zlib';
 import { ApiError } from '../api-error.ts';
@@ -75,6 +76,7 @@ export class Bodies {
 
   release(claim: Claim): void {
     this.receivedBytes -= claim.bytes;
+    assert(this.receivedBytes >= 0, 'a body is released once');
   }
 
   /** The clients that have not read for the longest time make room for a new response. */

@@ -27,6 +27,7 @@ export function registerGateway(program: Command): void {
     .option('--key <file>', 'its private key (default: the .key file beside it)')
     .option('--behind-proxy', 'allow plain HTTP beyond loopback, and any host name')
     .option('--spaces <module>', 'a module that exports the application’s spaces, queues, sagas and workflows')
+    .option('--convert-values', 'accept values that read back in another form, such as times in other zones')
     .addOption(
       new Option('--log-level <level>', 'debug logs every request')
         .choices(['debug', 'info', 'warn', 'error'])

@@ -19,6 +19,7 @@ export interface GatewayOptions extends ConnectionOptions {
   readonly host: string;
   readonly port: number;
   readonly spaces?: string;
+  readonly convertValues?: boolean;
   readonly certificate?: string;
   readonly key?: string;
   readonly behindProxy?: boolean;
@@ -42,7 +43,7 @@ export async function runGateway(options: GatewayOptions): Promise<void> {
   }
   const log = makeLog({ level: options.logLevel, node: 'gateway', readable: options.json !== true });
   const { environment, openAs, nodes, isLocal } = locate(options);
-  const handler = new Handler(environment, openAs, await applicationOf(options.spaces));
+  const handler = new Handler(environment, openAs, await applicationOf(options.spaces), options.convertValues);
   const tls = certificate === undefined ? undefined : { certificate, key };
   const server = new GatewayServer({
     handler,
@@ -100,7 +101,7 @@ function locate(options: GatewayOptions): {
   return { environment, openAs, nodes, isLocal: found.isLocal };
 }
 
-async function applicationOf(file: string | undefined): Promise<Application> {
+export async function applicationOf(file: string | undefined): Promise<Application> {
   const application = new Application(file === undefined ? [] : await exportsOf(file));
   if (file !== undefined && application.isEmpty)
     throw new InputError(`${file} exports no space, queue, saga or workflow.`);

@@ -4,6 +4,7 @@
  * The definition says what remains to be done, so any gateway that reads it continues the work. Each transaction checks the revision.
  * Several gateways can therefore work at once, and a slow one cannot touch a later table or index of the same name.
  */
+import assert from 'node:assert';
 import { featureFamily } from '../../keys/feature-keys.ts';
 import { stateKeyOf } from '../../keys/indexes.ts';
 import { inSpace, type Parts } from '../../keys/space.ts';
@@ -40,7 +41,7 @@ export const trustMs = 200;
 const searchIntervalMs = 10_000;
 const stepKeys = 100;
 const retryMs = 1_000;
-/** After a failure that someone must correct, such as a missing permission or a row that does not fit in the index. */
+/** After a failure that someone must correct, such as a missing permission or an index that the gateway does not know. */
 const pauseMs = 10_000;
 const works = new WeakMap<object, Map<string, Work>>();
 
@@ -147,6 +148,7 @@ class Change {
 
   async run(): Promise<void> {
     const { name, definition, indexes } = this.#table;
+    assert(isUnfinished(definition), 'only an unfinished table has work to do');
     const isDeleting = definition.status === 'DELETING';
     const dropped = definition.indexes.filter(({ status }) => isDeleting || status === 'DELETING');
     const built = isDeleting ? [] : indexes.filter(({ status }) => status === 'CREATING').map((index) => index.name);
@@ -193,7 +195,7 @@ class Change {
     };
     if (isChangingExpiry(definition)) await Promise.all(keys.map(applyExpiry));
     const indexes = space.indexes.filter(({ name }) => built.includes(name));
-    if (indexes.length > 0) await addEntries(tx, { ...space, indexes }, keys, true);
+    if (indexes.length > 0) await addEntries(this.#db, tx, { ...space, indexes }, keys, true);
   }
 
   async #overRows(change: (tx: Transaction, keys: readonly Parts[]) => void | Promise<void>): Promise<void> {

@@ -35,6 +35,9 @@ function cacheOf({ db }: Context): LRUCache<string, Cached> {
   return cache;
 }
 
+/** Sends no request, so the result may be missing or out of date. */
+export const cachedTable = (context: Context, name: string): Table | undefined => cacheOf(context).peek(name)?.table;
+
 function remember(context: Context, name: string, stored: Value): Cached {
   const cache = cacheOf(context);
   let cached = cache.get(name);

@@ -43,7 +43,7 @@ export class Table {
   constructor(definition: TableDefinition, application: SpaceDefinition | undefined) {
     this.name = definition.name;
     this.definition = definition;
-    this.space = spaceOfTable(definition, application);
+    this.space = { ...spaceOfTable(definition, application), isOfGateway: true };
     this.keyNames = definition.key.map(({ name }) => name);
     this.indexes = definition.indexes.filter(({ status }) => status !== 'DELETING');
   }

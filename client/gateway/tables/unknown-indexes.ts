@@ -18,13 +18,18 @@ export function refuseUnknownIndexes(db: Database, table: Table): Promise<void> 
   return done;
 }
 
-async function check(db: Database, table: Table): Promise<void> {
+/** The name of an index of the space that neither the table nor the application's module defines. */
+export async function unknownIndexOf(db: Database, table: Table): Promise<string | undefined> {
   const known = [...table.space.indexes, ...table.definition.indexes].map(({ name }) => name);
-  for await (const { key } of db.list([featureFamily('index', table.name)], { keysOnly: true })) {
-    if (known.includes(key[1] as string)) continue;
-    throw validationError(
-      `The space ${table.name} has the index ${String(key[1])}, which the gateway cannot maintain without its definition. ` +
-        'Start the gateway with --spaces, or drop the index with db.reindex.',
-    );
-  }
+  const states = await db.list([featureFamily('index', table.name)], { keysOnly: true }).toArray();
+  return states.map(({ key }) => String(key[1])).find((name) => !known.includes(name));
+}
+
+async function check(db: Database, table: Table): Promise<void> {
+  const unknown = await unknownIndexOf(db, table);
+  if (unknown === undefined) return;
+  throw validationError(
+    `The space ${table.name} has the index ${unknown}, which the gateway cannot maintain without its definition. ` +
+      'Start the gateway with --spaces, or drop the index with db.reindex.',
+  );
 }

@@ -61,5 +61,5 @@ async function holderOf(
   const entry = await get(lookup.from);
   const key = rowKeyIn(lookup.space.name, decodeOf(lookup.index.stateKey, entry.value));
   if (key === null) return undefined;
-  return rowOfEntry(lookup, lookup.from, { key, ...(await get(key)) }, {});
+  return rowOfEntry(router, lookup, lookup.from, { key, ...(await get(key)) }, {});
 }

@@ -12,23 +12,60 @@ import { encodeValue } from '../../wire/values/values.ts';
 
 export type Entries = Map<EncodedKey, IndexEntry>;
 
-/** Throws if the value does not fit the schema, or an index function throws. */
-export function entriesOf(
+/**
+ * Throws a DtpError that names the row if its value does not fit the schema or an index. With `oversized`, an index of a table
+ * leaves out a value that is too long, as DynamoDB does for items that are older than the index, and adds its error to that list.
+ */
+export function storedEntriesOf(
   space: SpaceDefinition,
   row: EncodedKey,
   value: Value,
   indexes: readonly Index[] = space.indexes,
+  oversized?: DtpError[],
 ): Entries {
   if (value === null) return new Map();
   const decoded = decodeOf(inSpace(space, decodeParts(row)), value);
-  return new Map(indexes.flatMap((index) => [...index.entriesOf(row, decoded)]));
+  const entries = indexes.flatMap((index) => {
+    try {
+      return [...index.entriesOf(row, decoded)];
+    } catch (error) {
+      if (!oversized || !index.isOfTable || !(error instanceof DtpError) || error.code !== 'key-too-large') throw error;
+      oversized.push(error);
+      return [];
+    }
+  });
+  return new Map(entries);
 }
 
+/** The application's errors that got their `details` here. A function may throw the same object for several rows. */
+const annotated = new WeakSet<object>();
+
+/** For a value that is being written. The writer gets the index function's own error, with the row in its `details`. */
+export const entriesOf: typeof storedEntriesOf = (space, ...rest) => {
+  try {
+    return storedEntriesOf(space, ...rest);
+  } catch (error) {
+    const isOfFunction = error instanceof DtpError && error.code === 'value-invalid' && 'index' in error.details;
+    if (!isOfFunction || space.isOfGateway === true) throw error;
+    const { cause, details } = error;
+    if (typeof cause === 'object' && cause !== null && (annotated.has(cause) || !('details' in cause))) {
+      Reflect.set(cause, 'details', { space: space.name, index: details['index'], key: details['key'] });
+      annotated.add(cause);
+    }
+    throw cause;
+  }
+};
+
 /** For a stored value. An index that cannot handle it yields no entries, so that the row can still be replaced or deleted. */
-export function knownEntriesOf(space: SpaceDefinition, row: EncodedKey, value: Value): Entries {
+export function knownEntriesOf(
+  space: SpaceDefinition,
+  row: EncodedKey,
+  value: Value,
+  oversized: DtpError[] = [],
+): Entries {
   const attempt = (indexes: readonly Index[]): Entries | null => {
     try {
-      return entriesOf(space, row, value, indexes);
+      return storedEntriesOf(space, row, value, indexes, oversized);
     } catch {
       return null;
     }

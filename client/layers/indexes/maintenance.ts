@@ -4,9 +4,15 @@
  * All entries of a row are written with it, even unchanged ones. That keeps their expiry equal to the row's, and lookups
  * rely on it (ranges/lookup.ts).
  */
+import { isDeepStrictEqual } from 'node:util';
+import { otherFormOf } from '../../keys/indexes.ts';
+import { decodeParts } from '../../keys/key-parts.ts';
 import { encodeKey, type EncodedKey, type Key } from '../../keys/keys.ts';
 import { spaceOf, type SpaceDefinition } from '../../keys/space.ts';
+import { warnOfFunction } from '../../ranges/index-warnings.ts';
+import { routerOf } from '../../router-of.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
+import type { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
 import { entriesOf, entryValue, knownEntriesOf } from './entries.ts';
 import { markIfEmpty } from './first-write.ts';
@@ -49,7 +55,9 @@ async function writeEntries(db: Handle<unknown>, tx: Transaction, rows: ChangedR
       const given = spaceOf(key) as SpaceDefinition;
       const space = given.beforeWrite === undefined ? given : await given.beforeWrite(tx, key);
       const value = await tx.pendingValue(key);
-      const entries = entriesOf(space, row, value);
+      const oversized: DtpError[] = [];
+      const entries = entriesOf(space, row, value, space.indexes, oversized);
+for (const index of space.indexes) warnOfFunction(routerOf(db), index);
       const unique = [...entries].filter(([, { index }]) => index.isUnique);
       for (const entry of unique) claims.add(row, entry);
       const [before] = await Promise.all([
@@ -57,10 +65,19 @@ async function writeEntries(db: Handle<unknown>, tx: Transaction, rows: ChangedR
         markIfEmpty(db, space),
         ...unique.map((entry) => requireFree(tx, space, row, entry)),
       ]);
-      const obsolete = [...knownEntriesOf(space, row, before.value)].filter(([encoded]) => !entries.has(encoded));
+      const oversizedBefore: DtpError[] = [];
+      const obsolete = [...knownEntriesOf(space, row, before.value, oversizedBefore)].filter(
+        ([encoded]) => !entries.has(encoded),
+      );
+      // A row may keep a value that the build of the index has left out, but no row may get a new one.
+      for (const error of oversized)
+        if (!oversizedBefore.some(({ details }) => isDeepStrictEqual(details, error.details))) throw error;
       await Promise.all(
-        obsolete.map(async ([, entry]) => {
-          if (!entry.index.isUnique || (await holderOf(tx, entry)) === row) tx.delete(entry.key);
+        obsolete.map(async ([encoded, entry]) => {
+          if (!entry.index.isUnique || (await holderOf(tx, entry)) === row) return tx.delete(entry.key);
+          // The row may have been written before the index became unique.
+          const other = otherFormOf(encoded, row);
+          if (other !== undefined) tx.delete(decodeParts(other));
         }),
       );
       return { entries, value: entryValue(row, value) };

@@ -12,7 +12,8 @@ import { AttemptRows } from '../../ranges/attempt-lists.ts';
 import { requireBuilt } from '../../ranges/index-state.ts';
 import { checkLookup } from '../../ranges/index-warnings.ts';
 import { present } from '../../ranges/instant.ts';
-import { lookupPageRows, rowOfEntry, type Target } from '../../ranges/lookup.ts';
+import { lookupPageRows, missingEntryOf, rowOfEntry, type Target } from '../../ranges/lookup.ts';
+import type { Stored } from '../../ranges/point-read.ts';
 import { flagsOf, rowOptionNames, type Row, type RowOptions, type Rows } from '../../ranges/rows.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import { instantAt } from '../../wire/instants.ts';
@@ -42,6 +43,7 @@ export function lookUp(
   let own: Found[] | null = null;
   let targets = new Map<EncodedKey, Target>();
   let isDone = false;
+  const read = (key: EncodedKey): Promise<Stored> => tx.committedValue(decodeParts(key));
 
   const page = async (count: number): Promise<Found[]> => {
     const isFirst = own === null;
@@ -63,7 +65,10 @@ export function lookUp(
     own = own.filter((found) => !isReached(found));
     const fetched = entries
       .filter((found): found is [EncodedKey, EncodedKey] => found[1] !== null && !changed.has(found[1]))
-      .map(async ([entry, key]): Promise<Found> => [entry, { key, ...(await tx.committedValue(decodeParts(key))) }]);
+      .map(async ([entry, key]): Promise<Found> => [
+        entry,
+        { key, ...(await read(key)), missingEntry: await missingEntryOf(lookup, entry, key, read) },
+      ]);
     return [...(await Promise.all(fetched)), ...reached].sort(([a], [b]) => (comesBefore(a, b) ? -1 : 1));
   };
 
@@ -78,7 +83,7 @@ export function lookUp(
       row: ({ key }) => {
         const target = targets.get(key) as Target;
         const writtenAt = target.version || instantAt(router.environment.clock.wallMs());
-        return rowOfEntry(lookup, key, target, options, writtenAt);
+        return rowOfEntry(router, lookup, key, target, options, writtenAt);
       },
     },
     { ...options, pageSize },
@@ -90,7 +95,7 @@ async function pendingEntries(tx: Transaction, { space, index, from, to }: Looku
   const rows = [...rowsChangedBy(tx)].filter(([, key]) => spaceOf(key)?.name === space.name);
   const found = rows.map(async ([row, key]) => {
     const value = await tx.pendingValue(key);
-    return [...entriesOf(space, row, value, [index]).keys()]
+    return [...entriesOf(space, row, value, [index], []).keys()]
       .filter((entry) => entry >= from && entry < to)
       .map((entry): Found => [entry, { key: row, version: 0, value }]);
   });

@@ -9,7 +9,7 @@ import { invalid } from '../../options.ts';
 import { routerOf } from '../../router-of.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import { DtpError } from '../../wire/errors.ts';
-import { withoutExpiry } from '../../wire/values/expiry.ts';
+import { hasChosenExpiry } from '../calls/expiry.ts';
 import type { Handle } from '../handle.ts';
 import { definitionKey, type TableDefinition } from './definition.ts';
 import { expiryOf, own, partsOfValue, rowKey, setsExpiry, spaceOfTable } from './rows.ts';
@@ -47,14 +47,18 @@ export async function tableSpace<Value = Record<string, unknown>, Input = Value>
       latest = { definition, space: spaceOfTable(definition, application) };
     const { space } = latest;
     const value = setsExpiry(definition) ? await tx.pendingValue(key) : null;
-    if (value === null) return space;
+    if (value === null || (await hasChosenExpiry(tx, key, value))) return space;
     const current = inSpace(space, [...(key as Parts)]);
     const expireAt = expiryOf(definition, current, decodeOf(key, value), routerOf(db).environment.clock.wallMs());
-    if (expireAt !== undefined) tx.writeValue(current, expiring(key, withoutExpiry(value), { expireAt }));
+    if (expireAt !== undefined) tx.writeValue(current, expiring(key, value, { expireAt }));
     return space;
   };
 
-  const space = { ...latest.space, beforeWrite };
+  const space: SpaceDefinition = {
+    ...latest.space,
+    beforeWrite,
+    current: async (options) => spaceOfTable(existing(await db.get(definitionKey(name), options)), application),
+  };
   const keyOf = (attributes: Readonly<Record<string, unknown>>): Parts => {
     const groups = latest.definition.key.map((attribute) => {
       const value = own(attributes ?? {}, attribute.name);

@@ -71,3 +71,32 @@ it('unstorage mounts are kept apart by base, and can be protected', async () => 
   await Promise.all([readOnly.setItem('other', 3), readOnly.removeItem('k'), readOnly.clear()]);
   expect([await a.getKeys(), await b.getKeys(), await b.getItem('k')]).toEqual([[], ['k'], 2]);
 });
+
+it('unstorage warns of items that lie outside its base, and finds them with ignoreBase', async () => {
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  const mount = (options = {}) => driver(db, { prefix: 'upgraded', base: 'shop', ...options });
+  await mount({ base: undefined }).setItem('users:ann', 'admin');
+  warn.mockClear();
+  expect(await mount({ ignoreBase: true }).getItem('users:ann')).toBe('admin');
+  expect(await mount({ ignoreBase: false }).getItem('users:ann')).toBeNull();
+  await mount().getItem('absent');
+  expect(warn).not.toHaveBeenCalled();
+  for (const method of ['getItem', 'hasItem', 'getKeys']) {
+    const mounted = mount();
+    await Promise.all([mounted[method]('users:ann'), mounted[method]('users:ann')]);
+    expect(warn.mock.calls.splice(0)).toEqual([[expect.stringContaining('ignoreBase: true'), 'DtpWarning']]);
+  }
+  warn.mockRestore();
+});
+
+it('an interrupted deleteThread says what it has deleted', async () => {
+  await db.set([['langgraph', 'cut'], 'checkpoint', '', '1'], {});
+  const stop = new AbortController();
+  const deleteAll = (prefix, options) =>
+    db.deleteAll(prefix, { ...options, signal: stop.signal }).finally(() => stop.abort());
+  await expect(new CheckpointSaver(Promise.resolve({ deleteAll })).deleteThread('cut')).rejects.toMatchObject({
+    code: 'cancelled',
+    definite: false,
+    details: { deleted: 1 },
+  });
+});

@@ -87,6 +87,8 @@ it('gives schemas the type of number that they expect, and refuses to round', ()
     ];
     for (const request of requests({ rate: { N: '9007199254740993' } }))
       expect((await call('PutItem', request)).message).toMatch('9007199254740993 at value.rate');
+    for (const request of requests({ extra: { N: '1' } }))
+      expect((await call('PutItem', request)).message).toMatch(/drop the attribute .*extra/);
     for (const request of requests({ cents: { N: '5' }, rate: { N: '1e20' } }))
       expect((await call('PutItem', request)).result).toBe('ok');
     db.runWorkflow(pay);

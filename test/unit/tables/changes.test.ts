@@ -164,14 +164,19 @@ test('the conditions of a transaction share a limit on what they search', () =>
     });
   }));
 
-test('a build that a row prevents says why, and continues once the row is corrected', () =>
+test('a build names and leaves out a value that is too long, and its item can still be changed', () =>
   scenario(async ({ db, until }) => {
     const api = apiOf(db);
     await api.create();
     await api.put({ id: 'long', g: 'x'.repeat(2_000) });
     await api.put({ id: 'other type', g: 1 });
+    const warn = vi.spyOn(routerOf(db).environment, 'warn').mockImplementation(() => {});
     await api.call('UpdateTable', addIndex);
-    await expect(api.call('Scan', { IndexName: 'byG' })).rejects.toThrow(/has stopped: Key .*long/);
+    expect(await api.pages('Scan', { IndexName: 'byG' })).toEqual([]);
+    expect(warn).toHaveBeenCalledWith(expect.stringMatching(/left out .*'long'/));
+    await api.update('long', 'ADD n :n', { ':n': 1 });
+    await expect(api.put({ id: 'long', g: 'y'.repeat(2_000) })).rejects.toMatchObject({ code: 'key-too-large' });
+    await expect(api.put({ id: 'new', g: 'x'.repeat(2_000) })).rejects.toMatchObject({ code: 'key-too-large' });
     await api.put({ id: 'long', g: 'x' });
     await until(async () => (await api.call('DescribeTable')).Table.GlobalSecondaryIndexes[0].IndexStatus === 'ACTIVE');
     expect(await api.pages('Scan', { IndexName: 'byG' })).toEqual([item({ id: 'long', g: 'x' })]);

@@ -19,9 +19,10 @@ export const index = (IndexName: string, ...names: string[]) => ({
 });
 
 /** All calls but `send` go to the table `things`. */
-export function apiOf(db: Database, application?) {
+export function apiOf(db: Database, application?, convertsValues = false) {
   const context = {
     db,
+    convertsValues,
     spaces: new Map(application && [['things', spaceOf(application.all())]]),
     write: (_tables, change) => db.transaction(change),
     putReserved: (tx, table, attributes) => tx.set(table, attributes),

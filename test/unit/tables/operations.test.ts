@@ -18,7 +18,7 @@ test('a table exposes existing rows, keeps their types, and deletes only its own
     await db.set(things('counter'), 7n);
     await db.set(things('a', 'other shape'), 1);
     await api.create();
-    await api.update('a', 'ADD money :n SET seen = :t REMOVE mix[0]', { ':n': 1, ':t': '1970-01-01T01:00:01+01:00' });
+    await api.update('a', 'ADD money :n SET seen = :t REMOVE mix[0]', { ':n': 1, ':t': '1970-01-01T00:00:01.000Z' });
     const { value, expiresAt } = await db.entry(things('a'));
     expect(value).toStrictEqual({ ...untouched, money: 6n, seen: new Date(1_000), mix: [2n, new Date(5)] });
     expect(expiresAt).toBeInstanceOf(Date);

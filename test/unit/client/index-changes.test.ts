@@ -1,0 +1,75 @@
+/** Indexes under two versions of an application, and index functions that fail. */
+import { expect, it, vi } from 'vitest';
+import { space } from '../../../client/index.ts';
+import { routerOf } from '../../../client/router-of.ts';
+import { scenario, upTo } from '../queues/helpers.ts';
+
+const ids = async (rows) => (await rows.toArray()).map(({ key }) => key[1]).sort();
+const withMail = (mail, options = {}) => space('user', { by: { mail }, ...options });
+
+it.each([true, false])('finds each row once while writers disagree on unique, which was %s', (wasUnique) =>
+  scenario(async ({ db, random }) => {
+    const warn = vi.spyOn(routerOf(db).environment, 'warn');
+    const versions = [wasUnique, !wasUnique].map((is) => withMail((u) => u.mail, { unique: is ? ['mail'] : [] }));
+    const mails = new Map();
+    for (const reader of versions) {
+      await db.reindex(reader);
+      for (let step = 0; step < 40; step++) {
+        const [id, mail] = [random.pick(upTo(4)), random.pick([...'abc'])];
+        await db.set(random.pick(versions)(id), { mail }).then(
+          () => mails.set(id, mail),
+          (error) => error.code === 'unique-violation' || Promise.reject(error),
+        );
+        const lookup = reader.by.mail.equals(mail);
+        const expected = [...mails.keys()].filter((each) => mails.get(each) === mail).sort();
+        expect(await ids(db.list(lookup, { pageSize: 1 }))).toEqual(expected);
+        expect(await db.transaction((tx) => ids(tx.list(lookup)))).toEqual(expected);
+        expect(expected).toContain((await db.first(lookup)).key[1]);
+        expect(await db.count(reader.by.mail.range())).toBe(mails.size);
+      }
+      for (const id of mails.keys()) await db.set(reader(id), { mail: mails.set(id, `${id}`).get(id) });
+    }
+    expect(warn).not.toHaveBeenCalled();
+  }),
+);
+
+it('names the row for which an index function throws, and what reindex has done before', () =>
+  scenario(async ({ db }) => {
+    const warn = vi.spyOn(routerOf(db).environment, 'warn').mockImplementation(() => {});
+    const user = withMail((u) => u.mail.toLowerCase());
+    const details = { key: ['user', 500], index: 'mail' };
+    await expect(db.set(user(500), {})).rejects.toMatchObject({ name: 'TypeError', details });
+    await db.set(user(500), { mail: 'a' });
+    await db.set(['user', 500], {});
+    const onInvalid = vi.fn();
+    expect(await ids(db.list(user.by.mail.range(), { onInvalid }))).toEqual([]);
+    expect(onInvalid.mock.lastCall[0]).toMatchObject({ details });
+    expect(await db.count(user.by.mail.range())).toBe(0);
+    expect(warn).toHaveBeenCalledWith(expect.stringMatching(/skip a row.*500/));
+    await db.setMany(upTo(100).map((id) => [['user', id], { mail: 'b' }]));
+    await expect(db.reindex(user)).rejects.toMatchObject({
+      code: 'value-invalid',
+      definite: false,
+      details: { ...details, added: 100 },
+    });
+  }));
+
+const withFlag = (u, keepCase = false) => (keepCase ? u.mail : u.mail.toLowerCase());
+const withSuffix = (u, suffix = '') => u.mail + suffix;
+it.each([
+  { fn: withFlag, value: 'ann', warnings: 1 },
+  { fn: withFlag, passKey: true, value: 'Ann', warnings: 0 },
+  { fn: withSuffix, value: 'Annuser,7', warnings: 1 },
+  { fn: withSuffix, passKey: false, value: 'Ann', warnings: 0 },
+  { fn: (_u, key = []) => key[1], value: 7, warnings: 1 },
+  { fn: (_u, key = []) => key, value: 'user', warnings: 1 },
+  { fn: (...args) => args[1][1], value: 7, warnings: 0 },
+])('indexes $value with an optional second parameter and passKey $passKey', ({ fn, passKey, value, warnings }) => {
+  return scenario(async ({ db }) => {
+ const warn = vi.spyOn(routerOf(db).environment, 'warn').mockImplementation(() => {});
+    const user = withMail(fn, { passKey });
+    await db.set(user(7), { mail: 'Ann' });
+    expect(await db.count(user.by.mail.equals(value))).toBe(1);
+    expect(warn).toHaveBeenCalledTimes(warnings);
+  });
+});
