@@ -12,14 +12,12 @@ import type { Demand } from './demand.ts';
 
 /** Beyond `shared`, only a group that has fewer than `ofGroup` gets places. */
 const places = { shared: 256, ofGroup: 32, ofTable: 512, total: 768 };
-/** Writes of one item commit one after another. More at once would only conflict, and use up their deadlines. */
-const placesOfItem = { reads: 64, writes: 4 };
 /** These leave a part of the server's limits to other tables. */
 const ofTable = { requests: 768, bodyBytes: 32 * 1_024 * 1_024 };
 const smallBodyBytes = 16 * 1_024;
-const waitMsMax = { forPlaces: 5_000, forItem: 20_000 };
+const waitMsMax = { forPlaces: 5_000, forTurn: 20_000 };
 
-/** Of an item, a group or a table. */
+/** Of a group, a table, or requests that take turns. */
 interface Usage {
   readonly name: string;
   /** Of running requests. */
@@ -31,7 +29,7 @@ interface Usage {
 
 interface Ticket {
   readonly demand: Demand;
-  readonly item: Usage | undefined;
+  readonly turns: readonly { readonly usage: Usage; readonly atOnce: number }[];
   readonly group: Usage;
   readonly tables: readonly Usage[];
   readonly usages: readonly Usage[];
@@ -80,9 +78,10 @@ export class Admission {
       usages.push(usage);
       return usage;
     };
-    const group = use(`${login}\n${demand.operation}\n${demand.tables.join()}`);
-    const item = demand.key === undefined ? undefined : use(`${group.name}\n${demand.key}`);
-    return { demand, item, group, tables: demand.tables.map(use), usages };
+    const scope = `${login}\n${demand.tables.join()}\n`;
+    const group = use(scope + demand.operation);
+    const turns = demand.turns.map(({ subject, atOnce }) => ({ usage: use(scope + subject), atOnce }));
+    return { demand, turns, group, tables: demand.tables.map(use), usages };
   }
 
   #unregister({ demand, usages }: Ticket): void {
@@ -103,12 +102,12 @@ export class Admission {
     );
     if (full !== undefined) throw throttled(`Too many requests for the table ${full.name} are in progress. Try again.`);
     if (fits) return this.#occupy(ticket, demand.items);
-    const untilMs = this.#clock.monotonicMs() + (isItemBusy(ticket) ? waitMsMax.forItem : waitMsMax.forPlaces);
+    const untilMs = this.#clock.monotonicMs() + (awaitsTurn(ticket) ? waitMsMax.forTurn : waitMsMax.forPlaces);
     return new Promise((resolve, reject) => this.#waiting.add({ ticket, untilMs, resolve, reject }));
   }
 
   #fits(ticket: Ticket): boolean {
-    if (isItemBusy(ticket)) return false;
+    if (awaitsTurn(ticket)) return false;
     const { items } = ticket.demand;
     if (this.#places + items <= places.shared) return true;
     if (ticket.group.places >= places.ofGroup || this.#places + items > places.total) return false;
@@ -136,6 +135,6 @@ export class Admission {
   }
 }
 
-function isItemBusy({ item, demand }: Ticket): boolean {
-  return item !== undefined && item.places >= placesOfItem[demand.operation === 'GetItem' ? 'reads' : 'writes'];
+function awaitsTurn({ turns, demand }: Ticket): boolean {
+  return turns.some(({ usage, atOnce }) => usage.places >= atOnce * demand.items);
 }

@@ -57,7 +57,7 @@ async function writeEntries(db: Handle<unknown>, tx: Transaction, rows: ChangedR
       const value = await tx.pendingValue(key);
       const oversized: DtpError[] = [];
       const entries = entriesOf(space, row, value, space.indexes, oversized);
-for (const index of space.indexes) warnOfFunction(routerOf(db), index);
+      for (const index of space.indexes) warnOfFunction(routerOf(db), index);
       const unique = [...entries].filter(([, { index }]) => index.isUnique);
       for (const entry of unique) claims.add(row, entry);
       const [before] = await Promise.all([

@@ -153,7 +153,7 @@ export async function addEntries(
   });
   await Promise.all(checks);
   for (const { message } of oversized) routerOf(db).environment.warn?.(`An item is left out of an index. ${message}`);
-for (const index of space.indexes) warnOfFunction(routerOf(db), index);
+  for (const index of space.indexes) warnOfFunction(routerOf(db), index);
   return added;
 }
 

@@ -1,7 +1,7 @@
 /** A table of the gateway as a space. */
 import { inspect } from '../../inspect.ts';
 import { expiring } from '../../keys/expiring.ts';
-import type { Key } from '../../keys/keys.ts';
+import { encodeKey, type Key } from '../../keys/keys.ts';
 import { inSpace, spaceFrom, spaceOf } from '../../keys/space.ts';
 import type { Parts, Space, SpaceDefinition, TypedKey } from '../../keys/space.ts';
 import { decodeOf } from '../../keys/stored.ts';
@@ -47,7 +47,11 @@ export async function tableSpace<Value = Record<string, unknown>, Input = Value>
       latest = { definition, space: spaceOfTable(definition, application) };
     const { space } = latest;
     const value = setsExpiry(definition) ? await tx.pendingValue(key) : null;
-    if (value === null || (await hasChosenExpiry(tx, key, value))) return space;
+    // An operation carries the old expiry along, although it changes the attribute `$value`. Writing the new expiry refuses it.
+    const isOperand =
+      definition.timeToLive?.attribute === '$value' &&
+      tx.pendingChanges().some((change) => change.kind === 'operation' && encodeKey(change.key) === encodeKey(key));
+    if (value === null || (!isOperand && (await hasChosenExpiry(tx, key, value)))) return space;
     const current = inSpace(space, [...(key as Parts)]);
     const expireAt = expiryOf(definition, current, decodeOf(key, value), routerOf(db).environment.clock.wallMs());
     if (expireAt !== undefined) tx.writeValue(current, expiring(key, value, { expireAt }));

@@ -66,7 +66,7 @@ it.each([
   { fn: (...args) => args[1][1], value: 7, warnings: 0 },
 ])('indexes $value with an optional second parameter and passKey $passKey', ({ fn, passKey, value, warnings }) => {
   return scenario(async ({ db }) => {
- const warn = vi.spyOn(routerOf(db).environment, 'warn').mockImplementation(() => {});
+    const warn = vi.spyOn(routerOf(db).environment, 'warn').mockImplementation(() => {});
     const user = withMail(fn, { passKey });
     await db.set(user(7), { mail: 'Ann' });
     expect(await db.count(user.by.mail.equals(value))).toBe(1);

@@ -37,6 +37,8 @@ function hold(db, key) {
 it.each([
   ['BatchGetItem', batch(0), 10],
   ['GetItem', get('17'), 900],
+  ['TransactGetItems', { TransactItems: [{ Get: get('17') }] }, 300],
+  ['BatchGetItem', { RequestItems: { account: { Keys: [get('17').Key] } } }, 300],
   ['UpdateItem', increment('17'), 300],
   ['Scan', { TableName: 'account' }, 100],
   ['TransactWriteItems', { TransactItems: [{ Update: increment('17') }] }, 300],
