@@ -132,6 +132,7 @@ const ofAntiEntropy = ({ exchange, collection }: Parts): PeerHandlers => ({
   [Tag.pulled]: (from, message) => exchange.onAnswer(from, message),
   [Tag.fetch]: (from, message) => exchange.onFetch(from, message),
   [Tag.fetched]: (from, message) => exchange.onFetched(from, message),
+  [Tag.missed]: () => exchange.onMissed(),
   [Tag.repair]: (_from, message) => exchange.readRepair.onRepair(message),
   [Tag.cut]: (from, message) => collection.onCut(from, message),
   [Tag.bar]: (from, message) => collection.onBar(from, message),

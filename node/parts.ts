@@ -70,6 +70,7 @@ import type { HybridClock } from './commit/clock.ts';
 import type { TraceRecorder } from './commit/trace-recorder.ts';
 import { ClientReads } from './commit/reads/client-reads.ts';
 import { ClosedIncarnations } from './rejoin/closed-incarnations.ts';
+import { flowPartsOf, type FlowParts } from './commit/flow-parts.ts';
 import { CommitCore } from './commit/core.ts';
 import { Commits } from './commit/coordinator/commits.ts';
 import { SingleCoordinatorMode } from './commit/coordinator/single-coordinator.ts';
@@ -116,7 +117,7 @@ export interface Surroundings {
   readonly giveWay: PlacementAgreementOptions['giveWay'];
 }
 
-export interface Parts extends RangeParts, AccessParts, BackupParts {
+export interface Parts extends FlowParts, RangeParts, AccessParts, BackupParts {
   readonly levels: Levels;
   readonly clockReadings: ClockReadings;
   readonly placement: PlacementAgreement;
@@ -203,8 +204,10 @@ export function assemble(given: Surroundings): Parts {
     isEnabled: () => topology.active.length > 1 && !goesByRounds(topology.view),
   });
   const paths = new CommitPaths(peers, given.alwaysEndorses);
+  const flowParts = flowPartsOf({ ...common, ...timing, peers, levels });
+  health.inputs.isLagging = (id) => flowParts.flow.isLagging(id);
   const core = new CommitCore({
-    ...common, ...timing, gate, pacer, piggyback, paths, randomUint32: () => runtime.randomUint32(),
+    ...common, ...timing, ...flowParts, levels, gate, pacer, piggyback, paths, randomUint32: () => runtime.randomUint32(),
     wallMs: () => runtime.clock.wallMs(), fatal: (reason, details) => runtime.fatal(reason, details),
   });
   const pageRowsMax = Math.min(limits.pageRowsMax, given.sizes?.rowsPerAnswer ?? limits.pageRowsMax);
@@ -212,7 +215,9 @@ export function assemble(given: Surroundings): Parts {
     ...common, ...given.history, levels, gate, pacer, pageRowsMax, hedgeMs: timing.readHedgeDelayMs,
     freeBytes: () => runtime.disk.freeBytes?.() ?? 0, isReadOnly: runtime.disk.isReadOnly,
   });
-  const basis = { clockReadings: new ClockReadings({ ...common, levels }), levels, placement, peers, health, gate, pacer, core, ...ranges };
+  const basis = {
+    clockReadings: new ClockReadings({ ...common, levels }), levels, placement, peers, health, gate, pacer, core, ...ranges, ...flowParts,
+  };
   const healers = healersOf(given, common, pacer);
   const servants = servantsOf(given, common, { ...basis, ...healers });
   const rejoining = rejoiningOf(given, common, { ...basis, ...healers, ...servants });
@@ -255,6 +260,7 @@ function commonOf({ runtime, topology, store, ledger, clock, trace, loopback, he
     topology, store, ledger, clock, trace, health, during, incarnation: store.incarnation, log: runtime.log, outbox: trace.listenTo(peers),
     nowMs: () => runtime.clock.monotonicMs(),
     diskRoom: new DiskRoom({ ...healing, topology, disk: runtime.disk, nowMs: () => runtime.clock.monotonicMs() }),
+    queueMs: (peer: string) => peers.sessions.get(peer)?.queueMs ?? 0,
     defer: (action: () => void) => runtime.defer(action),
     recorder: new Recorder({ topology, store, clock, incarnation: store.incarnation }),
     after: (delayMs: number, action: () => void) => runtime.after(delayMs, () => during(action)),
@@ -291,8 +297,8 @@ function compactingOf({ runtime, healing, timing }: Surroundings, common: Common
 /** What serves clients. */
 function servantsOf(
   { runtime, timing, sizes, defaultProtocol, clients }: Surroundings, common: Common,
-  { peers, core, exchange, scrub, closedTimestamps, scans, pacer }:
-  Pick<Parts, 'closedTimestamps' | 'scans' | 'pacer' | 'peers' | 'core' | 'exchange' | 'scrub'>,
+  { peers, core, exchange, scrub, closedTimestamps, scans, pacer, flow }:
+  Pick<Parts, 'closedTimestamps' | 'scans' | 'pacer' | 'peers' | 'core' | 'exchange' | 'scrub' | 'flow'>,
 ) {
   const { topology, store } = common;
   const { coordinator, recovery } = core;
@@ -328,7 +334,7 @@ function servantsOf(
     isBehind: (partition) => exchange.missedWrites.isBehind(partition), askedMajority: (wasBehind) => exchange.missedWrites.askedMajority(wasBehind),
   });
   const resolver = new Resolver({ ...common, recovery, blocked });
-  const watermarks = new Watermarks({ topology, coordinator, commits, outbox: peers, contacts: peers.contacts });
+  const watermarks = new Watermarks({ topology, coordinator, commits, flow, outbox: peers, contacts: peers.contacts });
   const sweeper = new Sweeper({ ...common, expiry, pacer });
   // Its deletions would only fill the memory. A read still deletes the expired keys that it finds.
   if (runtime.disk.isReadOnly === true) sweeper.stop();

@@ -97,7 +97,7 @@ export class ExchangeSchedule {
     const gone = [...this.#peers.keys()].filter((peer) => !topology.active.includes(peer));
     for (const peer of gone) this.#peers.delete(peer);
     // A member that was removed while it was unreachable never reconnects.
-    if (gone.some((peer) => !this.#options.outbox.isUp(peer))) for (const progress of this.all) this.#recheck(progress);
+    if (gone.some((peer) => !this.#options.outbox.isUp(peer))) this.recheckAll();
     for (const peer of topology.active.filter((id) => id !== topology.self)) {
       const shared = sharedWith(topology, peer);
       const known = this.#peers.get(peer);
@@ -171,6 +171,10 @@ export class ExchangeSchedule {
     const { topology } = this.#options;
     const isElsewhere = (partition: number): boolean => !topology.groupOf(partition).members.includes(coordinator);
     for (const progress of this.all) if (progress.shared.some(isElsewhere)) this.#recheck(progress);
+  }
+
+  recheckAll(): void {
+    for (const progress of this.all) this.#recheck(progress);
   }
 
   /** The short delay lets the peer apply recently decided transactions first. */

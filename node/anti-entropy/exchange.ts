@@ -21,6 +21,7 @@ import { BlockSource } from './block-source.ts';
 import type { TargetedSync, TargetedSyncSource } from './targeted-sync.ts';
 import { Answers, type AnswersOptions } from './exchange-answers.ts';
 import { answerTo, type Answer, type ExchangeSizes, type Question } from './exchange-messages.ts';
+import { ExchangePace } from './exchange-pace.ts';
 import { ExchangeSchedule, type Agreement, type PeerProgress } from './exchange-schedule.ts';
 import { Walk, type WalkOptions } from './exchange-walk.ts';
 import { HealingTraffic } from './healing-traffic.ts';
@@ -46,10 +47,9 @@ export interface ExchangeOptions {
   readonly missed: WalkOptions['missed'];
   readonly suspect: WalkOptions['suspect'];
   readonly sizes?: ExchangeSizes;
+  readonly queueMs?: (peer: string) => number;
 }
 
-/** An exchange that hears nothing for this long is ended. */
-const silenceMsMax = 5_000;
 /** A peer that took values lately is being healed: what differs in detail will differ no more. */
 const servedMs = 1_000;
 /** Healing of more keys than this is told in the log. */
@@ -78,6 +78,7 @@ export class Exchange {
   readonly #options: ExchangeOptions;
   readonly #schedule: ExchangeSchedule;
   readonly #answers: Answers;
+  readonly #pace: ExchangePace;
   readonly #traffic: HealingTraffic;
   readonly #blockCopy: BlockCopy;
   readonly #blockSource: BlockSource;
@@ -98,6 +99,7 @@ export class Exchange {
     const schedule = new ExchangeSchedule(options);
     const traffic = new HealingTraffic(options);
     this.#schedule = schedule;
+    this.#pace = new ExchangePace(options);
     this.#traffic = traffic;
     this.#answers = new Answers({
       ...options, schedule, traffic,
@@ -160,6 +162,12 @@ export class Exchange {
     this.#schedule.peerUp(progress);
   }
 
+  /** A coordinator has left this node out of commits. Any other replica may have them. */
+  onMissed(): void {
+    this.missedWrites.possibleIn(this.#options.topology.own);
+    this.#schedule.recheckAll();
+  }
+
   /** Has an exchange with the peer begin as soon as may be, but after the one under way. Its ordinal is above the one given back. */
   exchangeSoon(peer: string): number {
     const progress = this.#schedule.of(peer);
@@ -194,7 +202,8 @@ export class Exchange {
     if (current !== null) {
       // One that waits for room is silent itself, for days if the disk is full; each that was begun in its place would wait as well.
       if (store.full) current.heardAtMs = nowMs();
-      if (nowMs() - current.heardAtMs >= silenceMsMax || !outbox.isUp(current.progress.peer)) this.#interrupt(current);
+      const { peer } = current.progress;
+      if (this.#pace.isOverdue(peer, nowMs() - current.heardAtMs) || !outbox.isUp(peer)) this.#interrupt(current);
     }
     this.#beginNext();
   }
@@ -209,6 +218,7 @@ export class Exchange {
     this.#traffic.received(answer);
     if (current === null || current.progress.peer !== from || request !== current.request || tag !== answerTo[current.question]) return;
     current.request = 0;
+    if (tag === Tag.listed || tag === Tag.pulled) this.#pace.answered(from, this.#options.nowMs() - current.heardAtMs);
     const before = current.walk.gained;
     this.#options.pacer.work(() => current.walk.answered(answer));
     this.#counters.keysPulled += current.walk.gained - before;
@@ -285,7 +295,7 @@ export class Exchange {
     const isOutOfSync = current.errand !== null || this.#schedule.outOfSync(progress).length > 0;
     if (walk.isPeerBusy && !isOutOfSync) return this.#end(current);
     const isThorough = isOutOfSync || (progress.isFruitless && nowMs() - progress.servedAtMs >= servedMs);
-    const question = walk.question(++this.#lastRequest, isThorough, pacer.pieceBytes);
+    const question = walk.question(++this.#lastRequest, isThorough, this.#pace.pieceBytes(progress.peer, pacer.pieceBytes));
     if (question === null) return this.#end(current);
     const [tag, request] = question;
     current.question = tag;

@@ -34,7 +34,8 @@ export interface CommitTiming {
   readonly ballotTimeoutMs: number;
 }
 
-export interface CommitCoreOptions extends CommitTiming, Pick<CoordinatorOptions, 'piggyback' | 'paths'> {
+export interface CommitCoreOptions
+  extends CommitTiming, Pick<CoordinatorOptions, 'piggyback' | 'paths' | 'flow' | 'timeouts' | 'levels'> {
   readonly topology: Topology;
   readonly store: ParticipantStore;
   readonly ledger: Ledger;
@@ -73,7 +74,7 @@ export class CommitCore {
   readonly operatorDecision: OperatorDecision;
 
   constructor(options: CommitCoreOptions) {
-    this.recovery = new Recovery(options);
+    this.recovery = new Recovery({ ...options, announcing: (id) => this.coordinator.askNoMore(id) });
     this.coordinator = new Coordinator({
       ...options,
       recovery: this.recovery,
@@ -103,6 +104,10 @@ export class CommitCore {
       this.operatorDecision.onDecide(message);
     },
     [Tag.decided]: (from, message) => this.coordinator.onDecided(from, message),
+    [Tag.writesWanted]: (from, [, node, incarnation, number]) => {
+      const id = { node, incarnation, number };
+      if (!this.coordinator.onWritesWanted(from, id)) this.participant.onWritesWanted(from, id);
+    },
     [Tag.marks]: (from, message, incarnation) => this.participant.onMarks(from, incarnation, message),
     [Tag.recover]: (from, message) => this.participant.onRecover(from, message),
     [Tag.promise]: (from, message) => {

@@ -36,6 +36,8 @@ export interface ClientOptions {
   /** As clients do, unless told. */
   readonly routing?: Routing;
   readonly cacheBytes?: number;
+  /** It keeps trying to connect when the other clients come to an end. */
+  readonly outlastsFaults?: boolean;
   /** That of all clients, unless told. */
   readonly release?: ReleaseName;
 }
@@ -90,7 +92,7 @@ export async function runClient(
       router = await Router.open(settingsOf({ nodes, cacheBytes }), runtime);
     } catch (error) {
       if (!(error instanceof DtpError)) throw error;
-      if (cluster.over) return;
+      if (cluster.over && options.outlastsFaults !== true) return;
       await sleep(200);
       continue;
     }

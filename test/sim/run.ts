@@ -16,6 +16,7 @@ import { clientName, type ClientPlan } from './plan/clients.ts';
 import { crowdName } from './plan/crowds.ts';
 import { drawPlan, type Plan, type PlanOptions } from './plan/plan.ts';
 import { hasOnlyChanges, hasOnlyStops } from './plan/stops.ts';
+import { RateProbe } from './rate-probe.ts';
 import { Random } from '../../node/testing/world/random.ts';
 import { StepBoundExceeded } from '../../node/testing/world/scheduler.ts';
 import { printBytes } from './story/print.ts';
@@ -102,6 +103,7 @@ class Run {
   readonly #cluster: SimCluster;
   readonly #nemesis: Nemesis;
   readonly #chronicle: Chronicle;
+  readonly #rate: RateProbe;
   readonly #workload: Workload;
   readonly #tenants: Tenants | null;
   readonly #auditor: Auditor | null;
@@ -120,6 +122,7 @@ class Run {
     this.#cluster = new SimCluster(this.#world, shape, conditions, makeNode);
     this.#cluster.onlyStops = hasOnlyStops(plan);
     this.#nemesis = new Nemesis(this.#cluster, injections);
+    this.#rate = new RateProbe(plan, () => this.#world.nowMs);
     this.#chronicle = new Chronicle(this.#world, plan);
     if (plan.readers !== undefined) this.#chronicle.open(this.#cluster.rules);
     // Only an administrator may load a cluster.
@@ -136,6 +139,7 @@ class Run {
       await this.#setUp();
       await this.#disturb();
       const faultsEndedAtMs = this.#world.nowMs;
+      if (!this.#needsEmptyCluster) this.#demandRate();
       await this.#until(() => this.#cluster.clientsDone, farewellMsMax, () => 'clients-stuck: clients come to no end');
       if (!brief) {
         await this.#heal(faultsEndedAtMs);
@@ -170,7 +174,8 @@ class Run {
     for (;;) {
       try {
         if (this.#tenants !== null) await this.#tenants.setUp(client);
-        return await this.#workload.setUp(client);
+        await this.#workload.setUp(client);
+        return this.#needsEmptyCluster ? undefined : await this.#rate.measure(client);
       } catch (error) {
         if (!(error instanceof DtpError)) throw error;
       }
@@ -181,7 +186,7 @@ class Run {
     this.#nemesis.start();
     this.#endMs = this.#world.nowMs + this.#plan.durationMs;
     const forgetsOutcomes = this.#cluster.config.timing.outcomeRetentionMs < retentionMsMin;
-    const demands = hasOnlyChanges(this.#plan) ? new CallDemands(() => this.#world.nowMs, forgetsOutcomes) : undefined;
+    const demands = hasOnlyChanges(this.#plan) ? new CallDemands(() => this.#world.nowMs, forgetsOutcomes, this.#rate.usualMs) : undefined;
     for (const client of this.#plan.clients) {
       for (const node of client.turnedAwayBy) this.#world.network.refuse(node, clientName(client.number));
       this.#cluster.addClient(clientName(client.number), { random: this.#random.fork(clientName(client.number)), hasty: true, protocols: this.#plan.protocols, routing: client.routing, cacheBytes: client.cacheBytes, demands }, (context) => this.#work(client, context));
@@ -223,6 +228,17 @@ class Run {
     await this.#until(() => this.#cluster.clientsDone || this.#world.nowMs >= this.#endMs, durationMs, () => '');
     this.#nemesis.stop();
     this.#cluster.over = true;
+  }
+
+  get #needsEmptyCluster(): boolean {
+    return this.#plan.workload === 'loads';
+  }
+
+  #demandRate(): void {
+    this.#cluster.addClient('rate-probe', { random: this.#random.fork('rate probe'), hasty: false, outlastsFaults: true }, async (client) => {
+      const failure = await this.#rate.awaitReturn(client);
+      if (failure !== null) this.#failures.push(failure);
+    });
   }
 
   async #work({ number, operations, pauseMs, burst, abreast }: ClientPlan, client: Client): Promise<void> {

@@ -101,6 +101,10 @@ const commitMessages = {
    * abort only if a majority of the home group says so); UNDECIDED if the sender has forgotten.
    */
   finished: message(19, ...id, ['outcome', atLeastMinusOne]),
+  /** Answers a commit without a body: the sender has no vote for it, and lacks its writes. */
+  writesWanted: message(244, ...id),
+  /** The sender has left the receiver out of commits, which anti-entropy must fetch. */
+  missed: message(245),
   /** The sender's own transactions below `watermark` are decided, and all but `exceptions` are finished. */
   marks: message(20, ['watermark', uint], ['exceptions', flat(uint)]),
   /**

@@ -86,6 +86,11 @@ export class Heartbeat {
     return sentAtMs === undefined ? 0 : this.#environment.clock.monotonicMs() - sentAtMs;
   }
 
+  /** How long heartbeats wait behind other messages. Time since the peer's last sign of life does not count. */
+  get queueMs(): number {
+    return Math.max(this.lastRoundTripMs, this.unansweredMs - this.#liveness.silenceMs(this.#environment.clock.monotonicMs()));
+  }
+
   get phi(): number {
     return this.#liveness.phi(this.#environment.clock.monotonicMs());
   }

@@ -231,6 +231,10 @@ export class Session {
     return this.#heartbeat?.lastRoundTripMs ?? 0;
   }
 
+  get queueMs(): number {
+    return this.#heartbeat?.queueMs ?? 0;
+  }
+
   get unansweredMs(): number {
     return this.#heartbeat?.unansweredMs ?? 0;
   }

@@ -28,17 +28,17 @@ export class CommitPaths {
 
   choose(coordination: Coordination): CommitPath {
     if (this.#alwaysEndorses) return { waitsForAll: false, partner: this.#partnerFor(coordination) ?? null };
-    const { id, members, groups, startedAtMs: nowMs } = coordination;
-    let lastMs = 0;
+    const { id, members, groups, spared, startedAtMs: nowMs } = coordination;
+    let lastMs = spared.length > 0 ? Number.POSITIVE_INFINITY : 0;
     let firstMs = Number.POSITIVE_INFINITY;
     for (const member of members) {
       lastMs = Math.max(lastMs, this.#expectedMs(member, this.#timesOf(member)?.leastMs(nowMs)));
-      if (member !== id.node) firstMs = Math.min(firstMs, this.#usualMs(member, nowMs));
+      if (member !== id.node && !spared.includes(member)) firstMs = Math.min(firstMs, this.#usualMs(member, nowMs));
     }
     const limitMs = Math.min(lastMs - gainMin.ms, lastMs * (1 - gainMin.share));
     // Every path needs the vote of another node.
     if (firstMs >= limitMs) return allVotes;
-    const majoritiesMs = groups.map((group) => this.#majorityMs(group, nowMs));
+    const majoritiesMs = groups.map((group) => this.#majorityMs(group, spared, nowMs));
     const twoRoundsMs = Math.max(...majoritiesMs) + (majoritiesMs[0] as number);
     const partner = this.#partnerFor(coordination);
     if (partner !== undefined) {
@@ -76,14 +76,16 @@ export class CommitPaths {
 
   #partnerFor(coordination: Coordination): string | undefined {
     if (!mayEndorse(coordination)) return undefined;
-    const { id, members, startedAtMs } = coordination;
+    const { id, members, spared, startedAtMs } = coordination;
     return members
-      .filter((member) => member !== id.node && !this.#unsuitable.has(member))
+      .filter((member) => member !== id.node && !spared.includes(member) && !this.#unsuitable.has(member))
       .sort((a, b) => this.#usualMs(a, startedAtMs) - this.#usualMs(b, startedAtMs))[0];
   }
 
-  #majorityMs({ members, majority }: Group, nowMs: number): number {
-    return members.map((member) => this.#usualMs(member, nowMs)).sort((a, b) => a - b)[majority - 1] as number;
+  #majorityMs({ members, majority }: Group, spared: readonly string[], nowMs: number): number {
+    return members
+      .map((member) => (spared.includes(member) ? Infinity : this.#usualMs(member, nowMs)))
+      .sort((a, b) => a - b)[majority - 1] as number;
   }
 
   #usualMs(replica: string, nowMs: number): number {

@@ -1,10 +1,10 @@
 /** What a coordinator is asked to do, and what it remembers of that until every replica has the outcome. */
-import { AbortReason, Vote } from '../../../client/wire/messages/messages.ts';
+import { AbortReason, Tag, Vote, type Accept } from '../../../client/wire/messages/messages.ts';
 import { ABORT, UNDECIDED, type Decision, type Key, type TxnId } from '../../../client/wire/messages/transaction.ts';
 import { invariant } from '../../invariant.ts';
 import { membersOf, type Group, type Views } from '../../membership/topology.ts';
 import type { ParsedBody } from '../body.ts';
-import type { CommitProtocol, Patience } from '../protocols/protocol.ts';
+import { isQuorum, type CommitProtocol, type Patience } from '../protocols/protocol.ts';
 
 /** Why a transaction was aborted, as far as the votes told. */
 export interface Refusal {
@@ -49,6 +49,7 @@ export interface CommitPath {
   readonly partner: string | null;
 }
 
+export const nobody: readonly string[] = [];
 export const allVotes: CommitPath = { waitsForAll: true, partner: null };
 
 /** A transaction that this node coordinates, with all that has happened to it so far. */
@@ -70,7 +71,11 @@ export interface Coordination {
   majorityAtMs: number | null;
   /** How often some node was known to have lost its data then. */
   readonly dataLosses: number;
-  /** Members that were sent the prepare and have not acknowledged the outcome. */
+  /** Lagging members that count as absent (replica-flow.ts). */
+  spared: readonly string[];
+  /** When a majority had acknowledged the outcome, on the clock of replica-flow.ts. */
+  settledAtMs: number | null;
+  /** Members that were sent the writes and have not acknowledged the outcome. */
   readonly unacknowledged: Set<string>;
   /** All members that have acknowledged it, also those who were away when the others were asked. */
   readonly acknowledged: string[];
@@ -103,7 +108,7 @@ export const inabilities = {
 } as const;
 export type Inability = keyof typeof inabilities;
 
-export const refusalReasons: { readonly [V in Vote]?: Refusal['reason'] } = {
+const refusalReasons: { readonly [V in Vote]?: Refusal['reason'] } = {
   [Vote.stale]: AbortReason.stale, [Vote.conflict]: AbortReason.conflict, [Vote.unable]: 'unable', [Vote.unsure]: 'unsure',
   [Vote.wrongView]: 'moved',
 };
@@ -129,7 +134,7 @@ export function newCoordination(
     isSole: members.length === 1 && members[0] === topology.self && request.protocol.hasFastPath === true,
     votes: members.map(() => Vote.none),
     startedAtMs, majorityAtMs: null, dataLosses,
-    unacknowledged: new Set(), acknowledged: [],
+    unacknowledged: new Set(), acknowledged: [], spared: nobody, settledAtMs: null,
     path: allVotes, askedAtMs: null, acceptedByPartner: UNDECIDED,
     phase: 'voting', patience: 'fresh', sameTimestamp: true, maxTimestamp: 0,
     proposed: UNDECIDED, proposedAtMs: 0, acceptedBy: [], outcome: UNDECIDED, isAnswerDue: false,
@@ -167,6 +172,39 @@ export function countVote(coordination: Coordination, member: number, vote: Memb
     else if (vote === absent) tally.absent++;
     else tally.no++;
   }
+}
+
+/** A member that was counted as absent, and never asked, is about to be asked. */
+export function reopenVote({ id, members, votes, groups, tallies, unacknowledged }: Coordination, member: string): void {
+  invariant(votes[members.indexOf(member)] === absent && !unacknowledged.has(member), 'a replica is asked twice', id, member);
+  votes[members.indexOf(member)] = Vote.none;
+  for (const [g, tally] of tallies.entries()) if ((groups[g] as Group).members.includes(member)) tally.absent--;
+}
+
+/** A reason that the client can act on takes precedence over a replica's inability. */
+export function noteRefusal(coordination: Coordination, vote: Vote, key: Key | null, holder: string | null): void {
+  const reason = refusalReasons[vote] ?? AbortReason.superseded;
+  const isInability = typeof reason === 'string' || (vote === Vote.superseded && coordination.request.body.dueMs > 0);
+  if (!isInability || coordination.refusal.reason === AbortReason.timeout) coordination.refusal = { reason, key, holder };
+}
+
+export function mayNeedSpared({ spared, phase, isAnswerDue }: Coordination): boolean {
+  return spared.length > 0 && (phase === 'voting' || phase === 'proposing' || isAnswerDue);
+}
+
+/** Too many of the other replicas have disconnected, or cannot vote on anything. */
+export function needsSpared(coordination: Coordination, outbox: { isUp(node: string): boolean }): boolean {
+  if (!mayNeedSpared(coordination)) return false;
+  const { groups, members, votes, spared } = coordination;
+  return !isQuorum(groups, (member) => {
+    const vote = votes[members.indexOf(member)];
+    return vote !== Vote.unable && vote !== Vote.unsure && !spared.includes(member) && outbox.isUp(member);
+  });
+}
+
+/** Ballot 0 is the coordinator's. */
+export function proposalOf({ id: { node, incarnation, number }, proposed }: Coordination): Accept {
+  return [Tag.accept, node, incarnation, number, 0, node, proposed];
 }
 
 /**

@@ -11,48 +11,23 @@
 import { EventKind } from '../../../client/wire/messages/events.ts';
 import { addNames, fieldsOf, namesOf } from '../../../client/wire/messages/fields.ts';
 import {
-  AbortReason, Tag, Vote, type Accept, type Accepted, type Decide, type Decided, type Marks, type Prepare, type Rejected, type VoteMessage,
+  Tag, Vote, type Accepted, type Decide, type Decided, type Marks, type Prepare, type Rejected, type VoteMessage,
 } from '../../../client/wire/messages/messages.ts';
 import { ABORT, UNDECIDED, type Decision, type TxnId } from '../../../client/wire/messages/transaction.ts';
 import { invariant } from '../../invariant.ts';
-import type { Outbox } from '../../membership/outbox.ts';
-import type { KnownIdentities } from '../../membership/known-identities.ts';
-import { membersOf, type Topology } from '../../membership/topology.ts';
-import type { Recovery } from '../recovery/recovery.ts';
-import type { TraceRecorder } from '../trace-recorder.ts';
+import { membersOf } from '../../membership/topology.ts';
+import { hasFlowMessages } from '../flow-level.ts';
 import { isQuorum } from '../protocols/protocol.ts';
-import type { CommitPaths } from './commit-paths.ts';
 import {
-  absent, assertCovered, countVote, described, hasAccepted, isEndorsed, isNo, mayEndorse, newCoordination, refusalReasons,
-  type Coordination, type CoordinationRequest, type MemberVote,
+  absent, assertCovered, countVote, described, hasAccepted, isEndorsed, isNo, mayEndorse, needsSpared, newCoordination, noteRefusal,
+  mayNeedSpared, proposalOf, reopenVote, type Coordination, type CoordinationRequest, type MemberVote,
 } from './coordination.ts';
-import type { Piggyback } from './piggyback.ts';
+import type { CoordinatorOptions } from './coordinator-options.ts';
+import { noteDecision } from './decision-counters.ts';
 import { AdaptiveVoteTimeout } from './vote-timeout.ts';
 import type { TunedValue } from '../../../client/wire/messages/tuning.ts';
 
-export interface CoordinatorOptions {
-  readonly topology: Topology;
-  readonly outbox: Outbox;
-  readonly nowMs: () => number;
-  readonly incarnation: number;
-  /** How long to wait for the last votes once majorities are there; longer if votes have been taking longer. */
-  readonly fastCommitWaitMs: number;
-  /** After this long without a decision the coordinator proposes to abort. */
-  readonly prepareTimeoutMs: number;
-  /** How long a proposal may go unanswered before the transaction is recovered instead. */
-  readonly ballotTimeoutMs: number;
-  /** Runs an action later: patience is shorter than `tick` is regular. Without it, `tick` is all there is. */
-  readonly after?: (delayMs: number, action: () => void) => unknown;
-  /** Takes over what can't be decided here. */
-  readonly recovery: Pick<Recovery, 'start'>;
-  /** Which nodes have lost their data, and with it the record of what they voted on; none, unless told. */
-  readonly identities?: Pick<KnownIdentities, 'dataLosses' | 'dataLossCount'>;
-  /** Where what happens is noted for whoever asks how a transaction went; nothing depends on it. */
-  readonly trace?: TraceRecorder;
-  readonly piggyback?: Pick<Piggyback, 'preparing' | 'deciding'>;
-  /** Without it, every transaction waits for all votes. */
-  readonly paths?: Pick<CommitPaths, keyof CommitPaths>;
-}
+export type { CoordinatorOptions };
 
 export class Coordinator {
   readonly #options: CoordinatorOptions;
@@ -127,7 +102,7 @@ export class Coordinator {
   }
 
   start(request: CoordinationRequest): void {
-    const { topology, paths, nowMs, incarnation } = this.#options;
+    const { topology, paths, flow, nowMs, incarnation } = this.#options;
     this.#assertMayStart(request);
     const coordination = newCoordination(request, topology, incarnation, nowMs(), this.#options.identities?.dataLossCount ?? 0);
     const { members } = coordination;
@@ -138,6 +113,7 @@ export class Coordinator {
       coordination.askedAtMs = coordination.startedAtMs;
       return this.#ask(coordination, topology.self, request.timestamp);
     }
+    if (flow !== undefined) coordination.spared = flow.spare(coordination);
     if (paths !== undefined && request.protocol.hasFastPath === true) coordination.path = paths.choose(coordination);
     if (coordination.path.partner === null) {
       coordination.askedAtMs = coordination.startedAtMs;
@@ -152,7 +128,8 @@ export class Coordinator {
   #ask(coordination: Coordination, member: string, timestamp: number): void {
     const { id: { node, incarnation, number }, epoch, request, path } = coordination;
     const prepare: Prepare = [Tag.prepare, node, incarnation, number, epoch, timestamp, request.protocolNumber, request.bytes];
-    const sent = this.#options.outbox.send(member, member === path.partner ? addNames(prepare, { endorsed: true }) : prepare);
+    const sent = !coordination.spared.includes(member)
+      && this.#options.outbox.send(member, member === path.partner ? addNames(prepare, { endorsed: true }) : prepare);
     if (!sent) return countVote(coordination, coordination.members.indexOf(member), absent, 0);
     coordination.unacknowledged.add(member);
     if (!coordination.isSole) this.#options.paths?.asked(member, coordination.askedAtMs ?? coordination.startedAtMs);
@@ -171,6 +148,31 @@ export class Coordinator {
     for (const [i, member] of members.entries()) {
       if (member !== id.node && votes[i] === Vote.none) this.#ask(coordination, member, Math.max(request.timestamp, maxTimestamp));
     }
+  }
+
+  /**
+   * Sends spared replicas what the transaction waits for. A prepare may be late like any message, but must not follow the news of
+   * a data loss or a view that the other prepares preceded.
+   */
+  #enlist(coordination: Coordination, replicas: readonly string[]): void {
+    const { topology, identities, outbox } = this.#options;
+    const { phase, epoch, dataLosses, request, acceptors } = coordination;
+    const mayPrepare = epoch === topology.epoch && dataLosses === (identities?.dataLossCount ?? 0);
+    coordination.spared = coordination.spared.filter((member) => !replicas.includes(member));
+    for (const replica of replicas) {
+      if (phase === 'decided') this.#tell(coordination, replica);
+      else if (phase === 'proposing' && membersOf(acceptors).includes(replica)) outbox.send(replica, proposalOf(coordination));
+      else if (phase === 'voting' && mayPrepare && coordination.askedAtMs !== null) {
+        reopenVote(coordination, replica);
+        this.#ask(coordination, replica, request.timestamp);
+      }
+    }
+  }
+
+  /** A recovery on this node sends the outcome. Replicas rely on it that no prepare follows an outcome from the coordinator's node. */
+  askNoMore({ node, incarnation, number }: TxnId): void {
+    const coordination = this.#find(node, incarnation, number);
+    if (coordination !== undefined) coordination.spared = [];
   }
 
   /** Replicas forget what is below the watermark, so what begins there would be finished for them before they have voted. */
@@ -199,12 +201,7 @@ export class Coordinator {
     if (member < 0 || coordination.votes[member] !== Vote.none) return;
     countVote(coordination, member, vote, detail);
     if (vote === Vote.ok) this.#votedOk(coordination, from, message, nowMs);
-    const reason = refusalReasons[vote] ?? AbortReason.superseded;
-    // What a client can do something about comes before what a replica is unable to.
-    const isInability = typeof reason === 'string' || (vote === Vote.superseded && coordination.request.body.dueMs > 0);
-    if (vote !== Vote.ok && (!isInability || coordination.refusal.reason === AbortReason.timeout)) {
-      coordination.refusal = { reason, key, holder };
-    }
+    else noteRefusal(coordination, vote, key, holder);
     this.#advance(coordination);
   }
 
@@ -227,6 +224,7 @@ export class Coordinator {
 
   #votedOk(coordination: Coordination, from: string, message: VoteMessage, nowMs: number): void {
     this.#patience.voted(coordination, from, nowMs);
+    if (coordination.majorityAtMs === nowMs) this.#options.timeouts?.answered(coordination.startedAtMs);
     if (from !== coordination.path.partner) return;
     if (namesOf(message)['accepted'] === true) coordination.acceptedByPartner = fieldsOf(message).detail;
     else this.#options.paths?.ignoredEndorsement(from);
@@ -267,10 +265,24 @@ export class Coordinator {
   }
 
   /**
+   * The replica has no vote for the commit, and no prepare is on its way any more. So it holds no lock, and the transaction can be
+   * finished without it. Returns false if the commit is not this coordinator's to send.
+   */
+  onWritesWanted(from: string, { node, incarnation, number }: TxnId): boolean {
+    const coordination = this.#find(node, incarnation, number);
+    if (coordination?.phase !== 'decided') return false;
+    if (coordination.isAnswerDue || this.#options.flow?.admits(from, coordination) !== false) this.#sendOutcome(coordination, from, true);
+    else coordination.unacknowledged.delete(from);
+    if (coordination.unacknowledged.size === 0) this.#finish(coordination);
+    return true;
+  }
+
+  /**
    * What the peer may have missed while it was away: outcomes of what it was asked to vote on, and those that a client waits
    * for it to apply.
    */
   peerUp(peer: string): void {
+    this.#options.flow?.sessionOpened(peer);
     for (const coordination of this.#coordinations.values()) {
       if (coordination.phase !== 'decided') continue;
       const { unacknowledged, acknowledged, members, isAnswerDue } = coordination;
@@ -285,6 +297,7 @@ export class Coordinator {
     this.#options.paths?.peerDown(peer);
     for (const coordination of [...this.#coordinations.values()]) {
       const member = coordination.members.indexOf(peer);
+      if (needsSpared(coordination, this.#options.outbox)) this.#enlist(coordination, coordination.spared);
       if (coordination.phase !== 'voting' || member < 0 || coordination.votes[member] !== Vote.none) continue;
       this.#options.trace?.note(EventKind.lost, coordination.id.node, coordination.id.incarnation, coordination.id.number, 0, peer);
       countVote(coordination, member, absent, 0);
@@ -307,19 +320,26 @@ export class Coordinator {
   tick(): void {
     this.#waking = false;
     const now = this.#options.nowMs();
+    const { flow, prepareTimeoutMs, ballotTimeoutMs } = this.#options;
+    flow?.measure(this.#coordinations.values());
     for (const coordination of [...this.#coordinations.values()]) {
+      const ageMs = now - coordination.startedAtMs;
+      if (flow !== undefined && mayNeedSpared(coordination)) this.#enlist(coordination, flow.substitutes(coordination, ageMs));
       if (coordination.phase === 'voting') {
-        const ageMs = now - coordination.startedAtMs;
-        const expired = ageMs >= this.#options.prepareTimeoutMs || now >= coordination.request.deadlineAtMs;
+        const expired = this.#isOverdue(coordination, ageMs, prepareTimeoutMs) || now >= coordination.request.deadlineAtMs;
         const patience = expired ? 'expired' : this.#patience.isOver(coordination, now) ? 'waited' : 'fresh';
         if (patience === 'fresh') this.#wakeFor(coordination);
         if (patience === coordination.patience) continue;
         coordination.patience = patience;
         this.#advance(coordination);
-      } else if (coordination.phase === 'proposing' && now - coordination.proposedAtMs >= this.#options.ballotTimeoutMs) {
+      } else if (coordination.phase === 'proposing' && this.#isOverdue(coordination, now - coordination.proposedAtMs, ballotTimeoutMs)) {
         this.#handOver(coordination);
       }
     }
+  }
+
+  #isOverdue({ groups }: Coordination, waitedMs: number, timeoutMs: number): boolean {
+    return waitedMs >= timeoutMs && waitedMs >= (this.#options.timeouts?.forMajorities(groups) ?? 0);
   }
 
   /** What to tell of our transactions, given that none with a number below `lowestPending` will be started any more. */
@@ -357,6 +377,7 @@ export class Coordinator {
   #advance(coordination: Coordination): void {
     if (coordination.phase === 'decided' || coordination.phase === 'handedOver') return;
     if (coordination.askedAtMs === null) this.#askOthersIfDue(coordination);
+    if (needsSpared(coordination, this.#options.outbox)) this.#enlist(coordination, coordination.spared);
     const step = coordination.request.protocol.next({
       groups: coordination.tallies,
       sameTimestamp: coordination.sameTimestamp,
@@ -387,11 +408,11 @@ export class Coordinator {
     coordination.phase = 'proposing';
     coordination.proposed = decision;
     coordination.proposedAtMs = this.#options.nowMs();
-    const { node, incarnation, number } = coordination.id;
-    const accept: Accept = [Tag.accept, node, incarnation, number, 0, node, decision];
+    const { id: { node }, spared } = coordination;
+    const accept = proposalOf(coordination);
     // This node's own acceptance completes the majority.
     if (isEndorsed(coordination)) return void this.#options.outbox.send(node, accept);
-    const asked = membersOf(coordination.acceptors).filter((member) => this.#options.outbox.send(member, accept));
+    const asked = membersOf(coordination.acceptors).filter((member) => !spared.includes(member) && this.#options.outbox.send(member, accept));
     if (!isQuorum(coordination.acceptors, (member) => asked.includes(member))) this.#handOver(coordination);
   }
 
@@ -416,7 +437,7 @@ export class Coordinator {
       coordination.phase !== 'decided' && decision !== UNDECIDED, 'a decision that is changed', coordination.id, coordination.outcome,
       decision,
     );
-    this.#note(coordination, decision);
+    noteDecision(coordination, decision, this.counters, this.#options.trace);
     coordination.phase = 'decided';
     coordination.outcome = decision;
     this.#undecided--;
@@ -429,7 +450,8 @@ export class Coordinator {
       const member = coordination.members[i] as string;
       // Who voted NO to what is aborted has nothing to undo and nothing to remember.
       if (decision === ABORT && isNo(coordination.votes[i] as MemberVote)) coordination.unacknowledged.delete(member);
-      else this.#tell(coordination, member);
+      else if (!coordination.spared.includes(member)) this.#tell(coordination, member);
+      else if (decision !== ABORT) this.#offer(coordination, member);
     }
     const { protocol } = coordination.request;
     // Who hears nothing of a presumed abort will hear that it is finished.
@@ -452,26 +474,24 @@ export class Coordinator {
     coordination.request.onOutcome(coordination.outcome, coordination.refusal);
   }
 
-  #tell(coordination: Coordination, member: string): void {
-    const { node, incarnation, number } = coordination.id;
-    const { identities } = this.#options;
-    const isNews = identities !== undefined && identities.dataLossCount !== coordination.dataLosses;
-    const hasForgotten = isNews && identities.dataLosses.has(member);
-    const hasRecord = coordination.votes[coordination.members.indexOf(member)] === Vote.ok && !hasForgotten;
-    this.#options.outbox.send(member, [
-      Tag.decide, node, incarnation, number, coordination.outcome,
-      hasRecord || coordination.outcome === ABORT ? null : coordination.request.bytes,
-    ]);
+  /** A spared replica gets the commits that fit its window. Its acknowledgements show when it can vote again. */
+  #offer(coordination: Coordination, member: string): void {
+    if (this.#options.flow?.admits(member, coordination) !== true) return;
+    if (this.#sendOutcome(coordination, member, true)) coordination.unacknowledged.add(member);
   }
 
-  #note(coordination: Coordination, decision: Decision): void {
-    const { counters } = this;
-    const fast = coordination.phase === 'voting';
-    this.#options.trace?.note(
-      EventKind.decided, coordination.id.node, coordination.id.incarnation, coordination.id.number, 0, null, fast ? 1 : 0, decision,
-    );
-    if (decision === ABORT) counters[fast ? 'fastAborts' : 'slowAborts']++;
-    else counters[fast ? 'fastCommits' : 'slowCommits']++;
-    if (coordination.phase === 'proposing' && decision === coordination.proposed && isEndorsed(coordination)) counters.endorsedCommits++;
+  #tell(coordination: Coordination, member: string): void {
+    const { identities, levels } = this.#options;
+    const isNews = identities !== undefined && identities.dataLossCount !== coordination.dataLosses;
+    const hasForgotten = isNews && identities.dataLosses.has(member);
+    const vote = coordination.votes[coordination.members.indexOf(member)] as MemberVote;
+    const hasRecord = vote === Vote.ok && !hasForgotten;
+    const wasSentWrites = coordination.unacknowledged.has(member) && !isNo(vote);
+    this.#sendOutcome(coordination, member, !hasRecord && !(wasSentWrites && hasFlowMessages(levels)));
+  }
+
+  #sendOutcome({ id: { node, incarnation, number }, outcome, request }: Coordination, member: string, withWrites: boolean): boolean {
+    const body = withWrites && outcome !== ABORT ? request.bytes : null;
+    return this.#options.outbox.send(member, [Tag.decide, node, incarnation, number, outcome, body]);
   }
 }

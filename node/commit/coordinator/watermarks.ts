@@ -14,6 +14,8 @@ export interface WatermarksOptions {
   readonly commits: Pick<Commits, 'lowestPending'>;
   readonly outbox: Pick<Outbox, 'send'>;
   readonly contacts: Pick<Contacts, 'isDistant'>;
+  /** The exceptions alone could fill the link to a lagging replica. */
+  readonly flow?: { isLagging(replica: string): boolean };
 }
 
 /** Distant nodes must get the marks eventually, because a recovery may have left a record on any node. */
@@ -36,14 +38,14 @@ export class Watermarks {
   }
 
   tick(): void {
-    const { topology, coordinator, commits, outbox, contacts } = this.#options;
+    const { topology, coordinator, commits, outbox, contacts, flow } = this.#options;
     const marks = coordinator.marks(commits.lowestPending);
     const text = marks.join();
     if (text !== this.#last) this.#sentTo.clear();
     this.#last = text;
     const isForAll = ++this.#ticks % ticksPerFullBroadcast === 0;
     for (const id of topology.active) {
-      if (this.#sentTo.has(id) || (!isForAll && contacts.isDistant(id))) continue;
+      if (this.#sentTo.has(id) || (!isForAll && (contacts.isDistant(id) || flow?.isLagging(id) === true))) continue;
       this.#sentTo.add(id);
       outbox.send(id, marks);
     }

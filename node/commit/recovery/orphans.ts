@@ -6,9 +6,10 @@
  * hear the outcome.
  */
 import type { Outbox } from '../../membership/outbox.ts';
-import type { Views } from '../../membership/topology.ts';
+import type { Group, Views } from '../../membership/topology.ts';
 import type { Ledger } from '../replica/ledger.ts';
 import type { Recovery } from './recovery.ts';
+import type { Timeouts } from './timeouts.ts';
 import type { TxnRecord } from '../replica/record.ts';
 
 export interface OrphansOptions {
@@ -23,6 +24,7 @@ export interface OrphansOptions {
   readonly coordinator: { isRunning(number: number): boolean };
   readonly recoveryDelayMs: number;
   readonly orphanRecoveryDelayMs: number;
+  readonly timeouts?: Timeouts;
 }
 
 export class Orphans {
@@ -35,11 +37,13 @@ export class Orphans {
   tick(): void {
     const { ledger, recovery, nowMs, randomUint32 } = this.#options;
     const now = nowMs();
+    let room = recovery.roomBesideCoordinators;
     for (const record of ledger.undecided) {
       const ageMs = now - record.sinceMs;
-      if (ageMs < this.#options.orphanRecoveryDelayMs || ageMs < this.#delayMs(record)) continue;
+      if (ageMs < this.#options.orphanRecoveryDelayMs || !this.#isDue(record, ageMs)) continue;
       // About one look in two, so that replicas of the same rank do not all start in the same instant.
       if (randomUint32() % 2 === 0 || recovery.isActive(record.id) || record.body === null) continue;
+      if (this.#hasCoordinator(record) && room-- <= 0) continue;
       recovery.start(
         { id: record.id, epoch: record.epoch, protocolNumber: record.protocol, partitions: ledger.parse(record.body).partitions },
         `locks held for ${Math.round(ageMs)} ms`,
@@ -47,15 +51,22 @@ export class Orphans {
     }
   }
 
-  #delayMs({ id, epoch, body }: TxnRecord): number {
-    const { topology, ledger, outbox, incarnation, coordinator, recoveryDelayMs, orphanRecoveryDelayMs } = this.#options;
-    const own = id.node === topology.self && id.incarnation === incarnation;
-    if (own && coordinator.isRunning(id.number)) return Number.POSITIVE_INFINITY;
-    const newest = ledger.histories.latestOf(id.node)?.incarnation ?? 0;
-    const alive = own || (id.node !== topology.self && outbox.isUp(id.node) && newest <= id.incarnation);
-    const home = topology.at(epoch).groupOf(body === null ? 0 : (ledger.parse(body).partitions[0] as number));
+  #hasCoordinator({ id }: TxnRecord): boolean {
+    const { topology, ledger, outbox, incarnation } = this.#options;
+    if (id.node === topology.self) return id.incarnation === incarnation;
+    return outbox.isUp(id.node) && (ledger.histories.latestOf(id.node)?.incarnation ?? 0) <= id.incarnation;
+  }
+
+  #isDue(record: TxnRecord, ageMs: number): boolean {
+    const { topology, ledger, outbox, coordinator, recoveryDelayMs, orphanRecoveryDelayMs, timeouts } = this.#options;
+    const { id, epoch, body } = record;
+    const alive = this.#hasCoordinator(record);
+    if (alive && (ageMs < recoveryDelayMs || (id.node === topology.self && coordinator.isRunning(id.number)))) return false;
+    const groups = topology.at(epoch).groupsOf(body === null ? [0] : ledger.parse(body).partitions);
+    const home = groups[0] as Group;
     const live = home.members.filter((member) => outbox.isUp(member));
     const rank = live.indexOf(topology.self) < 0 ? live.length : live.indexOf(topology.self);
-    return alive ? recoveryDelayMs * (1 + rank / 2) : orphanRecoveryDelayMs * (1 + rank);
+    if (!alive) return ageMs >= orphanRecoveryDelayMs * (1 + rank);
+    return ageMs >= Math.max(recoveryDelayMs, timeouts?.forCoordinator(id.node, groups) ?? 0) * (1 + rank / 2);
   }
 }

@@ -58,12 +58,15 @@ export interface RecoveryAttempt {
   members: readonly string[];
   readonly listeners: OnOutcome[];
   readonly startedAtMs: number;
+  /** It also pauses while it waits for a slot (ballot-slots.ts). */
   phase: 'pausing' | 'promising' | 'accepting';
   round: number;
   highestRoundSeen: number;
   rounds: number;
   /** When the present phase ends unless something happens. */
   untilMs: number;
+  /** When the requests of the present phase were sent. */
+  askedAtMs: number;
   /** Since when it has been waiting for nodes that are away; null if it is not. */
   blockedSinceMs: number | null;
   witnesses: Map<string, Witness>;
@@ -83,7 +86,7 @@ export function newAttempt(
     id, epoch, protocol, scope: protocol === null ? 'claimed' : 'known', partitions, groups: [], witnessing: [], accepting: [],
     members: [], listeners: [], startedAtMs: nowMs, phase: 'pausing', round: 0, highestRoundSeen: 0, rounds: 0, untilMs: 0,
     blockedSinceMs: null, witnesses: new Map(), proposal: UNDECIDED, acceptedBy: new Set(), forgotBy: new Set(), finishedAt: new Map(),
-    body: null,
+    askedAtMs: nowMs, body: null,
   };
 }
 

@@ -25,9 +25,9 @@
  */
 import { doubledMs } from '../../../client/wire/backoff.ts';
 import { EventKind } from '../../../client/wire/messages/events.ts';
-import { fieldsOf, namesOf } from '../../../client/wire/messages/fields.ts';
+import { addNames, fieldsOf, namesOf } from '../../../client/wire/messages/fields.ts';
 import {
-  Tag, Vote, type Accepted, type Batched, type Decide, type Finished, type Forgot, type Promised, type Rejected,
+  Tag, Vote, type Accepted, type Batched, type Decide, type Finished, type Forgot, type Promised, type Recover, type Rejected,
 } from '../../../client/wire/messages/messages.ts';
 import { ABORT, formatTxnId, UNDECIDED, type Decision, type TxnId } from '../../../client/wire/messages/transaction.ts';
 import type { Outbox } from '../../membership/outbox.ts';
@@ -37,6 +37,9 @@ import type { Log } from '../../runtime/runtime.ts';
 import {
   chooseMembers, newAttempt, type RecoveryAttempt, type BlockedTransaction, type RecoveryRequest, type OnOutcome, type ReservedBallot,
 } from './recovery-attempt.ts';
+import { BallotSlots } from './ballot-slots.ts';
+import type { Timeouts } from './timeouts.ts';
+import { hasFlowMessages, type Level } from '../flow-level.ts';
 import { parseBody } from '../body.ts';
 import type { TraceRecorder } from '../trace-recorder.ts';
 import { protocols } from '../protocols/registry.ts';
@@ -55,6 +58,11 @@ export interface RecoveryOptions {
   readonly ledger: Pick<Ledger, 'holds'>;
   /** Where what happens is noted for whoever asks how a transaction went; nothing depends on it. */
   readonly trace?: TraceRecorder;
+  readonly timeouts?: Timeouts;
+  readonly levels?: Level;
+  readonly incarnation?: number;
+  /** Called before an outcome is sent to the replicas. */
+  readonly announcing?: (id: TxnId) => void;
 }
 
 /** Pauses between ballots grow up to this; the first is a small part of it. */
@@ -69,6 +77,7 @@ const blockedAskMsMax = 15_000;
 export class Recovery {
   readonly #options: RecoveryOptions;
   readonly #attempts = new Map<string, RecoveryAttempt>();
+  readonly #slots = new BallotSlots();
   readonly counters = { started: 0, committed: 0, aborted: 0, blocked: 0 };
 
   constructor(options: RecoveryOptions) {
@@ -77,6 +86,10 @@ export class Recovery {
 
   get activeCount(): number {
     return this.#attempts.size;
+  }
+
+  get roomBesideCoordinators(): number {
+    return this.#slots.roomBesideCoordinators;
   }
 
   /** Each recovery under way, as plain data: all that is done about it from now on follows from this, the messages, the time and chance. */
@@ -184,6 +197,7 @@ export class Recovery {
     const attempt = this.#attempts.get(`${node}:${incarnation}:${number}`);
     if (attempt === undefined || !this.#options.topology.knows(epoch)) return;
     this.#attempts.delete(formatTxnId(attempt.id));
+    this.#release(attempt);
     this.#options.trace?.note(EventKind.batched, node, incarnation, number, 0, null, batch);
     this.start({ id: { node, incarnation, number: batch }, epoch, protocolNumber, partitions }, 'a part of it is asked for', (decision) =>
       attempt.listeners.forEach((listener) => listener(outcomeOfMember(decision, typeof offset === 'number' ? offset : 0))),
@@ -227,7 +241,7 @@ export class Recovery {
   tick(): void {
     const now = this.#options.nowMs();
     for (const attempt of [...this.#attempts.values()]) {
-      if (now < attempt.untilMs) continue;
+      if (now < attempt.untilMs || this.#isInTime(attempt, now)) continue;
       if (attempt.phase !== 'pausing') this.#pause(attempt);
       else if (!this.#isBlocked(attempt)) this.#ask(attempt);
       else {
@@ -237,6 +251,16 @@ export class Recovery {
         for (const member of attempt.members) this.#askMember(attempt, member);
       }
     }
+  }
+
+  #isInTime({ phase, askedAtMs, witnessing }: RecoveryAttempt, nowMs: number): boolean {
+    return phase !== 'pausing' && nowMs - askedAtMs < (this.#options.timeouts?.forMajorities(witnessing) ?? 0);
+  }
+
+  #release(attempt: RecoveryAttempt): void {
+    this.#slots.release(attempt);
+    const next = this.#slots.next();
+    if (next !== undefined) this.#ask(next);
   }
 
   /** Another ballot would come to nothing, and each promise costs a write. */
@@ -332,6 +356,7 @@ export class Recovery {
   }
 
   #ask(attempt: RecoveryAttempt): void {
+    if (!this.#slots.take(attempt)) return void (attempt.untilMs = Number.POSITIVE_INFINITY);
     attempt.phase = 'promising';
     if (this.#waitsFor(attempt).length === 0) attempt.blockedSinceMs = null;
     attempt.round = attempt.highestRoundSeen + 1;
@@ -345,11 +370,21 @@ export class Recovery {
 
   #extendDeadline(attempt: RecoveryAttempt): void {
     const { nowMs, ballotTimeoutMs } = this.#options;
+    attempt.askedAtMs = nowMs();
     attempt.untilMs = nowMs() + Math.max(ballotTimeoutMs, Math.min(ballotMsMax, ballotTimeoutMs * attempt.rounds));
   }
 
-  #askMember({ id: { node, incarnation, number }, round, epoch }: RecoveryAttempt, member: string): void {
-    this.#options.outbox.send(member, [Tag.recover, node, incarnation, number, round, this.#options.topology.self, epoch]);
+  #askMember(attempt: RecoveryAttempt, member: string): void {
+    const { id: { node, incarnation, number }, round, epoch } = attempt;
+    const recover: Recover = [Tag.recover, node, incarnation, number, round, this.#options.topology.self, epoch];
+    this.#options.outbox.send(member, this.#hasBody(attempt) ? addNames(recover, { hasBody: true }) : recover);
+  }
+
+  /** This node has the body as a replica or as the coordinator, and sends it to replicas that ask for it. */
+  #hasBody({ id, scope }: RecoveryAttempt): boolean {
+    const { levels, ledger, topology, incarnation } = this.#options;
+    const isOwn = id.node === topology.self && id.incarnation === incarnation;
+    return hasFlowMessages(levels) && scope === 'known' && (isOwn || ledger.holds(id));
   }
 
   #propose(attempt: RecoveryAttempt): void {
@@ -371,6 +406,7 @@ export class Recovery {
   /** Lets the others go first for a random while; longer the more often it went wrong. */
   #pause(attempt: RecoveryAttempt): void {
     attempt.phase = 'pausing';
+    this.#release(attempt);
     const most = doubledMs(pauseMsMin, attempt.rounds, pauseMsMax);
     attempt.untilMs = this.#options.nowMs() + (this.#options.randomUint32() / 2 ** 32) * most;
   }
@@ -378,6 +414,7 @@ export class Recovery {
   /** Spreads the outcome to all replicas; those whose OK vote we saw have the writes already. */
   #decide(attempt: RecoveryAttempt, decision: Decision): void {
     const { node, incarnation, number } = attempt.id;
+    this.#options.announcing?.(attempt.id);
     for (const member of attempt.members) {
       const hasRecord = decision === ABORT || (attempt.witnesses.get(member)?.timestamp ?? 0) !== 0;
       this.#options.outbox.send(member, [Tag.decide, node, incarnation, number, decision, hasRecord ? null : attempt.body]);
@@ -388,6 +425,7 @@ export class Recovery {
   #end(attempt: RecoveryAttempt, decision: Decision): void {
     const name = formatTxnId(attempt.id);
     this.#attempts.delete(name);
+    this.#release(attempt);
     this.#options.trace?.note(
       EventKind.recovered, attempt.id.node, attempt.id.incarnation, attempt.id.number, 0, null, attempt.rounds, decision,
     );

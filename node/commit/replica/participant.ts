@@ -18,6 +18,7 @@ import type { Store } from '../../store/store.ts';
 import { compareBallots, endorsedBallot } from '../ballot.ts';
 import type { ChangeRecorder } from '../change-recorder.ts';
 import type { TraceRecorder } from '../trace-recorder.ts';
+import { hasFlowMessages, type Level } from '../flow-level.ts';
 import type { HybridClock } from '../clock.ts';
 import type { VoteGate, DataLosses } from '../../membership/vote-gate.ts';
 import { heldKeyOf } from './hold-votes.ts';
@@ -49,6 +50,8 @@ export interface ParticipantOptions {
   readonly coordinator?: { decideAlone(id: TxnId, timestamp: number): boolean; finishAlone(number: number): void };
   /** Where what happens is noted for whoever asks how a transaction went; nothing depends on it. */
   readonly trace?: TraceRecorder;
+  readonly levels?: Level;
+  readonly timeouts?: { answered(sinceMs: number): void };
 }
 
 export class Participant {
@@ -64,6 +67,10 @@ export class Participant {
   readonly #coordinator: ParticipantOptions['coordinator'];
   readonly #trace: TraceRecorder | undefined;
   readonly #pacer: ParticipantOptions['pacer'];
+  readonly #levels: Level | undefined;
+  readonly #timeouts: ParticipantOptions['timeouts'];
+  /** By transaction, the bodies of the prepares that wait for room. An outcome may overtake its prepare. */
+  readonly #waitingBodies = new Map<string, Uint8Array>();
   /** Acknowledgements of outcomes that wait for the journal, by the coordinator's incarnation. */
   readonly #acknowledgements: { node: string; incarnation: number; numbers: number[] }[] = [];
   #acknowledgementAwaited = false;
@@ -91,6 +98,8 @@ export class Participant {
     this.#coordinator = options.coordinator;
     this.#trace = trace;
     this.#pacer = pacer;
+    this.#levels = options.levels;
+    this.#timeouts = options.timeouts;
   }
 
   /** `told`: which losses of data the coordinator had told of when this arrived. */
@@ -151,9 +160,12 @@ export class Participant {
 
   #prepareLater(from: string, message: Prepare, told: DataLosses | undefined): void {
     const turnedAway = this.#turnedAway;
+    const [, node, incarnation, number, , , , body] = message;
+    const name = formatTxnId({ node, incarnation, number });
+    this.#waitingBodies.set(name, body);
     this.#store.whenNotFull(() =>
       this.#during(() => {
-        const [, node, incarnation, number] = message;
+        this.#waitingBodies.delete(name);
         // Its outcome may have been among what was turned away, and whoever sent that does not wait for us any more.
         if (turnedAway === this.#turnedAway) this.onPrepare(from, message, told);
         else this.#voteNo(from, { node, incarnation, number }, Vote.unable, 0);
@@ -177,9 +189,11 @@ export class Participant {
     this.#sendWhenDurable(from, [Tag.accepted, node, incarnation, number, round, proposer], !isExpiry);
   }
 
-  onRecover(from: string, [, node, incarnation, number, round, proposer]: Recover): void {
+  onRecover(from: string, message: Recover): void {
+    const [, node, incarnation, number, round, proposer] = message;
     const id: TxnId = { node, incarnation, number };
-    if (this.#answerDecided(from, id) || this.#turnsAway()) return;
+    const wantsBody = namesOf(message)['hasBody'] !== true;
+    if (this.#answerDecided(from, id, wantsBody) || this.#turnsAway()) return;
     if (this.#ledger.hasForgotten(id)) return void this.#outbox.send(from, [Tag.forgot, node, incarnation, number, round, proposer]);
     if (this.#answerBatched(from, id)) return;
     const promised = this.#ledger.find(id)?.promised;
@@ -193,7 +207,7 @@ export class Participant {
     const { timestamp, epoch, protocol, accepted, body } = record;
     this.#sendWhenDurable(from, [
       Tag.promise, node, incarnation, number, round, proposer, timestamp === 0 ? Vote.none : Vote.ok, timestamp, epoch, protocol,
-      accepted?.ballot.round ?? -1, accepted?.ballot.proposer ?? '', accepted?.decision ?? UNDECIDED, body,
+      accepted?.ballot.round ?? -1, accepted?.ballot.proposer ?? '', accepted?.decision ?? UNDECIDED, wantsBody ? body : null,
     ]);
   }
 
@@ -208,9 +222,10 @@ export class Participant {
     if (known !== undefined && known.outcome !== UNDECIDED) {
       invariant(known.outcome === decision, 'decided twice', id, known.outcome, decision);
     } else {
-      const values = known?.body ?? body;
-      // Told by somebody who has forgotten the writes: we learn nothing that we could keep, and healing brings the data.
-      if (values === null && decision !== ABORT) return;
+      const values = known?.body ?? body ?? (decision === ABORT ? null : this.#waitingBodies.get(formatTxnId(id)) ?? null);
+      if (values === null && decision !== ABORT) return this.#askForWrites(from, id);
+      // A recovered transaction has waited for a timeout, so its time would raise the next one.
+      if (from === node && known?.promised.round === 0) this.#timeouts?.answered(known.sinceMs);
       // With a vote the journal has the values already, in whatever segment: an undecided record is carried along.
       const journalled = known !== undefined && known.timestamp !== 0;
       this.#ledger.enter([Kind.outcome, node, incarnation, number, decision, journalled ? null : values]);
@@ -220,6 +235,16 @@ export class Participant {
     const protocol = known === undefined || known.timestamp === 0 ? undefined : protocols[known.protocol];
     if (decision === ABORT && protocol?.presumesAbort === true) return;
     this.#acknowledge(id, decision !== ABORT && protocol?.answers === 'when applied');
+  }
+
+  /** A commit cannot be recorded without its writes. If they do not come, anti-entropy brings them. */
+  #askForWrites(from: string, { node, incarnation, number }: TxnId): void {
+    if (hasFlowMessages(this.#levels)) this.#outbox.send(from, [Tag.writesWanted, node, incarnation, number]);
+  }
+
+  onWritesWanted(from: string, id: TxnId): void {
+    const record = this.#ledger.find(id);
+    if (record?.id.number === id.number && record.body !== null) this.#answerDecided(from, id, true);
   }
 
   /** What a coordinator says of its own transactions. It is believed of its present incarnation alone. */
@@ -251,11 +276,12 @@ export class Participant {
   }
 
   /** If nothing about it can change here any more, says so and what the outcome is. */
-  #answerDecided(from: string, id: TxnId): boolean {
+  #answerDecided(from: string, id: TxnId, withBody = !hasFlowMessages(this.#levels)): boolean {
     const record = this.#ledger.find(id);
     if (record !== undefined && record.outcome !== UNDECIDED) {
       this.#outbox.send(from, [
-        Tag.decide, id.node, id.incarnation, id.number, outcomeOf(record, id.number), record.id.number === id.number ? record.body : null,
+        Tag.decide, id.node, id.incarnation, id.number, outcomeOf(record, id.number),
+        withBody && record.id.number === id.number ? record.body : null,
       ]);
       return true;
     }

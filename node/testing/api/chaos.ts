@@ -7,6 +7,7 @@
 import type { SimCluster } from '../cluster.ts';
 import type { Fault, Injection, Site } from '../faults/fault.ts';
 import type { FrameWatch } from '../faults/frame-watch.ts';
+import { load } from '../faults/load.ts';
 import { losses } from '../faults/losses.ts';
 import { faults } from '../faults/registry.ts';
 import { rot } from '../faults/rot.ts';
@@ -32,7 +33,8 @@ interface Level {
 const stalls = ['pause', 'pause-client', 'clog', 'reset', 'half-open', 'slow-link', 'slow-disk', 'clock-jump'];
 /** Clients run the test's own code, which can't be killed; a disk that fails or rots is an operator's worry, as the members are. */
 const unsuitable = new Set(['crash-client', 'membership', 'absent-machine', 'crash-at-move', 'failing-flush', 'failing-table', 'full-disk', 'read-only-disk', 'hanging-disk', ...[...rot, ...losses].map(({ name }) => name)]);
-const all = [...faults.keys()].filter((name) => !unsuitable.has(name));
+/** A test sets its own limits, to suit its load. */
+const all = [...faults.keys()].filter((name) => !unsuitable.has(name) && !load.some((fault) => fault.name === name));
 
 const levels: Readonly<Record<ChaosLevel, Level>> = {
   light: { classes: () => stalls, lastsMs: 100, rarity: 2 },

@@ -6,6 +6,7 @@ import { connections } from './connections.ts';
 import { crashes } from './crashes.ts';
 import type { Fault } from './fault.ts';
 import { histories } from './histories.ts';
+import { load } from './load.ts';
 import { losses } from './losses.ts';
 import { machines } from './machines.ts';
 import { membership } from './membership.ts';
@@ -17,5 +18,6 @@ import { stalking } from './stalking.ts';
 
 export const faults: ReadonlyMap<string, Fault> = new Map([
   ...crashes, ...momentous, ...answering, ...stalking, ...connections, ...machines, ...rot, ...losses, ...exchanges, ...histories,
+  ...load,
   membership, crashAtScan, access, absentMachine,
 ].map((fault) => [fault.name, fault]));

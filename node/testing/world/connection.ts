@@ -100,6 +100,10 @@ export class SimConnection implements Connection {
     return this.#early.reduce((sum, frame) => sum + frame.byteLength, this.#outgoing?.queuedBytes ?? 0);
   }
 
+  get receivedBytes(): number {
+    return this.#peer === null ? 0 : this.#peer.#outgoing?.passedBytes ?? 0;
+  }
+
   close(reason: string): void {
     if (this.#state === 'connecting') return this.abort(reason);
     if (this.#state !== 'open' || !this.process.effect()) return;

@@ -30,6 +30,9 @@ export class Pipe {
   #queue: Item[] = [];
   #queuedBytes = 0;
   #transmitting = false;
+  #transmission = { sinceMs: 0, bytesPerMs: 0 };
+  #departedBytes = 0;
+  #passedBytes = 0;
   #flight: Item[] = [];
   #flightBytes = 0;
   #isCut = false;
@@ -46,6 +49,14 @@ export class Pipe {
 
   get queuedBytes(): number {
     return this.#queuedBytes;
+  }
+
+  /** Grows while a frame passes a narrow link, as the byte count of the receiving socket does. */
+  get passedBytes(): number {
+    const { sinceMs, bytesPerMs } = this.#transmission;
+    const isPassing = this.#transmitting && this.#queue.length > 0 && !this.#options.link.blocked;
+    if (isPassing) this.#passedBytes = this.#departedBytes + Math.floor((this.#scheduler.nowMs - sinceMs) * bytesPerMs);
+    return this.#passedBytes;
   }
 
   push(item: Item): void {
@@ -76,6 +87,7 @@ export class Pipe {
       if (durationMs === 0) this.#depart();
       else {
         this.#transmitting = true;
+        this.#transmission = { sinceMs: this.#scheduler.nowMs, bytesPerMs: size / durationMs };
         this.#scheduler.after(durationMs, null, () => {
           this.#transmitting = false;
           this.#depart();
@@ -90,6 +102,7 @@ export class Pipe {
     if (item === undefined) return;
     this.#queuedBytes -= sizeOf(item);
     this.#flightBytes += sizeOf(item);
+    this.#departedBytes += sizeOf(item);
     this.#flight.push(item);
     this.#setOut();
   }

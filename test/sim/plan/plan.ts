@@ -10,6 +10,7 @@ import { faults } from '../../../node/testing/faults/registry.ts';
 import type { Injection, Scene } from '../../../node/testing/faults/fault.ts';
 import { losesNode, membership } from '../../../node/testing/faults/membership.ts';
 import { moments } from '../../../node/testing/faults/moments.ts';
+import { burst } from '../../../node/testing/faults/load.ts';
 import { losses } from '../../../node/testing/faults/losses.ts';
 import { rot } from '../../../node/testing/faults/rot.ts';
 import { Random } from '../../../node/testing/world/random.ts';
@@ -112,7 +113,10 @@ function drawUnaudited(options: PlanOptions): Plan {
   const workload = isOfRanges ? random.pick(Object.keys(rangeWorkloads)) : plan.workload;
   const history = drawHistory(random.fork('history'), plan.conditions, workload);
   // Other clients' keys would keep the cluster from ever being empty.
-  if (workload === 'loads') return { ...plan, shape: { ...shape, history }, passerByPauseMs: null, crowds: [] };
+  if (workload === 'loads') {
+    const injections = plan.injections.filter(({ fault }) => fault !== burst.name);
+    return { ...plan, shape: { ...shape, history }, passerByPauseMs: null, crowds: [], injections };
+  }
   return { ...plan, workload, shape: { ...shape, history }, readers: drawReaders(random.fork('readers'), lengthMs) };
 }
 

@@ -20,6 +20,8 @@ export const samples: { readonly [K in Tag]: MessageOf<K> } = {
   [Tag.vote]: [Tag.vote, ...id, 1, timestamp, key, 'n2:3:4'],
   [Tag.accept]: [Tag.accept, ...id, 0, 'n1', timestamp],
   [Tag.accepted]: [Tag.accepted, ...id, 0, 'n1'],
+  [Tag.writesWanted]: [Tag.writesWanted, ...id],
+  [Tag.missed]: [Tag.missed],
   [Tag.recover]: [Tag.recover, ...id, 5, 'n3', 1],
   [Tag.promise]: [Tag.promise, ...id, 5, 'n3', 1, timestamp, 1, 3, -1, '', -1, null],
   [Tag.rejected]: [Tag.rejected, ...id, 5, 'n3', 6, 'n2'],

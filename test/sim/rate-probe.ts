@@ -1,0 +1,69 @@
+/** The liveness check: after the faults, the cluster must again commit writes at the rate that it kept before them. */
+import { DtpError } from '../../client/wire/errors.ts';
+import { undisturbedMs, type Client } from '../../node/testing/client.ts';
+import { load } from '../../node/testing/faults/load.ts';
+import { longLatencyMs } from '../../node/testing/plan/conditions.ts';
+import type { Plan } from './plan/plan.ts';
+
+/** So many consecutive writes are judged together, of which `timelyMin` must commit in time. */
+const writesPerWindow = 10;
+const timelyMin = 8;
+/** A write is timely within this multiple of the usual time. */
+const slack = 3;
+/** One timeout of the workload's calls, plus five seconds. */
+const returnAfterLoadMs = 8_000;
+/** Nodes may have to restart, resync or finish a move first. */
+const returnAfterFailuresMs = 40_000;
+
+export class RateProbe {
+  readonly #plan: Plan;
+  readonly #nowMs: () => number;
+  /** How long a write may take without faults. The plan gives a floor, because the replicas and their distances may change. */
+  usualMs: number;
+
+  constructor(plan: Plan, nowMs: () => number) {
+    this.#plan = plan;
+    this.#nowMs = nowMs;
+    this.usualMs = longLatencyMs(plan.conditions) + (plan.shape.timing.tickIntervalMs ?? 0);
+  }
+
+  async measure(client: Client): Promise<void> {
+    const times = await Promise.all(Array.from({ length: writesPerWindow }, (_, i) => this.#write(client, i)));
+    const committed = times.filter(Number.isFinite).sort((a, b) => a - b);
+    this.usualMs = Math.max(this.usualMs, ...committed.slice(0, timelyMin));
+  }
+
+  /** Writes at a fixed rate, without waiting for answers, until that rate is kept. Returns a failure if it is not kept in time. */
+  async awaitReturn(client: Client): Promise<string | null> {
+    const hasOnlyLoad = this.#plan.injections.every(({ fault }) => load.some(({ name }) => name === fault));
+    const withinMs = (hasOnlyLoad ? returnAfterLoadMs : returnAfterFailuresMs) + writesPerWindow * this.usualMs;
+    const timelyMs = slack * this.usualMs;
+    const untilMs = this.#nowMs() + withinMs;
+    let timely = 0;
+    for (let window = 0; this.#nowMs() < untilMs; window++) {
+      const writes: Promise<number>[] = [];
+      for (let i = 0; i < writesPerWindow; i++) {
+        writes.push(this.#write(client, i, Math.ceil(timelyMs)));
+        await client.sleep(this.usualMs / slack);
+      }
+      timely = (await Promise.all(writes)).filter((ms) => ms <= timelyMs).length;
+      if (timely >= timelyMin) return null;
+      // Keeps a long outage cheap to simulate.
+      await client.sleep(Math.min(1_000, 50 * window));
+    }
+    const result = `${timely} of ${writesPerWindow} writes commit within ${Math.round(timelyMs)} ms`;
+    return `rate-lost: ${Math.round(withinMs)} ms after the faults, ${result}`;
+  }
+
+  /** How long the write took; infinite if it failed. */
+  async #write({ db }: Client, key: number, timeoutMs = Infinity): Promise<number> {
+    const beganMs = this.#nowMs();
+    try {
+      await db.set(`rate ${key}`, 1, { timeoutMs: Math.min(timeoutMs, undisturbedMs) });
+      return this.#nowMs() - beganMs;
+    } catch (error) {
+      if (!(error instanceof DtpError)) throw error;
+      return Infinity;
+    }
+  }
+}
