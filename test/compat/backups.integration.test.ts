@@ -8,7 +8,7 @@ import { commandOf, released, spawnerOf, thirdRelease } from './released.ts';
 import { expectContent, expectLogins, open } from './stage.ts';
 
 const makeCluster = useClusters();
-const archives = ['16a9803', 'cc3bc00c'].map((release) => [
+const archives = ['16a9803', 'cc3bc00c', '767f5eee'].map((release) => [
   release,
   readArchive(path.join(import.meta.dirname, release, 'backups.data')),
 ]);

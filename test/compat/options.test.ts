@@ -1,4 +1,4 @@
-/** Every command and option of 0.2.0 and 0.3.0 is still accepted. 0.1.0 has a subset of them. */
+/** Every command and option of 0.2.0 and later releases is still accepted. 0.1.0 has a subset of them. */
 import { readFileSync } from 'node:fs';
 import { Command } from 'commander';
 import { expect, it } from 'vitest';
@@ -8,7 +8,7 @@ import { processTerminal } from '../../client/cli/output/terminal.ts';
 const program = new Command();
 for (const register of await loadCommands([])) register(program, processTerminal(), () => {});
 
-const released = ['16a9803', 'cc3bc00c']
+const released = ['16a9803', 'cc3bc00c', '767f5eee']
   .flatMap((release) => readFileSync(new URL(`${release}/options.txt`, import.meta.url), 'utf8').split('\n'))
   .filter((line) => line !== '' && !line.startsWith('#'))
   .map((line) => line.split(':'));

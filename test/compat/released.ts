@@ -125,6 +125,28 @@ async function build(root: string, commit: string, directory: string): Promise<v
   });
   const embedded = path.join(directory, '.ci', 'bundle-embedded.mjs');
   if (existsSync(embedded)) await run(process.execPath, [embedded]);
+  else if (existsSync(path.join(directory, '.ci', 'entries.mjs'))) await bundleEngines(directory);
+}
+
+/** From 0.4.0 on, a release bundles its embedded node together with everything else, which the tests do not need. */
+async function bundleEngines(directory: string): Promise<void> {
+  const entries = pathToFileURL(path.join(directory, '.ci', 'entries.mjs')).href;
+  const { engines } = (await import(entries)) as { engines: Record<string, string> };
+  const dist = path.join(directory, 'dist');
+  const { build: bundle } = await import('rolldown');
+  await bundle({
+    input: Object.fromEntries(Object.entries(engines).map(([name, module]) => [name, path.join(dist, `${module}.js`)])),
+    platform: 'node',
+    external: (id) => !id.startsWith('.') && !path.isAbsolute(id) && id !== 'leven',
+    output: {
+      dir: path.join(dist, 'embedded'),
+      format: 'cjs',
+      entryFileNames: '[name].cjs',
+      chunkFileNames: '[name].chunk.cjs',
+      strict: true,
+      keepNames: true,
+    },
+  });
 }
 
 interface Lock {

@@ -12,6 +12,7 @@ import { Load } from './load.ts';
 import {
   commandOf,
   firstRelease,
+  fourthRelease,
   load,
   released,
   secondRelease,
@@ -68,7 +69,7 @@ it('a cluster of 0.1.0 is upgraded, and no call fails', async () => {
   expect(await db.count(['account'])).toBe(8);
 });
 
-it.each([secondRelease, thirdRelease])(
+it.each([secondRelease, thirdRelease, fourthRelease])(
   'a secured cluster of %s is upgraded, no call fails, and a watch misses nothing',
   async (commit) => {
     const release = await released(commit);
