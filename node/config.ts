@@ -135,9 +135,12 @@ const history = section({
 });
 
 const healing = section({
-  /** The partitions of a member that a majority has not reached for this long are copied to the others. A reboot takes less. */
+  /** The partitions of a member that has been mostly unhealthy for this long are copied to the others. A reboot takes less. */
   replaceAfterMs: whole(0, 31_536_000_000)
     .refine((ms) => ms <= 0 || ms >= 1_000, must('at least 1000, or 0 to turn it off')).default(600_000),
+  /** The same if all members of its zone or region are absent. Such an outage usually ends within hours. */
+  replaceZoneAfterMs: whole(0, 31_536_000_000)
+    .refine((ms) => ms <= 0 || ms >= 1_000, must('at least 1000, or 0 to turn it off')).default(86_400_000),
   /** Those copies fill no disk beyond this, which leaves room for growth and for recovery points. */
   diskPercentMax: whole(1, 100).default(80),
   /** Whether a node compacts its table file by itself when more than half of it is free. */

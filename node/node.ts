@@ -299,13 +299,14 @@ export class Node {
       restart: () => this.onRestart(),
     });
     this.#parts.peers.reportTo(this.#dispatch);
-    const { peers, exchange } = this.#parts;
+    const { peers, exchange, health } = this.#parts;
     this.#views.reportTo({
       tellPeers: (notice) => peers.sendToAll(notice), mayAdopt: (next) => this.#mayAdopt(next),
       adopted: (view) => this.#adopted(view),
     });
     const agreements = () => exchange.agreements;
-    const readiness = new Readiness({ nowMs: this.#nowMs, store: this.#store, agreements, isUp: (node) => peers.isUp(node) });
+    const fault = () => (health.isOwnFault(this.#id, health.faultOf(this.#id)) ? health.faultOf(this.#id) : null);
+    const readiness = new Readiness({ nowMs: this.#nowMs, store: this.#store, agreements, fault, isUp: (node) => peers.isUp(node) });
     const objection = (): string | null => (this.#handover === null ? readiness.objection : 'it is stopping');
     const scrape = (request: WebRequest): WebAnswer => this.#part.metrics.scrape(request, this.#config, objection() === null);
     const audited = <A extends WebAnswer | null>(page: string, request: Pick<WebRequest, 'channel' | 'authorization'>, response: A): A => {

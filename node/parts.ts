@@ -223,7 +223,7 @@ export function assemble(given: Surroundings): Parts {
   const rejoining = rejoiningOf(given, common, { ...basis, ...healers, ...servants });
   healers.passedPartitions.reportTo(healers.exchange, rejoining.resync);
   const reserved = reservedOf(given, common, { ...basis, ...servants });
-  const movers = moversOf(given, common, { ...basis, ...servants, ...rejoining, ...reserved });
+  const movers = moversOf(given, common, { ...basis, ...healers, ...servants, ...rejoining, ...reserved });
   healers.exchange.takeErrandsFrom(rejoining.resync, movers.learner);
   const reading = { ...common, ...basis, timeline: reserved.timeline, pageRowsMax };
   const freshness = new Freshness({ ...reading, exchange: healers.exchange, machineClock: runtime.clock });
@@ -393,8 +393,8 @@ function reservedOf(
 /** Changes of members. */
 function moversOf(
   { views, url, healing }: Surroundings, common: Common,
-  { levels, core, pacer, commits, resync, peers, notices }:
-  Pick<Parts, 'levels' | 'core' | 'pacer' | 'commits' | 'resync' | 'peers' | 'notices'>,
+  { levels, core, pacer, commits, resync, peers, notices, exchange }:
+  Pick<Parts, 'levels' | 'core' | 'pacer' | 'commits' | 'resync' | 'peers' | 'notices' | 'exchange'>,
 ) {
   const ownCommits = new OwnCommits({ ...common, commits });
   const rebalancer = new RebalanceCoordinator({ ...common, views, pacer, ownCommits });
@@ -404,7 +404,7 @@ function moversOf(
   const leftovers = new Leftovers({ ...common, pacer });
   const wallMs = (): number => common.clock.clusterTime.nowMs;
   const maintenance = new Maintenance({ ...common, wallMs, levels, notices, ownCommits });
-  const healer = new Healer({ ...common, ...healing, wallMs, levels, peers, core, rebalancer, leftovers, maintenance });
+  const healer = new Healer({ ...common, ...healing, wallMs, levels, peers, core, rebalancer, leftovers, maintenance, learner, exchange });
   return { views, rebalancer, learner, reporter, proposals, leftovers, maintenance, healer };
 }
 

@@ -8,6 +8,7 @@ import { boundedInteger, invalid, refuseUnknown } from '../options.ts';
 import { pause } from '../connection/retry.ts';
 import type { Router } from '../connection/routing.ts';
 import { DtpError, type ErrorCode } from '../wire/errors.ts';
+import { healthFaults } from '../wire/messages/health.ts';
 import { firstRelease } from '../wire/release.ts';
 
 export interface RestartAndWaitOptions {
@@ -200,6 +201,8 @@ function whyNotReady(node: NodeStatus, except?: string): string | null {
   if (!founded) return `${id} is new, and has not connected to all other nodes yet`;
   if (doubtful !== null) return `${id} is resyncing ${doubtful.partitions} partitions`;
   if (disk.refusal !== null) return `the disk of ${id} can’t be written`;
+  const sickness = node.unhealthy?.find((each) => each.node === id && each.fault !== 'unreachable');
+  if (sickness !== undefined) return `${id} is unhealthy: ${healthFaults[sickness.fault]}`;
   if (away !== '') return `${id} has no connection to ${away}`;
   return unequal === '' ? null : `${id} is not yet in sync with ${unequal}`;
 }

@@ -110,10 +110,16 @@ export function bestInformedFirst(nodes: readonly NodeStatus[]): NodeStatus[] {
     .sort((a, b) => more('epoch', a, b) || reached(b) - reached(a) || more('uptimeMs', a, b));
 }
 
-/** The members that do not answer, and whose partitions self-healing has moved to the others. */
+/** The members that are connected to the others, but unhealthy. */
+export function sickMembers(nodes: readonly NodeStatus[]): UnhealthyMember[] {
+  return bestInformedFirst(nodes)[0]?.unhealthy?.filter(({ fault }) => fault !== 'unreachable') ?? [];
+}
+
+/** The members that do not answer or are unhealthy, and whose partitions self-healing has moved to the others. */
 export function absentEvacuated(nodes: readonly NodeStatus[]): string[] {
   const evacuated = newestOf(nodes)?.evacuated ?? [];
-  return nodes.filter(({ id, reachable }) => !reachable && evacuated.includes(id)).map(({ id }) => id);
+  const unhealthy = bestInformedFirst(nodes)[0]?.unhealthy?.map(({ node }) => node) ?? [];
+  return nodes.filter(({ id, reachable }) => (!reachable || unhealthy.includes(id)) && evacuated.includes(id)).map(({ id }) => id);
 }
 
 /** The status as if those members did not exist, because nothing needs to wait for them. */
@@ -127,8 +133,8 @@ export function allNeededAnswer(nodes: readonly NodeStatus[]): boolean {
   return withoutAbsentEvacuated(nodes).every(({ reachable }) => reachable);
 }
 
-/** Omits members that are unreachable and hold no partition any more. It asks no node. */
+/** Omits members that are unreachable or unhealthy, and hold no partition any more. It asks no node. */
 export function neededMembers(router: Router): Router['members'] {
   const holders = new Set(Array.from({ length: router.view.partitions }, (_, at) => router.groupOf(at)).flat());
-  return router.members.filter(({ id, peer }) => router.epoch === 1 || holders.has(id) || peer.session !== null);
+  return router.members.filter(({ id, peer }) => router.epoch === 1 || holders.has(id) || peer.session?.isUnhealthy === false);
 }

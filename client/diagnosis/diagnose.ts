@@ -2,17 +2,17 @@
  * Finds the problems of a cluster, each with its effect on callers, the commands that fix it and its section of the
  * manual. `dtp status`, the dashboard and the metrics all report this one list.
  */
-import { withoutAbsentEvacuated } from '../admin/status.ts';
+import { sickMembers, withoutAbsentEvacuated } from '../admin/status.ts';
 import { size } from '../cli/output/size.ts';
 import type { AttentionItem, Availability } from '../dashboard/model.ts';
 import type { Key } from '../keys/keys.ts';
 import type { Survey } from '../wire/messages/survey.ts';
-import { healingIn, healingProblems } from './healing.ts';
+import { healingIn, healingProblems, unevenShares } from './healing.ts';
 import { isRunning, type NodeReport } from './node-report.ts';
 import { describeBlocked, describeGaps, describeOutOfSync, diskFaultOf, isRefusing } from './node-text.ts';
 import { noticesOf } from './notices.ts';
 import { plural, run, type ClusterProblem } from './problem.ts';
-import type { ReplicaGroups } from './replicas.ts';
+import type { IsCut, ReplicaGroups } from './replicas.ts';
 import { surveyProblems } from './survey-problems.ts';
 import { survivalOf, type Survival } from './survival.ts';
 
@@ -34,6 +34,7 @@ export function diagnose(whole: ClusterState): ClusterProblem[] {
   return [
     ...nodeItems(state),
     ...healingProblems(whole.nodes),
+    ...unevenShares(whole.groups),
     ...transactionItems(state),
     ...connectionItems(state),
     ...noticesOf(state.nodes, state.formatKey),
@@ -60,15 +61,27 @@ export function availabilityOf(nodes: readonly NodeReport[], groups: ReplicaGrou
 /** How many more nodes, whichever they are, can fail at once with all partitions available; -1 if some are not now. */
 export function failuresTolerated(nodes: readonly NodeReport[], groups: ReplicaGroups): number {
   if (groups.spareVotes(votesIn(nodes)) < 0) return -1;
-  return Math.max(0, groups.spareVotes(votesIn(nodes, ({ doubtful }) => Boolean(doubtful))));
+  return Math.max(0, groups.spareVotes(dependableIn(nodes), cutsIn(nodes)));
 }
 
-/** A node that is resyncing counts as absent, as in `failuresTolerated`. */
 export function survivalIn(nodes: readonly NodeReport[], groups: ReplicaGroups): Survival {
-  return survivalOf(
-    groups,
-    votesIn(nodes, ({ doubtful }) => Boolean(doubtful)),
-  );
+  return survivalOf(groups, dependableIn(nodes), cutsIn(nodes));
+}
+
+/** A node that is resyncing or unhealthy may vote now, but a majority that needs it would fail calls. */
+function dependableIn(nodes: readonly NodeReport[]): (id: string) => boolean {
+  const sick = sickMembers(nodes).map(({ node }) => node);
+  return votesIn(nodes, ({ id, doubtful }) => Boolean(doubtful) || sick.includes(id));
+}
+
+/** A link counts as broken if one end has no session, or gets no timely votes over it. */
+function cutsIn(nodes: readonly NodeReport[]): IsCut {
+  const missedBy = ({ peers = [], untimely = [] }: NodeReport): string[] => [
+    ...peers.filter(({ up }) => !up).map(({ id }) => id),
+    ...untimely,
+  ];
+  const missed = new Map(nodes.map((node) => [node.id, new Set(missedBy(node))]));
+  return (one, other) => missed.get(one)?.has(other) === true || missed.get(other)?.has(one) === true;
 }
 
 function unavailableIn({ nodes, groups }: ClusterState, isStrict = false): number {

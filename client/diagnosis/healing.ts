@@ -1,9 +1,12 @@
 /** Merges and describes what the nodes report about self-healing. */
-import { absentEvacuated, bestInformedFirst } from '../admin/status.ts';
+import { absentEvacuated, bestInformedFirst, sickMembers } from '../admin/status.ts';
 import { formatDate } from '../cli/data/dates.ts';
 import { duration } from '../cli/output/duration.ts';
 import { levelOfHealing } from '../wire/messages/healing-messages.ts';
 import { movesPartitions, type HealingAction, type MaintenanceWindow } from '../wire/messages/healing.ts';
+import { healthFaults } from '../wire/messages/health.ts';
+import { diskFaultOf } from './node-text.ts';
+import type { ReplicaGroups } from './replicas.ts';
 import { isRunning, type NodeReport } from './node-report.ts';
 import { plural, run, type ClusterProblem } from './problem.ts';
 
@@ -52,6 +55,8 @@ export function describeHealing(nodes: readonly NodeReport[]): string[] {
   ];
 }
 
+const evacuatedMeaning = 'Callers are not affected, but the other nodes carry its data and load.';
+
 export function* healingProblems(nodes: readonly NodeReport[]): Generator<ClusterProblem> {
   const blocked = healingIn(nodes).healing.filter(({ state }) => state === 'blocked');
   if (blocked.length > 0) {
@@ -64,12 +69,28 @@ export function* healingProblems(nodes: readonly NodeReport[]): Generator<Cluste
       manual: 'runbook.md#healing-is-blocked',
     };
   }
-  for (const id of absentEvacuated(nodes)) {
+  const evacuated = absentEvacuated(nodes);
+  const sick = sickMembers(nodes);
+  for (const { node, share, fault } of sick) {
+    const isEvacuated = evacuated.includes(node);
+    // The problem `disk-rejects-writes` says more.
+    if (!isEvacuated && nodes.some((each) => each.id === node && diskFaultOf(each) !== null)) continue;
+    const title = `${node} is unhealthy${isEvacuated ? ' and evacuated' : ''}`;
+    yield {
+      id: isEvacuated ? 'node-evacuated' : 'node-unhealthy',
+      level: 'warning',
+      title,
+      meaning: isEvacuated ? evacuatedMeaning : 'Calls avoid it. If another replica fails, they are slow or fail.',
+      details: [`${title}: ${healthFaults[fault]}. It could vote in time during ${Math.round(100 * share)}% of the last seconds`],
+      manual: 'runbook.md#a-node-is-unhealthy',
+    };
+  }
+  for (const id of evacuated.filter((each) => !sick.some(({ node }) => node === each))) {
     yield {
       id: 'node-evacuated',
       level: 'warning',
       title: `${id} is absent and evacuated`,
-      meaning: 'Callers are not affected, but the other nodes carry its data and load.',
+      meaning: evacuatedMeaning,
       details: [`${id} does not answer, and the other nodes hold its partitions. It gets them back when it returns`],
       commands: [
         run(`Start ${id}, with or without its data`, `node --id ${id}`),
@@ -78,4 +99,30 @@ export function* healingProblems(nodes: readonly NodeReport[]): Generator<Cluste
       manual: 'runbook.md#a-node-is-down',
     };
   }
+}
+
+const shareFactorMax = 1.5;
+
+/** A member's fair share is its part, by weight, among the members that hold partitions. */
+export function* unevenShares(groups: ReplicaGroups | undefined): Generator<ClusterProblem> {
+  if (groups === undefined) return;
+  const holders = groups.view.members
+    .map(({ id, weight }) => ({ id, weight, held: groups.shareOf(id) }))
+    .filter(({ held }) => held > 0);
+  const total = (field: 'held' | 'weight'): number => holders.reduce((sum, each) => sum + each[field], 0);
+  const perWeight = total('held') / total('weight');
+  const details = holders.flatMap(({ id, weight, held }) => {
+    const fair = Math.ceil(weight * perWeight);
+    const factor = (held / fair).toFixed(1);
+    return held > shareFactorMax * fair ? [`${id} holds ${held} partitions, ${factor} times its share of ${fair}`] : [];
+  });
+  if (details.length === 0) return;
+  yield {
+    id: 'uneven-shares',
+    level: 'warning',
+    title: 'Some members hold far more than their share',
+    meaning: 'Keeping replicas apart comes before even shares. Add members to their zone or region.',
+    details,
+    manual: 'healing.md#where-the-replicas-go',
+  };
 }

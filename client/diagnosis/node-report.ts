@@ -19,6 +19,8 @@ export interface NodeReport extends NodeStatus {
   };
   readonly disk?: { readonly freeBytes?: number | undefined; readonly damagedRows?: number };
   readonly slow?: readonly SlowPart[];
+  /** The connected peers from which this node gets no timely, durable votes. */
+  readonly untimely?: readonly string[];
   readonly clients?: number;
   readonly clientsMax?: number;
   readonly audit?: { readonly error: string | null; readonly tamperedFiles?: number };

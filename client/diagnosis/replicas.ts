@@ -2,6 +2,15 @@
 import type { View } from '../wire/placement/view.ts';
 import type { Availability } from '../dashboard/model.ts';
 
+export type IsCut = (one: string, other: string) => boolean;
+
+/** The nodes that are left after dropping the one with the most broken links, until no link is broken. */
+function connectedCount(nodes: readonly string[], isCut: IsCut): number {
+  const cuts = nodes.map((node) => nodes.filter((other) => isCut(node, other)).length);
+  const most = Math.max(0, ...cuts);
+  return most === 0 ? nodes.length : connectedCount(nodes.toSpliced(cuts.indexOf(most), 1), isCut);
+}
+
 export class ReplicaGroups {
   readonly view: View;
   /** The partitions of each distinct list of replicas. There are far fewer lists than partitions. */
@@ -23,16 +32,24 @@ export class ReplicaGroups {
     return count;
   }
 
-  /** The votes that the weakest group has beyond a majority. */
-  spareVotes(canVote: (node: string) => boolean): number {
-    const spare = (members: readonly string[]): number => members.filter(canVote).length - (members.length >> 1) - 1;
+  /** How many partitions have the node as a replica. */
+  shareOf(node: string): number {
+    let count = 0;
+    for (const { members, partitions } of this.#groups.values()) if (members.includes(node)) count += partitions;
+    return count;
+  }
+
+  /** The votes that the weakest group has beyond a majority. Only replicas that all reach each other count together. */
+  spareVotes(canVote: (node: string) => boolean, isCut: IsCut = () => false): number {
+    const spare = (members: readonly string[]): number =>
+      connectedCount(members.filter(canVote), isCut) - (members.length >> 1) - 1;
     return Math.min(...Array.from(this.#groups.values(), ({ members }) => spare(members)));
   }
 
-  availability(canVote: (node: string) => boolean): Availability {
+  availability(canVote: (node: string) => boolean, isCut: IsCut = () => false): Availability {
     const counts = { degraded: 0, atRisk: 0, unavailable: 0 };
     for (const { members, partitions } of this.#groups.values()) {
-      const voting = members.filter(canVote).length;
+      const voting = connectedCount(members.filter(canVote), isCut);
       const majority = Math.floor(members.length / 2) + 1;
       if (voting < majority) counts.unavailable += partitions;
       else if (voting < members.length) counts.degraded += partitions;

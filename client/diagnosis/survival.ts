@@ -1,7 +1,7 @@
 /** Whether every partition keeps a majority if one zone, or one region, fails in addition to what has failed already. */
 import { domainKinds, domainOf, membersBy, zoneOf, type DomainKind } from '../wire/placement/domains.ts';
 import type { Member } from '../wire/placement/view.ts';
-import type { ReplicaGroups } from './replicas.ts';
+import type { IsCut, ReplicaGroups } from './replicas.ts';
 
 export interface FailureDomain {
   readonly kind: DomainKind;
@@ -20,7 +20,7 @@ export interface Survival {
   readonly failureDomains: readonly FailureDomain[];
 }
 
-export function survivalOf(groups: ReplicaGroups, canVote: (node: string) => boolean): Survival {
+export function survivalOf(groups: ReplicaGroups, canVote: (node: string) => boolean, isCut?: IsCut): Survival {
   const { members } = groups.view;
   const voters = new Set(members.map(({ id }) => id).filter(canVote));
   const domainsOf = (kind: DomainKind): FailureDomain[] => {
@@ -28,7 +28,7 @@ export function survivalOf(groups: ReplicaGroups, canVote: (node: string) => boo
     const byName = membersBy(members, (member) => (kind === 'zone' ? zoneOf(member) : member.region));
     return Array.from(byName.values(), (within) => {
       const nodes = within.map(({ id }) => id);
-      const { unavailable } = groups.availability((id) => voters.has(id) && !nodes.includes(id));
+      const { unavailable } = groups.availability((id) => voters.has(id) && !nodes.includes(id), isCut);
       return { kind, name: domainOf(kind, within[0] as Member), nodes, partitionsAtRisk: unavailable };
     });
   };

@@ -154,6 +154,7 @@ export class Status {
       ...(encryption !== undefined && { encryption }),
       ...(audit !== undefined && { audit }),
       peers: peers.status,
+      untimely: [...peers.sessions.keys()].filter((id) => this.#options.health.observedFaultOf(id) !== null),
       slow: peers.slowParts.status,
       ...peers.counters,
       lag: { ...exchange.lag, ...exchange.counters, peers: exchange.agreements },

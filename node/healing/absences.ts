@@ -1,116 +1,162 @@
 /**
- * One node's own judgement of which members are lost, and which are back.
+ * One node's own judgement of which members are lost, and which are back: the measure of health (membership/health.ts)
+ * over a long time.
  *
- * It adds up ticks of the monotonic clock, and only while this node reaches a majority. So neither a wrong clock, nor a
- * pause of this process, nor an outage of the whole network counts against another member.
+ * Time counts only while this node reaches a majority. So neither a wrong clock, nor a pause of this process, nor an
+ * outage of the whole network counts against another member.
  */
+import type { HealthFault } from '../../client/wire/messages/health.ts';
 import type { FullMember } from '../../client/wire/placement/full-view.ts';
+import type { MemberHealth } from '../membership/health.ts';
 import type { Peers } from '../membership/peers.ts';
 import type { Topology } from '../membership/topology.ts';
 import type { Maintenance } from './maintenance.ts';
-import type { Verdicts } from './next-step.ts';
+import type { Verdicts } from './member-state.ts';
 
 export interface AbsencesOptions {
   readonly topology: Topology;
   readonly peers: Pick<Peers, 'isUp'>;
+  readonly health: MemberHealth;
   readonly maintenance: Pick<Maintenance, 'remainingMs' | 'changedAt'>;
   readonly replaceAfterMs: number;
+  readonly replaceZoneAfterMs: number;
   readonly nowMs: () => number;
 }
 
 /** The least time for which a member is awaited, so that no restart causes an evacuation however short the setting is. */
-const awaitedMsMin = {
+const graceMs = {
   /** This node has just started, and the member may not have dialled it yet. */
   unmet: 5_000,
   stopping: 30_000,
   restarting: 600_000,
 } as const;
 
-/** A longer gap between ticks is a pause of this process. */
-const stepMsMax = 1_000;
+/**
+ * How long a member must stay healthy to get its share back. Each evacuation multiplies that, which ends flapping. A
+ * delay undoes `delayCost` times its length, so a member that is late a tenth of the time never passes.
+ */
+const probation = { firstMsMax: 60_000, factor: 4, msMax: 86_400_000, delayCost: 9 } as const;
 
-/** How long a member must stay connected to get its share back. Each evacuation multiplies that, which ends flapping. */
-const probation = { firstMsMax: 60_000, factor: 4, msMax: 86_400_000 } as const;
+/** A period, up to now, in which a member was useless most of the time. */
+interface BadPeriod {
+  readonly lengthMs: number;
+  /** By how much the useless time exceeds the useful time. The period ends when this reaches 0. */
+  readonly excessMs: number;
+}
 
-interface Contact {
-  /** For how long the member has been connected, or disconnected. */
-  elapsedMs: number;
-  awaitedMsMin: number;
+const none: BadPeriod = { lengthMs: 0, excessMs: 0 };
+
+interface History {
+  bad: BadPeriod;
+  /** As it was when the last session ended. A member that is back within its grace period continues from there. */
+  badBeforeAbsence: BadPeriod;
+  provenMs: number;
+  grace: { readonly ms: number; usedMs: number };
 }
 
 export class Absences {
   readonly #options: AbsencesOptions;
-  readonly #contacts = new Map<string, Contact>();
-  #lookedAtMs: number;
+  readonly #histories = new Map<string, History>();
+  #isCutOff = true;
 
   constructor(options: AbsencesOptions) {
     this.#options = options;
-    this.#lookedAtMs = options.nowMs();
+    options.health.onJudged = (id, ms, fault) => this.#add(id, ms, fault);
   }
 
   peerUp(node: string): void {
-    this.#contacts.set(node, { elapsedMs: 0, awaitedMsMin: 0 });
+    const history = this.#historyOf(node);
+    if (this.#excusedMs(node) > 0) history.bad = history.badBeforeAbsence;
+    history.grace = { ms: 0, usedMs: 0 };
   }
 
   peerDown(node: string): void {
-    this.#contactOf(node).elapsedMs = 0;
+    const history = this.#historyOf(node);
+    history.badBeforeAbsence = history.bad;
+    history.provenMs = history.grace.usedMs = 0;
   }
 
   announced(node: string, what: 'stopping' | 'restarting'): void {
-    const contact = this.#contactOf(node);
-    contact.awaitedMsMin = Math.max(contact.awaitedMsMin, awaitedMsMin[what]);
+    const history = this.#historyOf(node);
+    history.grace = { ms: Math.max(history.grace.ms, graceMs[what]), usedMs: 0 };
   }
 
   /** Call several times a second. */
   look(): void {
-    const { topology, peers, nowMs } = this.#options;
-    const stepMs = Math.min(stepMsMax, nowMs() - this.#lookedAtMs);
-    this.#lookedAtMs = nowMs();
-    if (2 * topology.serving.filter((id) => peers.isUp(id)).length <= topology.serving.length) return;
-    for (const id of topology.active) this.#contactOf(id).elapsedMs += stepMs;
+    const { topology, peers } = this.#options;
+    this.#isCutOff = 2 * topology.serving.filter((id) => peers.isUp(id)).length <= topology.serving.length;
+    for (const member of topology.full?.members ?? [])
+      if (member.out !== undefined && this.backInMs(member) === 0) this.#historyOf(member.id).bad = none;
+  }
+
+  /** This node reaches no majority, so it cannot tell what the others are doing. */
+  get isCutOff(): boolean {
+    return this.#isCutOff;
   }
 
   get verdicts(): Verdicts {
-    const { topology, peers, maintenance, replaceAfterMs } = this.#options;
+    const { topology, health, maintenance, replaceAfterMs, replaceZoneAfterMs } = this.#options;
     const out = topology.full?.members.filter((member) => member.out !== undefined) ?? [];
     const idsOf = (holds: (member: FullMember) => boolean): string[] => out.filter(holds).map(({ id }) => id);
     const replaceable = [...topology.serving, ...idsOf((member) => member.out === 'paused')];
+    const lost = replaceable.filter((id) => health.isOwnFault(id, health.observedFaultOf(id)) && this.lostInMs(id) === 0);
     return {
-      lost: replaceable.filter((id) => !peers.isUp(id) && this.lostInMs(id) === 0),
+      lost,
+      longLost: lost.filter((id) => this.#historyOf(id).bad.lengthMs >= (replaceZoneAfterMs || Infinity)),
       suspended: idsOf(
         ({ id, out: phase }) => phase === 'evacuating' && (replaceAfterMs === 0 || maintenance.remainingMs(id) > 0),
       ),
-      back: idsOf((member) => peers.isUp(member.id) && this.backInMs(member) === 0),
+      back: idsOf((member) => health.observedFaultOf(member.id) === null && this.backInMs(member) === 0),
     };
   }
 
-  /** The time until a member that is down counts as lost; infinite if self-healing is off. */
+  /** The time until a member that stays unhealthy counts as lost; infinite if self-healing is off. */
   lostInMs(node: string): number {
-    const { maintenance, replaceAfterMs } = this.#options;
-    const { elapsedMs, awaitedMsMin: leastMs } = this.#contactOf(node);
+    const { replaceAfterMs } = this.#options;
     if (replaceAfterMs === 0) return Infinity;
-    return Math.max(maintenance.remainingMs(node), Math.ceil(Math.max(replaceAfterMs, leastMs) - elapsedMs));
+    return Math.ceil(Math.max(this.#excusedMs(node), replaceAfterMs - this.#historyOf(node).bad.lengthMs));
   }
 
-  /** The time until a connected member that is out counts as back. */
+  /** The time until a healthy member that is out counts as back. */
   backInMs({ id, healed }: FullMember): number {
     const { maintenance, replaceAfterMs } = this.#options;
     // After maintenance, an operator has repaired whatever made the member flap.
     const repeats = healed === undefined || maintenance.changedAt(id) > healed.since ? 0 : healed.evacuations - 1;
     const firstMs = Math.min(probation.firstMsMax, replaceAfterMs || Infinity);
     const probationMs = Math.min(probation.msMax, firstMs * probation.factor ** repeats);
-    return Math.max(maintenance.remainingMs(id), Math.ceil(probationMs - this.#contactOf(id).elapsedMs));
+    return Math.max(maintenance.remainingMs(id), Math.ceil(probationMs - this.#historyOf(id).provenMs));
   }
 
-  /** Whether the member has been connected for so long that its earlier evacuations do not count. */
+  /** Whether the member has been healthy for so long that its earlier evacuations do not count. */
   isSteady(node: string): boolean {
-    const { topology, peers } = this.#options;
-    return node !== topology.self && peers.isUp(node) && this.#contactOf(node).elapsedMs > 2 * probation.msMax;
+    return node !== this.#options.topology.self && this.#historyOf(node).provenMs > 2 * probation.msMax;
   }
 
-  #contactOf(node: string): Contact {
-    let contact = this.#contacts.get(node);
-    if (contact === undefined) this.#contacts.set(node, (contact = { elapsedMs: 0, awaitedMsMin: awaitedMsMin.unmet }));
-    return contact;
+  #add(node: string, ms: number, fault: HealthFault | null): void {
+    const { health, replaceAfterMs } = this.#options;
+    if (this.#isCutOff) return;
+    const history = this.#historyOf(node);
+    const isUseless = health.isOwnFault(node, fault);
+    // With this limit, the period ends once the member was useful for half of the last `replaceAfterMs`.
+    const excessMs = Math.min(replaceAfterMs / 2, history.bad.excessMs + (isUseless ? ms : -ms));
+    history.bad = excessMs > 0 ? { lengthMs: history.bad.lengthMs + ms, excessMs } : none;
+    history.grace.usedMs += ms;
+    if (fault === null) history.provenMs += ms;
+    else if (health.observedFaultOf(node) !== null) history.provenMs = 0;
+    else history.provenMs = Math.max(0, history.provenMs - probation.delayCost * ms);
+  }
+
+  #excusedMs(node: string): number {
+    const { grace } = this.#historyOf(node);
+    return Math.max(this.#options.maintenance.remainingMs(node), grace.ms - grace.usedMs);
+  }
+
+  #historyOf(node: string): History {
+    let history = this.#histories.get(node);
+    if (history === undefined) {
+      history = { bad: none, badBeforeAbsence: none, provenMs: 0, grace: { ms: graceMs.unmet, usedMs: 0 } };
+      this.#histories.set(node, history);
+    }
+    return history;
   }
 }

@@ -1,12 +1,13 @@
 /**
  * Replaces lost members, and takes them back.
  *
- * While there is something to decide or to follow, all members send each other their health. Each then derives the next
+ * While there is something to decide or to follow, all members send each other their state. Each then derives the next
  * step (next-step.ts). They try to write it one after another, so no particular node is needed, and at most one successor
- * of a view commits. A cluster without absent members sends nothing.
+ * of a view commits. A cluster of healthy members sends nothing.
  */
-import { levelOfHealing } from '../../client/wire/messages/healing-messages.ts';
+import { levelOfHealing, levelOfHealth } from '../../client/wire/messages/healing-messages.ts';
 import type { HealingAction } from '../../client/wire/messages/healing.ts';
+import { isOutage } from '../../client/wire/messages/health.ts';
 import { Tag, type MessageOf } from '../../client/wire/messages/messages.ts';
 import { fullViewOf, type FullView } from '../../client/wire/placement/full-view.ts';
 import { without } from '../../client/wire/without.ts';
@@ -17,11 +18,14 @@ import type { Leftovers } from '../moves/leftovers.ts';
 import type { RebalanceCoordinator } from '../moves/rebalance-coordinator.ts';
 import type { Store } from '../store/store.ts';
 import { Absences, type AbsencesOptions } from './absences.ts';
+import { CopyProgress, type CopyProgressOptions } from './copy-progress.ts';
 import type { DiskRoom } from './disk-room.ts';
 import { MemberActions, type MemberActionsOptions } from './member-actions.ts';
-import { fullReceivers, nextStep, redirected, type Health, type Step, type Verdicts } from './next-step.ts';
+import { decodeState, encodeState, type HealthMessage, type MemberState, type Verdicts } from './member-state.ts';
+import { nextStep, replanned, type Step } from './next-step.ts';
+import { Situation } from './situation.ts';
 
-export interface HealerOptions extends AbsencesOptions, Pick<MemberActionsOptions, 'wallMs' | 'bytesPerSecondMax'> {
+export interface HealerOptions extends AbsencesOptions, CopyProgressOptions, Pick<MemberActionsOptions, 'wallMs' | 'bytesPerSecondMax'> {
   readonly peers: Pick<Peers, 'isUp' | 'send'>;
   readonly store: Pick<Store, 'syncState' | 'ownIdentity' | 'admission' | 'dataBytes'>;
   readonly core: Pick<CommitCore, 'recovery'>;
@@ -31,13 +35,13 @@ export interface HealerOptions extends AbsencesOptions, Pick<MemberActionsOption
   readonly diskRoom: Pick<DiskRoom, 'bytes'>;
 }
 
-type HealthMessage = MessageOf<typeof Tag.health>;
-
 const lookIntervalMs = 100;
 const healthIntervalMs = 1_000;
 const freshMs = 3 * healthIntervalMs;
 /** How long each node leaves a step to the one before it. */
 const turnMs = 1_000;
+/** A receiver keeps its copies through a restart, or a short outage of a link. */
+const stuckMsMax = 30_000;
 
 const noStep: Step = { next: null, obstacles: new Map() };
 const hasVerdict = ({ lost, suspended, back }: Verdicts): boolean => lost.length + suspended.length + back.length > 0;
@@ -47,12 +51,14 @@ export class Healer {
   readonly absences: Absences;
   readonly #options: HealerOptions;
   readonly #actions: MemberActions;
-  readonly #healths = new Map<string, Health & { readonly atMs: number }>();
+  readonly #states = new Map<string, MemberState & { readonly atMs: number }>();
+  readonly #progress: CopyProgress;
   /**
-   * The receivers that have been full during this change. Dropping a copy gives them room again, so a partition that
-   * fits nowhere would otherwise go back and forth.
+   * The receivers that have been full or stalled during this change. Dropping a copy ends both, so a partition that no
+   * member can take would otherwise go back and forth.
    */
-  readonly #overfilled = new Set<string>();
+  readonly #avoided = new Set<string>();
+  #stuckSinceMs: number | null = null;
   #view: FullView | null = null;
   #step = noStep;
   #lookedAtMs = Number.NEGATIVE_INFINITY;
@@ -64,6 +70,8 @@ export class Healer {
   constructor(options: HealerOptions) {
     this.#options = options;
     this.absences = new Absences(options);
+    this.#progress = new CopyProgress(options);
+    options.health.inputs.isResyncStalled = () => this.#progress.isResyncStalled;
     this.#actions = new MemberActions({ ...options, absences: this.absences });
   }
 
@@ -73,7 +81,7 @@ export class Healer {
 
   peerDown(node: string): void {
     this.absences.peerDown(node);
-    this.#healths.delete(node);
+    this.#states.delete(node);
   }
 
   viewChanged(): void {
@@ -86,22 +94,19 @@ export class Healer {
   }
 
   onHealth(from: string, message: HealthMessage): void {
-    const [, epoch, lost, suspended, back, outOfSync, hasBlocked, isWritable, hasLeftovers, dataBytes, roomBytes] =
-      message;
-    const fields = { epoch, lost, suspended, back, hasBlocked, isWritable, hasLeftovers, dataBytes };
-    const atMs = this.#options.nowMs();
-    this.#healths.set(from, { ...fields, outOfSync: new Set(outOfSync), roomBytes: roomBytes ?? Infinity, atMs });
+    this.#states.set(from, { ...decodeState(message), atMs: this.#options.nowMs() });
   }
 
   tick(): void {
-    const { topology, peers, levels, nowMs } = this.#options;
+    const { topology, health, levels, nowMs } = this.#options;
     if (levels.current < levelOfHealing || nowMs() - this.#lookedAtMs < lookIntervalMs) return;
     this.#lookedAtMs = nowMs();
     this.absences.look();
-    for (const [id, { atMs }] of this.#healths) if (nowMs() - atMs > freshMs) this.#healths.delete(id);
+    this.#progress.look();
+    for (const [id, { atMs }] of this.#states) if (nowMs() - atMs > freshMs) this.#states.delete(id);
     const hasHistory = topology.full?.members.some(({ healed, out }) => (healed ?? out) !== undefined) === true;
-    const isQuiet = this.#healths.size + this.healingActions.length === 0 && !hasHistory;
-    if (isQuiet && topology.active.every((id) => peers.isUp(id))) return;
+    const isQuiet = this.#states.size + this.healingActions.length === 0 && !hasHistory;
+    if (isQuiet && health.isQuiet) return;
     const view = (this.#view ??= fullViewOf(topology.view, topology));
     this.#sendHealth(view);
     if (this.#isPlanOutdated) this.#plan(view);
@@ -109,32 +114,32 @@ export class Healer {
   }
 
   #sendHealth({ epoch, change, members }: FullView): void {
-    const { topology, peers, store, core, maintenance, leftovers, diskRoom, nowMs } = this.#options;
+    const { topology, health, store, core, maintenance, leftovers, diskRoom, nowMs } = this.#options;
     const { verdicts } = this.absences;
     const isUnderWay =
-      change?.healing !== undefined || members.some(({ id, out }) => out === 'evacuating' || (out && peers.isUp(id)));
-    if (!isUnderWay && ![verdicts, ...this.#healths.values()].some(hasVerdict)) return;
+      change?.healing !== undefined || members.some(({ id, out }) => out === 'evacuating' || (out && health.isHealthy(id)));
+    if (!isUnderWay && ![verdicts, ...this.#states.values()].some(hasVerdict)) return;
     const text = JSON.stringify([epoch, verdicts]);
     if (text === this.#sent.text && nowMs() - this.#sent.atMs < healthIntervalMs) return;
     this.#sent = { text, atMs: nowMs() };
     const isWritable =
       store.admission.refusal === null &&
+      !isOutage(health.observedFaultOf(topology.self)) &&
       !store.ownIdentity.isBootstrapping &&
       maintenance.remainingMs(topology.self) === 0;
-    const message: HealthMessage = [
-      Tag.health,
+    const message = encodeState({
+      ...verdicts,
       epoch,
-      [...verdicts.lost],
-      [...verdicts.suspended],
-      [...verdicts.back],
-      topology.own.filter((partition) => !store.syncState.isInSync(partition)),
+      outOfSync: new Set(topology.own.filter((partition) => !store.syncState.isInSync(partition))),
       // A client's query for a transaction that no replica holds delays no move.
-      topology.serving.includes(topology.self) && core.recovery.blocked.some(({ protocol }) => protocol !== 'unknown'),
+      hasBlocked:
+        topology.serving.includes(topology.self) && core.recovery.blocked.some(({ protocol }) => protocol !== 'unknown'),
       isWritable,
-      leftovers.partitionCount > 0,
-      Math.round(store.dataBytes ?? 0),
-      Number.isFinite(diskRoom.bytes) ? diskRoom.bytes : null,
-    ];
+      hasLeftovers: leftovers.partitionCount > 0,
+      isStalled: this.#progress.isStalled,
+      dataBytes: Math.round(store.dataBytes ?? 0),
+      roomBytes: diskRoom.bytes,
+    });
     this.onHealth(topology.self, message);
     this.#broadcast(message);
   }
@@ -146,10 +151,10 @@ export class Healer {
 
   /** A plan scans all partitions, so it is repeated only once a second unless the view, a session or a verdict changes. */
   get #isPlanOutdated(): boolean {
-    const { topology, peers, nowMs } = this.#options;
+    const { topology, peers, health, nowMs } = this.#options;
     const facts = topology.active.map((id) => {
-      const { epoch, lost, suspended, back } = this.#healths.get(id) ?? {};
-      return [peers.isUp(id), epoch, lost, suspended, back];
+      const { epoch, lost, suspended, back } = this.#states.get(id) ?? {};
+      return [peers.isUp(id), health.isHealthy(id), epoch, lost, suspended, back];
     });
     const text = JSON.stringify([topology.epoch, facts]);
     if (text === this.#planned.text && nowMs() - this.#planned.atMs < healthIntervalMs) return false;
@@ -158,18 +163,42 @@ export class Healer {
   }
 
   #plan(view: FullView): void {
-    const { topology, peers, store, wallMs } = this.#options;
-    // A member whose health is still on its way must not be taken for absent.
-    const isComplete = topology.serving.every((id) => this.#healths.has(id) || !peers.isUp(id));
-    if (![...this.#healths.values()].some(hasVerdict)) this.#step = noStep;
-    else if (!isComplete) this.#step = { ...this.#step, next: null };
-    else if (!store.syncState.isLoading) this.#step = nextStep(view, this.#healths, wallMs());
-    else this.#step = { next: null, obstacles: new Map(topology.active.map((id) => [id, 'a bulk load is under way'])) };
-    if (view.change === null) this.#overfilled.clear();
-    for (const id of fullReceivers(view, this.#healths)) this.#overfilled.add(id);
-    if (isComplete && this.#step.next === null)
-      this.#step = { ...this.#step, next: redirected(view, this.#healths, this.#overfilled) };
-    this.healingActions = this.#actions.update(view, isComplete ? this.#healths : null, this.#step.obstacles);
+    const { topology, peers, health } = this.#options;
+    // A member whose state is still on its way must not be taken for absent.
+    const isAwaited = (id: string): boolean => peers.isUp(id) && health.observedFaultOf(id) === null;
+    const isComplete = topology.serving.every((id) => this.#states.has(id) || !isAwaited(id));
+    const situation = isComplete ? new Situation(view, this.#states, health) : null;
+    if (![...this.#states.values()].some(hasVerdict)) this.#step = noStep;
+    else this.#step = situation === null ? { ...this.#step, next: null } : this.#stepIn(situation);
+    if (view.change === null) {
+      this.#avoided.clear();
+      this.#stuckSinceMs = null;
+    } else if (situation !== null && this.#step.next === null) {
+      this.#step = { ...this.#step, next: this.#replan(situation) };
+    }
+    this.healingActions = this.#actions.update(view, situation, this.#step.obstacles);
+  }
+
+  #stepIn(situation: Situation): Step {
+    const { topology, store, levels, wallMs } = this.#options;
+    const halted = (why: string): Step => ({ next: null, obstacles: new Map(topology.active.map((id) => [id, why])) });
+    if (store.syncState.isLoading) return halted('a bulk load is under way');
+    // A rebalance coordinator of a lower level could clean up the votes that a lost majority needs to come back.
+    const lost = levels.current < levelOfHealth ? topology.partitionsWhere((each) => !situation.hasMajority(each)) : [];
+    const lack = lost.length > 0 ? situation.lackOfMajority(lost) : null;
+    return lack === null ? nextStep(situation, wallMs()) : halted(lack);
+  }
+
+  #replan(situation: Situation): FullView | null {
+    const { replaceAfterMs, nowMs } = this.#options;
+    const { view, states } = situation;
+    const stuck = new Set(view.home === undefined ? [] : situation.stuckReceivers(view));
+    this.#stuckSinceMs = stuck.size === 0 ? null : (this.#stuckSinceMs ?? nowMs());
+    if (this.#stuckSinceMs === null) return null;
+    const failed = [...stuck].filter((id) => states.get(id)?.roomBytes === 0 || states.get(id)?.isStalled);
+    for (const id of failed) this.#avoided.add(id);
+    const isDue = failed.length > 0 || nowMs() - this.#stuckSinceMs >= Math.min(stuckMsMax, replaceAfterMs || Infinity);
+    return isDue ? replanned(situation, this.#avoided) : null;
   }
 
   #withoutOldEvacuations(view: FullView): FullView | null {
@@ -180,10 +209,10 @@ export class Healer {
   }
 
   #write(next: FullView | null): void {
-    const { topology, peers, rebalancer, nowMs } = this.#options;
+    const { topology, health, rebalancer, nowMs } = this.#options;
     this.#dueSinceMs = next === null ? null : (this.#dueSinceMs ?? nowMs());
     if (next === null || this.#isWriting) return;
-    const rank = topology.serving.filter((id) => peers.isUp(id)).indexOf(topology.self);
+    const rank = health.bestConnectedFirst(topology.serving.filter((id) => health.faultOf(id) !== 'unreachable')).indexOf(topology.self);
     if (rank < 0 || nowMs() - (this.#dueSinceMs ?? 0) < rank * turnMs) return;
     this.#isWriting = true;
     rebalancer.write(next, () => (this.#isWriting = false));

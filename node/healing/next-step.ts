@@ -1,5 +1,5 @@
 /**
- * The rules of self-healing: a pure function of the view and of the members' health.
+ * The rules of self-healing: a pure function of the view and of the members' states.
  *
  * A step marks members as out or takes them back, and sets the goal that follows (stand-ins.ts). The rebalance coordinator
  * then makes the moves, by rules that are safe for any goal. So a wrong step here costs copies, but cannot lose a commit.
@@ -14,30 +14,8 @@ import type { FullMember, FullView, Goal } from '../../client/wire/placement/ful
 import { isTooLarge } from '../../client/wire/placement/proposal.ts';
 import { homeOf, withHome, withStandIns } from '../../client/wire/placement/stand-ins.ts';
 import { without } from '../../client/wire/without.ts';
-
-/** A member's judgement of the others (absences.ts). */
-export interface Verdicts {
-  readonly lost: readonly string[];
-  /** Their evacuation has begun, and should not continue now. */
-  readonly suspended: readonly string[];
-  readonly back: readonly string[];
-}
-
-export interface Health extends Verdicts {
-  readonly epoch: number;
-  readonly outOfSync: ReadonlySet<number>;
-  /** It holds a blocked transaction. */
-  readonly hasBlocked: boolean;
-  /** It can take partitions: it has bootstrapped, is not in maintenance, and its disk accepts writes. */
-  readonly isWritable: boolean;
-  /** It is deleting rows of partitions that have moved away. */
-  readonly hasLeftovers: boolean;
-  readonly dataBytes: number;
-  readonly roomBytes: number;
-}
-
-/** The recent health of each member that this node reaches. */
-export type Healths = ReadonlyMap<string, Health>;
+import type { MemberStates, Verdicts } from './member-state.ts';
+import { lackOfRoom, type Situation } from './situation.ts';
 
 export interface Step {
   readonly next: FullView | null;
@@ -45,35 +23,15 @@ export interface Step {
   readonly obstacles: ReadonlyMap<string, string>;
 }
 
-export function nextStep(view: FullView, healths: Healths, wallMs: number): Step {
-  return new Planner(view, healths, wallMs).step();
+export function nextStep(situation: Situation, wallMs: number): Step {
+  return new Planner(situation, wallMs).step();
 }
 
-/** The members that have stopped copying for self-healing, because their disks reached the limit. */
-export function fullReceivers(view: FullView, healths: Healths): string[] {
-  if (view.change?.healing === undefined) return [];
-  return [...gainsOf(view, view.change.to).keys()].filter((id) => healths.get(id)?.roomBytes === 0);
-}
-
-/** The next view in which other members than `avoided` take over from full receivers; null if none can. */
-export function redirected(view: FullView, healths: Healths, avoided: ReadonlySet<string>): FullView | null {
-  const full = fullReceivers(view, healths);
-  if (full.length === 0) return null;
-  const limited = new Map([...healths].map(([id, each]) => [id, avoided.has(id) ? { ...each, roomBytes: 0 } : each]));
-  const next = new Planner(view, limited, 0).replan();
-  return next !== null && fullReceivers(next, healths).length < full.length ? next : null;
-}
-
-/** The mean size of a partition's replica; at least 1. */
-export function partitionBytesOf(view: FullView, healths: Healths): number {
-  const held = replicasByNode(groupsIn(view));
-  let [bytes, replicas] = [0, 0];
-  for (const [id, { dataBytes, outOfSync }] of healths) {
-    if (!held.has(id) || outOfSync.size > 0) continue;
-    bytes += dataBytes;
-    replicas += held.get(id) ?? 0;
-  }
-  return Math.max(1, bytes / Math.max(1, replicas));
+/** The next view in which other members than `avoided` take over from stuck receivers; null if none can. */
+export function replanned(situation: Situation, avoided: ReadonlySet<string>): FullView | null {
+  const next = new Planner(situation, 0, avoided).replan();
+  const stuckIn = (view: FullView): number => situation.stuckReceivers(view).length;
+  return next !== null && stuckIn(next) < stuckIn(situation.view) ? next : null;
 }
 
 /** For each member, the number of partitions that the goal gives it and that it lacks. */
@@ -82,31 +40,27 @@ export function gainsOf(view: FullView, goal: Goal): Map<string, number> {
   return replicasByNode(groupsIn(goal).map((to, partition) => to.filter((id) => !groups[partition]?.includes(id))));
 }
 
-export function lackOfMajority(view: FullView, healths: Healths): string | null {
-  const { length } = groupsIn(view).filter(
-    (group, partition) =>
-      2 * group.filter((id) => healths.get(id)?.outOfSync.has(partition) === false).length <= group.length,
-  );
-  return length === 0 ? null : `${length} of ${view.partitions} partitions have no majority that is in sync`;
-}
-
-export const lackOfRoom = (ids: readonly string[]): string =>
-  `the disk of ${ids.join(', ')} would be fuller than healing.diskPercentMax allows (80% by default)`;
+const isReplaceable = (member: FullMember): boolean => isServing(member) || member.out === 'paused';
 
 class Planner {
+  readonly #situation: Situation;
+  readonly #avoided: ReadonlySet<string>;
   readonly #view: FullView;
-  readonly #healths: Healths;
+  readonly #states: MemberStates;
   readonly #wallMs: number;
   readonly #voters: readonly string[];
   readonly #partitionBytes: number;
   readonly #obstacles = new Map<string, string>();
 
-  constructor(view: FullView, healths: Healths, wallMs: number) {
+  constructor(situation: Situation, wallMs: number, avoided: ReadonlySet<string> = new Set()) {
+    const { view, states } = situation;
+    this.#situation = situation;
+    this.#avoided = avoided;
     this.#view = view;
-    this.#healths = healths;
+    this.#states = states;
     this.#wallMs = Math.round(wallMs);
     this.#voters = view.members.filter(isServing).map(({ id }) => id);
-    this.#partitionBytes = partitionBytesOf(view, healths);
+    this.#partitionBytes = situation.partitionBytes;
   }
 
   step(): Step {
@@ -134,11 +88,11 @@ class Planner {
     let changed = returns;
     let next: FullView | null = null;
     for (const member of this.#view.members) {
-      const isReplaceable = isServing(member) || member.out === 'paused';
-      if (!isReplaceable || !this.#isAgreed('lost', member.id)) continue;
+      if (!isReplaceable(member) || !this.#isAgreed('lost', member.id)) continue;
       const more = [...changed, this.#evacuated(member)];
       const outage = this.#outageOf('region', member) ?? this.#outageOf('zone', member);
-      const tried = lackOfMajority(this.#view, this.#healths) ?? outage ?? this.#viewWith(more);
+      const lack = this.#situation.lackOfMajority(this.#situation.partitionsOf(member.id));
+      const tried = lack ?? outage ?? this.#viewWith(more);
       if (typeof tried === 'string') this.#obstacles.set(member.id, tried);
       else [changed, next] = [more, tried];
     }
@@ -156,10 +110,10 @@ class Planner {
   }
 
   #mayReturn({ id, out }: FullMember): boolean {
-    const own = this.#healths.get(id);
+    const own = this.#states.get(id);
     // By adopting the view, the member drops votes that the cluster has cleaned up without it (node.ts).
     if (out === undefined || own?.epoch !== this.#view.epoch || own.hasLeftovers) return false;
-    const doubts = (voter: string): boolean => this.#isPresent(voter) && !this.#healths.get(voter)?.back.includes(id);
+    const doubts = (voter: string): boolean => this.#isPresent(voter) && !this.#states.get(voter)?.back.includes(id);
     if (!this.#isAgreed('back', id) || this.#voters.some(doubts)) return false;
     if (!own.isWritable) this.#obstacles.set(id, `the disk of ${id} rejects writes`);
     else if ((gainsOf(this.#view, homeOf(this.#view)).get(id) ?? 0) > this.#roomOf(id))
@@ -179,11 +133,12 @@ class Planner {
   /** A zone or region usually comes back as a whole, and copying all its data would overload the remaining members. */
   #outageOf(kind: DomainKind, lost: FullMember): string | null {
     const name = domainOf(kind, lost);
-    const ids = this.#view.members
-      .filter((member) => name !== null && domainOf(kind, member) === name && member.state !== 'dead')
-      .map(({ id }) => id);
+    if (name === null || this.#isAgreed('longLost', lost.id)) return null;
+    const within = this.#view.members.filter((member) => domainOf(kind, member) === name && isReplaceable(member));
+    const ids = within.map(({ id }) => id);
     const isOutage = ids.length > 1 && !ids.some((id) => this.#isPresent(id));
-    return isOutage ? `all members of ${kind} ${name} are absent (${ids.join(', ')})` : null;
+    if (!isOutage) return null;
+    return `all members of ${kind} ${name} are absent (${ids.join(', ')}), and healing.replaceZoneAfterMs has not passed`;
   }
 
   /** The next view with these members changed, or why there is none. */
@@ -192,7 +147,8 @@ class Planner {
     const members = view.members.map((member) => changed.find(({ id }) => id === member.id) ?? member);
     const home = homeOf(view);
     const marked = { ...view, members };
-    const to = withStandIns(marked, home, (id) => this.#roomOf(id));
+    const isStuck = (id: string, partition: number): boolean => this.#situation.receiverFault(id, partition) !== null;
+    const to = withStandIns(marked, home, (id) => this.#roomOf(id), isStuck);
     if (to === null) return this.#whyUnplaced(marked, home);
     const before = view.change?.healing?.returning ?? [];
     const returning = members
@@ -218,20 +174,23 @@ class Planner {
   }
 
   #isAgreed(verdict: keyof Verdicts, id: string): boolean {
-    const { length } = this.#voters.filter((voter) => this.#healths.get(voter)?.[verdict].includes(id));
-    return 2 * length > this.#voters.length;
+    const { length } = this.#voters.filter((voter) => this.#states.get(voter)?.[verdict].includes(id));
+    // A member that half of the voters miss serves no majority.
+    const isHalf = verdict === 'lost' && length > 1 && 2 * length === this.#voters.length;
+    return 2 * length > this.#voters.length || (isHalf && this.#situation.fitness.faultOf(id) !== null);
   }
 
   #isPresent(id: string): boolean {
-    return this.#healths.has(id) && !this.#isAgreed('lost', id);
+    return this.#states.has(id) && !this.#isAgreed('lost', id);
   }
 
   #isAble(id: string): boolean {
-    return this.#isPresent(id) && this.#healths.get(id)?.isWritable === true;
+    return this.#isPresent(id) && this.#states.get(id)?.isWritable === true;
   }
 
   /** In partitions. */
   #roomOf(id: string): number {
-    return this.#isAble(id) ? (this.#healths.get(id)?.roomBytes ?? 0) / this.#partitionBytes : 0;
+    if (!this.#isAble(id) || this.#avoided.has(id)) return 0;
+    return (this.#states.get(id)?.roomBytes ?? 0) / this.#partitionBytes;
   }
 }

@@ -1,5 +1,6 @@
 /** Whether the cluster can do without a node's disk, judged by what the other members report. */
 import type { HealingAction } from '../../client/wire/messages/healing.ts';
+import { healthFaults, type UnhealthyMember } from '../../client/wire/messages/health.ts';
 import { viewKey, type FullView } from '../../client/wire/placement/full-view.ts';
 import { Topology, type Group } from '../membership/topology.ts';
 
@@ -20,6 +21,7 @@ export interface PeerReport {
   };
   readonly dataBytes?: number;
   readonly healing?: readonly HealingAction[];
+  readonly unhealthy?: readonly UnhealthyMember[];
 }
 
 export type Reports = ReadonlyMap<string, PeerReport>;
@@ -64,6 +66,8 @@ function problemOf(id: string, { view, reports, earlier }: Survey): string | nul
   if (report.healing?.some(({ kind, state }) => kind === 'refill' && state === 'blocked') === true)
     return 'is damaged too';
   if (report.disk.state !== 'sound') return 'has a disk that rejects writes';
+  const sickness = report.unhealthy?.find(({ node }) => node === id);
+  if (sickness !== undefined) return `is unhealthy: ${healthFaults[sickness.fault]}`;
   if (report.epoch !== view.epoch) return 'does not have the newest view';
   return earlier.get(id)?.incarnation === report.incarnation ? null : 'has only just started';
 }

@@ -6,6 +6,7 @@
  * reason a node that starts while all others are down becomes ready. Only a new node waits for all others, because it
  * cannot know whether the cluster is new or its own disk was lost.
  */
+import { healthFaults, type HealthFault } from '../../client/wire/messages/health.ts';
 import type { SyncState } from '../store/sync-state.ts';
 import type { Admission } from '../store/admission.ts';
 import type { OwnIdentity } from '../store/identity/own-identity.ts';
@@ -26,6 +27,8 @@ export interface ReadinessOptions {
   /** The anti-entropy state with each node that shares partitions with this one. */
   readonly agreements: () => readonly { readonly id: string; readonly lastAgreementMs: number | null }[];
   readonly isUp: (node: string) => boolean;
+  /** Why the other nodes find this one unhealthy, unless the load on the cluster may explain it. */
+  readonly fault?: () => HealthFault | null;
 }
 
 export class Readiness {
@@ -47,6 +50,8 @@ export class Readiness {
     const lacking = syncState.count - syncState.arrivingCount;
     if (lacking > 0) return `it is resyncing ${lacking} partitions from the other nodes`;
     if (admission.refusal !== null) return 'its disk is rejecting writes';
+    const fault = this.#options.fault?.() ?? null;
+    if (fault !== null && fault !== 'unreachable') return healthFaults[fault];
     return this.#hasCaughtUp ? null : this.#catchUp();
   }
 

@@ -84,6 +84,11 @@ export class MemberHealth {
     this.#lookedAtMs = this.#probedAtMs = options.nowMs();
   }
 
+  /** No serving member has a complaint, and none is out. */
+  get isQuiet(): boolean {
+    return this.#options.peers.contacts.watched.size === 0;
+  }
+
   get unhealthy(): UnhealthyMember[] {
     return [...this.#unhealthy.values()];
   }
@@ -94,7 +99,7 @@ export class MemberHealth {
 
   /** Null for a healthy member. */
   faultOf(id: string): HealthFault | null {
-    return this.#unhealthy.get(id)?.fault ?? null;
+    return this.#unhealthy.get(id)?.fault ?? (this.#options.topology.active.includes(id) ? null : 'unreachable');
   }
 
   /** The same by this node's observations alone. */
@@ -107,14 +112,15 @@ export class MemberHealth {
     const misses = (by: string, id: string): boolean => {
       const fault = this.#conditions.get(by)?.complaints.get(id)?.fault;
       if (fault === undefined || fault === 'unreachable') return fault !== undefined;
-      return this.isHealthy(by) && this.isHealthy(id) && !this.mayBeLoad(id);
+      return this.isHealthy(by) && this.isHealthy(id) && !this.#mayBeLoad(id);
     };
     return misses(one, other) || misses(other, one);
   }
 
   /** Healthy members first, and among them those with the fewest broken links. Otherwise the order is kept. */
   bestConnectedFirst(ids: readonly string[]): readonly string[] {
-    if (this.#options.peers.contacts.watched.size === 0) return ids;
+    // At lower levels, each node would choose another order.
+    if (this.isQuiet || this.#options.levels.current < levelOfHealth) return ids;
     const healthy = this.#options.topology.serving.filter((id) => this.isHealthy(id));
     const rankOf = (id: string): number =>
       this.isHealthy(id) ? healthy.filter((other) => this.isLinkBroken(id, other)).length : healthy.length + 1;
@@ -122,11 +128,16 @@ export class MemberHealth {
     return ids.toSorted((a, b) => (ranks.get(a) ?? 0) - (ranks.get(b) ?? 0));
   }
 
+  /** Whether there is a fault that counts against the member. Taking members out would only add to an overload. */
+  isOwnFault(id: string, fault: HealthFault | null): boolean {
+    return fault !== null && (isOutage(fault) || !this.#mayBeLoad(id));
+  }
+
   /**
    * Whether the cluster's load may explain the delays of this member. Its own overload proves nothing: calls leave an
    * unhealthy member, and if they were the cause, they overload another one.
    */
-  mayBeLoad(id: string): boolean {
+  #mayBeLoad(id: string): boolean {
     // Nodes of lower levels do not report their load.
     if (this.#options.levels.current < levelOfHealth) return true;
     for (const [other, { isOverloaded, ownFault }] of this.#conditions)

@@ -8,7 +8,7 @@
  * views need not share a member. The moves of the present view, taken back, give the groups of the earlier ones.
  */
 import {
-  groupBefore, groupsIn, isCrowded, isServing, type FullMember, type FullView, type Move,
+  groupBefore, groupsIn, mustMakeRoom, isServing, type FullMember, type FullView, type Move,
 } from '../../client/wire/placement/full-view.ts';
 import { Placement } from '../../client/wire/placement/placement.ts';
 import type { Key } from '../../client/wire/messages/transaction.ts';
@@ -78,7 +78,7 @@ export class Topology {
     this.serving = (full?.members.filter(isServing) ?? view.members).map(({ id }) => id);
     this.out = full?.members.filter(({ out }) => out !== undefined).map(({ id }) => id) ?? [];
     this.evacuated = this.out.filter((id) => !this.#groups.some(({ members }) => members.includes(id)));
-    this.excused = full !== null && isCrowded(full) ? this.out : this.evacuated;
+    this.excused = full !== null && mustMakeRoom(full) ? this.out : this.evacuated;
     this.#mine = this.#groups.map(({ members }) => members.includes(this.self));
     this.#own = this.partitionsWhere((partition) => this.isMine(partition));
     this.#wanted = full?.change ? groupsIn(full.change.to).map((group) => group.includes(this.self)) : [];

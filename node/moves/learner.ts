@@ -3,6 +3,7 @@
  * after the switch. The copy only saves time; correctness does not depend on it.
  */
 import type { TargetedSync } from '../anti-entropy/targeted-sync.ts';
+import type { Fitness } from '../membership/health.ts';
 import type { Outbox } from '../membership/outbox.ts';
 import type { Topology } from '../membership/topology.ts';
 import type { Store } from '../store/store.ts';
@@ -12,6 +13,7 @@ export interface LearnerOptions {
   readonly topology: Topology;
   readonly store: Pick<Store, 'ownIdentity'>;
   readonly outbox: Pick<Outbox, 'isUp'>;
+  readonly health: Fitness;
   readonly diskRoom?: { readonly stopsCopies: boolean };
   readonly nowMs: () => number;
 }
@@ -53,7 +55,7 @@ export class Learner {
     isCopying: (partition: number) => boolean,
     filledAtMs: ReadonlyMap<number, number> = new Map(),
   ): TargetedSync | null {
-    const { topology, store, outbox, nowMs } = this.#options;
+    const { topology, store, outbox, health, nowMs } = this.#options;
     if (store.ownIdentity.isBootstrapping || this.#options.diskRoom?.stopsCopies) return null;
     for (const [partition, atMs] of this.#copiedAtMs) {
       const filledMs = filledAtMs.get(partition) ?? atMs;
@@ -61,9 +63,11 @@ export class Learner {
     }
     const toCopy = this.toCopy.filter((partition) => !isCopying(partition));
     const sourcesOf = (partition: number): readonly string[] => topology.groupOf(partition).members;
-    const sources = topology.active.filter(
+    const reached = topology.active.filter(
       (id) => outbox.isUp(id) && toCopy.some((partition) => sourcesOf(partition).includes(id)),
     );
+    const healthy = reached.filter((id) => health.faultOf(id) === null && !health.isLinkBroken(topology.self, id));
+    const sources = healthy.length > 0 ? healthy : reached;
     if (sources.length === 0) return null;
     const peer = sources[this.#syncCount++ % sources.length] as string;
     const partitions = toCopy

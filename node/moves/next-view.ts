@@ -9,8 +9,9 @@
  */
 import { hasRegions, Spread } from '../../client/wire/placement/domains.ts';
 import {
+  groupBefore,
   groupsIn,
-  isCrowded,
+  mustMakeRoom,
   isServing,
   listOf,
   type Change,
@@ -20,6 +21,7 @@ import {
 } from '../../client/wire/placement/full-view.ts';
 import { limits } from '../../client/wire/limits.ts';
 import { validateView } from '../../client/wire/placement/view-check.ts';
+import type { Fitness } from '../membership/health.ts';
 
 /** The durable state of a member that has adopted the view. */
 export interface Report {
@@ -39,6 +41,7 @@ export interface Report {
 }
 
 export type Reports = ReadonlyMap<string, Report>;
+type Links = Pick<Fitness, 'isLinkBroken'>;
 type Ids = readonly string[];
 type Switch = Pick<Move, 'added' | 'removed'>;
 
@@ -58,9 +61,10 @@ export function nextView(
   reports: Reports,
   slice = sliceOf(view.partitions),
   isUp: (id: string) => boolean = (id) => reports.has(id),
+  links: Links = { isLinkBroken: () => false },
 ): FullView | null {
   let next = withSettled(view, reports);
-  if (view.change !== null) next = withSwitches(next, view.change, reports, slice, isUp);
+  if (view.change !== null) next = withSwitches(next, view.change, reports, slice, { isUp, links });
   next = withReported(next, reports);
   next = cleanedUp(next, reports, next !== view);
   return next === view ? null : { ...next, epoch: view.epoch + 1 };
@@ -101,7 +105,7 @@ function withSwitches(
   change: Change,
   reports: Reports,
   slice: number,
-  isUp: (id: string) => boolean,
+  { isUp, links }: { readonly isUp: (id: string) => boolean; readonly links: Links },
 ): FullView {
   const groups = groupsIn(view);
   const goal = groupsIn(change.to);
@@ -113,9 +117,16 @@ function withSwitches(
   if (misplaced.length === 0 && unsettled.size === 0 && view.members.every(({ state }) => state !== 'joining')) {
     return { ...view, replicas: listOf(view.members, goal), change: null };
   }
+  const reachesSources = ({ added }: Switch, partition: number, group: Ids): boolean =>
+    added === null || cutSources(added, inSyncOf(group, partition, reports), group, links).length === 0;
+  // Self-healing drops a new replica from the goal if its move makes no progress.
+  const isAbandoned = (move: Move): boolean =>
+    view.home !== undefined && isSyncing(move, view, reports) && !goal[move.partition]?.includes(move.added as string);
   // A new replica that is down is missing from its groups like any other node that is down. Its moves wait for it; the others need not.
+  const mayFinish = (move: Move): boolean =>
+    isUp(move.added as string) && reachesSources(move, move.partition, groupBefore(groups[move.partition] as Ids, move));
   const syncing = [...unsettled.values()].filter(
-    (move) => isSyncing(move, view, reports) && isUp(move.added as string),
+    (move) => isSyncing(move, view, reports) && !isAbandoned(move) && mayFinish(move),
   );
   const room = roomFor(view, [...unsettled.values()], syncing.length, slice);
   // An out-of-sync new replica votes NO on the whole transaction, so also in its other groups. Two of them could leave
@@ -131,9 +142,9 @@ function withSwitches(
     const [group, to] = [groups[partition], goal[partition]] as [Ids, Ids];
     const last = unsettled.get(partition);
     const isDue = ({ removed }: Switch): boolean =>
-      last === undefined || (removed === last.added && isAbsent(view, removed));
-    const step = switchesTo(to, group, view).find(
-      (each) => isDue(each) && maySyncNow(each) && isReady(each, partition, group, view, reports),
+      last === undefined || (removed === last.added && (isAbsent(view, removed) || isAbandoned(last)));
+    const step = switchesTo(to, group, view, last?.added).find(
+      (each) => isDue(each) && maySyncNow(each) && isReady(each, partition, group, view, reports) && reachesSources(each, partition, group),
     );
     if (step === undefined) continue;
     newReplica ??= step.added;
@@ -161,10 +172,10 @@ function roomFor(view: FullView, unsettled: readonly Move[], syncing: number, sl
 }
 
 /** The single-replica changes that bring a group closer to its goal, best first. */
-function switchesTo(goal: Ids, group: Ids, view: FullView): Switch[] {
+function switchesTo(goal: Ids, group: Ids, view: FullView, unsettled?: string | null): Switch[] {
   const missing = goal.filter((id) => !group.includes(id));
   const surplus = group.filter((id) => !goal.includes(id));
-  const absent = surplus.filter((id) => isAbsent(view, id));
+  const absent = surplus.filter((id) => isAbsent(view, id) || id === unsettled);
   const isStaying = (id: string): number => Number(memberOf(view, id)?.state !== 'leaving');
   const leavers = absent.length > 0 ? absent : surplus.sort((a, b) => isStaying(a) - isStaying(b));
   if (missing.length === 0) return leavers.map((removed) => ({ added: null, removed }));
@@ -198,9 +209,19 @@ function isReady(step: Switch, partition: number, group: Ids, view: FullView, re
     if (learner?.copied.has(partition) !== true || learner.disk !== memberOf(view, step.added)?.disk) return false;
   }
   if (group.some((id) => !isAbsent(view, id) && reports.get(id)?.blocked.has(partition))) return false;
-  const inSync = group.filter((id) => reports.get(id)?.outOfSync.has(partition) === false);
+  const inSync = inSyncOf(group, partition, reports);
   if (inSync.length < majorityOf(group)) return false;
   return group.length === 1 || inSync.filter((id) => id !== step.removed).length >= majorityOf(groupAfter(group, step));
+}
+
+function inSyncOf(group: Ids, partition: number, reports: Reports): Ids {
+  return group.filter((id) => reports.get(id)?.outOfSync.has(partition) === false);
+}
+
+/** The sources that a new replica cannot reach, if the others are too few for its resync from that group. */
+export function cutSources(receiver: string, sources: Ids, group: Ids, links: Links): Ids {
+  const cut = sources.filter((source) => links.isLinkBroken(receiver, source));
+  return sources.length - cut.length < majorityOf(group) ? cut : [];
 }
 
 /** Updates the view with the members' current disks and addresses. */
@@ -241,7 +262,7 @@ function cleanedUp(view: FullView, reports: Reports, isWritten: boolean): FullVi
   );
   const isMissed = (member: FullMember): boolean =>
     isUnreleased(member) && named.has(member.id) && !awaited.includes(member);
-  if (view.members.some(isMissed) && !isCrowded(view)) return view;
+  if (view.members.some(isMissed) && !mustMakeRoom(view)) return view;
   const staying = view.members.filter(({ id, state }) => state === 'in' || state === 'joining' || named.has(id));
   const released = staying.filter((member) => isUnreleased(member) && !named.has(member.id));
   const members = staying.map((member): FullMember =>

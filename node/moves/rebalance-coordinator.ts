@@ -1,6 +1,6 @@
 /**
- * The rebalance coordinator drives a membership change (next-view.ts). It is the first reporting replica of the view's
- * key, and needs no durable state. Two nodes may safely act as coordinator at once: at most one successor of a view is
+ * The rebalance coordinator drives a membership change (next-view.ts). It is the first candidate that reports,
+ * and needs no durable state. Two nodes may safely act as coordinator at once: at most one successor of a view is
  * committed.
  */
 import { encodeView } from '../../client/wire/placement/full-view-codec.ts';
@@ -12,6 +12,7 @@ import {
   type Failed,
   type ReportMessage,
 } from '../../client/wire/messages/messages.ts';
+import type { MemberHealth } from '../membership/health.ts';
 import type { Outbox } from '../membership/outbox.ts';
 import type { Topology } from '../membership/topology.ts';
 import type { OwnCommits } from '../reserved/own-commits.ts';
@@ -22,6 +23,7 @@ import type { ViewAdoption } from './views.ts';
 
 export interface RebalanceCoordinatorOptions {
   readonly topology: Topology;
+  readonly health: Pick<MemberHealth, 'bestConnectedFirst' | 'isLinkBroken'>;
   readonly views: Pick<ViewAdoption, 'current'>;
   readonly ownCommits: Pick<OwnCommits, 'write'>;
   readonly store: Pick<Store, 'storeId'>;
@@ -41,11 +43,18 @@ const silenceMsMax = 3 * reportIntervalMs;
 const pauseMsPerPartition = 1 / 2;
 const pauseMsMax = 2_000;
 
-/** The nodes that may be the rebalance coordinator, in order of preference. */
-export function rebalancerCandidates(topology: Topology): readonly string[] {
-  // A member that is out may reach only some of the others.
-  const rankOf = (id: string): number => Number(topology.out.includes(id));
-  return topology.coordinatorsOf(topology.partitionOf(viewKey)).toSorted((a, b) => rankOf(a) - rankOf(b));
+const viewReplicasOf = (topology: Topology): readonly string[] => topology.coordinatorsOf(topology.partitionOf(viewKey));
+
+/**
+ * The nodes that may be the rebalance coordinator, in order of preference. It needs the reports of all members, so a
+ * replica of the view's key that is out, unhealthy or has a broken link gives way to another member.
+ */
+export function rebalancerCandidates(topology: Topology, health: Pick<MemberHealth, 'bestConnectedFirst'>): string[] {
+  const replicas = viewReplicasOf(topology);
+  // Only a single replica itself knows whether its view may be outdated (`mayBeBehind`).
+  if (replicas.length === 1) return [...replicas];
+  const able = [...replicas.filter((id) => !topology.out.includes(id)), ...topology.serving];
+  return [...new Set([...health.bestConnectedFirst(able).slice(0, 1), ...health.bestConnectedFirst(replicas)])];
 }
 
 export class RebalanceCoordinator {
@@ -63,9 +72,9 @@ export class RebalanceCoordinator {
   }
 
   get isThisNode(): boolean {
-    const { topology } = this.#options;
+    const { topology, health } = this.#options;
     const { reports } = this;
-    return rebalancerCandidates(topology).find((id) => id === topology.self || reports.has(id)) === topology.self;
+    return rebalancerCandidates(topology, health).find((id) => id === topology.self || reports.has(id)) === topology.self;
   }
 
   /** The latest report of each member that has reported recently, in any epoch. */
@@ -102,7 +111,7 @@ export class RebalanceCoordinator {
   get mayBeBehind(): boolean {
     const { topology, store } = this.#options;
     const isOtherDisk = (topology.member?.disk ?? store.storeId) !== store.storeId;
-    if (!isOtherDisk || rebalancerCandidates(topology).join() !== topology.self) return false;
+    if (!isOtherDisk || viewReplicasOf(topology).join() !== topology.self) return false;
     return (
       topology.full?.members.some(
         ({ id, state, out }) => state === 'in' && !out && id !== topology.self && !this.#met.has(id),
@@ -117,6 +126,7 @@ export class RebalanceCoordinator {
   tick(): void {
     const {
       topology: { full },
+      health,
       pacer,
       nowMs,
     } = this.#options;
@@ -130,7 +140,7 @@ export class RebalanceCoordinator {
     this.#hasNewReports = false;
     const slice = this.#sliceSize.at(nowMs(), full.partitions);
     const { reports } = this;
-    const next = nextView(full, this.#reportsFrom(full.epoch), slice, (id) => reports.has(id));
+    const next = nextView(full, this.#reportsFrom(full.epoch), slice, (id) => reports.has(id), health);
     if (next === null) return;
     if (next.moves.at(-1)?.epoch === next.epoch) this.#sliceSize.switched(slice, nowMs());
     this.#isWriting = true;

@@ -6,6 +6,7 @@ import type { FullView } from '../../client/wire/placement/full-view.ts';
 import { Tag, type ReportMessage } from '../../client/wire/messages/messages.ts';
 import type { CommitCore } from '../commit/core.ts';
 import type { Ledger } from '../commit/replica/ledger.ts';
+import type { MemberHealth } from '../membership/health.ts';
 import type { Outbox } from '../membership/outbox.ts';
 import type { Topology } from '../membership/topology.ts';
 import type { Resync } from '../rejoin/resync.ts';
@@ -17,6 +18,7 @@ import type { ViewAdoption } from './views.ts';
 
 export interface ReporterOptions {
   readonly topology: Topology;
+  readonly health: Pick<MemberHealth, 'bestConnectedFirst'>;
   readonly store: Pick<Store, 'storeId' | 'ownIdentity' | 'syncState' | 'view' | 'whenDurable' | 'atRest' | 'stats'>;
   readonly ledger: Pick<Ledger, 'undecided' | 'parse'>;
   readonly core: Pick<CommitCore, 'coordinator' | 'recovery'>;
@@ -53,7 +55,7 @@ export class Reporter {
   }
 
   tick(): void {
-    const { topology, store, url, pacer, outbox, nowMs, during } = this.#options;
+    const { topology, health, store, url, pacer, outbox, nowMs, during } = this.#options;
     const { full, member } = topology;
     if (full === null || this.#isSending || !store.view.isWritten) return;
     // Withholding an initial member's report keeps the first view needed, which its bootstrap relies on
@@ -76,7 +78,7 @@ export class Reporter {
     store.whenDurable(() =>
       during(() => {
         this.#isSending = false;
-        for (const node of rebalancerCandidates(topology)) outbox.send(node, report);
+        for (const node of rebalancerCandidates(topology, health)) outbox.send(node, report);
       }),
     );
   }

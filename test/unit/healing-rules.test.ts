@@ -4,9 +4,11 @@ import { describe, expect, it } from 'vitest';
 import { planFor } from '../../client/admin/change-plan.ts';
 import { replicasByNode } from '../../client/admin/goal.ts';
 import { decodeView, encodeView } from '../../client/wire/placement/full-view-codec.ts';
-import { fullViewOf, groupsIn, listOf, type FullView } from '../../client/wire/placement/full-view.ts';
+import { fullViewOf, groupsIn, listOf, mustMakeRoom, type FullView } from '../../client/wire/placement/full-view.ts';
 import { homeOf } from '../../client/wire/placement/stand-ins.ts';
-import { gainsOf, nextStep, redirected, type Health } from '../../node/healing/next-step.ts';
+import type { MemberState } from '../../node/healing/member-state.ts';
+import { gainsOf, nextStep, replanned } from '../../node/healing/next-step.ts';
+import { Situation } from '../../node/healing/situation.ts';
 import { chainOf } from '../../node/membership/chain.ts';
 import { nextView } from '../../node/moves/next-view.ts';
 
@@ -20,10 +22,18 @@ function cluster(nodes: number, replicationFactor = 3, partitions = 128): FullVi
 
 const others = (view: FullView, absent: string[]) => view.members.filter(({ id }) => !absent.includes(id));
 
-function step(view: FullView, lost: string[], more: Partial<Health> = {}) {
+function situationOf(view: FullView, lost: string[], more: (id: string) => Partial<MemberState>, cuts: string[] = []) {
   const flags = { hasBlocked: false, isWritable: true, hasLeftovers: false, dataBytes: 0, roomBytes: Infinity };
-  const health = { epoch: view.epoch, lost, suspended: [], back: [], outOfSync: new Set<number>(), ...flags, ...more };
-  return nextStep(view, new Map(others(view, lost).map(({ id }) => [id, health])), 0);
+  const verdicts = { lost, longLost: [], suspended: [], back: [] };
+  const state = { epoch: view.epoch, outOfSync: new Set<number>(), isStalled: false, ...verdicts, ...flags };
+  return new Situation(view, new Map(others(view, lost).map(({ id }) => [id, { ...state, ...more(id) }])), {
+    faultOf: (id) => (lost.includes(id) ? 'unreachable' : null),
+    isLinkBroken: (one, other) => cuts.includes([one, other].sort().join('-')),
+  });
+}
+
+function step(view: FullView, lost: string[], more: Partial<MemberState> = {}) {
+  return nextStep(situationOf(view, lost, () => more), 0);
 }
 
 /** The reports of members that have copied and settled everything. */
@@ -72,14 +82,27 @@ describe('an evacuation', () => {
 
   it('turns from a full receiver to others, but not back to one that was full', () => {
     const turn = (view: FullView, full: string, ...earlier: string[]) => {
-      const health = { lost: [], isWritable: true, dataBytes: 0, outOfSync: new Set() };
-      const healths = others(view, ['n2']).map(({ id }) => [id, { ...health, roomBytes: id === full ? 0 : 1e9 }]);
-      return redirected(view, new Map(healths), new Set([full, ...earlier]));
+      const situation = situationOf(view, ['n2'], (id) => ({ roomBytes: id === full ? 0 : 1e9 }));
+      return replanned(situation, new Set([full, ...earlier]));
     };
     const next = turn(step(cluster(5), ['n2']).next!, 'n5')!;
     expect(gainsOf(next, next.change!.to).has('n5')).toBe(false);
     expect([turn(next, 'n5'), turn(next, 'n4', 'n5')]).toEqual([null, null]);
     expect(turn(next, 'n4')).not.toBeNull();
+  });
+
+  it('turns from a receiver that makes no progress for an unknown reason', () => {
+    const begun = step(cluster(5), ['n2']).next!;
+    const situation = situationOf(begun, ['n2'], (id) => ({ isStalled: id === 'n5' }));
+    const next = replanned(situation, new Set(['n5']))!;
+    expect(gainsOf(next, next.change!.to).has('n5')).toBe(false);
+  });
+
+  it('never makes room in the view at the cost of votes that a lost majority needs', () => {
+    const moves = Array(16_384).fill({ epoch: 2, partition: 0, added: null, removed: null, isSettled: true });
+    const crowded = (lost: string[]) => ({ ...step(cluster(9), lost).next!, moves });
+    expect(mustMakeRoom(crowded(['n1', 'n6']))).toBe(true);
+    expect(mustMakeRoom(crowded(['n1', 'n2']))).toBe(false);
   });
 
   it('uses a member that returns, if no other is left', () => {

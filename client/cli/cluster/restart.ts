@@ -1,7 +1,7 @@
 /** `dtp restart`: restarts one node, or all nodes one at a time without downtime. */
 import path from 'node:path';
 import { Option, type Command } from 'commander';
-import { absentEvacuated, allNeededAnswer } from '../../admin/status.ts';
+import { absentEvacuated, allNeededAnswer, withoutAbsentEvacuated } from '../../admin/status.ts';
 import { ClusterFile } from '../../config/cluster-file.ts';
 import { findClusterFile } from '../../config/find.ts';
 import { hasData } from '../../config/view-note.ts';
@@ -88,7 +88,7 @@ async function restart(node: string | undefined, options: RestartCommandOptions,
   return withDatabase(options, async (db) => {
     const nodes = await untilComplete(() => db.status(), allNeededAnswer);
     const { nodes: named, callsWait } = db.restartOrder();
-    const order = named.filter((id) => nodes.some((each) => each.id === id));
+    const order = named.filter((id) => withoutAbsentEvacuated(nodes).some((each) => each.id === id));
     if (rolling) noteSkipped(absentEvacuated(nodes), options, terminal);
     if (node !== undefined && !nodes.some(({ id }) => id === node)) {
       throw new InputError(`there is no node ${node}; there are ${nodes.map(({ id }) => id).join(', ')}`);

@@ -15,7 +15,7 @@ const fault = check<HealthFault>((value) => typeof value === 'string' && Object.
 
 export const healingMessages = {
   /* Between nodes */
-  /** See `Health` in node/healing/next-step.ts. */
+  /** See `MemberState` in node/healing/member-state.ts. */
   health: message(
     220,
     epoch,

@@ -147,9 +147,15 @@ export function isServing({ state, out }: FullMember): boolean {
   return (state === 'in' || state === 'leaving') && out === undefined;
 }
 
-/** Whether the view may have no room for the next moves, until earlier ones are cleaned up. */
-export function isCrowded({ moves, partitions }: FullView): boolean {
-  return moves.length + partitions / 4 > limits.movesMax;
+/**
+ * Whether old views are cleaned up without the members that are out, although these still have partitions. That is
+ * necessary when the view may have no room for the next moves. It costs them their votes, so no majority may need them.
+ */
+export function mustMakeRoom(view: FullView): boolean {
+  const isCrowded = view.moves.length + view.partitions / 4 > limits.movesMax;
+  const hasMajority = (group: readonly number[]): boolean =>
+    2 * group.filter((position) => isServing(view.members[position] as FullMember)).length > group.length;
+  return isCrowded && view.replicas.groups.every(hasMajority);
 }
 
 /** Includes only the members that are staying. */

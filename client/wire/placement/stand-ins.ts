@@ -23,9 +23,9 @@ export function withHome(view: FullView, home: Goal): FullView {
 
 /**
  * Returns null if some partition finds no stand-in. `roomOf`: how many partitions a member can take that it does not have
- * yet.
+ * yet. `isStuck`: whether its copy of a partition could not finish now.
  */
-export function withStandIns(view: FullView, home: Goal, roomOf: (id: string) => number = () => Infinity): Goal | null {
+export function withStandIns(view: FullView, home: Goal, roomOf: (id: string) => number = () => Infinity, isStuck: (id: string, partition: number) => boolean = () => false): Goal | null {
   const out = new Map(view.members.flatMap(({ id, out: phase }) => (phase === undefined ? [] : [[id, phase]])));
   if (out.size === 0) return home;
   const current = groupsIn(view);
@@ -41,16 +41,19 @@ export function withStandIns(view: FullView, home: Goal, roomOf: (id: string) =>
     if (!holds(id, partition)) countsOf(id).room--;
   };
 
-  /** Another region matters most, then another zone, then a copy that exists or has begun, then an even load. */
+  /** A copy that can finish matters most, then the failure domains, then a copy that has begun, then an even load. */
   const bestFor = (group: Ids, partition: number): Member | undefined => {
+    const stuck = ({ id }: Member): number => Number(isStuck(id, partition));
     const overlap = ({ id }: Member): number => spread.addedBy(id, group);
     const work = ({ id }: Member): number => (holds(id, partition) ? 0 : planned[partition]?.includes(id) ? 1 : 2);
     const load = ({ id, weight }: Member): number => countsOf(id).load / weight;
+    const compare = (a: Member, b: Member): number =>
+      stuck(a) - stuck(b) || overlap(a) - overlap(b) || work(a) - work(b) || load(a) - load(b);
     let best: Member | undefined;
     for (const each of home.members) {
       const { id } = each;
       if (group.includes(id) || !mayStay(id, partition) || (countsOf(id).room < 1 && !holds(id, partition))) continue;
-      if (!best || (overlap(each) - overlap(best) || work(each) - work(best) || load(each) - load(best)) < 0)
+      if (!best || compare(each, best) < 0)
         best = each;
     }
     return best;

@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict';
 import type { HealingAction } from '../../../client/wire/messages/healing.ts';
 import { Tag } from '../../../client/wire/messages/messages.ts';
-import { groupsIn } from '../../../client/wire/placement/full-view.ts';
+import { groupsIn, viewKey } from '../../../client/wire/placement/full-view.ts';
+import { partitionOf } from '../../../client/wire/placement/placement.ts';
 import { FrameWatch } from '../../../node/testing/faults/frame-watch.ts';
 import { unhealed } from '../../../node/testing/healing.ts';
 import type { ClusterShape } from '../../../node/testing/plan/shape.ts';
@@ -88,10 +89,21 @@ export const selfHealingScripts = {
     );
   }),
 
-  'nothing starts while a partition has no majority': script(async ({ cluster, view, blocked }) => {
-    for (const id of ['n3', 'n4']) cluster.switchOff(id);
-    await blocked('n3', /no majority/);
-    assert.equal(view().epoch, 1);
+  'partitions with a majority are healed while others have none': script(async (stage) => {
+    const { db, cluster, view, blocked, healed } = stage;
+    await stage.writeAndLose('n3', 'receive decide', 'dtp');
+    cluster.switchOff('n4');
+    for (const id of ['n3', 'n4']) await blocked(id, /no majority/);
+    for (const group of groupsIn(view())) assert.equal(group.includes('n3'), group.includes('n4'));
+    for (const id of ['n3', 'n4']) cluster.switchOn(id);
+    await healed();
+    assert.deepEqual(new Set(await db.getMany(keys)), new Set(['last']));
+  }),
+
+  'nothing starts while the view has no majority': script(async ({ cluster, view, blocked }) => {
+    const [first, second, third] = groupsIn(view())[partitionOf(viewKey, view().partitions)] as [string, string, string];
+    for (const id of [first, second]) cluster.switchOff(id);
+    await blocked(first, /store the membership/, third);
   }),
 
   'too few members are left until one joins': script(

@@ -14,10 +14,10 @@ const bug = (name: string, wrong: string, patch: Patch): PlantedBug => ({
 });
 
 export const replacingBugs: readonly PlantedBug[] = [
-  bug('evacuates-without-majority', 'An evacuation starts although a partition has no majority.', {
-    module: nextStep,
-    find: 'lackOfMajority(this.$view, this.$healths)',
-    replace: 'lackOfMajority({ ...this.$view, replicas: { groups: [], groupOf: [] } }, this.$healths)',
+  bug('evacuates-without-majority', 'An evacuation counts on partitions that have no majority.', {
+    module: 'node/healing/situation.ts',
+    find: '2 * $voters > $group.length',
+    replace: 'true',
   }),
   bug('evacuates-onto-full-disk', 'A member whose disk is nearly full gets partitions.', {
     module: standIns,
@@ -51,8 +51,8 @@ export const replacingBugs: readonly PlantedBug[] = [
   }),
   bug('restart-causes-evacuation', 'A member that has announced its stop is awaited no longer than any other.', {
     module: absences,
-    find: 'Math.max($replaceAfterMs, $leastMs) - $elapsedMs',
-    replace: '$replaceAfterMs - $elapsedMs',
+    find: '$grace.ms - $grace.usedMs',
+    replace: '0',
   }),
   bug('isolation-counts-as-absence', 'A node counts the absence of others while it is cut off itself.', {
     module: absences,
