@@ -119,7 +119,9 @@ export function sickMembers(nodes: readonly NodeStatus[]): UnhealthyMember[] {
 export function absentEvacuated(nodes: readonly NodeStatus[]): string[] {
   const evacuated = newestOf(nodes)?.evacuated ?? [];
   const unhealthy = bestInformedFirst(nodes)[0]?.unhealthy?.map(({ node }) => node) ?? [];
-  return nodes.filter(({ id, reachable }) => (!reachable || unhealthy.includes(id)) && evacuated.includes(id)).map(({ id }) => id);
+  return nodes
+    .filter(({ id, reachable }) => (!reachable || unhealthy.includes(id)) && evacuated.includes(id))
+    .map(({ id }) => id);
 }
 
 /** The status as if those members did not exist, because nothing needs to wait for them. */
@@ -136,5 +138,7 @@ export function allNeededAnswer(nodes: readonly NodeStatus[]): boolean {
 /** Omits members that are unreachable or unhealthy, and hold no partition any more. It asks no node. */
 export function neededMembers(router: Router): Router['members'] {
   const holders = new Set(Array.from({ length: router.view.partitions }, (_, at) => router.groupOf(at)).flat());
-  return router.members.filter(({ id, peer }) => router.epoch === 1 || holders.has(id) || peer.session?.isUnhealthy === false);
+  return router.members.filter(
+    ({ id, peer }) => router.epoch === 1 || holders.has(id) || peer.session?.isUnhealthy === false,
+  );
 }

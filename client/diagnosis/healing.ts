@@ -81,7 +81,9 @@ export function* healingProblems(nodes: readonly NodeReport[]): Generator<Cluste
       level: 'warning',
       title,
       meaning: isEvacuated ? evacuatedMeaning : 'Calls avoid it. If another replica fails, they are slow or fail.',
-      details: [`${title}: ${healthFaults[fault]}. It could vote in time during ${Math.round(100 * share)}% of the last seconds`],
+      details: [
+        `${title}: ${healthFaults[fault]}. It could vote in time during ${Math.round(100 * share)}% of the last seconds`,
+      ],
       manual: 'runbook.md#a-node-is-unhealthy',
     };
   }

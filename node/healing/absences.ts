@@ -99,7 +99,9 @@ export class Absences {
     const out = topology.full?.members.filter((member) => member.out !== undefined) ?? [];
     const idsOf = (holds: (member: FullMember) => boolean): string[] => out.filter(holds).map(({ id }) => id);
     const replaceable = [...topology.serving, ...idsOf((member) => member.out === 'paused')];
-    const lost = replaceable.filter((id) => health.isOwnFault(id, health.observedFaultOf(id)) && this.lostInMs(id) === 0);
+    const lost = replaceable.filter(
+      (id) => health.isOwnFault(id, health.observedFaultOf(id)) && this.lostInMs(id) === 0,
+    );
     return {
       lost,
       longLost: lost.filter((id) => this.#historyOf(id).bad.lengthMs >= (replaceZoneAfterMs || Infinity)),

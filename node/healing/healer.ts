@@ -25,7 +25,8 @@ import { decodeState, encodeState, type HealthMessage, type MemberState, type Ve
 import { nextStep, replanned, type Step } from './next-step.ts';
 import { Situation } from './situation.ts';
 
-export interface HealerOptions extends AbsencesOptions, CopyProgressOptions, Pick<MemberActionsOptions, 'wallMs' | 'bytesPerSecondMax'> {
+export interface HealerOptions
+  extends AbsencesOptions, CopyProgressOptions, Pick<MemberActionsOptions, 'wallMs' | 'bytesPerSecondMax'> {
   readonly peers: Pick<Peers, 'isUp' | 'send'>;
   readonly store: Pick<Store, 'syncState' | 'ownIdentity' | 'admission' | 'dataBytes'>;
   readonly core: Pick<CommitCore, 'recovery'>;
@@ -117,7 +118,8 @@ export class Healer {
     const { topology, health, store, core, maintenance, leftovers, diskRoom, nowMs } = this.#options;
     const { verdicts } = this.absences;
     const isUnderWay =
-      change?.healing !== undefined || members.some(({ id, out }) => out === 'evacuating' || (out && health.isHealthy(id)));
+      change?.healing !== undefined ||
+      members.some(({ id, out }) => out === 'evacuating' || (out && health.isHealthy(id)));
     if (!isUnderWay && ![verdicts, ...this.#states.values()].some(hasVerdict)) return;
     const text = JSON.stringify([epoch, verdicts]);
     if (text === this.#sent.text && nowMs() - this.#sent.atMs < healthIntervalMs) return;
@@ -133,7 +135,8 @@ export class Healer {
       outOfSync: new Set(topology.own.filter((partition) => !store.syncState.isInSync(partition))),
       // A client's query for a transaction that no replica holds delays no move.
       hasBlocked:
-        topology.serving.includes(topology.self) && core.recovery.blocked.some(({ protocol }) => protocol !== 'unknown'),
+        topology.serving.includes(topology.self) &&
+        core.recovery.blocked.some(({ protocol }) => protocol !== 'unknown'),
       isWritable,
       hasLeftovers: leftovers.partitionCount > 0,
       isStalled: this.#progress.isStalled,
@@ -212,7 +215,9 @@ export class Healer {
     const { topology, health, rebalancer, nowMs } = this.#options;
     this.#dueSinceMs = next === null ? null : (this.#dueSinceMs ?? nowMs());
     if (next === null || this.#isWriting) return;
-    const rank = health.bestConnectedFirst(topology.serving.filter((id) => health.faultOf(id) !== 'unreachable')).indexOf(topology.self);
+    const rank = health
+      .bestConnectedFirst(topology.serving.filter((id) => health.faultOf(id) !== 'unreachable'))
+      .indexOf(topology.self);
     if (rank < 0 || nowMs() - (this.#dueSinceMs ?? 0) < rank * turnMs) return;
     this.#isWriting = true;
     rebalancer.write(next, () => (this.#isWriting = false));

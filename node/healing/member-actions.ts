@@ -47,9 +47,9 @@ export class MemberActions {
     const before = this.#actions;
     this.#actions = new Map();
     if (view.change === null) {
-this.#start = null;
-this.#stalledAtMs.clear();
-}
+      this.#start = null;
+      this.#stalledAtMs.clear();
+    }
     for (const member of view.members) {
       const last = before.get(member.id);
       const described = this.#describe(member, view, situation, obstacles.get(member.id), last);
@@ -117,7 +117,8 @@ this.#stalledAtMs.clear();
     if (maintenance.remainingMs(id) > 0) return { state: 'waiting', remainingMs, obstacle: 'it is in maintenance' };
     if (obstacle !== undefined) return blocked(obstacle);
     if (remainingMs > 0) return { state: 'waiting', remainingMs, obstacle: 'it must first stay healthy' };
-    if (situation?.states.get(id)?.hasLeftovers) return { state: 'waiting', obstacle: 'it first deletes its outdated rows' };
+    if (situation?.states.get(id)?.hasLeftovers)
+      return { state: 'waiting', obstacle: 'it first deletes its outdated rows' };
     const doubting = topology.serving.filter((voter) => situation?.states.get(voter)?.back.includes(id) !== true);
     if (doubting.length === 0) return { state: 'waiting' };
     return { state: 'waiting', obstacle: `it must first stay connected to ${doubting.join(', ')}` };

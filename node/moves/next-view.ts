@@ -124,7 +124,8 @@ function withSwitches(
     view.home !== undefined && isSyncing(move, view, reports) && !goal[move.partition]?.includes(move.added as string);
   // A new replica that is down is missing from its groups like any other node that is down. Its moves wait for it; the others need not.
   const mayFinish = (move: Move): boolean =>
-    isUp(move.added as string) && reachesSources(move, move.partition, groupBefore(groups[move.partition] as Ids, move));
+    isUp(move.added as string) &&
+    reachesSources(move, move.partition, groupBefore(groups[move.partition] as Ids, move));
   const syncing = [...unsettled.values()].filter(
     (move) => isSyncing(move, view, reports) && !isAbandoned(move) && mayFinish(move),
   );
@@ -144,7 +145,11 @@ function withSwitches(
     const isDue = ({ removed }: Switch): boolean =>
       last === undefined || (removed === last.added && (isAbsent(view, removed) || isAbandoned(last)));
     const step = switchesTo(to, group, view, last?.added).find(
-      (each) => isDue(each) && maySyncNow(each) && isReady(each, partition, group, view, reports) && reachesSources(each, partition, group),
+      (each) =>
+        isDue(each) &&
+        maySyncNow(each) &&
+        isReady(each, partition, group, view, reports) &&
+        reachesSources(each, partition, group),
     );
     if (step === undefined) continue;
     newReplica ??= step.added;

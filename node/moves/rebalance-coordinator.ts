@@ -43,7 +43,8 @@ const silenceMsMax = 3 * reportIntervalMs;
 const pauseMsPerPartition = 1 / 2;
 const pauseMsMax = 2_000;
 
-const viewReplicasOf = (topology: Topology): readonly string[] => topology.coordinatorsOf(topology.partitionOf(viewKey));
+const viewReplicasOf = (topology: Topology): readonly string[] =>
+  topology.coordinatorsOf(topology.partitionOf(viewKey));
 
 /**
  * The nodes that may be the rebalance coordinator, in order of preference. It needs the reports of all members, so a
@@ -74,7 +75,9 @@ export class RebalanceCoordinator {
   get isThisNode(): boolean {
     const { topology, health } = this.#options;
     const { reports } = this;
-    return rebalancerCandidates(topology, health).find((id) => id === topology.self || reports.has(id)) === topology.self;
+    return (
+      rebalancerCandidates(topology, health).find((id) => id === topology.self || reports.has(id)) === topology.self
+    );
   }
 
   /** The latest report of each member that has reported recently, in any epoch. */

@@ -33,7 +33,10 @@ function situationOf(view: FullView, lost: string[], more: (id: string) => Parti
 }
 
 function step(view: FullView, lost: string[], more: Partial<MemberState> = {}) {
-  return nextStep(situationOf(view, lost, () => more), 0);
+  return nextStep(
+    situationOf(view, lost, () => more),
+    0,
+  );
 }
 
 /** The reports of members that have copied and settled everything. */

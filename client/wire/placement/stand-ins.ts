@@ -25,7 +25,12 @@ export function withHome(view: FullView, home: Goal): FullView {
  * Returns null if some partition finds no stand-in. `roomOf`: how many partitions a member can take that it does not have
  * yet. `isStuck`: whether its copy of a partition could not finish now.
  */
-export function withStandIns(view: FullView, home: Goal, roomOf: (id: string) => number = () => Infinity, isStuck: (id: string, partition: number) => boolean = () => false): Goal | null {
+export function withStandIns(
+  view: FullView,
+  home: Goal,
+  roomOf: (id: string) => number = () => Infinity,
+  isStuck: (id: string, partition: number) => boolean = () => false,
+): Goal | null {
   const out = new Map(view.members.flatMap(({ id, out: phase }) => (phase === undefined ? [] : [[id, phase]])));
   if (out.size === 0) return home;
   const current = groupsIn(view);
@@ -53,8 +58,7 @@ export function withStandIns(view: FullView, home: Goal, roomOf: (id: string) =>
     for (const each of home.members) {
       const { id } = each;
       if (group.includes(id) || !mayStay(id, partition) || (countsOf(id).room < 1 && !holds(id, partition))) continue;
-      if (!best || compare(each, best) < 0)
-        best = each;
+      if (!best || compare(each, best) < 0) best = each;
     }
     return best;
   };

@@ -101,7 +101,11 @@ export const selfHealingScripts = {
   }),
 
   'nothing starts while the view has no majority': script(async ({ cluster, view, blocked }) => {
-    const [first, second, third] = groupsIn(view())[partitionOf(viewKey, view().partitions)] as [string, string, string];
+    const [first, second, third] = groupsIn(view())[partitionOf(viewKey, view().partitions)] as [
+      string,
+      string,
+      string,
+    ];
     for (const id of [first, second]) cluster.switchOff(id);
     await blocked(first, /store the membership/, third);
   }),

@@ -66,6 +66,7 @@ describe('a report', () => {
   function reportOf(view, isWritten: boolean) {
     const sent = [];
     new Reporter({
+      health: { bestConnectedFirst: (ids) => ids },
       topology: new Topology(view, 'n1'),
       store: { view: { isWritten }, ownIdentity: {}, syncState: { isInSync: () => true }, whenDurable: during },
       ledger: { undecided: [] },

@@ -13,6 +13,7 @@ it('a learner compares only the partitions that blocks have not filled recently'
     groupOf: () => ({ members: ['n1'] }),
   };
   const learner = new Learner({
+    health: { faultOf: () => null, isLinkBroken: () => false },
     topology,
     store: { ownIdentity: {} },
     outbox: { isUp: () => true },
