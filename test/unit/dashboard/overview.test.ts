@@ -9,7 +9,7 @@ import { readManual } from '../../../dist/client/dashboard/manual.js';
 
 const ids = ['n1', 'n2', 'n3', 'n4'];
 /** Four partitions, each on three consecutive nodes. */
-const groups = new ReplicaGroups({ partitions: 4, replicationFactor: 3 }, (partition) =>
+const groups = new ReplicaGroups({ members: [], partitions: 4, replicationFactor: 3 }, (partition) =>
   [0, 1, 2].map((at) => ids[(partition + at) % 4]),
 );
 const down = { reachable: false, reason: 'connection refused' };

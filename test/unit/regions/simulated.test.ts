@@ -60,7 +60,7 @@ it('an absent region is not evacuated, and a lost node is replaced within its re
     await sleep(5_000);
     const { healing } = healingIn(await db.status());
     expect(healing.map(({ obstacle }) => obstacle)).toEqual(
-      Array(3).fill('all members of region us are absent (n4, n5, n6)'),
+      Array(3).fill('all members of region us are absent (n4, n5, n6), and healing.replaceZoneAfterMs has not passed'),
     );
     await cluster.restart('n5');
     while (!(await survivesRegionLoss(db))) await sleep(1_000);
