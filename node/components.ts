@@ -77,6 +77,7 @@ export function componentsOf(
     loginMonitor: parts.loginMonitor,
     compactionLease: parts.compactionLease,
     compaction: parts.compaction,
+    latentDamage: parts.latentDamage,
     healingReport: parts.healingReport,
     auditLog: parts.auditLog,
     keyRequests: parts.keyRequests,

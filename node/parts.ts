@@ -13,6 +13,7 @@ import { CompactionLease } from './healing/compaction-lease.ts';
 import { HealingReport, type HealingSource } from './healing/healing-report.ts';
 import { DiskRoom } from './healing/disk-room.ts';
 import { Healer } from './healing/healer.ts';
+import { LatentDamage } from './healing/latent-damage.ts';
 import { Maintenance } from './healing/maintenance.ts';
 import { Learner } from './moves/learner.ts';
 import { Leftovers } from './moves/leftovers.ts';
@@ -165,6 +166,7 @@ export interface Parts extends FlowParts, RangeParts, AccessParts, BackupParts {
   readonly surveyor: Surveyor;
   readonly compaction: Compaction;
   readonly compactionLease: CompactionLease;
+  readonly latentDamage: LatentDamage;
   readonly healingReport: HealingReport;
   readonly status: Status;
   readonly requests: RequestCounters;
@@ -245,6 +247,7 @@ export function assemble(given: Surroundings): Parts {
   healingSources.push(compacting.compaction);
   healingSources.push({
     get healingActions() {
+      if (compacting.latentDamage.healingActions.length > 0) return compacting.latentDamage.healingActions;
       return runtime.refill?.actions(store.syncState.count / Math.max(1, topology.own.length)) ?? [];
     },
   });
@@ -290,8 +293,9 @@ function healersOf({ timing, healing, sizes }: Surroundings, common: Common, pac
 
 function compactingOf({ runtime, healing, timing }: Surroundings, common: Common, { levels, pacer }: Pick<Parts, 'levels' | 'pacer'>) {
   const lease = new CompactionLease({ ...common, levels, randomUint32: () => runtime.randomUint32() });
-  const compaction = new Compaction({ ...common, runtime, healing, lease, pacer, settleMs: timing.tombstoneCollectionIntervalMs });
-  return { compaction, compactionLease: lease };
+  const latentDamage = new LatentDamage({ ...common, runtime, healing });
+  const compaction = new Compaction({ ...common, runtime, healing, latentDamage, lease, pacer, settleMs: timing.tombstoneCollectionIntervalMs });
+  return { compaction, latentDamage, compactionLease: lease };
 }
 
 /** What serves clients. */

@@ -5,7 +5,7 @@ import type { HealingAction } from '../../client/wire/messages/healing.ts';
 import type { Pacer } from '../anti-entropy/pacer.ts';
 import type { Healing } from '../config.ts';
 import type { Topology } from '../membership/topology.ts';
-import type { CopySlice, Runtime, TableFile } from '../runtime/runtime.ts';
+import { TableDamaged, type CopySlice, type Runtime, type TableFile } from '../runtime/runtime.ts';
 import type { Store } from '../store/store.ts';
 import type { CompactionLease } from './compaction-lease.ts';
 
@@ -17,6 +17,7 @@ export interface CompactionOptions {
   readonly topology: Pick<Topology, 'self' | 'view' | 'full'>;
   readonly store: Pick<Store, 'atRest' | 'syncState' | 'past' | 'versions' | 'diskHealth'>;
   readonly lease: CompactionLease;
+  readonly latentDamage: { found(problem: string): void };
   readonly pacer: Pacer;
   readonly nowMs: () => number;
   readonly during: (work: () => void) => void;
@@ -177,6 +178,7 @@ export class Compaction {
     run.total = 0;
     file.compact({ isAutomatic: !this.#isRequested, onProgress, pace: isPaced ? pace : undefined }, (error) => {
       if (this.#isStopped) return;
+      if (error instanceof TableDamaged) this.#options.latentDamage.found(error.message);
       during(() => this.#end(run, error ? failureOf(error) : { bytesBefore, bytesAfter: file.bytes(), ...kept }));
     });
   }

@@ -112,7 +112,7 @@ export class MemberHealth {
     const misses = (by: string, id: string): boolean => {
       const fault = this.#conditions.get(by)?.complaints.get(id)?.fault;
       if (fault === undefined || fault === 'unreachable') return fault !== undefined;
-      return this.isHealthy(by) && this.isHealthy(id) && !this.#mayBeLoad(id);
+      return this.isHealthy(by) && this.isHealthy(id) && !this.mayBeLoad(id);
     };
     return misses(one, other) || misses(other, one);
   }
@@ -130,14 +130,14 @@ export class MemberHealth {
 
   /** Whether there is a fault that counts against the member. Taking members out would only add to an overload. */
   isOwnFault(id: string, fault: HealthFault | null): boolean {
-    return fault !== null && (isOutage(fault) || !this.#mayBeLoad(id));
+    return fault !== null && (isOutage(fault) || !this.mayBeLoad(id));
   }
 
   /**
    * Whether the cluster's load may explain the delays of this member. Its own overload proves nothing: calls leave an
    * unhealthy member, and if they were the cause, they overload another one.
    */
-  #mayBeLoad(id: string): boolean {
+  mayBeLoad(id: string): boolean {
     // Nodes of lower levels do not report their load.
     if (this.#options.levels.current < levelOfHealth) return true;
     for (const [other, { isOverloaded, ownFault }] of this.#conditions)
@@ -194,7 +194,8 @@ export class MemberHealth {
     if (isRejecting || journalMs > hangFactors.journal * limitMs || tableMs > hangFactors.table * limitMs)
       return 'failed-disk';
     if (this.inputs.isResyncStalled()) return 'stalled-resync';
-    return Math.max(journalMs, lastFlushMs) > limitMs ? 'slow-disk' : null;
+    if (Math.max(journalMs, lastFlushMs) > limitMs) return 'slow-disk';
+    return this.inputs.isLagging(topology.self) ? 'lagging' : null;
   }
 
   #probeDisk(ownFault: HealthFault | null): void {

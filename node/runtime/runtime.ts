@@ -20,8 +20,12 @@ export interface Runtime extends Environment {
   /** Present if the node encrypts its data. */
   readonly encryption?: NodeEncryption | undefined;
 
-  /** Reports the refill of a damaged disk, given the share of the node's partitions that are out of sync. */
-  refill?: { actions(missing: number): HealingAction[] } | undefined;
+  refill?: {
+    /** Reports the refill of a damaged disk, given the share of the node's partitions that are out of sync. */
+    actions(missing: number): HealingAction[];
+    /** Calls back with the reason why the cluster cannot do without this disk now, or with null. */
+    assess(waitMs: number, done: (obstacle: string | null) => void): void;
+  } | undefined;
 
   /** How many connections there can be at once, in and out, with what the disk needs left over. Without it there is no bound. */
   readonly connectionsMax?: number;

@@ -1,4 +1,5 @@
 /** Reads and writes the loading mark, and decides whether the nodes' reports allow the next phase. */
+import { neededMembers } from '../../admin/status.ts';
 import type { Router } from '../../connection/routing.ts';
 import { encodeMark, type LoadingMark } from '../../formats/blocks/loading-mark.ts';
 import { DtpError } from '../../wire/errors.ts';
@@ -16,7 +17,8 @@ export interface KnownMark {
 /** Resolves to null if the mark has changed since `seen`, or if the outcome is not known. */
 export async function writeMark(calls: NodeCalls, seen: Version, mark: LoadingMark): Promise<KnownMark | null> {
   const { router } = calls;
-  const live = router.liveNodes(0, '');
+  const needed = neededMembers(router).map(({ id }) => id);
+  const live = router.liveNodes(0, '').filter(({ id }) => needed.includes(id));
   const node = live[router.environment.randomUint32() % live.length];
   if (node === undefined) return null;
   const answer = await calls.ask(
@@ -41,7 +43,7 @@ export function isConfirmed(
     for (const leaf of report.differing) partitions.delete(Math.floor(leaf / report.leavesPerPartition));
     matching.set(report.node, partitions);
   }
-  if (quorum === 'all' && router.members.some(({ id }) => !matching.has(id))) return false;
+  if (quorum === 'all' && neededMembers(router).some(({ id }) => !matching.has(id))) return false;
   for (let partition = 0; partition < router.view.partitions; partition++) {
     const group = router.groupOf(partition);
     const count = group.filter((node) => matching.get(node)?.has(partition) === true).length;

@@ -1,4 +1,5 @@
 /** What each node reports about a bulk load. */
+import { neededMembers } from '../../admin/status.ts';
 import { leafDigestBytes } from '../../formats/blocks/leaves.ts';
 import { decodeMark, type LoadingMark } from '../../formats/blocks/loading-mark.ts';
 import { emptyBlock } from '../../formats/blocks/merge.ts';
@@ -42,10 +43,10 @@ export interface Inspection {
   readonly isDurable?: boolean;
 }
 
-/** Omits nodes that do not answer. */
+/** Omits nodes that do not answer, and evacuated ones that might not. */
 export async function inspectNodes(calls: NodeCalls, inspection: Inspection = {}): Promise<NodeReport[]> {
   const { router } = calls;
-  const { members } = router;
+  const members = neededMembers(router);
   const reports = await Promise.all(members.map(({ id }) => inspectNode(calls, id, inspection)));
   const ahead = reports.findIndex((report) => report !== null && report.epoch > router.epoch);
   if (ahead >= 0) router.refreshView(members[ahead]?.peer ?? null);
