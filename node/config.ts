@@ -17,7 +17,7 @@ import { encodePrefix } from '../client/keys/prefix.ts';
 import { auditBytes, auditPrefixesMax, type AuditSettings } from '../client/formats/audit/settings.ts';
 import { isKeySource, sourceExamples } from '../client/config/key-source.ts';
 import { loginModes, type LoginMode } from '../client/wire/auth/access-record.ts';
-import { regionField } from '../client/wire/placement/domains.ts';
+import { machineField, regionField, splitMachine } from '../client/wire/placement/domains.ts';
 import type { VersionedView } from '../client/wire/placement/full-view-codec.ts';
 import { limits } from '../client/wire/limits.ts';
 import { commitProtocols, type CommitProtocolName } from '../client/wire/messages/protocols.ts';
@@ -200,6 +200,8 @@ const node = section({
   zone: name('a zone').nullable().default(null),
   /** Replicas are spread over regions first. */
   region: name('a region').nullable().default(null),
+  /** Nodes on one machine share no partition. */
+  machine: name('a machine').nullable().default(null),
 });
 
 const pemFile = z.string(must('the path of a PEM file')).min(1, must('the path of a PEM file'));
@@ -340,7 +342,9 @@ function check(content: unknown, isOfFile = false): { readonly config: ClusterCo
   const byTls = (content as z.input<typeof file>).nodes.map(({ url }) => isTlsUrl(url));
   const findings = [...findingsBetween(values), ...isOfFile ? findingsOnTls(values, byTls) : []];
   if (findings.length > 0) return { findings };
-  const members: Member[] = values.nodes.map(({ id, url, weight, zone, region }) => ({ id, url, weight, zone, ...regionField(region) })).sort((a, b) => (a.id < b.id ? -1 : 1));
+  const members: Member[] = values.nodes.map(({ id, url, weight, zone, region, machine }) => ({ id, url, weight, zone, ...regionField(region), ...machineField(machine) })).sort((a, b) => (a.id < b.id ? -1 : 1));
+  const split = splitMachine(members);
+  if (split !== null) return { findings: [{ at: ['nodes'], message: `${split}; give each machine a name of its own` }] };
   const { cluster, partitions, replicationFactor, dataDirectory, protocol, login, timing, store, history, healing, upgrade, log } = values;
   const listen = new Map(values.nodes.flatMap((each) => (each.listen === undefined ? [] : [[each.id, each.listen]])));
   const secured = values.tls && { tls: { isRequired: isTlsRequired(login, byTls.includes(true)) } };

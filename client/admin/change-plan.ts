@@ -1,9 +1,9 @@
 /** A change request evaluated against a view: the proposal to send, and the data that it would move. */
 import { invalid, refuseUnknown } from '../options.ts';
-import { hasRegions } from '../wire/placement/domains.ts';
+import { hasRegions, sharesMachines } from '../wire/placement/domains.ts';
 import { hasEqualWeights } from '../wire/placement/circle.ts';
 import { groupsIn, shapeOf, type FullView, type Goal, type Shape } from '../wire/placement/full-view.ts';
-import { successorBy, usesRegions, type Proposal } from '../wire/placement/proposal.ts';
+import { successorBy, usesMachines, usesRegions, type Proposal } from '../wire/placement/proposal.ts';
 import { withScheme } from '../wire/transport/scheme.ts';
 import { goalFor, isSameShape, replicasByNode } from './goal.ts';
 import { checkAddress, checkMember, refusal, shapeBefore, shapeFor, type ChangeRequest } from './change-request.ts';
@@ -43,7 +43,11 @@ export function planFor(view: FullView, request: ChangeRequest): ChangePlan {
     checkAddress(view, request.replace, request.url);
     return planOf(view, { basis, id: request.replace, url: withScheme(request.url, false) }, []);
   }
-  const common = { basis, ...(usesRegions(view) && { knowsRegions: true }) };
+  const common = {
+    basis,
+    ...(usesRegions(view) && { knowsRegions: true }),
+    ...(usesMachines(view) && { knowsMachines: true }),
+  };
   if ('abort' in request) {
     refuseUnknown(request, { abort: true }, 'an abort');
     if (request.abort !== true) throw invalid('abort', 'true', request.abort);
@@ -68,14 +72,27 @@ export function planFor(view: FullView, request: ChangeRequest): ChangePlan {
   if (goal.replicationFactor < 3 && goal.replicationFactor !== view.replicationFactor) {
     remarks.push('With fewer than 3 replicas, a key can’t be used while one of its nodes is down.');
   }
-  return planOf(view, { ...common, goal, dead: request.dead ?? [] }, [...remarks, ...regionRemarks(goal)]);
+  return planOf(view, { ...common, goal, dead: request.dead ?? [] }, [
+    ...remarks,
+    ...regionRemarks(goal),
+    ...machineRemarks(goal),
+  ]);
+}
+
+function machineRemarks(goal: Goal): string[] {
+  if (!sharesMachines(goal.members)) return [];
+  const held = replicasByNode(groupsIn(goal));
+  return goal.members.flatMap(({ id, machine }) => [
+    ...(machine === undefined ? [`${id} has no machine, so it counts as a machine of its own.`] : []),
+    ...(held.has(id) ? [] : [`${id} waits without partitions until the other machines have as many members.`]),
+  ]);
 }
 
 /** Returns why a chain is impossible, or null. If every node stores every partition, both placements are the same. */
 function obstacleToChain({ placement, members, replicationFactor }: Shape, goal: Goal): string | null {
   if (goal.placement === placement || replicationFactor === members.length) return null;
   return hasEqualWeights(members)
-    ? `a chain can separate replicas only across ${hasRegions(members) ? 'regions and ' : ''}zones of similar size`
+    ? `a chain can separate replicas only across ${hasRegions(members) ? 'regions and ' : ''}zones${sharesMachines(members) ? ' and machines' : ''} of similar size`
     : 'a chain needs equal weights';
 }
 

@@ -2,7 +2,7 @@
 import { boundedInteger, invalid, refuseUnknown } from '../options.ts';
 import { isEmbeddedUrl } from '../wire/embedded.ts';
 import { DtpError } from '../wire/errors.ts';
-import { regionField } from '../wire/placement/domains.ts';
+import { machineField, regionField, splitMachine } from '../wire/placement/domains.ts';
 import { shapeOf, type FullMember, type FullView, type Shape } from '../wire/placement/full-view.ts';
 import { limits } from '../wire/limits.ts';
 import { validateView } from '../wire/placement/view-check.ts';
@@ -29,6 +29,8 @@ export interface ShapeChangeRequest {
   readonly zones?: Readonly<Record<string, string | null>> | undefined;
   /** New regions by node ID; null removes the region. Letter case is ignored. Needs feature level 4. */
   readonly regions?: Readonly<Record<string, string | null>> | undefined;
+  /** New machines by node ID; null removes the machine. Letter case is ignored. Needs feature level 5. */
+  readonly machines?: Readonly<Record<string, string | null>> | undefined;
   readonly placement?: PlacementKind | undefined;
 }
 
@@ -40,6 +42,8 @@ export interface JoiningNode {
   readonly zone?: string | null | undefined;
   /** Required if all members have a region; null joins without one. */
   readonly region?: string | null | undefined;
+  /** The name of its machine, if that has or will have other members. */
+  readonly machine?: string | null | undefined;
 }
 
 const names: Record<keyof ShapeChangeRequest, true> = {
@@ -50,6 +54,7 @@ const names: Record<keyof ShapeChangeRequest, true> = {
   weights: true,
   zones: true,
   regions: true,
+  machines: true,
   placement: true,
 };
 const replicasDefault = 3;
@@ -65,20 +70,22 @@ export function shapeFor(view: FullView, request: ShapeChangeRequest): Shape {
   const weights = new Map(Object.entries(request.weights ?? {}));
   const zones = new Map(Object.entries(request.zones ?? {}));
   const regions = new Map(Object.entries(request.regions ?? {}));
+  const machines = new Map(Object.entries(request.machines ?? {}));
   for (const joining of join) checkJoiningNode(view, joining);
   for (const { id, region } of join) if (region === undefined && !regions.has(id)) checkRegionIsOptional(view, id);
-  const altered = [...weights.keys(), ...zones.keys(), ...regions.keys()].filter(
+  const altered = [...weights.keys(), ...zones.keys(), ...regions.keys(), ...machines.keys()].filter(
     (id) => !join.some((joining) => joining.id === id),
   );
   for (const id of [...drain, ...dead, ...altered]) checkMember(view, id);
   const now = shapeOf(view);
   const members = [...now.members.filter(({ id }) => !drain.includes(id) && !dead.includes(id)), ...join]
-    .map(({ id, url, weight = 1, zone = null, region }): Member => ({
+    .map(({ id, url, weight = 1, zone = null, region, machine }): Member => ({
       id,
       url: withScheme(url, false),
       weight: weights.get(id) ?? weight,
       zone: zones.has(id) ? (zones.get(id) ?? null) : zone,
-      ...checkedRegion(id, regions.has(id) ? regions.get(id) : region),
+      ...regionField(checkedName(`the region of ${id}`, regions.has(id) ? regions.get(id) : region)),
+      ...machineField(checkedName(`the machine of ${id}`, machines.has(id) ? machines.get(id) : machine)),
     }))
     .sort((a, b) => (a.id < b.id ? -1 : 1));
   const keepsAll = now.replicationFactor === now.members.length;
@@ -139,6 +146,8 @@ function checkRequest(request: ShapeChangeRequest): void {
     if (!Array.isArray(request[name] ?? [])) throw invalid(name, 'an array', request[name]);
   if (typeof (request.regions ?? {}) !== 'object' || Array.isArray(request.regions))
     throw invalid('regions', 'an object with a region for each node ID', request.regions);
+  if (typeof (request.machines ?? {}) !== 'object' || Array.isArray(request.machines))
+    throw invalid('machines', 'an object with a machine for each node ID', request.machines);
   if (request.replicas !== undefined) boundedInteger('replicas', request.replicas, limits.membersMax);
   if (![undefined, 'ring', 'chain'].includes(request.placement))
     throw invalid('placement', 'ring or chain', request.placement);
@@ -168,9 +177,9 @@ function checkRegionIsOptional(view: FullView, id: string): void {
   );
 }
 
-function checkedRegion(id: string, region: string | null = null): Pick<Member, 'region'> {
-  if (region === null || isName(region)) return regionField(region);
-  throw invalid(`the region of ${id}`, `up to ${limits.nameLengthMax} letters, digits and hyphens`, region);
+function checkedName(what: string, name: string | null = null): string | null {
+  if (name === null || isName(name)) return name;
+  throw invalid(what, `up to ${limits.nameLengthMax} letters, digits and hyphens`, name);
 }
 
 function checked({ cluster, partitions }: FullView, shape: Shape): Shape {
@@ -196,6 +205,9 @@ function checked({ cluster, partitions }: FullView, shape: Shape): Shape {
       `Let another node join first (dtp node --join), or use fewer replicas: --replicas ${length}.`,
     );
   }
+  const split = splitMachine(members);
+  if (split !== null)
+    throw refusal(`${split}.`, 'Give them the same zone and region, or give each machine a name of its own.');
   const fault = validateView({ epoch: 1, cluster, partitions, replicationFactor, members });
   if (typeof fault === 'string')
     throw refusal(`The change would result in ${fault}.`, 'Give each node an id and an address of its own.');
@@ -224,6 +236,9 @@ export function isSatisfied(view: FullView, request: ChangeRequest): boolean {
     drain.every((id) => isOut(id) || memberOf(id)?.state === 'leaving') &&
     Object.entries(weights).every(([id, weight]) => memberOf(id)?.weight === weight) &&
     Object.entries(zones).every(([id, zone]) => memberOf(id)?.zone === zone) &&
+    Object.entries(request.machines ?? {}).every(([id, machine]) =>
+      members.some((member) => member.id === id && member.machine === machine?.toLowerCase()),
+    ) &&
     Object.entries(request.regions ?? {}).every(([id, region]) =>
       members.some((member) => member.id === id && member.region === region?.toLowerCase()),
     )

@@ -1,14 +1,40 @@
 /**
  * Computes the circular node order of a chain after a change. Neighbours stay adjacent, so most groups are unchanged.
  */
-import { domainKinds, domainOf } from '../wire/placement/domains.ts';
+import { domainKinds, domainOf, sharesMachines, Spread } from '../wire/placement/domains.ts';
 import { circleOf, spreadFaults } from '../wire/placement/circle.ts';
 import { groupsIn, type FullView, type Shape } from '../wire/placement/full-view.ts';
 import { homeOf } from '../wire/placement/stand-ins.ts';
 import type { Member, PlacementKind } from '../wire/placement/view.ts';
 
-/** Returns null if no order is found that keeps the replicas of each group in distinct regions and zones. */
-export function circleFor(view: FullView, { members, replicationFactor }: Shape): Member[] | null {
+/**
+ * Returns null if no order is found that keeps the replicas of each group in distinct failure domains.
+ *
+ * Machines grow one at a time, and a chain needs them to be of similar size. So a new member that fits nowhere is left
+ * out until its partners have joined. Turning to the ring instead would reassign all partitions, and multiply the groups.
+ */
+export function circleFor(view: FullView, shape: Shape): Member[] | null {
+  const { members, replicationFactor } = shape;
+  const whole = circleOfAll(view, shape);
+  if (whole !== null || !sharesMachines(members)) return whole;
+  const holders = new Set(groupsIn(homeOf(view)).flat());
+  const spread = new Spread(members);
+  const crowdingOf = ({ id }: Member): number =>
+    spread.addedBy(
+      id,
+      members.map((member) => member.id),
+    );
+  const waiting = members
+    .filter(({ id }) => !holders.has(id))
+    .sort((a, b) => crowdingOf(a) - crowdingOf(b))
+    .at(-1);
+  const rest = members.filter((member) => member !== waiting);
+  if (waiting === undefined || rest.length < replicationFactor) return null;
+  const isAsSafe = new Spread(rest).leastOverlap(replicationFactor) === spread.leastOverlap(replicationFactor);
+  return isAsSafe ? circleFor(view, { ...shape, members: rest }) : null;
+}
+
+function circleOfAll(view: FullView, { members, replicationFactor }: Shape): Member[] | null {
   const shared = new SharedPartitions(groupsBeforeChange(view), view.placement);
   const hasGoal = view.change !== null || view.home !== undefined;
   const before = (
@@ -18,8 +44,11 @@ export function circleFor(view: FullView, { members, replicationFactor }: Shape)
   // A joining node that takes a leaving node's position inherits its partitions, and nothing else moves.
   const replacementOf = (id: string): Member[] => {
     const leaving = view.members.find((member) => member.id === id) as Member;
+    const kinds = domainKinds.filter(
+      (kind) => kind !== 'machine' || members.some((each) => each.machine === leaving.machine),
+    );
     const replacement = joiningNodes.findIndex((joining) =>
-      domainKinds.every((kind) => domainOf(kind, joining) === domainOf(kind, leaving)),
+      kinds.every((kind) => domainOf(kind, joining) === domainOf(kind, leaving)),
     );
     return replacement < 0 ? [] : joiningNodes.splice(replacement, 1);
   };

@@ -3,7 +3,7 @@
  * nodes.
  */
 import { ringOverRegions } from '../wire/placement/placement.ts';
-import { hasRegions } from '../wire/placement/domains.ts';
+import { needsSpread } from '../wire/placement/domains.ts';
 import { arcsOf, hasEqualWeights } from '../wire/placement/circle.ts';
 import {
   fullViewOf,
@@ -27,7 +27,7 @@ const tolerances = [0, 0.025, 0.05, 0.075, 0.1, 0.125, 0.15];
 const movesPerLeastMax = 1.5;
 
 /**
- * The goal uses the ring if weights, zones or regions rule out a chain, or if every node stores every partition. `shape` must be
+ * The goal uses the ring if weights or failure domains rule out a chain, or if every node stores every partition. `shape` must be
  * valid.
  */
 export function goalFor(view: FullView, shape: Shape): Goal {
@@ -38,7 +38,7 @@ export function goalFor(view: FullView, shape: Shape): Goal {
       : null;
   if (circle !== null) return chainGoal(view, shape, circle);
   const ring = { epoch: 1, cluster: view.cluster, partitions: view.partitions, replicationFactor, members };
-  const replicas = hasRegions(members) ? listOf(members, ringOverRegions(ring)) : fullViewOf(ring).replicas;
+  const replicas = needsSpread(members) ? listOf(members, ringOverRegions(ring)) : fullViewOf(ring).replicas;
   return { members, replicationFactor, placement: 'ring', replicas };
 }
 
@@ -86,7 +86,7 @@ export function isSameShape(a: Shape, b: Shape): boolean {
     JSON.stringify([
       replicationFactor,
       placement,
-      members.map(({ id, weight, zone, region }) => [id, weight, zone, region]),
+      members.map(({ id, weight, zone, region, machine }) => [id, weight, zone, region, machine]),
     ]);
   return text(a) === text(b);
 }

@@ -16,6 +16,7 @@ export interface MaintenanceRequest {
   readonly nodes?: readonly string[] | undefined;
   /** Stand for their current members. Write `eu/a` if several regions have a zone `a`. */
   readonly zones?: readonly string[] | undefined;
+  readonly machines?: readonly string[] | undefined;
   readonly regions?: readonly string[] | undefined;
   /** Replaces an earlier window. At most 30 days; 0 ends the maintenance. */
   readonly forMs: number;
@@ -65,29 +66,41 @@ function ableIn(nodes: readonly NodeStatus[]): NodeStatus[] {
 }
 
 function idsFor(request: MaintenanceRequest, members: readonly Member[]): string[] {
-  refuseUnknown(request, { nodes: true, zones: true, regions: true, forMs: true }, 'a maintenance request');
-  const { nodes = [], zones = [], regions = [], forMs } = request;
+  refuseUnknown(
+    request,
+    { nodes: true, machines: true, zones: true, regions: true, forMs: true },
+    'a maintenance request',
+  );
+  const { nodes = [], machines = [], zones = [], regions = [], forMs } = request;
   if (!Number.isInteger(forMs) || forMs < 0 || forMs > maintenanceMsMax)
     throw invalid('forMs', `a whole number from 0 to ${maintenanceMsMax} (30 days)`, forMs);
-  const named = (kind: Kind, names: unknown): Member[] => {
-    if (!Array.isArray(names) || !names.every((name) => typeof name === 'string' && /^\S+$/.test(name)))
-      throw invalid(`${kind}s`, 'an array of names', names);
-    return names.flatMap((name: string) => {
-      const found = membersNamed(kind, name, members);
-      const meanings = fullNames(kind, found);
-      if (meanings.length === 1) return found;
-      const there = fullNames(kind, members).join(', ') || `no ${kind}s`;
-      throw new DtpError(
-        'invalid-argument',
-        found.length === 0
-          ? `There is no ${kind} ${name}; the cluster has ${there}.`
-          : `Several regions have a zone ${name}; specify ${meanings.join(' or ')}.`,
-      );
-    });
-  };
-  const chosen = [...named('node', nodes), ...named('zone', zones), ...named('region', regions)];
-  if (chosen.length === 0) throw invalid('nodes', 'at least one node, zone or region', nodes);
+  const named = (kind: Kind, names: unknown): Member[] => allNamed(kind, names, members);
+  const chosen = [
+    ...named('node', nodes),
+    ...named('machine', machines),
+    ...named('zone', zones),
+    ...named('region', regions),
+  ];
+  if (chosen.length === 0) throw invalid('nodes', 'at least one node, machine, zone or region', nodes);
   return members.filter((member) => chosen.includes(member)).map(({ id }) => id);
+}
+
+/** @throws DtpError `invalid-argument` unless each name has exactly one meaning. */
+export function allNamed(kind: Kind, names: unknown, members: readonly Member[]): Member[] {
+  if (!Array.isArray(names) || !names.every((name) => typeof name === 'string' && /^\S+$/.test(name)))
+    throw invalid(`${kind}s`, 'an array of names', names);
+  return names.flatMap((name: string) => {
+    const found = membersNamed(kind, name, members);
+    const meanings = fullNames(kind, found);
+    if (meanings.length === 1) return found;
+    const there = fullNames(kind, members).join(', ') || `no ${kind}s`;
+    throw new DtpError(
+      'invalid-argument',
+      found.length === 0
+        ? `There is no ${kind} ${name}; the cluster has ${there}.`
+        : `Several regions have a zone ${name}; specify ${meanings.join(' or ')}.`,
+    );
+  });
 }
 
 function fullNames(kind: Kind, members: readonly Member[]): string[] {
@@ -97,6 +110,7 @@ function fullNames(kind: Kind, members: readonly Member[]): string[] {
 /** A zone can be named with or without its region. */
 export function membersNamed(kind: Kind, name: string, members: readonly Member[]): Member[] {
   if (kind === 'node') return members.filter(({ id }) => id === name);
+  if (kind === 'machine') return members.filter(({ machine }) => machine === name.toLowerCase());
   const exact = members.filter((member) => domainOf(kind, member) === name);
   const matches = (member: Member): boolean =>
     member.region !== undefined && [domainOf(kind, member), member[kind]?.toLowerCase()].includes(name.toLowerCase());

@@ -4,7 +4,7 @@ import { pause } from '../connection/retry.ts';
 import type { Router } from '../connection/routing.ts';
 import { DtpError, type ErrorCode } from '../wire/errors.ts';
 import { fieldsOf } from '../wire/messages/fields.ts';
-import { hasRegions, levelOfRegions } from '../wire/placement/domains.ts';
+import { addedDomains, type LevelledDomain } from '../wire/placement/domains.ts';
 import { decodeView, type VersionedView } from '../wire/placement/full-view-codec.ts';
 import { Tag, type Message, type ViewIs } from '../wire/messages/messages.ts';
 import type { Proposal } from '../wire/placement/proposal.ts';
@@ -56,8 +56,10 @@ export async function propose(
   });
   const message = (request: number): Message => [Tag.propose, request, proposal];
   if (proposal.basis === 1) await untilBootstrapped(router, inTime);
-  if ('goal' in proposal && proposal.knowsRegions !== true && hasRegions(proposal.goal.members))
-    checkLevelOfRegions(
+  const added = 'goal' in proposal ? addedDomains(router.view.members, proposal.goal.members) : [];
+  for (const domain of added)
+    checkLevelOf(
+      domain,
       await statusOfMembers(router, { ...options, timeoutMs: Math.ceil((inTime().timeoutMs ?? 0) / 2) }),
     );
   let [mayBeCommitted, isOutdated] = [false, false];
@@ -96,14 +98,14 @@ export function checkBootstrapped(nodes: readonly NodeStatus[]): void {
   );
 }
 
-/** The client checks this too, because a node of 0.3.0 would accept the change and drop its regions. */
-export function checkLevelOfRegions(nodes: readonly NodeStatus[]): void {
+/** The client checks this too, because an older node would accept the change and drop the domain. */
+export function checkLevelOf({ name, level: needed, version }: LevelledDomain, nodes: readonly NodeStatus[]): void {
   const { level, levelMax, heldBackBy, risesInMs } = upgradeIn(nodes);
   if (level === null) throw new DtpError('unreachable', 'No node has reported its feature level.');
-  if (level >= levelOfRegions || (risesInMs === 0 && levelMax === levelOfRegions && heldBackBy.length === 0)) return;
+  if (level >= needed || (risesInMs === 0 && (levelMax ?? 0) >= needed && heldBackBy.length === 0)) return;
   throw refusal(
-    `Regions need feature level ${levelOfRegions}, and the cluster is at level ${level}.`,
-    'Run version 0.4.0 or later on all nodes, then finish the upgrade: dtp upgrade --finish.',
+    `${name} need feature level ${needed}, and the cluster is at level ${level}.`,
+    `Run version ${version} or later on all nodes, then finish the upgrade: dtp upgrade --finish.`,
   );
 }
 

@@ -30,6 +30,7 @@ export interface NodeRow {
   readonly url: string;
   readonly zone: string | null;
   readonly region: string | null;
+  readonly machine: string | null;
   readonly version: string | null;
   readonly state: string;
   readonly level: Level;

@@ -55,6 +55,7 @@ function rowOf(node: NodeReport, all: readonly NodeReport[], groups: ReplicaGrou
     id,
     url,
     zone: member?.zone ?? null,
+    machine: member?.machine ?? null,
     region: member?.region ?? null,
     version: node.version ?? null,
     state,

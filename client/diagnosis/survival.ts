@@ -1,11 +1,11 @@
-/** Whether every partition keeps a majority if one zone, or one region, fails in addition to what has failed already. */
-import { domainKinds, domainOf, membersBy, zoneOf, type DomainKind } from '../wire/placement/domains.ts';
+/** Whether every partition keeps a majority if one machine, zone or region fails in addition to what has failed already. */
+import { domainKinds, domainOf, machineOf, membersBy, zoneOf, type DomainKind } from '../wire/placement/domains.ts';
 import type { Member } from '../wire/placement/view.ts';
 import type { IsCut, ReplicaGroups } from './replicas.ts';
 
 export interface FailureDomain {
   readonly kind: DomainKind;
-  /** Null for the members without a region, and for a member without a zone. */
+  /** Null for the members without a region, and for a member without a zone or machine. */
   readonly name: string | null;
   readonly nodes: readonly string[];
   /** The partitions that would have no majority without these nodes. */
@@ -17,6 +17,8 @@ export interface Survival {
   readonly survivesZoneLoss: boolean | null;
   /** Null if no member has a region. */
   readonly survivesRegionLoss: boolean | null;
+  /** Null if no member has a machine. */
+  readonly survivesMachineLoss: boolean | null;
   readonly failureDomains: readonly FailureDomain[];
 }
 
@@ -25,7 +27,10 @@ export function survivalOf(groups: ReplicaGroups, canVote: (node: string) => boo
   const voters = new Set(members.map(({ id }) => id).filter(canVote));
   const domainsOf = (kind: DomainKind): FailureDomain[] => {
     if (members.every((member) => domainOf(kind, member) === null)) return [];
-    const byName = membersBy(members, (member) => (kind === 'zone' ? zoneOf(member) : member.region));
+    const byName = membersBy(
+      members,
+      { zone: zoneOf, machine: machineOf, region: ({ region }: Member) => region }[kind],
+    );
     return Array.from(byName.values(), (within) => {
       const nodes = within.map(({ id }) => id);
       const { unavailable } = groups.availability((id) => voters.has(id) && !nodes.includes(id), isCut);
@@ -34,18 +39,20 @@ export function survivalOf(groups: ReplicaGroups, canVote: (node: string) => boo
   };
   const survives = (domains: readonly FailureDomain[]): boolean | null =>
     domains.length === 0 ? null : domains.every(({ partitionsAtRisk }) => partitionsAtRisk === 0);
-  const [zones, regions] = [domainsOf('zone'), domainsOf('region')];
+  const [zones, regions, machines] = [domainsOf('zone'), domainsOf('region'), domainsOf('machine')];
   return {
     survivesZoneLoss: survives(zones),
     survivesRegionLoss: survives(regions),
-    failureDomains: [...zones, ...regions],
+    survivesMachineLoss: survives(machines),
+    failureDomains: [...zones, ...regions, ...machines],
   };
 }
 
-/** Says nothing about a cluster that has neither zones nor regions. */
+/** Says nothing about machines if none is named, nor about zones and regions if neither is. */
 export function describeSurvival({ failureDomains }: Survival): string[] {
-  if (failureDomains.length === 0) return [];
-  return domainKinds.map((kind) => {
+  const isWorthALine = (kind: DomainKind): boolean =>
+    failureDomains.some((domain) => (domain.kind === 'machine') === (kind === 'machine'));
+  return domainKinds.filter(isWorthALine).map((kind) => {
     const domains = failureDomains.filter((domain) => domain.kind === kind);
     if (domains.length === 0) return `No member has a ${kind}, so the effect of losing one is unknown`;
     const critical = domains

@@ -206,6 +206,7 @@ function proposalDetails({ goal, dead, isReturn, id, url }: UncheckedProposal): 
     const fields = (value ?? {}) as Record<string, unknown>;
     const words = ['id', 'url', 'weight', 'zone'].map((name) => plain(fields[name]));
     if (typeof fields['region'] === 'string') words.push(`in region ${fields['region']}`);
+    if (typeof fields['machine'] === 'string') words.push(`on machine ${fields['machine']}`);
     return words.filter((word) => word !== undefined).join(' ');
   };
   return {

@@ -8,7 +8,7 @@
  * therefore stays as it is.
  */
 import { replicasByNode } from '../../client/admin/goal.ts';
-import { domainOf, type DomainKind } from '../../client/wire/placement/domains.ts';
+import { domainOf, machineOf, type DomainKind } from '../../client/wire/placement/domains.ts';
 import { groupsIn, isServing, movesTo, shapeOf } from '../../client/wire/placement/full-view.ts';
 import type { FullMember, FullView, Goal } from '../../client/wire/placement/full-view.ts';
 import { isTooLarge } from '../../client/wire/placement/proposal.ts';
@@ -130,13 +130,14 @@ class Planner {
     return { ...without(member, 'out'), healed: { since: this.#wallMs, evacuations: member.healed?.evacuations ?? 0 } };
   }
 
-  /** A zone or region usually comes back as a whole, and copying all its data would overload the remaining members. */
+  /** Machines that vanish together usually come back together, and copying all their data would overload the remaining members. */
   #outageOf(kind: DomainKind, lost: FullMember): string | null {
     const name = domainOf(kind, lost);
     if (name === null || this.#isAgreed('longLost', lost.id)) return null;
     const within = this.#view.members.filter((member) => domainOf(kind, member) === name && isReplaceable(member));
     const ids = within.map(({ id }) => id);
-    const isOutage = ids.length > 1 && !ids.some((id) => this.#isPresent(id));
+    const machines = new Set(within.map(machineOf));
+    const isOutage = machines.size > 1 && !ids.some((id) => this.#isPresent(id));
     if (!isOutage) return null;
     return `all members of ${kind} ${name} are absent (${ids.join(', ')}), and healing.replaceZoneAfterMs has not passed`;
   }

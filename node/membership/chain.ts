@@ -6,7 +6,7 @@
  * Only the nodes that bootstrap a cluster compute this. All others use the list in the view, so a later release may
  * place partitions differently.
  */
-import { hasRegions } from '../../client/wire/placement/domains.ts';
+import { needsSpread } from '../../client/wire/placement/domains.ts';
 import { arcsOf, circleOf, hasEqualWeights, spreadFaults } from '../../client/wire/placement/circle.ts';
 import { limits } from '../../client/wire/limits.ts';
 import { encodeView } from '../../client/wire/placement/full-view-codec.ts';
@@ -25,8 +25,8 @@ export function firstListOf(view: View): Replicas | null {
   if (encodeView(fullViewOf({ ...view, replicas })).length <= firstViewBytesMax) return replicas;
   throw new StoreError(
     'other-placement',
-    `the placement of ${view.partitions} partitions over these regions is too large for a new cluster. ` +
-      'Configure fewer partitions, or start without regions and then set them with dtp change --region.',
+    `the placement of ${view.partitions} partitions over these regions or machines is too large for a new cluster. ` +
+      'Configure fewer partitions, or start without them and then set them with dtp change --region or --machine.',
   );
 }
 
@@ -45,7 +45,7 @@ function fitsChain({ members, replicationFactor }: View): boolean {
 }
 
 function listsRing(view: View): boolean {
-  return hasRegions(view.members) && hasChoice(view) && !fitsChain(view);
+  return needsSpread(view.members) && hasChoice(view) && !fitsChain(view);
 }
 
 /** Null if the cluster keeps the ring. */

@@ -6,7 +6,7 @@
  * only then uses it. A notified node also makes it durable before reading further messages. So nothing of a level
  * reaches a node that could still be restarted with a program that lacks it.
  */
-import { hasRegions, levelOfRegions } from '../../client/wire/placement/domains.ts';
+import { levelledDomains } from '../../client/wire/placement/domains.ts';
 import { refusal } from '../../client/wire/transport/session.ts';
 import { invariant } from '../invariant.ts';
 import type { Refuse } from '../../client/wire/messages/messages.ts';
@@ -98,10 +98,11 @@ export class Levels {
   objectionTo(node: string, known: number): Refuse | null {
     if (this.#isPausedTooLong)
       return refusal('not-ready', 'this node is still writing the cluster’s new feature level to its disk');
-    // A new cluster has its regions before it has a level.
-    if (known < levelOfRegions && hasRegions(this.#options.topology.view.members)) {
-      const lack = `regions need feature level ${levelOfRegions}, and the program of node ${node} supports level ${known}`;
-      return refusal('wrong-version', `${lack}. Install version 0.4.0 or later on that node.`);
+    // A new cluster has its regions and machines before it has a level.
+    for (const { name, level, version, isUsedBy } of levelledDomains) {
+      if (known >= level || !isUsedBy(this.#options.topology.view.members)) continue;
+      const lack = `${name.toLowerCase()} need feature level ${level}, and the program of node ${node} supports level ${known}`;
+      return refusal('wrong-version', `${lack}. Install version ${version} or later on that node.`);
     }
     if (known >= this.current) return null;
     const why = `the cluster is at feature level ${this.current}, and the program of node ${node} supports level ${known}`;
@@ -164,9 +165,11 @@ export class Levels {
     return this.#pausedSinceMs !== null && this.#options.nowMs() - this.#pausedSinceMs >= pauseMsMax;
   }
 
+  /** No group needs a released member. If it returns with an older program, `objectionTo` tells it to upgrade. */
   get #others(): string[] {
-    const { active, self } = this.#options.topology;
-    return active.filter((id) => id !== self);
+    const { active, self, full } = this.#options.topology;
+    const isReleased = (id: string): boolean => full?.members.find((member) => member.id === id)?.out === 'released';
+    return active.filter((id) => id !== self && !isReleased(id));
   }
 
   #knownBy(node: string): number {

@@ -90,7 +90,7 @@ export class Peers implements Outbox, LevelListener {
       closed: (session, end) => loopback.during(() => this.closed(session, end)),
       failed: (node, end) => {
         // These faults do not pass by themselves.
-        const isLasting = end.code === 'tls-failed' || end.code === 'wrong-node' || end.code === 'wrong-cluster';
+        const isLasting = end.code === 'tls-failed' || end.code === 'wrong-node' || end.code === 'wrong-cluster' || end.code === 'wrong-version';
         const isNews = isLasting && this.#toldFaults.get(node) !== end.message;
         if (isNews) this.#toldFaults.set(node, end.message);
         runtime.log[isNews ? 'warn' : 'debug']({ peer: node, code: end.code, why: end.message }, 'peer unreachable');

@@ -274,8 +274,8 @@ function newGroup(members: readonly string[]): Group {
 /** What besides the number of partitions decides where keys lie, in words. A configuration may change addresses, but not this. */
 export function placementInWords({ replicationFactor, members }: View): string {
   const nodes = members.map(
-    ({ id, weight, zone, region }) => `${id}${weight === 1 ? '' : ` of weight ${weight}`}${zone === null ? '' : ` in zone ${zone}`}`
-      + (region === undefined ? '' : ` in region ${region}`),
+    ({ id, weight, zone, region, machine }) => `${id}${weight === 1 ? '' : ` of weight ${weight}`}${zone === null ? '' : ` in zone ${zone}`}`
+      + (region === undefined ? '' : ` in region ${region}`) + (machine === undefined ? '' : ` on machine ${machine}`),
   );
   return `${replicationFactor} replicas on ${nodes.join(', ')}`;
 }

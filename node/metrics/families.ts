@@ -5,7 +5,8 @@
  */
 import { ReplicaGroups } from '../../client/diagnosis/replicas.ts';
 import { survivalOf } from '../../client/diagnosis/survival.ts';
-import { domainKinds, regionField } from '../../client/wire/placement/domains.ts';
+import { isOutage } from '../../client/wire/messages/health.ts';
+import { domainKinds, machineField, regionField } from '../../client/wire/placement/domains.ts';
 import { ticksPerMs } from '../../client/wire/instants.ts';
 import { AbortReason } from '../../client/wire/messages/messages.ts';
 import { presentRelease } from '../../client/wire/release.ts';
@@ -64,8 +65,16 @@ function ofNode({ runtime, topology, levels, clients, clock, loginMonitor }: Met
   const tls = runtime.portStatus?.()?.tls ?? undefined;
   const seconds = (ms: number | undefined): number | undefined => ms && ms / 1_000;
   return [
-    gauge('dtp_node_info', 'The software version, zone and region of the node.', [
-      [{ version: presentRelease.version, zone: member?.zone ?? '', ...regionField(member?.region) }, 1],
+    gauge('dtp_node_info', 'The software version and failure domains of the node.', [
+      [
+        {
+          version: presentRelease.version,
+          zone: member?.zone ?? '',
+          ...regionField(member?.region),
+          ...machineField(member?.machine),
+        },
+        1,
+      ],
     ]),
     gauge('dtp_feature_level', 'The feature level that the cluster uses.', levels.status.cluster),
     gauge('dtp_clients', 'Connected clients.', clients.size),
@@ -157,7 +166,14 @@ function ofMembers(sources: MetricSources): Family[] {
   ];
 }
 
-function ofHealing({ topology, peers, store, healingReport: { actions }, maintenance }: MetricSources): Family[] {
+function ofHealing({
+  topology,
+  peers,
+  health,
+  store,
+  healingReport: { actions },
+  maintenance,
+}: MetricSources): Family[] {
   const kinds = ['evacuate', 'return', 'refill', 'compact'];
   const states = ['waiting', 'blocked', 'running', 'done'];
   const matching = (kind: string, state: string): typeof actions =>
@@ -167,22 +183,26 @@ function ofHealing({ topology, peers, store, healingReport: { actions }, mainten
   const seconds = (all: readonly { remainingMs?: number }[]): number =>
     Math.max(0, ...all.map(({ remainingMs = 0 }) => remainingMs / 1_000));
   const windows = maintenance.status;
-  let spare = Infinity;
-  for (let partition = 0; partition < topology.view.partitions; partition++) {
-    const { members, majority } = topology.groupOf(partition);
-    const votes = store.syncState.isInSync(partition) && store.admission.refusal === null;
-    spare = Math.min(spare, members.filter((id) => (id === topology.self ? votes : peers.isUp(id))).length - majority);
-  }
   const isVoting = store.admission.refusal === null && topology.own.every((each) => store.syncState.isInSync(each));
+  const isOnlyReceiving = store.admission.refusal === null && store.syncState.count === store.syncState.arrivingCount;
+  const canVote = (id: string): boolean => (id === topology.self ? isVoting : !isOutage(health.faultOf(id)));
+  const isDependable = (id: string): boolean => canVote(id) && health.isHealthy(id);
+  const isCut = (one: string, other: string): boolean => health.isLinkBroken(one, other);
   const groups = new ReplicaGroups(topology.view, (partition) => topology.groupOf(partition).members);
-  const { failureDomains } = survivalOf(groups, (id) => (id === topology.self ? isVoting : peers.isUp(id)));
+  const hasMajorities = groups.spareVotes((id) => canVote(id) || (id === topology.self && isOnlyReceiving)) >= 0;
+  const spare = hasMajorities ? Math.max(0, groups.spareVotes(isDependable, isCut)) : -1;
+  const { failureDomains } = survivalOf(groups, isDependable, isCut);
   const survives = domainKinds.flatMap((kind) => {
     const risks = failureDomains.filter((each) => each.kind === kind).map((each) => each.partitionsAtRisk);
     return risks.length === 0 ? [] : [[{ kind }, Number(Math.max(...risks) === 0)] as const];
   });
   return [
-    gauge('dtp_survives_loss', 'Whether all partitions keep a majority without any one zone or region.', survives),
-    gauge('dtp_failures_tolerated', 'Further nodes that can fail; -1 if a majority is lost.', Math.max(-1, spare)),
+    gauge(
+      'dtp_survives_loss',
+      'Whether all partitions keep a majority without any one machine, zone or region.',
+      survives,
+    ),
+    gauge('dtp_failures_tolerated', 'Further nodes that can fail; -1 if a majority is lost.', spare),
     gauge(
       'dtp_healing_actions',
       'Self-healing actions that this node knows of.',
@@ -192,6 +212,11 @@ function ofHealing({ topology, peers, store, healingReport: { actions }, mainten
       'dtp_healing_remaining_seconds',
       'The estimated time until the running actions end.',
       kinds.map((kind) => [{ kind }, seconds(matching(kind, 'running'))]),
+    ),
+    gauge(
+      'dtp_peer_healthy',
+      '1 if the member gives timely, durable votes to a majority.',
+      byPeer((id) => Number(health.isHealthy(id))),
     ),
     gauge(
       'dtp_peer_evacuated',

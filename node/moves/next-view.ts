@@ -7,7 +7,7 @@
  *             the partition may move again
  *   clean up  the old groups are no longer needed: their moves are dropped, as are members that no group names
  */
-import { hasRegions, Spread } from '../../client/wire/placement/domains.ts';
+import { needsSpread, Spread } from '../../client/wire/placement/domains.ts';
 import {
   groupBefore,
   groupsIn,
@@ -187,12 +187,12 @@ function switchesTo(goal: Ids, group: Ids, view: FullView, unsettled?: string | 
   // In a group of two, the remaining replica alone is not a majority.
   if (leavers.length === 0 || group.length === 2) return missing.map((added) => ({ added, removed: null }));
   const swaps = leavers.flatMap((removed) => missing.map((added) => ({ added, removed })));
-  return absent.length === 0 && swaps.length > 1 && hasRegions(view.members)
+  return absent.length === 0 && swaps.length > 1 && needsSpread(view.members)
     ? keepingSpread(swaps, group, view)
     : swaps;
 }
 
-/** A group that replaces several replicas must not have its majority in one region on the way. */
+/** A group that replaces several replicas must not have its majority in one region or machine on the way. */
 function keepingSpread(swaps: Switch[], group: Ids, { members }: FullView): Switch[] {
   const spread = new Spread(members.filter(({ id }) => group.includes(id) || swaps.some(({ added }) => added === id)));
   const before = spread.overlapOf(group);

@@ -1,6 +1,6 @@
 /** Serves operators' requests, on any node, to read or change the view. */
 import { DtpError } from '../../client/wire/errors.ts';
-import { hasRegions, levelOfRegions } from '../../client/wire/placement/domains.ts';
+import { addedDomains } from '../../client/wire/placement/domains.ts';
 import { levelOfChanges, type FullView } from '../../client/wire/placement/full-view.ts';
 import { Tag, type Propose, type ViewWanted } from '../../client/wire/messages/messages.ts';
 import { successorBy, type Proposal } from '../../client/wire/placement/proposal.ts';
@@ -63,9 +63,10 @@ export class Proposals {
     }
     try {
       const next = successorBy(view, proposal);
-      if (level.cluster >= levelOfRegions || hasRegions(view.members) || !hasRegions(next.members)) return next;
+      const early = addedDomains(view.members, next.members).find((domain) => level.cluster < domain.level);
+      if (early === undefined) return next;
       const advice = 'upgrade all nodes, then run dtp upgrade --finish';
-      return new DtpError('change-refused', `Regions need feature level ${levelOfRegions}: ${advice}.`);
+      return new DtpError('change-refused', `${early.name} need feature level ${early.level}: ${advice}.`);
     } catch (error) {
       if (error instanceof DtpError) return error;
       throw error;

@@ -161,7 +161,7 @@ type Difference = 'other-cluster' | 'other-node' | 'other-partitions' | 'other-p
 
 function refuse(code: Difference, what: string, found: unknown, expected: unknown): void {
   if (found === expected) return;
-  const toChange = code === 'other-placement' ? ' To change replicas, weights, zones or regions, start with the former values and run dtp change.' : '';
+  const toChange = code === 'other-placement' ? ' To change replicas, weights, zones, regions or machines, start with the former values and run dtp change.' : '';
   const message = `the data directory has ${what} ${JSON.stringify(found)}, and ${JSON.stringify(expected)} was expected. `
     + 'Nothing was touched: correct the configuration, or point to another directory.' + toChange;
   throw new StoreError(code, message, { found, expected });

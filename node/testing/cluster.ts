@@ -374,9 +374,9 @@ function member(start: () => void): Member {
 
 function configOf({
   nodes, replicationFactor, partitions, timing: { outcomeRetentionMs = limits.outcomeRetentionMs, ...timing }, store,
-  healing, sizes, alwaysEndorses, history, releases, regions, zones,
+  healing, sizes, alwaysEndorses, history, releases, regions, zones, machines,
 }: ClusterShape): ClusterConfig {
-  const content = { cluster: 'simulated', partitions, replicationFactor, timing, history, ...(releases?.settleMs !== undefined && { upgrade: { settleMs: releases.settleMs } }), nodes: nodeIds(nodes).map((id) => ({ id, url: urlOf(id), region: regions?.[id], zone: zones?.[id] })) };
+  const content = { cluster: 'simulated', partitions, replicationFactor, timing, history, ...(releases?.settleMs !== undefined && { upgrade: { settleMs: releases.settleMs } }), nodes: nodeIds(nodes).map((id) => ({ id, url: urlOf(id), region: regions?.[id], zone: zones?.[id], machine: machines?.[id] })) };
   const checked = checkConfig(content);
   if ('faults' in checked) throw new Error(checked.faults.map(({ path, message }) => `${path} ${message}`).join('; '));
   // Less than a configuration may ask for: see shape.ts.

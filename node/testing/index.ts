@@ -12,7 +12,7 @@
  */
 import type { Database, RoleRights } from '../../client/index.ts';
 import { messageOf } from '../../client/wire/message-of.ts';
-import { checkConfig, type HistorySettings } from '../config.ts';
+import { checkConfig, type Healing, type HistorySettings } from '../config.ts';
 import { epochMs } from './world/clock.ts';
 import { SimCluster } from './cluster.ts';
 import { unhealed } from './healing.ts';
@@ -50,6 +50,13 @@ export interface SimulateOptions {
   regions?: Readonly<Record<string, string>> | undefined;
   /** The nodes' zones, in the same form. */
   zones?: Readonly<Record<string, string>> | undefined;
+  /** The nodes' machines, in the same form. */
+  machines?: Readonly<Record<string, string>> | undefined;
+  /**
+   * Whether the cluster evacuates nodes that stay down or unhealthy, which changes `cluster.replicasOf`. By default it does not.
+   * With `true` it waits ten seconds for a node; an object has the settings of a configuration's `healing`.
+   */
+  healing?: boolean | { replaceAfterMs?: number; replaceZoneAfterMs?: number; bytesPerSecondMax?: number } | undefined;
   /** Random faults from the moment at which the function begins, until `cluster.calm()` or its end. By default none; `true` is `normal`. */
   chaos?: boolean | ChaosLevel | undefined;
   /** Under load one node may coordinate for all, as in a real cluster. By default not: then `cluster.replicasOf` tells who coordinates. */
@@ -99,6 +106,10 @@ export interface SimulationReport<R> {
 const smallStore = { journalSegmentBytes: 256 * 1_024, journalBlockBytesMax: 64 * 1_024, headCacheEntries: 1_000 };
 /** For the nodes of a new cluster, and for one whose faults are over: some recoveries and exchanges, with the slowest disks and networks. */
 const settlingMsMax = 120_000;
+/** After this long without faults, no evacuation begins. */
+const healthyAfterMs = 10_000;
+/** The probation of an evacuated node, and the clean-up after its return. */
+const returnMsMax = 180_000;
 const lookIntervalMs = 100;
 const notYours = 'This is a bug in dtp-cluster, not in your function; please report it';
 
@@ -126,8 +137,7 @@ export async function simulate<R>(options: SimulateOptions, fn: (simulation: Sim
   const world = new World({ seed: `testing/${seed}`, stepsMax, traceLength: 1_000, network: conditions.network, disk: conditions.disk });
   const story = new Story(world.trace);
   const timing = options.gathering === true ? {} : { gatherWindowMs: 0 };
-  // A test that keeps a node down relies on `replicasOf`, however long it sleeps.
-  const healing = { replaceAfterMs: 0 };
+  const healing = healingOf(options);
   const shape = { nodes, replicationFactor, partitions: 64, timing, healing, history, store: smallStore, ...loginBy(options), ...domainsOf(options, nodeIds(nodes)) };
   const distances = checkDistances(options.distances ?? [], nodeIds(nodes), [options.regions, options.zones]);
   const sim = new SimCluster(world, shape, { ...conditions, distances });
@@ -177,11 +187,19 @@ export async function simulate<R>(options: SimulateOptions, fn: (simulation: Sim
     return fail(messageOf(end?.thrown), end?.thrown);
   }
 
+  /** A node that was evacuated several times would stay out for up to a day. */
+  async function endProbations(): Promise<void> {
+    await driver.sleep(healthyAfterMs);
+    if (!sim.roster.hasChanged) return;
+    const operator = await cluster.connect({ connectTimeoutMs: 60_000 });
+    await operator.maintenance({ nodes: sim.ids, forMs: 0 }, { timeoutMs: 60_000 });
+  }
+
   async function comeToRest(): Promise<void> {
     let calm = false;
     let left: string | null = 'not all nodes are up';
     const unrest = (): string => `${settlingMsMax} ms after the last fault the cluster has not settled: ${left}. ${notYours}`;
-    void driver.begin(() => cluster.calm()).then(() => (calm = true));
+    void driver.begin(() => (healing.replaceAfterMs === 0 ? cluster.calm() : cluster.calm().then(endProbations))).then(() => (calm = true));
     await pass(() => calm, settlingMsMax, unrest);
     // Clients that stay could begin something at any time, so some records would have to be kept. Killed rather than closed: what the function left under way
     // does not come back to it as a rejection that nobody waits for.
@@ -194,7 +212,7 @@ export async function simulate<R>(options: SimulateOptions, fn: (simulation: Sim
       left = unhealed(sim);
       return left === null;
     };
-    await pass(resting, settlingMsMax, unrest);
+    await pass(resting, settlingMsMax + (healing.replaceAfterMs === 0 ? 0 : returnMsMax), unrest);
   }
 
   for (const node of sim.ids) sim.start(node);
@@ -245,7 +263,7 @@ interface Settings {
   readonly stepsMax: number;
 }
 
-const optionNames: Record<keyof SimulateOptions, true> = { seed: true, nodes: true, replicationFactor: true, regions: true, zones: true, distances: true, chaos: true, gathering: true, history: true, roles: true, users: true, simulatedMsMax: true, stepsMax: true };
+const optionNames: Record<keyof SimulateOptions, true> = { seed: true, nodes: true, replicationFactor: true, regions: true, zones: true, machines: true, healing: true, distances: true, chaos: true, gathering: true, history: true, roles: true, users: true, simulatedMsMax: true, stepsMax: true };
 
 function settingsOf(options: SimulateOptions): Settings {
   const unknown = Object.keys(options).find((name) => !Object.hasOwn(optionNames, name));
@@ -262,13 +280,23 @@ function settingsOf(options: SimulateOptions): Settings {
   };
 }
 
-function domainsOf({ regions, zones }: SimulateOptions, ids: readonly string[]): Pick<SimulateOptions, 'regions' | 'zones'> {
-  for (const [option, names] of Object.entries({ regions, zones })) {
+function domainsOf({ regions, zones, machines }: SimulateOptions, ids: readonly string[]): Pick<SimulateOptions, 'regions' | 'zones' | 'machines'> {
+  for (const [option, names] of Object.entries({ regions, zones, machines })) {
     const isByNode = typeof (names ?? {}) === 'object' && Object.keys(names ?? {}).every((id) => ids.includes(id));
     if (!isByNode) throw new RangeError(`${option}: an object with names for ${ids.join(', ')} expected, not ${JSON.stringify(names)}`);
   }
-  const checked = checkConfig({ cluster: 'simulated', nodes: ids.map((id) => ({ id, url: urlOf(id), region: regions?.[id], zone: zones?.[id] })) });
-  if ('config' in checked) return { regions, zones };
+  const checked = checkConfig({ cluster: 'simulated', nodes: ids.map((id) => ({ id, url: urlOf(id), region: regions?.[id], zone: zones?.[id], machine: machines?.[id] })) });
+  if ('config' in checked) return { regions, zones, machines };
+  throw new RangeError(checked.faults.map(({ path, message }) => `${path}: ${message}`).join('; '));
+}
+
+function healingOf({ healing = false }: SimulateOptions): Healing {
+  if (typeof healing !== 'boolean' && (typeof healing !== 'object' || healing === null)) {
+    throw new RangeError(`healing: true, false or an object such as { replaceAfterMs: 5000 } expected, not ${String(healing)}`);
+  }
+  const { replaceAfterMs = healing === false ? 0 : 10_000, ...others } = typeof healing === 'object' ? healing : {};
+  const checked = checkConfig({ cluster: 'simulated', nodes: [{ id: 'n1', url: urlOf('n1') }], healing: { replaceAfterMs, ...others } });
+  if ('config' in checked) return checked.config.healing;
   throw new RangeError(checked.faults.map(({ path, message }) => `${path}: ${message}`).join('; '));
 }
 

@@ -46,7 +46,7 @@ function isPossible({ members, replicationFactor }: FullView, lost: readonly str
     domainKinds.some((kind) => {
       const name = domainOf(kind, member);
       const within = present.filter((other) => domainOf(kind, other) === name);
-      return name !== null && within.length > 1 && within.every(({ id }) => lost.includes(id));
+      return kind !== 'machine' && name !== null && within.length > 1 && within.every(({ id }) => lost.includes(id));
     });
   // An operator's join waits for its node.
   if (present.some(isInOutage) || present.some(({ id, state }) => state === 'joining' && lost.includes(id)))

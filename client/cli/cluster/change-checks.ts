@@ -1,15 +1,15 @@
 /** Rejects membership changes that are valid but would be unsafe or would stall, given the current node states. */
 import { isSameShape } from '../../admin/goal.ts';
-import { checkBootstrapped, checkLevelOfRegions } from '../../admin/members.ts';
+import { checkBootstrapped, checkLevelOf } from '../../admin/members.ts';
 import { refusal } from '../../admin/change-request.ts';
 import { upgradeIn, type ChangePlan, type FullView, type NodeStatus, type ChangeRequest } from '../../index.ts';
-import { hasRegions } from '../../wire/placement/domains.ts';
+import { addedDomains } from '../../wire/placement/domains.ts';
 import { groupsIn, levelOfChanges, shapeOf } from '../../wire/placement/full-view.ts';
 
 /** @throws DtpError `change-refused`. */
 export function checkChange(request: ChangeRequest, plan: ChangePlan, nodes: readonly NodeStatus[]): void {
   checkCluster(plan, nodes);
-  if (hasRegions(plan.shape.members) && !hasRegions(plan.view.members)) checkLevelOfRegions(nodes);
+  for (const domain of addedDomains(plan.view.members, plan.shape.members)) checkLevelOf(domain, nodes);
   if ('abort' in request && isSameShape(plan.shape, shapeOf(plan.view))) {
     throw refusal(
       'There is nothing to abort: the removal of a dead node can’t be undone.',

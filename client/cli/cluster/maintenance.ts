@@ -11,6 +11,7 @@ import { exitCodes, InputError } from '../exit-codes.ts';
 import type { Terminal } from '../output/terminal.ts';
 
 interface Options extends ConnectionOptions {
+  readonly machine?: readonly string[];
   readonly zone?: readonly string[];
   readonly region?: readonly string[];
   readonly for?: number;
@@ -33,7 +34,8 @@ export function registerMaintenance(program: Command, terminal: Terminal, finish
     .command('maintenance')
     .summary('suspend self-healing for some nodes')
     .description('Keep the cluster from copying the partitions of these nodes to the others while they are down.')
-    .argument('[node...]', 'node ids, or zones and regions that no node is named after')
+    .argument('[node...]', 'node ids, or zones, regions and machines that no node is named after')
+    .option('--machine <name>', 'all members on a machine; repeatable', (name, all: string[] = []) => [...all, name])
     .option('--zone <zone>', 'all members of a zone; repeatable', (zone, all: string[] = []) => [...all, zone])
     .option('--region <region>', 'all members of a region; repeatable', (region, all: string[] = []) => [
       ...all,
@@ -43,10 +45,11 @@ export function registerMaintenance(program: Command, terminal: Terminal, finish
     .addOption(new Option('--end', 'end the maintenance now').conflicts('for'))
     .addHelpText('after', help);
   withConnectionOptions(command).action(async (names: string[], options: Options) => {
-    const isNamed = names.length > 0 || (options.zone ?? options.region) !== undefined;
+    const isNamed = names.length > 0 || (options.machine ?? options.zone ?? options.region) !== undefined;
     if (isNamed && (options.for ?? options.end) === undefined)
       throw new InputError('specify how long, as --for 2h, or --end', 'usage');
-    if (!isNamed && options.for !== undefined) throw new InputError('specify a node, or --zone or --region', 'usage');
+    if (!isNamed && options.for !== undefined)
+      throw new InputError('specify a node, or --machine, --zone or --region', 'usage');
     const windows = await withDatabase(options, (db) => (isNamed ? change(db, names, options) : ofAll(db, options)));
     if (options.json === true) terminal.out(JSON.stringify({ maintenance: windows }));
     else terminal.out(windows.map(describeWindow).join('\n') || 'No node is in maintenance');
@@ -58,11 +61,13 @@ function change(db: Database, words: readonly string[], options: Options): Promi
   const { members } = routerOf(db).view;
   const split = (all: readonly string[] = []): string[] => all.flatMap((word) => word.match(/[^,\s]+/g) ?? []);
   const kindOf = (name: string): string =>
-    (['node', 'zone', 'region'] as const).find((kind) => membersNamed(kind, name, members).length > 0) ?? 'node';
+    (['node', 'zone', 'region', 'machine'] as const).find((kind) => membersNamed(kind, name, members).length > 0) ??
+    'node';
   const named = (kind: string): string[] => split(words).filter((name) => kindOf(name) === kind);
   const zones = [...named('zone'), ...split(options.zone)];
   const regions = [...named('region'), ...split(options.region)];
-  return db.maintenance({ nodes: named('node'), zones, regions, forMs: options.for ?? 0 });
+  const machines = [...named('machine'), ...split(options.machine)];
+  return db.maintenance({ nodes: named('node'), machines, zones, regions, forMs: options.for ?? 0 });
 }
 
 async function ofAll(db: Database, { end = false }: Options): Promise<readonly MaintenanceWindow[]> {

@@ -1,5 +1,6 @@
 /** `dtp drain`, `dtp replace`, `dtp change` and `dtp abort-change`. Each turns its arguments into a change request. */
 import { Option, type Command } from 'commander';
+import { allNamed } from '../../admin/maintenance.ts';
 import { allNeededAnswer } from '../../admin/status.ts';
 import { cleanAddress } from '../../config/address.ts';
 import { ClusterFile } from '../../config/cluster-file.ts';
@@ -24,8 +25,11 @@ interface Options extends ConnectionOptions, ChangeOptions, Pick<ShapeChangeRequ
   readonly weight?: ShapeChangeRequest['weights'];
   readonly zone?: ShapeChangeRequest['zones'];
   readonly region?: ShapeChangeRequest['regions'];
+  readonly machine?: ShapeChangeRequest['machines'];
   readonly writeConfig?: boolean;
 }
+
+type DrainOptions = Omit<Options, 'machine'> & { readonly machine?: readonly string[] };
 
 const commonHelp = `
 The command shows the plan, asks for confirmation on a terminal, and follows the change until it finishes. If it is
@@ -38,6 +42,7 @@ itself. Its id can't be reused. --dead can't be undone; in a script it needs --y
 Examples:
   dtp drain n4 n5
   dtp drain n3 --replicas 2      in a cluster of three nodes
+  dtp drain --machine m2
   dtp drain n3 --dead`;
 
 const replaceHelp = `
@@ -52,6 +57,7 @@ Examples:
   dtp change --weight n1=2 --dry-run
   dtp change --zone n1=a --zone n2=b --zone n3=      n3 has no zone
   dtp change --region n1,n2=eu --region n3,n4=us --region n5,n6=asia
+  dtp change --machine n1,n4=m1 --machine n2,n5=m2 --machine n3,n6=m3
   dtp change --placement chain
   dtp change --write-config                          changes only the file`;
 
@@ -67,17 +73,25 @@ export function registerMembers(program: Command, terminal: Terminal, finish: (c
     .command('drain')
     .summary('remove nodes from the cluster')
     .description('Move the partitions of these nodes to the others, and remove them from the cluster.')
-    .argument('<node...>', 'the node ids')
+    .argument('[node...]', 'the node ids')
+    .option('--machine <name>', 'all members on a machine; repeatable', (name, all: string[] = []) => [...all, name])
     .option('--dead', 'the nodes are down and will never come back')
     .addOption(replicas());
-  withChangeOptions(drain, drainHelp).action((ids: string[], options: Options) =>
-    run({ [options.dead === true ? 'dead' : 'drain']: [...new Set(ids)], replicas: options.replicas }, options),
-  );
+  withChangeOptions(drain, drainHelp).action(async (named: string[], options: DrainOptions) => {
+    const { machine: machines = [], ...rest } = options;
+    if (named.length + machines.length === 0) drain.error("error: missing required argument 'node'");
+    const onMachines =
+      machines.length === 0
+        ? []
+        : await withDatabase(rest, async (db) => allNamed('machine', machines, (await db.members()).view.members));
+    const ids = [...new Set([...named, ...onMachines.map(({ id }) => id)])];
+    await run({ [options.dead === true ? 'dead' : 'drain']: ids, replicas: options.replicas }, rest);
+  });
 
   const replace = program
     .command('replace')
     .summary('move a node to another machine or address')
-    .description('Change the address of a node. It keeps its id, zone, region and partitions.')
+    .description('Change the address of a node. It keeps its id, machine name, zone, region and partitions.')
     .argument('<node>', 'the node id')
     .requiredOption('--with <url>', 'the new address, as ws://host:port', addressIn);
   withChangeOptions(replace, replaceHelp).action((id: string, options: Options & { with: string }) =>
@@ -86,7 +100,7 @@ export function registerMembers(program: Command, terminal: Terminal, finish: (c
 
   const reshape = program
     .command('change')
-    .summary('change replicas, weights, zones, regions or the placement')
+    .summary('change replicas, weights, failure domains or the placement')
     .description('Change how partitions are placed on the members. The cluster stays available.')
     .addOption(replicas())
     .option('--weight <id=weight>', 'a node’s share of the partitions, relative to the others; repeatable', weightsIn)
@@ -100,6 +114,7 @@ export function registerMembers(program: Command, terminal: Terminal, finish: (c
       'a node’s region; replicas are spread over regions first; repeatable',
       namesIn('--region'),
     )
+    .option('--machine <id=name>', 'a node’s machine; its nodes share no key; repeatable', namesIn('--machine'))
     .addOption(new Option('--placement <kind>', 'chain: as many replica groups as nodes').choices(['chain', 'ring']))
     .option('--write-config', 'write the members into the configuration file');
   withChangeOptions(reshape, changeHelp).action(async (options: Options) => finish(await change(options, terminal)));
@@ -107,7 +122,7 @@ export function registerMembers(program: Command, terminal: Terminal, finish: (c
   const abort = program
     .command('abort-change')
     .summary('abort the membership change in progress')
-    .description('Return to the members, replicas, weights, zones and regions from before the change in progress.');
+    .description('Return to the members, replicas, weights and failure domains from before the change in progress.');
   withChangeOptions(abort, '').action((options: Options) => run({ abort: true }, options));
 }
 
@@ -131,16 +146,17 @@ async function change(options: Options, terminal: Terminal): Promise<number> {
     weight: weights,
     zone: zones,
     region: regions,
+    machine: machines,
     placement,
     writeConfig = false,
     dryRun = false,
     json = false,
   } = options;
-  const request = { replicas, weights, zones, regions, placement };
+  const request = { replicas, weights, zones, regions, machines, placement };
   const isRequested = Object.values(request).some((value) => value !== undefined);
   if (!isRequested && !writeConfig)
     throw new InputError(
-      'specify a change: --replicas, --weight, --zone, --region, --placement or --write-config',
+      'specify a change: --replicas, --weight, --zone, --region, --machine, --placement or --write-config',
       'usage',
     );
   const file = writeConfig ? new ClusterFile(configFile(options.config)) : null;

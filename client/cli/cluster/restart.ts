@@ -1,6 +1,7 @@
 /** `dtp restart`: restarts one node, or all nodes one at a time without downtime. */
 import path from 'node:path';
 import { Option, type Command } from 'commander';
+import { allNamed } from '../../admin/maintenance.ts';
 import { absentEvacuated, allNeededAnswer, withoutAbsentEvacuated } from '../../admin/status.ts';
 import { ClusterFile } from '../../config/cluster-file.ts';
 import { findClusterFile } from '../../config/find.ts';
@@ -20,6 +21,7 @@ import type { Terminal } from '../output/terminal.ts';
 
 interface RestartCommandOptions extends ConnectionOptions {
   readonly rolling?: boolean;
+  readonly machine?: string;
   readonly since?: Date;
   readonly wait: number;
   readonly yes?: boolean;
@@ -36,6 +38,7 @@ With one or two replicas of each key, calls wait while a node is down, so the co
 
 Examples:
   dtp restart n2
+  dtp restart --machine m2
   dtp restart --rolling
   dtp restart --rolling --since 2025-01-31T12:00:00Z      skips nodes started since then`;
 
@@ -49,6 +52,7 @@ export function registerRestart(program: Command, terminal: Terminal, finish: (c
     .summary('restart one node, or all nodes one at a time')
     .description('Restart one node, or all nodes one at a time. The cluster stays available.')
     .argument('[node]', 'the node id')
+    .option('--machine <name>', 'restart the nodes on this machine, one at a time')
     .option('--rolling', 'restart all nodes, each once the previous one is in sync')
     .addOption(
       new Option('--since <time>', 'with --rolling: only nodes that have not been started since then').argParser(
@@ -80,7 +84,7 @@ function seconds(text: string): number {
 }
 
 async function restart(node: string | undefined, options: RestartCommandOptions, terminal: Terminal): Promise<number> {
-  const { rolling = false, since, json } = options;
+  const { machine, rolling = machine !== undefined, since, json } = options;
   if ((node === undefined) !== rolling) throw new InputError('specify a node, or --rolling for all nodes', 'usage');
   if (since !== undefined && !rolling) throw new InputError('--since requires --rolling', 'usage');
   const startedAt = new Date();
@@ -88,7 +92,11 @@ async function restart(node: string | undefined, options: RestartCommandOptions,
   return withDatabase(options, async (db) => {
     const nodes = await untilComplete(() => db.status(), allNeededAnswer);
     const { nodes: named, callsWait } = db.restartOrder();
-    const order = named.filter((id) => withoutAbsentEvacuated(nodes).some((each) => each.id === id));
+    const { members } = routerOf(db).view;
+    const chosen = machine === undefined ? members : allNamed('machine', [machine], members);
+    const order = named.filter(
+      (id) => chosen.some((each) => each.id === id) && withoutAbsentEvacuated(nodes).some((each) => each.id === id),
+    );
     if (rolling) noteSkipped(absentEvacuated(nodes), options, terminal);
     if (node !== undefined && !nodes.some(({ id }) => id === node)) {
       throw new InputError(`there is no node ${node}; there are ${nodes.map(({ id }) => id).join(', ')}`);
@@ -109,7 +117,7 @@ async function restart(node: string | undefined, options: RestartCommandOptions,
       terminal.note('Nothing was done.');
       return exitCodes.aborted;
     }
-    return new Restarts(db, due, { ...options, since: since ?? startedAt }, terminal).run();
+    return new Restarts(db, due, { ...options, rolling, since: since ?? startedAt }, terminal).run();
   });
 }
 
@@ -211,13 +219,14 @@ class Restarts {
 
   /** Describes how to resume with the remaining nodes, starting at index `next`. */
   #restOf(next: number): string[] {
-    const { rolling, since, nodes, config } = this.#options;
+    const { rolling, machine, since, nodes, config } = this.#options;
     if (rolling !== true) return [];
+    const which = machine === undefined ? '--rolling' : `--machine ${machine}`;
     const untouched = this.#nodes.slice(next);
     const where = nodes !== undefined ? ` --nodes ${nodes.join()}` : config !== undefined ? ` --config ${config}` : '';
     return [
       ...(untouched.length === 0 ? [] : [`Not restarted: ${untouched.join(', ')}.`]),
-      `To resume: dtp restart --rolling --since ${since?.toISOString()}${where}`,
+      `To resume: dtp restart ${which} --since ${since?.toISOString()}${where}`,
     ];
   }
 }

@@ -40,12 +40,13 @@ function withMembers(text: string, ids: readonly string[], { members, replicatio
   const nodes = (): ObjectNode[] => list().elements.map(({ value }) => value as ObjectNode);
   const nodeOf = (id: string): ObjectNode =>
     nodes().find((node) => (valueOf(node, 'id') as StringNode).value === id) as ObjectNode;
-  for (const { id, url, weight, zone, region = null } of members) {
+  for (const { id, url, weight, zone, region = null, machine = null } of members) {
     if (!ids.includes(id)) draft.append(nodes().at(-1) as Node, `{ "id": "${id}" }`);
     draft.set(nodeOf(id), 'url', url, undefined);
     draft.set(nodeOf(id), 'weight', weight, 1);
     draft.set(nodeOf(id), 'zone', zone, null);
     draft.set(nodeOf(id), 'region', region, null);
+    draft.set(nodeOf(id), 'machine', machine, null);
   }
   for (const id of ids) if (!members.some((member) => member.id === id)) draft.remove(nodeOf(id));
   draft.set(draft.root, 'replicationFactor', replicationFactor, Math.min(3, members.length));

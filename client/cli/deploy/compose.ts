@@ -19,7 +19,11 @@ import {
 export const compose: Target = {
   dataDirectory: () => dataFolder,
   nodes: (_cluster, count) =>
-    Array.from({ length: count }, (_, at) => ({ id: `n${at + 1}`, url: `wss://n${at + 1}:${defaultPort}` })),
+    Array.from({ length: count }, (_, at) => ({
+      id: `n${at + 1}`,
+      url: `wss://n${at + 1}:${defaultPort}`,
+      machine: 'host',
+    })),
   gatewayHosts: () => ['gateway'],
 
   generate(deployment) {

@@ -1,14 +1,22 @@
 /**
  * The script that updates the pods of a StatefulSet. It evicts them, because the API server checks an eviction against
  * the disruption budget, atomically with those of a machine that is being drained. It does not check a deletion.
+ *
+ * The budget counts an evacuated pod as down. While such pods alone use it up, nobody can evict a pod, so the script may
+ * safely delete one.
  */
 import { shellWord } from './target.ts';
 
-export function updateScript(name: string, namespace: string): string {
+/** Reads the output of `dtp status --json`, and prints the members whose evacuation is done. */
+const printEvacuated =
+  'JSON.parse(fs.readFileSync(0)).healing.filter((a) => a.kind + a.state == "evacuatedone").map((a) => a.node).join(" ")';
+
+/** `login` is put before a `dtp` command that runs in a pod. */
+export function updateScript(name: string, namespace: string, login = ''): string {
   return `#!/bin/sh
 # Written by dtp init --for kubernetes. Run it after each kubectl apply.
 # It replaces outdated pods one at a time, and never stops a ready pod while another is down. It can be interrupted.
-# The disruption budget also counts an evacuated node as down. If its machine is lost, delete its volume claim and its pod.
+# It does not wait for a pod that the cluster has evacuated. To find those, it runs dtp status in a ready pod.
 set -eu
 name=${shellWord(name)}
 namespace=${shellWord(namespace)}
@@ -17,7 +25,12 @@ ready='{.status.conditions[?(@.type=="Ready")].status}'
 
 get() { kubectl --namespace "$namespace" get "$1" --ignore-not-found --output "jsonpath=$2"; }
 
-said=
+evacuated_by() {
+  kubectl --namespace "$namespace" exec "$1" -- sh -c ${shellWord(`${login}dtp status --json | node -p "$0" 2>/dev/null`)} \\
+    ${shellWord(printEvacuated)}
+}
+
+said= refused=
 pause() {
   [ "$1" = "$said" ] || echo "$1"
   said=$1
@@ -29,23 +42,32 @@ while :; do
   [ -n "$state" ] || { echo "There is no StatefulSet $name in $namespace. Run kubectl apply -k . first." >&2; exit 1; }
   set -- $state
   [ "$1" = "\${3-}" ] || { pause 'Waiting for the StatefulSet controller'; continue; }
-  replicas=$2 wanted=\${4-} available=\${5-0} down= outdated= broken= at=0
+  replicas=$2 wanted=\${4-} available=\${5-0} down= outdated= broken= up= at=0
   while [ "$at" -lt "$replicas" ]; do
     pod=$name-$at
     at=$((at + 1))
     state=$(get "pod/$pod" "{.metadata.labels.controller-revision-hash}/$ready/{.metadata.deletionTimestamp}")
     case $state in
-      "$wanted/True/") ;;
-      */True/) outdated=$pod ;;
+      "$wanted/True/") up=$pod ;;
+      */True/) up=$pod outdated=$pod ;;
       "$wanted"/* | */*/?* | '') down="$down $pod" ;;
       *) down="$down $pod" broken=$pod ;;
     esac
   done
+  evacuated= awaited= needed=$replicas was_refused=$refused refused=
+  [ -z "$down" ] || [ -z "$up" ] || evacuated=$(evacuated_by "$up") || evacuated=
+  for pod in $down; do
+    case " $evacuated " in
+      *" $pod "*) needed=$((needed - 1)) ;;
+      *) awaited="$awaited $pod" ;;
+    esac
+  done
   # An outdated pod that is down goes first, because the update may be its repair.
   if [ -n "$broken" ]; then pod=$broken
-  elif [ -n "$down" ]; then pause "Waiting for$down"; continue
-  elif [ "$available" -lt "$replicas" ]; then pause 'Waiting until all pods are available'; continue
+  elif [ -n "$awaited" ]; then pause "Waiting for$awaited"; continue
+  elif [ "$available" -lt "$needed" ]; then pause 'Waiting until all pods are available'; continue
   elif [ -n "$outdated" ]; then pod=$outdated
+  elif [ -n "$down" ]; then echo "$needed pods are ready and up to date. Evacuated:$down"; exit 0
   else echo "All $replicas pods are ready and up to date."; exit 0
   fi
   eviction='{"apiVersion":"policy/v1","kind":"Eviction","metadata":{"name":"'$pod'"}}'
@@ -53,7 +75,15 @@ while :; do
     pause "Replacing $pod"
   else
     case $answer in
-      *'disruption budget'*) pause "The disruption budget does not allow the replacement of $pod yet" ;;
+      *'disruption budget'*)
+        # Two refusals, and only evacuated pods were down in between: they alone use up the budget.
+        if [ -n "$down" ] && [ -z "$awaited" ] && [ "$was_refused" = "$pod" ]; then
+          kubectl --namespace "$namespace" delete "pod/$pod" --wait=false >/dev/null
+          pause "Replacing $pod"
+        else
+          refused=$pod
+          pause "The disruption budget does not allow the replacement of $pod yet"
+        fi ;;
       *) echo "$answer" >&2; exit 1 ;;
     esac
   fi

@@ -1,6 +1,7 @@
 /** Kubernetes: one StatefulSet whose pod names are the node IDs, with one pod per machine. */
 import path from 'node:path';
 import { clusterFileName } from '../../config/cluster-file.ts';
+import { hasMachines } from '../../wire/placement/domains.ts';
 import { presentRelease } from '../../wire/release.ts';
 import { withScheme } from '../../wire/transport/scheme.ts';
 import { InputError } from '../exit-codes.ts';
@@ -58,6 +59,8 @@ export const kubernetes: Target = {
     return Array.from({ length: count }, (_, at) => ({
       id: `${name}-${at}`,
       url: `wss://${name}-${at}.${name}.${namespace}.svc.cluster.local:${port}`,
+      // A pod may move, but never to the machine of another one.
+      machine: `${name}-${at}`,
     }));
   },
 
@@ -103,7 +106,7 @@ export const kubernetes: Target = {
         ...(options.gateway === true
           ? [{ name: 'gateway.yaml', content: yamlText(comment, ...gateway(deployment, naming, image)) }]
           : []),
-        { name: 'update.sh', content: updateScript(name, namespace) },
+        { name: 'update.sh', content: updateScript(name, namespace, loginOf(deployment)) },
         ...imageFiles,
       ],
       steps: [
@@ -147,6 +150,15 @@ function certificatesOf(deployment: Deployment): string[] {
   const stray = inFolder.find((name) => path.posix.dirname(name) !== 'certs');
   if (stray === undefined) return [...inFolder, ...keyFilesOf(deployment)];
   throw new InputError(`${file.file}: the Secret is mounted at certs/, but "tls" names ${stray}.`);
+}
+
+/** The variables with which a command in a pod logs in as the pod's node. */
+function loginOf(deployment: Deployment): string {
+  const id = deployment.file.nodes[0]?.id ?? '';
+  const tls = deployment.file.tlsOf(id);
+  if (tls === undefined) return '';
+  const inPod = (file: string): string => `"${configFolder}/${nameInFolder(deployment, file).replace(id, '${POD}')}"`;
+  return `DTP_TLS_CERTIFICATE=${inPod(tls.certificate)} DTP_TLS_KEY=${inPod(tls.key)} `;
 }
 
 const labelsOf = ({ name }: Naming): object => ({
@@ -311,9 +323,10 @@ function startScript({ file, config }: Deployment, { domain, port }: Naming): st
   const start = `exec dtp node --id "$POD" --listen :${port} --data-directory ${dataFolder} --json`;
   const members = file.nodes.map(({ url }) => withScheme(url, isTls)).join();
   const own = withScheme(`ws://$POD.${domain}:${port}`, isTls);
+  const machine = hasMachines(config.view.members) ? ' --machine "$POD"' : '';
   return `case "$POD" in
   ${file.nodes.map(({ id }) => id).join('|')}) ${start} ;;
-  *) ${start} --url "${own}" --no-url-check --join ${members} ;;
+  *) ${start} --url "${own}" --no-url-check --join ${members}${machine} ;;
 esac
 `;
 }

@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { nodeExitCodes } from '../../../node/runtime/exit-codes.ts';
 import { clusterFileName } from '../../config/cluster-file.ts';
-import { regionField, zoneOf } from '../../wire/placement/domains.ts';
+import { machineOf, regionField, zoneOf } from '../../wire/placement/domains.ts';
 import type { Member } from '../../wire/placement/view.ts';
 import { InputError } from '../exit-codes.ts';
 import { configurationText, type Content } from '../local/configuration-text.ts';
@@ -19,7 +19,7 @@ const isLoopback = (host: string): boolean => /^(localhost|\[::1\]|127\.[\d.]+)$
 export const systemd: Target = {
   dataDirectory: stateFolder,
 
-  /** Each machine is a zone, which keeps the replicas of a partition apart. */
+  /** Each machine is also a zone, until the operator names its rack or data centre. */
   nodes(_cluster, count, { machines = ['127.0.0.1'], regions, port = defaultPort }) {
     if (regions !== undefined && regions.length !== machines.length)
       throw new InputError(
@@ -31,6 +31,7 @@ export const systemd: Target = {
     return Array.from({ length: count }, (_, at) => ({
       id: `n${at + 1}`,
       url: `wss://${machines[at % machines.length]}:${port + Math.floor(at / machines.length)}`,
+      machine: `machine-${(at % machines.length) + 1}`,
       zone: `machine-${(at % machines.length) + 1}`,
       ...regionField(regions?.[at % machines.length]),
     }));
@@ -113,11 +114,12 @@ function placementWarnings({ config }: Deployment, machines: ReadonlyMap<string,
   const shared = [...machines].filter(([, own]) => own.length > 1);
   const hasEnoughZones = new Set(members.map(zoneOf)).size >= replicationFactor;
   return shared
+    .filter(([, own]) => new Set(own.map(machineOf)).size > 1)
     .filter(([, own]) => !hasEnoughZones || new Set(own.map(zoneOf)).size > 1)
     .map(
       ([host, own]) =>
         `${own.map(({ id }) => id).join(' and ')} on ${host} can hold replicas of the same key. Give each machine's ` +
-        'nodes a "zone" of their own; in a cluster that has data, use dtp change --zone.',
+        'nodes the same "machine"; in a cluster that has data, use dtp change --machine.',
     );
 }
 

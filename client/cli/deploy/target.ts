@@ -22,6 +22,7 @@ export interface DeployOptions {
 export interface NodeEntry {
   readonly id: string;
   readonly url: string;
+  readonly machine: string;
   readonly zone?: string;
   readonly region?: string;
 }

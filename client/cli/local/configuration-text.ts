@@ -13,12 +13,13 @@ export function contentOf(file: ClusterFile): Content {
   const content = file.document.content as Content;
   const view = changedViewIn(file.dataDirectory, file.cluster);
   if (view === null) return content;
-  const nodes = stayingIn(view).map(({ id, url, weight, zone, region }) => ({
+  const nodes = stayingIn(view).map(({ id, url, weight, zone, region, machine }) => ({
     id,
     url,
     ...(weight !== 1 && { weight }),
     ...(zone && { zone }),
     ...(region && { region }),
+    ...(machine && { machine }),
   }));
   return { ...content, nodes, replicationFactor: view.replicationFactor };
 }

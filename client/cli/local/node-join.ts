@@ -36,6 +36,7 @@ export interface JoinOptions extends NodeOptions {
   readonly weight?: number;
   readonly zone?: string;
   readonly region?: string;
+  readonly machine?: string;
   readonly replicas?: number;
   /** False skips the test of `url` before the node joins. */
   readonly urlCheck?: boolean;
@@ -108,27 +109,74 @@ const reporterFor =
   (event, details, text) =>
     terminal.note(json === true ? JSON.stringify({ event, ...details }) : text);
 
+export interface Applicant {
+  readonly options: JoinOptions;
+  readonly directory: string;
+}
+
+/** The steps of one node's join. */
+interface Application {
+  /** Rejects if the node could not start. */
+  vet(): Promise<void>;
+  /** Resolves to null if the view has the node already. */
+  entryFor(view: FullView, db: Database): Promise<JoiningNode | null>;
+  note(admitted: VersionedView): Promise<void>;
+}
+
 /**
- * Makes the node a member, unless its directory already belongs to one.
+ * Makes the nodes members in one change, except those whose directories already belong to one.
  *
  * @throws NotStarted, DtpError, InputError, ClusterFileError.
  */
-export async function join(options: JoinOptions, directory: string, terminal: Terminal): Promise<void> {
-  const { id, config, json, replicas } = options;
-  if (readViewNote(directory) !== null) return;
+export async function join(applicants: readonly Applicant[], terminal: Terminal): Promise<void> {
+  const all = await Promise.all(applicants.map((each) => applicationOf(each, terminal)));
+  const applications = all.filter((each) => each !== null);
+  const options = applicants[all.findIndex((each) => each !== null)]?.options;
+  if (options === undefined) return;
+  const { json, replicas } = options;
+  const vet = async (): Promise<void> => {
+    for (const each of applications) await each.vet();
+  };
+  const requestFor = async (view: FullView): Promise<ShapeChangeRequest | null> => {
+    const entries: (JoiningNode | null)[] = [];
+    for (const each of applications) entries.push(await each.entryFor(view, db));
+    const joining = entries.filter((each) => each !== null);
+    return joining.length === 0 ? null : { join: joining, replicas };
+  };
+  const tls = tlsOf(options);
+  // Run the node's own check first: it gives a clearer error for a certificate of another node.
+  if (tls !== undefined) await vet();
+  const db = await connect({ nodes: [...(options.join ?? [])], tls });
+  const admitted = await (tls === undefined ? refuseUnderTls(db) : Promise.resolve())
+    .then(() => admit(db, terminal, { json, requestFor, vet, say: reporterFor(terminal, json) }))
+    .finally(() => db.close());
+  for (const each of applications) await each.note(admitted);
+}
+
+async function applicationOf({ options, directory }: Applicant, terminal: Terminal): Promise<Application | null> {
+  const { id, config, json } = options;
+  if (readViewNote(directory) !== null) return null;
   const settings =
     config === undefined ? undefined : (await import('../../../node/config.ts')).configOf(new ClusterFile(config));
   const written = settings?.view;
   const named = written?.members.find((member) => member.id === id);
   const isEmpty = !hasData(directory);
   // An initial member has no view note before the first membership change.
-  if (!isEmpty && named !== undefined) return;
+  if (!isEmpty && named !== undefined) return null;
   const url = options.url ?? named?.url;
   if (url === undefined) {
     throw new InputError('--join needs the address at which the others reach this node: --url ws://host:port', 'usage');
   }
   const region = (options.region ?? named?.region)?.toLowerCase();
-  const joining = { id, url, weight: options.weight ?? named?.weight, zone: options.zone ?? named?.zone, region };
+  const machine = (options.machine ?? named?.machine)?.toLowerCase();
+  const joining = {
+    id,
+    url,
+    weight: options.weight ?? named?.weight,
+    zone: options.zone ?? named?.zone,
+    region,
+    machine,
+  };
   const vet = async (): Promise<void> => {
     const wasThere = existsSync(directory);
     const code = shellCode(await spawnNode({ ...options, url, vet: true }).ended);
@@ -147,7 +195,7 @@ export async function join(options: JoinOptions, directory: string, terminal: Te
     terminal.note(`node ${id} did not start, and the cluster is unchanged: ${problem.text}`);
     throw new NotStarted(nodeExitCodes.address);
   };
-  const requestFor = async (view: FullView): Promise<ShapeChangeRequest | null> => {
+  const entryFor = async (view: FullView, db: Database): Promise<JoiningNode | null> => {
     if (written !== undefined && (written.cluster !== view.cluster || written.partitions !== view.partitions)) {
       const [ours, theirs] = [written, view].map(
         ({ cluster, partitions }) => `cluster ${cluster} with ${partitions} partitions`,
@@ -166,23 +214,17 @@ export async function join(options: JoinOptions, directory: string, terminal: Te
     await checkEncryption(db, config);
     await vetUrl(view);
     const known = view.members.find((member) => member.id === id);
-    if (known === undefined) return { join: [joining], replicas };
-    if (region !== undefined && region !== known.region) {
-      const text = `${id} keeps its region (${known.region ?? 'none'}). To change it: dtp change --region ${id}=${region}`;
-      reporterFor(terminal, json)('region-kept', { id, region: known.region ?? null }, text);
+    if (known === undefined) return joining;
+    for (const kind of ['region', 'machine'] as const) {
+      if (joining[kind] === undefined || joining[kind] === known[kind]) continue;
+      const text = `${id} keeps its ${kind} (${known[kind] ?? 'none'}). To change it: dtp change --${kind} ${id}=${joining[kind]}`;
+      reporterFor(terminal, json)(`${kind}-kept`, { id, [kind]: known[kind] ?? null }, text);
     }
     await vet();
     return null;
   };
-  const tls = tlsOf(options);
-  // Run the node's own check first: it gives a clearer error for a certificate of another node.
-  if (tls !== undefined) await vet();
-  const db = await connect({ nodes: [...(options.join ?? [])], tls });
-  const admitted = await (tls === undefined ? refuseUnderTls(db) : Promise.resolve())
-    .then(() => admit(db, terminal, { json, requestFor, vet, say: reporterFor(terminal, json) }))
-    .finally(() => db.close());
   // Only the node can check that existing data is its own.
-  if (isEmpty) await noteAdmission(directory, admitted, url);
+  return { vet, entryFor, note: (admitted) => (isEmpty ? noteAdmission(directory, admitted, url) : Promise.resolve()) };
 }
 
 export const settingsWanted =

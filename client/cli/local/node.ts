@@ -1,7 +1,7 @@
 /** `dtp node`: one node in the foreground; with `--join`, a new one. */
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Command } from 'commander';
+import { Option, type Command } from 'commander';
 import { nodeExitCodes } from '../../../node/runtime/exit-codes.ts';
 import { cleanAddress } from '../../config/address.ts';
 import { ClusterFile, dataDirectoryDefault } from '../../config/cluster-file.ts';
@@ -16,6 +16,7 @@ import { chosenNode, embeddedOption, type NodeChoice } from './node-choice.ts';
 import { followJoin, join, NotStarted, settingsWanted, tlsOf, type JoinOptions } from './node-join.ts';
 import { formatLogLine, parseLogLine } from './node-log.ts';
 import { adviceAfter, shellCode, spawnNode, type NodeProcess, type OnLine } from './node-process.ts';
+import { processCountIn, processesOf } from './node-processes.ts';
 import { onEndOfShell } from '../parent.ts';
 import { Restarts, restartInWords } from './restarts.ts';
 import type { Terminal } from '../output/terminal.ts';
@@ -31,7 +32,8 @@ const joinHelp = `
 
 Examples:
   dtp node --data ./data --url ws://10.0.0.1:7101
-  dtp node --join ws://10.0.0.1:7101 --id n4 --url ws://10.0.0.4:7101`;
+  dtp node --join ws://10.0.0.1:7101 --id n4 --url ws://10.0.0.4:7101
+  dtp node --join ws://10.0.0.1:7101 --id m4 --url ws://10.0.0.4:7101 --processes 4`;
 
 const addressFor = (flag: string) => (text: string): string => {
   if (text.includes('@')) throw new InputError(`${flag}: an address takes no login; a node uses its certificate`, 'usage');
@@ -60,13 +62,16 @@ export function registerNode(program: Command, terminal: Terminal, finish: (code
     .option('--weight <number>', 'with --join: its share of the partitions, relative to the others (default: 1)', numberFor('--weight'))
     .option('--zone <name>', 'with --join: its zone')
     .option('--region <name>', 'with --join: its region')
+    .option('--machine <name>', 'with --join: its machine, if that has several nodes')
+    .addOption(new Option('--processes <count>', 'run the nodes <id>-1, <id>-2 and so on, at consecutive ports')
+      .argParser(processCountIn).conflicts('data'))
     .option('--replicas <number>', 'with --join: the new number of replicas of each key', numberFor('--replicas'))
     .option('--no-url-check', 'with --join: do not test whether --url leads to this node')
     .option('--json', 'log as JSON also on a terminal')
     .addHelpText('after', processExitCodesHelp + joinHelp)
-    .action(async (options: Omit<JoinOptions, 'id'> & NodeChoice, command: Command) => {
+    .action(async (options: Omit<JoinOptions, 'id'> & NodeChoice & { processes?: number }, command: Command) => {
       const node = chosenNode(options, () => command.error("error: required option '--id <id>' not specified"));
-      finish(await begin({ ...options, ...node }, terminal));
+      finish(await begin({ ...options, ...node }, options.processes, terminal));
     });
 }
 
@@ -74,27 +79,44 @@ function directoryOf({ id, config, dataDirectory }: JoinOptions): string {
   return path.join(dataDirectory ?? (config === undefined ? dataDirectoryDefault : new ClusterFile(config).dataDirectory), id);
 }
 
-async function begin(given: JoinOptions, terminal: Terminal): Promise<number> {
+async function begin(given: JoinOptions, processes: number | undefined, terminal: Terminal): Promise<number> {
   if ([given.url ?? '', ...given.join ?? []].some(isTlsUrl) && tlsOf(given) === undefined) throw new InputError(settingsWanted, 'usage');
   const options = { ...given, ...(given.url !== undefined && { url: withScheme(given.url, false) }) };
-  const { id, weight, zone, region, replicas } = options;
+  const { id, weight, zone, region, machine, replicas } = options;
+  const nodes = processes === undefined ? [options] : processesOf(options, processes);
+  // Each node listens for signals while it joins, and while it runs.
+  process.setMaxListeners(process.getMaxListeners() + 2 * nodes.length);
   if (options.join === undefined) {
-    if ((weight ?? zone ?? region ?? replicas) === undefined) return runNode(options, terminal, null);
-    throw new InputError('--weight, --zone, --region and --replicas require --join. For an existing member, use dtp change', 'usage');
+    if ((weight ?? zone ?? region ?? machine ?? replicas) === undefined) return codeOfAll(nodes.map((each) => runNode(each, terminal, null)));
+    throw new InputError('--weight, --zone, --region, --machine and --replicas require --join. For an existing member, use dtp change', 'usage');
   }
   // As in a configuration, which may name them some day.
-  const odd = [id, zone ?? id, region ?? id].find((name) => !/^[a-z0-9][a-z0-9-]*$/i.test(name));
-  if (odd !== undefined) throw new InputError('Ids, regions and zones consist of letters, digits and hyphens and can’t start with a hyphen; '
+  const odd = [id, zone ?? id, region ?? id, machine ?? id].find((name) => !/^[a-z0-9][a-z0-9-]*$/i.test(name));
+  if (odd !== undefined) throw new InputError('Ids, machines, regions and zones consist of letters, digits and hyphens and can’t start with a hyphen; '
     + `"${odd}" is invalid.`, 'usage');
-  const directory = directoryOf(options);
-  try {
-    await untilAskedToStop(() => join(options, directory, terminal));
-  } catch (error) {
-    if (error instanceof NotStarted) return error.exitCode;
-    throw error;
+  const running: Promise<number>[] = [];
+  // A node's certificate can add only that node. Otherwise all join in one change, which copies less.
+  for (const batch of tlsOf(options) === undefined ? [nodes] : nodes.map((each) => [each])) {
+    try {
+      await untilAskedToStop(() => join(batch.map((each) => ({ options: each, directory: directoryOf(each) })), terminal));
+    } catch (error) {
+      if (error instanceof NotStarted) return error.exitCode;
+      throw error;
+    }
+    running.push(...batch.map((each) => runNode(each, terminal, each === nodes.at(-1) ? viewToJoinBy(each) : null)));
   }
-  const view = readViewNote(directory)?.view;
-  return runNode(options, terminal, view?.change?.from.members.every((member) => member.id !== id) === true ? view : null);
+  return codeOfAll(running);
+}
+
+/** Null if the node has joined already. */
+function viewToJoinBy(options: JoinOptions): FullView | null {
+  const view = readViewNote(directoryOf(options))?.view;
+  return view?.change?.from.members.every(({ id }) => id !== options.id) === true ? view : null;
+}
+
+/** A node that ends leaves the others running. */
+async function codeOfAll(running: readonly Promise<number>[]): Promise<number> {
+  return (await Promise.all(running)).find((code) => code !== nodeExitCodes.stopped) ?? nodeExitCodes.stopped;
 }
 
 /** For work that may be cut off anywhere. */

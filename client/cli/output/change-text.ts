@@ -87,15 +87,18 @@ function differences({ view, shape, proposal }: ChangePlan): string[] {
   return [
     ...dead.map((id) => `${id} is removed as dead, permanently: it can never come back with its data or its id.`),
     ...leavers.map(({ id }) => `${id} leaves; its id is never used again.`),
-    ...shape.members.flatMap(({ id, url, weight, zone, region }) => {
+    ...shape.members.flatMap(({ id, url, weight, zone, region, machine }) => {
       const known = view.members.find((member) => member.id === id);
-      if (known === undefined) return [`${id} joins at ${url}${region === undefined ? '' : `, in region ${region}`}.`];
+      const onMachine = machine === undefined ? '' : `, on machine ${machine}`;
+      if (known === undefined)
+        return [`${id} joins at ${url}${onMachine}${region === undefined ? '' : `, in region ${region}`}.`];
       const stays = known.state === 'leaving' ? [`${id} stays.`] : [];
       return [
         ...stays,
         ...change(`Weight of ${id}`, known.weight, weight),
         ...change(`Zone of ${id}`, known.zone, zone),
         ...change(`Region of ${id}`, known.region, region),
+        ...change(`Machine of ${id}`, known.machine, machine),
       ];
     }),
     ...change('Replicas of each key', before.replicationFactor, shape.replicationFactor),

@@ -1,15 +1,15 @@
 /** What `dtp status` shows of what the nodes tell: tables for all of them, and a line for whatever an operator should know of. */
 import { upgradeIn } from '../../index.ts';
 import type { NodeRelease, NodeStatus } from '../../index.ts';
-import { newestOf } from '../../admin/status.ts';
+import { sickMembers, newestOf } from '../../admin/status.ts';
 import { diagnose, failuresTolerated, survivalIn, type ClusterState } from '../../diagnosis/diagnose.ts';
-import { describeHealing, describeTolerance } from '../../diagnosis/healing.ts';
+import { describeHealing, describeTolerance, describeWaiting } from '../../diagnosis/healing.ts';
 import { describeEncryption } from '../../diagnosis/encryption-text.ts';
 import { describeHistory } from '../../diagnosis/history-text.ts';
 import { cell, dig, diskFaultOf, isRefusing } from '../../diagnosis/node-text.ts';
 import { describeBackup } from '../../diagnosis/notices.ts';
 import { describeSurvival } from '../../diagnosis/survival.ts';
-import { hasRegions, membersBy } from '../../wire/placement/domains.ts';
+import { hasRegions, membersBy, sharesMachines } from '../../wire/placement/domains.ts';
 import type { Member } from '../../wire/placement/view.ts';
 import { formatKey } from '../data/keys.ts';
 import { duration } from './duration.ts';
@@ -71,6 +71,7 @@ export function stateOf(node: NodeStatus, all: readonly NodeStatus[]): ['red' | 
   if (!node.reachable) return isEvacuated ? ['yellow', 'evacuated'] : ['red', 'down'];
   if (diskFaultOf(node) !== null) return isRefusing(node) ? ['red', 'no votes'] : ['yellow', 'disk'];
   if (node.membership?.members[node.id] === 'leaving') return ['yellow', 'leaving'];
+  if (sickMembers(all).some((each) => each.node === node.id)) return ['yellow', isEvacuated ? 'evacuated' : 'unhealthy'];
   if (isEvacuated) return ['yellow', 'returning'];
   return typeof dig(node, ['doubtful', 'partitions']) === 'number' ? ['yellow', 'healing'] : ['green', 'up'];
 }
@@ -87,7 +88,8 @@ export function describeStatus(nodes: readonly NodeStatus[], look: Look, more: O
   const facts = [describePlacement, describeHistory, describeEncryption, describeBackup].flatMap((describe) => describe(answering));
   lines.push(...facts.flatMap((line) => ['', wrap(line, look.columns)]));
   const tolerance = more.groups === undefined || answering.length === 0 ? [] : [
-    ...describeRegions(more.groups.view.members), describeTolerance(failuresTolerated(nodes, more.groups)), ...describeSurvival(survivalIn(nodes, more.groups)),
+    ...describeDomains(more.groups.view.members), ...describeWaiting(nodes, more.groups),
+    describeTolerance(failuresTolerated(nodes, more.groups)), ...describeSurvival(survivalIn(nodes, more.groups)),
   ];
   const healing = [...tolerance, ...describeHealing(nodes)];
   if (healing.length > 0) lines.push('', ...healing.map((line) => wrap(line, look.columns)));
@@ -95,9 +97,10 @@ export function describeStatus(nodes: readonly NodeStatus[], look: Look, more: O
   return said.length === 0 ? lines : [...lines, '', ...said.map((line) => look.paint('yellow', wrap(line, look.columns)))];
 }
 
-function describeRegions(members: readonly Member[]): string[] {
-  const regions = Array.from(membersBy(members, ({ region }) => region ?? 'not set'), ([name, within]) => `${name} (${within.map(({ id }) => id).join(', ')})`);
-  return hasRegions(members) ? [`Regions: ${regions.join(', ')}`] : [];
+function describeDomains(members: readonly Member[]): string[] {
+  const list = (kind: 'region' | 'machine'): string =>
+    Array.from(membersBy(members, (member) => member[kind] ?? 'not set'), ([name, within]) => `${name} (${within.map(({ id }) => id).join(', ')})`).join(', ');
+  return [...hasRegions(members) ? [`Regions: ${list('region')}`] : [], ...sharesMachines(members) ? [`Machines: ${list('machine')}`] : []];
 }
 
 const placements = { ring: 'on the ring', chain: 'chained, as many replica groups as nodes', proposed: 'not settled yet' } as const;

@@ -20,6 +20,7 @@ export function Nodes({ overview: { availability, nodes } }: { overview: Overvie
                   node.url.replace(/^wss?:\/\/|\.invalid$/g, ''),
                   node.region && `region ${node.region}`,
                   node.zone && `zone ${node.zone}`,
+                  node.machine && `machine ${node.machine}`,
                   node.version,
                 ]
                   .filter(Boolean)

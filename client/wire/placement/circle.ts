@@ -1,5 +1,5 @@
 /** The circular node order of the `chain` placement, in which each node forms a replica group with its successors. */
-import { hasRegions, membersBy, Spread, zoneOf } from './domains.ts';
+import { machineOf, membersBy, needsSpread, Spread, zoneOf } from './domains.ts';
 import type { Member } from './view.ts';
 
 /** A chain requires equal weights: all replicas of a heavy node's partitions would fall on its successors. */
@@ -13,14 +13,14 @@ export function arcsOf(circle: readonly Member[], size: number): Member[][] {
   return circle.map((_, first) => twice.slice(first, first + size));
 }
 
-/** Counts the groups that are spread over regions and zones less well than they could be. */
+/** Counts the groups that are spread over the failure domains less well than they could be. */
 export function spreadFaults(circle: readonly Member[], size: number): number {
-  if (hasRegions(circle)) {
+  if (needsSpread(circle)) {
     const spread = new Spread(circle);
     const least = spread.leastOverlap(size);
     return arcsOf(circle, size).filter((group) => spread.overlapOf(group.map(({ id }) => id)) > least).length;
   }
-  // Without regions only the number of zones counts, so that such clusters keep their placement.
+  // Otherwise only the number of zones counts, so that such clusters keep their placement.
   const zones = zoneCount(circle);
   return zones === circle.length
     ? 0
@@ -31,10 +31,11 @@ function zoneCount(members: readonly Member[]): number {
   return new Set(members.map(zoneOf)).size;
 }
 
-/** Keeps the nodes of one region far apart, and within a region those of one zone. */
+/** Keeps the nodes of one region far apart, within a region those of one zone, and within a zone those of one machine. */
 export function circleOf(members: readonly Member[]): Member[] {
   const regions = [...membersBy(members, ({ region }) => region).values()];
-  return deal(regions.map((region) => deal([...membersBy(region, zoneOf).values()])));
+  const inZone = (zone: Member[]): Member[] => deal([...membersBy(zone, machineOf).values()]);
+  return deal(regions.map((region) => deal([...membersBy(region, zoneOf).values()].map(inZone))));
 }
 
 /** Deals the nodes, domain by domain, into as many laps as the largest domain has nodes. */

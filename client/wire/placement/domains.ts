@@ -1,17 +1,56 @@
 /**
- * Failure domains: regions, and the zones within them. Members without a region share one, and a member without a zone
- * is a zone of its own.
+ * Failure domains: regions, the zones within them, and the machines within those. Members without a region share one. A
+ * member without a machine has one of its own, and a machine without a zone is a zone of its own.
  */
 import type { Member } from './view.ts';
 
-/** Programs of lower levels drop the regions from a view. */
-export const levelOfRegions = 4;
+/** The domains that programs of lower feature levels would drop from a view. */
+export const levelledDomains = [
+  { name: 'Regions', level: 4, version: '0.4.0', isUsedBy: hasRegions },
+  { name: 'Machines', level: 5, version: '0.5.0', isUsedBy: hasMachines },
+] as const;
 
-export const domainKinds = ['zone', 'region'] as const;
+export type LevelledDomain = (typeof levelledDomains)[number];
+
+export function addedDomains(before: readonly Member[], after: readonly Member[]): LevelledDomain[] {
+  return levelledDomains.filter(({ isUsedBy }) => isUsedBy(after) && !isUsedBy(before));
+}
+
+export const domainKinds = ['zone', 'region', 'machine'] as const;
 export type DomainKind = (typeof domainKinds)[number];
 
 /** More than the pairs of the largest group, so that no spread over zones makes up for a shared region. */
 const sharedRegionCost = 4_096;
+/** Two replicas on one machine are hardly better than one, so nothing makes up for that. */
+const sharedMachineCost = sharedRegionCost ** 2;
+
+export function hasMachines(members: readonly Member[]): boolean {
+  return members.some(({ machine }) => machine !== undefined);
+}
+
+/** Whether some machine has several members. Otherwise machines make no difference to the placement. */
+export function sharesMachines(members: readonly Member[]): boolean {
+  return new Set(members.map(machineOf)).size < members.length;
+}
+
+/** Whether the placement must respect domains that the ring of released clients ignores. */
+export function needsSpread(members: readonly Member[]): boolean {
+  return hasRegions(members) || sharesMachines(members);
+}
+
+/** Describes a machine whose members are in different zones or regions; null if there is none. */
+export function splitMachine(members: readonly Member[]): string | null {
+  for (const [machine, within] of membersBy(members, (member) => member.machine)) {
+    if (machine === undefined || new Set(within.map((each) => `${each.region} ${zoneOf(each)}`)).size === 1) continue;
+    return `${within.map(({ id }) => id).join(', ')} are on machine ${machine}, but not in the same zone and region`;
+  }
+  return null;
+}
+
+/** A member without a machine lacks the field, as with `regionField`. */
+export function machineField(name: string | null | undefined): Pick<Member, 'machine'> {
+  return name === undefined || name === null ? {} : { machine: name.toLowerCase() };
+}
 
 export function hasRegions(members: readonly Member[]): boolean {
   return members.some(({ region }) => region !== undefined);
@@ -26,13 +65,18 @@ export function regionField(name: string | null | undefined): Pick<Member, 'regi
  * The full name of a member's region or zone, such as `eu` or `eu/a`. Outside a region, the case of a zone matters,
  * because stored placements depend on it.
  */
-export function domainOf(kind: DomainKind, { region, zone }: Member): string | null {
+export function domainOf(kind: DomainKind, { region, zone, machine }: Member): string | null {
+  if (kind === 'machine') return machine ?? null;
   if (kind === 'region') return region ?? null;
   return region === undefined || zone === null ? zone : `${region}/${zone.toLowerCase()}`;
 }
 
 export function zoneOf(member: Member): string {
-  return domainOf('zone', member) ?? `node ${member.id}`;
+  return domainOf('zone', member) ?? machineOf(member);
+}
+
+export function machineOf({ id, machine }: Member): string {
+  return machine === undefined ? `node ${id}` : `machine ${machine}`;
 }
 
 /** The members by name, in the order of first appearance. */
@@ -42,12 +86,17 @@ export function membersBy<Name>(members: readonly Member[], nameOf: (member: Mem
   return named;
 }
 
-/** Rates groups of these members by their *overlap*: the pairs that share a region, and then those that share a zone. */
+/** Rates groups of these members by their *overlap*: the pairs that share a machine, then a region, then a zone. */
 export class Spread {
-  readonly #places: ReadonlyMap<string, { readonly region: string | undefined; readonly zone: string }>;
+  readonly #places: ReadonlyMap<
+    string,
+    { readonly region: string | undefined; readonly zone: string; readonly machine: string }
+  >;
 
   constructor(members: readonly Member[]) {
-    this.#places = new Map(members.map((member) => [member.id, { region: member.region, zone: zoneOf(member) }]));
+    this.#places = new Map(
+      members.map((member) => [member.id, { region: member.region, zone: zoneOf(member), machine: machineOf(member) }]),
+    );
   }
 
   /** The overlap that `id` would add to the group. */
@@ -56,6 +105,7 @@ export class Spread {
     let overlap = 0;
     for (const member of group) {
       const other = this.#places.get(member);
+      if (other?.machine === own?.machine) overlap += sharedMachineCost;
       if (other?.region === own?.region) overlap += sharedRegionCost;
       if (other?.zone === own?.zone) overlap++;
     }
@@ -70,7 +120,7 @@ export class Spread {
     return this.overlapOf(this.choose([...this.#places.keys()], size));
   }
 
-  /** The group with the least overlap; earlier candidates win ties. A greedy choice finds it, as zones nest in regions. */
+  /** The group with the least overlap; earlier candidates win ties. A greedy choice finds it, as the domains nest. */
   choose(candidates: readonly string[], size: number): string[] {
     const left = [...candidates];
     const group: string[] = [];

@@ -5,7 +5,7 @@
  * groups of every earlier view that is still needed, so a node may skip views, or have none, and catch up from the
  * newest alone.
  */
-import { regionField } from './domains.ts';
+import { machineField, regionField } from './domains.ts';
 import { limits } from '../limits.ts';
 import { Placement } from './placement.ts';
 import { reservedKey } from './reserved-keys.ts';
@@ -138,8 +138,8 @@ export function groupBefore(after: readonly string[], { added, removed }: Move):
   return [...after.filter((id) => id !== added), ...(removed === null ? [] : [removed])];
 }
 
-export function plainMember({ id, url, weight, zone, region }: Member): Member {
-  return { id, url, weight, zone, ...regionField(region) };
+export function plainMember({ id, url, weight, zone, region, machine }: Member): Member {
+  return { id, url, weight, zone, ...regionField(region), ...machineField(machine) };
 }
 
 /** Whether the cluster counts on this member. */

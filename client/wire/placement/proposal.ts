@@ -2,7 +2,7 @@
  * Operator proposals, and the next view that results from one. A proposal sets the target placement; only the rebalance
  * coordinator changes the current placement (node/moves/next-view.ts).
  */
-import { hasRegions, regionField } from './domains.ts';
+import { hasMachines, hasRegions, machineField, regionField, sharesMachines } from './domains.ts';
 import { DtpError } from '../errors.ts';
 import { encodeView } from './full-view-codec.ts';
 import {
@@ -23,7 +23,7 @@ import { validateView } from './view-check.ts';
 export type Proposal = GoalProposal | AddressProposal;
 
 /**
- * Members missing from the goal leave, and new ones join. For remaining members the goal sets weight, zone and region,
+ * Members missing from the goal leave, and new ones join. For remaining members the goal sets weight and failure domains,
  * but not the address.
  */
 export interface GoalProposal {
@@ -36,6 +36,8 @@ export interface GoalProposal {
   readonly isReturn?: boolean;
   /** Required if the cluster has regions. Clients before 0.4.0 omit it, and their goals would remove all regions. */
   readonly knowsRegions?: boolean;
+  /** Required if members share a machine. Clients before 0.5.0 omit it, and their goals ignore machines. */
+  readonly knowsMachines?: boolean;
 }
 
 export interface AddressProposal {
@@ -93,14 +95,20 @@ export function usesRegions({ members, change }: FullView): boolean {
   return hasRegions(members) || hasRegions(change?.from.members ?? []);
 }
 
+export function usesMachines({ members, change }: FullView): boolean {
+  return hasMachines(members) || hasMachines(change?.from.members ?? []);
+}
+
 function withGoal(
   view: FullView,
-  { goal: proposed, dead: proposedDead, isReturn, knowsRegions }: GoalProposal,
+  { goal: proposed, dead: proposedDead, isReturn, knowsRegions, knowsMachines }: GoalProposal,
 ): FullView {
   if (knowsRegions !== true && usesRegions(view))
     throw refused(
       'The cluster has regions, which this client would remove. Use version 0.4.0 or later for the change.',
     );
+  if (knowsMachines !== true && [view.members, view.change?.from.members ?? []].some(sharesMachines))
+    throw refused('Members share machines, which this client would ignore. Use version 0.5.0 or later for the change.');
   const goal = checkedGoal(view, proposed);
   const dead = new Set<unknown>(Array.isArray(proposedDead) ? proposedDead : []);
   if (isReturn === true && view.change === null) throw refused('No change is under way.');
@@ -119,10 +127,11 @@ function withGoal(
     }
     if (known === undefined) return { ...member, state: 'joining', disk: null, formerUrls: [] };
     return {
-      ...without(known, 'region'),
+      ...without(without(known, 'region'), 'machine'),
       weight: member.weight,
       zone: member.zone,
       ...regionField(member.region),
+      ...machineField(knowsMachines === true ? member.machine : (member.machine ?? known.machine)),
       state: known.state === 'leaving' ? 'in' : known.state,
     };
   });

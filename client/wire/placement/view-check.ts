@@ -1,5 +1,5 @@
 /** The door for views: what came over the wire or from a disk becomes a View here, or doesn't. */
-import { regionField } from './domains.ts';
+import { machineField, regionField } from './domains.ts';
 import { limits } from '../limits.ts';
 import type { Member, View } from './view.ts';
 
@@ -50,13 +50,14 @@ function isPositions(value: unknown, length: number, among: number): value is nu
 
 function memberOf(entry: unknown): Member | string {
   if (!isRecord(entry)) return 'a view with a member that is not an object';
-  const { id, url, weight, zone, region = null } = entry;
+  const { id, url, weight, zone, region = null, machine = null } = entry;
   if (!isName(id) || !nodeIdPattern.test(id)) return 'a view with a bad node id';
   if (!isWebSocketUrl(url)) return `a view with a bad address of node ${id}`;
   if (typeof weight !== 'number' || !(weight >= limits.memberWeightMin && weight <= limits.memberWeightMax)) return `a view with a bad weight of node ${id}`;
   if (zone !== null && !isName(zone)) return `a view with a bad zone of node ${id}`;
   if (region !== null && !isName(region)) return `a view with a bad region of node ${id}`;
-  return { id, url, weight, zone, ...regionField(region) };
+  if (machine !== null && !isName(machine)) return `a view with a bad machine of node ${id}`;
+  return { id, url, weight, zone, ...regionField(region), ...machineField(machine) };
 }
 
 function isRecord(value: unknown): value is Record<string, unknown> {

@@ -37,6 +37,8 @@ export interface Member {
   readonly zone: string | null;
   /** In lower case. Replicas are spread over regions first, and then over the zones of each. */
   readonly region?: string;
+  /** In lower case. Members on one machine fail together, so they share no partition while there is a choice. */
+  readonly machine?: string;
 }
 
 /** As programs of the first release see it. */

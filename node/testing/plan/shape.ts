@@ -18,6 +18,7 @@ export interface ClusterShape {
   readonly replicationFactor: number;
   readonly partitions: number;
   /** Of the initial members, by ID. */
+  readonly machines?: Readonly<Record<string, string>> | undefined;
   readonly regions?: Readonly<Record<string, string>> | undefined;
   readonly zones?: Readonly<Record<string, string>> | undefined;
   readonly timing: Partial<Timing>;

@@ -26,7 +26,7 @@ export const replacingBugs: readonly PlantedBug[] = [
   }),
   bug('evacuates-absent-zone', 'A zone whose members are all absent is evacuated.', {
     module: nextStep,
-    find: '$ids.length > 1',
+    find: '$machines.size > 1',
     replace: 'false',
   }),
   bug('stand-in-ignores-zones', 'A stand-in is chosen without regard to zones.', {
