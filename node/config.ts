@@ -236,6 +236,8 @@ const file = section({
   encryption: encryption.optional(),
   /** Whether clients must say who they are; `optional` is for the time between the other two. */
   login: oneOf(loginModes).default('none'),
+  /** Whether releasing the keys that a joined transaction holds needs the right to write them. */
+  recoveryNeedsKeyRights: z.boolean(must('true or false')).optional(),
   /** On by default where clients log in. Without logins, no entry could name a user. */
   audit: audit.optional(),
   timing: timing.prefault({}),
@@ -286,6 +288,7 @@ export interface ClusterConfig {
   /** The commit protocol of transactions that name none. */
   readonly protocol: CommitProtocolName;
   readonly login: LoginMode;
+  readonly recoveryNeedsKeyRights?: boolean | undefined;
   /** Null or absent for no audit log. */
   readonly audit?: AuditSettings | null | undefined;
   /** Its files are the runtime's business. */
@@ -351,7 +354,8 @@ function check(content: unknown, isOfFile = false): { readonly config: ClusterCo
   const view = { epoch: 1, cluster, partitions, replicationFactor, members };
   const auditSettings = values.audit === undefined && login !== 'none' ? audit.parse(true) : values.audit;
   const optional = { ...secured, ...(auditSettings && { audit: auditSettings }) };
-  return { config: { ...optional, listen, view, dataDirectory, protocol, login, timing, store, history, healing, upgrade, log } };
+  const rights = values.recoveryNeedsKeyRights === true && { recoveryNeedsKeyRights: true };
+  return { config: { ...optional, ...rights, listen, view, dataDirectory, protocol, login, timing, store, history, healing, upgrade, log } };
 }
 
 /** What must hold between values that are each well formed: pairs of (is it wrong, where, what is allowed). */

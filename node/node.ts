@@ -288,6 +288,7 @@ export class Node {
       alwaysEndorses: this.#config.alwaysEndorses,
       topology: this.#topology, clock: this.#clock, store: this.#store, ledger: this.#ledger, loopback: this.#loopback, trace: this.#trace,
       clients: this.#clients, startedAtMs: this.#startedAtMs, history: this.#config.history, login: this.#config.login,
+      recoveryNeedsKeyRights: this.#config.recoveryNeedsKeyRights,
       audit: this.#config.audit, views: this.#views, url: this.#url, configured: this.#config.view.members, writtenView: this.#writtenView,
       removed: (why) => this.#remove(why),
       received: (from, session, message) => this.#receive(from, session, message),

@@ -109,6 +109,7 @@ export interface Surroundings {
   /** A message of a peer, its shape checked. */
   readonly received: (from: string, session: Session, message: SessionMessage) => void;
   readonly login: LoginMode;
+  readonly recoveryNeedsKeyRights: boolean | undefined;
   readonly audit: AuditSettings | null | undefined;
   readonly clients: Clients;
   readonly startedAtMs: number;
@@ -379,7 +380,8 @@ function rejoiningOf(
 
 /** The cluster's own keys. */
 function reservedOf(
-  { runtime, login, clients, views }: Surroundings, common: Common, { levels, commits, reads }: Pick<Parts, 'levels' | 'commits' | 'reads'>,
+  { runtime, login, clients, views, recoveryNeedsKeyRights }: Surroundings, common: Common,
+  { levels, commits, reads }: Pick<Parts, 'levels' | 'commits' | 'reads'>,
 ) {
   const { store } = common;
   const notices = new Notices({ ...common, rows: store.notices });
@@ -390,6 +392,7 @@ function reservedOf(
   const requests = new RequestCounters(common.nowMs);
   const access = accessOf({
     ...common, runtime, login, clients, views, levels, commits, reads, notices, ownCommits, requests, commitWaits: new CommitWaits(common),
+    recoveryNeedsKeyRights,
   });
   return { notices, timeline, requests, holdGuard: new HoldGuard({ ...common, levels }), ...access };
 }

@@ -2,7 +2,7 @@
 import { dueMsOf } from '../wire/values/expiry.ts';
 import type { Version } from '../wire/messages/transaction.ts';
 import { isTupleKey } from '../wire/placement/tuple-keys.ts';
-import type { Put } from './batch-call.ts';
+import type { Put } from '../transaction/batch-call.ts';
 import type { RawCluster } from './cluster.ts';
 import { isSameValue, keyOf, type Pair } from './rows.ts';
 import { writeAll } from './writer.ts';

@@ -6,6 +6,8 @@
  * the cluster with the backup and writes the missing keys. A pass that finds nothing to write verifies the restore. It
  * can therefore be resumed from any machine.
  */
+import { discardCauseIn } from '../formats/holds.ts';
+import { holdRange } from '../wire/placement/hold-range.ts';
 import { isDeepStrictEqual } from 'node:util';
 import { inspect } from '../inspect.ts';
 import { decodeKey, encodeKey } from '../keys/keys.ts';
@@ -48,6 +50,8 @@ export async function unfinishedRestore(instant: RawSnapshot): Promise<Mark | nu
 export interface TransactionsOptions {
   readonly stripeKeys?: number;
   readonly hasLedger?: boolean;
+  /** See `rowsToRestore`. By default true. */
+  readonly keepsDiscarded?: boolean;
   readonly onProgress?: OnProgress;
 }
 
@@ -67,7 +71,7 @@ export async function restoreByTransactions(
   backup: Backup,
   options: TransactionsOptions,
 ): Promise<Restored> {
-  const { hasLedger = false } = options;
+  const { hasLedger = false, keepsDiscarded = true } = options;
   const cluster = hasLedger ? target.alsoReading(restoreKey) : target;
   const mark = await claim(cluster, backup, hasLedger);
   const isFresh = mark !== null && (await cluster.during({}, hasOnlyMark));
@@ -77,11 +81,11 @@ export async function restoreByTransactions(
     const onProgress = (done: number): void =>
       options.onProgress?.({ what, done, total: backup.manifest.sums.keys, unit: 'keys' });
     const { same, missing, overtaken, expired, malformed } = await cluster.during({ isUrgent: mark !== null }, (now) =>
-      fill(cluster, backup, now, mark !== null, onProgress),
+      fill(cluster, backup, now, { isOurs: mark !== null, keepsDiscarded }, onProgress),
     );
     written += missing - overtaken;
     if (missing > 0) continue;
-    if (mark !== null) await cluster.commit([{ key: markKey, value: null, seen: mark.version }]);
+    if (mark !== null) await finish(cluster, mark);
     return { keys: same, written, expired, ...(malformed !== undefined && { malformed }) };
   }
   throw new BackupFault(
@@ -106,6 +110,16 @@ async function claim(cluster: RawCluster, backup: Backup, hasLedger: boolean): P
   throw partlyLoaded(cluster.name, mark);
 }
 
+/** A key that is newer than a discarded row counts as changed since the restore, so those rows are written again last. */
+async function finish(cluster: RawCluster, mark: Mark): Promise<void> {
+  await cluster.during({ isUrgent: true }, async (now) => {
+    for await (const batch of now.rows(holdRange))
+      for (const { key, value, version } of batch)
+        if (discardCauseIn(value) === 'restore') await cluster.commit([{ key, value, seen: version }]);
+  });
+  await cluster.commit([{ key: markKey, value: null, seen: mark.version }]);
+}
+
 async function hasOnlyMark(instant: RawSnapshot): Promise<boolean> {
   for await (const batch of instant.rows(allKeys, { keysOnly: true }))
     if (batch.some(({ key }) => key !== markKey)) return false;
@@ -124,7 +138,7 @@ async function writeStripes(cluster: RawCluster, backup: Backup, options: Transa
     for (let stripe = 0; stripe < stripes; stripe++) {
       const isInStripe = ({ key }: Row): boolean =>
         Math.floor((stripes * xxh32(familyOf(key) ?? key)) / 2 ** 32) === stripe;
-      for await (const batch of rowsToRestore(backup.rows(allKeys, options.onProgress)))
+      for await (const batch of rowsToRestore(backup.rows(allKeys, options.onProgress), options.keepsDiscarded ?? true))
         yield batch.filter(isInStripe).map((row) => [row, undefined]);
     }
   }
@@ -147,7 +161,7 @@ async function fill(
   cluster: RawCluster,
   backup: Backup,
   now: RawSnapshot,
-  isOurs: boolean,
+  { isOurs, keepsDiscarded }: { isOurs: boolean; keepsDiscarded: boolean },
   onProgress: (keys: number) => void,
 ): Promise<Tally> {
   const sums = noSums();
@@ -163,7 +177,7 @@ async function fill(
         : `cluster "${cluster.name}" is not empty, and nothing was written. Start a new cluster, or restore keys with dtp restore-keys.`,
     );
   };
-  const tally = await reconcile(cluster, join(rowsToRestore(backup.rows(), count), dataOf(now)), {
+  const tally = await reconcile(cluster, join(rowsToRestore(backup.rows(), keepsDiscarded, count), dataOf(now)), {
     now: now.at,
     repairs: ['missing'],
     onKey,

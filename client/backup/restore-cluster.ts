@@ -1,4 +1,5 @@
 /** Restores a backup into an empty cluster: by a bulk load if every node can take part, or else by transactions. */
+import { levelOfDiscardedWrites } from '../wire/placement/hold-range.ts';
 import type { Backup } from './backup.ts';
 import type { RawCluster } from './cluster.ts';
 import { BackupFault } from './fault.ts';
@@ -7,7 +8,7 @@ import { contentOfBackup } from './load/contents.ts';
 import { momentId } from './manifest.ts';
 import { restoreByTransactions, type Restored, type TransactionsOptions } from './restore-by-transactions.ts';
 
-export interface RestoreOptions extends Omit<TransactionsOptions, 'hasLedger'> {
+export interface RestoreOptions extends Omit<TransactionsOptions, 'hasLedger' | 'keepsDiscarded'> {
   /** Also restore users and roles. */
   readonly access?: boolean | undefined;
   readonly blockBytes?: number;
@@ -37,7 +38,8 @@ async function restoreRows(
 ): Promise<Restored> {
   const { onProgress, onNote, blockBytes, hasLedger } = options;
   const total = backup.manifest.sums.keys;
-  const loaded = await bulkLoad(cluster, contentOfBackup(backup, onProgress), {
+  const keepsDiscarded = await cluster.hasLevel(levelOfDiscardedWrites);
+  const loaded = await bulkLoad(cluster, contentOfBackup(backup, onProgress, keepsDiscarded), {
     what: 'restoring',
     total,
     onProgress,
@@ -50,7 +52,7 @@ async function restoreRows(
   }
   // A cluster with keys may hold this backup already, or a part of it.
   if (loaded !== 'not-empty') onNote?.(slowerBecause[loaded]);
-  return restoreByTransactions(cluster, backup, options);
+  return restoreByTransactions(cluster, backup, { ...options, keepsDiscarded });
 }
 
 async function accessFor(cluster: RawCluster, backup: Backup): Promise<Uint8Array> {

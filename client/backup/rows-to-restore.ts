@@ -1,7 +1,8 @@
 /** The rows of a backup as a restore writes them. */
+import { discardedRow } from '../formats/holds.ts';
 import { recordToRestore } from '../layers/join/restored.ts';
 import { valueToRestore } from '../layers/queue/restored.ts';
-import { isHoldKey } from '../wire/placement/hold-range.ts';
+import { isHoldKey, isInHoldRange } from '../wire/placement/hold-range.ts';
 import type { Row, Rows } from './rows.ts';
 
 export interface RowToRestore extends Row {
@@ -9,15 +10,27 @@ export interface RowToRestore extends Row {
   readonly original?: Row;
 }
 
-/** Omits holds: their transactions had not committed at the backup's timestamp, and nothing would decide them. */
-export async function* rowsToRestore(rows: Rows, onOmitted?: (row: Row) => void): AsyncGenerator<RowToRestore[]> {
+/**
+ * The transaction of a hold had not committed at the backup's timestamp, and nothing would decide it. So its locks are omitted, and its
+ * writes become discarded rows. `keepsDiscarded`: the cluster's feature level allows those.
+ */
+export async function* rowsToRestore(rows: Rows, keepsDiscarded: boolean, onOmitted?: (row: Row) => void): AsyncGenerator<RowToRestore[]> {
   for await (const batch of rows) {
-    for (const row of batch) if (isHoldKey(row.key)) onOmitted?.(row);
-    const kept = batch.filter(({ key }) => !isHoldKey(key));
+    const kept: RowToRestore[] = [];
+    for (const row of batch) {
+      const restored = isInHoldRange(row.key) ? keepsDiscarded && asDiscarded(row) : row;
+      if (restored) kept.push(restored);
+      else onOmitted?.(row);
+    }
     if (kept.length === 0) continue;
     yield kept.map((row) => {
       const value = valueToRestore(row.key, row.version, recordToRestore(row.key, row.value));
       return value === row.value ? row : { ...row, value, original: row };
     });
   }
+}
+
+function asDiscarded(row: Row): RowToRestore | undefined {
+  const discarded = row.value && discardedRow(row.key, row.value, isHoldKey(row.key) ? 'restore' : 'earlier-timeline');
+  return discarded ? { ...row, ...discarded, original: row } : undefined;
 }

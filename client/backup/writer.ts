@@ -1,5 +1,5 @@
 /** Writes any number of keys in transactions of bounded size, a few at a time. */
-import type { Put } from './batch-call.ts';
+import type { Put } from '../transaction/batch-call.ts';
 import type { RawCluster } from './cluster.ts';
 
 const bytesTarget = 1_024 * 1_024;

@@ -12,6 +12,7 @@ import { errorOf } from './retry.ts';
 import type { Router } from './routing.ts';
 import { follow, unfollow, type Abortable } from './signals.ts';
 import { DtpError, TransactionOutcomeUnknown } from '../wire/errors.ts';
+import { holderNamedIn } from '../wire/placement/hold-range.ts';
 import type { Failed } from '../wire/messages/messages.ts';
 
 /** What keeps a request from getting on: nobody to send it to, or what a node said when it turned it down. */
@@ -24,6 +25,11 @@ const stops = {
   'closed': 'the database handle was closed',
 } as const;
 type Stop = keyof typeof stops;
+
+function heldIn(message: string): { held?: string } {
+  const held = holderNamedIn(message);
+  return held === undefined ? {} : { held };
+}
 
 export abstract class Call<R> implements Abortable {
   readonly router: Router;
@@ -141,7 +147,7 @@ export abstract class Call<R> implements Abortable {
     const { obstacle } = this;
     if (why !== 'deadline-exceeded' || obstacle === null) {
       const interruption = `${event}.${this.remark}`;
-      return new DtpError(why, `${this.subject}Nothing was written: ${interruption}`, { ...details, interruption }, options);
+      return new DtpError(why, `${this.subject}Nothing was written: ${interruption}`, { ...details, interruption, ...heldIn(interruption) }, options);
     }
     if (obstacle === 'unreachable') {
       if (this.#isLockedOut) return this.#lockedOut();
@@ -149,7 +155,7 @@ export abstract class Call<R> implements Abortable {
       return new DtpError(obstacle, this.subject + told, details, options);
     }
     const { code, message } = errorOf(obstacle);
-    return new DtpError(code, `${this.subject}${message} (This lasted until ${event}.)`, details, options);
+    return new DtpError(code, `${this.subject}${message} (This lasted until ${event}.)`, { ...details, ...heldIn(message) }, options);
   }
 
   /** The cluster refuses the login, or the embedded node cannot run. */

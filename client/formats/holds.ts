@@ -3,13 +3,16 @@
  *
  * Each partition that the transaction touches has a *lock row* with its held keys and ranges. The one in the record's partition is the
  * *head*. It also has the list of partitions and the withheld writes, which continue in further rows if they are large.
+ *
+ * A rollback or a restore turns the rows with the writes into *discarded rows*, from which an operator can complete the transaction.
  */
 import { hash } from 'node:crypto';
 import { Packr } from 'msgpackr';
-import type { Key, Value } from '../wire/messages/transaction.ts';
-import { holdRange, isHoldKey } from '../wire/placement/hold-range.ts';
+import type { Key, Value, Version } from '../wire/messages/transaction.ts';
+import { discardedPart, holdRange, isHoldKey } from '../wire/placement/hold-range.ts';
 import type { KeyRange } from '../wire/placement/key-range.ts';
 import { partitionOf } from '../wire/placement/placement.ts';
+import { ExpiryKind, withExpiry, withExpiryOf, withoutExpiry } from '../wire/values/expiry.ts';
 import { framed, partsOf, unframed } from './ledger/rows.ts';
 
 /** What a hold locks in one partition. */
@@ -22,6 +25,7 @@ export interface HeldKeys {
 
 export interface HeldTransaction {
   readonly readKeys: readonly Key[];
+  readonly readVersions: readonly Version[];
   readonly writeKeys: readonly Key[];
   readonly writeValues: readonly Value[];
   readonly ranges: readonly KeyRange[];
@@ -32,13 +36,22 @@ export interface Withheld {
   readonly partitions: readonly number[];
   /** Flat: key, value. */
   readonly writes: (Key | Value)[];
+  /** The positions among the writes of the keys that the transaction has read and found. */
+  readonly existing: readonly number[];
 }
 
-type Row = [record: Key, written: Key[], read: Key[], ranges: [Key, Key][], parts?: number, part?: Uint8Array];
+/** What has discarded the writes. `earlier-timeline`: the row is from a backup, so its version says nothing about that time. */
+export type DiscardCause = 'rollback' | 'restore' | 'earlier-timeline';
+
+const keepDiscardedMs = 86_400_000;
+/** MessagePack's `true`. */
+const noteValue = Uint8Array.of(0xc3);
+
+type Row = [record: Key, written: Key[], read: Key[], ranges: [Key, Key][], parts?: number, part?: Uint8Array, cause?: DiscardCause];
 
 const packr = new Packr({ useRecords: false });
 const encode = (row: Row): Buffer => framed(packr.pack(row));
-const decode = (value: Value): Row => packr.unpack(unframed(value)) as Row;
+const decode = (value: Value): Row => packr.unpack(unframed(withoutExpiry(value))) as Row;
 
 /** By the number of partitions. */
 const familiesOf = new Map<number, Key[]>();
@@ -82,7 +95,7 @@ export class HoldRows {
   }
 
   /** The writes that take the hold, in place of the transaction's own. They have the same partitions, and the same home. */
-  take({ readKeys, writeKeys, writeValues, ranges, partitions }: HeldTransaction): (Key | Value)[] {
+  take({ readKeys, readVersions, writeKeys, writeValues, ranges, partitions }: HeldTransaction): (Key | Value)[] {
     const { record } = this;
     const rows = new Map(partitions.map((partition): [number, Row] => [partition, [record, [], [], []]]));
     const rowOf = (key: Key): Row => rows.get(partitionOf(key, this.#partitionCount)) as Row;
@@ -96,7 +109,9 @@ export class HoldRows {
     for (const key of readKeys) if (!written.has(key)) rowOf(key)[2].push(key);
     for (const { from, to, first, end } of ranges)
       for (let partition = first; partition < end; partition++) rows.get(partition)?.[3].push([from, to]);
-    const [firstPart, ...parts] = partsOf(packr.pack([partitions, withheld]));
+    const found = new Set(readKeys.filter((_, i) => readVersions[i] !== 0));
+    const existing = writeKeys.filter((key) => key !== record).flatMap((key, i) => (found.has(key) ? [i] : []));
+    const [firstPart, ...parts] = partsOf(packr.pack([partitions, withheld, existing]));
     rowOf(record).push(parts.length, firstPart);
     const writes: (Key | Value)[] = [];
     for (const [partition, row] of rows) writes.push(this.#lockKey(partition), encode(row));
@@ -115,6 +130,26 @@ export class HoldRows {
     return [...partitions.map((partition) => this.#lockKey(partition)), ...partKeys].flatMap((key) => [key, null]);
   }
 
+  /** The writes that keep the head and its continuation for a day. */
+  discard(values: readonly Value[]): (Key | Value)[] {
+    return values.flatMap((value, i) => {
+      const row = discardedRow(i === 0 ? this.head : this.#partKey(i - 1), value, 'rollback') as DiscardedRow;
+      return [row.key, withExpiry(row.value, ExpiryKind.after, keepDiscardedMs)];
+    });
+  }
+
+  /** The write that asks the participant's clients to compare a rollback with their database. */
+  note(): [Key, Value] {
+    return [noteKeyOf(this.record), withExpiry(noteValue, ExpiryKind.after, keepDiscardedMs)];
+  }
+
+  /** The position of a discarded row of this hold, or undefined. After a restore, it can be in the family of any partition. */
+  positionOfDiscarded(key: Key): number | undefined {
+    const [, rest] = key.split(this.#name + discardedPart);
+    if (rest === undefined) return undefined;
+    return rest === '' ? 0 : Number(rest.slice(1, -1)) + 1;
+  }
+
   #lockKey(partition: number): Key {
     return holdFamily(partition, this.#partitionCount) + this.#name;
   }
@@ -127,8 +162,33 @@ export class HoldRows {
 /** `values`: the head and the rows in which it continues. */
 export function withheldIn(values: readonly Value[]): Withheld {
   const bytes = Buffer.concat(values.map((value) => decode(value)[5] as Uint8Array));
-  const [partitions, writes] = packr.unpack(bytes) as [number[], (Key | Value)[]];
-  return { partitions, writes };
+  const [partitions, writes, existing = []] = packr.unpack(bytes) as [number[], (Key | Value)[], number[]?];
+  return { partitions, writes, existing };
+}
+
+export interface DiscardedRow {
+  readonly key: Key;
+  readonly value: Uint8Array;
+}
+
+/** Undefined for a row that only locks. The new key has the same family and sorts like the old one, as a restore requires. */
+export function discardedRow(key: Key, value: Value, cause: DiscardCause): DiscardedRow | undefined {
+  const [record, , , , parts = 0, part] = decode(value);
+  if (part === undefined) return undefined;
+  const nameEnd = key.indexOf('\0', key.indexOf('\0\0') + 2) + 1;
+  return {
+    key: isHoldKey(key) ? key.slice(0, nameEnd) + discardedPart + key.slice(nameEnd) : key,
+    value: withExpiryOf(value, encode([record, [], [], [], parts, part, cause])),
+  };
+}
+
+export function discardCauseIn(value: Value): DiscardCause | undefined {
+  return decode(value)[6];
+}
+
+/** The record's key in the participant's family `discarded`. */
+export function noteKeyOf(record: Key): Key {
+  return record.replace('\0\0', `\0${discardedPart}\0`);
 }
 
 /** The key of a record ends with the name of its branch. */

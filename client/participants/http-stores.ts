@@ -5,6 +5,7 @@ import type { Transaction } from '../layers/transaction.ts';
 import { DtpError } from '../wire/errors.ts';
 import { withNestedTransactions } from './handler-client.ts';
 import { retentionDays, type Reservation, type ReservationStore } from './http-service.ts';
+import { durably, replicated, type Noticing } from './postgres-durability.ts';
 
 /** Keeps reservations in dtp-cluster, in the family `['tcc', name]`. Handlers get the transaction, and may run again after a conflict. */
 export function clusterStore(
@@ -69,7 +70,7 @@ export function postgresStore(pool: { connect(): Promise<BorrowedClient> }, name
       await client.query('BEGIN ISOLATION LEVEL READ COMMITTED');
       await client.query('SELECT pg_advisory_xact_lock(hashtextextended($1, 0))', [`dtp_reservations ${key}`]);
       const result = await work(client);
-      await client.query('COMMIT');
+      await replicated(client as unknown as Noticing, () => client.query(`${durably}; COMMIT`));
       return result;
     } catch (error) {
       await client.query('ROLLBACK').catch(() => (isBroken = true));
@@ -95,8 +96,9 @@ export function postgresStore(pool: { connect(): Promise<BorrowedClient> }, name
       return locked(scope + branch, async (client) => {
         const [row] = (await client.query(`SELECT data FROM ${table} WHERE branch = $1`, [scope + branch])).rows;
         const current = row && (JSON.parse(row['data'] as string) as Reservation);
-        const next = await withNestedTransactions(client, (guarded) => change(guarded, current));
-        if (next === current || next === undefined) return current;
+        const next = (await withNestedTransactions(client, (guarded) => change(guarded, current))) ?? current;
+        if (next === undefined) return undefined;
+        // Also if it is unchanged: the first request may not have reached the standby, and only a write waits for that.
         await client.query(
           `INSERT INTO ${table} VALUES ($1, $2, $3, now())
            ON CONFLICT (branch) DO UPDATE SET state = $2, data = $3, changed = now()`,

@@ -6,6 +6,7 @@ import { participantError, recoveryOptionNames } from '../layers/join/participan
 import type { BranchOrigin, Participant, RecoveryOptions } from '../layers/join/participant.ts';
 import { invalid, refuseUnknown } from '../options.ts';
 import { DtpError } from '../wire/errors.ts';
+import { keptEnd, keptNameOf, keptPrefix, type KeepCommits } from './kept-commits.ts';
 import { defaultTable, markerLockTimeoutMs, poolExhausted } from './sql-driver.ts';
 import type { BranchGuard, SqlConnection, SqlDriver } from './sql-driver.ts';
 import { SqlParticipant, unpreparedSettingsOf } from './sql-participant.ts';
@@ -34,6 +35,7 @@ const endings: readonly unknown[] = [
   'endSession',
 ];
 const writeConflict = 112;
+const unauthorized = 13;
 const pollMs = 50;
 
 /**
@@ -58,10 +60,17 @@ export function mongodb(client: MongoClient, options: MongodbOptions): Participa
     connect,
     connectForRecovery: connect,
     isTransient: (error) => (error as MongoError | null)?.hasErrorLabel?.('TransientTransactionError') === true,
+    isCopy,
     explain: () => undefined,
     noConnection: () => poolExhausted(settings.name, 'maxPoolSize', client.options.maxPoolSize),
   };
   return new SqlParticipant(driver, settings);
+}
+
+/** The UUID is missing for a user who may not list collections. */
+function isCopy(origin: string, current: string): boolean {
+  const [then, now] = [String(origin).split('/'), current.split('/')];
+  return then.some((part, i) => part !== '' && now[i] !== '' && part !== now[i]);
 }
 
 class MongoConnection extends UnpreparedConnection implements SqlConnection<ClientSession> {
@@ -97,6 +106,18 @@ class MongoConnection extends UnpreparedConnection implements SqlConnection<Clie
     return `${markers.dbName}/${identity?.value}`;
   }
 
+  /** The members of a replica set agree on both parts. A loaded dump has another UUID, and a copy of the files usually another name. */
+  async currentInstance(): Promise<string> {
+    const { dbName, collectionName: name } = this.#markers;
+    const database = this.#client.db(dbName, { readPreference: 'primary' });
+    const { setName } = await database.command({ hello: 1 });
+    const [found] = await database.listCollections({ name }, { nameOnly: false }).toArray().catch((error: unknown) => {
+      if ((error as MongoError).code !== unauthorized) throw error;
+      return [];
+    });
+    return `${found?.info?.uuid?.toString('hex') ?? ''}/${String(setName)}`;
+  }
+
   async begin(branch: string): Promise<void> {
     this.#session.startTransaction(durable);
     await this.#markers.insertOne({ _id: branch }, { session: this.#until(() => this.#isReleased) });
@@ -128,8 +149,19 @@ class MongoConnection extends UnpreparedConnection implements SqlConnection<Clie
     }
   }
 
-  async deleteMarkers(branches: readonly string[]): Promise<void> {
-    await this.#markers.deleteMany({ _id: { $in: branches } });
+  async deleteMarkers(branches: readonly string[], keep?: KeepCommits): Promise<void> {
+    const filter = { _id: { $in: branches } };
+    const { rows = [], expiredBefore = keptPrefix } = keep?.(await this.#markers.distinct('_id', filter)) ?? {};
+    await this.#markers.bulkWrite([
+      ...rows.map((_id) => ({ replaceOne: { filter: { _id }, replacement: {}, upsert: true } })),
+      { deleteMany: { filter } },
+      { deleteMany: { filter: { _id: { $gte: keptPrefix, $lt: expiredBefore } } } },
+    ]);
+  }
+
+  async remembersCommit(branch: string): Promise<boolean> {
+    const isKept = { $gte: keptPrefix, $lt: keptEnd, $regex: keptNameOf(branch) };
+    return ((await this.#markers.findOne({ _id: branch })) ?? (await this.#markers.findOne({ _id: isKept }))) !== null;
   }
 
   /** Also aborts an open transaction. */

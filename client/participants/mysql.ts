@@ -143,6 +143,12 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
     });
   }
 
+  /** A promoted replica differs too. That does not matter, because it has the prepared branch or its marker. */
+  async currentInstance(): Promise<string> {
+    const rows = await this.#rows("SHOW GLOBAL VARIABLES WHERE Variable_name IN ('server_uuid', 'hostname', 'port', 'datadir')");
+    return rows.find(([name]) => name === 'server_uuid')?.[1] ?? rows.map(([, value]) => value).join(' ');
+  }
+
   async begin(branch: string, lockTimeoutMs: number, limitMs: number): Promise<void> {
     const { isolation } = this.#driver.settings;
     const seconds = Math.max(1, Math.round(lockTimeoutMs / 1_000));

@@ -1,5 +1,7 @@
 /** The marker table in PostgreSQL. sql-participant.ts explains the markers. */
 import type pg from 'pg';
+import { isKeptSql, keepingSql, type KeepCommits } from './kept-commits.ts';
+import { durably, replicated } from './postgres-durability.ts';
 import {
   defaultTable,
   identityPrefix,
@@ -26,10 +28,17 @@ const qualifiedName = "format('%s.%I', relnamespace::regnamespace, relname)";
 const isIdentity = `branch >= '${identityPrefix}' AND branch < '${identityPrefix}z'`;
 const identity = `current_database() || '/' || substr(branch, ${identityPrefix.length + 1})`;
 
-/** Only `remote_apply` is stricter than `on`. */
-export const commitDurably =
-  "SELECT pg_catalog.set_config('synchronous_commit', 'on', true) " +
-  "WHERE pg_catalog.current_setting('synchronous_commit') <> 'remote_apply'; COMMIT";
+/** Overrides the session's defaults. At a serializable one, a scan would cause serialization failures in running branches. */
+function beginning(access: 'ONLY' | 'WRITE'): string {
+  const limitMs = 5 * markerLockTimeoutMs;
+  const limits = `SET LOCAL statement_timeout = ${limitMs}; SET LOCAL idle_in_transaction_session_timeout = ${limitMs}`;
+  return `BEGIN ISOLATION LEVEL READ COMMITTED READ ${access}; ${limits}; SET LOCAL lock_timeout = ${markerLockTimeoutMs}`;
+}
+
+function flushing(table: string, branch: string): string {
+  const scratch = `'flush:' || ${literal(branch)}`;
+  return `INSERT INTO ${table} VALUES (${scratch}); DELETE FROM ${table} WHERE branch = ${scratch}; ${durably}`;
+}
 
 export class Markers {
   readonly #client: pg.PoolClient;
@@ -75,13 +84,32 @@ export class Markers {
    * a server does not wait for after a restart.
    */
   async hasCommitted(branch: string, tableIdentity: string | undefined): Promise<boolean> {
-    const table = [...this.#tables.others].find(([, id]) => id === tableIdentity)?.[0] ?? this.#tables.own;
-    const scratch = `'flush:' || ${literal(branch)}`;
+    const table = this.tableOf(tableIdentity);
     const results = await this.#query(`
       BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE; SET LOCAL lock_timeout = ${markerLockTimeoutMs};
       SAVEPOINT probe; INSERT INTO ${table} VALUES (${literal(branch)}) ON CONFLICT (branch) DO NOTHING; ROLLBACK TO probe;
-      INSERT INTO ${table} VALUES (${scratch}); DELETE FROM ${table} WHERE branch = ${scratch}; ${commitDurably}`);
+      ${flushing(table, branch)}; COMMIT`);
     return results.find(({ command }) => command === 'INSERT')?.rowCount === 0;
+  }
+
+  /** Waits until the synchronous standbys have all earlier commits. */
+  async flush(branch: string): Promise<void> {
+    await this.#run(flushing(this.#tables.own, branch), 'WRITE');
+  }
+
+  async remembers(branch: string): Promise<boolean> {
+    if (await this.has(branch)) return true;
+    for (const table of this.#all) if ((await this.#run(isKeptSql(table, branch))).length > 0) return true;
+    return false;
+  }
+
+  select(statement: string): Promise<Row[]> {
+    return this.#run(statement);
+  }
+
+  /** The table with this identity, by default the participant's own. */
+  tableOf(tableIdentity?: string): string {
+    return [...this.#tables.others].find(([, id]) => id === tableIdentity)?.[0] ?? this.#tables.own;
   }
 
   async between(from: string, to: string): Promise<string[]> {
@@ -89,12 +117,16 @@ export class Markers {
     return (await this.#run(`SELECT branch FROM ${this.#tables.own} WHERE ${range}`)).map(({ branch = '' }) => branch);
   }
 
-  async delete(branches: readonly string[]): Promise<void> {
-    let left = branches.length;
+  async delete(branches: readonly string[], keep?: KeepCommits): Promise<void> {
+    const found: string[] = [];
+    let begin = `${beginning('WRITE')};`;
     for (const table of this.#all) {
+      if (found.length === branches.length) break;
       const remove = `DELETE FROM ${table} WHERE branch IN (${branches.map(literal).join()}) RETURNING branch`;
-      if (left > 0) left -= (await this.#run(remove, 'WRITE')).length;
+      for (const { branch = '' } of [await this.#query(begin + remove)].flat().at(-1)?.rows ?? []) found.push(branch);
+      begin = '';
     }
+    await this.#query(keep === undefined ? 'COMMIT' : `${keepingSql(this.#tables.own, keep(found))}; COMMIT`);
   }
 
   get #all(): string[] {
@@ -155,18 +187,14 @@ export class Markers {
     return this.#run(`SELECT pg_advisory_xact_lock(hashtext('dtp-cluster set-up')); ${statement}`, 'WRITE');
   }
 
-  /** Overrides the session's defaults. At a serializable one, a scan would cause serialization failures in running branches. */
   async #run(statement: string, access: 'ONLY' | 'WRITE' = 'ONLY'): Promise<Row[]> {
-    const limits = `SET LOCAL statement_timeout = ${5 * markerLockTimeoutMs}; SET LOCAL lock_timeout = ${markerLockTimeoutMs}`;
-    const results = await this.#query(
-      `BEGIN ISOLATION LEVEL READ COMMITTED READ ${access}; ${limits}; ${statement}; COMMIT`,
-    );
+    const results = await this.#query(`${beginning(access)}; ${statement}; COMMIT`);
     return results.at(-2)?.rows ?? [];
   }
 
   async #query(statements: string): Promise<pg.QueryResult<Row>[]> {
     try {
-      return (await this.#client.query(statements)) as unknown as pg.QueryResult<Row>[];
+      return (await replicated(this.#client, () => this.#client.query(statements))) as unknown as pg.QueryResult<Row>[];
     } catch (error) {
       if ((error as pg.DatabaseError).code !== insufficientPrivilege) throw error;
       const { own } = this.#tables;

@@ -4,8 +4,11 @@ import { participantError, type BranchOrigin, type Decision, type Participant } 
 import { PoolWatch } from '../transaction/pool-use.ts';
 import { DtpError } from '../wire/errors.ts';
 import { messageOf } from '../wire/message-of.ts';
+import type { KeepCommits } from './kept-commits.ts';
 import { joinedPostgres, type JoinedPostgres } from './postgres-client.ts';
-import { commitDurably, Markers, type MarkerTables } from './postgres-markers.ts';
+import { durably, replicated } from './postgres-durability.ts';
+import { Instances, isCopyOf } from './postgres-instance.ts';
+import { Markers, type MarkerTables } from './postgres-markers.ts';
 import { cancelStatement, ReservePool } from './postgres-pool.ts';
 import { literal, poolExhausted } from './sql-driver.ts';
 import type { Guard, SqlConnection, SqlDriver } from './sql-driver.ts';
@@ -53,6 +56,8 @@ const codeOf = (error: unknown): unknown => (error as pg.DatabaseError | null)?.
 class PostgresDriver implements SqlDriver<JoinedPostgres> {
   readonly settings: SqlSettings;
   readonly tables: MarkerTables;
+  readonly instances = new Instances();
+  readonly isCopy = isCopyOf;
   readonly #pool: pg.Pool;
   readonly #reserve: ReservePool;
   readonly #watch: PoolWatch;
@@ -116,6 +121,7 @@ class PostgresDriver implements SqlDriver<JoinedPostgres> {
 function ignore(): void {}
 
 class PostgresConnection implements SqlConnection<JoinedPostgres> {
+  instance: string | undefined;
   readonly #client: pg.PoolClient;
   readonly #driver: PostgresDriver;
   readonly #name: string;
@@ -143,6 +149,11 @@ class PostgresConnection implements SqlConnection<JoinedPostgres> {
     return this.#markers.setUp();
   }
 
+  currentInstance(identity: string): Promise<string> {
+    const table = this.#client.escapeLiteral(this.#markers.tableOf(identity));
+    return this.#driver.instances.current(this.#client, (statement) => this.#markers.select(statement), table);
+  }
+
   async begin(branch: string, lockTimeoutMs: number, limitMs: number): Promise<void> {
     const { isolation } = this.#driver.settings;
     const begin = isolation === undefined ? 'BEGIN' : `BEGIN ISOLATION LEVEL ${isolation}`;
@@ -152,13 +163,17 @@ class PostgresConnection implements SqlConnection<JoinedPostgres> {
       return `set_config('${name}', least(${currentMs}, ${limitMs})::int::text, true)`;
     };
     const limits = `${limit('statement_timeout')}, ${limit('idle_in_transaction_session_timeout')}`;
-    const settings = `SET LOCAL lock_timeout = ${lockTimeoutMs}; SELECT current_setting('role') AS role, ${limits}`;
+    const { instances } = this.#driver;
+    const table = this.#client.escapeLiteral(this.#markers.tableOf());
+    const columns = `current_setting('role') AS role, ${limits}, ${instances.column(table)}`;
+    const settings = `SET LOCAL lock_timeout = ${lockTimeoutMs}; SELECT ${columns}`;
     const [, , { rows }] = (await this.#markers.insert(`${begin}; ${settings}`, branch)) as [
       unknown,
       unknown,
       pg.QueryResult,
     ];
     this.#role = rows[0].role as string;
+    this.instance = await instances.ofBranch(this.#client, table, rows[0].moment as string);
   }
 
   handle(guard: Guard): JoinedPostgres {
@@ -171,7 +186,7 @@ class PostgresConnection implements SqlConnection<JoinedPostgres> {
   }
 
   commit(): Promise<void> {
-    return this.#end(commitDurably);
+    return this.#end('COMMIT');
   }
 
   hasCommitted(branch: string, { identity }: BranchOrigin): Promise<boolean> {
@@ -182,7 +197,8 @@ class PostgresConnection implements SqlConnection<JoinedPostgres> {
   async #end(statement: string): Promise<void> {
     const restoreRole = `SET role = ${this.#client.escapeLiteral(this.#role)}`;
     try {
-      await this.#client.query(`SET CONSTRAINTS ALL IMMEDIATE; ${restoreRole}; ${statement}`);
+      const statements = `SET CONSTRAINTS ALL IMMEDIATE; ${restoreRole}; ${durably}; ${statement}`;
+      await replicated(this.#client, () => this.#client.query(statements));
     } catch (error) {
       if (codeOf(error) !== codes.transactionFailed) throw error;
       const problem = 'a statement failed and its error was caught, but PostgreSQL has aborted the whole transaction.';
@@ -198,10 +214,10 @@ class PostgresConnection implements SqlConnection<JoinedPostgres> {
   async finish(branch: string, decision: Decision): Promise<boolean> {
     const statement = `${decision.toUpperCase()} PREPARED ${literal(branch)}`;
     try {
-      await this.#client.query(statement).catch((error: unknown) => {
+      await replicated(this.#client, () => this.#client.query(statement).catch((error: unknown) => {
         if (codeOf(error) !== codes.insufficientPrivilege) throw error;
         return this.#runAsOwner(branch, statement, error);
-      });
+      }));
       return true;
     } catch (error) {
       if (codeOf(error) === codes.undefinedObject) return false;
@@ -241,8 +257,16 @@ class PostgresConnection implements SqlConnection<JoinedPostgres> {
     return this.#markers.between(from, to);
   }
 
-  deleteMarkers(branches: readonly string[]): Promise<void> {
-    return this.#markers.delete(branches);
+  deleteMarkers(branches: readonly string[], keep?: KeepCommits): Promise<void> {
+    return this.#markers.delete(branches, keep);
+  }
+
+  remembersCommit(branch: string): Promise<boolean> {
+    return this.#markers.remembers(branch);
+  }
+
+  flush(branch: string): Promise<void> {
+    return this.#markers.flush(branch);
   }
 
   interrupt(): void {

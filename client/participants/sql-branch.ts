@@ -10,6 +10,7 @@ import type { BranchGuard, SqlConnection, SqlDriver } from './sql-driver.ts';
 export class SqlBranch<Handle> implements Branch<Handle>, BranchGuard {
   readonly handle: Handle;
   readonly session: string | undefined;
+  instance: string | undefined;
   checkEnd?: () => void;
   readonly #participant: string;
   readonly #decides: boolean;

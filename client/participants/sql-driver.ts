@@ -2,6 +2,7 @@
 import { participantError, type BranchOrigin, type Decision } from '../layers/join/participant.ts';
 import { invalid } from '../options.ts';
 import type { DtpError } from '../wire/errors.ts';
+import type { KeepCommits } from './kept-commits.ts';
 
 export interface SqlDriver<Handle> {
   connect(): Promise<SqlConnection<Handle>>;
@@ -9,6 +10,8 @@ export interface SqlDriver<Handle> {
   connectForRecovery(): Promise<SqlConnection<Handle>>;
   /** The identities of the database's other marker tables, which programs with another search path use. */
   readonly otherIdentities?: readonly string[];
+  /** Compares the instance in which a branch began with the current one. By default, any difference means a copy. */
+  isCopy?(origin: string, current: string): boolean;
   /** A deadlock, a serialization failure or a lock timeout. */
   isTransient(error: unknown): boolean;
   /** An error that says what to do, for the failures that two-phase commit adds. */
@@ -21,6 +24,10 @@ export interface SqlDriver<Handle> {
 export interface SqlConnection<Handle> {
   /** Checks the server's settings, creates the marker table if necessary, and resolves to the identity of the database. */
   setUp(): Promise<string>;
+  /** What distinguishes the database from its copies, for the marker table with this identity. Precondition: `setUp`. */
+  currentInstance?(identity: string): Promise<string>;
+  /** The same as of `begin`, if the connection can tell. */
+  readonly instance?: string | undefined;
   /** Starts the transaction and inserts its marker. The server gives up on a statement or a silent client after `limitMs`. */
   begin(branch: string, lockTimeoutMs: number, limitMs: number): Promise<void>;
   handle(guard: BranchGuard): Handle;
@@ -40,7 +47,11 @@ export interface SqlConnection<Handle> {
   hasMarker(branch: string): Promise<boolean>;
   /** Up to `markerBatch` committed markers in this range of names. */
   markersBetween?(from: string, to: string): Promise<string[]>;
-  deleteMarkers(branches: readonly string[]): Promise<void>;
+  deleteMarkers(branches: readonly string[], keep?: KeepCommits): Promise<void>;
+  /** Whether the branch has a marker, or is among the kept commits. */
+  remembersCommit?(branch: string): Promise<boolean>;
+  /** Waits until all that the server shows of the branch would survive a failover. */
+  flush?(branch: string): Promise<void>;
   /** Asks the server to end the running statement, which would outlive the connection. `destroy` follows. */
   interrupt?(branch: string): void;
   /** Returns the connection to the pool. Only the first call of `release` or `destroy` has an effect. */

@@ -5,12 +5,13 @@
  * ended when the server no longer knows the name. Transaction IDs cannot do that: servers reuse them after a crash or a failover.
  */
 import { checkName, participantError, usedTooLate } from '../layers/join/participant.ts';
-import { recoveryOptionNames, recoveryOptionsOf, type RecoveryOptions } from '../layers/join/participant.ts';
+import { keepDecisionsMsDefault, recoveryOptionNames, recoveryOptionsOf, type RecoveryOptions } from '../layers/join/participant.ts';
 import type { Branch, BranchContext, BranchOrigin, Decision, Ending, Participant } from '../layers/join/participant.ts';
 import { boundedInteger, invalid, refuseUnknown } from '../options.ts';
 import { DtpError } from '../wire/errors.ts';
 import { limits } from '../wire/limits.ts';
 import { messageOf } from '../wire/message-of.ts';
+import { keptCommits, type KeepCommits } from './kept-commits.ts';
 import { SqlBranch } from './sql-branch.ts';
 import { defaultTable, markerBatch, type SqlConnection, type SqlDriver } from './sql-driver.ts';
 
@@ -85,13 +86,18 @@ export class SqlParticipant<Handle> implements Participant<Handle> {
   readonly decides: boolean;
   readonly #driver: SqlDriver<Handle>;
   readonly #lockTimeoutMs: number;
+  readonly #keep: KeepCommits | undefined;
   #identity: string | undefined;
+  /** By the identity of each marker table. */
+  #instances = new Map<unknown, string | undefined>();
 
   constructor(driver: SqlDriver<Handle>, { name, lockTimeoutMs, ...others }: SqlSettings) {
     Object.assign(this, recoveryOptionsOf(others));
     this.name = name;
     this.decides = others.decides === true;
     this.#driver = driver;
+    const { keepDecisionsMs = keepDecisionsMsDefault } = others;
+    this.#keep = this.decides ? (branches) => keptCommits(branches, Date.now(), keepDecisionsMs) : undefined;
     this.#lockTimeoutMs = lockTimeoutMs;
   }
 
@@ -104,9 +110,11 @@ export class SqlParticipant<Handle> implements Participant<Handle> {
     context.signal.addEventListener('abort', destroy);
     try {
       if (context.signal.aborted) throw usedTooLate(this.name);
-      this.#identity ??= await connection.setUp();
+      const identity = (this.#identity ??= await this.#setUp(connection));
       await connection.begin(branch, waitMs, Math.ceil(context.remainingMs()) + graceMs);
-      return new SqlBranch(this, branch, this.#driver, connection, context);
+      const begun = new SqlBranch(this, branch, this.#driver, connection, context);
+      begun.instance = connection.instance ?? this.#instances.get(identity);
+      return begun;
     } catch (error) {
       destroy();
       if (this.#driver.isTransient(error)) context.retry(error);
@@ -134,19 +142,31 @@ export class SqlParticipant<Handle> implements Participant<Handle> {
         throw participantError('not-ready', this.name, problem, 'Recover it with the original one.');
       }
       try {
-        return (await connection.hasCommitted(branch, origin)) ? 'commit' : 'rollback';
+        if (await connection.hasCommitted(branch, origin)) return 'commit';
       } catch (error) {
         if (!this.#driver.isTransient(error)) throw error;
         const advice = 'If its client hangs, end that process or its connection.';
         throw participantError('not-ready', this.name, `branch ${branch} may still be running.`, advice, error);
       }
+      if (!this.#isCopy(origin, await connection.currentInstance?.(origin.identity as string))) return 'rollback';
+      const problem = `it leads to a copy of the database in which branch ${branch} began, and a copy cannot prove a rollback.`;
+      throw participantError('not-ready', this.name, problem, 'Check the address, and recover with the original.');
     });
+  }
+
+  isCopy(origin: BranchOrigin): boolean {
+    return this.#isCopy(origin, this.#instances.get(origin.identity));
+  }
+
+  async remembersCommit(branch: string): Promise<boolean> {
+    await this.identity();
+    return this.#use((connection) => connection.remembersCommit?.(branch) ?? connection.hasMarker(branch));
   }
 
   /** Also reads the identity again, in case the pool now leads to another database. */
   async pending(prefix: string): Promise<string[]> {
     const prepared = await this.#use(async (connection) => {
-      this.#identity = await connection.setUp();
+      this.#identity = await this.#setUp(connection);
       return connection.prepared();
     }).catch((error: unknown) => {
       if (!(error instanceof DtpError && error.code === 'not-ready')) throw error;
@@ -157,7 +177,7 @@ export class SqlParticipant<Handle> implements Participant<Handle> {
   }
 
   async identity(): Promise<string> {
-    return (this.#identity ??= await this.#use((connection) => connection.setUp()));
+    return (this.#identity ??= await this.#use((connection) => this.#setUp(connection)));
   }
 
   otherIdentities(): readonly string[] {
@@ -167,8 +187,8 @@ export class SqlParticipant<Handle> implements Participant<Handle> {
   async forget(branches: readonly string[]): Promise<void> {
     if (branches.length === 0) return;
     await this.#use(async (connection) => {
-      this.#identity ??= await connection.setUp();
-      await connection.deleteMarkers(branches);
+      this.#identity ??= await this.#setUp(connection);
+      await connection.deleteMarkers(branches, this.#keep);
     });
   }
 
@@ -180,6 +200,20 @@ export class SqlParticipant<Handle> implements Participant<Handle> {
       await this.forget(branches);
       if (branches.length < markerBatch) return;
     }
+  }
+
+  async #setUp(connection: SqlConnection<Handle>): Promise<string> {
+    const own = await connection.setUp();
+    const instances = new Map<unknown, string | undefined>();
+    for (const identity of [...this.otherIdentities(), own]) instances.set(identity, await connection.currentInstance?.(identity));
+    this.#instances = instances;
+    return own;
+  }
+
+  /** The record of an older release names no instance. */
+  #isCopy({ instance }: BranchOrigin, current: string | undefined): boolean {
+    if (instance === undefined || current === undefined) return false;
+    return this.#driver.isCopy?.(instance, current) ?? instance !== current;
   }
 
   #finish(branch: string, decision: Decision): Promise<Ending> {
@@ -199,8 +233,11 @@ export class SqlParticipant<Handle> implements Participant<Handle> {
         }
       }
       // Only now, because the branch may be what keeps the marker table locked.
-      this.#identity ??= await connection.setUp();
-      return (await connection.hasMarker(branch)) ? 'commit' : 'rollback';
+      this.#identity ??= await this.#setUp(connection);
+      if (!(await connection.hasMarker(branch))) return 'rollback';
+      // Whoever committed it may not have waited for the standby.
+      if (!wasFound) await connection.flush?.(branch);
+      return 'commit';
     });
   }
 

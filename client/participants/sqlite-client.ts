@@ -12,6 +12,16 @@ export interface SqliteDatabase {
 
 type Method = (...parameters: unknown[]) => unknown;
 
+/** The first column of the first row. */
+export function valueOf(database: SqliteDatabase, sql: string): unknown {
+  return Object.values(database.prepare(sql).get() ?? {})[0];
+}
+
+/** Empty for a database in memory. */
+export function pathOf(database: SqliteDatabase): string {
+  return (Object.values(database.prepare('PRAGMA database_list').get() as object)[2] as string | null) ?? '';
+}
+
 /** Undefined before Node.js 22.16. */
 export function isInTransaction(database: SqliteDatabase): boolean | undefined {
   const { inTransaction, isTransaction } = database as { inTransaction?: boolean; isTransaction?: boolean };
@@ -39,18 +49,26 @@ export function transactionCommandIn(text: string): string | undefined {
   return undefined;
 }
 
+const loneCommand = /^\s*(?:begin(?:\s+(?:deferred|immediate|exclusive))?|commit|end|rollback)(?:\s+transaction)?[\s;]*$/i;
+/** It changes nothing and returns no rows, so its result is that of a transaction command. */
+const noOperation = 'PRAGMA dtp_nested';
+
 export class JoinedSqlite<Database extends SqliteDatabase> {
   readonly handle: Database;
   readonly #database: Database;
   readonly #participant: string;
   readonly #guard: BranchGuard;
   readonly #iterators: Iterator<unknown>[] = [];
+  #isNested = false;
 
   constructor(database: Database, participant: string, guard: BranchGuard) {
     this.#database = database;
     this.#participant = participant;
     this.#guard = guard;
     this.handle = this.#guarded(database);
+    guard.checkEnd = () => {
+      if (this.#isNested) throw guard.refuse('a nested transaction was still open at the end.', 'Await it, or end it with COMMIT or ROLLBACK.');
+    };
   }
 
   /** An unfinished iterator keeps the connection from ending its transaction. */
@@ -59,7 +77,7 @@ export class JoinedSqlite<Database extends SqliteDatabase> {
   }
 
   /** The proxy has a blank target, because it must replace properties that the drivers define as constants. */
-  #guarded<T extends object>(real: T): T {
+  #guarded<T extends object>(real: T, command?: string): T {
     const proxy: T = new Proxy((typeof real === 'function' ? () => {} : {}) as T, {
       getPrototypeOf: () => Object.getPrototypeOf(real) as object,
       has: (_blank, name) => name in real,
@@ -70,11 +88,30 @@ export class JoinedSqlite<Database extends SqliteDatabase> {
         if (typeof value !== 'function' || name === 'constructor') return value;
         return (...parameters: unknown[]) => {
           const result = this.#call(value as Method, real, name, parameters);
+          if (command !== undefined && ['run', 'get', 'all', 'iterate'].includes(name as string)) this.#nest(command);
           return result === real ? proxy : result;
         };
       },
     });
     return proxy;
+  }
+
+  #translate(method: string | symbol, text: string, command: string): unknown {
+    const isLone = loneCommand.test(text.replaceAll(commentsAndQuotes, ' '));
+    if (isLone && method === 'prepare') return this.#guarded(this.#database.prepare(noOperation), command);
+    if (!isLone || method !== 'exec') throw refuseEnding(this.#guard, command);
+    this.#nest(command);
+    return this.#database.exec(noOperation);
+  }
+
+  /** A transaction of the application becomes a savepoint. As on any SQLite connection, only one can be open. */
+  #nest(command: string): void {
+    const begins = command === 'BEGIN';
+    if (begins && this.#isNested) throw this.#guard.refuse('two nested transactions overlap.', 'Run them one after another.');
+    if (!begins && !this.#isNested) throw refuseEnding(this.#guard, command);
+    if (command === 'ROLLBACK') this.#database.exec('ROLLBACK TO dtp_nested');
+    this.#database.exec(begins ? 'SAVEPOINT dtp_nested' : 'RELEASE dtp_nested');
+    this.#isNested = begins;
   }
 
   #call(method: Method, self: unknown, name: string | symbol, parameters: unknown[]): unknown {
@@ -86,7 +123,7 @@ export class JoinedSqlite<Database extends SqliteDatabase> {
     const isTemplate = Array.isArray(first) && 'raw' in first;
     const text: unknown = isTemplate ? first.join('?') : (name === 'exec' || name === 'prepare') && first;
     const command = typeof text === 'string' ? transactionCommandIn(text) : undefined;
-    if (command !== undefined) throw refuseEnding(this.#guard, command);
+    if (command !== undefined) return this.#translate(name, text as string, command);
     const result = method.apply(self, parameters);
     if (name === 'iterate') this.#iterators.push(result as Iterator<unknown>);
     const runsStatements = name === 'prepare' || name === 'transaction' || name === 'createTagStore';

@@ -1,12 +1,16 @@
 /** `dtp-cluster/participants/sqlite`: a SQLite file as the participant whose commit decides the transaction. */
+import { statSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { participantError, type Participant } from '../layers/join/participant.ts';
 import { invalid } from '../options.ts';
-import { DtpError } from '../wire/errors.ts';
+import type { DtpError } from '../wire/errors.ts';
+import { isKeptSql, keepingSql, type KeepCommits } from './kept-commits.ts';
 import { identityPrefix, literal, markerLockTimeoutMs, reserveIdleMs } from './sql-driver.ts';
 import type { BranchGuard, SqlConnection, SqlDriver } from './sql-driver.ts';
 import { SqlParticipant, unpreparedSettingsOf, type SqlOptions, type SqlSettings } from './sql-participant.ts';
-import { isInTransaction, JoinedSqlite, refuseIfRolledBack, type SqliteDatabase } from './sqlite-client.ts';
+import { JoinedSqlite, pathOf, refuseIfRolledBack, valueOf, type SqliteDatabase } from './sqlite-client.ts';
+import { SqliteSource } from './sqlite-source.ts';
+import { preventWaits, watchDriverOf } from './sqlite-waits.ts';
 import { UnpreparedConnection } from './unprepared.ts';
 
 export type { SqliteDatabase };
@@ -29,65 +33,37 @@ export function sqlite<Database extends SqliteDatabase>(
   const settings = unpreparedSettingsOf(options);
   // A commit across attached databases is not atomic in WAL mode.
   if (settings.table.includes('.')) throw invalid('table', 'a name without a schema', settings.table);
-  const open = typeof source === 'function' ? source : openerFor(source, settings.name);
-  return new SqlParticipant(new SqliteDriver(open, settings), settings);
+  return new SqlParticipant(new SqliteDriver(new SqliteSource(source, settings.name), settings), settings);
 }
 
 const pollMs = 4;
 const recoveryWaitMs = 10_000;
-
-/** The first column of the first row. */
-function valueOf(database: SqliteDatabase, sql: string): unknown {
-  return Object.values(database.prepare(sql).get() ?? {})[0];
-}
-
-function fileOf(database: SqliteDatabase, name: string): string {
-  if (typeof database?.prepare !== 'function' || isInTransaction(database) === undefined) {
-    const expected = 'a database of better-sqlite3, or of node:sqlite in Node.js 22.16 or later';
-    throw new DtpError('invalid-argument', `sqlite() takes ${expected}, or a function that opens one.`);
-  }
-  const [, , file] = Object.values(database.prepare('PRAGMA database_list').get() as object) as string[];
-  if (file) return file;
-  throw participantError('not-supported', name, 'a database in memory would lose its decisions.', 'Use a file.');
-}
-
-function openerFor<Database extends SqliteDatabase>(model: Database, name: string): () => Database {
-  const file = fileOf(model, name);
-  // The driver's class, because the constructor of the application's subclass may take other arguments.
-  let prototype = Object.getPrototypeOf(model) as object;
-  while ('prepare' in Object.getPrototypeOf(prototype)) prototype = Object.getPrototypeOf(prototype) as object;
-  return () => {
-    const settings = ['foreign_keys', 'recursive_triggers'].map(
-      (pragma) => `PRAGMA ${pragma} = ${Number(valueOf(model, `PRAGMA ${pragma}`))}`,
-    );
-    const readBigInts = typeof valueOf(model, 'PRAGMA foreign_keys') === 'bigint';
-    const database = new (prototype.constructor as new (file: string, options: object) => Database)(file, {
-      readBigInts,
-      fileMustExist: true,
-    });
-    (database as { defaultSafeIntegers?(isOn: boolean): void }).defaultSafeIntegers?.(readBigInts);
-    database.exec(settings.join(';'));
-    return database;
-  };
-}
 
 function isBusy(error: unknown): boolean {
   const { code, errcode = 0 } = (error ?? {}) as { code?: unknown; errcode?: number };
   return String(code).startsWith('SQLITE_BUSY') || (errcode & 0xff) === 5;
 }
 
+interface Opened<Database> {
+  readonly database: Database;
+  readonly source: { copySettings(to: Database): void };
+  readonly file: string;
+  /** The file's inode, which a copy does not share. The path and the device number can differ between containers. */
+  readonly instance: string;
+}
+
 /** A pool of one connection, which is closed while it is idle. */
 class SqliteDriver<Database extends SqliteDatabase> implements SqlDriver<Database> {
   readonly isTransient = isBusy;
-  readonly #open: () => Database;
+  readonly #source: SqliteSource<Database>;
   readonly #settings: SqlSettings;
   readonly #waiting: (() => void)[] = [];
-  #database: Database | undefined;
+  #opened: Opened<Database> | undefined;
   #isInUse = false;
   #idleTimer: NodeJS.Timeout | undefined;
 
-  constructor(open: () => Database, settings: SqlSettings) {
-    this.#open = open;
+  constructor(source: SqliteSource<Database>, settings: SqlSettings) {
+    this.#source = source;
     this.#settings = settings;
   }
 
@@ -123,16 +99,25 @@ class SqliteDriver<Database extends SqliteDatabase> implements SqlDriver<Databas
     this.#isInUse = true;
     clearTimeout(this.#idleTimer);
     try {
-      if (this.#database === undefined) {
-        this.#database = this.#open();
-        // The drivers would block the event loop while they wait.
-        this.#database.exec('PRAGMA busy_timeout = 0');
-      }
-      return new SqliteConnection(this.#database, this.#settings, (isReusable) => this.#takeBack(isReusable));
+      const opened = (this.#opened ??= this.#open());
+      const allowWaits = preventWaits(opened.file, this.#source.model);
+      return new SqliteConnection(opened, this.#settings, (isReusable) => {
+        allowWaits();
+        this.#takeBack(isReusable);
+      });
     } catch (error) {
       this.#takeBack(false);
       throw error;
     }
+  }
+
+  #open(): Opened<Database> {
+    const database = this.#source.open();
+    // The drivers would block the event loop while they wait.
+    database.exec('PRAGMA busy_timeout = 0');
+    watchDriverOf(database);
+    const file = pathOf(database);
+    return { database, file, source: this.#source, instance: String(statSync(file, { bigint: true }).ino) };
   }
 
   #takeBack(isReusable: boolean): void {
@@ -145,11 +130,11 @@ class SqliteDriver<Database extends SqliteDatabase> implements SqlDriver<Databas
 
   #close(): void {
     try {
-      this.#database?.close();
+      this.#opened?.database.close();
     } catch {
       // The application has closed it.
     }
-    this.#database = undefined;
+    this.#opened = undefined;
   }
 }
 
@@ -157,15 +142,19 @@ class SqliteConnection<Database extends SqliteDatabase>
   extends UnpreparedConnection
   implements SqlConnection<Database>
 {
+  readonly instance: string;
   readonly #database: Database;
+  readonly #source: Opened<Database>['source'];
   readonly #name: string;
   readonly #table: string;
   #giveBack: ((isReusable: boolean) => void) | null;
   #joined: JoinedSqlite<Database> | undefined;
   #lockTimeoutMs = markerLockTimeoutMs;
 
-  constructor(database: Database, { name, table }: SqlSettings, giveBack: (isReusable: boolean) => void) {
+  constructor({ database, source, instance }: Opened<Database>, { name, table }: SqlSettings, giveBack: (isReusable: boolean) => void) {
     super();
+    this.instance = instance;
+    this.#source = source;
     this.#database = database;
     this.#name = name;
     this.#table = `main."${table}"`;
@@ -175,7 +164,7 @@ class SqliteConnection<Database extends SqliteDatabase>
   async setUp(): Promise<string> {
     const select = `SELECT branch FROM ${this.#table} WHERE branch GLOB '${identityPrefix}*'`;
     const find = (): unknown => {
-      fileOf(this.#database, this.#name);
+      this.#source.copySettings(this.#database);
       this.#database.exec(`CREATE TABLE IF NOT EXISTS ${this.#table} (branch TEXT PRIMARY KEY) WITHOUT ROWID`);
       return valueOf(this.#database, select);
     };
@@ -188,7 +177,14 @@ class SqliteConnection<Database extends SqliteDatabase>
 
   begin(branch: string, lockTimeoutMs: number): Promise<void> {
     this.#lockTimeoutMs = lockTimeoutMs;
-    return this.#whenUnlocked(() => this.#beginWith(`INSERT INTO ${this.#table} VALUES (${literal(branch)})`));
+    return this.#whenUnlocked(() => {
+      this.#source.copySettings(this.#database);
+      this.#beginWith(`INSERT INTO ${this.#table} VALUES (${literal(branch)})`);
+    });
+  }
+
+  currentInstance(): Promise<string> {
+    return Promise.resolve(this.instance);
   }
 
   handle(guard: BranchGuard): Database {
@@ -213,8 +209,16 @@ class SqliteConnection<Database extends SqliteDatabase>
     return this.#whenUnlocked(() => valueOf(this.#database, select) !== undefined);
   }
 
-  async deleteMarkers(branches: readonly string[]): Promise<void> {
-    await this.#write(`DELETE FROM ${this.#table} WHERE branch IN (${branches.map(literal).join()})`);
+  async deleteMarkers(branches: readonly string[], keep?: KeepCommits): Promise<void> {
+    const markers = `FROM ${this.#table} WHERE branch IN (${branches.map(literal).join()})`;
+    const found = await this.#whenUnlocked(() => valueOf(this.#database, `SELECT group_concat(branch) ${markers}`));
+    const kept = keep?.(typeof found === 'string' ? found.split(',') : []);
+    await this.#write(`DELETE ${markers}; ${kept === undefined ? '' : keepingSql(this.#table, kept)}`);
+  }
+
+  remembersCommit(branch: string): Promise<boolean> {
+    const select = `SELECT 1 FROM ${this.#table} WHERE branch = ${literal(branch)} UNION ALL ${isKeptSql(this.#table, branch)}`;
+    return this.#whenUnlocked(() => valueOf(this.#database, select) !== undefined);
   }
 
   release(): void {

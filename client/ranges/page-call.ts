@@ -1,6 +1,7 @@
 /**
  * One range request, sent to one node after another until it is answered. It is read-only, so a retry is always safe.
  */
+import { holderNamedIn } from '../wire/placement/hold-range.ts';
 import { Call, type Obstacle } from '../connection/call.ts';
 import type { CallSubject } from '../connection/call-trace.ts';
 import { isOfFirstRelease, notSupported } from '../connection/first-release.ts';
@@ -141,7 +142,9 @@ export class PageCall extends Call<Page> implements Exchange {
   #failed(answer: Failed): void {
     const remedy = remedyFor(answer);
     if (remedy === 'final') return this.fail(withOldest(errorOf(answer)));
-    this.#obstacle = answer;
+    // The last attempts before the deadline are too short for a node to report the held key again.
+    const wasHeld = Array.isArray(this.#obstacle) && holderNamedIn(fieldsOf(this.#obstacle).message) !== undefined;
+    if (!wasHeld || this.deadlineAtMs - this.router.nowMs() > attemptMs) this.#obstacle = answer;
     if (remedy === 'refresh') this.router.refreshView(this.#peer);
     if (remedy === 'elsewhere') {
       const { route } = this.#question;

@@ -92,8 +92,11 @@ export interface Order {
   readonly wantsResults?: boolean;
   /** Set for a transaction that locks rows in other systems: how long its function ran. Without changes, it asks for a turn. See turn.ts. */
   readonly joinedRunMs?: number;
-  /** Extensions of the commit message, by which it takes or releases a hold. */
-  readonly hold?: { readonly hold: EncodedKey; readonly release?: 'commit' | 'rollback'; readonly byHand?: true };
+  /** Extensions of the commit message, by which it takes or releases a hold, or makes the writes of a discarded one. */
+  readonly hold?: {
+    readonly hold?: EncodedKey; readonly release?: 'commit' | 'rollback'; readonly byHand?: true; readonly own?: true;
+    readonly completes?: EncodedKey;
+  };
   /** The lowest feature level of a node that can coordinate it. */
   readonly level?: number;
 }

@@ -1,5 +1,5 @@
 /** A user's permissions: the union of its roles. `admin` includes all others. */
-import { holdRange, isHoldKey } from '../../client/wire/placement/hold-range.ts';
+import { holdRange, isDiscardedKey, isInHoldRange } from '../../client/wire/placement/hold-range.ts';
 import type { RoleRecord } from '../../client/wire/auth/access-record.ts';
 import { isLedgerKey, ledgerRange } from '../../client/formats/ledger/rows.ts';
 import type { Key } from '../../client/wire/messages/transaction.ts';
@@ -30,10 +30,10 @@ export class Rights {
 
   /** The rows of the ledger and of holds have the values of any keys, so only a reader of all keys may read them. */
   readonly mayRead = (key: Key): boolean =>
-    isLedgerKey(key) || isHoldKey(key) ? this.#read.includes('') : this.#read.some((prefix) => isUnder(prefix, key));
-  /** An administrator writes the ledger's rows in a restore. Otherwise nodes refuse that too (ledger/service.ts). */
+    isLedgerKey(key) || isInHoldRange(key) ? this.#read.includes('') : this.#read.some((prefix) => isUnder(prefix, key));
+  /** An administrator writes discarded rows and the ledger's in a restore. Otherwise nodes refuse the ledger's (ledger/service.ts). */
   readonly mayWrite = (key: Key): boolean =>
-    isLedgerKey(key) ? this.admin : this.#write.some((prefix) => isUnder(prefix, key));
+    isLedgerKey(key) || isDiscardedKey(key) ? this.admin : this.#write.some((prefix) => isUnder(prefix, key));
 
   /**
    * The whole range must lie under one prefix. Filtering rows would give a wrong result, whose size and timing would

@@ -127,7 +127,9 @@ export const actionOf = (tag: Tag): Action<Message> | undefined => (actions as R
 const keyBytesPerEntry = 1_024;
 
 function write(message: Commit, { node, incarnation, prefixes, partitionOf }: ActionContext): Recorded | null {
-  const { hold, release, byHand } = namesOf(message);
+  const { hold, release, byHand, completes } = namesOf(message);
+  if (byHand === true && hold === undefined && typeof completes === 'string')
+    return one('change', 'resolve', { branch: branchOf(completes), decision: 'commit' });
   const held = typeof hold === 'string' ? { branch: branchOf(hold) } : {};
   const decision = release === 'commit' ? 'commit' : 'abort';
   if (byHand === true) return one('change', 'resolve', { ...held, decision });

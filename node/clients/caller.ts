@@ -53,6 +53,7 @@ export interface CallerOptions {
   readonly after: Environment['after'];
   readonly meter?: RequestMeter;
   readonly traced?: TracedCommits;
+  readonly mayRelease?: (key: string) => boolean;
 }
 
 export class Caller {
@@ -75,6 +76,10 @@ export class Caller {
   /** The client's protocol version. */
   get version(): number {
     return this.#options.session.version;
+  }
+
+  mayRelease(key: string): boolean {
+    return this.#options.mayRelease?.(key) ?? true;
   }
 
   received(message: SessionMessage): void {

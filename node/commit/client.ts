@@ -6,4 +6,6 @@ export interface Client {
   /** Sends what is queued now, instead of at the end of this event-loop iteration. */
   flush?(): void;
   readonly open: boolean;
+  /** Whether it may release a hold that changes this key. */
+  mayRelease?(key: string): boolean;
 }

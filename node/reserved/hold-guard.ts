@@ -2,7 +2,7 @@
 import type { ErrorCode } from '../../client/wire/errors.ts';
 import { fieldsOf, namesOf } from '../../client/wire/messages/fields.ts';
 import { Tag, type Commit, type Message } from '../../client/wire/messages/messages.ts';
-import { isHoldKey, levelOfHolds, recordPrefix } from '../../client/wire/placement/hold-range.ts';
+import { isHoldKey, isInHoldRange, levelOfDiscardedWrites, levelOfHolds, recordPrefix } from '../../client/wire/placement/hold-range.ts';
 import { parseBody, type ParsedBody } from '../commit/body.ts';
 import { operationKeys } from '../commit/coordinator/operations.ts';
 import type { Levels } from '../membership/levels.ts';
@@ -32,7 +32,9 @@ export class HoldGuard {
   #rejectionOf(message: Commit): Rejection | null {
     const { body: bytes, operations } = fieldsOf(message);
     const body = parseBody(bytes, this.#options.topology.partitionOf);
-    if (body.writeKeys.some(isHoldKey) || (operations !== null && operationKeys(operations).some(isHoldKey)))
+    // An older node would take a discarded row for a hold.
+    const isForbidden = this.#options.levels.current >= levelOfDiscardedWrites ? isHoldKey : isInHoldRange;
+    if (body.writeKeys.some(isForbidden) || (operations !== null && operationKeys(operations).some(isInHoldRange)))
       return ['not-allowed', 'Only nodes may write the rows of held keys.'];
     const { hold, release } = namesOf(message);
     if (hold === undefined && release === undefined) return null;

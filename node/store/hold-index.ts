@@ -6,6 +6,7 @@
  */
 import { branchOf, heldKeysIn, type HeldKeys } from '../../client/formats/holds.ts';
 import type { Key, Value, Version } from '../../client/wire/messages/transaction.ts';
+import { isHoldKey } from '../../client/wire/placement/hold-range.ts';
 import { contains, type KeyRange } from '../../client/wire/placement/key-range.ts';
 import { TransientMap } from '../../client/wire/transient.ts';
 
@@ -161,7 +162,7 @@ export class HoldIndex {
     this.#loadedCount++;
     for (const hold of this.#all)
       if (hold.partition === partition && hold.vote === null && !this.#stored.has(hold.row)) this.#remove(hold);
-    for (const row of this.#stored.rows(partition)) this.changed(partition, ...row);
+    for (const row of this.#stored.rows(partition)) if (isHoldKey(row[0])) this.changed(partition, ...row);
   }
 
   #link(hold: Hold, how: 'add' | 'delete'): void {

@@ -10,7 +10,7 @@ import type { LoadContent } from './bulk-load.ts';
 import { inTableOrder } from './table-order.ts';
 
 /** A backup in format 1, or of another number of partitions, is sorted first. */
-export function contentOfBackup(backup: Backup, onProgress?: OnProgress): LoadContent {
+export function contentOfBackup(backup: Backup, onProgress?: OnProgress, keepsDiscarded = true): LoadContent {
   const { id, time, layout, sums } = backup.manifest;
   const sorting = (done: number): void =>
     onProgress?.({ what: 'sorting the backup', done, total: sums.keys, unit: 'keys' });
@@ -19,8 +19,8 @@ export function contentOfBackup(backup: Backup, onProgress?: OnProgress): LoadCo
     time,
     prepare: async (partitions) =>
       layout?.partitions === partitions
-        ? () => rowsToRestore(backup.storedRows())
-        : inTableOrder(rowsToRestore(backup.storedRows()), partitions, backup.newSorter(), sorting),
+        ? () => rowsToRestore(backup.storedRows(), keepsDiscarded)
+        : inTableOrder(rowsToRestore(backup.storedRows(), keepsDiscarded), partitions, backup.newSorter(), sorting),
   };
 }
 

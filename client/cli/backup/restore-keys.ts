@@ -9,7 +9,7 @@ import { DtpError } from '../../index.ts';
 import { decodeKey } from '../../keys/keys.ts';
 import { wallMsOf } from '../../wire/instants.ts';
 import { isLedgerKey } from '../../formats/ledger/rows.ts';
-import { isHoldKey } from '../../wire/placement/hold-range.ts';
+import { isInHoldRange } from '../../wire/placement/hold-range.ts';
 import { isFeatureKey } from '../../wire/placement/feature-range.ts';
 import type { ConnectionOptions } from '../connection.ts';
 import { exitCodes, InputError } from '../exit-codes.ts';
@@ -165,7 +165,7 @@ async function* restorable(batches: AsyncIterable<readonly Row[]>): AsyncGenerat
   const isDecision = ({ key }: Row): boolean =>
     isFeatureKey(key) && (decodeKey(key)[0] as unknown[])[1] === 'participant';
   for await (const batch of batches)
-    yield batch.filter((row) => !isDecision(row) && !isLedgerKey(row.key) && !isHoldKey(row.key));
+    yield batch.filter((row) => !isDecision(row) && !isLedgerKey(row.key) && !isInHoldRange(row.key));
 }
 
 function describeChange(action: string, pair: Pair, json: boolean): string {

@@ -7,6 +7,8 @@ import type { FinishedBranch } from '../../layers/join/recovery.ts';
 import { register } from '../../layers/join/registry.ts';
 import { messageOf } from '../../wire/message-of.ts';
 import { withConnectionOptions, withDatabase, type ConnectionOptions } from '../connection.ts';
+import { formatKey } from '../data/keys.ts';
+import { formatTypedJson } from '../data/typed-json.ts';
 import { exitCodes, InputError } from '../exit-codes.ts';
 import { exportsOf } from '../exports.ts';
 import { duration } from '../output/duration.ts';
@@ -20,6 +22,8 @@ interface Options extends ConnectionOptions {
   readonly forget?: readonly string[];
   readonly commit?: readonly string[];
   readonly rollback?: readonly string[];
+  readonly show?: string;
+  readonly changed?: 'keep' | 'overwrite';
   readonly giveUp?: readonly string[];
 }
 
@@ -43,8 +47,10 @@ export function registerParticipants(program: Command, terminal: Terminal, finis
     .option('--watch', 'with --recover: keep recovering until stopped, without disturbing running transactions')
     .option('--forget <branches...>', 'delete the records of branches that you have settled by hand')
     .option('--give-up <branches...>', 'stop waiting for branches whose participant is gone')
-    .option('--commit <branches...>', 'commit the keys of deciding branches without asking their database')
+    .option('--commit <branches...>', 'commit the keys of deciding branches without asking their database, or discarded writes')
     .option('--rollback <branches...>', 'roll them back instead')
+    .option('--show <branch>', 'print the writes that a rollback or a restore has discarded')
+    .option('--changed <keep|overwrite>', 'with --commit: what to do with keys that have changed since they were discarded')
     .addHelpText('after', help);
   withConnectionOptions(command).action(async (options: Options) => {
     try {
@@ -66,6 +72,9 @@ async function run(options: Options, terminal: Terminal): Promise<number> {
       '--watch needs --recover, and does not go with --forget, --give-up, --commit or --rollback',
       'usage',
     );
+  checkCompletion(options, changes.length > 0);
+  const { show: shown } = options;
+  if (shown !== undefined) return withDatabase(options, (db) => show(db, shown, options, terminal));
   const participants = file === undefined ? [] : await load(file);
   if (options.watch === true) return withDatabase(options, (db) => watch(db, participants, options, terminal));
   const givenUp: FinishedBranch[] = [];
@@ -87,6 +96,23 @@ async function run(options: Options, terminal: Terminal): Promise<number> {
     terminal.note('Only the records in the cluster were read. Pass --from <module> to ask the participants too.');
   if (report.open.some(({ state }) => state === 'damaged')) return exitCodes.diverged;
   return report.failures.length > 0 || report.open.some(needsAttention) ? exitCodes.absent : exitCodes.done;
+}
+
+function checkCompletion(options: Options, hasChanges: boolean): void {
+  if (options.changed !== undefined && options.commit === undefined) throw new InputError('--changed needs --commit', 'usage');
+  if (options.show !== undefined && (hasChanges || options.recover === true))
+    throw new InputError('--show only reads, so run the other options in a separate command', 'usage');
+}
+
+async function show(db: Database, branch: string, { json }: Options, terminal: Terminal): Promise<number> {
+  const writes = await db.participants.discarded(branch);
+  if (writes === undefined) terminal.note(`No discarded writes of ${branch} are kept.`);
+  for (const { key, value, changed } of writes ?? []) {
+    const write = value === undefined ? `delete ${formatKey(key)}` : `set ${formatKey(key)} ${formatTypedJson(value)}`;
+    if (json === true) terminal.out(formatTypedJson({ key, ...(value !== undefined && { value }), changed }));
+    else terminal.out(changed ? `${write} (changed since)` : write);
+  }
+  return writes === undefined ? exitCodes.absent : exitCodes.done;
 }
 
 /** Runs the background recovery of an application, which retries after failures and reports lasting ones as warnings. */
@@ -113,7 +139,7 @@ async function decide(db: Database, options: Options, terminal: Terminal): Promi
   if (both !== undefined) throw new InputError(`${both} is named after both --commit and --rollback`, 'usage');
   for (const decision of ['commit', 'rollback'] as const) {
     for (const branch of options[decision] ?? []) {
-      await db.participants.decide(branch, decision);
+      await db.participants.decide(branch, decision, { changed: options.changed });
       if (options.json !== true) terminal.out(`${lineOf({ branch, decision })} in the cluster.`);
     }
   }

@@ -1,20 +1,47 @@
-import type { Attempt } from '../../transaction/attempt.ts';
+import type { Attempt, Outcome } from '../../transaction/attempt.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import type { Environment } from '../../wire/environment.ts';
-import type { BranchContext } from './participant.ts';
+import { messageOf } from '../../wire/message-of.ts';
+import type { BranchContext, CommitHooks } from './participant.ts';
 
 export function contextOf(
   attempt: Attempt<Transaction>,
   environment: Environment,
-  { recorded, hasOtherBranches }: Pick<BranchContext, 'recorded' | 'hasOtherBranches'>,
+  { recorded, hasOtherBranches, hooks }: Pick<BranchContext, 'hooks' | 'recorded' | 'hasOtherBranches'>,
 ): BranchContext {
   return {
     signal: attempt.signal,
     remainingMs: () => attempt.remainingMs,
     retry: (cause) => attempt.retry(cause),
     recorded,
+    hooks,
     hasOtherBranches,
     after: (delayMs, action) => environment.after(delayMs, action),
     random: () => environment.randomUint32() / 2 ** 32,
+  };
+}
+
+const endings = { committed: 'commit', retry: 'rollback', failed: 'rollback', unknown: 'unknown' } as const;
+
+/** `conclude` finishes the branch. The hooks follow it, so that they find its rows. */
+export function hooksAfter(
+  attempt: Attempt<Transaction>,
+  environment: Environment,
+  conclude: (outcome: Outcome) => Promise<void>,
+): CommitHooks {
+  const hooks: Parameters<CommitHooks['after']>[0][] = [];
+  attempt.afterOutcome(async (outcome) => {
+    await conclude(outcome);
+    for (const hook of hooks) {
+      try {
+        await hook(endings[outcome.kind]);
+      } catch (error) {
+        environment.warn?.(`A hook failed after a joined transaction's outcome (${outcome.kind}): ${messageOf(error)}`);
+      }
+    }
+  });
+  return {
+    before: (hook) => attempt.beforeCommit('write', async () => void (await hook())),
+    after: (hook) => void hooks.push(hook),
   };
 }

@@ -1,14 +1,13 @@
 /** Deletes the records of finished branches in batches. Whatever a failure or a crash leaves behind, recovery finds again. */
 import type { Router } from '../../connection/routing.ts';
 import type { Timer } from '../../wire/environment.ts';
-import type { Decision, Participant } from './participant.ts';
+import { keepDecisionsMsDefault, type Decision, type Participant } from './participant.ts';
 import type { BranchRecord, Records } from './records.ts';
 import { within } from './within.ts';
 
 const delayMs = 200;
 /** A branch can take two keys of a transaction: its record, and a row of kept decisions. */
 const batchMax = 400;
-const keepDecisionsMs = 86_400_000;
 
 interface Finished {
   readonly branch: string;
@@ -52,7 +51,7 @@ export class Cleanup {
     this.#schedule();
   }
 
-  /** For a deciding branch whose keys are released. */
+  /** For a deciding branch whose own transaction has released its keys. */
   addReleased(branch: string, decision: Decision): void {
     if (decision === 'rollback' || this.#router.closed) return this.add(branch, decision);
     this.#released.push(branch);
@@ -90,7 +89,7 @@ export class Cleanup {
       // A forgotten branch looks rolled back, so its record must stop saying `committed` first.
       await this.#records.retire(remembered, others, {
         branches,
-        forMs: participant.keepDecisionsMs ?? keepDecisionsMs,
+        forMs: participant.keepDecisionsMs ?? keepDecisionsMsDefault,
       });
       if (participant.forget === undefined || remembered.length === 0) continue;
       await within(this.#router, participant.name, participant.forget(remembered));

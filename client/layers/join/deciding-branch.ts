@@ -8,6 +8,7 @@
  *
  * The branch has locked its marker before step 1. So whoever sees the record can ask the database, and gets a final answer.
  */
+import assert from 'node:assert';
 import { backoffMs, pause } from '../../connection/retry.ts';
 import type { Router } from '../../connection/routing.ts';
 import { encodeKey } from '../../keys/keys.ts';
@@ -17,10 +18,10 @@ import type { Transaction } from '../../transaction/transaction.ts';
 import { TransactionOutcomeUnknown } from '../../wire/errors.ts';
 import { messageOf } from '../../wire/message-of.ts';
 import type { Handle } from '../handle.ts';
-import { contextOf } from './branch-context.ts';
+import { contextOf, hooksAfter } from './branch-context.ts';
 import { newBranchName, parseBranchName } from './branch-name.ts';
 import { missingAwait, outcomeOf, participantError, usedTooLate } from './participant.ts';
-import type { Branch, Decision, Participant } from './participant.ts';
+import type { Branch, CommitHooks, Decision, Participant } from './participant.ts';
 import { decisionOf, type BranchRecord } from './records.ts';
 import { confirmIdentity, register, type Registration } from './registry.ts';
 import { within } from './within.ts';
@@ -50,8 +51,8 @@ export class DecidingBranch {
     this.#router = routerOf(db);
     this.#attempt = attempt;
     this.#registration = register(db, participant);
-    attempt.afterOutcome(() => this.#abandon());
-    this.handle = this.#begin(hasOtherBranches);
+    const hooks = hooksAfter(attempt, this.#router.environment, () => this.#abandon());
+    this.handle = this.#begin(hasOtherBranches, hooks);
     this.handle.catch((error: unknown) => this.fail(error));
   }
 
@@ -68,7 +69,8 @@ export class DecidingBranch {
 
   /** Turns the attempt's commit into a hold. `followers`: the other branches, which are prepared. */
   async hold(tx: Transaction, followers: readonly string[]): Promise<void> {
-    const begun = this.#begun as Begun;
+    const begun = this.#begun;
+    assert(begun !== null && this.#stage === 'working', 'a hold without a running branch');
     const { records } = this.#registration;
     if ((await records.knownTimeline()) !== parseBranchName(begun.name)?.timeline) {
       const error = participantError('conflict', this.participant.name, 'the cluster was restored.', 'Try again.');
@@ -81,13 +83,13 @@ export class DecidingBranch {
     this.#stage = 'holding';
   }
 
-  async #begin(hasOtherBranches: () => boolean): Promise<unknown> {
+  async #begin(hasOtherBranches: () => boolean, hooks: CommitHooks): Promise<unknown> {
     const { participant } = this;
     const attempt = this.#attempt;
     const { environment } = this.#router;
     const name = newBranchName(participant.name, await this.#registration.records.knownTimeline(), environment);
     if (attempt.signal.aborted) throw usedTooLate(participant.name);
-    const context = contextOf(attempt, environment, { hasOtherBranches, recorded: () => Promise.resolve() });
+    const context = contextOf(attempt, environment, { hasOtherBranches, hooks, recorded: () => Promise.resolve() });
     const branch = await participant.begin(name, context);
     try {
       const identity = await participant.identity?.();
@@ -95,8 +97,8 @@ export class DecidingBranch {
       if (attempt.signal.aborted) throw usedTooLate(participant.name);
       if (branch.finish === undefined)
         throw participantError('invalid-argument', participant.name, 'its branch cannot commit.', 'Add finish.');
-      const { session } = branch;
-      this.#begun = { name, branch, record: { state: 'open', decides: true, identity, ...(session && { session }) } };
+      const { session, instance } = branch;
+      this.#begun = { name, branch, record: { state: 'open', decides: true, identity, ...(session && { session }), ...(instance && { instance }) } };
       attempt.isTransient = (error) => branch.isTransient?.(error) === true;
       return branch.handle;
     } catch (error) {
@@ -139,19 +141,23 @@ export class DecidingBranch {
     }
   }
 
-  /** Resolves to the version of the writes, unless another client was first. Rejects if that one may have decided otherwise. */
-  async #release({ name }: Begun, decision: Decision): Promise<number | undefined> {
+  /** Resolves to the version of the writes, unless another client was first. Rejects unless that one is known to have decided alike. */
+  async #release({ name, record: open }: Begun, decision: Decision): Promise<number | undefined> {
     const { records, cleanup } = this.#registration;
     const version = await records.release(name, decision, this.#attempt.remainingMs);
     if (version !== undefined) {
       cleanup.addReleased(name, decision);
       return version;
     }
-    const record = await this.#db.get<BranchRecord | undefined>(records.keyOf(name));
+    const record = (await this.#db.get<BranchRecord | undefined>(records.keyOf(name))) ?? (await records.kept(name));
     if ((await records.timeline()) !== parseBranchName(name)?.timeline) throw new Error('the cluster was restored');
-    if (record?.byHand === true && decisionOf(record) !== decision) throw new Error('an operator decided otherwise');
-    // Recovery deletes the marker of a committed branch, which then looks rolled back.
-    if (decision === 'rollback' && record?.state !== 'aborted') throw new Error('recovery has finished it');
+    if (decision === 'commit' && decisionOf(record) !== 'commit' && (await records.markDiscarded(name, open))) {
+      const who = record?.byHand === true ? 'an operator decided otherwise' : 'another client has discarded its keys';
+      throw new Error(`${who}; complete it with dtp participants --commit`);
+    }
+    // A missing record proves nothing. Nor does a missing marker, which recovery deletes after a commit.
+    if (record === undefined || record.state === 'open' || decisionOf(record) !== decision)
+      throw new Error(record?.byHand === true ? 'an operator decided otherwise' : 'recovery has finished it');
     return undefined;
   }
 

@@ -1,4 +1,5 @@
 /** One branch, from `tx.join` until it is finished or handed to recovery. records.ts explains the protocol. */
+import assert from 'node:assert';
 import { backoffMs } from '../../connection/retry.ts';
 import type { Router } from '../../connection/routing.ts';
 import { routerOf } from '../../router-of.ts';
@@ -6,10 +7,10 @@ import type { Attempt, Outcome } from '../../transaction/attempt.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import type { Handle } from '../handle.ts';
 import type { QueueName } from '../queue/queue.ts';
-import { contextOf } from './branch-context.ts';
+import { contextOf, hooksAfter } from './branch-context.ts';
 import { newBranchName } from './branch-name.ts';
 import { missingAwait, participantError, usedTooLate } from './participant.ts';
-import type { Branch, BranchContext, Decision, Ending, Participant } from './participant.ts';
+import type { Branch, BranchContext, CommitHooks, Decision, Ending, Participant } from './participant.ts';
 import type { BranchRecord } from './records.ts';
 import { confirmIdentity, register, type Registration } from './registry.ts';
 import { spareMs, type Spare } from './spares.ts';
@@ -33,6 +34,7 @@ export class JoinedBranch {
   readonly #router: Router;
   readonly #attempt: Attempt<Transaction>;
   readonly #registration: Registration;
+  readonly #hooks: CommitHooks;
   readonly #beginning: Promise<Begun>;
   #begun: Begun | null = null;
   #failure: { readonly error: unknown } | null = null;
@@ -52,7 +54,7 @@ export class JoinedBranch {
     this.#attempt = attempt;
     this.#timeoutMs = attempt.remainingMs;
     this.#registration = register(db, participant);
-    attempt.afterOutcome((outcome) => this.#conclude(outcome));
+    this.#hooks = hooksAfter(attempt, this.#router.environment, (outcome) => this.#conclude(outcome));
     this.#beginning = this.#begin(hasOtherBranches);
     this.handle = this.#beginning.then(({ branch }) => branch.handle);
     this.handle.catch((error: unknown) => (this.#failure = { error }));
@@ -79,7 +81,8 @@ export class JoinedBranch {
     const [vote, entry] = await Promise.all([preparing, tx.entry<BranchRecord>(key)]);
     if (vote === 'unused') return undefined;
     if (entry?.version !== version) return this.#retry('recovery aborted the branch.');
-    tx.set(key, { ...entry.value, state: 'committed', ...(queues.length > 0 && { queues }) } satisfies BranchRecord);
+    const { instance } = branch;
+    tx.set(key, { ...entry.value, state: 'committed', ...(instance && { instance }), ...(queues.length > 0 && { queues }) } satisfies BranchRecord);
     this.#isInCommit = true;
     this.#queues = queues;
     return name;
@@ -133,13 +136,14 @@ export class JoinedBranch {
 
   #context(hasOtherBranches: () => boolean): BranchContext {
     const recorded = async (): Promise<void> => void (await (await this.#beginning).opened);
-    return contextOf(this.#attempt, this.#router.environment, { recorded, hasOtherBranches });
+    return contextOf(this.#attempt, this.#router.environment, { recorded, hasOtherBranches, hooks: this.#hooks });
   }
 
   async #conclude(outcome: Outcome): Promise<void> {
     // A `begin` that is still running sees the aborted signal and releases its own branch.
     if (this.#begun === null) return;
     const { name, branch, opened } = this.#begun;
+    assert(!this.#isInCommit || this.#preparing !== null, 'a decision for a branch that was not prepared');
     const { cleanup, recovery, spares } = this.#registration;
     if (outcome.kind === 'committed' && this.#spare !== null) {
       if (outcome.version === undefined) cleanup.add(this.#spare.name, 'rollback');

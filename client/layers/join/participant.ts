@@ -11,9 +11,11 @@ export type Ending = Decision | undefined | void;
 export interface RecoveryOptions {
   /** How often recovery contacts the participant while the cluster has no record of an open branch. By default 11,000. */
   readonly recoveryIntervalMs?: number | undefined;
-  /** How long a commit is remembered, for a restored copy that still has the branch prepared. By default one day. */
+  /** How long a commit is remembered, for a restored database or cluster in which the branch is still open. By default one day. */
   readonly keepDecisionsMs?: number | undefined;
 }
+
+export const keepDecisionsMsDefault = 86_400_000;
 
 export const recoveryOptionNames = { recoveryIntervalMs: true, keepDecisionsMs: true } as const;
 
@@ -55,6 +57,10 @@ export interface Participant<Handle = unknown> extends RecoveryOptions {
   identity?(): Promise<string>;
   /** Further identities of the same system whose branches this participant can finish too. It is called after `pending`. */
   otherIdentities?(): readonly string[];
+  /** Whether this system has the branch's identity only because it is a copy, such as a loaded dump. It is called after `pending`. */
+  isCopy?(origin: BranchOrigin): boolean;
+  /** Whether a deciding branch is known to have committed, also for `keepDecisionsMs` after `forget`. False proves nothing. */
+  remembersCommit?(branch: string): Promise<boolean>;
   /** Deletes whatever the system keeps to report the ending of these committed branches. */
   forget?(branches: readonly string[]): Promise<void>;
 }
@@ -63,6 +69,7 @@ export interface Participant<Handle = unknown> extends RecoveryOptions {
 export interface BranchOrigin {
   readonly identity?: string | undefined;
   readonly session?: string | undefined;
+  readonly instance?: string | undefined;
 }
 
 /** The work of one attempt of a transaction in one participant. */
@@ -70,6 +77,8 @@ export interface Branch<Handle = unknown> {
   readonly handle: Handle;
   /** Of a deciding branch: what `outcome` needs to abort it. */
   readonly session?: string | undefined;
+  /** What `isCopy` and `outcome` need to tell the system in which the branch began from its copies. */
+  readonly instance?: string | undefined;
   /** Of a deciding branch: whether the transaction should run again after this error of its function or of `finish`. */
   isTransient?(error: unknown): boolean;
   /** Called when the transaction's function has returned. Refuse further work, and throw if some is still running. */
@@ -97,6 +106,15 @@ export interface BranchContext {
   after(delayMs: number, action: () => void): { cancel(): void };
   /** A number in [0, 1) from the client's generator, which is seeded in a simulation. */
   random(): number;
+  /** Absent where the branch's process does not learn the outcome, as in `xaService`. */
+  readonly hooks?: CommitHooks | undefined;
+}
+
+export interface CommitHooks {
+  /** Runs after the transaction's function has returned, while the branch still takes work. An error fails the transaction. */
+  before(hook: () => unknown): void;
+  /** Runs when the attempt has ended and the branch has followed. An error becomes a warning. */
+  after(hook: (ending: Decision | 'unknown') => unknown): void;
 }
 
 export function checkName(name: unknown): string {
@@ -128,9 +146,9 @@ function lacksOutcome({ name }: Participant): DtpError {
 export async function outcomeOf(
   participant: Participant,
   branch: string,
-  { identity, session }: BranchOrigin,
+  { identity, session, instance }: BranchOrigin,
 ): Promise<Decision> {
-  const outcome = await participant.outcome?.(branch, { identity, session });
+  const outcome = await participant.outcome?.(branch, { identity, session, ...(instance !== undefined && { instance }) });
   if (outcome === 'commit' || outcome === 'rollback') return outcome;
   throw lacksOutcome(participant);
 }

@@ -1,14 +1,19 @@
 /** `db.participants`: what programs and operators do with branches outside a transaction. */
-import { invalid, refuseOptions } from '../../options.ts';
+import { inspect } from '../../inspect.ts';
+import type { Key } from '../../keys/keys.ts';
+import { invalid, refuseOptions, refuseUnknown } from '../../options.ts';
 import { routerOf } from '../../router-of.ts';
+import { DtpError } from '../../wire/errors.ts';
 import { messageOf } from '../../wire/message-of.ts';
 import type { Handle } from '../handle.ts';
 import { parseBranchName } from './branch-name.ts';
+import { Discarded, type DiscardedWrite } from './discarded.ts';
 import { checkParticipant, participantError, type Decision, type Participant } from './participant.ts';
-import { decisionOf, holdsKeys, listRecords, Records, type BranchRecord } from './records.ts';
+import { decisionOf, holdsKeys, listRecords, recordKey, Records, type BranchRecord } from './records.ts';
 import type { FinishedBranch } from './recovery.ts';
 import { register, Registration, registrationsOf } from './registry.ts';
-import { openBranches, survey, type OpenBranch } from './survey.ts';
+import { openBranches, survey, type Finding, type OpenBranch } from './survey.ts';
+import { within } from './within.ts';
 
 export interface BranchReport {
   /** The oldest first. */
@@ -19,6 +24,11 @@ export interface BranchReport {
 
 export interface RecoveryReport extends BranchReport {
   readonly finished: FinishedBranch[];
+}
+
+export interface DecideOptions {
+  /** What a commit of discarded writes does with keys that have changed since. By default it is refused. */
+  readonly changed?: 'keep' | 'overwrite' | undefined;
 }
 
 export class Participants {
@@ -50,7 +60,8 @@ export class Participants {
       // A MySQL server lists the branches of all its databases.
       const isListedElsewhere = (found: OpenBranch): boolean =>
         found.state === 'other-name' && (asked.has(found.participant) || report.open.some(isSame(found)));
-      for (const found of openBranches(findings)) if (!isListedElsewhere(found)) report.open.push(found);
+      const explained = await Promise.all(findings.map((finding) => this.#withDecision(finding, participant)));
+      for (const found of openBranches(explained)) if (!isListedElsewhere(found)) report.open.push(found);
       if (failure !== undefined) report.failures.push({ participant: name, error: failure.error });
     }
     report.open.sort((a, b) => b.ageMs - a.ageMs);
@@ -119,9 +130,12 @@ export class Participants {
       );
     if (found.prepared === true)
       return refuse('is still prepared.', 'Commit it or roll it back in the database first.');
-    await records.releaseMessages(branch, found.record?.queues);
-    await records.retire([], [branch]);
-    await participant.forget?.([branch]);
+    if (holdsKeys(found.record)) return refuse('holds keys.', 'Decide it with dtp participants --commit or --rollback.');
+    const isOurs = found.state === 'damaged' && (await records.timeline()) === parseBranchName(branch)?.timeline;
+    await records.settle(branch, found.record?.queues);
+    await this.#dropRestored(records, found);
+    // The cluster from whose backup this one was restored may be running, and need the marker.
+    if (isOurs) await participant.forget?.([branch]);
   }
 
   /**
@@ -137,7 +151,7 @@ export class Participants {
     if (failure !== undefined) throw failure.error;
     const found = findings.find((finding) => finding.branch === branch);
     if (
-      found === undefined ||
+      found === undefined || holdsKeys(found.record) ||
       !['abandoned', 'committing', 'aborting', 'damaged', 'other-timeline'].includes(found.state)
     ) {
       const problem = `branch ${branch} ${found === undefined ? 'has no record' : 'cannot be given up yet'}.`;
@@ -145,17 +159,19 @@ export class Participants {
     }
     const record = (await records.decide(branch)) ?? (await records.kept(branch));
     const decision = decisionOf(record);
-    await records.releaseMessages(branch, record?.queues);
-    await records.retire([], [branch], { branches: decision === 'commit' ? [branch] : [], forMs: Infinity });
+    await records.settle(branch, record?.queues, { branches: decision === 'commit' ? [branch] : [], forMs: Infinity });
+    await this.#dropRestored(records, found);
     return { participant: name, branch, decision };
   }
 
   /**
    * Decides a `deciding` branch in place of its database, which frees its keys and other branches. It needs the admin right.
    * If the database turns out to have decided otherwise, recovery reports the branch as `damaged`.
+   * `'commit'` also completes a transaction whose writes a rollback or a restore has discarded.
    */
-  async decide(branch: string, decision: Decision, ...extra: []): Promise<void> {
-    refuseOptions(extra, 'db.participants.decide');
+  async decide(branch: string, decision: Decision, options: DecideOptions = {}): Promise<void> {
+    refuseUnknown(options, { changed: true }, 'the options of db.participants.decide');
+    if (![undefined, 'keep', 'overwrite'].includes(options.changed)) throw invalid('changed', '"keep" or "overwrite"', options.changed);
     const name = parseBranchName(branch)?.participant;
     if (name === undefined) throw invalid('branch', 'a name that dtp participants lists', branch);
     if (decision !== 'commit' && decision !== 'rollback') throw invalid('decision', '"commit" or "rollback"', decision);
@@ -164,6 +180,7 @@ export class Participants {
     const listed = (await records.list()).find((record) => record.branch === branch);
     const record = holdsKeys(listed) ? await this.#db.get<BranchRecord | undefined>(records.keyOf(branch)) : listed;
     if (holdsKeys(record) && (await records.releaseByHand(branch, decision, record)) !== undefined) return;
+    if (decision === 'commit' && (await this.#complete(name, branch, record, options))) return;
     const isCleared =
       record === undefined &&
       decision === 'rollback' &&
@@ -172,6 +189,57 @@ export class Participants {
       ? `branch ${branch} has no record. Any keys that a loss of data left held by it are free now.`
       : `branch ${branch} is not deciding.`;
     throw participantError('change-refused', name, problem, 'Run dtp participants to see its state.');
+  }
+
+  /** The writes of a transaction that a rollback within the last day, or a restore, has discarded. It needs the right to read all keys. */
+  async discarded(branch: string, ...extra: []): Promise<DiscardedWrite[] | undefined> {
+    refuseOptions(extra, 'db.participants.discarded');
+    const name = parseBranchName(branch)?.participant;
+    if (name === undefined) throw invalid('branch', 'a name that dtp participants lists', branch);
+    return (await Discarded.find(this.#db, recordKey(name, branch)))?.list();
+  }
+
+  /** False if the branch is not one whose writes were discarded. */
+  async #complete(name: string, branch: string, record: BranchRecord | undefined, { changed }: DecideOptions): Promise<boolean> {
+    // An operator's rollback stands until the database contradicts it.
+    if (decisionOf(record) === 'commit' || (record?.byHand === true && record.damaged !== true)) return false;
+    const records = new Records(this.#db, name);
+    const discarded = await Discarded.find(this.#db, records.keyOf(branch));
+    const refuse = (problem: string, advice: string): never => {
+      throw participantError('change-refused', name, `branch ${branch} was not completed, because ${problem}`, advice);
+    };
+    if (discarded === undefined) {
+      if (record?.damaged !== true && record?.restored !== true) return false;
+      return refuse('its writes are not kept.', 'Correct the data, then run dtp participants --forget.');
+    }
+    const overwrites = (key: Key): boolean => {
+      if (changed !== undefined) return changed === 'overwrite';
+      const advice = 'Compare with dtp participants --show, then add --changed keep or --changed overwrite.';
+      return refuse(`the key ${inspect(key)} may have changed since.`, advice);
+    };
+    // Recovery compares the record with the database, and deletes the marker. That of another timeline is not ours to delete.
+    const isOurs = (await records.timeline()) === parseBranchName(branch)?.timeline;
+    const completed: BranchRecord = { state: 'committed', decides: true, byHand: true, identity: record?.identity };
+    return (await discarded.complete(isOurs ? completed : undefined, overwrites)) || refuse('a key changed meanwhile.', 'Try again.');
+  }
+
+  /** Only an administrator may delete discarded writes. They do no harm if they stay. */
+  async #dropRestored(records: Records, { branch, record }: Finding): Promise<void> {
+    try {
+      if (record?.restored === true) await (await Discarded.find(this.#db, records.keyOf(branch)))?.delete();
+    } catch (error) {
+      if (!(error instanceof DtpError)) throw error;
+    }
+  }
+
+  /** Adds what the database knows of a branch that was deciding in a backup. */
+  async #withDecision(finding: Finding, participant: Participant | null): Promise<Finding> {
+    if (finding.record?.restored !== true || participant?.remembersCommit === undefined) return finding;
+    const answer = await within(routerOf(this.#db), participant.name, participant.remembersCommit(finding.branch)).then(
+      (isCommitted) => (isCommitted ? 'Its database has committed it.' : 'Its database remembers no commit.'),
+      (error: unknown) => `Its database could not be asked: ${messageOf(error)}`,
+    );
+    return { ...finding, reason: `${answer} ${finding.reason}` };
   }
 
   #chosen(participants: readonly Participant[]): readonly Participant[] {

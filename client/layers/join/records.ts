@@ -10,10 +10,12 @@
  *
  * The record of a deciding branch (deciding-branch.ts) is open while its transaction holds keys, and only their release changes it.
  */
+import assert from 'node:assert';
 import type { Peer } from '../../connection/peer.ts';
 import type { Router } from '../../connection/routing.ts';
 import { featureFamily } from '../../keys/feature-keys.ts';
 import { encodeKey, type Key } from '../../keys/keys.ts';
+import { reportingProgress } from '../../partial-work.ts';
 import { present } from '../../ranges/instant.ts';
 import { asking } from '../../ranges/page-call.ts';
 import { Pager } from '../../ranges/pages.ts';
@@ -30,7 +32,7 @@ import { namesOf } from '../queue/rows.ts';
 import { parseBranchName, shortTimeline } from './branch-name.ts';
 import { holdKeys } from './held-messages.ts';
 import { isKeptCommit, keepCommits, type Keeping } from './kept-decisions.ts';
-import { participantError, type Decision } from './participant.ts';
+import { participantError, type BranchOrigin, type Decision } from './participant.ts';
 
 export interface BranchRecord {
   /** `finished`: the participant has confirmed the commit, and may now forget the branch. */
@@ -46,6 +48,9 @@ export interface BranchRecord {
   /** The branch's own commit is the decision. */
   readonly decides?: true;
   readonly session?: string;
+  readonly instance?: string;
+  /** It was deciding when the backup was taken from which this cluster was restored. */
+  readonly restored?: true;
   /** The transaction's other branches, which wait for this one. */
   readonly followers?: readonly string[];
   /** An operator has released the keys, and the database has not been compared with that yet. */
@@ -154,16 +159,58 @@ export class Records {
     return this.#db.transaction(async (tx) => {
       const record = await tx.get<BranchRecord | undefined>(this.keyOf(branch));
       if (record?.state !== 'open') return record;
+      assert(!holdsKeys(record), 'a deciding branch is aborted without asking its database');
       const aborted: BranchRecord = { ...record, state: 'aborted' };
       tx.set(this.keyOf(branch), aborted);
       return aborted;
     });
   }
 
-  /** Ends the hold of a deciding branch as its database has decided. Resolves to the version, or to undefined if it has ended before. */
-  release(branch: string, decision: Decision, remainingMs = 0): Promise<number | undefined> {
+  /**
+   * Ends the hold of a deciding branch as its database has decided. Resolves to the version, or to undefined if it has ended before.
+   * Only the branch's own transaction passes `remainingMs`.
+   */
+  release(branch: string, decision: Decision, remainingMs?: number): Promise<number | undefined> {
     const record: BranchRecord = { state: decision === 'commit' ? 'finished' : 'aborted', decides: true };
-    return this.#release(branch, record, { release: decision }, remainingMs);
+    const isOwnRollback = decision === 'rollback' && remainingMs !== undefined;
+    return this.#release(branch, record, { release: decision, ...(isOwnRollback && { own: true }) }, remainingMs ?? 0);
+  }
+
+  /** The deciding branches that recovery or an operator has rolled back within the last day. The nodes write these notes. */
+  async rolledBack(): Promise<string[]> {
+    const rows = await this.#db.list([this.#notes], { keysOnly: true }).toArray();
+    return rows.map(({ key }) => String(key[1])).filter((branch) => parseBranchName(branch)?.participant === this.#participant);
+  }
+
+  /** For a deciding branch whose database has committed. Marks it as damaged if its keys are known to be discarded. */
+  markDiscarded(branch: string, { identity }: BranchOrigin): Promise<boolean> {
+    return this.#db.transaction(async (tx) => {
+      const record = await tx.get<BranchRecord | undefined>(this.keyOf(branch));
+      const isDiscarded = record === undefined ? (await tx.get([this.#notes, branch])) !== undefined : record.state === 'aborted';
+      const damaged: BranchRecord = { identity, ...record, state: 'aborted', decides: true, damaged: true };
+      if (isDiscarded) tx.set(this.keyOf(branch), damaged);
+      return isDiscarded;
+    });
+  }
+
+  /** Deletes the record and the note of a branch that an operator has settled. */
+  async settle(branch: string, queues: BranchRecord['queues'], keeping?: Keeping): Promise<void> {
+    let hasChanged = false;
+    const steps = async (): Promise<void> => {
+      await this.releaseMessages(branch, queues);
+      hasChanged = holdKeys(branch, queues).length > 0;
+      await this.#db.transaction((tx) => {
+        if (keeping !== undefined) keepCommits(tx, this.#participant, keeping, this.#router.environment.randomUint32());
+        tx.delete([this.#notes, branch]);
+        tx.delete(this.keyOf(branch));
+      });
+    };
+    const summary = `The jobs of branch ${branch} may be released, but its record may remain`;
+    await reportingProgress(steps, () => ({ hasChanged, summary, counts: {} }));
+  }
+
+  get #notes(): ReturnType<typeof featureFamily> {
+    return featureFamily('participant', this.#participant, 'discarded');
   }
 
   /** Without `open`, it frees keys whose record is lost. */
@@ -182,6 +229,7 @@ export class Records {
     names: Omit<Holding['names'], 'hold'>,
     remainingMs: number,
   ): Promise<number | undefined> {
+    assert(decisionOf(record) === names.release, 'a release whose record contradicts it');
     const key = this.keyOf(branch);
     let version: number | undefined;
     // The other protocols can block on a lost coordinator.
@@ -219,6 +267,14 @@ export class Records {
       if (!(error instanceof DtpError && error.code === 'not-allowed')) throw error;
     };
     await Promise.all(holdKeys(branch, queues).map((key) => this.#db.delete(key).catch(skipDenied)));
+  }
+
+  /** Deletes the record of a deciding branch that was rolled back, unless another client has contradicted that meanwhile. */
+  retireAborted(branch: string): Promise<void> {
+    return this.#db.transaction(async (tx) => {
+      const record = await tx.get<BranchRecord | undefined>(this.keyOf(branch));
+      if (record?.state === 'aborted' && record.damaged !== true) tx.delete(this.keyOf(branch));
+    });
   }
 
   /** Only for branches whose ending the participant has confirmed. */

@@ -9,7 +9,7 @@ import { messageOf } from '../../wire/message-of.ts';
 import { parseBranchName } from './branch-name.ts';
 import type { Cleanup } from './cleanup.ts';
 import { outcomeOf, type Decision, type Participant } from './participant.ts';
-import { decisionOf, type Records, type StoredRecord } from './records.ts';
+import { decisionOf, holdsKeys, type Records, type StoredRecord } from './records.ts';
 import { survey, type Finding } from './survey.ts';
 import { within } from './within.ts';
 
@@ -27,6 +27,9 @@ const foreignMs = 90_000;
 /** About ten minutes of retries. */
 const failuresPerWarning = 150;
 const concurrency = 16;
+/** A pool can be pointed at another server at any time, so rollbacks are compared again. */
+const compareEveryMs = 600_000;
+const comparisonsPerPass = 100;
 
 export interface FinishedBranch {
   readonly participant: string;
@@ -52,6 +55,8 @@ export class Recovery {
   readonly #handedOver = new Set<string>();
   /** When this client first saw each branch. The nodes' clocks may stand still after a jump. */
   #firstSeen = new Map<string, number>();
+  /** When the database last agreed with each rollback of a deciding branch. */
+  #comparedAtMs = new Map<string, number>();
   readonly #warned = new Set<string>();
   #timer: Timer | null = null;
   #nextAtMs = Infinity;
@@ -107,6 +112,8 @@ export class Recovery {
       if (failure !== undefined && finding.prepared !== true) return false;
       if (!isUrgent) this.#warnIfStuck(finding, nowMs);
       const waitMs = this.#waitMs(finding, nowMs);
+      // The report may have come from a copy of a service, which cannot be recognized.
+      if (isUrgent && finding.state === 'damaged' && finding.record?.state === 'committed') return true;
       if (waitMs === Infinity) return false;
       if (waitMs <= 0 || handedOver.has(finding.branch)) return true;
       if (isUrgent && (finding.prepared === true || finding.state !== 'running')) return true;
@@ -124,6 +131,7 @@ export class Recovery {
     };
     await Promise.all(Array.from({ length: concurrency }, work));
     if (failure !== undefined && pass.finished.length === 0) throw failure.error;
+    if (failure === undefined) await this.#compareRollbacks(participant, findings, pass, isUrgent);
     for (const branch of handedOver) if (!pass.errors.has(branch)) this.#handedOver.delete(branch);
     // The caller of an urgent pass gets a report instead.
     if (!isUrgent) for (const branch of pass.damaged) this.#warnOfDamage(branch);
@@ -133,14 +141,14 @@ export class Recovery {
   }
 
   /** Infinity for a branch that only an operator can finish. */
-  #waitMs({ branch, state, prepared, record }: Finding, nowMs: number): number {
-    const isOurs = ['running', 'abandoned', 'deciding', 'committing', 'aborting'].includes(state);
+  #waitMs({ branch, state, prepared, record, isCopy }: Finding, nowMs: number): number {
+    const isOurs = isCopy || ['running', 'abandoned', 'deciding', 'committing', 'aborting'].includes(state);
     // The report of damage came from a system without the branch. This one has it.
     if (state === 'damaged' && prepared === true) return 0;
     if (!isOurs && (record?.state !== 'finished' || prepared === true)) return Infinity;
     if (record === undefined) return 0;
     const waitedMs = Math.max(record.unchangedMs, nowMs - (this.#firstSeen.get(branch) ?? nowMs));
-    if (state === 'deciding') return decidingMs - waitedMs;
+    if (holdsKeys(record)) return decidingMs - waitedMs;
     return (record.state === 'open' ? (record.timeoutMs ?? 0) : finishingMs) - waitedMs;
   }
 
@@ -153,10 +161,11 @@ export class Recovery {
     if ((await this.#records.timeline()) !== parseBranchName(branch)?.timeline) return;
     const decision = decisionOf(record);
     const ending = await within(this.#router, participant.name, participant[decision](branch));
+    if (finding.state === 'damaged' && finding.prepared !== true && ending !== decision) return;
     if (ending === undefined || ending === decision) {
       if (record !== undefined) this.#cleanup.add(branch, decision, record.queues);
       pass.finished.push({ participant: participant.name, branch, decision });
-    } else if (record !== undefined && record.state !== 'finished') {
+    } else if (record !== undefined && record.state !== 'finished' && !finding.isCopy) {
       if (await this.#records.markDamaged(branch, record.state)) pass.damaged.push(branch);
     }
   }
@@ -164,16 +173,44 @@ export class Recovery {
   /** Makes the keys follow the database of a deciding branch, or compares it with an operator's decision. */
   async #follow(participant: Participant, record: StoredRecord, pass: Pass): Promise<void> {
     const { branch, state, byHand } = record;
-    if (state !== 'open' && byHand !== true) return this.#cleanup.addReleased(branch, decisionOf(record));
-    const decision = await within(this.#router, participant.name, outcomeOf(participant, branch, record));
+    if (state !== 'open' && byHand !== true) return this.#retire(branch, decisionOf(record));
+    // An operator can complete a transaction whose record, with its identity, was deleted.
+    const identity = record.identity ?? (byHand && (await participant.identity?.()));
+    const decision = await within(this.#router, participant.name, outcomeOf(participant, branch, { ...record, identity }));
     if ((await this.#records.timeline()) !== parseBranchName(branch)?.timeline) return;
     if (state === 'open') {
       // The marker is deleted only after the release, so the answer was right if this succeeds.
       if ((await this.#records.release(branch, decision)) === undefined) return;
-      this.#cleanup.addReleased(branch, decision);
-    } else if (decision === decisionOf(record)) this.#cleanup.add(branch, decision);
-    else return void ((await this.#records.markDamaged(branch, state)) && pass.damaged.push(branch));
+    } else if (decision !== decisionOf(record))
+      return void ((await this.#records.markDamaged(branch, state)) && pass.damaged.push(branch));
     pass.finished.push({ participant: participant.name, branch, decision });
+    await this.#retire(branch, decision);
+  }
+
+  /** The cleanup keeps a commit, because the transaction's call may still be running and resolves only on that evidence. */
+  async #retire(branch: string, decision: Decision): Promise<void> {
+    if (decision === 'commit') this.#cleanup.add(branch, decision);
+    else await this.#records.retireAborted(branch);
+  }
+
+  /** Whoever rolled a deciding branch back may have asked the wrong database. The right one still has the marker then. */
+  async #compareRollbacks(participant: Participant, findings: readonly Finding[], pass: Pass, isUrgent: boolean): Promise<void> {
+    if (participant.outcome === undefined) return;
+    const [router, nowMs] = [this.#router, this.#router.nowMs()];
+    const damaged = new Set([...pass.damaged, ...findings.filter(({ record }) => record?.damaged).map(({ branch }) => branch)]);
+    const branches = (await this.#records.rolledBack()).filter((branch) => !damaged.has(branch));
+    this.#comparedAtMs = new Map(branches.map((branch) => [branch, this.#comparedAtMs.get(branch) ?? -Infinity]));
+    const due = [...this.#comparedAtMs].filter(([, atMs]) => nowMs - atMs >= compareEveryMs).sort(([, a], [, b]) => a - b || 0);
+    for (const [branch] of isUrgent ? due : due.slice(0, comparisonsPerPass)) {
+      try {
+        const origin = { identity: await participant.identity?.() };
+        const outcome = await within(router, participant.name, outcomeOf(participant, branch, origin));
+        if (outcome === 'rollback') this.#comparedAtMs.set(branch, nowMs);
+        else if (await this.#records.markDiscarded(branch, origin)) pass.damaged.push(branch);
+      } catch (error) {
+        return void pass.errors.set(branch, error);
+      }
+    }
   }
 
   #schedule(delayMs: number): void {

@@ -34,6 +34,8 @@ export interface OpenBranch {
 
 export interface Finding extends OpenBranch {
   readonly record: StoredRecord | undefined;
+  /** The participant leads to a copy of the branch's database. A copy can prove a commit, but never a rollback. */
+  readonly isCopy: boolean;
 }
 
 export interface Survey {
@@ -46,12 +48,20 @@ export interface Survey {
 
 const byHand = 'If its database is lost, decide it with dtp participants --commit or --rollback.';
 
+const awaitingAnswer: readonly BranchState[] = ['deciding', 'committing', 'aborting'];
+const inCopy = [
+  'other-database',
+  'The participant leads to a copy of the database in which it began. Check the address, and recover with the original.',
+] as const;
+const completion = 'See its writes with dtp participants --show, and make them with --commit or drop them with --forget.';
+
 interface Facts {
   readonly name: string;
   /** Null if the cluster could not be read. */
   readonly timeline: string | null;
   readonly identity?: string | undefined;
   readonly otherIdentities: readonly string[];
+  readonly isCopy: (record: StoredRecord) => boolean;
   readonly prepared: ReadonlySet<string> | null;
   readonly records: readonly StoredRecord[];
 }
@@ -79,7 +89,8 @@ export async function survey(
     if (needsAll && !isBlocked) return { findings: [], failure };
   }
   const otherIdentities = participant?.otherIdentities?.() ?? [];
-  let facts: Facts = { name, timeline: null, identity, otherIdentities, prepared, records: [] };
+  const isCopy = (record: StoredRecord): boolean => failure === undefined && participant?.isCopy?.(record) === true;
+  let facts: Facts = { name, isCopy, timeline: null, identity, otherIdentities, prepared, records: [] };
   try {
     facts = { ...facts, records: await records.list(), timeline: await records.timeline() };
     const recorded = new Set(facts.records.filter(({ state }) => state !== 'finished').map(({ branch }) => branch));
@@ -110,11 +121,13 @@ function findingsOf(facts: Facts, nowMs: number): Finding[] {
     const name = parseBranchName(branch);
     if (name === null) return [];
     const record = records.get(branch);
-    const [state, cause] = diagnose(name.participant, name.timeline, record, facts);
+    const prepared = facts.prepared?.has(branch) ?? null;
+    const diagnosis = diagnose(name.participant, name.timeline, record, facts);
+    const isCopy = record !== undefined && prepared === false && awaitingAnswer.includes(diagnosis[0]) && facts.isCopy(record);
+    const [state, cause] = isCopy ? inCopy : diagnosis;
     const reason = holdsKeys(record) && state !== 'deciding' ? `${cause} It may hold keys. ${byHand}` : cause;
     const ageMs = Math.max(0, Math.round(nowMs - name.startedAtMs));
-    const prepared = facts.prepared?.has(branch) ?? null;
-    return [{ participant: name.participant, branch, ageMs, prepared, state, reason, record }];
+    return [{ participant: name.participant, branch, ageMs, prepared, state, reason, record, isCopy }];
   });
 }
 
@@ -128,6 +141,10 @@ function diagnose(
   if (participant !== facts.name)
     return ['other-name', `It was found through "${facts.name}". Recover it with the participant "${participant}".`];
   if (facts.timeline === null) return ['unknown', 'Its decision cannot be read.'];
+  if (record?.restored === true)
+    return ['other-timeline', `It was undecided in the backup, so the restore has not written its keys. ${completion}`];
+  if (record?.damaged === true && record.decides === true && !isCommit)
+    return ['damaged', `Its database has committed, but its keys were discarded. ${completion}`];
   if (timeline !== facts.timeline) {
     const known =
       record === undefined ? 'has no record of it' : `has a record of it that says ${printable(record.state)}`;

@@ -8,6 +8,8 @@ import { decodeBody, estimatedBytes } from '../../../client/wire/messages/codec.
 import { addNames, namesOf } from '../../../client/wire/messages/fields.ts';
 import { AbortReason, Tag, type Commit, type Message } from '../../../client/wire/messages/messages.ts';
 import type { Key, Value, Version } from '../../../client/wire/messages/transaction.ts';
+import { levelOfDiscardedWrites } from '../../../client/wire/placement/hold-range.ts';
+import { invariant } from '../../invariant.ts';
 import { heldInWords, type Hold } from '../../store/hold-index.ts';
 import { encodeParsed, parseBody } from '../body.ts';
 import { localEntries } from '../reads/local-entries.ts';
@@ -36,6 +38,10 @@ const tooLarge = [
   `a transaction that another database decides is limited to ${bytesMax} bytes, and each list counts in every partition that it covers`,
 ] as const;
 
+const lacksKeyRights =
+  'This user may not write the keys that the transaction holds, which the setting recoveryNeedsKeyRights requires. ' +
+  'Recover as a user who may.';
+
 export class HeldCommits {
   readonly #options: HeldCommitsOptions;
   readonly #firstMetAtMs = new WeakMap<Hold, number>();
@@ -48,10 +54,10 @@ export class HeldCommits {
 
   /** Precondition: a client's message has passed reserved/hold-guard.ts. */
   admit(commit: PendingCommit, message: Commit): void {
-    const { hold, release, byHand } = namesOf(message);
+    const { hold, release, byHand, own } = namesOf(message);
     if (hold === undefined) return;
     const rows = new HoldRows(hold as Key, this.#options.topology.view.partitions);
-    commit.hold = { rows, step: (release ?? 'take') as HoldStep['step'], isByHand: byHand === true };
+    commit.hold = { rows, step: (release ?? 'take') as HoldStep['step'], isByHand: byHand === true, isOwn: own === true };
     commit.mayFollow = commit.isRecorded = false;
     // A release must pass the commits that wait for it, and queues only behind another release of the same hold.
     if (release !== undefined) commit.place = placeFor([], [rows.head], commit.place.onTurn);
@@ -103,8 +109,10 @@ export class HeldCommits {
     return true;
   }
 
-  /** Reads the hold, and starts the transaction that deletes it, writes its record, and for a commit makes the withheld writes. */
-  release(commit: PendingCommit, { rows, step, isByHand }: HoldStep): void {
+  /** Reads the hold, and starts the transaction that deletes it, writes its record, and makes or discards the withheld writes. */
+  release(commit: PendingCommit, hold: HoldStep): void {
+    const { rows, step, isByHand } = hold;
+    invariant(commit.body.writeKeys[0] === rows.record, 'a release that does not write the record of its hold');
     const { topology, answers } = this.#options;
     const isGone = (): void => answers.failed(commit, 'change-refused', 'the transaction holds no keys');
     this.#read(commit, [rows.head], ([head]) => {
@@ -118,11 +126,20 @@ export class HeldCommits {
       const partKeys = rows.partKeys(value);
       this.#read(commit, partKeys, (parts) => {
         if (parts.some((part) => part.version !== version)) return isGone();
-        const { partitions, writes } = withheldIn([value, ...parts.map((part) => part.value)]);
-        const deletions = rows.release(partitions, partKeys);
-        this.#start(commit, [rows.head, version], step === 'commit' ? writes.concat(deletions) : deletions);
+        const values = [value, ...parts.map((part) => part.value)];
+        const { partitions, writes } = withheldIn(values);
+        if (writes.some((key, i) => i % 2 === 0 && commit.client.mayRelease?.(key as Key) === false))
+          return answers.failed(commit, 'not-allowed', lacksKeyRights);
+        const changes = step === 'commit' ? writes : this.#discard(hold, values);
+        this.#start(commit, [rows.head, version], changes.concat(rows.release(partitions, partKeys)));
       });
     });
+  }
+
+  /** The node keeps the writes, because the client that rolls back may be mistaken, of an older release, or unable to read them. */
+  #discard({ rows, isOwn }: HoldStep, values: readonly Value[]): (Key | Value)[] {
+    if (this.#options.store.format.level < levelOfDiscardedWrites) return [];
+    return rows.discard(values).concat(isOwn ? [] : rows.note());
   }
 
   #start(commit: PendingCommit, reads: (Key | Version)[], writes: (Key | Value)[]): void {

@@ -33,6 +33,8 @@ export interface HoldStep {
   readonly rows: HoldRows;
   readonly step: 'take' | 'commit' | 'rollback';
   readonly isByHand: boolean;
+  /** The transaction's own client releases the hold, and not recovery. */
+  readonly isOwn: boolean;
 }
 
 export interface PendingCommit {

@@ -24,7 +24,7 @@ export interface ClientReadsOptions {
   readonly topology: Topology;
   readonly store: Pick<Store, 'entry' | 'syncState' | 'versions'>;
   readonly reads: Pick<Reads, 'get' | 'getAlone' | 'pendingCount'>;
-  readonly blocked: Pick<BlockedView, 'inTheWayOf'>;
+  readonly blocked: Pick<BlockedView, 'inTheWayOf' | 'isHeld'>;
   readonly expiry?: Expirer;
   readonly nowMs: () => number;
   /** May other replicas have newer versions because this node was away? */
@@ -64,7 +64,8 @@ export class ClientReads {
     if (own !== null && !own.some(runsOut)) return client.send([Tag.values, request, firstThatFit(own)]);
     reads.get(
       keys,
-      deadlineAtMs,
+      // The client must learn the cause before its own deadline. It then asks again.
+      blocked.isHeld(keys) ? (this.#options.nowMs() + deadlineAtMs) / 2 : deadlineAtMs,
       (found) => {
         const entries = isRepeated ? this.#notOlderThanOwn(keys, found) : found;
         if (deletesDue && this.#deletesFirst(client, request, keys, entries, deadlineAtMs)) return;

@@ -62,6 +62,10 @@ export class BlockedView {
     return hold === undefined ? null : `one of its keys is ${heldInWords(hold)}`;
   }
 
+  isHeld(keys: readonly Key[]): boolean {
+    return this.#ledger.heldKeys.writersOf(keys, this.#topology.partitionOf).length > 0;
+  }
+
   inWords(blocked: BlockedTransaction): string {
     return `${formatTxnId(blocked.id)} (${blocked.protocol}), which has been waiting for ${blocked.waitsFor.join(', ')} for ${Math.round(this.#ageMs(blocked) / 1_000)} s (dtp status)`;
   }

@@ -3,8 +3,8 @@
  * their data and never see the requests. So every key that a client read or operates on must be in the transaction,
  * with the same version. Otherwise the transaction commits against a state that the client has not seen.
  */
-import { heldKeysIn } from '../../../../client/formats/holds.ts';
-import { isHoldKey } from '../../../../client/wire/placement/hold-range.ts';
+import { heldKeysIn, noteKeyOf } from '../../../../client/formats/holds.ts';
+import { isDiscardedKey, isHoldKey } from '../../../../client/wire/placement/hold-range.ts';
 import { pendingRange } from '../../../../client/formats/ledger/pending.ts';
 import { decodeBody } from '../../../../client/wire/messages/codec.ts';
 import { fieldsOf, namesOf } from '../../../../client/wire/messages/fields.ts';
@@ -154,6 +154,7 @@ const takesHold = ({ hold, release }: Request): boolean => hold !== undefined &&
 
 function asksToWrite(request: Request, key: Key): boolean {
   if (isHoldKey(key)) return request.hold !== undefined;
+  if (request.release === 'rollback' && (isDiscardedKey(key) || key === noteKeyOf(request.hold as Key))) return true;
   return takesHold(request) ? key === request.hold : request.changes.has(key);
 }
 

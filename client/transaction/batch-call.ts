@@ -1,7 +1,7 @@
 /** A transaction that writes encoded values, on condition that each key still has the version that was read. */
 import { Call, type Obstacle } from '../connection/call.ts';
-import { Commit, pauseMs, type Committer } from '../transaction/commit.ts';
-import type { Order } from '../transaction/footprint.ts';
+import { Commit, pauseMs, type Committer } from './commit.ts';
+import type { Order } from './footprint.ts';
 import type { OperationOptions } from '../options.ts';
 import type { Router } from '../connection/routing.ts';
 import type { Timer } from '../wire/environment.ts';
@@ -28,7 +28,7 @@ export class BatchCall extends Call<boolean> implements Committer {
   #pause: Timer | null = null;
 
   /** An element without a value is only read. */
-  constructor(router: Router, puts: readonly (Omit<Put, 'value'> & Partial<Put>)[], options: OperationOptions) {
+  constructor(router: Router, puts: readonly (Omit<Put, 'value'> & Partial<Put>)[], options: OperationOptions, hold?: Order['hold']) {
     super(router, options);
     const placed = puts
       .map((put) => ({ put, partition: router.partitionOf(put.key) }))
@@ -42,7 +42,7 @@ export class BatchCall extends Call<boolean> implements Committer {
       if (value !== undefined) writes.push(key, value);
     }
     const partitions = [...new Set(placed.map(({ partition }) => partition))];
-    this.#order = { reads, writes, ranges: [], operations: null, partitions };
+    this.#order = { reads, writes, ranges: [], operations: null, partitions, ...(hold && { hold }) };
   }
 
   protected start(): void {
