@@ -8,7 +8,7 @@
  */
 import { hash } from 'node:crypto';
 import { Packr } from 'msgpackr';
-import type { Key, Value, Version } from '../wire/messages/transaction.ts';
+import type { Key, Value } from '../wire/messages/transaction.ts';
 import { discardedPart, holdRange, isHoldKey } from '../wire/placement/hold-range.ts';
 import type { KeyRange } from '../wire/placement/key-range.ts';
 import { partitionOf } from '../wire/placement/placement.ts';
@@ -25,7 +25,6 @@ export interface HeldKeys {
 
 export interface HeldTransaction {
   readonly readKeys: readonly Key[];
-  readonly readVersions: readonly Version[];
   readonly writeKeys: readonly Key[];
   readonly writeValues: readonly Value[];
   readonly ranges: readonly KeyRange[];
@@ -36,7 +35,7 @@ export interface Withheld {
   readonly partitions: readonly number[];
   /** Flat: key, value. */
   readonly writes: (Key | Value)[];
-  /** The positions among the writes of the keys that the transaction has read and found. */
+  /** The positions among the writes of the keys that had a value, as far as the coordinator knew. */
   readonly existing: readonly number[];
 }
 
@@ -95,7 +94,7 @@ export class HoldRows {
   }
 
   /** The writes that take the hold, in place of the transaction's own. They have the same partitions, and the same home. */
-  take({ readKeys, readVersions, writeKeys, writeValues, ranges, partitions }: HeldTransaction): (Key | Value)[] {
+  take({ readKeys, writeKeys, writeValues, ranges, partitions }: HeldTransaction, exists: (key: Key) => boolean): (Key | Value)[] {
     const { record } = this;
     const rows = new Map(partitions.map((partition): [number, Row] => [partition, [record, [], [], []]]));
     const rowOf = (key: Key): Row => rows.get(partitionOf(key, this.#partitionCount)) as Row;
@@ -109,8 +108,7 @@ export class HoldRows {
     for (const key of readKeys) if (!written.has(key)) rowOf(key)[2].push(key);
     for (const { from, to, first, end } of ranges)
       for (let partition = first; partition < end; partition++) rows.get(partition)?.[3].push([from, to]);
-    const found = new Set(readKeys.filter((_, i) => readVersions[i] !== 0));
-    const existing = writeKeys.filter((key) => key !== record).flatMap((key, i) => (found.has(key) ? [i] : []));
+    const existing = writeKeys.filter((key) => key !== record).flatMap((key, i) => (exists(key) ? [i] : []));
     const [firstPart, ...parts] = partsOf(packr.pack([partitions, withheld, existing]));
     rowOf(record).push(parts.length, firstPart);
     const writes: (Key | Value)[] = [];

@@ -52,7 +52,7 @@ export class CommitAnswers {
     this.#options.leave(commit);
   }
 
-  /** The commit timed out in the queue. If it waited for a blocked transaction, the error names that transaction. */
+  /** The commit timed out before it was prepared. If it waited for a blocked transaction, the error names that transaction. */
   timedOut(commit: PendingCommit): void {
     const blocker = this.#options.blocked.inTheWayOf(commit.place.keys);
     if (blocker === null) this.aborted(commit, AbortReason.timeout, null, null);
@@ -62,6 +62,7 @@ export class CommitAnswers {
   /** A read from the replicas failed; nothing was prepared. */
   readFailed(commit: PendingCommit, why: ReadFailure): void {
     if (why === 'unavailable') this.failed(commit, 'unavailable', tooFewReplicas);
+    else if (why === 'timeout') this.timedOut(commit);
     else this.aborted(commit, AbortReason.timeout, null, null);
   }
 }

@@ -96,7 +96,7 @@ export class HeldCommits {
       (sum, { from, to, first, end }) => sum + (from.length + to.length + 3) * (end - first),
       0,
     );
-    const writes = rangeBytes > bytesMax ? null : rows.take(commit.body);
+    const writes = rangeBytes > bytesMax ? null : rows.take(commit.body, (key) => this.#mayExist(key, commit));
     const fits = (field: Key | Value): boolean => (field?.length ?? 0) <= limits.valueBytesMax;
     if (writes === null || estimatedBytes(writes) > bytesMax || !writes.every(fits)) {
       answers.failed(commit, ...tooLarge);
@@ -134,6 +134,13 @@ export class HeldCommits {
         this.#start(commit, [rows.head, version], changes.concat(rows.release(partitions, partKeys)));
       });
     });
+  }
+
+  /** A deletion leaves no lasting trace, so a completion of discarded writes needs this to notice one. */
+  #mayExist(key: Key, { body }: PendingCommit): boolean {
+    const { topology, store } = this.#options;
+    if (topology.isMine(topology.partitionOf(key))) return (store.entry(key)?.value ?? null) !== null;
+    return (body.readVersions[body.readKeys.indexOf(key)] ?? 0) > 0;
   }
 
   /** The node keeps the writes, because the client that rolls back may be mistaken, of an older release, or unable to read them. */
