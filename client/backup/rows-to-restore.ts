@@ -14,7 +14,11 @@ export interface RowToRestore extends Row {
  * The transaction of a hold had not committed at the backup's timestamp, and nothing would decide it. So its locks are omitted, and its
  * writes become discarded rows. `keepsDiscarded`: the cluster's feature level allows those.
  */
-export async function* rowsToRestore(rows: Rows, keepsDiscarded: boolean, onOmitted?: (row: Row) => void): AsyncGenerator<RowToRestore[]> {
+export async function* rowsToRestore(
+  rows: Rows,
+  keepsDiscarded: boolean,
+  onOmitted?: (row: Row) => void,
+): AsyncGenerator<RowToRestore[]> {
   for await (const batch of rows) {
     const kept: RowToRestore[] = [];
     for (const row of batch) {

@@ -46,7 +46,15 @@ const keepDiscardedMs = 86_400_000;
 /** MessagePack's `true`. */
 const noteValue = Uint8Array.of(0xc3);
 
-type Row = [record: Key, written: Key[], read: Key[], ranges: [Key, Key][], parts?: number, part?: Uint8Array, cause?: DiscardCause];
+type Row = [
+  record: Key,
+  written: Key[],
+  read: Key[],
+  ranges: [Key, Key][],
+  parts?: number,
+  part?: Uint8Array,
+  cause?: DiscardCause,
+];
 
 const packr = new Packr({ useRecords: false });
 const encode = (row: Row): Buffer => framed(packr.pack(row));
@@ -94,7 +102,10 @@ export class HoldRows {
   }
 
   /** The writes that take the hold, in place of the transaction's own. They have the same partitions, and the same home. */
-  take({ readKeys, writeKeys, writeValues, ranges, partitions }: HeldTransaction, exists: (key: Key) => boolean): (Key | Value)[] {
+  take(
+    { readKeys, writeKeys, writeValues, ranges, partitions }: HeldTransaction,
+    exists: (key: Key) => boolean,
+  ): (Key | Value)[] {
     const { record } = this;
     const rows = new Map(partitions.map((partition): [number, Row] => [partition, [record, [], [], []]]));
     const rowOf = (key: Key): Row => rows.get(partitionOf(key, this.#partitionCount)) as Row;

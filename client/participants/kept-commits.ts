@@ -24,11 +24,17 @@ export function keptNameOf(branch: string): string {
   return branch.slice(-22).replaceAll(/[^0-9a-z]/g, '-');
 }
 
-export function keptCommits(branches: readonly string[], nowMs: number, forMs: number): KeptCommits {
+export function keptCommits(branches: readonly string[], forMs: number): KeptCommits {
+  const nowMs = Date.now();
   const prefixAt = (ms: number): string => keptPrefix + ms.toString(36).padStart(9, '0');
   const rows: string[] = [];
   for (let start = 0; start < branches.length; start += branchesPerRow)
-    rows.push(`${prefixAt(nowMs + forMs)}:${branches.slice(start, start + branchesPerRow).map(keptNameOf).join()}`);
+    rows.push(
+      `${prefixAt(nowMs + forMs)}:${branches
+        .slice(start, start + branchesPerRow)
+        .map(keptNameOf)
+        .join()}`,
+    );
   return { rows, expiredBefore: prefixAt(nowMs) };
 }
 

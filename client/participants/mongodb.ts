@@ -111,10 +111,13 @@ class MongoConnection extends UnpreparedConnection implements SqlConnection<Clie
     const { dbName, collectionName: name } = this.#markers;
     const database = this.#client.db(dbName, { readPreference: 'primary' });
     const { setName } = await database.command({ hello: 1 });
-    const [found] = await database.listCollections({ name }, { nameOnly: false }).toArray().catch((error: unknown) => {
-      if ((error as MongoError).code !== unauthorized) throw error;
-      return [];
-    });
+    const [found] = await database
+      .listCollections({ name }, { nameOnly: false })
+      .toArray()
+      .catch((error: unknown) => {
+        if ((error as MongoError).code !== unauthorized) throw error;
+        return [];
+      });
     return `${found?.info?.uuid?.toString('hex') ?? ''}/${String(setName)}`;
   }
 

@@ -145,7 +145,9 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
 
   /** A promoted replica differs too. That does not matter, because it has the prepared branch or its marker. */
   async currentInstance(): Promise<string> {
-    const rows = await this.#rows("SHOW GLOBAL VARIABLES WHERE Variable_name IN ('server_uuid', 'hostname', 'port', 'datadir')");
+    const rows = await this.#rows(
+      "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('server_uuid', 'hostname', 'port', 'datadir')",
+    );
     return rows.find(([name]) => name === 'server_uuid')?.[1] ?? rows.map(([, value]) => value).join(' ');
   }
 

@@ -47,7 +47,11 @@ export class Instances {
     });
     const { file, ...moment } = JSON.parse(row['moment'] as string) as Instance & { file: string };
     this.#known = { key: `${moment.started} ${file}`, facts: JSON.parse(row['facts'] as string) as object };
-    return JSON.stringify({ ...this.#known.facts, ...moment, writable: JSON.parse(row['writable'] ?? 'null') as unknown });
+    return JSON.stringify({
+      ...this.#known.facts,
+      ...moment,
+      writable: JSON.parse(row['writable'] ?? 'null') as unknown,
+    });
   }
 
   /** The column `moment`, which a branch selects when it begins. Its pool may lead to another server than a moment ago. */

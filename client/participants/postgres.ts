@@ -214,10 +214,12 @@ class PostgresConnection implements SqlConnection<JoinedPostgres> {
   async finish(branch: string, decision: Decision): Promise<boolean> {
     const statement = `${decision.toUpperCase()} PREPARED ${literal(branch)}`;
     try {
-      await replicated(this.#client, () => this.#client.query(statement).catch((error: unknown) => {
-        if (codeOf(error) !== codes.insufficientPrivilege) throw error;
-        return this.#runAsOwner(branch, statement, error);
-      }));
+      await replicated(this.#client, () =>
+        this.#client.query(statement).catch((error: unknown) => {
+          if (codeOf(error) !== codes.insufficientPrivilege) throw error;
+          return this.#runAsOwner(branch, statement, error);
+        }),
+      );
       return true;
     } catch (error) {
       if (codeOf(error) === codes.undefinedObject) return false;

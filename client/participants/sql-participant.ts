@@ -5,7 +5,12 @@
  * ended when the server no longer knows the name. Transaction IDs cannot do that: servers reuse them after a crash or a failover.
  */
 import { checkName, participantError, usedTooLate } from '../layers/join/participant.ts';
-import { keepDecisionsMsDefault, recoveryOptionNames, recoveryOptionsOf, type RecoveryOptions } from '../layers/join/participant.ts';
+import {
+  keepDecisionsMsDefault,
+  recoveryOptionNames,
+  recoveryOptionsOf,
+  type RecoveryOptions,
+} from '../layers/join/participant.ts';
 import type { Branch, BranchContext, BranchOrigin, Decision, Ending, Participant } from '../layers/join/participant.ts';
 import { boundedInteger, invalid, refuseUnknown } from '../options.ts';
 import { DtpError } from '../wire/errors.ts';
@@ -97,7 +102,7 @@ export class SqlParticipant<Handle> implements Participant<Handle> {
     this.decides = others.decides === true;
     this.#driver = driver;
     const { keepDecisionsMs = keepDecisionsMsDefault } = others;
-    this.#keep = this.decides ? (branches) => keptCommits(branches, Date.now(), keepDecisionsMs) : undefined;
+    this.#keep = this.decides ? (branches) => keptCommits(branches, keepDecisionsMs) : undefined;
     this.#lockTimeoutMs = lockTimeoutMs;
   }
 
@@ -205,7 +210,8 @@ export class SqlParticipant<Handle> implements Participant<Handle> {
   async #setUp(connection: SqlConnection<Handle>): Promise<string> {
     const own = await connection.setUp();
     const instances = new Map<unknown, string | undefined>();
-    for (const identity of [...this.otherIdentities(), own]) instances.set(identity, await connection.currentInstance?.(identity));
+    for (const identity of [...this.otherIdentities(), own])
+      instances.set(identity, await connection.currentInstance?.(identity));
     this.#instances = instances;
     return own;
   }

@@ -49,7 +49,8 @@ export function transactionCommandIn(text: string): string | undefined {
   return undefined;
 }
 
-const loneCommand = /^\s*(?:begin(?:\s+(?:deferred|immediate|exclusive))?|commit|end|rollback)(?:\s+transaction)?[\s;]*$/i;
+const loneCommand =
+  /^\s*(?:begin(?:\s+(?:deferred|immediate|exclusive))?|commit|end|rollback)(?:\s+transaction)?[\s;]*$/i;
 /** It changes nothing and returns no rows, so its result is that of a transaction command. */
 const noOperation = 'PRAGMA dtp_nested';
 
@@ -67,7 +68,11 @@ export class JoinedSqlite<Database extends SqliteDatabase> {
     this.#guard = guard;
     this.handle = this.#guarded(database);
     guard.checkEnd = () => {
-      if (this.#isNested) throw guard.refuse('a nested transaction was still open at the end.', 'Await it, or end it with COMMIT or ROLLBACK.');
+      if (this.#isNested)
+        throw guard.refuse(
+          'a nested transaction was still open at the end.',
+          'Await it, or end it with COMMIT or ROLLBACK.',
+        );
     };
   }
 
@@ -107,7 +112,8 @@ export class JoinedSqlite<Database extends SqliteDatabase> {
   /** A transaction of the application becomes a savepoint. As on any SQLite connection, only one can be open. */
   #nest(command: string): void {
     const begins = command === 'BEGIN';
-    if (begins && this.#isNested) throw this.#guard.refuse('two nested transactions overlap.', 'Run them one after another.');
+    if (begins && this.#isNested)
+      throw this.#guard.refuse('two nested transactions overlap.', 'Run them one after another.');
     if (!begins && !this.#isNested) throw refuseEnding(this.#guard, command);
     if (command === 'ROLLBACK') this.#database.exec('ROLLBACK TO dtp_nested');
     this.#database.exec(begins ? 'SAVEPOINT dtp_nested' : 'RELEASE dtp_nested');

@@ -6,8 +6,18 @@ import { driverPrototypeOf } from './sqlite-waits.ts';
 
 /** The settings of a connection that change what a statement does, or what it leaves on the disk. */
 const pragmas = [
-  'foreign_keys', 'recursive_triggers', 'secure_delete', 'trusted_schema', 'ignore_check_constraints', 'legacy_alter_table',
-  'cell_size_check', 'reverse_unordered_selects', 'temp_store', 'max_page_count', 'journal_size_limit', 'wal_autocheckpoint',
+  'foreign_keys',
+  'recursive_triggers',
+  'secure_delete',
+  'trusted_schema',
+  'ignore_check_constraints',
+  'legacy_alter_table',
+  'cell_size_check',
+  'reverse_unordered_selects',
+  'temp_store',
+  'max_page_count',
+  'journal_size_limit',
+  'wal_autocheckpoint',
 ];
 const readOnlyCode = 8;
 
@@ -58,7 +68,12 @@ export class SqliteSource<Database extends SqliteDatabase> {
     this.#isReadOnly ??= isReadOnly(model);
     if (this.#isReadOnly === true || Number(valueOf(model, 'PRAGMA query_only')) === 1) {
       const problem = 'its connection is read-only, but every branch writes a marker.';
-      throw participantError('not-supported', this.#name, problem, 'Pass a connection that may write, or read without joining.');
+      throw participantError(
+        'not-supported',
+        this.#name,
+        problem,
+        'Pass a connection that may write, or read without joining.',
+      );
     }
     const settings = pragmas
       .map((pragma) => `PRAGMA ${pragma} = ${Number(valueOf(model, `PRAGMA ${pragma}`))};`)

@@ -19,7 +19,11 @@ const watched = new WeakSet<object>();
 export function watchDriverOf(own: SqliteDatabase): void {
   files.set(own, '');
   wrap(own, ['exec', 'prepare'], (database) => database as SqliteDatabase);
-  wrap(own.prepare('SELECT 1'), ['run', 'get', 'all', 'iterate'], (statement) => (statement as { database?: SqliteDatabase }).database);
+  wrap(
+    own.prepare('SELECT 1'),
+    ['run', 'get', 'all', 'iterate'],
+    (statement) => (statement as { database?: SqliteDatabase }).database,
+  );
 }
 
 /** Returns the function that gives the connections their timeouts back. A statement of `node:sqlite` does not lead to `known`. */
@@ -30,7 +34,11 @@ export function preventWaits(file: string, known: SqliteDatabase | undefined): (
     locked.splice(locked.indexOf(file), 1);
     for (const [database, saved] of silenced) {
       if (locked.includes(saved.file)) continue;
-      unlessClosed(() => Number(valueOf(database, 'PRAGMA busy_timeout')) || valueOf(database, `PRAGMA busy_timeout = ${saved.timeoutMs}`));
+      unlessClosed(
+        () =>
+          Number(valueOf(database, 'PRAGMA busy_timeout')) ||
+          valueOf(database, `PRAGMA busy_timeout = ${saved.timeoutMs}`),
+      );
       silenced.delete(database);
     }
   };
@@ -59,7 +67,11 @@ function unlessClosed(work: () => unknown): void {
   }
 }
 
-function wrap(example: object, methods: readonly string[], databaseOf: (self: unknown) => SqliteDatabase | undefined): void {
+function wrap(
+  example: object,
+  methods: readonly string[],
+  databaseOf: (self: unknown) => SqliteDatabase | undefined,
+): void {
   const prototype = driverPrototypeOf(example, methods[0] as string);
   if (watched.has(prototype)) return;
   watched.add(prototype);

@@ -151,7 +151,11 @@ class SqliteConnection<Database extends SqliteDatabase>
   #joined: JoinedSqlite<Database> | undefined;
   #lockTimeoutMs = markerLockTimeoutMs;
 
-  constructor({ database, source, instance }: Opened<Database>, { name, table }: SqlSettings, giveBack: (isReusable: boolean) => void) {
+  constructor(
+    { database, source, instance }: Opened<Database>,
+    { name, table }: SqlSettings,
+    giveBack: (isReusable: boolean) => void,
+  ) {
     super();
     this.instance = instance;
     this.#source = source;

@@ -28,7 +28,12 @@ export class BatchCall extends Call<boolean> implements Committer {
   #pause: Timer | null = null;
 
   /** An element without a value is only read. */
-  constructor(router: Router, puts: readonly (Omit<Put, 'value'> & Partial<Put>)[], options: OperationOptions, hold?: Order['hold']) {
+  constructor(
+    router: Router,
+    puts: readonly (Omit<Put, 'value'> & Partial<Put>)[],
+    options: OperationOptions,
+    hold?: Order['hold'],
+  ) {
     super(router, options);
     const placed = puts
       .map((put) => ({ put, partition: router.partitionOf(put.key) }))

@@ -111,7 +111,8 @@ export class Authorizer {
     const quota = this.#quotas.get(identity.name) ?? new UserQuota();
     this.#quotas.set(identity.name, quota);
     const client = new AuthenticatedClient(options.session, identity, this.#users, quota);
-    const mayRelease = (key: string): boolean => this.#options.recoveryNeedsKeyRights !== true || client.rights.mayWrite(key);
+    const mayRelease = (key: string): boolean =>
+      this.#options.recoveryNeedsKeyRights !== true || client.rights.mayWrite(key);
     const caller = new Caller({ ...observed, session: client, mayRelease });
     this.#clients.set(caller, client);
     this.counters.logins++;

@@ -30,7 +30,9 @@ export class Rights {
 
   /** The rows of the ledger and of holds have the values of any keys, so only a reader of all keys may read them. */
   readonly mayRead = (key: Key): boolean =>
-    isLedgerKey(key) || isInHoldRange(key) ? this.#read.includes('') : this.#read.some((prefix) => isUnder(prefix, key));
+    isLedgerKey(key) || isInHoldRange(key)
+      ? this.#read.includes('')
+      : this.#read.some((prefix) => isUnder(prefix, key));
   /** An administrator writes discarded rows and the ledger's in a restore. Otherwise nodes refuse the ledger's (ledger/service.ts). */
   readonly mayWrite = (key: Key): boolean =>
     isLedgerKey(key) || isDiscardedKey(key) ? this.admin : this.#write.some((prefix) => isUnder(prefix, key));

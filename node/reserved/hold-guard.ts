@@ -2,7 +2,13 @@
 import type { ErrorCode } from '../../client/wire/errors.ts';
 import { fieldsOf, namesOf } from '../../client/wire/messages/fields.ts';
 import { Tag, type Commit, type Message } from '../../client/wire/messages/messages.ts';
-import { isHoldKey, isInHoldRange, levelOfDiscardedWrites, levelOfHolds, recordPrefix } from '../../client/wire/placement/hold-range.ts';
+import {
+  isHoldKey,
+  isInHoldRange,
+  levelOfDiscardedWrites,
+  levelOfHolds,
+  recordPrefix,
+} from '../../client/wire/placement/hold-range.ts';
 import { parseBody, type ParsedBody } from '../commit/body.ts';
 import { operationKeys } from '../commit/coordinator/operations.ts';
 import type { Levels } from '../membership/levels.ts';

@@ -30,7 +30,7 @@ it('the right database finds a mistaken rollback, and an operator completes it o
     cluster.crash('n1');
     await cluster.calm();
     expect(statesOf(await report('commit'))).toEqual(['damaged']);
-    expect(await db.participants.discarded(branch)).toContainEqual({ key: ['n'], value: 5, changed: false });
+    expect(await db.participants.discarded(branch)).toContainEqual({ key: 'n', value: 5, changed: false });
     await db.participants.decide(branch, 'commit');
     expect(await db.get('n')).toBe(5);
     expect(await db.get('old')).toBeUndefined();
@@ -76,36 +76,47 @@ it('a transaction of the most keys is kept for a day, and can be completed', () 
     expect(await db.count(holdRows)).toBe(0);
   }));
 
-it.each(['commit', 'rollback'])('a call that recovery overtakes with a %s resolves only with its keys', async (answer) => {
-  const rights = [featurePrefix('participant', 'billing')];
-  const access = { roles: { join: { read: rights, write: rights } }, users: { helper: ['join'] } };
-  await simulate({ nodes: 1, ...access }, async ({ db, cluster }) => {
-    const [database, helper] = [cluster.database('billing'), await cluster.connect({ user: 'helper' })];
-    const [billing, other] = [db, helper].map((each) => database.participant(each, { prepare: false }));
-    other.outcome = async () => answer;
-    const begin = billing.begin.bind(billing);
-    let name;
-    billing.begin = async (...args) => {
-      [name] = args;
-      const branch = await begin(...args);
-      const finish = branch.finish.bind(branch);
-      branch.finish = (decision) => finish(decision).finally(() => helper.participants.recover(other));
-      return branch;
-    };
-    const error = await db.transaction((tx) => tx.join(billing).then(() => void tx.set('n', 1))).catch((thrown) => thrown);
-    const seen = { code: error?.code, n: await db.get('n'), states: statesOf(await db.participants.list()) };
-    expect(seen).toEqual(answer === 'commit' ? { n: 1, states: [] } : { code: 'outcome-unknown', states: ['damaged'] });
-    await expect(helper.participants.discarded(name)).rejects.toMatchObject({ code: 'not-allowed' });
-    await expect(helper.participants.decide(name, 'commit')).rejects.toMatchObject({ code: 'not-allowed' });
-  });
-});
+it.each(['commit', 'rollback'])(
+  'a call that recovery overtakes with a %s resolves only with its keys',
+  async (answer) => {
+    const rights = [featurePrefix('participant', 'billing')];
+    const access = { roles: { join: { read: rights, write: rights } }, users: { helper: ['join'] } };
+    await simulate({ nodes: 1, ...access }, async ({ db, cluster }) => {
+      const [database, helper] = [cluster.database('billing'), await cluster.connect({ user: 'helper' })];
+      const [billing, other] = [db, helper].map((each) => database.participant(each, { prepare: false }));
+      other.outcome = async () => answer;
+      const begin = billing.begin.bind(billing);
+      let name;
+      billing.begin = async (...args) => {
+        [name] = args;
+        const branch = await begin(...args);
+        const finish = branch.finish.bind(branch);
+        branch.finish = (decision) => finish(decision).finally(() => helper.participants.recover(other));
+        return branch;
+      };
+      const error = await db
+        .transaction((tx) => tx.join(billing).then(() => void tx.set('n', 1)))
+        .catch((thrown) => thrown);
+      const seen = { code: error?.code, n: await db.get('n'), states: statesOf(await db.participants.list()) };
+      expect(seen).toEqual(
+        answer === 'commit' ? { n: 1, states: [] } : { code: 'outcome-unknown', states: ['damaged'] },
+      );
+      await expect(helper.participants.discarded(name)).rejects.toMatchObject({ code: 'not-allowed' });
+      await expect(helper.participants.decide(name, 'commit')).rejects.toMatchObject({ code: 'not-allowed' });
+    });
+  },
+);
 
 it.each(['a bulk load', 'transactions'])('writes can be completed after a restore by %s', async (way) => {
   const branches = {};
   const backup = await inCluster(async ({ db, raw }) => {
     for (const key of ['discarded', 'held', 'forgotten']) {
       await db.set(key, 1);
-      const { branch, report } = await strand(db, (tx) => (tx.add(key, 1), tx.set([key, 'large'], 'x'.repeat(520_000))), key);
+      const { branch, report } = await strand(
+        db,
+        (tx) => (tx.add(key, 1), tx.set([key, 'large'], 'x'.repeat(520_000))),
+        key,
+      );
       branches[key] = branch;
       if (key === 'discarded') await report('rollback');
     }
@@ -137,7 +148,14 @@ it.each([1, 3])('every call that waits for a held key names the branch, on %i no
     for (const options of [{ timeoutMs: 300 }, { timeoutMs: 1_000 }, { timeoutMs: 5_000 }]) {
       const calls = {
         get: () => db.get(['n', 1], options),
-        getMany: () => db.getMany([['n', 0], ['n', 1]], options),
+        getMany: () =>
+          db.getMany(
+            [
+              ['n', 0],
+              ['n', 1],
+            ],
+            options,
+          ),
         list: () => db.list(['n'], options).toArray(),
         count: () => db.count(['n'], options),
         set: () => db.set(['n', 1], 2, options),

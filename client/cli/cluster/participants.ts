@@ -47,10 +47,16 @@ export function registerParticipants(program: Command, terminal: Terminal, finis
     .option('--watch', 'with --recover: keep recovering until stopped, without disturbing running transactions')
     .option('--forget <branches...>', 'delete the records of branches that you have settled by hand')
     .option('--give-up <branches...>', 'stop waiting for branches whose participant is gone')
-    .option('--commit <branches...>', 'commit the keys of deciding branches without asking their database, or discarded writes')
+    .option(
+      '--commit <branches...>',
+      'commit the keys of deciding branches without asking their database, or discarded writes',
+    )
     .option('--rollback <branches...>', 'roll them back instead')
     .option('--show <branch>', 'print the writes that a rollback or a restore has discarded')
-    .option('--changed <keep|overwrite>', 'with --commit: what to do with keys that have changed since they were discarded')
+    .option(
+      '--changed <keep|overwrite>',
+      'with --commit: what to do with keys that have changed since they were discarded',
+    )
     .addHelpText('after', help);
   withConnectionOptions(command).action(async (options: Options) => {
     try {
@@ -99,7 +105,8 @@ async function run(options: Options, terminal: Terminal): Promise<number> {
 }
 
 function checkCompletion(options: Options, hasChanges: boolean): void {
-  if (options.changed !== undefined && options.commit === undefined) throw new InputError('--changed needs --commit', 'usage');
+  if (options.changed !== undefined && options.commit === undefined)
+    throw new InputError('--changed needs --commit', 'usage');
   if (options.show !== undefined && (hasChanges || options.recover === true))
     throw new InputError('--show only reads, so run the other options in a separate command', 'usage');
 }

@@ -98,7 +98,11 @@ export class DecidingBranch {
       if (branch.finish === undefined)
         throw participantError('invalid-argument', participant.name, 'its branch cannot commit.', 'Add finish.');
       const { session, instance } = branch;
-      this.#begun = { name, branch, record: { state: 'open', decides: true, identity, ...(session && { session }), ...(instance && { instance }) } };
+      this.#begun = {
+        name,
+        branch,
+        record: { state: 'open', decides: true, identity, ...(session && { session }), ...(instance && { instance }) },
+      };
       attempt.isTransient = (error) => branch.isTransient?.(error) === true;
       return branch.handle;
     } catch (error) {

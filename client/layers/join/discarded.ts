@@ -48,7 +48,8 @@ export class Discarded {
     }
     const head = rows[0]?.value ?? null;
     // The rows may be expiring right now.
-    const isWhole = head !== null && rows.filter(({ value }) => value !== null).length === hold.partKeys(head).length + 1;
+    const isWhole =
+      head !== null && rows.filter(({ value }) => value !== null).length === hold.partKeys(head).length + 1;
     return isWhole ? new Discarded(router, hold.record, rows) : undefined;
   }
 
@@ -73,13 +74,25 @@ export class Discarded {
   async complete(record: BranchRecord | undefined, overwrites: (key: Key) => boolean): Promise<boolean> {
     const router = this.#router;
     const writes = (await this.#writes()).filter(({ key, changed }) => !changed || overwrites(decodeKey(key)));
-    const recordPut = { ...(await rowOf(router, this.#record)), value: record === undefined ? null : encodeValue(record) };
+    const recordPut = {
+      ...(await rowOf(router, this.#record)),
+      value: record === undefined ? null : encodeValue(record),
+    };
     const puts = [recordPut, ...writes, ...(await this.#deletions())];
     // The writes and the record were one transaction before, so only deletions can be left over.
     const rest = puts.splice(limits.transactionKeysMax);
     if (!(await new BatchCall(router, puts, {}, { byHand: true, completes: this.#record }).begin())) return false;
-    const progress = { hasChanged: true, summary: 'The transaction is complete', counts: {}, howToResume: 'do not repeat the call' };
-    if (rest.length > 0) await reportingProgress(() => new BatchCall(router, rest, {}).begin(), () => progress);
+    const progress = {
+      hasChanged: true,
+      summary: 'The transaction is complete',
+      counts: {},
+      howToResume: 'do not repeat the call',
+    };
+    if (rest.length > 0)
+      await reportingProgress(
+        () => new BatchCall(router, rest, {}).begin(),
+        () => progress,
+      );
     return true;
   }
 
@@ -119,7 +132,11 @@ async function* rowsBetween(router: Router, from: EncodedKey, to: EncodedKey, fl
     const flat = unpackRows((await pager.next(limits.pageRowsMax)).rows);
     for (let at = 0; at < flat.length; at += 3) {
       const cell = flat[at + 2];
-      yield { key: flat[at] as EncodedKey, seen: flat[at + 1] as Version, value: typeof cell === 'object' ? cell : null };
+      yield {
+        key: flat[at] as EncodedKey,
+        seen: flat[at + 1] as Version,
+        value: typeof cell === 'object' ? cell : null,
+      };
     }
   } while (!pager.isDone);
 }

@@ -82,7 +82,12 @@ export class JoinedBranch {
     if (vote === 'unused') return undefined;
     if (entry?.version !== version) return this.#retry('recovery aborted the branch.');
     const { instance } = branch;
-    tx.set(key, { ...entry.value, state: 'committed', ...(instance && { instance }), ...(queues.length > 0 && { queues }) } satisfies BranchRecord);
+    tx.set(key, {
+      ...entry.value,
+      state: 'committed',
+      ...(instance && { instance }),
+      ...(queues.length > 0 && { queues }),
+    } satisfies BranchRecord);
     this.#isInCommit = true;
     this.#queues = queues;
     return name;

@@ -148,7 +148,11 @@ export async function outcomeOf(
   branch: string,
   { identity, session, instance }: BranchOrigin,
 ): Promise<Decision> {
-  const outcome = await participant.outcome?.(branch, { identity, session, ...(instance !== undefined && { instance }) });
+  const outcome = await participant.outcome?.(branch, {
+    identity,
+    session,
+    ...(instance !== undefined && { instance }),
+  });
   if (outcome === 'commit' || outcome === 'rollback') return outcome;
   throw lacksOutcome(participant);
 }

@@ -130,7 +130,8 @@ export class Participants {
       );
     if (found.prepared === true)
       return refuse('is still prepared.', 'Commit it or roll it back in the database first.');
-    if (holdsKeys(found.record)) return refuse('holds keys.', 'Decide it with dtp participants --commit or --rollback.');
+    if (holdsKeys(found.record))
+      return refuse('holds keys.', 'Decide it with dtp participants --commit or --rollback.');
     const isOurs = found.state === 'damaged' && (await records.timeline()) === parseBranchName(branch)?.timeline;
     await records.settle(branch, found.record?.queues);
     await this.#dropRestored(records, found);
@@ -151,7 +152,8 @@ export class Participants {
     if (failure !== undefined) throw failure.error;
     const found = findings.find((finding) => finding.branch === branch);
     if (
-      found === undefined || holdsKeys(found.record) ||
+      found === undefined ||
+      holdsKeys(found.record) ||
       !['abandoned', 'committing', 'aborting', 'damaged', 'other-timeline'].includes(found.state)
     ) {
       const problem = `branch ${branch} ${found === undefined ? 'has no record' : 'cannot be given up yet'}.`;
@@ -171,7 +173,8 @@ export class Participants {
    */
   async decide(branch: string, decision: Decision, options: DecideOptions = {}): Promise<void> {
     refuseUnknown(options, { changed: true }, 'the options of db.participants.decide');
-    if (![undefined, 'keep', 'overwrite'].includes(options.changed)) throw invalid('changed', '"keep" or "overwrite"', options.changed);
+    if (![undefined, 'keep', 'overwrite'].includes(options.changed))
+      throw invalid('changed', '"keep" or "overwrite"', options.changed);
     const name = parseBranchName(branch)?.participant;
     if (name === undefined) throw invalid('branch', 'a name that dtp participants lists', branch);
     if (decision !== 'commit' && decision !== 'rollback') throw invalid('decision', '"commit" or "rollback"', decision);
@@ -200,7 +203,12 @@ export class Participants {
   }
 
   /** False if the branch is not one whose writes were discarded. */
-  async #complete(name: string, branch: string, record: BranchRecord | undefined, { changed }: DecideOptions): Promise<boolean> {
+  async #complete(
+    name: string,
+    branch: string,
+    record: BranchRecord | undefined,
+    { changed }: DecideOptions,
+  ): Promise<boolean> {
     // An operator's rollback stands until the database contradicts it.
     if (decisionOf(record) === 'commit' || (record?.byHand === true && record.damaged !== true)) return false;
     const records = new Records(this.#db, name);
@@ -220,7 +228,10 @@ export class Participants {
     // Recovery compares the record with the database, and deletes the marker. That of another timeline is not ours to delete.
     const isOurs = (await records.timeline()) === parseBranchName(branch)?.timeline;
     const completed: BranchRecord = { state: 'committed', decides: true, byHand: true, identity: record?.identity };
-    return (await discarded.complete(isOurs ? completed : undefined, overwrites)) || refuse('a key changed meanwhile.', 'Try again.');
+    return (
+      (await discarded.complete(isOurs ? completed : undefined, overwrites)) ||
+      refuse('a key changed meanwhile.', 'Try again.')
+    );
   }
 
   /** Only an administrator may delete discarded writes. They do no harm if they stay. */

@@ -179,14 +179,17 @@ export class Records {
   /** The deciding branches that recovery or an operator has rolled back within the last day. The nodes write these notes. */
   async rolledBack(): Promise<string[]> {
     const rows = await this.#db.list([this.#notes], { keysOnly: true }).toArray();
-    return rows.map(({ key }) => String(key[1])).filter((branch) => parseBranchName(branch)?.participant === this.#participant);
+    return rows
+      .map(({ key }) => String(key[1]))
+      .filter((branch) => parseBranchName(branch)?.participant === this.#participant);
   }
 
   /** For a deciding branch whose database has committed. Marks it as damaged if its keys are known to be discarded. */
   markDiscarded(branch: string, { identity }: BranchOrigin): Promise<boolean> {
     return this.#db.transaction(async (tx) => {
       const record = await tx.get<BranchRecord | undefined>(this.keyOf(branch));
-      const isDiscarded = record === undefined ? (await tx.get([this.#notes, branch])) !== undefined : record.state === 'aborted';
+      const isDiscarded =
+        record === undefined ? (await tx.get([this.#notes, branch])) !== undefined : record.state === 'aborted';
       const damaged: BranchRecord = { identity, ...record, state: 'aborted', decides: true, damaged: true };
       if (isDiscarded) tx.set(this.keyOf(branch), damaged);
       return isDiscarded;

@@ -176,7 +176,11 @@ export class Recovery {
     if (state !== 'open' && byHand !== true) return this.#retire(branch, decisionOf(record));
     // An operator can complete a transaction whose record, with its identity, was deleted.
     const identity = record.identity ?? (byHand && (await participant.identity?.()));
-    const decision = await within(this.#router, participant.name, outcomeOf(participant, branch, { ...record, identity }));
+    const decision = await within(
+      this.#router,
+      participant.name,
+      outcomeOf(participant, branch, { ...record, identity }),
+    );
     if ((await this.#records.timeline()) !== parseBranchName(branch)?.timeline) return;
     if (state === 'open') {
       // The marker is deleted only after the release, so the answer was right if this succeeds.
@@ -194,13 +198,23 @@ export class Recovery {
   }
 
   /** Whoever rolled a deciding branch back may have asked the wrong database. The right one still has the marker then. */
-  async #compareRollbacks(participant: Participant, findings: readonly Finding[], pass: Pass, isUrgent: boolean): Promise<void> {
+  async #compareRollbacks(
+    participant: Participant,
+    findings: readonly Finding[],
+    pass: Pass,
+    isUrgent: boolean,
+  ): Promise<void> {
     if (participant.outcome === undefined) return;
     const [router, nowMs] = [this.#router, this.#router.nowMs()];
-    const damaged = new Set([...pass.damaged, ...findings.filter(({ record }) => record?.damaged).map(({ branch }) => branch)]);
+    const damaged = new Set([
+      ...pass.damaged,
+      ...findings.filter(({ record }) => record?.damaged).map(({ branch }) => branch),
+    ]);
     const branches = (await this.#records.rolledBack()).filter((branch) => !damaged.has(branch));
     this.#comparedAtMs = new Map(branches.map((branch) => [branch, this.#comparedAtMs.get(branch) ?? -Infinity]));
-    const due = [...this.#comparedAtMs].filter(([, atMs]) => nowMs - atMs >= compareEveryMs).sort(([, a], [, b]) => a - b || 0);
+    const due = [...this.#comparedAtMs]
+      .filter(([, atMs]) => nowMs - atMs >= compareEveryMs)
+      .sort(([, a], [, b]) => a - b || 0);
     for (const [branch] of isUrgent ? due : due.slice(0, comparisonsPerPass)) {
       try {
         const origin = { identity: await participant.identity?.() };

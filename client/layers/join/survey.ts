@@ -53,7 +53,8 @@ const inCopy = [
   'other-database',
   'The participant leads to a copy of the database in which it began. Check the address, and recover with the original.',
 ] as const;
-const completion = 'See its writes with dtp participants --show, and make them with --commit or drop them with --forget.';
+const completion =
+  'See its writes with dtp participants --show, and make them with --commit or drop them with --forget.';
 
 interface Facts {
   readonly name: string;
@@ -123,7 +124,8 @@ function findingsOf(facts: Facts, nowMs: number): Finding[] {
     const record = records.get(branch);
     const prepared = facts.prepared?.has(branch) ?? null;
     const diagnosis = diagnose(name.participant, name.timeline, record, facts);
-    const isCopy = record !== undefined && prepared === false && awaitingAnswer.includes(diagnosis[0]) && facts.isCopy(record);
+    const isCopy =
+      record !== undefined && prepared === false && awaitingAnswer.includes(diagnosis[0]) && facts.isCopy(record);
     const [state, cause] = isCopy ? inCopy : diagnosis;
     const reason = holdsKeys(record) && state !== 'deciding' ? `${cause} It may hold keys. ${byHand}` : cause;
     const ageMs = Math.max(0, Math.round(nowMs - name.startedAtMs));

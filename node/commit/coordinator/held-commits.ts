@@ -57,7 +57,12 @@ export class HeldCommits {
     const { hold, release, byHand, own } = namesOf(message);
     if (hold === undefined) return;
     const rows = new HoldRows(hold as Key, this.#options.topology.view.partitions);
-    commit.hold = { rows, step: (release ?? 'take') as HoldStep['step'], isByHand: byHand === true, isOwn: own === true };
+    commit.hold = {
+      rows,
+      step: (release ?? 'take') as HoldStep['step'],
+      isByHand: byHand === true,
+      isOwn: own === true,
+    };
     commit.mayFollow = commit.isRecorded = false;
     // A release must pass the commits that wait for it, and queues only behind another release of the same hold.
     if (release !== undefined) commit.place = placeFor([], [rows.head], commit.place.onTurn);

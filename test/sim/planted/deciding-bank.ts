@@ -153,7 +153,9 @@ class Bank {
       if (!allowed.includes(applied)) this.failures.push(`${id} is ${fate}, and applied ${applied} times`);
     }
     await this.read(db);
-    const held = await db.count({ startsWith: [[featureMark, 'hold']] });
+    const rows = await db.list({ startsWith: [[featureMark, 'hold']] }).toArray();
+    // Discarded writes stay until they expire.
+    const held = rows.filter(({ key, expiresAt }) => key[2] !== 'discarded' || expiresAt === undefined).length;
     const records = await db.count(featurePrefix('participant', 'billing'));
     const left = [held, records, this.billing.locked.length, this.stock.locked.length];
     if (sum(left) > 0) this.failures.push(`holds, records and row locks are left: ${left.join()}`);
