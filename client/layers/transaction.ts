@@ -20,8 +20,10 @@ import { keepExpiry, renew } from './calls/expiry.ts';
 import { resultAfterCommit, type OperationResult } from './calls/results.ts';
 import { isIndexed, maintainIndexes } from './indexes/maintenance.ts';
 import { lookUp } from './indexes/transaction-lookup.ts';
+import { terminateWorkflow, type TerminateOptions } from './workflow/ending.ts';
+import type { Termination } from './workflow/rows.ts';
 import { cancelWorkflow, encodeSignal, rowsOf, signal, startWorkflow } from './workflow/requests.ts';
-import type { AnySignals, SignalOptions, StartWorkflowOptions, WorkflowOutline } from './workflow/requests.ts';
+import type { AnySignals, SignalOptions, StartedWorkflow, StartWorkflowOptions, WorkflowOutline } from './workflow/requests.ts';
 
 /**
  * The argument of the function of `db.transaction`. It is valid until the function has returned or thrown.
@@ -94,7 +96,16 @@ export class Transaction extends CoreTransaction {
     input: NoInfer<Input>,
     options?: StartWorkflowOptions,
   ): string {
-    return startWorkflow(this, routerOf(this.db), workflow, input, options);
+    return startWorkflow(this, this.db, workflow, input, options).id;
+  }
+
+  /** Like `startWorkflow`, but resolves to the id and to whether the run was started, or dropped as a duplicate. */
+  tryStartWorkflow<Input>(
+    workflow: WorkflowOutline<Input> | string,
+    input: NoInfer<Input>,
+    options?: StartWorkflowOptions,
+  ): PromiseLike<StartedWorkflow> {
+    return startWorkflow(this, this.db, workflow, input, options).started;
   }
 
   /** Sends a value to a run's `wf.receive` if this transaction commits. The transaction rejects if the run is unknown or finished. */
@@ -112,6 +123,11 @@ export class Transaction extends CoreTransaction {
   cancelWorkflow(workflow: WorkflowOutline | string, id: string, ...extra: []): void {
     refuseOptions(extra, 'tx.cancelWorkflow');
     cancelWorkflow(this, rowsOf(routerOf(this.db), workflow, id));
+  }
+
+  /** Ends a run if this transaction commits, without a worker, cleanup or undos. Await it to learn which undos are owed. */
+  terminateWorkflow(workflow: WorkflowOutline | string, id: string, options?: TerminateOptions): PromiseLike<Termination> {
+    return terminateWorkflow(this, this.db, rowsOf(routerOf(this.db), workflow, id), options);
   }
 
   /** Sets a key. The value is encoded at once, so later changes to the object have no effect. */

@@ -13,7 +13,12 @@ const plain = workflow('plain', async (wf, n: number) => {
   // @ts-expect-error
   void wf.restart('1');
   if (!yes) return wf.restart(n + 1);
-  return wf.step('s', async () => 'text', { undo: (step, text) => text?.length });
+  // @ts-expect-error
+  await wf.step('s', (step) => step.id, { undo: (step, text) => text.length, undoOnFailure: true });
+  await wf.step('s', (step) => step.id, { undo: (step, text) => text?.length, undoOnFailure: sure });
+  await wf.transaction('t', async () => 'text', { undo: (tx, text) => text.length });
+  const time: number = await wf.cleanup(() => wf.now());
+  return wf.step('s', async () => 'text', { undo: (step, text) => text.length });
 });
 const declared = workflow('declared', async (wf: WorkflowContext<{ a: number; b: string }>, n: number) => {
   const a: number = await wf.receive('a');

@@ -25,7 +25,7 @@ interface Call {
 export const countUpTo = 100_000;
 const rowsDefault = 100;
 
-function wholeNumber(text: string): number {
+export function wholeNumber(text: string): number {
   if (/^[1-9]\d*$/.test(text)) return Number(text);
   throw new InvalidArgumentError('Expected a whole number of at least 1.');
 }

@@ -1,16 +1,26 @@
-/** `dtp workflow`: lists, shows, starts, signals, cancels and retries runs, without their definitions. */
-import type { Command } from 'commander';
+/** `dtp workflow`: shows and controls runs, without their definitions. */
+import { Option, type Command } from 'commander';
 import { DtpError, type Database, type RunDetails, type RunStep, type RunSummary } from '../../index.ts';
+import type { QueueLimit, Termination } from '../../index.ts';
 import { unknownRun } from '../../layers/workflow/requests.ts';
-import { withConnectionOptions, withDatabase, type ConnectionOptions } from '../connection.ts';
+import { withConnectionOptions, withDatabase } from '../connection.ts';
 import { parseTypedJson, TypedJsonError } from '../data/typed-json.ts';
 import { exitCodes, InputError } from '../exit-codes.ts';
 import { duration } from '../output/duration.ts';
 import { escapeControls } from '../output/escape-controls.ts';
+import { limitText } from '../output/job-text.ts';
 import { isOutputTaken } from '../output/output.ts';
 import { machineReadable, table, type Terminal } from '../output/terminal.ts';
+import { confirm, yesOption, type ConfirmOptions } from './confirm.ts';
+import { wholeNumber } from './jobs.ts';
 
-type Options = ConnectionOptions & { readonly stuck?: boolean; readonly id?: string };
+type Options = ConfirmOptions & QueueLimit & Readonly<{ stuck?: boolean; id?: string; reason?: string; none?: boolean }>;
+
+interface Subcommands {
+  readonly terminal: Terminal;
+  readonly command: (spec: string, description: string) => Command;
+  readonly act: (options: Options, action: (db: Database) => Promise<[json: object, text: string | string[]]>) => Promise<void>;
+}
 
 const help = `
 Examples:
@@ -69,9 +79,17 @@ function stepRow({
   );
 }
 
+function terminationLines({ owedUndos = [], possibleUndos = [], children = [] }: Partial<Termination>): string[] {
+  return [
+    `owed undos: ${owedUndos.join(', ') || 'none'}`,
+    ...(possibleUndos.length > 0 ? [`possibly owed undos: ${possibleUndos.join(', ')}`] : []),
+    ...children.map(({ workflow, id }) => `cancelled child: ${workflow} ${id}`),
+  ].map((line) => escapeControls(line));
+}
+
 function detailLines(run: RunDetails, { paint }: Terminal): string[] {
   const facts = {
-    status: run.status,
+    status: run.cancelled && run.status !== 'compensated' ? `${run.status}, after a cancellation` : run.status,
     error: run.error,
     version: run.version,
     started: run.startedAt.toISOString(),
@@ -83,6 +101,7 @@ function detailLines(run: RunDetails, { paint }: Terminal): string[] {
     result: brief(run.result),
   };
   const lines = Object.entries(facts).flatMap(([name, value]) => (value ? [escapeControls(`${name}: ${value}`)] : []));
+  if (run.status === 'terminated') lines.push(...terminationLines(run));
   const head = ['step', 'kind', 'status', 'started', 'time', 'attempts', 'result or error'];
   return run.steps.length === 0 ? lines : [...lines, '', ...table(head, run.steps.map(stepRow), { paint })];
 }
@@ -111,13 +130,10 @@ async function list(
 
 export function registerWorkflow(program: Command, terminal: Terminal, finish: (code: number) => void): void {
   const parent = program.command('workflow').summary('show, signal, cancel and retry the runs of workflows');
-  parent.description('List, show, start, signal, cancel and retry the runs of workflows.').addHelpText('after', help);
+  parent.description('List, show, start, signal, cancel, terminate and retry runs. Pause and limit workflows.').addHelpText('after', help);
   const command = (spec: string, description: string, isDefault = false): Command =>
     withConnectionOptions(parent.command(spec, { isDefault }).description(description));
-  const act = (
-    options: Options,
-    action: (db: Database) => Promise<[json: object, text: string | string[]]>,
-  ): Promise<void> =>
+  const act: Subcommands['act'] = (options, action) =>
     withDatabase(options, async (db) => {
       try {
         const [json, text] = await action(db);
@@ -150,8 +166,9 @@ export function registerWorkflow(program: Command, terminal: Terminal, finish: (
     .action((workflow: string, text: string | undefined, options: Options) => {
       const input = parseValue(text);
       return act(options, async (db) => {
-        const id = await db.transaction((tx) => tx.startWorkflow(workflow, input, { id: options.id }));
-        return [{ workflow, id }, id];
+        const { id, outcome } = await db.transaction((tx) => tx.tryStartWorkflow(workflow, input, { id: options.id }));
+        if (outcome === 'dropped' && options.json !== true) terminal.note('A run has this id, so nothing was started.');
+        return [{ workflow, id, outcome }, id];
       });
     });
 
@@ -165,6 +182,11 @@ export function registerWorkflow(program: Command, terminal: Terminal, finish: (
       });
     });
 
+  registerRepairs({ terminal, command, act });
+  registerControls({ terminal, command, act });
+}
+
+function registerRepairs({ terminal, command, act }: Subcommands): void {
   command('cancel <workflow> <id>', 'cancel a run, so that it undoes its steps').action(
     (workflow: string, id: string, options: Options) =>
       act(options, async (db) => {
@@ -172,6 +194,18 @@ export function registerWorkflow(program: Command, terminal: Terminal, finish: (
         return [{ workflow, id, cancelled: true }, `Run ${id} is cancelled. A worker will undo its steps.`];
       }),
   );
+
+  command('terminate <workflow> <id>', 'end a run without its cleanup and undos, and print the undos that are owed')
+    .option('--reason <text>', "the error of the run's result")
+    .option(...yesOption)
+    .action((workflow: string, id: string, options: Options) =>
+      act(options, async (db) => {
+        if ((await db.workflows.get(workflow, id)) === undefined) throw unknownRun({ workflow, id });
+        await confirm(terminal, options, [`Run ${id} of ${workflow} will end now. Its cleanup and undos will not run.`]);
+        const report = await db.workflows.terminate(workflow, id, { reason: options.reason });
+        return [{ workflow, id, terminated: true, ...report }, [escapeControls(`Run ${id} is terminated.`), ...terminationLines(report)]];
+      }),
+    );
 
   command('retry <workflow> <id>', 'try a stuck run or its failing steps again now').action(
     (workflow: string, id: string, options: Options) =>
@@ -183,4 +217,34 @@ export function registerWorkflow(program: Command, terminal: Terminal, finish: (
         ];
       }),
   );
+}
+
+function registerControls({ terminal, command, act }: Subcommands): void {
+  const report = async (db: Database, workflow: string): Promise<[object, string]> => {
+    const { paused, limit, depth, workers } = await db.queues.status({ feature: 'workflow', name: workflow }, { countUpTo: 1 });
+    // A workflow exists from its first use, so a mistyped name is no error.
+    if (depth + workers === 0) terminal.note(escapeControls(`Workflow ${workflow} has no due runs or workers. Check the name.`));
+    const text = `Workflow ${workflow} is ${paused ? 'paused' : 'active'}. Limit: ${limit === null ? 'none' : limitText(limit)}.`;
+    return [{ workflow, paused, limit }, text];
+  };
+  const switches = [['pause', 'let workers take no more runs'], ['resume', 'let workers take runs again']] as const;
+  for (const [action, description] of switches) {
+    command(`${action} <workflow>`, description).action((workflow: string, options: Options) =>
+      act(options, (db) => db.workflows[action](workflow).then(() => report(db, workflow))),
+    );
+  }
+
+  command('limit <workflow>', 'show or replace the limit for all workers together')
+    .option('--jobs <n>', 'starts and wake-ups within --per-ms', wholeNumber)
+    .option('--per-ms <ms>', 'the window for --jobs', wholeNumber)
+    .option('--running <n>', 'runs that may execute steps at once', wholeNumber)
+    .addOption(new Option('--none', 'remove the limit').conflicts(['jobs', 'perMs', 'running']))
+    .action((workflow: string, options: Options) => {
+      const { jobs, perMs, running, none = false } = options;
+      if ((jobs === undefined) !== (perMs === undefined)) throw new InputError('Give --jobs with --per-ms.', 'usage');
+      return act(options, async (db) => {
+        if (none || (jobs ?? running) !== undefined) await db.workflows.limit(workflow, none ? null : { jobs, perMs, running });
+        return report(db, workflow);
+      });
+    });
 }

@@ -15,6 +15,7 @@ const levels: Record<string, Level | undefined> = {
   'timed-out': 'warning',
   compensating: 'warning',
   compensated: 'warning',
+  terminated: 'critical',
 };
 
 function Status({ status }: { status: string }): VNode {

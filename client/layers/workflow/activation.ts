@@ -1,15 +1,17 @@
 /** One job's work on a run that has been replayed: it executes steps until the run ends or only waits. */
+import assert from 'node:assert';
 import { decodeValue } from '../../wire/values/values.ts';
 import { Wakeup } from '../queue/consumer.ts';
 import { leaseLost } from '../queue/lease.ts';
 import type { Transaction } from '../transaction.ts';
-import { cancelEvent, Superseded, withOpen, type Log } from './log.ts';
+import { endRun } from './ending.ts';
+import { Superseded, withOpen, type Log } from './log.ts';
 import type { Outcome, Pending, Replay } from './replay.ts';
-import { addSignal } from './requests.ts';
-import { RunRows, type Run, type WorkflowResult } from './rows.ts';
-import { dueAfter, StepAttempt, type StepSettings } from './steps.ts';
+import { nameFields, type Run } from './rows.ts';
+import type { Slots } from './slots.ts';
+import { isCancelled, StepAttempt, type StepSettings } from './steps.ts';
 import { channelsOf, Waits } from './waits.ts';
-import type { Workflow } from './workflow.ts';
+import { codeField, type Workflow } from './workflow.ts';
 
 /** Runs in the transaction that completes the job, and returns the run's new row. */
 export type Closing = (tx: Transaction, stored: Run) => Run | Promise<Run>;
@@ -20,11 +22,20 @@ export interface Host {
   readonly settings: StepSettings;
   /** By parent, the last commit in line of its children. */
   readonly siblings: Map<string, Promise<void>>;
+  readonly slots: Slots;
+  /** The warnings that the worker has given. */
+  readonly warnings: Set<string>;
+  /** Resolves when the queue's settings name the priority of wake-ups. */
+  registration?: Promise<void>;
   isStopping: boolean;
 }
 
 /** A run watches for signals once a step has run this long beside a wait. The commits of shorter steps reveal them anyway. */
 const watchAfterMs = 20;
+/** During a long step, the worker looks this often whether the run was terminated. */
+const refreshMs = 1_000;
+
+export const isOutside = ({ fn, kind }: Pending): boolean => fn !== undefined && kind !== 'transaction';
 
 export class Activation {
   readonly #host: Host;
@@ -33,6 +44,9 @@ export class Activation {
   readonly #waits: Waits;
   readonly #wakeup: Wakeup;
   readonly #running = new Map<Pending, StepAttempt>();
+  readonly #begun: Set<string>;
+  /** The run has crashed its workers too often, and no step has ended since. */
+  readonly #crashes: boolean;
   #fault: { readonly error: unknown } | undefined;
   #watching: AbortController | undefined;
 
@@ -42,6 +56,14 @@ export class Activation {
     this.#replay = replay;
     this.#waits = new Waits(log, replay, host.definition, jobDueAt);
     this.#wakeup = new Wakeup(log.consumer);
+    assert(log.begun !== undefined, 'an activation does not know which steps may have begun');
+    this.#begun = log.begun;
+    // No worker tries a step before its time.
+    for (const step of replay.pending.values()) if (this.#waits.msUntil(step) > 0) this.#begun.delete(step.label);
+    const { crashedAt } = log.run;
+    this.#crashes =
+      crashedAt !== undefined &&
+      log.entries.slice(crashedAt).every((row) => row.isCancelled ?? ['cancel', 'stop'].includes(row.kind));
   }
 
   async run(signal: AbortSignal): Promise<Closing> {
@@ -72,33 +94,62 @@ export class Activation {
   /** Does one thing. It decides without an await, because the log can grow during one. */
   async #advance(): Promise<Closing | void> {
     const log = this.#log;
-    const { outcome, pending } = this.#replay;
-    if (log.run.cancel === 'requested') return log.commit(cancelEvent, () => ({}));
-    // Waits end with the function. Steps do not, because one may have taken effect on a worker that died.
-    const open = [...pending.values()].filter(({ fn, child }) => outcome === undefined || (fn ?? child) !== undefined);
-    if (outcome?.kind === 'bug' || (this.#host.isStopping && open.length > 0)) {
-      if (this.#running.size > 0) return this.#wakeup.wait();
-      if (outcome?.kind === 'bug') throw outcome.thrown;
-      throw new Superseded();
+    const { outcome, pending, isStopped } = this.#replay;
+    if (log.run.cancel === 'requested') return log.commit(log.cancelEvent, () => ({}));
+    if (log.isCancelling) return log.refresh();
+    // Waits end with the function, unless their branches may clean up. Steps do not, because one may have taken effect.
+    const open = [...pending.values()].filter(
+      ({ fn, child, isProtected }) => outcome === undefined || isStopped || isProtected === true || (fn ?? child) !== undefined,
+    );
+    if (outcome?.kind === 'bug' || log.awaitsBranch || (this.#host.isStopping && open.length > 0)) {
+      if (this.#running.size > 0) return this.#awaitSteps(Infinity);
+      throw outcome?.kind === 'bug' ? outcome.thrown : new Superseded();
     }
+    if (outcome?.kind === 'failed' && log.cancelEvent.kind === 'stop' && this.#replay.hasBranchesToStop)
+      return log.commit(log.cancelEvent, () => ({ end: { begun: [...this.#begun] } }));
     if (outcome === undefined || open.length > 0) return this.#execute(open);
     if (outcome.kind !== 'failed') return (tx, run) => finish(tx, log, this.#host.definition, run, outcome);
     return log.commit({ kind: 'compensate', name: '' }, () => ({
-      end: { error: outcome.error },
+      end: { error: outcome.error, ...codeField(outcome) },
       run: { isCompensating: true },
+    }));
+  }
+
+  /** Whether the run's cancellation or failure ends the step now. */
+  #isUnwanted(step: Pending): boolean {
+    const hasFailed = this.#replay.outcome?.kind === 'failed';
+    if ((step.cancelled === undefined && !hasFailed) || this.#running.has(step) || this.#replay.isCleanup(step)) return false;
+    // An interrupted attempt is repeated, because the undo needs its result.
+    if (this.#begun.has(step.label)) return this.#crashes;
+    const record = this.#log.run.open[step.label];
+    if (step.child !== undefined) return record?.isChildCancelled !== true;
+    return step.cancelled !== undefined || record?.error !== undefined || this.#crashes;
+  }
+
+  /** The commit that must precede these steps, if there is one. */
+  #announce(ready: readonly Pending[]): Promise<void> | undefined {
+    const log = this.#log;
+    const { waiting, version, open } = log.run;
+    // While the row says that the run waits, a signal would start a second job beside the step.
+    const needsHolder = ready.some((step) => isOutside(step) || waiting !== undefined || version === undefined);
+    // A termination must be able to name them.
+    const undoable = ready.filter((step) => isOutside(step) && step.undo !== undefined && !open[step.label] && !step.cancelled);
+    if (undoable.length === 0 && (log.isHolder || !needsHolder)) return undefined;
+    return log.commit(null, (_tx, stored) => ({
+      open: undoable
+        .filter((step) => !isCancelled(step, stored))
+        .map((step) => ({ ...nameFields(step), startMs: log.nowMs, hasUndo: true })),
     }));
   }
 
   async #execute(open: readonly Pending[]): Promise<Closing | void> {
     const log = this.#log;
     const waits = this.#waits;
-    const ready = open.filter(
-      (step) =>
-        step.fn !== undefined && step.cancelled !== 'before' && !this.#running.has(step) && waits.msUntil(step) <= 0,
-    );
-    // While the row says that the run waits, a signal would start a second job beside the step.
-    if (ready.length > 0 && (log.run.waiting !== undefined || log.run.version === undefined))
-      return log.commit(null, () => ({}));
+    const unwanted = open.filter((step) => this.#isUnwanted(step));
+    if (unwanted.length > 0) return waits.cancel(unwanted);
+    const ready = open.filter((step) => step.fn !== undefined && !this.#running.has(step) && waits.msUntil(step) <= 0);
+    const announcement = this.#announce(ready);
+    if (announcement !== undefined) return announcement;
     for (const step of ready) this.#start(step);
     const idle = open.filter((step) => !this.#running.has(step));
     const action = waits.next(idle);
@@ -109,16 +160,27 @@ export class Activation {
     if (fresh.length > 0) return log.commit(null, async () => ({ open: await waits.begun(fresh) }));
     if (action !== undefined) return action.commit();
     const timer = idle.length > 0 ? log.rows.router.later(watchAfterMs, () => this.#watch()) : undefined;
-    await this.#wakeup.wait(waits.earliest(idle).ms);
-    timer?.cancel();
+    await this.#awaitSteps(waits.earliest(idle).ms).finally(() => timer?.cancel());
+  }
+
+  async #awaitSteps(msMax: number): Promise<void> {
+    const { router } = this.#log.rows;
+    const startMs = router.nowMs();
+    await this.#wakeup.wait(Math.min(msMax, refreshMs));
+    if (this.#fault === undefined && router.nowMs() - startMs > refreshMs / 2) await this.#log.refresh();
   }
 
   #start(step: Pending): void {
+    assert(step.cancelled === undefined || this.#begun.has(step.label), 'a step begins after its cancellation');
+    assert(step.isUndo === this.#log.run.isCompensating, 'a step runs during the compensation, or an undo outside it');
+    assert(this.#log.isHolder || !isOutside(step), 'a step begins although the stored run says that none has');
+    if (isOutside(step)) this.#begun.add(step.label);
     const attempt = new StepAttempt(this.#log, step, this.#host.settings);
     this.#running.set(step, attempt);
     attempt.run().then(
       () => {
         this.#running.delete(step);
+        this.#begun.delete(step.label);
         this.#wakeup.notify();
       },
       (error: unknown) => this.#fail(error),
@@ -144,8 +206,8 @@ export class Activation {
 
   #close(tx: Transaction, stored: Run, closing: Closing): Run | Promise<Run> {
     const log = this.#log;
-    const hasChanged = stored.length !== log.entries.length || stored.cancel === 'requested';
-    return hasChanged ? log.rows.woken(tx, stored) : closing(tx, log.resumed(stored));
+    const hasChanged = !log.isCurrent(stored) || stored.cancel === 'requested';
+    return hasChanged ? log.rows.woken(tx, stored) : closing(tx, log.resumed(tx, stored));
   }
 
   async #suspend(tx: Transaction, stored: Run, steps: readonly Pending[], fresh: readonly Pending[]): Promise<Run> {
@@ -170,25 +232,13 @@ export async function finish(
   run: Run,
   outcome: Exclude<Outcome, { kind: 'bug' }>,
 ): Promise<Run> {
-  const { rows, consumer } = log;
-  const { version, keepResultMs } = definition;
-  if (outcome.kind === 'restarted') {
-    const next = { ...run, version, round: run.round + 1, length: 0, open: {} };
-    tx.set(rows.input(next), outcome.value);
-    return rows.woken(tx, next);
+  const { rows } = log;
+  if ('error' in outcome) return endRun(tx, rows, run, { status: 'compensated', error: outcome.error }, outcome.code);
+  if (outcome.kind === 'completed') {
+    const result = decodeValue(outcome.value);
+    return endRun(tx, rows, run, { status: 'completed', result, ...(run.cancel && { cancelled: true }) });
   }
-  const result: WorkflowResult =
-    'error' in outcome
-      ? { status: 'compensated', error: outcome.error }
-      : { status: 'completed', result: decodeValue(outcome.value) };
-  tx.set(rows.listed('result'), result, { expireInMs: keepResultMs });
-  tx.delete(rows.listed('state'));
-  rows.enqueue(tx, { id: rows.id, purge: run.serial }, undefined, await dueAfter(consumer, keepResultMs));
-  if (run.parent !== undefined) {
-    const parentRows = new RunRows(rows.router, run.parent);
-    const parent = await parentRows.read(tx);
-    const ending = 'error' in outcome ? { error: outcome.error } : { value: outcome.value };
-    if (parent !== undefined) addSignal(tx, parentRows, parent, run.parent.channel, ending);
-  }
-  return { ...run, turn: null, open: {}, endMs: log.nowMs };
+  const next = { ...run, version: definition.version, round: run.round + 1, length: 0, open: {}, crashedAt: undefined };
+  tx.set(rows.input(next), outcome.value);
+  return rows.woken(tx, next);
 }

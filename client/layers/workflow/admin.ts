@@ -1,22 +1,30 @@
 /** Reads, checks and retries runs, from any process. */
-import type { OperationOptions } from '../../options.ts';
+import type { Key, KeyPart } from '../../keys/keys.ts';
+import type { OperationOptions, TransactionOptions } from '../../options.ts';
 import { routerOf } from '../../router-of.ts';
 import { decodeValue } from '../../wire/values/values.ts';
 import { awaitResult, type ResultOptions } from '../calls/await-result.ts';
 import type { Handle } from '../handle.ts';
+import { Queues } from '../queue/admin.ts';
 import { errorText } from '../queue/error-text.ts';
-import { limited } from '../queue/limited.ts';
-import { namesOf } from '../queue/rows.ts';
+import { limited, splitOptions } from '../queue/limited.ts';
+import type { QueueName } from '../queue/queue.ts';
+import { namesOf, type QueueLimit } from '../queue/rows.ts';
+import { versionError } from './deployment.ts';
+import { terminateWorkflow, type TerminateOptions } from './ending.ts';
+import { argumentOf, readInput } from './input.ts';
 import { withOpen } from './log.ts';
-import { checkVersion, Replay } from './replay.ts';
+import { Replay } from './replay.ts';
 import { outlineOf, rowsOf, unknownRun, type Named } from './requests.ts';
 import { labelOf, RunRows, whyStuck, workflowKeys } from './rows.ts';
-import type { LogRow, OpenStep, Run, RunName, StepKind, WorkflowResult } from './rows.ts';
+import type { LogRow, OpenStep, Reader, Run, RunName, StepKind, Termination, WorkflowResult } from './rows.ts';
 import { checkWorkflow, type Workflow } from './workflow.ts';
 
 export interface RunSummary extends RunName {
   /** `running` includes a run that is in the queue for a worker. */
-  readonly status: 'running' | 'waiting' | 'compensating' | 'stuck' | 'completed' | 'compensated';
+  readonly status: 'running' | 'waiting' | 'compensating' | 'stuck' | 'completed' | 'compensated' | 'terminated';
+  /** Set if the run was cancelled, also if it has completed all the same. */
+  readonly cancelled?: true;
   /** Null for a run that was started by name and has had no worker yet. */
   readonly version: number | null;
   readonly startedAt: Date;
@@ -40,7 +48,7 @@ export interface RunStep {
   readonly child: RunName | null;
 }
 
-export interface RunDetails extends RunSummary {
+export interface RunDetails extends RunSummary, Partial<Termination> {
   readonly endedAt: Date | null;
   readonly restarts: number;
   readonly parent: RunName | null;
@@ -61,14 +69,21 @@ export interface WorkflowCheck {
 const pageSize = 100;
 const dateOf = (ms: number | undefined): Date | null => (ms === undefined ? null : new Date(ms));
 
+const queueOf = (workflow: Named): QueueName => ({ feature: 'workflow', name: outlineOf(workflow).name });
+
+/** The waits, children and retries. Only some first attempts have a record, so none is shown. */
+const openOf = ({ open }: Run): OpenStep[] =>
+  Object.values(open).filter(({ kind, error }) => kind !== 'step' || error !== undefined);
+
 function summaryOf({ workflow, id }: RunName, run: Run): RunSummary {
   const stuck = whyStuck(run);
-  const open = Object.values(run.open);
+  const open = openOf(run);
   const activity = run.isCompensating ? 'compensating' : run.waiting === undefined ? 'running' : 'waiting';
   return {
     workflow,
     id,
     status: stuck === undefined ? activity : 'stuck',
+    ...(run.cancel && { cancelled: true }),
     version: run.version ?? null,
     startedAt: new Date(run.startMs),
     waitsFor: open.map(labelOf),
@@ -78,7 +93,7 @@ function summaryOf({ workflow, id }: RunName, run: Run): RunSummary {
 
 function statusOf({ kind, endMs, error, isCancelled, channel }: Partial<LogRow>): RunStep['status'] {
   if (endMs === undefined) return error === undefined ? 'waiting' : 'retrying';
-  if (isCancelled || kind === 'cancel') return 'cancelled';
+  if (isCancelled || kind === 'cancel' || kind === 'stop') return 'cancelled';
   if (error !== undefined) return 'failed';
   return kind === 'receive' && channel === undefined ? 'timed-out' : 'completed';
 }
@@ -91,7 +106,7 @@ function stepOf(step: OpenStep & Partial<LogRow>): RunStep {
     dueAt: dateOf(due && ('runAt' in due ? due.runAt : due.dueAt)),
   };
   return {
-    kind,
+    kind: kind === 'stop' ? 'cancel' : (kind as StepKind),
     name,
     isUndo,
     status: statusOf(step),
@@ -151,10 +166,9 @@ export class Workflows {
   async get(workflow: Named, id: string, options?: OperationOptions): Promise<RunDetails | undefined> {
     const db = limited(this.#db, options);
     const rows = rowsOf(routerOf(db), workflow, id);
-    const loaded = await load(db, rows, await rows.read(db));
+    const loaded = await load(db, rows);
     if (loaded === undefined) return undefined;
-    const { run, input, log } = loaded;
-    const result = run.endMs === undefined ? null : await db.get<WorkflowResult | undefined>(rows.listed('result'));
+    const { run, input, log, result } = loaded;
     if (result === undefined) return undefined;
     return {
       ...summaryOf(rows, run),
@@ -165,7 +179,7 @@ export class Workflows {
       input: input && decodeValue(input),
       result: undefined,
       ...result,
-      steps: [...log, ...Object.values(run.open)].map(stepOf),
+      steps: [...log.filter(({ kind }) => kind !== 'reuse'), ...openOf(run)].map(stepOf),
     };
   }
 
@@ -176,17 +190,39 @@ export class Workflows {
       const run = await rows.read(tx);
       if (run === undefined) throw unknownRun(rows);
       const failing = Object.values(run.open).filter(({ error }) => error !== undefined);
-      if (failing.length === 0 && run.parked === undefined) return false;
+      if (run.endMs !== undefined || (failing.length === 0 && run.parked === undefined)) return false;
       const next = {
         ...run,
         open: withOpen(
           run,
-          failing.map((step) => ({ ...step, due: undefined, awaitsOperator: false })),
+          failing.map((step) => ({ ...step, due: undefined, awaitsOperator: false, ...(step.awaitsOperator && { tookEffect: true }) })),
         ),
       };
       rows.write(tx, run, run.waiting === undefined ? next : rows.woken(tx, next));
       return true;
     }, options);
+  }
+
+  /** `tx.terminateWorkflow` in a transaction of its own. */
+  async terminate(workflow: Named, id: string, options: TerminateOptions & TransactionOptions = {}): Promise<Termination> {
+    const rows = rowsOf(routerOf(this.#db), workflow, id);
+    const [common, own] = splitOptions(options);
+    return this.#db.transaction((tx) => terminateWorkflow(tx, this.#db, rows, own), common);
+  }
+
+  /** Workers take no more runs. A run that a worker has continues until it waits or ends. Starts and signals are still stored. */
+  async pause(workflow: Named, options?: TransactionOptions): Promise<void> {
+    return new Queues(this.#db).pause(queueOf(workflow), options);
+  }
+
+  /** Ends a pause. */
+  async resume(workflow: Named, options?: TransactionOptions): Promise<void> {
+    return new Queues(this.#db).resume(queueOf(workflow), options);
+  }
+
+  /** Sets the limit for all workers together. Each start and each wake-up of a run counts as a job. `null` removes the limit. */
+  async limit(workflow: Named, limit: QueueLimit | null, options?: TransactionOptions): Promise<void> {
+    return new Queues(this.#db).limit(queueOf(workflow), limit, options);
   }
 
   /** Replays every unfinished run against this definition, without executing a step or writing anything. */
@@ -196,17 +232,18 @@ export class Workflows {
     const versions = new Set<number>();
     const stuck: WorkflowCheck['stuck'][number][] = [];
     let runs = 0;
-    for await (const { rows, run: listed } of runsIn(db, [workflow.name], 'state')) {
-      const loaded = await load(db, rows, listed);
+    for await (const { rows } of runsIn(db, [workflow.name], 'state')) {
+      const loaded = await load(db, rows);
       if (loaded === undefined || loaded.run.endMs !== undefined) continue;
       const { run, input, log } = loaded;
       const { version = workflow.version } = run;
       runs++;
       versions.add(version);
       try {
-        checkVersion(workflow, run);
+        const tooNew = versionError(workflow, run);
+        if (tooNew !== undefined) throw tooNew;
         const replay = new Replay(rows);
-        await replay.start(workflow, run, input, log);
+        await replay.start(workflow, run, argumentOf(workflow, rows.id, run, input).value, log);
         if (replay.outcome?.kind === 'bug') throw replay.outcome.thrown;
       } catch (error) {
         stuck.push({ id: rows.id, version, error: errorText(error) });
@@ -216,17 +253,33 @@ export class Workflows {
   }
 }
 
-/** Reads again if a restart has deleted the log meanwhile. */
-async function load(
-  db: Handle,
-  rows: RunRows,
-  run: Run | undefined,
-): Promise<{ run: Run; input: Uint8Array | undefined; log: LogRow[] } | undefined> {
+/** Reads at one timestamp. Such reads do not wait for the keys that a joined transaction holds. */
+function readerAt(db: Handle, at: number | undefined): Reader {
+  return {
+    list: (selector, options) => db.list(selector, { ...options, at }),
+    get: async <T>(key: Key) => (await db.list<T>(key as readonly KeyPart[], { at, limit: 1 }).toArray())[0]?.value as T,
+  };
+}
+
+interface Loaded {
+  readonly run: Run;
+  readonly input: Uint8Array | undefined;
+  readonly log: readonly LogRow[];
+  /** Null while the run is unfinished, and undefined once the result has expired. */
+  readonly result: WorkflowResult | null | undefined;
+}
+
+async function load(db: Handle, rows: RunRows): Promise<Loaded | undefined> {
+  const listing = db.list<Run>(rows.run, { at: 'now' });
+  const run = (await listing.toArray())[0]?.value;
   if (run === undefined) return undefined;
-  const [input, log] = await Promise.all([db.get<Uint8Array | undefined>(rows.input(run)), rows.readLog(db, run)]);
-  if (input !== undefined && log.length === run.length) return { run, input, log };
-  const now = await rows.read(db);
-  return now?.turn === run.turn ? { run, input, log } : load(db, rows, now);
+  const reader = readerAt(db, listing.at);
+  const [input, log, result] = await Promise.all([
+    readInput(reader, rows, run),
+    rows.readLog(reader, run),
+    run.endMs === undefined ? null : db.get<WorkflowResult | undefined>(rows.listed('result')),
+  ]);
+  return { run, input, log, result };
 }
 
 /** Each page is a list of its own, so a slow reader does not outlast the history. */
@@ -238,9 +291,10 @@ async function* runsIn(
   for (const workflow of names) {
     const startsWith = [workflowKeys(workflow).family(list)];
     for (let from = {}, isFull = true; isFull;) {
-      const page = await db.list({ startsWith, ...from }, { keysOnly: true, limit: pageSize }).toArray();
+      const listing = db.list({ startsWith, ...from }, { keysOnly: true, limit: pageSize, at: 'now' });
+      const page = await listing.toArray();
       const all = page.map(({ key }) => new RunRows(routerOf(db), { workflow, id: key[1] as string }));
-      const runs = await Promise.all(all.map((rows) => rows.read(db)));
+      const runs = await Promise.all(all.map((rows) => rows.read(readerAt(db, listing.at))));
       for (const [i, run] of runs.entries())
         if (run !== undefined && run.endMs === undefined) yield { rows: all[i] as RunRows, run };
       isFull = page.length === pageSize;

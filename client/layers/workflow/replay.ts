@@ -1,87 +1,148 @@
 /**
- * Runs a workflow's function against a log, and executes nothing. Its state depends only on the rows delivered so far. It delivers
- * one row in each turn of the event loop, live as in a replay, so that `Promise.race` always has the same winner.
+ * Runs a workflow's function against a log, and executes nothing. Its state depends only on the rows delivered so far. After each row
+ * the function gets a turn, which lasts until it can do no more. That is so live as in a replay, so `Promise.race` has the same winner.
  */
+import assert from 'node:assert';
 import { DtpError } from '../../wire/errors.ts';
 import { decodeValue } from '../../wire/values/values.ts';
+import { clockOf } from '../queue/clock.ts';
 import { errorText } from '../queue/error-text.ts';
+import { isA } from '../queue/outage.ts';
 import { contextOf, type Request, type Requests } from './context.ts';
-import { isFailure, withLateHandlers } from './rejections.ts';
+import { missingRows } from './input.ts';
+import { StepNames } from './names.ts';
 import { encodeLimited, labelOf, runLimits, type LogRow, type Run, type RunRows } from './rows.ts';
-import { cancelledText, StepFailed, WorkflowCancelled, type Workflow } from './workflow.ts';
+import { afterMicrotasks, currentPart, inPart, inRun } from './scope.ts';
+import { cancelledText, codeField, isFailure, StepFailed, WorkflowCancelled, type Workflow } from './workflow.ts';
 
 export interface Pending extends Request {
   readonly label: string;
   readonly resolve: (value: never) => void;
   readonly reject: (error: Error) => void;
-  /** `before`: the cancellation came before the request, so no worker has started it. */
-  cancelled: 'before' | 'during' | undefined;
+  /** The turn in which it was requested. */
+  readonly turn: number;
+  /** An undo, or a request inside `wf.cleanup`. No cancellation or failure of the run ends it. */
+  readonly isProtected?: boolean;
+  /** Its branch has received a single cancellation, so it counts as that branch's cleanup. */
+  readonly followsCancel?: boolean;
+  /** Whether the cancellation came before the request or after it. */
+  cancelled?: 'before' | 'during' | undefined;
+  /** The row of the cancellation says that no attempt was under way. */
+  wasIdle?: boolean;
 }
 
 export type Outcome =
   | { readonly kind: 'completed' | 'restarted'; readonly value: Uint8Array }
-  | { readonly kind: 'failed' | 'compensating'; readonly error: string }
+  | { readonly kind: 'failed' | 'compensating'; readonly error: string; readonly code?: string }
   | { readonly kind: 'bug'; readonly thrown: unknown };
 
+interface Listener {
+  /** An error that the run's outcome may never show. */
+  readonly onError: (error: unknown) => void;
+  /** Timing decides the order of the steps with this label. */
+  readonly onRace: (label: string) => void;
+}
+
+/** A long replay lets the process renew its leases and serve requests this often. */
+const busyMsMax = 20;
 const never = (): Promise<never> => new Promise(() => {});
 const ignore = (): void => {};
 const misuse = (message: string): DtpError => new DtpError('invalid-argument', message);
 const valueOf = ({ value }: LogRow): never => (value && decodeValue(value)) as never;
 const awaitRule = 'The function must await only calls on wf; move other work into a step.';
+const cancellation: Outcome = { kind: 'failed', error: cancelledText };
 
-export function checkVersion({ version: known }: Workflow, { version = known }: Run): void {
-  if (version > known)
-    throw new Error(`The run has version ${version}, and this definition has ${known}. Start a newer worker.`);
+/** The function may await the promise later, or never. */
+function handled<T>(promise: Promise<T>): Promise<T> {
+  promise.catch(ignore);
+  return promise;
+}
+
+/** Whether the step's undo must run if the step ends like this. */
+export function owesUndo({ undo, undoOnFailure, kind, cancelled }: Pending, { error, attempts }: Partial<LogRow>): boolean {
+  const wasTried = kind === 'step' && cancelled !== 'before' && attempts !== 0;
+  return undo !== undefined && (error === undefined || (undoOnFailure === true && wasTried));
 }
 
 export class Replay implements Requests {
   /** The requests that have no row yet, by label. */
   readonly pending = new Map<string, Pending>();
   delivered = 0;
+  /** The log has a `stop` row. From there on, only cleanup is accepted. */
+  isStopped = false;
   readonly #rows: RunRows;
-  readonly #counts = new Map<string, number>();
+  readonly #listener: Listener;
+  readonly #names: StepNames;
   readonly #undos: Request[] = [];
-  readonly #used = { rows: 0, bytes: 0, steps: 0 };
-  #outcome: Outcome | undefined;
-  /** A cancellation has not reached the function yet. */
+  /** The undos of steps that never began. A worker of 0.4.0 runs them, so the log may have their rows. */
+  readonly #needlessUndos = new Set<string>();
+  /** Rejects the requests that were made after the function had ended. */
+  readonly #ignored: Pending['reject'][] = [];
+  readonly #used = { rows: 0, bytes: 0, steps: 0, refusals: 0, cleanups: 0 };
+  #ending: { readonly outcome: Outcome; readonly turn: number; readonly isByCancel: boolean } | undefined;
+  /** No cancellation overrules it, or the cleanup would be skipped silently. */
+  #cleanupBug: Outcome | undefined;
+  /** A single cancellation has not reached the function yet. */
   #owesCancel = false;
-  /** The row of this turn has rejected a request with `WorkflowCancelled`. What the function requests now is its cleanup. */
-  #isCancelTurn = false;
   #isCleaningUp = false;
-  #phase: 'turn' | 'between' | 'ended' = 'turn';
+  /** Set during a turn. `isOpen` is false once the function has ended, and `isCancel` says that the row is a cancelled step's. */
+  #turn: { isOpen: boolean; readonly isCancel: boolean; readonly step: Pending | undefined } | undefined;
 
-  constructor(rows: RunRows) {
+  constructor(rows: RunRows, listener: Listener = { onError: ignore, onRace: ignore }) {
     this.#rows = rows;
+    this.#listener = listener;
+    this.#names = new StepNames(listener.onRace);
   }
 
   /** Undefined while the function runs. */
   get outcome(): Outcome | undefined {
-    const outcome = this.#outcome;
-    const isOverruled = this.#owesCancel && outcome !== undefined && !('error' in outcome);
-    return isOverruled ? { kind: 'failed', error: cancelledText } : outcome;
+    const outcome = this.#ending?.outcome;
+    if (outcome?.kind === 'compensating') return outcome;
+    const isOverruled = (this.#owesCancel || this.isStopped) && outcome !== undefined && !('error' in outcome);
+    return this.#cleanupBug ?? (isOverruled ? cancellation : outcome);
+  }
+
+  /** Whether a `stop` row would reject a request, so that its branch can clean up. */
+  get hasBranchesToStop(): boolean {
+    return !this.isStopped && (this.#ignored.length > 0 || [...this.pending.values()].some((each) => !each.isProtected));
+  }
+
+  get nowMs(): number {
+    return Math.round(clockOf(this.#rows.router).calendarMs);
+  }
+
+  /** Whether the step goes on although the function has failed. */
+  isCleanup({ isProtected, followsCancel, cancelled, fn }: Pending): boolean {
+    if (isProtected === true) return true;
+    return followsCancel === true && cancelled === undefined && fn !== undefined && this.#ending?.isByCancel === true;
+  }
+
+  /** Whether the step was requested in the turn in which the function met this bug. */
+  isBehindBug(step: Pending, error: string | undefined): boolean {
+    const { outcome, turn } = this.#ending ?? {};
+    return outcome?.kind === 'bug' && step.turn === turn && errorText(outcome.thrown) === error;
   }
 
   /** Replays the stored log. Rejects if the function does not fit it. */
-  async start(definition: Workflow, run: Run, input: Uint8Array | undefined, log: readonly LogRow[]): Promise<void> {
-    if (input === undefined || log.length < run.length)
-      throw new Error('Rows of the run are missing. They were deleted, or only partly restored.');
-    const { id } = this.#rows;
+  async start(definition: Workflow, run: Run, argument: unknown, log: readonly LogRow[]): Promise<void> {
+    if (log.length < run.length) throw missingRows();
+    const { id, router } = this.#rows;
     const call = async (): Promise<void> => {
-      const validator = definition.schemas.input;
-      const argument = validator === undefined ? decodeValue(input) : validator.read(id, decodeValue(input));
-      const result = await definition.fn(
-        contextOf(definition, id, run.version ?? definition.version, this) as never,
-        argument as never,
-      );
-      this.#outcome ??= { kind: 'completed', value: encodeLimited('result of the run', result) };
+      const wf = contextOf(definition, id, run.version ?? definition.version, this);
+      const result = await definition.fn(wf as never, argument as never);
+      if (this.#ending === undefined) this.#end({ kind: 'completed', value: encodeLimited('result of the run', result) });
     };
-    call().catch((thrown: unknown) => {
-      if (!isFailure(thrown)) this.#outcome ??= { kind: 'bug', thrown };
-      else if (this.#phase === 'between') this.#outcome ??= { kind: 'bug', thrown: misuse(awaitRule) };
-      else this.#outcome ??= { kind: 'failed', error: errorText(thrown) };
-    });
-    await this.#turn();
-    for (const row of log) await this.deliver(row);
+    const onUnhandled = (reason: unknown): void => (isFailure(reason) ? undefined : this.#listener.onError(reason));
+    this.#turn = { isOpen: true, isCancel: false, step: undefined };
+    inRun(onUnhandled, call).catch((thrown: unknown) => this.#threw(thrown));
+    await this.#endTurn();
+    let pausedAtMs = router.nowMs();
+    for (const row of log) {
+      await this.deliver(row);
+      if (router.nowMs() - pausedAtMs < busyMsMax) continue;
+      await this.#yield();
+      pausedAtMs = router.nowMs();
+    }
     if (run.isCompensating) return;
     // Under a new name, a step that was tried would get a new idempotency key, and a wait would begin again or miss its signal.
     for (const [label, { kind }] of Object.entries(run.open)) {
@@ -92,55 +153,73 @@ export class Replay implements Requests {
   }
 
   deliver(row: LogRow): Promise<void> {
+    assert(this.#turn === undefined, 'a row is delivered during the turn of another');
+    const step = this.pending.get(labelOf(row));
     this.delivered++;
     this.#used.bytes += row.value?.length ?? 0;
-    this.#isCancelTurn = row.isCancelled === true;
     // A step that outlasts the cancellation stops what follows it, but not the cleanup beside it.
-    if (this.#isCleaningUp && this.#outcome === undefined) this.#owesCancel = false;
-    if (row.kind === 'cancel') {
-      this.#isCleaningUp = false;
-      this.#owesCancel ||= this.#outcome !== undefined;
-      for (const each of this.pending.values()) if (!each.isUndo) each.cancelled ??= 'during';
-    } else if (row.kind === 'compensate') {
+    if (this.#isCleaningUp && this.#ending === undefined) this.#owesCancel = false;
+    if (step !== undefined) this.#settle(step, row);
+    else if (row.kind === 'cancel' || row.kind === 'stop') this.#cancel(row);
+    else if (row.kind === 'compensate') {
       // The row decides, so that changed code cannot resume a run that is partly undone.
-      this.#outcome = { kind: 'compensating', error: row.error as string };
+      this.#ending = undefined;
+      this.#end({ kind: 'compensating', error: row.error as string, ...codeField(row) });
       this.pending.clear();
     } else if (row.kind === 'invalid-signal') this.#used.rows++;
-    else this.#settle(row);
-    const undo = this.#outcome?.kind === 'compensating' && this.pending.size === 0 && this.#undos.pop();
-    if (undo) void this.#add(undo, undefined);
-    return row.error === undefined ? this.#turn() : withLateHandlers(this.#turn());
+    else if (row.kind !== 'reuse' && !this.#needlessUndos.has(labelOf(row))) throw this.#diverged(labelOf(row));
+    const undo = this.outcome?.kind === 'compensating' && this.pending.size === 0 && this.#undos.pop();
+    if (undo) void this.#add(undo, { isProtected: true });
+    this.#turn = { isOpen: this.#ending === undefined, isCancel: row.isCancelled === true, step };
+    return this.#endTurn();
   }
 
   /** The function cannot catch a wrong call: it would go on without the step, compensate, or repeat the call in an endless loop. */
   refuse(thrown: unknown): Promise<never> {
-    if (this.#phase === 'between') throw thrown;
-    this.#outcome ??= { kind: 'bug', thrown };
-    this.#phase = 'ended';
+    if (currentPart() === 'step') throw thrown;
+    // In the callback of a timer, an exception would end the process.
+    if (this.#turn === undefined) return this.#ending === undefined ? Promise.reject(thrown as Error) : never();
+    if (currentPart() === 'cleanup') this.#cleanupBug ??= { kind: 'bug', thrown };
+    this.#end({ kind: 'bug', thrown });
+    this.#turn.isOpen = false;
     return never();
   }
 
   request(request: Request): Promise<never> {
-    if (this.#phase === 'ended') return never();
-    const label = labelOf(request);
-    if (this.#phase === 'between')
-      throw misuse(`The ${label} was requested inside a step or an undo, or after another await. ${awaitRule}`);
-    this.checkRoom();
-    const { runningSteps, waits } = runLimits;
-    if (request.fn === undefined ? this.pending.size - this.#used.steps >= waits : this.#used.steps >= runningSteps)
-      throw misuse(
-        `A run may have ${runningSteps} steps and ${waits} waits or children at once. Await them in smaller groups.`,
-      );
-    const count = (this.#counts.get(label) ?? 0) + 1;
-    this.#counts.set(label, count);
-    // A name that ends like a counter always gets one, or it could equal the repetition of another name.
-    const name = count > 1 || /#\d+$/.test(request.name) ? `${request.name}#${count}` : request.name;
-    if (this.#isCancelTurn) [this.#isCleaningUp, this.#owesCancel] = [true, false];
-    return this.#add({ ...request, name }, this.#owesCancel ? 'before' : undefined);
+    const turn = this.#turn;
+    if (turn === undefined || currentPart() === 'step')
+      throw misuse(`The ${labelOf(request)} was requested inside a step or an undo, or after another await. ${awaitRule}`);
+    if (this.outcome?.kind === 'compensating') return never();
+    if (currentPart() === 'cleanup') return this.#add(this.#admitted(request), { isProtected: true });
+    if (this.isStopped) return this.#rejectStopped();
+    const followsCancel = turn.isCancel || turn.step?.followsCancel === true;
+    if (!turn.isOpen) {
+      // `Promise.all` rejects as soon as one branch has cleaned up. The others finish the cleanup that they have begun.
+      if (turn.step?.followsCancel === true && this.isCleanup(turn.step))
+        return this.#add(this.#admitted(request), { followsCancel });
+      return handled(new Promise((_resolve, reject) => this.#ignored.push(reject)));
+    }
+    const admitted = this.#admitted(request);
+    if (turn.isCancel) [this.#isCleaningUp, this.#owesCancel] = [true, false];
+    return this.#add(admitted, { followsCancel, cancelled: this.#owesCancel ? 'before' : undefined });
+  }
+
+  async cleanup(fn: () => unknown): Promise<never> {
+    if (currentPart() === 'step') throw misuse(`wf.cleanup was called inside a step or an undo. ${awaitRule}`);
+    this.#used.cleanups++;
+    try {
+      return (await inPart('cleanup', fn)) as never;
+    } catch (thrown) {
+      if (!isFailure(thrown)) this.#cleanupBug ??= { kind: 'bug', thrown };
+      throw thrown;
+    } finally {
+      this.#used.cleanups--;
+    }
   }
 
   restart(value: Uint8Array): Promise<never> {
-    this.#outcome ??= { kind: 'restarted', value };
+    if (this.isStopped) return this.#rejectStopped();
+    this.#end({ kind: 'restarted', value });
     return never();
   }
 
@@ -152,30 +231,69 @@ export class Replay implements Requests {
     throw misuse(`The run's log has reached its limit of ${limit}. Call wf.restart, or move work into children.`);
   }
 
-  #add(request: Request, cancelled: Pending['cancelled']): Promise<never> {
-    const label = labelOf(request);
-    this.#used.rows++;
-    if (request.fn !== undefined) this.#used.steps++;
-    const promise = new Promise<never>(
-      (resolve, reject) => void this.pending.set(label, { ...request, label, resolve, reject, cancelled }),
-    );
-    // The function may await it later, or never.
-    promise.catch(ignore);
-    return promise;
+  #end(outcome: Outcome, isByCancel = false): void {
+    this.#ending ??= { outcome, turn: this.#names.turn, isByCancel };
   }
 
-  #settle(row: LogRow): void {
-    const step = this.pending.get(labelOf(row));
-    if (step === undefined) throw this.#diverged(labelOf(row));
-    const { kind, name, undo, timeoutMs, cancelled } = step;
+  #threw(thrown: unknown): void {
+    if (!isFailure(thrown)) {
+      if (this.isStopped) this.#listener.onError(thrown);
+      this.#end({ kind: 'bug', thrown });
+    } else if (this.#turn === undefined) this.#end({ kind: 'bug', thrown: misuse(awaitRule) });
+    else this.#end({ kind: 'failed', error: errorText(thrown), ...codeField(thrown) }, isA(thrown, WorkflowCancelled));
+  }
+
+  /** A loop that catches every error would never give up the processor, so at some point it gets no answer. */
+  #rejectStopped(): Promise<never> {
+    if (++this.#used.refusals <= runLimits.logRows) return handled(Promise.reject(new WorkflowCancelled(cancelledText)));
+    return never();
+  }
+
+  /** Checks the limits, and numbers a repeated name. */
+  #admitted(request: Request): Request {
+    this.checkRoom();
+    const { runningSteps, waits } = runLimits;
+    if (request.fn === undefined ? this.pending.size - this.#used.steps >= waits : this.#used.steps >= runningSteps)
+      throw misuse(
+        `A run may have ${runningSteps} steps and ${waits} waits or children at once. Await them in smaller groups.`,
+      );
+    return { ...request, name: this.#names.next(request) };
+  }
+
+  #add(request: Request, state: Pick<Pending, 'cancelled' | 'followsCancel' | 'isProtected'>): Promise<never> {
+    const label = labelOf(request);
+    const { turn } = this.#names;
+    assert(!this.pending.has(label), 'two open steps have one label');
+    this.#used.rows++;
+    if (request.fn !== undefined) this.#used.steps++;
+    return handled(
+      new Promise((resolve, reject) => this.pending.set(label, { ...request, ...state, label, turn, resolve, reject })),
+    );
+  }
+
+  #cancel({ kind, begun }: LogRow): void {
+    const affected = [...this.pending.values()].filter(({ isProtected }) => !isProtected);
+    for (const step of affected) {
+      step.cancelled ??= 'during';
+      step.wasIdle = begun?.includes(step.label) === false;
+    }
+    this.#isCleaningUp = false;
+    this.#owesCancel ||= this.#ending !== undefined || affected.length === 0;
+    if (kind !== 'stop') return;
+    this.isStopped = true;
+    for (const reject of this.#ignored.splice(0)) reject(new WorkflowCancelled(cancelledText));
+  }
+
+  #settle(step: Pending, row: LogRow): void {
+    const { kind, name, undo, timeoutMs, cancelled, context } = step;
     this.pending.delete(step.label);
+    this.#names.beginTurn(step.turn, this.pending.size === 0);
     if (step.fn !== undefined) this.#used.steps--;
-    if (cancelled === 'before' && this.#outcome === undefined) this.#owesCancel = false;
+    if (cancelled === 'before' && this.#ending === undefined) this.#owesCancel = false;
     if (cancelled === 'during' && !row.isCancelled) this.#owesCancel = true;
-    const mayHaveEffect =
-      row.error === undefined || (step.undoOnFailure === true && kind === 'step' && cancelled !== 'before');
-    if (undo !== undefined && mayHaveEffect)
-      this.#undos.push({ kind, name, isUndo: true, timeoutMs, fn: (argument) => undo(argument, valueOf(row)) });
+    if (owesUndo(step, row))
+      this.#undos.push({ kind, name, isUndo: true, timeoutMs, context, fn: (argument) => undo?.(argument, valueOf(row)) });
+    else if (row.attempts === 0) this.#needlessUndos.add(labelOf({ kind, name, isUndo: true }));
     if (row.isCancelled) step.reject(new WorkflowCancelled(cancelledText));
     else if (row.error !== undefined) step.reject(new StepFailed(row.error, name, row.code));
     else if (step.namesChannel === true && row.channel !== undefined)
@@ -183,15 +301,22 @@ export class Replay implements Requests {
     else step.resolve(valueOf(row));
   }
 
-  async #turn(): Promise<void> {
-    this.#phase = this.#outcome === undefined ? 'turn' : 'ended';
-    await new Promise<void>((resolve) => this.#rows.router.environment.defer(resolve));
-    if (this.pending.size === 0) this.#outcome ??= { kind: 'bug', thrown: misuse(awaitRule) };
-    this.#phase = this.#outcome === undefined || this.#outcome.kind === 'compensating' ? 'between' : 'ended';
+  async #endTurn(): Promise<void> {
+    await afterMicrotasks();
+    // Some libraries continue through `process.nextTick`.
+    if (this.pending.size === 0 && this.#ending === undefined) await this.#yield();
+    this.#turn = undefined;
+    if (this.pending.size > 0) return;
+    if (this.#used.cleanups > 0 && this.#ignored.length === 0) this.#cleanupBug ??= { kind: 'bug', thrown: misuse(awaitRule) };
+    if (this.#ending === undefined) this.#end({ kind: 'bug', thrown: misuse(awaitRule) });
+  }
+
+  #yield(): Promise<void> {
+    return new Promise((resolve) => this.#rows.router.environment.defer(resolve));
   }
 
   #diverged(recorded: string): unknown {
-    if (this.#outcome?.kind === 'bug') return this.#outcome.thrown;
+    if (this.#ending?.outcome.kind === 'bug') return this.#ending.outcome.thrown;
     const instead =
       this.pending.size === 0 ? 'has ended' : `awaits ${[...this.pending.keys()].slice(0, 3).join(' and ')}`;
     return new Error(

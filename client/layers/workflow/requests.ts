@@ -2,12 +2,16 @@
 import type { Router } from '../../connection/routing.ts';
 import type { Validator } from '../../keys/schema.ts';
 import { invalid, refuseUnknown } from '../../options.ts';
+import { routerOf } from '../../router-of.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import { DtpError } from '../../wire/errors.ts';
+import type { Handle } from '../handle.ts';
+import { editsOf } from '../queue/edits.ts';
+import { contentOf, hasOrigin, originOf, originOfChosenId } from '../queue/origin.ts';
 import { checkName } from '../queue/queue.ts';
 import { nextSerial } from '../queue/rows.ts';
 import { captureTrace } from '../queue/tracing.ts';
-import { encodeLimited, runLimits, RunRows, type Run, type RunName, type SignalRow } from './rows.ts';
+import { encodeLimited, handedOver, runLimits, RunRows, type Run, type RunName, type SignalRow } from './rows.ts';
 
 /** Exists only in types. */
 declare const carried: unique symbol;
@@ -18,6 +22,7 @@ export type AnySignals = Record<string, unknown>;
 export interface WorkflowOutline<Input = unknown, Result = unknown, Signals = unknown> {
   readonly name: string;
   readonly version: number;
+  readonly keepResultMs?: number;
   readonly schemas: { readonly input?: Validator; readonly signals?: ReadonlyMap<string, Validator> };
   readonly [carried]?: { readonly input: Input; readonly result: Result; readonly signals: Signals };
 }
@@ -25,6 +30,12 @@ export interface WorkflowOutline<Input = unknown, Result = unknown, Signals = un
 export interface StartWorkflowOptions {
   /** Nothing starts if a run with this id is unfinished or still has its result. By default a new id. */
   id?: string | undefined;
+}
+
+export interface StartedWorkflow {
+  readonly id: string;
+  /** `dropped`: a run with this id is unfinished or still has its result. */
+  readonly outcome: 'started' | 'dropped';
 }
 
 export interface SignalOptions {
@@ -60,40 +71,63 @@ export function unknownRun({ workflow, id }: RunName): DtpError {
   return new DtpError('invalid-argument', message, { id, run: 'unknown', advice: 'Check the name and the id.' });
 }
 
-function finishedRun({ workflow, id }: RunName, state = 'has already finished'): DtpError {
+export function finishedRun({ workflow, id }: RunName, state = 'has already finished'): DtpError {
   const details = { id, run: 'finished', advice: 'The run can no longer be changed. Read its result.' };
   return new DtpError('invalid-argument', `Run ${id} of workflow ${workflow} ${state}.`, details);
 }
 
+/** The keys of a run's steps derive from its serial. So a job that repeats the start after a restore must give it the same one. */
+function stableSerial(tx: Transaction, workflow: string, id: string | undefined, input: Uint8Array): string | undefined {
+  if (id !== undefined) return originOfChosenId(tx, `workflow\0${workflow}\0${id}`);
+  return hasOrigin(tx) ? originOf(tx, `workflow\0${workflow}\0\0${contentOf(input)}`) : undefined;
+}
+
 export function startWorkflow(
   tx: Transaction,
-  router: Router,
+  db: Handle,
   workflow: Named,
   input: unknown,
   options: StartWorkflowOptions = {},
-): string {
+): { id: string; started: PromiseLike<StartedWorkflow> } {
   refuseUnknown(options, { id: true }, 'the options of startWorkflow');
-  const serial = nextSerial(router);
-  const rows = rowsOf(router, workflow, options.id === undefined ? serial : options.id);
+  const router = routerOf(db);
+  const { name, version, keepResultMs } = outlineOf(workflow);
+  const chosenId = options.id === undefined ? undefined : checkName('id', options.id);
   const bytes = encodeInput(workflow, input);
-  const fields = { serial, version: outlineOf(workflow).version };
-  if (options.id === undefined) createRun(tx, rows, bytes, fields);
-  else {
-    tx.attempt().beforeCommit('write', async (hookTx) => {
-      const run = await rows.read(hookTx);
-      const isFree =
-        run === undefined || (run.endMs !== undefined && (await hookTx.get(rows.listed('result'))) === undefined);
-      if (isFree) createRun(hookTx, rows, bytes, fields);
-    });
+  const fresh = nextSerial(router);
+  const serial = stableSerial(tx, name, chosenId, bytes)?.slice(0, fresh.length) ?? fresh;
+  const id = chosenId ?? serial;
+  const rows = rowsOf(router, workflow, id);
+  const fields = { serial, version, keepResultMs };
+  if (id === fresh) {
+    createRun(tx, rows, bytes, fields);
+    return { id, started: Promise.resolve({ id, outcome: 'started' }) };
   }
-  return rows.id;
+  const apply = async (within: Transaction): Promise<StartedWorkflow> => ({
+    id,
+    outcome: (await createIfFree(within, rows, bytes, fields)) ? 'started' : 'dropped',
+  });
+  return { id, started: editsOf(tx, db).add(tx, { prepare: (within) => rows.read(within), apply }) };
+}
+
+type NewRun = Pick<Run, 'serial' | 'version' | 'parent' | 'keepResultMs'>;
+
+/** Resolves to false if a run with the id is unfinished or still has its result. */
+export async function createIfFree(tx: Transaction, rows: RunRows, input: Uint8Array, fields: NewRun): Promise<boolean> {
+  const run = await rows.read(tx);
+  const isFree = run === undefined || (run.endMs !== undefined && (await tx.get(rows.listed('result'))) === undefined);
+  if (!isFree) return false;
+  if (run !== undefined && run.holder === undefined) rows.rememberId(tx, run);
+  // A job is about to delete all rows with the serial of the expired run.
+  createRun(tx, rows, input, run?.serial === fields.serial ? { ...fields, serial: nextSerial(rows.router) } : fields);
+  return true;
 }
 
 export function createRun(
   tx: Transaction,
   rows: RunRows,
   input: Uint8Array,
-  fields: Pick<Run, 'serial' | 'version' | 'parent'>,
+  fields: NewRun,
 ): void {
   const startMs = rows.router.environment.clock.wallMs();
   const run = {
@@ -107,7 +141,7 @@ export function createRun(
     sent: 0,
     unread: [],
   };
-  tx.set(rows.run, rows.woken(tx, run));
+  tx.set(rows.run, handedOver(rows.woken(tx, run), []));
   tx.set(rows.input(run), input);
   tx.set(rows.listed('state'), true);
 }
@@ -169,8 +203,15 @@ export function cancelWorkflow(tx: Transaction, rows: RunRows): void {
   });
 }
 
-export function requestCancel(tx: Transaction, rows: RunRows, run: Run | undefined): void {
-  if (run === undefined || run.endMs !== undefined) return;
+export async function cancelChild(tx: Transaction, parent: RunRows, child: RunName): Promise<void> {
+  const rows = new RunRows(parent.router, child);
+  const run = await rows.read(tx);
+  // Another run may have taken a chosen id since the child ended.
+  if (run?.parent?.id === parent.id && run.parent.workflow === parent.workflow) requestCancel(tx, rows, run);
+}
+
+function requestCancel(tx: Transaction, rows: RunRows, run: Run): void {
+  if (run.endMs !== undefined) return;
   const next: Run = { ...run, cancel: 'requested' };
   tx.set(rows.run, run.waiting === undefined ? next : rows.woken(tx, next));
 }

@@ -1,4 +1,5 @@
 /** The stored form of runs. An unfinished run has one current message in its workflow's queue, unless it waits without a deadline. */
+import assert from 'node:assert';
 import type { Router } from '../../connection/routing.ts';
 import type { Key, KeyPart } from '../../keys/keys.ts';
 import type { Validator } from '../../keys/schema.ts';
@@ -9,10 +10,11 @@ import { encodeValue } from '../../wire/values/values.ts';
 import type { Handle } from '../handle.ts';
 import { putInLane } from '../queue/place.ts';
 import type { QueueName } from '../queue/queue.ts';
-import { nextSerial, placeOf, QueueKeys, shardOf, timeOf, type Place } from '../queue/rows.ts';
+import { nextSerial, placeOf, QueueKeys, shardOf, timeOf, type Envelope, type Place } from '../queue/rows.ts';
 import type { TraceContext } from '../queue/tracing.ts';
 
 type Parts = readonly KeyPart[];
+export type Reader = Pick<Handle<unknown>, 'get' | 'list'>;
 
 export const runLimits = {
   valueBytes: 500 * 1_024,
@@ -24,12 +26,25 @@ export const runLimits = {
   waits: 1_000,
 };
 
+export const defaultKeepResultMs = 7 * 86_400_000;
+/** A run that has begun goes before those that have not. */
+export const wakeUpPriority = 1;
+/**
+ * A worker of 0.4.0 claims the runs of newer versions too, and postpones them by 2 ** postponements seconds. From this count on, it
+ * returns a run at once, until a newer worker has had many chances.
+ */
+const postponementsAtFirst = -30;
+
 /** The last three are events of the run, which the function does not request. */
 export type StepKind =
   'step' | 'transaction' | 'sleep' | 'receive' | 'call' | 'cancel' | 'compensate' | 'invalid-signal';
 
 export interface StepName {
-  readonly kind: StepKind;
+  /**
+   * Two more events: `stop` is a lasting cancellation, and `reuse` says that an earlier run has used the plain step ids. A worker of
+   * 0.4.0 would get both wrong. It does not know these rows, so it leaves the run to another worker.
+   */
+  readonly kind: StepKind | 'stop' | 'reuse';
   readonly name: string;
   readonly isUndo?: true;
 }
@@ -60,16 +75,20 @@ interface StepRecord extends StepName {
   readonly startMs: number;
   readonly attempts?: number;
   readonly child?: RunName;
+  /** Whether a compensation undoes the step. A termination reads it, as it has no code. 0.4.0 does not record it. */
+  readonly hasUndo?: boolean;
 }
 
 export interface LogRow extends StepRecord, Ending {
   readonly endMs: number;
+  /** In `cancel` and `stop`: the labels of the steps that may have been under way. */
+  readonly begun?: readonly string[];
 }
 
 /** The end of a delay, or a date, as in a message's envelope. */
 export type Due = { readonly dueAt: number } | { readonly runAt: number };
 
-/** A wait that has begun, a child that was started, or a step that has failed and will be tried again. */
+/** A wait that has begun, a child that was started, a step with an undo that is about to begin, or a step that will be tried again. */
 export interface OpenStep extends StepRecord {
   readonly due?: Due | undefined;
   /** The attempts that count towards `maxAttempts`. */
@@ -78,7 +97,11 @@ export interface OpenStep extends StepRecord {
   readonly isStuck?: boolean;
   /** The step took effect, but its result cannot be stored. */
   readonly awaitsOperator?: boolean;
-  readonly isChildCancelled?: true;
+  /** Unlike `awaitsOperator`, it outlasts a retry. */
+  readonly tookEffect?: boolean;
+  /** How often the step has thrown `RetryLater`. */
+  readonly deferrals?: number;
+  readonly isChildCancelled?: boolean;
 }
 
 export interface Run {
@@ -100,6 +123,19 @@ export interface Run {
   /** Set while no worker has the run. A signal on one of the channels wakes it. */
   readonly waiting?: { readonly channels: readonly string[]; readonly timer?: Place } | undefined;
   readonly parked?: { readonly error: string; readonly times: number } | undefined;
+  /**
+   * Written with each new job: only these steps may have begun. A worker removes it before it begins another. A process of 0.4.0 copies
+   * it unchanged, so it holds only while `turn` and `length` are the run's.
+   */
+  readonly handover?: { readonly turn: string | null; readonly length: number; readonly begun: readonly string[] } | undefined;
+  /** Names the last attempt at a job that has committed to the run. Undefined if only workers of 0.4.0 have. */
+  readonly holder?: string;
+  /** The length of the log when the run was found to crash its workers. */
+  readonly crashedAt?: number | undefined;
+  /** The row with the value that the function has received in this round. */
+  readonly argument?: { readonly round: number; readonly row: 'input' | 'argument' };
+  readonly isIdRemembered?: true;
+  readonly keepResultMs?: number | undefined;
   readonly cancel?: 'requested' | 'logged';
   readonly isCompensating?: true;
   readonly endMs?: number;
@@ -109,15 +145,48 @@ export interface Run {
   readonly heldBy?: readonly string[] | undefined;
 }
 
-/** With `purge`, the job deletes the finished run of that serial. */
 export interface Message {
   readonly id: string;
+  /** The run's version, if it is above 1. */
+  readonly version?: number;
+  /** With `version`: the run is already reported as stuck. */
+  readonly isParked?: boolean;
+  /** The job deletes the finished run of this serial. */
   readonly purge?: string;
+  /** The job cancels these children of a terminated run. */
+  readonly cancel?: readonly RunName[];
+}
+
+/** What a terminated run has left undone. */
+export interface Termination {
+  /** The names of the steps whose undos have not finished, in the order in which they would run. */
+  readonly owedUndos: readonly string[];
+  /** Steps that may need their undos too: they had not ended, or 0.4.0 recorded them. */
+  readonly possibleUndos: readonly string[];
+  /** The unfinished children. They are cancelled, and undo their own steps. */
+  readonly children: readonly RunName[];
 }
 
 export type WorkflowResult<Result = unknown> =
-  | { readonly status: 'completed'; readonly result: Result }
-  | { readonly status: 'compensated'; readonly error: string };
+  | {
+      readonly status: 'completed';
+      readonly result: Result;
+      /** Set if the run was cancelled, and its function caught that and continued. */
+      readonly cancelled?: true;
+    }
+  | { readonly status: 'compensated'; readonly error: string }
+  | ({ readonly status: 'terminated'; readonly error: string } & Termination);
+
+/** The labels of the steps that may have begun and not ended, or undefined if a worker may have begun any. */
+export function begunSteps({ handover, turn, length, waiting, parked }: Run): readonly string[] | undefined {
+  if (waiting !== undefined && parked === undefined) return [];
+  return handover?.turn === turn && handover.length === length ? handover.begun : undefined;
+}
+
+export const handedOver = (run: Run, begun: readonly string[] | undefined): Run => ({
+  ...run,
+  handover: begun && { turn: run.turn, length: run.length, begun },
+});
 
 export const workflowKeys = (name: string): QueueKeys => new QueueKeys({ feature: 'workflow', name });
 
@@ -169,13 +238,23 @@ export class RunRows implements RunName {
     return [this.queue.family('run', this.id), ...parts];
   }
 
-  /** The run's row in the list of unfinished runs, stuck runs or results. */
-  listed(list: 'state' | 'parked' | 'result'): Parts {
+  /** The run's row in the list of unfinished runs, stuck runs, results, or ids that steps have used. */
+  listed(list: 'state' | 'parked' | 'result' | 'used'): Parts {
     return [this.queue.family(list, shardOf(this.id)), this.id];
   }
 
-  input({ serial, round }: Run): Key {
-    return this.key(serial, 'round', round, 'input');
+  input({ serial, round }: Run, row: 'input' | 'argument' = 'input'): Key {
+    return this.key(serial, 'round', round, row);
+  }
+
+  /** Only such an id can be used again. */
+  hasChosenId({ serial }: Run): boolean {
+    return !this.id.endsWith(serial);
+  }
+
+  /** Other services may remember the ids of this run's steps for ever, so this row is never deleted. */
+  rememberId(tx: Transaction, run: Run): void {
+    if (this.hasChosenId(run)) tx.set(this.listed('used'), run.serial);
   }
 
   log({ serial, round }: Run, ...position: [number] | []): Parts {
@@ -191,12 +270,16 @@ export class RunRows implements RunName {
   }
 
   /** The result is shorter than `run.length` if the run has since restarted or been deleted. */
-  async readLog(db: Handle<unknown>, run: Run): Promise<LogRow[]> {
+  async readLog(db: Reader, run: Run): Promise<LogRow[]> {
     if (run.length === 0) return [];
     return (await db.list<LogRow>(this.log(run), { limit: run.length }).toArray()).map(({ value }) => value);
   }
 
   write(tx: Transaction, before: Run, after: Run): void {
+    assert(before.serial === after.serial && before.endMs === undefined, 'a commit changes a finished run, or another one');
+    assert(after.length >= before.length || after.round > before.round, 'a log becomes shorter');
+    assert(after.isCompensating === true || !before.isCompensating, 'a compensating run goes forward again');
+    assert(after.turn !== null || (after.waiting ?? after.endMs) !== undefined, 'nothing can wake an unfinished run');
     const [wasStuck, isStuck] = [whyStuck(before) !== undefined, whyStuck(after) !== undefined];
     if (isStuck && !wasStuck) tx.set(this.listed('parked'), true);
     if (wasStuck && !isStuck) tx.delete(this.listed('parked'));
@@ -205,22 +288,41 @@ export class RunRows implements RunName {
 
   /** Enqueues a job that takes over the run. The caller writes the result. */
   woken(tx: Transaction, run: Run): Run {
-    const timer = run.waiting?.timer;
-    // A worker may have claimed a timer that is due. That job ends by itself.
-    if (timer !== undefined && timeOf(timer.position) > this.router.environment.clock.wallMs())
-      tx.delete(this.queue.message(timer, timer.position));
-    return { ...run, waiting: undefined, turn: this.enqueue(tx, { id: this.id }, run.trace).serial };
+    this.deleteTimer(tx, run);
+    return handedOver({ ...run, waiting: undefined, turn: this.#enqueueTurn(tx, run).serial }, begunSteps(run));
   }
 
   suspended(tx: Transaction, run: Run, channels: readonly string[], due: Due | undefined): Run {
     if (due === undefined) return { ...run, turn: null, waiting: { channels } };
-    const { serial, place } = this.enqueue(tx, { id: this.id }, run.trace, due);
+    const { serial, place } = this.#enqueueTurn(tx, run, due);
     return { ...run, turn: serial, waiting: { channels, timer: place } };
   }
 
-  enqueue(tx: Transaction, message: Message, trace?: TraceContext, due?: Due): { serial: string; place: Place } {
+  deleteTimer(tx: Transaction, run: Run): void {
+    const timer = run.waiting?.timer;
+    // A worker may have claimed a timer that is due. That job ends by itself.
+    if (timer !== undefined && timeOf(timer.position) > this.router.environment.clock.wallMs())
+      tx.delete(this.queue.message(timer, timer.position));
+  }
+
+  enqueue(tx: Transaction, message: Message, fields?: Partial<Envelope>): { serial: string; place: Place } {
     const serial = nextSerial(this.router);
-    const envelope = { serial, body: encodeValue(message), ...due, ...(trace && { trace }) };
+    const envelope = { serial, body: encodeValue(message), ...fields };
     return { serial, place: placeOf(putInLane(tx, this.router, this.queue, envelope, serial) as Parts) };
+  }
+
+  #enqueueTurn(tx: Transaction, run: Run, due?: Due): { serial: string; place: Place } {
+    const { version = 1, trace, heldBy, parked } = run;
+    const hasBegun = run.length > 0 || Object.keys(run.open).length > 0;
+    // Workers search only registered priorities, and a holder has registered this one. Stuck runs must not displace starts.
+    const isUrgent = hasBegun && run.holder !== undefined && (due === undefined || whyStuck(run) === undefined);
+    const message = { id: this.id, ...(version > 1 && { version, isParked: parked !== undefined }) };
+    return this.enqueue(tx, message, {
+      ...due,
+      ...(trace && { trace }),
+      ...(heldBy && { heldBy }),
+      ...(isUrgent && { priority: wakeUpPriority }),
+      ...(version > 1 && parked === undefined && { postponements: postponementsAtFirst }),
+    });
   }
 }

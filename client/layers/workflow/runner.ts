@@ -1,28 +1,35 @@
 /** The worker of a workflow. A run's job ends only in a commit that finishes the run, suspends it, or enqueues its next job. */
 import { refuseUnknown } from '../../options.ts';
 import { routerOf } from '../../router-of.ts';
-import { DtpError } from '../../wire/errors.ts';
 import { decodeValue } from '../../wire/values/values.ts';
 import type { Handle } from '../handle.ts';
 import { clockOf } from '../queue/clock.ts';
-import { isTransient } from '../queue/consumer.ts';
+import type { Consumer } from '../queue/consumer.ts';
 import { errorText } from '../queue/error-text.ts';
 import type { FailurePolicy } from '../queue/failures.ts';
 import type { Job, JobRun } from '../queue/job.ts';
+import { isA } from '../queue/outage.ts';
+import { registerPriority } from '../queue/place.ts';
 import { limitOf } from '../queue/queue.ts';
+import type { Envelope } from '../queue/rows.ts';
 import { graceMsOf, workOptionNames, type StopOptions, type WorkOptions } from '../queue/work-options.ts';
 import { QueueWorker } from '../queue/worker.ts';
 import type { Transaction } from '../transaction.ts';
-import { Activation, finish, type Closing, type Host } from './activation.ts';
-import { Log, Superseded } from './log.ts';
-import { checkVersion, Replay } from './replay.ts';
-import { RunRows, type Message, type Run, type RunName } from './rows.ts';
+import { Activation, finish, isOutside, type Closing, type Host } from './activation.ts';
+import { accepts, begunBefore, leaseTagOf, mayHaveHiddenSteps, versionError } from './deployment.ts';
+import { cancelChildren } from './ending.ts';
+import { argumentOf, readInput } from './input.ts';
+import { Log, mayPass, persist, Superseded } from './log.ts';
+import { Replay } from './replay.ts';
+import { handedOver, RunRows, wakeUpPriority, type Message, type Run, type RunName } from './rows.ts';
+import { Slot, Slots } from './slots.ts';
 import { backoffOf } from './steps.ts';
 import { cancelledText, checkWorkflow, type Workflow } from './workflow.ts';
 
 /** A parked run waits for a deployment, and should continue soon after it. */
 const [parkMsMin, parkMsMax] = [100, 60_000];
 const stuckAfterPostponements = 5;
+const warningsMax = 20;
 
 export class WorkflowWorker extends QueueWorker<Message> {
   readonly #host: Host;
@@ -32,7 +39,8 @@ export class WorkflowWorker extends QueueWorker<Message> {
     refuseUnknown(options, workOptionNames, 'the options of runWorkflow');
     const { maxAttempts = 10, timeoutMs = 300_000, backoffMs = 1_000, backoffMaxMs = 300_000 } = options;
     const settings = { maxAttempts, timeoutMs: limitOf('timeoutMs', timeoutMs), backoffMs, backoffMaxMs };
-    const host = { definition, settings, siblings: new Map<string, Promise<void>>(), isStopping: false };
+    const slots = new Slots(options.concurrency ?? 1);
+    const host: Host = { definition, settings, slots, siblings: new Map(), warnings: new Set(), isStopping: false };
     const queue = { feature: 'workflow', name: definition.name, validator: undefined } as const;
     super(
       db,
@@ -40,6 +48,7 @@ export class WorkflowWorker extends QueueWorker<Message> {
       (job, run) => handle(host, job, run),
       { ...options, ...settings, timeoutMs: Infinity },
       policyOf(db, host),
+      { leaseTag: leaseTagOf(definition), accepts: (envelope, leases) => accepts(definition, envelope, leases, clockOf(routerOf(db)).nowMs) },
     );
     this.#host = host;
   }
@@ -54,29 +63,53 @@ export class WorkflowWorker extends QueueWorker<Message> {
 
 /** If it throws, the queue postpones the job. */
 async function handle(host: Host, job: Job<Message>, jobRun: JobRun<Message>): Promise<void> {
-  const { consumer } = jobRun;
-  const rows = new RunRows(consumer.router, { workflow: host.definition.name, id: job.message.id });
-  jobRun.subject = rows.id;
+  const { db, router } = jobRun.consumer;
+  const { id, purge: serial, cancel } = job.message;
+  const rows = new RunRows(router, { workflow: host.definition.name, id });
+  const slot = new Slot(host.slots, jobRun);
+  jobRun.subject = id;
   jobRun.isAtFault = false;
-  if (job.message.purge !== undefined) return purge(consumer.db, rows, job, job.message.purge);
-  const run = await rows.read(consumer.db);
+  await slot.take();
+  try {
+    if (serial !== undefined) await slot.lendDuring(purge(db, rows, job, serial));
+    else if (cancel !== undefined) await slot.lendDuring(job.done((tx) => cancelChildren(tx, rows, cancel)));
+    else await continueRun(host, rows, slot, job, jobRun);
+  } finally {
+    slot.end();
+  }
+}
+
+async function continueRun(host: Host, rows: RunRows, slot: Slot, job: Job<Message>, jobRun: JobRun<Message>): Promise<void> {
+  const { consumer, claim } = jobRun;
+  const { definition } = host;
+  const run = await persist(consumer, slot, rows.id, () => rows.read(consumer.db));
   if (run?.turn !== job.id) return;
-  checkVersion(host.definition, run);
-  const closing = await activate(host, rows, run, jobRun).catch((error: unknown): Closing => {
-    if (error instanceof Superseded) return (tx, stored) => rows.woken(tx, stored);
-    if (isTransient(error) || (error instanceof DtpError && error.code === 'history-gone')) throw error;
+  const log = new Log(consumer, rows, { run, definition, slot, begun: begunBefore(run, claim.envelope) });
+  const closing = passOn(host, log, job.message) ?? await activate(host, log, jobRun).catch((error: unknown): Closing => {
+    if (isA(error, Superseded)) return (tx, stored) => rows.woken(tx, stored);
+    if (mayPass(error)) throw error;
     consumer.report(error, rows.id);
     return (tx, stored) => {
       const delayMs = backoffOf(consumer, host.settings, (stored.parked?.times ?? 0) + 1);
-      return parked(tx, rows, stored, errorText(error), Math.min(parkMsMax, delayMs));
+      const isNewlyCancelled = stored.cancel === 'requested' && log.run.cancel !== 'requested';
+      return parked(tx, rows, stored, errorText(error), isNewlyCancelled ? 0 : Math.min(parkMsMax, delayMs));
     };
   });
   const close = (): Promise<void> =>
     job.done(async (tx) => {
       const stored = await rows.read(tx);
-      if (stored?.turn === job.id) rows.write(tx, stored, await closing(tx, stored));
+      if (stored?.turn === job.id) rows.write(tx, stored, log.handOver(stored, await closing(tx, stored)));
     });
-  await (run.parent === undefined ? close() : afterSiblings(host, run.parent, close));
+  await slot.lendDuring(run.parent === undefined ? close() : afterSiblings(host, run.parent, close));
+}
+
+/** Returns a newer run to the queue without a delay, in a message that older workers leave alone. */
+function passOn({ definition }: Host, { run, rows, consumer }: Log, message: Message): Closing | undefined {
+  const error = versionError(definition, run);
+  if (error === undefined) return undefined;
+  if (message.version === undefined) return (tx, stored) => rows.woken(tx, stored);
+  consumer.report(error, rows.id);
+  return (tx, stored) => rows.woken(tx, { ...stored, parked: { error: error.message, times: 0 } });
 }
 
 /** Children that end together would all conflict on their parent's row. */
@@ -87,24 +120,72 @@ function afterSiblings({ siblings }: Host, parent: RunName, commit: () => Promis
   return done.finally(() => siblings.get(key) === done && siblings.delete(key));
 }
 
-async function activate(
-  host: Host,
-  rows: RunRows,
-  run: Run,
-  { consumer, claim, signal }: JobRun<Message>,
-): Promise<Closing> {
+async function activate(host: Host, log: Log, { claim, signal }: JobRun<Message>): Promise<Closing> {
   const { definition } = host;
-  const { db } = consumer;
-  const [input, entries] = await Promise.all([db.entry<Uint8Array>(rows.input(run)), rows.readLog(db, run)]);
-  const log = new Log(consumer, rows, { run, entries, version: run.version ?? definition.version });
+  const { consumer, rows, run, slot } = log;
+  const { db, keys } = consumer;
+  const isUntouched = run.length === 0 && log.begun?.size === 0 && Object.keys(run.open).length === 0;
+  host.registration ??= consumer.persist(() =>
+    db.transaction((tx) => registerPriority(tx, keys, { ...claim.envelope, priority: wakeUpPriority })),
+  );
+  const [input, entries, idUsedBy = run.serial] = await persist(consumer, slot, rows.id, () =>
+    Promise.all([
+      readInput(db, rows, run),
+      rows.readLog(db, run),
+      isUntouched && rows.hasChosenId(run) ? db.get<string | undefined>(rows.listed('used')) : undefined,
+      host.registration,
+    ]),
+  );
+  log.entries.push(...entries);
+  // 0.4.0 does not record whether it has shown a step's id, and a worker that crashed could not.
+  log.hasShownId = log.begun === undefined || (run.holder === undefined && !isUntouched);
   await log.awaitBranches(run);
+  if (log.awaitsBranch) throw new Superseded();
   if (run.round > 0 && run.length === 0) await db.deleteAll(rows.key(run.serial, 'round', run.round - 1));
-  // The end of a claim rewrites the message. If that is as old as the input, no other worker can have begun the first step.
-  if (run.cancel === 'requested' && run.round === 0 && claim.version === input?.version)
-    return (tx, stored) => finish(tx, log, definition, stored, { kind: 'compensating', error: cancelledText });
-  const replay = new Replay(rows);
-  await replay.start(definition, run, input?.value, entries);
+  if (isUntouched && run.cancel === 'requested' && run.round === 0) {
+    const outcome = { kind: 'compensating', error: cancelledText } as const;
+    return (tx, stored) =>
+      log.isCurrent(stored) ? finish(tx, log, definition, log.resumed(tx, stored), outcome) : rows.woken(tx, stored);
+  }
+  const replay = await replayed(host, log, input);
+  log.begun ??= begunAfterCrash(replay, run, claim.envelope);
+  if (idUsedBy !== run.serial) await log.commit({ kind: 'reuse', name: '' }, () => ({ end: {} }));
   return new Activation(host, log, replay, claim.envelope.dueAt).run(signal);
+}
+
+async function replayed(host: Host, log: Log, input: Uint8Array | undefined): Promise<Replay> {
+  const { consumer, rows, run, entries } = log;
+  log.argument = argumentOf(host.definition, rows.id, run, input);
+  if (log.argument.row === undefined) warn(host, consumer, unstorableInputText);
+  const replay = new Replay(rows, {
+    onError: (error) => consumer.report(error, rows.id),
+    onRace: (label) => warn(host, consumer, racingNameText(label)),
+  });
+  await replay.start(host.definition, run, log.argument.value, entries);
+  return replay;
+}
+
+/** Without a handover, each open step may have begun, unless the log shows that no worker would have begun it. */
+function begunAfterCrash(replay: Replay, run: Run, envelope: Envelope): Set<string> {
+  const steps = [...replay.pending.values()].filter((step) => {
+    if (!isOutside(step) || step.cancelled === 'before') return false;
+    return mayHaveHiddenSteps(envelope) || !(step.wasIdle === true || replay.isBehindBug(step, run.parked?.error));
+  });
+  return new Set(steps.map(({ label }) => label));
+}
+
+const unstorableInputText =
+  'the output of its schema cannot be stored, so each replay computes it again, and may get another input. ' +
+  'Let the schema return plain data, and convert that in the function.';
+
+const racingNameText = (label: string): string =>
+  `parallel branches use the same name for ${label}, so timing decides which gets which id and idempotency key. ` +
+  'After a restore they can be swapped. Give each step a unique name, for example by adding the id of its item.';
+
+function warn({ definition, warnings }: Host, { router }: Consumer, text: string): void {
+  if (warnings.has(text) || warnings.size >= warningsMax) return;
+  warnings.add(text);
+  router.environment.warn?.(`Workflow ${definition.name}: ${text}`);
 }
 
 function parked(tx: Transaction, rows: RunRows, run: Run, error: string, delayMs: number): Run {
@@ -113,9 +194,14 @@ function parked(tx: Transaction, rows: RunRows, run: Run, error: string, delayMs
 }
 
 async function purge(db: Handle<Transaction>, rows: RunRows, job: Job, serial: string): Promise<void> {
+  const current = await rows.read(db);
+  // The job that started the run has been retried since, and has started it again.
+  if (current?.serial === serial && current.endMs === undefined) return;
   await db.deleteAll(rows.key(serial));
   await job.done(async (tx) => {
-    if ((await rows.read(tx))?.serial !== serial) return;
+    const run = await rows.read(tx);
+    if (run?.serial !== serial || run.endMs === undefined) return;
+    if (run.holder === undefined) rows.rememberId(tx, run);
     tx.delete(rows.run);
     tx.delete(rows.listed('result'));
   });
@@ -131,7 +217,12 @@ function policyOf(db: Handle<Transaction>, { definition }: Host): FailurePolicy 
     });
     const run = await rows.read(tx);
     if (run?.turn !== envelope.serial) return 'retry';
-    rows.write(tx, run, parked(tx, rows, run, error.message, kind === 'final' ? backoffMaxMs : 0));
+    const crashes = kind === 'final';
+    // The next worker gives up the step of a cancelled run. If that does not help, the run must wait like any other.
+    const canEnd = run.cancel !== undefined && run.crashedAt !== run.length;
+    const marked = crashes ? { ...run, crashedAt: run.length } : run;
+    const next = parked(tx, rows, marked, error.message, crashes && !canEnd ? backoffMaxMs : 0);
+    rows.write(tx, run, handedOver(next, begunBefore(run, envelope)));
     return 'drop';
   };
 }

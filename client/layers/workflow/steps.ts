@@ -1,15 +1,20 @@
 /** One attempt at a step, a transaction step or an undo, and what its failure means. */
+import { AsyncResource } from 'node:async_hooks';
 import { hash } from 'node:crypto';
 import { tracingChannel } from 'node:diagnostics_channel';
 import { DtpError, type ErrorCode } from '../../wire/errors.ts';
 import { withPredictedResults } from '../calls/results.ts';
 import { isTransient, type Consumer } from '../queue/consumer.ts';
-import { errorText, shortened } from '../queue/error-text.ts';
+import { errorText } from '../queue/error-text.ts';
+import { setOrigin, withOrigin } from '../queue/origin.ts';
+import { isA, isOutage } from '../queue/outage.ts';
 import { PermanentError, RetryLater } from '../queue/queue.ts';
 import { Superseded, type Change, type Changer, type Log } from './log.ts';
-import type { Pending } from './replay.ts';
-import { encodeLimited, nameFields, type Due, type Ending, type OpenStep, type Run } from './rows.ts';
-import { cancelledText, type WorkflowStep } from './workflow.ts';
+import { owesUndo, type Pending } from './replay.ts';
+import { encodeLimited, nameFields, type Ending, type LogRow, type OpenStep, type Run } from './rows.ts';
+import { inPart } from './scope.ts';
+import { dueAfter } from './time.ts';
+import { cancelledText, codeField, type WorkflowStep } from './workflow.ts';
 
 export interface StepSettings {
   readonly maxAttempts: number;
@@ -56,24 +61,22 @@ const mistakes: readonly ErrorCode[] = [
 
 export const cancelledEnd: Change = { end: { error: cancelledText, isCancelled: true } };
 
+export const endOf = (step: Pending, end: Partial<LogRow>): Partial<LogRow> => ({ ...end, hasUndo: owesUndo(step, end) });
+
 /** It depends only on stored fields, so it is the same after a restore. */
 export const tokenOf = ({ serial, round }: Run, label: string): string =>
   hash('sha256', `${serial} ${round} ${label}`).slice(0, 32);
 
 export const isCancelled = (step: Pending, stored: Run): boolean =>
-  !step.isUndo && (step.cancelled !== undefined || stored.cancel === 'requested');
-
-export async function dueAfter({ clock, keys, signal }: Consumer, delayMs: number): Promise<Due> {
-  // `delayStartMs` reuses a reading, which may be older than a jump of the clocks.
-  return { dueAt: Math.max(await clock.delayStartMs(keys, { signal }), clock.nowMs) + delayMs };
-}
+  !step.isProtected && (step.cancelled !== undefined || stored.cancel === 'requested');
 
 export const backoffOf = (consumer: Consumer, { backoffMs, backoffMaxMs }: StepSettings, attempts: number): number =>
   Math.min(backoffMaxMs, backoffMs * 2 ** Math.min(attempts - 1, 50) * (1 + consumer.random() / 4));
 
 function kindOf(error: unknown, step: Pending): FailureKind {
-  if (error instanceof PermanentError) return 'final';
-  if (error instanceof DtpError) {
+  if (isA(error, PermanentError)) return 'final';
+  if (step.kind === 'transaction' && isOutage(error)) return 'postponed';
+  if (isA(error, DtpError)) {
     // `details.run`: the step has signalled a run that is unknown or finished.
     if (refusals.includes(error.code) || error.details['run'] !== undefined) return 'final';
     if (mistakes.includes(error.code)) return 'bug';
@@ -81,7 +84,7 @@ function kindOf(error: unknown, step: Pending): FailureKind {
     return step.kind === 'transaction' && isTransient(error) && !isOwnTimeout ? 'postponed' : 'counted';
   }
   // `fetch` reports a network failure as a TypeError with a cause.
-  return error instanceof ReferenceError || (error instanceof TypeError && error.cause === undefined)
+  return isA(error, ReferenceError) || (isA(error, TypeError) && error.cause === undefined)
     ? 'bug'
     : 'counted';
 }
@@ -121,11 +124,12 @@ export class StepAttempt {
     const change: Changer = async (tx, stored) => {
       if (this.#isAbandoned) throw new Superseded();
       if (isCancelled(step, stored)) return cancelledEnd;
-      return this.#success(await withPredictedResults(tx, await step.fn?.(tx as never)));
+      setOrigin(tx, tokenOf(stored, step.label));
+      return this.#success(await withPredictedResults(tx, await inPart('step', () => step.fn?.(tx as never))));
     };
     return this.#log.commit(step, change, {
       timeoutMs: step.timeoutMs,
-      around: (commit) => this.#traced(commit),
+      around: (commit) => this.#inContext(commit),
       otherwise: (error) => this.#failure(error, kindOf(error, step)),
     });
   }
@@ -140,18 +144,23 @@ export class StepAttempt {
         return this.#failure(new Error(problem, { cause }), 'unstorable');
       }
     };
-    const changer = await this.#traced(() => this.#call()).then(recordResult, (error: unknown) =>
+    const changer = await this.#inContext(() => this.#call()).then(recordResult, (error: unknown) =>
       this.#failure(error, kindOf(error, this.#step)),
     );
     return this.#log.commit(this.#step, changer);
   }
 
   async #call(): Promise<unknown> {
-    const { run, rows } = this.#log;
+    const log = this.#log;
+    const { run, rows, slot, isIdReused } = log;
     const { name, label, fn, timeoutMs = this.#settings.timeoutMs } = this.#step;
     const controller = this.#controller;
     const context: WorkflowStep = {
-      id: `${rows.workflow}/${rows.id}/${run.round === 0 ? '' : `${run.round}/`}${name}`,
+      // A getter, so that only the runs that use step ids leave a row behind.
+      get id() {
+        log.hasShownId = true;
+        return [rows.workflow, rows.id, isIdReused && run.serial, run.round, name].filter(Boolean).join('/');
+      },
       idempotencyKey: tokenOf(run, label),
       attempt: this.#record.attempts,
       get signal() {
@@ -163,6 +172,8 @@ export class StepAttempt {
         new DtpError('deadline-exceeded', `The ${label} did not finish within timeoutMs (${timeoutMs}).`),
       );
     const timer = timeoutMs === Infinity ? undefined : rows.router.later(timeoutMs, expire);
+    const origin = `${context.idempotencyKey} ${this.#earlier?.deferrals ?? 0}`;
+    slot.calls++;
     try {
       return await new Promise((resolve, reject) => {
         // It rejects first, because a step that returns on its signal has not done the work.
@@ -170,9 +181,10 @@ export class StepAttempt {
           reject(reason as Error);
           controller.abort(reason);
         };
-        Promise.resolve(fn?.(context as never)).then(resolve, reject);
+        Promise.resolve(inPart('step', () => withOrigin(origin, () => fn?.(context as never)))).then(resolve, reject);
       });
     } finally {
+      slot.calls--;
       this.#interrupt = undefined;
       timer?.cancel();
     }
@@ -181,48 +193,50 @@ export class StepAttempt {
   #success(result: unknown): Change {
     const { isUndo, label } = this.#step;
     const ending: Ending = isUndo || result === undefined ? {} : { value: encodeLimited(`result of ${label}`, result) };
-    return { end: { ...this.#record, ...ending } };
+    return { end: endOf(this.#step, { ...this.#record, ...ending }) };
   }
 
   #failure(thrown: unknown, kind: FailureKind): Changer {
     if (this.#isAbandoned) throw new Superseded();
     const { consumer, rows } = this.#log;
     const step = this.#step;
-    if (thrown instanceof RetryLater) return this.#later(thrown);
+    if (isA(thrown, RetryLater)) return this.#later(thrown);
     consumer.report(thrown, rows.id);
     const record = { ...this.#record, error: errorText(thrown) };
     const failures = (this.#earlier?.failures ?? 0) + Number(kind === 'counted');
     const maxAttempts = step.isUndo ? Infinity : (step.maxAttempts ?? this.#settings.maxAttempts);
-    if (!step.isUndo && (kind === 'final' || (kind === 'counted' && failures >= maxAttempts))) {
-      const code = (thrown as { code?: unknown } | null)?.code;
-      return () => ({ end: { ...record, ...(typeof code === 'string' && { code: shortened(code, 100) }) } });
-    }
+    if (!step.isUndo && (kind === 'final' || (kind === 'counted' && failures >= maxAttempts)))
+      return () => ({ end: endOf(step, { ...record, ...codeField(thrown) }) });
     const awaitsOperator = kind === 'unstorable';
     const isUnlimited = kind === 'postponed' || maxAttempts === Infinity;
     const isStuck = awaitsOperator || kind === 'bug' || (isUnlimited && record.attempts >= stuckAfterAttempts);
-    return async (_tx, stored) => {
-      if (isCancelled(step, stored) && !awaitsOperator) return { end: { ...record, isCancelled: true } };
-      const due = awaitsOperator
-        ? undefined
-        : await dueAfter(consumer, backoffOf(consumer, this.#settings, record.attempts));
-      return { open: [{ ...nameFields(step), ...record, failures, isStuck, awaitsOperator, due }] };
-    };
+    const delayMs = awaitsOperator ? undefined : backoffOf(consumer, this.#settings, record.attempts);
+    return this.#retry({ ...record, failures, isStuck, awaitsOperator, ...(awaitsOperator && { tookEffect: true }) }, delayMs);
   }
 
   /** Counts no attempt. */
   #later({ delayMs, message }: RetryLater): Changer {
-    const { startMs, attempts } = this.#record;
-    const record = {
-      ...nameFields(this.#step),
-      startMs,
-      attempts: attempts - 1,
-      failures: this.#earlier?.failures ?? 0,
-      error: message,
+    const deferrals = (this.#earlier?.deferrals ?? 0) + 1;
+    return this.#retry({ attempts: this.#record.attempts - 1, error: message, isStuck: false, deferrals }, delayMs);
+  }
+
+  /** If the run is cancelled or has failed, the activation then ends the step. */
+  #retry(fields: Partial<OpenStep>, delayMs: number | undefined): Changer {
+    const { consumer } = this.#log;
+    const step = this.#step;
+    const record = { ...this.#earlier, ...nameFields(step), ...this.#record, hasUndo: step.undo !== undefined, ...fields };
+    return async () => {
+      const due = delayMs === undefined ? undefined : await dueAfter(consumer, delayMs);
+      // A stuck step is retried without end, so `worker.idle()` does not wait for it.
+      if (due !== undefined && record.isStuck !== true) consumer.noteRetry(due.dueAt);
+      return { open: [{ ...record, due }] };
     };
-    return async (_tx, stored) =>
-      isCancelled(this.#step, stored)
-        ? cancelledEnd
-        : { open: [{ ...record, due: await dueAfter(this.#log.consumer, delayMs) }] };
+  }
+
+  /** Each attempt gets a fresh copy of the context of the step's call, so that `enterWith` cannot leak. */
+  #inContext<R>(run: () => Promise<R>): Promise<R> {
+    const copy = this.#step.context?.runInAsyncScope(() => new AsyncResource('DTP_STEP'));
+    return copy === undefined ? run() : copy.runInAsyncScope(() => this.#traced(run));
   }
 
   #traced<R>(run: () => Promise<R>): Promise<R> {

@@ -5,7 +5,7 @@ import { errorText, shortened } from '../queue/error-text.ts';
 import type { Transaction } from '../transaction.ts';
 import type { Change, Log } from './log.ts';
 import type { Pending, Replay } from './replay.ts';
-import { createRun, encodeSignal, requestCancel } from './requests.ts';
+import { cancelChild, createIfFree, createRun, encodeSignal } from './requests.ts';
 import {
   labelOf,
   nameFields,
@@ -13,12 +13,14 @@ import {
   RunRows,
   type Due,
   type Ending,
+  type LogRow,
   type OpenStep,
   type Run,
   type SignalRow,
 } from './rows.ts';
-import { cancelledEnd, dueAfter, isCancelled, tokenOf } from './steps.ts';
-import type { Workflow } from './workflow.ts';
+import { cancelledEnd, endOf, isCancelled, tokenOf } from './steps.ts';
+import { dueAfter } from './time.ts';
+import { cancelledText, type Workflow } from './workflow.ts';
 
 export interface Action {
   readonly step: Pending;
@@ -93,13 +95,8 @@ export class Waits {
     const { open, unread } = this.#log.run;
     const receivers = new Map<string, Pending>();
     for (const step of idle) {
-      const record = open[step.label];
-      const isUnwanted =
-        step.cancelled !== undefined || (step.child !== undefined && this.#replay.outcome?.kind === 'failed');
-      if (isUnwanted && record?.isChildCancelled !== true && record?.awaitsOperator !== true)
-        return { step, commit: () => this.#cancel(step) };
-      if (step.child !== undefined && record === undefined) {
-        const unstarted = idle.filter(({ child, cancelled, label }) => child && !cancelled && !open[label]);
+      if (step.child !== undefined && open[step.label] === undefined) {
+        const unstarted = idle.filter(({ child, label }) => child && !open[label]);
         return { step, commit: () => this.#startChildren(fitting(unstarted, ({ child }) => child?.input)) };
       }
       for (const channel of channelsOf(step)) if (!receivers.has(channel)) receivers.set(channel, step);
@@ -117,30 +114,55 @@ export class Waits {
     return step === undefined || ms > 0 ? undefined : { step, commit: () => this.#expire(step) };
   }
 
-  #cancel(step: Pending): Promise<void> {
-    return this.#log.commit(step, async (tx, stored) => {
-      const record = stored.open[step.label];
-      if (record?.child === undefined) return cancelledEnd;
-      const child = new RunRows(this.#log.rows.router, record.child);
-      if (!record.isChildCancelled) requestCancel(tx, child, await child.read(tx));
-      return { open: [{ ...record, isChildCancelled: true }] };
+  /** Ends the first of these steps, none of which is running. A child is only told, and its call ends with its result. */
+  cancel(unwanted: readonly Pending[]): Promise<void> {
+    const steps = unwanted.slice(0, childrenPerCommit);
+    return this.#log.commit(steps[0] ?? null, async (tx, stored) => {
+      const open: OpenStep[] = [];
+      const ends: [Pending, Partial<LogRow>][] = [];
+      for (const step of steps) {
+        const record = stored.open[step.label];
+        if (record?.child === undefined) ends.push([step, endOf(step, this.#cancelledRow(step, record))]);
+        else if (record.isChildCancelled !== true) open.push({ ...record, isChildCancelled: true });
+      }
+      await Promise.all(open.flatMap(({ child }) => (child ? [cancelChild(tx, this.#log.rows, child)] : [])));
+      return { open, ends };
     });
+  }
+
+  #cancelledRow({ kind, label }: Pending, record: OpenStep | undefined): Partial<LogRow> {
+    // A row without an error is undone.
+    if (record?.tookEffect === true || record?.awaitsOperator === true) return { isCancelled: true };
+    const wasTried = record?.error !== undefined || this.#log.begun?.has(label) === true;
+    return { isCancelled: true, error: record?.error ?? cancelledText, ...(kind === 'step' && !wasTried && { attempts: 0 }) };
   }
 
   #startChildren(steps: readonly Pending[]): Promise<void> {
     const { rows } = this.#log;
-    return this.#log.commit(null, (tx, stored) => {
+    return this.#log.commit(null, async (tx, stored) => {
       const open: OpenStep[] = [];
-      for (const step of steps) {
-        if (stored.open[step.label] !== undefined || isCancelled(step, stored)) continue;
-        const { workflow, version, input } = step.child as NonNullable<Pending['child']>;
+      const ends: [Pending, Ending][] = [];
+      const wanted = steps.filter((step) => stored.open[step.label] === undefined && !isCancelled(step, stored));
+      const starts = wanted.map((step) => {
+        const call = step.child as NonNullable<Pending['child']>;
         const serial = tokenOf(stored, step.label).slice(0, 24);
-        const child = { workflow, id: `${shortened(rows.id, 64)}/${serial}` };
+        const child = { workflow: call.workflow, id: call.id ?? `${shortened(rows.id, 64)}/${serial}` };
+        return { step, call, serial, child, childRows: new RunRows(rows.router, child) };
+      });
+      // The reads of all chosen ids share one round trip.
+      await tx.getMany(starts.filter(({ call }) => call.id !== undefined).map(({ childRows }) => childRows.run));
+      for (const { step, call, serial, child, childRows } of starts) {
         const parent = { workflow: rows.workflow, id: rows.id, channel: channelsOf(step)[0] as string };
-        createRun(tx, new RunRows(rows.router, child), input, { serial, version, parent });
-        open.push({ ...nameFields(step), startMs: this.#log.nowMs, child });
+        const fields = { serial, version: call.version, parent };
+        if (call.id === undefined) createRun(tx, childRows, call.input, fields);
+        else if (!(await createIfFree(tx, childRows, call.input, fields))) {
+          const error = `Workflow ${child.workflow} already has a run with the id ${child.id}. Give the child another id.`;
+          ends.push([step, { error, code: 'duplicate-run' }]);
+          continue;
+        }
+        open.push({ ...nameFields(step), startMs: this.#log.nowMs, child, hasUndo: step.undo !== undefined });
       }
-      return { open };
+      return { open, ends };
     });
   }
 
@@ -149,7 +171,7 @@ export class Waits {
     const results = fitting(all, ({ end }) => end.value);
     const ends = results.map(({ step, end }): [Pending, Ending] => [
       step,
-      step.cancelled !== undefined && end.error !== undefined ? { ...end, isCancelled: true } : end,
+      endOf(step, step.cancelled !== undefined && end.error !== undefined ? { ...end, isCancelled: true } : end),
     ]);
     const numbers = results.map(({ number }) => number);
     return this.#log.commit(arrivals[0]?.step ?? null, (tx, stored) => ({

@@ -2,18 +2,22 @@
 import { Validator, type Schema } from '../../keys/schema.ts';
 import { invalid, refuseUnknown } from '../../options.ts';
 import { sameInAllCopies } from '../../wire/same-class.ts';
-import { yearMs, checkName, checkRange } from '../queue/queue.ts';
+import { shortened } from '../queue/error-text.ts';
+import { trackOrigins } from '../queue/origin.ts';
+import { isA } from '../queue/outage.ts';
+import { yearMs, checkName, checkRange, PermanentError } from '../queue/queue.ts';
 import type { Transaction } from '../transaction.ts';
 import type { AnySignals, WorkflowOutline } from './requests.ts';
+import { defaultKeepResultMs } from './rows.ts';
 
 export interface WorkflowStep {
-  /** The same in all attempts of the step and of its `undo`. */
+  /** The same in all attempts of the step and of its `undo`. A later run with the same run id has other step ids. */
   readonly id: string;
   /** For other services. It is the same in all attempts, and differs between the step and its `undo`. */
   readonly idempotencyKey: string;
   /** 1, plus the number of recorded failures. */
   readonly attempt: number;
-  /** Aborted after `timeoutMs`, or when this worker loses the run. */
+  /** Aborted after `timeoutMs`, when this worker loses the run, or when the run is terminated. */
   readonly signal: AbortSignal;
 }
 
@@ -26,6 +30,21 @@ export interface StepOptions<Argument, Result> {
   maxAttempts?: number | undefined;
   /** For one attempt. By default that of the worker, or for a transaction that of the database handle. */
   timeoutMs?: number | undefined;
+}
+
+/** Without `undoOnFailure`, only a step that has returned is undone. */
+interface UndoOnSuccess<Argument, Result> extends Omit<StepOptions<Argument, Result>, 'undo' | 'undoOnFailure'> {
+  /** Runs if the run compensates, until it succeeds. */
+  undo?: ((argument: Argument, result: Result) => unknown) | undefined;
+  /** Also undo the step if it failed, because it may have taken effect. */
+  undoOnFailure?: false | undefined;
+}
+
+export interface ChildOptions<Result> {
+  /** The child's id. If a run has it, the call fails with the code `duplicate-run`. By default a new id. */
+  id?: string | undefined;
+  /** Runs if the parent compensates after the child has completed. The child's own undos do not run then. */
+  undo?: ((step: WorkflowStep, result: Result) => unknown) | undefined;
 }
 
 export interface ReceiveOptions {
@@ -43,6 +62,8 @@ export interface WorkflowContext<Signals = AnySignals, Input = unknown> {
   /** The version of the definition that started the run. */
   readonly version: number;
   /** Runs an outside effect at least once, and records one result. Rejects with `StepFailed`. */
+  step<R>(name: string, fn: (step: WorkflowStep) => R | PromiseLike<R>, options?: UndoOnSuccess<WorkflowStep, R>): Promise<R>;
+  /** With `undoOnFailure`, the undo may get no result. */
   step<R>(
     name: string,
     fn: (step: WorkflowStep) => R | PromiseLike<R>,
@@ -52,8 +73,12 @@ export interface WorkflowContext<Signals = AnySignals, Input = unknown> {
   transaction<R>(
     name: string,
     fn: (tx: Transaction) => R | PromiseLike<R>,
-    options?: StepOptions<Transaction, R>,
+    options?: Omit<StepOptions<Transaction, R>, 'undo'> & Pick<UndoOnSuccess<Transaction, R>, 'undo'>,
   ): Promise<R>;
+  /** The cluster's time in milliseconds since 1970. It is recorded as a step, so a replay gets the same time. */
+  now(): Promise<number>;
+  /** The calls on `wf` inside `fn` go on although the run is cancelled or has failed. Only a termination ends them. */
+  cleanup<R>(fn: () => R | PromiseLike<R>): Promise<R>;
   /** Waits without holding a worker. */
   sleep(name: string, msOrDate: number | Date): Promise<void>;
   /** The next signal of the channel, or undefined after `timeoutMs`. */
@@ -75,7 +100,7 @@ export interface WorkflowContext<Signals = AnySignals, Input = unknown> {
     name: string,
     child: WorkflowOutline<I, R> | string,
     input: NoInfer<I>,
-    options?: Pick<StepOptions<WorkflowStep, R>, 'undo'>,
+    options?: ChildOptions<R>,
   ): Promise<R>;
   /** Runs the function again with an empty log. Unread signals stay, and earlier steps can no longer be undone. */
   restart(input: Input): Promise<never>;
@@ -90,6 +115,11 @@ export interface WorkflowOptions<Input = unknown, Output = Input, Signals = AnyS
   signals?: { readonly [C in keyof Signals]: Schema<unknown, Signals[C]> } | undefined;
   /** How long the result and the log of a finished run are kept. By default seven days. */
   keepResultMs?: number | undefined;
+  /**
+   * With `lasting`, a cancelled run always compensates, and all its calls outside `wf.cleanup` reject. With `once`, the default,
+   * a cancellation is one rejection, and a function that catches it continues.
+   */
+  cancellation?: 'lasting' | 'once' | undefined;
 }
 
 export interface Workflow<Input = unknown, Result = unknown, Signals = unknown> extends WorkflowOutline<
@@ -99,6 +129,7 @@ export interface Workflow<Input = unknown, Result = unknown, Signals = unknown> 
 > {
   readonly fn: (wf: never, input: never) => unknown;
   readonly keepResultMs: number;
+  readonly cancellation?: 'lasting' | 'once';
 }
 
 /** A step has failed for good. It has the message and `code` of the last error. Uncaught, it makes the run compensate. */
@@ -129,6 +160,23 @@ export class WorkflowCancelled extends Error {
   override readonly name = 'WorkflowCancelled';
 }
 
+/** Whether the error makes a run compensate. `Promise.any` rejects with an `AggregateError` of its steps' errors. */
+export function isFailure(thrown: unknown): boolean {
+  if (isA(thrown, AggregateError)) return thrown.errors.length > 0 && thrown.errors.every(isFailure);
+  return [StepFailed, PermanentError, WorkflowCancelled].some((type) => isA<Error>(thrown, type));
+}
+
+/** The `code` of an error, to be stored with its text. */
+export function codeField(thrown: unknown): { code?: string } {
+  try {
+    const { code } = thrown as { code?: unknown };
+    return typeof code === 'string' ? { code: shortened(code, 100) } : {};
+  } catch {
+    // Any value can be thrown, also null or one whose getter throws.
+    return {};
+  }
+}
+
 /** Defines a workflow. `tx.startWorkflow` starts a run, `db.runWorkflow` executes runs, and `db.workflowResult` waits for one. */
 export function workflow<Output, Result, Signals = AnySignals, Input = Output>(
   name: string,
@@ -137,20 +185,23 @@ export function workflow<Output, Result, Signals = AnySignals, Input = Output>(
 ): Workflow<Input, Result, Signals> {
   checkName('name', name);
   if (typeof fn !== 'function') throw invalid('fn', 'a function', fn);
-  refuseUnknown(options, { version: true, schema: true, signals: true, keepResultMs: true }, 'the options of workflow');
-  const { schema, signals } = options;
+  refuseUnknown(options, { version: true, schema: true, signals: true, keepResultMs: true, cancellation: true }, 'the options of workflow');
+  const { schema, signals, cancellation = 'once' } = options;
+  if (cancellation !== 'lasting' && cancellation !== 'once') throw invalid('cancellation', 'lasting or once', cancellation);
+  trackOrigins();
   const channels = Object.entries<Schema>(signals ?? {}).map(
     ([channel, each]) => [channel, new Validator(channel, each)] as const,
   );
   return {
     name,
     fn,
+    cancellation,
     version: checkRange('version', options.version ?? 1, 1, Number.MAX_SAFE_INTEGER),
     schemas: {
       ...(schema !== undefined && { input: new Validator(name, schema) }),
       ...(signals !== undefined && { signals: new Map(channels) }),
     },
-    keepResultMs: checkRange('keepResultMs', options.keepResultMs ?? 7 * 86_400_000, 1_000, 10 * yearMs),
+    keepResultMs: checkRange('keepResultMs', options.keepResultMs ?? defaultKeepResultMs, 1_000, 10 * yearMs),
   };
 }
 

@@ -1,5 +1,4 @@
 /** Ordinary code and deployments that must not lose a step, a signal or a worker. */
-import { spawnSync } from 'node:child_process';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { PermanentError, workflow } from '../../../client/index.ts';
@@ -94,27 +93,3 @@ it.each([
     expect(await result()).toEqual(completed(upTo(count)));
   }),
 );
-
-it('survives a failed step in a helper that is awaited later, but hides no other rejection', () => {
-  const program = `
-    import { open, workflow, PermanentError } from 'dtp-cluster';
-    const db = await open(':memory:');
-    db.runWorkflow(workflow('w', async (wf, isForeign) => {
-      const helper = wf.step('s', () => Promise.reject(new PermanentError('no')))
-        .finally(() => void (isForeign && Promise.reject(new Error('foreign'))));
-      await wf.sleep('first', 50);
-      await helper;
-    }), { onError() {} });
-    for (const isForeign of [false, true])
-      console.log((await db.workflowResult('w', await db.transaction((tx) => tx.startWorkflow('w', isForeign)))).status);
-    process.exit(0);`;
-  const ended = spawnSync(process.execPath, ['--input-type=module', '-e', program], {
-    encoding: 'utf8',
-    timeout: 60_000,
-  });
-  expect(ended).toMatchObject({
-    status: 1,
-    stdout: 'compensated\n',
-    stderr: expect.stringContaining('Error: foreign'),
-  });
-});

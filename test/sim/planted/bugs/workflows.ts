@@ -12,15 +12,15 @@ export const workflowBugs: readonly PlantedBug[] = [
     'step-unfenced',
     'A step commits although its log row exists.',
     'log',
-    'if ($stored.length !== this.entries.length) return $adopted;',
+    'if (!this.isCurrent($stored)) return $adopted;',
     '',
   ),
   bug(
     'branch-overtaken',
     'A run continues before its joined database has committed.',
     'log',
-    '$run?.heldBy === undefined',
-    '$run?.heldBy === undefined || $run.heldBy.length >= 0',
+    'this.awaitsBranch = true;',
+    '',
   ),
   bug(
     'key-changes',
@@ -78,7 +78,7 @@ export const workflowBugs: readonly PlantedBug[] = [
     'this.$undos.pop()',
     'this.$undos.shift()',
   ),
-  bug('bug-compensates', 'Any exception makes the run compensate.', 'rejections', '$types.some($isInstance)', 'true'),
+  bug('bug-compensates', 'Any exception makes the run compensate.', 'workflow', '$types.some($isInstance)', 'true'),
   bug(
     'sibling-dropped',
     'A run compensates without the step that a dead worker had begun.',
@@ -90,9 +90,8 @@ export const workflowBugs: readonly PlantedBug[] = [
     'race-reordered',
     'A replay swaps two parallel steps, so their race gets another winner.',
     'replay',
-    'for (const $row of $log) await this.deliver($row);',
-    "for (const plantedRow of $log.toSorted((a, b) => (a.kind + b.kind === 'stepstep' && a.startMs === b.startMs " +
-      '? a.name.localeCompare(b.name) : 0))) await this.deliver(plantedRow);',
+    'if ($log.length < $run.length) throw missingRows();',
+    "$log = $log.toSorted((a, b) => (a.kind + b.kind === 'stepstep' && a.startMs === b.startMs ? a.name.localeCompare(b.name) : 0));",
   ),
   bug(
     'cancel-forgotten',

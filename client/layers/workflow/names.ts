@@ -1,0 +1,43 @@
+/** Numbers the repetitions of a step's name, and notices when their order depends on timing. A turn is the delivery of one log row. */
+import { labelOf, type StepName } from './rows.ts';
+
+export class StepNames {
+  readonly #onRace: (label: string) => void;
+  readonly #uses = new Map<string, { readonly count: number; readonly turn: number }>();
+  /** For each turn, the turn in which its step was requested. */
+  readonly #causes = [-1];
+  /** The last turn that began with no other request open. All earlier turns precede it, whatever the timing. */
+  #joinedAt = 0;
+
+  constructor(onRace: (label: string) => void) {
+    this.#onRace = onRace;
+  }
+
+  get turn(): number {
+    return this.#causes.length - 1;
+  }
+
+  beginTurn(requestedIn: number, isOnlyBranch: boolean): void {
+    this.#causes.push(requestedIn);
+    if (isOnlyBranch) this.#joinedAt = this.turn;
+  }
+
+  /** The name under which the step is recorded. */
+  next(step: StepName): string {
+    const label = labelOf(step);
+    const previous = this.#uses.get(label);
+    const count = (previous?.count ?? 0) + 1;
+    this.#uses.set(label, { count, turn: this.turn });
+    const hasKey = step.kind === 'step' || step.kind === 'call';
+    if (hasKey && previous !== undefined && !this.#alwaysFollows(previous.turn)) this.#onRace(label);
+    // A name that ends like a counter always gets one, or it could equal the repetition of another name.
+    return count > 1 || /#\d+$/.test(step.name) ? `${step.name}#${count}` : step.name;
+  }
+
+  #alwaysFollows(earlier: number): boolean {
+    if (earlier <= this.#joinedAt) return true;
+    let { turn } = this;
+    while (turn > earlier) turn = this.#causes[turn] as number;
+    return turn === earlier;
+  }
+}

@@ -1,0 +1,235 @@
+/** Which steps still run after a cancellation, a failure or a termination. */
+import { describe, expect, it } from 'vitest';
+import { PermanentError, RetryLater, workflow } from '../../../client/index.ts';
+import { collect, forever, quiet, upTo } from '../queues/helpers.ts';
+import { compensated, completed, dayMs, raise, withRun } from './helpers.ts';
+
+const lasting = { cancellation: 'lasting' } as const;
+
+function recorder() {
+  const calls: string[] = [];
+  return { calls, note: (name: string) => () => void calls.push(name) };
+}
+
+describe.each(['once', 'lasting'] as const)('with cancellation: %s', (cancellation) => {
+  it('neither begins nor undoes the next step after a worker has stopped', () =>
+    withRun(async ({ launch, work, cancel, result, sleep }) => {
+      const { calls, note } = recorder();
+      const order = workflow('w', async (wf) => {
+        await wf.step('pack', () => sleep(1_000), { undo: note('unpack') });
+        await wf.step('ship', note('ship'), { undo: note('recall'), undoOnFailure: true });
+      }, { cancellation });
+      const worker = await launch(order);
+      await sleep(500);
+      await worker.stop();
+      await cancel();
+      work(order);
+      expect(await result()).toEqual(compensated());
+      expect(calls).toEqual(['unpack']);
+    }));
+
+  it('does not begin a step that a dead worker had only requested', () =>
+    withRun(async ({ cluster, start, work, cancel, result, until }) => {
+      const { calls, note } = recorder();
+      const client = await cluster.connect();
+      let isDead = false;
+      const order = workflow('w', (wf) => {
+        if (!isDead) cluster.crashClient(client);
+        isDead = true;
+        return wf.step('ship', note('ship'));
+      }, { cancellation });
+      await start(order);
+      client.runWorkflow(order, { ...quiet, leaseMs: 500 });
+      await until(() => isDead);
+      await cancel();
+      work(order);
+      expect(await result()).toEqual(compensated());
+      expect(calls).toEqual([]);
+    }));
+
+  it('does not retry a step whose backoff ended while no worker ran', () =>
+    withRun(async ({ launch, work, reaches, cancel, result, sleep }) => {
+      let attempts = 0;
+      const ship = () => (attempts++, Promise.reject(new RetryLater({ delayMs: 1_000 })));
+      const order = workflow('w', (wf) => wf.step('ship', ship), { cancellation });
+      const worker = await launch(order);
+      await reaches('waiting');
+      await worker.stop();
+      await sleep(2_000);
+      await cancel();
+      work(order);
+      expect(await result()).toEqual(compensated());
+      expect(attempts).toBe(1);
+    }));
+
+  it('stops after a transaction step that cancels its own run', () =>
+    withRun(async ({ launch, result }) => {
+      const { calls, note } = recorder();
+      await launch(workflow('w', async (wf) => {
+        await wf.transaction('check', (tx) => tx.cancelWorkflow('w', wf.id));
+        await wf.step('ship', note('ship'));
+      }, { cancellation }));
+      expect(await result()).toEqual(compensated());
+      expect(calls).toEqual([]);
+    }));
+
+  it('ends the retries of other steps when the run fails, and undoes a step without a storable result', () =>
+    withRun(async ({ launch, result }) => {
+      const { calls, note } = recorder();
+      await launch(workflow('w', (wf) => Promise.all([
+        wf.step('endless', raise(new Error('down')), { maxAttempts: Infinity, undo: note('needless') }),
+        wf.transaction('buggy', raise(new TypeError('typo'))),
+        wf.step('post', () => new Response(), { undo: note('retract') }),
+        wf.sleep('nap', 500).then(raise(new PermanentError('no'))),
+      ]), { cancellation }));
+      expect(await result()).toEqual(compensated('no'));
+      expect(calls).toEqual(['retract']);
+    }));
+
+  it('gives up a step that crashes its workers', () =>
+    withRun(async ({ cluster, start, reaches, cancel, result }) => {
+      const { calls, note } = recorder();
+      await start('w');
+      for (const client of await Promise.all(upTo(3).map(() => cluster.connect()))) {
+        const crash = () => (cluster.crashClient(client), forever());
+        const resize = (wf) => wf.step('decode', crash, { undo: note('undo'), undoOnFailure: true });
+        client.runWorkflow(workflow('w', resize, { cancellation }), { ...quiet, leaseMs: 500, maxLostLeases: 2 });
+      }
+      await reaches('stuck');
+      await cancel();
+      expect(await result()).toEqual(compensated());
+      expect(calls).toEqual(['undo']);
+    }));
+
+  it('finishes the cleanup of every branch under Promise.all', () =>
+    withRun(async ({ launch, reaches, cancel, result, sleep }) => {
+      const { calls, note } = recorder();
+      const branch = async (wf, i: number) => {
+        const cleanUp = () => wf.step(`stop ${i}`, () => sleep(100 * i)).then(() => wf.step(`free ${i}`, note(`${i}`)));
+        await wf.receive(`never ${i}`).finally(() => (cancellation === 'once' ? cleanUp() : wf.cleanup(cleanUp)));
+      };
+      await launch(workflow('w', (wf) => Promise.all(upTo(3).map((i) => branch(wf, i))), { cancellation }));
+      await reaches('waiting');
+      await cancel();
+      expect(await result()).toEqual(compensated());
+      expect(calls).toEqual(['0', '1', '2']);
+    }));
+});
+
+it('says that a run has completed despite its cancellation', () =>
+  withRun(async ({ launch, reaches, cancel, result }) => {
+    await launch(workflow('w', (wf) => wf.receive('never').catch(() => 'caught')));
+    await reaches('waiting');
+    await cancel();
+    expect(await result()).toEqual({ ...completed('caught'), cancelled: true });
+    expect(await reaches('completed')).toMatchObject({ cancelled: true });
+  }));
+
+it('passes a second cancellation to a child that waits in its cleanup', () =>
+  withRun(async ({ launch, work, cancel, result, sleep }) => {
+    work(workflow('child', (wf) => wf.receive('first').finally(() => wf.receive('second'))));
+    await launch(workflow('w', (wf) => wf.call('c', 'child', null)));
+    await sleep(500).then(cancel);
+    await sleep(500).then(cancel);
+    expect(await result()).toEqual(compensated());
+  }));
+
+it.each([
+  ['returns', () => 'done'],
+  ['restarts', (wf) => wf.restart(null)],
+  ['requests more steps', (wf, step) => Promise.allSettled([wf.step('a', step)]).then(() => wf.transaction('b', step))],
+  ['retries for ever', async (wf, step) => { for (;;) await wf.step('a', step).catch(() => {}); }],
+])('compensates a function that catches a lasting cancellation and %s', (_how, rest) =>
+  withRun(async ({ launch, reaches, cancel, result }) => {
+    const { calls, note } = recorder();
+    await launch(workflow('w', async (wf) => {
+      await wf.step('charge', () => 1, { undo: note('refund') });
+      await wf.receive('never').catch(() => {});
+      return rest(wf, note('forward'));
+    }, lasting));
+    await reaches('waiting');
+    await cancel();
+    expect(await result()).toEqual(compensated());
+    expect(calls).toEqual(['refund']);
+  }),
+);
+
+it('cleans up the other branches of a failed run, through waits, retries and cancellations', () =>
+  withRun(async ({ launch, cancel, result, sleep }) => {
+    const { calls, note } = recorder();
+    await launch(workflow('w', (wf) => {
+      const cleanUp = (name: string) => () => wf.cleanup(async () => {
+        await wf.sleep(name, 1_000);
+        await wf.step(name, ({ attempt }) => (attempt < 3 ? Promise.reject(new Error('down')) : note(name)()));
+      });
+      return Promise.all([
+        wf.receive('never').finally(cleanUp('waiter')),
+        wf.step('slow', () => sleep(300)).then(() => wf.step('next', note('next'))).finally(cleanUp('worker')),
+        wf.step('card', raise(new PermanentError('no'))),
+      ]);
+    }, lasting));
+    await sleep(700).then(cancel);
+    expect(await result()).toEqual(compensated('no'));
+    expect(calls).toEqual(['waiter', 'worker']);
+  }));
+
+it.each([
+  ['has a bug', raise(new TypeError('typo'))],
+  ['awaits something else', forever],
+])('is stuck until its termination if its cleanup %s', (_what, cleanUp) =>
+  withRun(async ({ db, launch, reaches, cancel, result }) => {
+    await launch(workflow('w', (wf) => wf.receive('never').finally(() => wf.cleanup(cleanUp)), lasting));
+    await reaches('waiting');
+    await cancel();
+    await reaches('stuck');
+    await db.workflows.terminate('w', 'r');
+    expect(await result()).toMatchObject({ status: 'terminated', error: 'The run was terminated.' });
+    expect(await collect(db.workflows.list())).toEqual([]);
+  }),
+);
+
+it('terminates a failing undo, and names the undos that are owed', () =>
+  withRun(async ({ db, launch, reaches, result, send }) => {
+    await launch(workflow('w', async (wf) => {
+      await wf.transaction('reserve', () => 1, { undo() {} });
+      await wf.step('look', () => 1);
+      await wf.step('charge', () => 1, { undo: raise(new Error('closed')) });
+      await wf.step('label', () => 1, { undo() {} });
+      await wf.step('ship', raise(new PermanentError('no')), { undo() {} });
+    }));
+    await reaches('stuck');
+    const aborted = db.transaction(async (tx) => (await tx.terminateWorkflow('w', 'r'), tx.add('n', -1, { min: 0 })));
+    await expect(aborted).rejects.toMatchObject({ code: 'bound-crossed' });
+    const report = { owedUndos: ['charge', 'reserve'], possibleUndos: [], children: [] };
+    for (const reason of ['first', 'repeated']) expect(await db.workflows.terminate('w', 'r', { reason })).toEqual(report);
+    expect(await result()).toEqual({ status: 'terminated', error: 'first', ...report });
+    await expect(send('a', 1)).rejects.toThrow('already finished');
+    await expect(db.workflows.terminate('w', 'other')).rejects.toThrow('no run');
+  }));
+
+it('aborts the running step of a terminated run, and cancels more children than fit into one commit', () =>
+  withRun(async ({ db, launch, work, until }) => {
+    let signal: AbortSignal;
+    await launch(workflow('w', (wf) => Promise.all([
+      wf.step('charge', (step) => ((signal = step.signal), forever()), { undo() {} }),
+      ...upTo(102).map(() => wf.call('c', 'child', null)),
+    ])));
+    await until(async () => (await db.workflows.get('w', 'r')).waitsFor.length === 102);
+    expect(await db.workflows.terminate('w', 'r')).toMatchObject({ possibleUndos: ['charge'], children: { length: 102 } });
+    await until(() => signal.aborted, 2_000);
+    await work(workflow('child', (wf) => wf.sleep('long', dayMs))).idle();
+    expect(await collect(db.workflows.list())).toEqual([]);
+  }));
+
+it('fails the call of a child that terminates itself', () =>
+  withRun(async ({ db, launch, work, result }) => {
+    const { calls, note } = recorder();
+    work(workflow('child', async (wf) => {
+      await wf.transaction('end', (tx) => tx.terminateWorkflow('child', wf.id), { undo() {} });
+      await wf.step('more', note('more'));
+    }));
+    await launch(workflow('w', (wf) => wf.call('c', 'child', null, { id: 'c' }).catch(({ code }) => code)));
+    expect(await result()).toEqual(completed('terminated'));
+    expect(await db.workflowResult('child', 'c')).toMatchObject({ owedUndos: ['end'] });
+    expect(calls).toEqual([]);
+  }));
