@@ -1,6 +1,7 @@
 /** Which steps still run after a cancellation, a failure or a termination. */
 import { describe, expect, it } from 'vitest';
 import { PermanentError, RetryLater, workflow } from '../../../client/index.ts';
+import { runEndings } from '../../sim/workflows/endings.ts';
 import { collect, forever, quiet, upTo } from '../queues/helpers.ts';
 import { compensated, completed, dayMs, raise, withRun } from './helpers.ts';
 
@@ -233,3 +234,7 @@ it('fails the call of a child that terminates itself', () =>
     expect(await db.workflowResult('child', 'c')).toMatchObject({ owedUndos: ['end'] });
     expect(calls).toEqual([]);
   }));
+
+it.each([1, 2, 3])('ends cancelled and terminated runs correctly in seed %i', async (seed) => {
+  await expect(runEndings(seed)).resolves.toBeUndefined();
+});
