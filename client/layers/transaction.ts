@@ -23,7 +23,13 @@ import { lookUp } from './indexes/transaction-lookup.ts';
 import { terminateWorkflow, type TerminateOptions } from './workflow/ending.ts';
 import type { Termination } from './workflow/rows.ts';
 import { cancelWorkflow, encodeSignal, rowsOf, signal, startWorkflow } from './workflow/requests.ts';
-import type { AnySignals, SignalOptions, StartedWorkflow, StartWorkflowOptions, WorkflowOutline } from './workflow/requests.ts';
+import type {
+  AnySignals,
+  SignalOptions,
+  StartedWorkflow,
+  StartWorkflowOptions,
+  WorkflowOutline,
+} from './workflow/requests.ts';
 
 /**
  * The argument of the function of `db.transaction`. It is valid until the function has returned or thrown.
@@ -126,7 +132,11 @@ export class Transaction extends CoreTransaction {
   }
 
   /** Ends a run if this transaction commits, without a worker, cleanup or undos. Await it to learn which undos are owed. */
-  terminateWorkflow(workflow: WorkflowOutline | string, id: string, options?: TerminateOptions): PromiseLike<Termination> {
+  terminateWorkflow(
+    workflow: WorkflowOutline | string,
+    id: string,
+    options?: TerminateOptions,
+  ): PromiseLike<Termination> {
     return terminateWorkflow(this, this.db, rowsOf(routerOf(this.db), workflow, id), options);
   }
 

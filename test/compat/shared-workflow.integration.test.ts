@@ -11,7 +11,13 @@ const makeCluster = useClusters();
 const work = (side, name, fn, options = {}, settings = {}) =>
   handles[side].runWorkflow(packages[side].workflow(name, fn, options), { onError() {}, backoffMs: 20, ...settings });
 const start = (side, name, options = {}) =>
-  handles[side].transaction((tx) => tx.startWorkflow(packages[side].workflow(name, () => {}, options), null, { id: 'r' }));
+  handles[side].transaction((tx) =>
+    tx.startWorkflow(
+      packages[side].workflow(name, () => {}, options),
+      null,
+      { id: 'r' },
+    ),
+  );
 const cancel = (side, name) => handles[side].transaction((tx) => tx.cancelWorkflow(name, 'r'));
 const reaches = (name, status) =>
   eventually(`${name} is ${status}`, async () => (await handles.new.workflows.get(name, 'r')).status === status);
@@ -19,7 +25,8 @@ const reaches = (name, status) =>
 beforeAll(async () => {
   const cluster = await makeCluster({ nodes: 1 });
   await cluster.start();
-  for (const side of ['old', 'new']) handles[side] = await packages[side].connect({ nodes: cluster.urls, timeoutMs: 30_000 });
+  for (const side of ['old', 'new'])
+    handles[side] = await packages[side].connect({ nodes: cluster.urls, timeoutMs: 30_000 });
 });
 
 afterAll(() => Promise.all(Object.values(handles).map((db) => db.close())));
@@ -28,20 +35,24 @@ it.each([
   ['old', 'old', 'new'],
   ['new', 'old', 'new'],
   ['old', 'new', 'old'],
-])('finishes and undoes an interrupted step with its key (start: %s, workers: %s and %s)', async (starter, first, second) => {
-  const name = `${starter} ${first} ${second}`;
-  const calls = [];
-  const charge = ({ id, idempotencyKey }) => (calls.push({ id, idempotencyKey }) === 1 ? new Promise(() => {}) : 'receipt');
-  const fn = (wf) => wf.step('charge', charge, { undo: ({ id }, result) => calls.push({ id, result }) });
-  await start(starter, name);
-  const worker = work(first, name, fn);
-  await eventually('the step has begun', () => calls.length === 1);
-  await worker.stop({ graceMs: 0 });
-  await cancel(starter, name);
-  await using _next = work(second, name, fn);
-  await reaches(name, 'compensated');
-  expect(calls).toEqual([calls[0], calls[0], { id: `${name}/r/charge`, result: 'receipt' }]);
-});
+])(
+  'finishes and undoes an interrupted step with its key (start: %s, workers: %s and %s)',
+  async (starter, first, second) => {
+    const name = `${starter} ${first} ${second}`;
+    const calls = [];
+    const charge = ({ id, idempotencyKey }) =>
+      calls.push({ id, idempotencyKey }) === 1 ? new Promise(() => {}) : 'receipt';
+    const fn = (wf) => wf.step('charge', charge, { undo: ({ id }, result) => calls.push({ id, result }) });
+    await start(starter, name);
+    const worker = work(first, name, fn);
+    await eventually('the step has begun', () => calls.length === 1);
+    await worker.stop({ graceMs: 0 });
+    await cancel(starter, name);
+    await using _next = work(second, name, fn);
+    await reaches(name, 'compensated');
+    expect(calls).toEqual([calls[0], calls[0], { id: `${name}/r/charge`, result: 'receipt' }]);
+  },
+);
 
 it.each([false, true])('begins no step of a cancelled run of 0.4.0 (stuck: %s)', async (isStuck) => {
   const name = `mailing ${isStuck}`;
@@ -69,7 +80,10 @@ it('wakes a run for workers of either version, and names the steps of 0.4.0 when
     await worker.stop();
     await handles.new.transaction((tx) => tx.signal('relay', 'r', 'next', null));
   }
-  expect(await handles.new.workflows.terminate('relay', 'r')).toMatchObject({ owedUndos: ['step 2', 'step 0'], possibleUndos: ['step 1'] });
+  expect(await handles.new.workflows.terminate('relay', 'r')).toMatchObject({
+    owedUndos: ['step 2', 'step 0'],
+    possibleUndos: ['step 1'],
+  });
   expect(await handles.old.workflowResult('relay', 'r')).toMatchObject({ status: 'terminated' });
 });
 

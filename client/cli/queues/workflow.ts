@@ -14,12 +14,17 @@ import { machineReadable, table, type Terminal } from '../output/terminal.ts';
 import { confirm, yesOption, type ConfirmOptions } from './confirm.ts';
 import { wholeNumber } from './jobs.ts';
 
-type Options = ConfirmOptions & QueueLimit & Readonly<{ stuck?: boolean; id?: string; reason?: string; none?: boolean }>;
+type Options = ConfirmOptions &
+  QueueLimit &
+  Readonly<{ stuck?: boolean; id?: string; reason?: string; none?: boolean }>;
 
 interface Subcommands {
   readonly terminal: Terminal;
   readonly command: (spec: string, description: string) => Command;
-  readonly act: (options: Options, action: (db: Database) => Promise<[json: object, text: string | string[]]>) => Promise<void>;
+  readonly act: (
+    options: Options,
+    action: (db: Database) => Promise<[json: object, text: string | string[]]>,
+  ) => Promise<void>;
 }
 
 const help = `
@@ -130,7 +135,9 @@ async function list(
 
 export function registerWorkflow(program: Command, terminal: Terminal, finish: (code: number) => void): void {
   const parent = program.command('workflow').summary('show, signal, cancel and retry the runs of workflows');
-  parent.description('List, show, start, signal, cancel, terminate and retry runs. Pause and limit workflows.').addHelpText('after', help);
+  parent
+    .description('List, show, start, signal, cancel, terminate and retry runs. Pause and limit workflows.')
+    .addHelpText('after', help);
   const command = (spec: string, description: string, isDefault = false): Command =>
     withConnectionOptions(parent.command(spec, { isDefault }).description(description));
   const act: Subcommands['act'] = (options, action) =>
@@ -201,9 +208,14 @@ function registerRepairs({ terminal, command, act }: Subcommands): void {
     .action((workflow: string, id: string, options: Options) =>
       act(options, async (db) => {
         if ((await db.workflows.get(workflow, id)) === undefined) throw unknownRun({ workflow, id });
-        await confirm(terminal, options, [`Run ${id} of ${workflow} will end now. Its cleanup and undos will not run.`]);
+        await confirm(terminal, options, [
+          `Run ${id} of ${workflow} will end now. Its cleanup and undos will not run.`,
+        ]);
         const report = await db.workflows.terminate(workflow, id, { reason: options.reason });
-        return [{ workflow, id, terminated: true, ...report }, [escapeControls(`Run ${id} is terminated.`), ...terminationLines(report)]];
+        return [
+          { workflow, id, terminated: true, ...report },
+          [escapeControls(`Run ${id} is terminated.`), ...terminationLines(report)],
+        ];
       }),
     );
 
@@ -221,13 +233,20 @@ function registerRepairs({ terminal, command, act }: Subcommands): void {
 
 function registerControls({ terminal, command, act }: Subcommands): void {
   const report = async (db: Database, workflow: string): Promise<[object, string]> => {
-    const { paused, limit, depth, workers } = await db.queues.status({ feature: 'workflow', name: workflow }, { countUpTo: 1 });
+    const { paused, limit, depth, workers } = await db.queues.status(
+      { feature: 'workflow', name: workflow },
+      { countUpTo: 1 },
+    );
     // A workflow exists from its first use, so a mistyped name is no error.
-    if (depth + workers === 0) terminal.note(escapeControls(`Workflow ${workflow} has no due runs or workers. Check the name.`));
+    if (depth + workers === 0)
+      terminal.note(escapeControls(`Workflow ${workflow} has no due runs or workers. Check the name.`));
     const text = `Workflow ${workflow} is ${paused ? 'paused' : 'active'}. Limit: ${limit === null ? 'none' : limitText(limit)}.`;
     return [{ workflow, paused, limit }, text];
   };
-  const switches = [['pause', 'let workers take no more runs'], ['resume', 'let workers take runs again']] as const;
+  const switches = [
+    ['pause', 'let workers take no more runs'],
+    ['resume', 'let workers take runs again'],
+  ] as const;
   for (const [action, description] of switches) {
     command(`${action} <workflow>`, description).action((workflow: string, options: Options) =>
       act(options, (db) => db.workflows[action](workflow).then(() => report(db, workflow))),
@@ -243,7 +262,8 @@ function registerControls({ terminal, command, act }: Subcommands): void {
       const { jobs, perMs, running, none = false } = options;
       if ((jobs === undefined) !== (perMs === undefined)) throw new InputError('Give --jobs with --per-ms.', 'usage');
       return act(options, async (db) => {
-        if (none || (jobs ?? running) !== undefined) await db.workflows.limit(workflow, none ? null : { jobs, perMs, running });
+        if (none || (jobs ?? running) !== undefined)
+          await db.workflows.limit(workflow, none ? null : { jobs, perMs, running });
         return report(db, workflow);
       });
     });

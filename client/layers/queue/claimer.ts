@@ -5,6 +5,7 @@ import { claim, findFree, type Claim, type ClaimRequest } from './claims.ts';
 import type { Consumer } from './consumer.ts';
 import { Holds } from './holds.ts';
 import { Lanes, type Lane } from './lanes.ts';
+import { interruptionBy } from './lease.ts';
 import type { Lease } from './lease.ts';
 import type { PendingClaim } from './next-step.ts';
 import { isBlockage, isTimeout } from './outage.ts';
@@ -161,7 +162,7 @@ export class Claimer {
     const started = new Set(table.runs().map((run) => run.claim.position));
     const rewrite: Rewrite = (tx, place, envelope) => {
       const key = consumer.keys.message(place, place.position);
-      tx.set(key, started.has(place.position) ? { ...envelope, wasInterrupted: true } : envelope);
+      tx.set(key, started.has(place.position) ? { ...envelope, ...interruptionBy(lease) } : envelope);
     };
     await release(consumer, lane, lease, positionsOf(claims), rewrite);
     for (const each of claims) onReleased(each);

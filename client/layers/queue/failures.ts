@@ -4,6 +4,7 @@ import type { Claim } from './claims.ts';
 import { isTransient, type Consumer } from './consumer.ts';
 import { DeadLetterHook, type DeadLetterListener } from './dead-letters.ts';
 import { errorText, stackOf } from './error-text.ts';
+import { interruptionBy, isTagged } from './lease.ts';
 import { isA } from './outage.ts';
 import { put, putInLane } from './place.ts';
 import { PermanentError, RetryLater } from './queue.ts';
@@ -84,8 +85,8 @@ export class Failures {
       ? { failures: failures + 1, postponements: 0 }
       : {
           postponements: postponements + 1,
-          ...(fault === 'outage' && { outages: outages + 1, wasInterrupted: true as const }),
-          ...(isA(thrown, Error) && isTransient(thrown) && { wasInterrupted: true as const }),
+          ...(fault === 'outage' && { outages: outages + 1, ...interruptionBy(claim.lease) }),
+          ...(isA(thrown, Error) && isTransient(thrown) && interruptionBy(claim.lease)),
         };
     const kind = !isAtFault ? 'postponed' : isA(thrown, PermanentError) ? 'final' : 'counted';
     return db.transaction(async (tx) => {
@@ -144,7 +145,8 @@ export class Failures {
     const excuses = await tx.getMany(leases.map((each) => this.#consumer.keys.excuse(each)));
     const lostBy = leases.filter((_lease, i) => excuses[i] === undefined);
     const before = { ...envelope, excusedLeases: excusedLeases + leases.length - lostBy.length };
-    const after = { ...before, lostLeases: lostLeases + 1, lostBy: lostBy.slice(-errorsKept) };
+    const tagged = isTagged(lease) && { lostTaggedLeases: (envelope.lostTaggedLeases ?? 0) + 1 };
+    const after = { ...before, ...tagged, lostLeases: lostLeases + 1, lostBy: lostBy.slice(-errorsKept) };
     const reason = 'The worker’s lease expired: its process died, blocked its event loop, or lost the cluster.';
     const failure = this.#failure(
       after,

@@ -16,6 +16,13 @@ const excuseMs = 86_400_000;
 
 export const leaseMsOf = (given = 30_000): number => checkRange('leaseMs', given, 100, 86_400_000);
 
+/** A tag starts with a hyphen. */
+export const isTagged = (lease: string): boolean => lease.includes('-');
+
+/** A worker with a tag records by itself what it has begun, so the message shows only the interruptions of other workers. */
+export const interruptionBy = (lease: string): { wasInterrupted?: true } =>
+  isTagged(lease) ? {} : { wasInterrupted: true };
+
 export function leaseLost(why: string): DtpError {
   return new DtpError('lease-lost', `The job no longer belongs to this worker: ${why}.`);
 }

@@ -80,6 +80,8 @@ export interface Envelope {
   /** The largest batch in which the job may run, after a larger one did not fit into a transaction. */
   readonly batchMax?: number;
   readonly lostLeases?: number;
+  /** How many of the lost leases had a tag. */
+  readonly lostTaggedLeases?: number;
   /** How many of the lost leases are known not to have been crashes. */
   readonly excusedLeases?: number;
   /** The last lost leases that are not excused. Their workers may still excuse them. */

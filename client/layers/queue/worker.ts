@@ -27,7 +27,7 @@ import type { QueueWorkOptions, StopOptions, Worker, WorkOptions } from './work-
 interface Extras extends Pick<QueueWorkOptions, 'onDeadLetter' | 'invalidMessages'> {
   /** The worker leaves other messages to other workers. */
   readonly accepts?: (envelope: Envelope, liveLeases: ReadonlySet<string>) => boolean;
-  /** Appended to the id of each lease, for other workers to see. */
+  /** Appended to the id of each lease, for other workers to see. It starts with a hyphen. */
   readonly leaseTag?: string;
   readonly batching?: Batching;
   /** Called when the handler has been called for each job of a batch. */

@@ -99,7 +99,8 @@ export class Activation {
     if (log.isCancelling) return log.refresh();
     // Waits end with the function, unless their branches may clean up. Steps do not, because one may have taken effect.
     const open = [...pending.values()].filter(
-      ({ fn, child, isProtected }) => outcome === undefined || isStopped || isProtected === true || (fn ?? child) !== undefined,
+      ({ fn, child, isProtected }) =>
+        outcome === undefined || isStopped || isProtected === true || (fn ?? child) !== undefined,
     );
     if (outcome?.kind === 'bug' || log.awaitsBranch || (this.#host.isStopping && open.length > 0)) {
       if (this.#running.size > 0) return this.#awaitSteps(Infinity);
@@ -118,7 +119,8 @@ export class Activation {
   /** Whether the run's cancellation or failure ends the step now. */
   #isUnwanted(step: Pending): boolean {
     const hasFailed = this.#replay.outcome?.kind === 'failed';
-    if ((step.cancelled === undefined && !hasFailed) || this.#running.has(step) || this.#replay.isCleanup(step)) return false;
+    if ((step.cancelled === undefined && !hasFailed) || this.#running.has(step) || this.#replay.isCleanup(step))
+      return false;
     // An interrupted attempt is repeated, because the undo needs its result.
     if (this.#begun.has(step.label)) return this.#crashes;
     const record = this.#log.run.open[step.label];
@@ -133,7 +135,9 @@ export class Activation {
     // While the row says that the run waits, a signal would start a second job beside the step.
     const needsHolder = ready.some((step) => isOutside(step) || waiting !== undefined || version === undefined);
     // A termination must be able to name them.
-    const undoable = ready.filter((step) => isOutside(step) && step.undo !== undefined && !open[step.label] && !step.cancelled);
+    const undoable = ready.filter(
+      (step) => isOutside(step) && step.undo !== undefined && !open[step.label] && !step.cancelled,
+    );
     if (undoable.length === 0 && (log.isHolder || !needsHolder)) return undefined;
     return log.commit(null, (_tx, stored) => ({
       open: undoable

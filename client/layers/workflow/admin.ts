@@ -195,7 +195,12 @@ export class Workflows {
         ...run,
         open: withOpen(
           run,
-          failing.map((step) => ({ ...step, due: undefined, awaitsOperator: false, ...(step.awaitsOperator && { tookEffect: true }) })),
+          failing.map((step) => ({
+            ...step,
+            due: undefined,
+            awaitsOperator: false,
+            ...(step.awaitsOperator && { tookEffect: true }),
+          })),
         ),
       };
       rows.write(tx, run, run.waiting === undefined ? next : rows.woken(tx, next));
@@ -204,7 +209,11 @@ export class Workflows {
   }
 
   /** `tx.terminateWorkflow` in a transaction of its own. */
-  async terminate(workflow: Named, id: string, options: TerminateOptions & TransactionOptions = {}): Promise<Termination> {
+  async terminate(
+    workflow: Named,
+    id: string,
+    options: TerminateOptions & TransactionOptions = {},
+  ): Promise<Termination> {
     const rows = rowsOf(routerOf(this.#db), workflow, id);
     const [common, own] = splitOptions(options);
     return this.#db.transaction((tx) => terminateWorkflow(tx, this.#db, rows, own), common);
@@ -257,7 +266,8 @@ export class Workflows {
 function readerAt(db: Handle, at: number | undefined): Reader {
   return {
     list: (selector, options) => db.list(selector, { ...options, at }),
-    get: async <T>(key: Key) => (await db.list<T>(key as readonly KeyPart[], { at, limit: 1 }).toArray())[0]?.value as T,
+    get: async <T>(key: Key) =>
+      (await db.list<T>(key as readonly KeyPart[], { at, limit: 1 }).toArray())[0]?.value as T,
   };
 }
 

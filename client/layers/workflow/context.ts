@@ -7,7 +7,9 @@ import { checkChannel, encodeInput, outlineOf, type Named } from './requests.ts'
 import { runLimits, type StepName } from './rows.ts';
 import type { ChildOptions, ReceiveOptions, StepOptions, Workflow, WorkflowContext } from './workflow.ts';
 
-type Options = Omit<StepOptions<never, never>, 'undo'> & { undo?: ((argument: never, result: never) => unknown) | undefined };
+type Options = Omit<StepOptions<never, never>, 'undo'> & {
+  undo?: ((argument: never, result: never) => unknown) | undefined;
+};
 
 export interface Request extends StepName, Options {
   /** Set for steps, transactions and undos. */
@@ -18,7 +20,12 @@ export interface Request extends StepName, Options {
   readonly namesChannel?: boolean;
   readonly delayMs?: number;
   readonly runAt?: number;
-  readonly child?: { readonly workflow: string; readonly id: string | undefined; readonly version: number | undefined; readonly input: Uint8Array };
+  readonly child?: {
+    readonly workflow: string;
+    readonly id: string | undefined;
+    readonly version: number | undefined;
+    readonly input: Uint8Array;
+  };
 }
 
 export interface Requests {
@@ -59,7 +66,10 @@ function callOf(name: string, workflow: Named, input: unknown, options: ChildOpt
   const request = { kind: 'call', name: named(name), ...checked(name, options, { undo: true, id: true }) } as const;
   const outline = outlineOf(workflow);
   const id = options.id === undefined ? undefined : checkName(`the id of ${name}`, options.id);
-  return { ...request, child: { workflow: outline.name, id, version: outline.version, input: encodeInput(workflow, input) } };
+  return {
+    ...request,
+    child: { workflow: outline.name, id, version: outline.version, input: encodeInput(workflow, input) },
+  };
 }
 
 export function contextOf(definition: Workflow, id: string, version: number, requests: Requests): WorkflowContext {
@@ -111,7 +121,8 @@ export function contextOf(definition: Workflow, id: string, version: number, req
       });
     }),
     call: guarded((name: string, workflow: Named, input: unknown, options: ChildOptions<never> = {}) =>
-      requests.request(callOf(name, workflow, input, options))),
+      requests.request(callOf(name, workflow, input, options)),
+    ),
     restart: guarded((input: unknown) => requests.restart(encodeInput(definition, input))),
   };
 }

@@ -71,7 +71,11 @@ export function terminateWorkflow(
   return { then: (onResult, onError) => read().then(onResult, onError) };
 }
 
-async function inspect(tx: Transaction, db: Handle<unknown>, rows: RunRows): Promise<{ run: Run; report: Termination }> {
+async function inspect(
+  tx: Transaction,
+  db: Handle<unknown>,
+  rows: RunRows,
+): Promise<{ run: Run; report: Termination }> {
   await applyEdits(tx);
   const run = await rows.read(tx);
   if (run === undefined) throw unknownRun(rows);
@@ -90,7 +94,8 @@ async function inspect(tx: Transaction, db: Handle<unknown>, rows: RunRows): Pro
 }
 
 function reportOf(log: readonly LogRow[], open: readonly OpenStep[]): Termination {
-  const undosOf = (steps: readonly OpenStep[]): Set<string> => new Set(steps.filter(({ isUndo }) => isUndo).map(labelOf));
+  const undosOf = (steps: readonly OpenStep[]): Set<string> =>
+    new Set(steps.filter(({ isUndo }) => isUndo).map(labelOf));
   const [finished, failing] = [undosOf(log), undosOf(open)];
   const owedUndos: string[] = [];
   const possibleUndos = open
@@ -108,7 +113,9 @@ function reportOf(log: readonly LogRow[], open: readonly OpenStep[]): Terminatio
 
 async function terminate(tx: Transaction, rows: RunRows, run: Run, report: Termination, error: string): Promise<void> {
   // A second cancellation could interrupt a child's cleanup.
-  const children = Object.values(run.open).flatMap(({ child, isChildCancelled }) => (isChildCancelled ? [] : (child ?? [])));
+  const children = Object.values(run.open).flatMap(({ child, isChildCancelled }) =>
+    isChildCancelled ? [] : (child ?? []),
+  );
   await cancelChildren(tx, rows, children.splice(0, cancellationsPerCommit));
   while (children.length > 0) rows.enqueue(tx, { id: rows.id, cancel: children.splice(0, cancellationsPerCommit) });
   const result: WorkflowResult = {

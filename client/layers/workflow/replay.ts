@@ -59,7 +59,10 @@ function handled<T>(promise: Promise<T>): Promise<T> {
 }
 
 /** Whether the step's undo must run if the step ends like this. */
-export function owesUndo({ undo, undoOnFailure, kind, cancelled }: Pending, { error, attempts }: Partial<LogRow>): boolean {
+export function owesUndo(
+  { undo, undoOnFailure, kind, cancelled }: Pending,
+  { error, attempts }: Partial<LogRow>,
+): boolean {
   const wasTried = kind === 'step' && cancelled !== 'before' && attempts !== 0;
   return undo !== undefined && (error === undefined || (undoOnFailure === true && wasTried));
 }
@@ -104,7 +107,9 @@ export class Replay implements Requests {
 
   /** Whether a `stop` row would reject a request, so that its branch can clean up. */
   get hasBranchesToStop(): boolean {
-    return !this.isStopped && (this.#ignored.length > 0 || [...this.pending.values()].some((each) => !each.isProtected));
+    return (
+      !this.isStopped && (this.#ignored.length > 0 || [...this.pending.values()].some((each) => !each.isProtected))
+    );
   }
 
   get nowMs(): number {
@@ -130,7 +135,8 @@ export class Replay implements Requests {
     const call = async (): Promise<void> => {
       const wf = contextOf(definition, id, run.version ?? definition.version, this);
       const result = await definition.fn(wf as never, argument as never);
-      if (this.#ending === undefined) this.#end({ kind: 'completed', value: encodeLimited('result of the run', result) });
+      if (this.#ending === undefined)
+        this.#end({ kind: 'completed', value: encodeLimited('result of the run', result) });
     };
     const onUnhandled = (reason: unknown): void => (isFailure(reason) ? undefined : this.#listener.onError(reason));
     this.#turn = { isOpen: true, isCancel: false, step: undefined };
@@ -188,7 +194,9 @@ export class Replay implements Requests {
   request(request: Request): Promise<never> {
     const turn = this.#turn;
     if (turn === undefined || currentPart() === 'step')
-      throw misuse(`The ${labelOf(request)} was requested inside a step or an undo, or after another await. ${awaitRule}`);
+      throw misuse(
+        `The ${labelOf(request)} was requested inside a step or an undo, or after another await. ${awaitRule}`,
+      );
     if (this.outcome?.kind === 'compensating') return never();
     if (currentPart() === 'cleanup') return this.#add(this.#admitted(request), { isProtected: true });
     if (this.isStopped) return this.#rejectStopped();
@@ -245,7 +253,8 @@ export class Replay implements Requests {
 
   /** A loop that catches every error would never give up the processor, so at some point it gets no answer. */
   #rejectStopped(): Promise<never> {
-    if (++this.#used.refusals <= runLimits.logRows) return handled(Promise.reject(new WorkflowCancelled(cancelledText)));
+    if (++this.#used.refusals <= runLimits.logRows)
+      return handled(Promise.reject(new WorkflowCancelled(cancelledText)));
     return never();
   }
 
@@ -292,7 +301,14 @@ export class Replay implements Requests {
     if (cancelled === 'before' && this.#ending === undefined) this.#owesCancel = false;
     if (cancelled === 'during' && !row.isCancelled) this.#owesCancel = true;
     if (owesUndo(step, row))
-      this.#undos.push({ kind, name, isUndo: true, timeoutMs, context, fn: (argument) => undo?.(argument, valueOf(row)) });
+      this.#undos.push({
+        kind,
+        name,
+        isUndo: true,
+        timeoutMs,
+        context,
+        fn: (argument) => undo?.(argument, valueOf(row)),
+      });
     else if (row.attempts === 0) this.#needlessUndos.add(labelOf({ kind, name, isUndo: true }));
     if (row.isCancelled) step.reject(new WorkflowCancelled(cancelledText));
     else if (row.error !== undefined) step.reject(new StepFailed(row.error, name, row.code));
@@ -307,7 +323,8 @@ export class Replay implements Requests {
     if (this.pending.size === 0 && this.#ending === undefined) await this.#yield();
     this.#turn = undefined;
     if (this.pending.size > 0) return;
-    if (this.#used.cleanups > 0 && this.#ignored.length === 0) this.#cleanupBug ??= { kind: 'bug', thrown: misuse(awaitRule) };
+    if (this.#used.cleanups > 0 && this.#ignored.length === 0)
+      this.#cleanupBug ??= { kind: 'bug', thrown: misuse(awaitRule) };
     if (this.#ending === undefined) this.#end({ kind: 'bug', thrown: misuse(awaitRule) });
   }
 

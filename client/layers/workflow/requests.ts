@@ -77,7 +77,12 @@ export function finishedRun({ workflow, id }: RunName, state = 'has already fini
 }
 
 /** The keys of a run's steps derive from its serial. So a job that repeats the start after a restore must give it the same one. */
-function stableSerial(tx: Transaction, workflow: string, id: string | undefined, input: Uint8Array): string | undefined {
+function stableSerial(
+  tx: Transaction,
+  workflow: string,
+  id: string | undefined,
+  input: Uint8Array,
+): string | undefined {
   if (id !== undefined) return originOfChosenId(tx, `workflow\0${workflow}\0${id}`);
   return hasOrigin(tx) ? originOf(tx, `workflow\0${workflow}\0\0${contentOf(input)}`) : undefined;
 }
@@ -113,7 +118,12 @@ export function startWorkflow(
 type NewRun = Pick<Run, 'serial' | 'version' | 'parent' | 'keepResultMs'>;
 
 /** Resolves to false if a run with the id is unfinished or still has its result. */
-export async function createIfFree(tx: Transaction, rows: RunRows, input: Uint8Array, fields: NewRun): Promise<boolean> {
+export async function createIfFree(
+  tx: Transaction,
+  rows: RunRows,
+  input: Uint8Array,
+  fields: NewRun,
+): Promise<boolean> {
   const run = await rows.read(tx);
   const isFree = run === undefined || (run.endMs !== undefined && (await tx.get(rows.listed('result'))) === undefined);
   if (!isFree) return false;
@@ -123,12 +133,7 @@ export async function createIfFree(tx: Transaction, rows: RunRows, input: Uint8A
   return true;
 }
 
-export function createRun(
-  tx: Transaction,
-  rows: RunRows,
-  input: Uint8Array,
-  fields: NewRun,
-): void {
+export function createRun(tx: Transaction, rows: RunRows, input: Uint8Array, fields: NewRun): void {
   const startMs = rows.router.environment.clock.wallMs();
   const run = {
     ...fields,

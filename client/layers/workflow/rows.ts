@@ -127,7 +127,8 @@ export interface Run {
    * Written with each new job: only these steps may have begun. A worker removes it before it begins another. A process of 0.4.0 copies
    * it unchanged, so it holds only while `turn` and `length` are the run's.
    */
-  readonly handover?: { readonly turn: string | null; readonly length: number; readonly begun: readonly string[] } | undefined;
+  readonly handover?:
+    { readonly turn: string | null; readonly length: number; readonly begun: readonly string[] } | undefined;
   /** Names the last attempt at a job that has committed to the run. Undefined if only workers of 0.4.0 have. */
   readonly holder?: string;
   /** The length of the log when the run was found to crash its workers. */
@@ -276,7 +277,10 @@ export class RunRows implements RunName {
   }
 
   write(tx: Transaction, before: Run, after: Run): void {
-    assert(before.serial === after.serial && before.endMs === undefined, 'a commit changes a finished run, or another one');
+    assert(
+      before.serial === after.serial && before.endMs === undefined,
+      'a commit changes a finished run, or another one',
+    );
     assert(after.length >= before.length || after.round > before.round, 'a log becomes shorter');
     assert(after.isCompensating === true || !before.isCompensating, 'a compensating run goes forward again');
     assert(after.turn !== null || (after.waiting ?? after.endMs) !== undefined, 'nothing can wake an unfinished run');

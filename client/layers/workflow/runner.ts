@@ -9,7 +9,7 @@ import { errorText } from '../queue/error-text.ts';
 import type { FailurePolicy } from '../queue/failures.ts';
 import type { Job, JobRun } from '../queue/job.ts';
 import { isA } from '../queue/outage.ts';
-import { registerPriority } from '../queue/place.ts';
+import { registerUse } from '../queue/settings.ts';
 import { limitOf } from '../queue/queue.ts';
 import type { Envelope } from '../queue/rows.ts';
 import { graceMsOf, workOptionNames, type StopOptions, type WorkOptions } from '../queue/work-options.ts';
@@ -48,7 +48,10 @@ export class WorkflowWorker extends QueueWorker<Message> {
       (job, run) => handle(host, job, run),
       { ...options, ...settings, timeoutMs: Infinity },
       policyOf(db, host),
-      { leaseTag: leaseTagOf(definition), accepts: (envelope, leases) => accepts(definition, envelope, leases, clockOf(routerOf(db)).nowMs) },
+      {
+        leaseTag: leaseTagOf(definition),
+        accepts: (envelope, leases) => accepts(definition, envelope, leases, clockOf(routerOf(db)).nowMs),
+      },
     );
     this.#host = host;
   }
@@ -79,22 +82,30 @@ async function handle(host: Host, job: Job<Message>, jobRun: JobRun<Message>): P
   }
 }
 
-async function continueRun(host: Host, rows: RunRows, slot: Slot, job: Job<Message>, jobRun: JobRun<Message>): Promise<void> {
+async function continueRun(
+  host: Host,
+  rows: RunRows,
+  slot: Slot,
+  job: Job<Message>,
+  jobRun: JobRun<Message>,
+): Promise<void> {
   const { consumer, claim } = jobRun;
   const { definition } = host;
   const run = await persist(consumer, slot, rows.id, () => rows.read(consumer.db));
   if (run?.turn !== job.id) return;
   const log = new Log(consumer, rows, { run, definition, slot, begun: begunBefore(run, claim.envelope) });
-  const closing = passOn(host, log, job.message) ?? await activate(host, log, jobRun).catch((error: unknown): Closing => {
-    if (isA(error, Superseded)) return (tx, stored) => rows.woken(tx, stored);
-    if (mayPass(error)) throw error;
-    consumer.report(error, rows.id);
-    return (tx, stored) => {
-      const delayMs = backoffOf(consumer, host.settings, (stored.parked?.times ?? 0) + 1);
-      const isNewlyCancelled = stored.cancel === 'requested' && log.run.cancel !== 'requested';
-      return parked(tx, rows, stored, errorText(error), isNewlyCancelled ? 0 : Math.min(parkMsMax, delayMs));
-    };
-  });
+  const closing =
+    passOn(host, log, job.message) ??
+    (await activate(host, log, jobRun).catch((error: unknown): Closing => {
+      if (isA(error, Superseded)) return (tx, stored) => rows.woken(tx, stored);
+      if (mayPass(error)) throw error;
+      consumer.report(error, rows.id);
+      return (tx, stored) => {
+        const delayMs = backoffOf(consumer, host.settings, (stored.parked?.times ?? 0) + 1);
+        const isNewlyCancelled = stored.cancel === 'requested' && log.run.cancel !== 'requested';
+        return parked(tx, rows, stored, errorText(error), isNewlyCancelled ? 0 : Math.min(parkMsMax, delayMs));
+      };
+    }));
   const close = (): Promise<void> =>
     job.done(async (tx) => {
       const stored = await rows.read(tx);
@@ -125,9 +136,7 @@ async function activate(host: Host, log: Log, { claim, signal }: JobRun<Message>
   const { consumer, rows, run, slot } = log;
   const { db, keys } = consumer;
   const isUntouched = run.length === 0 && log.begun?.size === 0 && Object.keys(run.open).length === 0;
-  host.registration ??= consumer.persist(() =>
-    db.transaction((tx) => registerPriority(tx, keys, { ...claim.envelope, priority: wakeUpPriority })),
-  );
+  host.registration ??= consumer.persist(() => db.transaction((tx) => registerUse(tx, keys, wakeUpPriority)));
   const [input, entries, idUsedBy = run.serial] = await persist(consumer, slot, rows.id, () =>
     Promise.all([
       readInput(db, rows, run),

@@ -61,7 +61,10 @@ const mistakes: readonly ErrorCode[] = [
 
 export const cancelledEnd: Change = { end: { error: cancelledText, isCancelled: true } };
 
-export const endOf = (step: Pending, end: Partial<LogRow>): Partial<LogRow> => ({ ...end, hasUndo: owesUndo(step, end) });
+export const endOf = (step: Pending, end: Partial<LogRow>): Partial<LogRow> => ({
+  ...end,
+  hasUndo: owesUndo(step, end),
+});
 
 /** It depends only on stored fields, so it is the same after a restore. */
 export const tokenOf = ({ serial, round }: Run, label: string): string =>
@@ -84,9 +87,7 @@ function kindOf(error: unknown, step: Pending): FailureKind {
     return step.kind === 'transaction' && isTransient(error) && !isOwnTimeout ? 'postponed' : 'counted';
   }
   // `fetch` reports a network failure as a TypeError with a cause.
-  return isA(error, ReferenceError) || (isA(error, TypeError) && error.cause === undefined)
-    ? 'bug'
-    : 'counted';
+  return isA(error, ReferenceError) || (isA(error, TypeError) && error.cause === undefined) ? 'bug' : 'counted';
 }
 
 export class StepAttempt {
@@ -211,7 +212,10 @@ export class StepAttempt {
     const isUnlimited = kind === 'postponed' || maxAttempts === Infinity;
     const isStuck = awaitsOperator || kind === 'bug' || (isUnlimited && record.attempts >= stuckAfterAttempts);
     const delayMs = awaitsOperator ? undefined : backoffOf(consumer, this.#settings, record.attempts);
-    return this.#retry({ ...record, failures, isStuck, awaitsOperator, ...(awaitsOperator && { tookEffect: true }) }, delayMs);
+    return this.#retry(
+      { ...record, failures, isStuck, awaitsOperator, ...(awaitsOperator && { tookEffect: true }) },
+      delayMs,
+    );
   }
 
   /** Counts no attempt. */
@@ -224,7 +228,13 @@ export class StepAttempt {
   #retry(fields: Partial<OpenStep>, delayMs: number | undefined): Changer {
     const { consumer } = this.#log;
     const step = this.#step;
-    const record = { ...this.#earlier, ...nameFields(step), ...this.#record, hasUndo: step.undo !== undefined, ...fields };
+    const record = {
+      ...this.#earlier,
+      ...nameFields(step),
+      ...this.#record,
+      hasUndo: step.undo !== undefined,
+      ...fields,
+    };
     return async () => {
       const due = delayMs === undefined ? undefined : await dueAfter(consumer, delayMs);
       // A stuck step is retried without end, so `worker.idle()` does not wait for it.

@@ -134,7 +134,11 @@ export class Waits {
     // A row without an error is undone.
     if (record?.tookEffect === true || record?.awaitsOperator === true) return { isCancelled: true };
     const wasTried = record?.error !== undefined || this.#log.begun?.has(label) === true;
-    return { isCancelled: true, error: record?.error ?? cancelledText, ...(kind === 'step' && !wasTried && { attempts: 0 }) };
+    return {
+      isCancelled: true,
+      error: record?.error ?? cancelledText,
+      ...(kind === 'step' && !wasTried && { attempts: 0 }),
+    };
   }
 
   #startChildren(steps: readonly Pending[]): Promise<void> {

@@ -62,7 +62,11 @@ export interface WorkflowContext<Signals = AnySignals, Input = unknown> {
   /** The version of the definition that started the run. */
   readonly version: number;
   /** Runs an outside effect at least once, and records one result. Rejects with `StepFailed`. */
-  step<R>(name: string, fn: (step: WorkflowStep) => R | PromiseLike<R>, options?: UndoOnSuccess<WorkflowStep, R>): Promise<R>;
+  step<R>(
+    name: string,
+    fn: (step: WorkflowStep) => R | PromiseLike<R>,
+    options?: UndoOnSuccess<WorkflowStep, R>,
+  ): Promise<R>;
   /** With `undoOnFailure`, the undo may get no result. */
   step<R>(
     name: string,
@@ -185,9 +189,14 @@ export function workflow<Output, Result, Signals = AnySignals, Input = Output>(
 ): Workflow<Input, Result, Signals> {
   checkName('name', name);
   if (typeof fn !== 'function') throw invalid('fn', 'a function', fn);
-  refuseUnknown(options, { version: true, schema: true, signals: true, keepResultMs: true, cancellation: true }, 'the options of workflow');
+  refuseUnknown(
+    options,
+    { version: true, schema: true, signals: true, keepResultMs: true, cancellation: true },
+    'the options of workflow',
+  );
   const { schema, signals, cancellation = 'once' } = options;
-  if (cancellation !== 'lasting' && cancellation !== 'once') throw invalid('cancellation', 'lasting or once', cancellation);
+  if (cancellation !== 'lasting' && cancellation !== 'once')
+    throw invalid('cancellation', 'lasting or once', cancellation);
   trackOrigins();
   const channels = Object.entries<Schema>(signals ?? {}).map(
     ([channel, each]) => [channel, new Validator(channel, each)] as const,

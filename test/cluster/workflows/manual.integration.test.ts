@@ -17,7 +17,11 @@ afterAll(() => rmSync(cwd, { recursive: true }));
 
 function output(program: string, ...words: string[]): string {
   writeFileSync(path.join(cwd, 'program.mjs'), program);
-  const { stdout, stderr } = spawnSync(process.execPath, ['program.mjs', ...words], { cwd, encoding: 'utf8', timeout: 60_000 });
+  const { stdout, stderr } = spawnSync(process.execPath, ['program.mjs', ...words], {
+    cwd,
+    encoding: 'utf8',
+    timeout: 60_000,
+  });
   return stdout + stderr;
 }
 
@@ -28,5 +32,7 @@ it('continues the first program after its crash', () => {
 it.each(others)('prints what the example in line $line says', ({ code }) => {
   const program = `import { open } from 'dtp-cluster'; const db = await open(':memory:');\n${code}\nprocess.exit();`;
   const expected = [...code.matchAll(/^console\.log\(.*\); \/\/ (.*\n)/gm)].map(([, line]) => line).join('');
-  expect(output(ts.transpile(program, { target: ts.ScriptTarget.ES2022, module: ts.ModuleKind.ESNext }))).toBe(expected);
+  expect(output(ts.transpile(program, { target: ts.ScriptTarget.ES2022, module: ts.ModuleKind.ESNext }))).toBe(
+    expected,
+  );
 });

@@ -85,11 +85,15 @@ it('retries and cancels runs', async () => {
 
 it('pauses and limits a workflow, and terminates a run', async () => {
   expect((await dtp('pause', 'checkout')).stdout).toBe('Workflow checkout is paused. Limit: none.\n');
-  expect(JSON.parse((await dtp('limit', 'checkout', '--running', '1', '--json')).stdout)).toMatchObject({ limit: { running: 1 } });
+  expect(JSON.parse((await dtp('limit', 'checkout', '--running', '1', '--json')).stdout)).toMatchObject({
+    limit: { running: 1 },
+  });
   await dtp('resume', 'checkout');
   await db.transaction((tx) => tx.startWorkflow(checkout, null, { id: 'order-18' }));
   expect((await dtp('start', 'checkout', '--id', 'order-18')).stderr).toContain('nothing was started');
-  await eventually('it awaits its approval', async () => (await db.workflows.get('checkout', 'order-18')).waitsFor.includes('receive "approval"'));
+  await eventually('it awaits its approval', async () =>
+    (await db.workflows.get('checkout', 'order-18')).waitsFor.includes('receive "approval"'),
+  );
   const { stdout } = await dtp('terminate', 'checkout', 'order-18', '--reason', 'fraud', '--yes');
   expect(stdout).toBe('Run order-18 is terminated.\nowed undos: reserve\n');
   expect((await dtp('show', 'checkout', 'order-18')).stdout).toMatch(/terminated\nerror: fraud[^]*owed undos: reserve/);

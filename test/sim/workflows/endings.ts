@@ -7,7 +7,14 @@ import { DtpError, workflow } from '../../../client/index.ts';
 import type { Database, Transaction, Worker, Workflow, WorkflowContext } from '../../../client/index.ts';
 import { simulate, type Simulation } from '../../../node/testing/index.ts';
 
-const settings = { concurrency: 4, leaseMs: 1_000, backoffMs: 20, backoffMaxMs: 300, maxAttempts: Infinity, onError() {} };
+const settings = {
+  concurrency: 4,
+  leaseMs: 1_000,
+  backoffMs: 20,
+  backoffMaxMs: 300,
+  maxAttempts: Infinity,
+  onError() {},
+};
 const branches = ['left', 'right'];
 const fates = ['cancelled', 'cancelled twice', 'cancelled in a handover', 'terminated', 'cancelled and terminated'];
 
@@ -58,7 +65,12 @@ class Endings {
       const count = (tx: Transaction): void => void [tx.add([wf.id, branch], 1), tx.add([wf.id, 'transactions'], 1)];
       try {
         for (const name of [1, 2, 3].map((i) => `${branch} ${i}`)) {
-          await wf.step(`book ${name}`, call(begun, `book ${name}`), { undo: call(undone, `book ${name}`), undoOnFailure: true }).catch(() => {});
+          await wf
+            .step(`book ${name}`, call(begun, `book ${name}`), {
+              undo: call(undone, `book ${name}`),
+              undoOnFailure: true,
+            })
+            .catch(() => {});
           await Promise.allSettled([wf.step(`mail ${name}`, call(begun, `mail ${name}`))]);
           await wf.transaction(`count ${name}`, count, { undo: (tx) => tx.add([wf.id, branch], -1) }).catch(() => {});
         }
@@ -70,14 +82,26 @@ class Endings {
         });
       }
     };
-    return workflow('trip', (wf) => Promise.all(branches.map((branch) => travel(wf, branch))), { cancellation: 'lasting' });
+    return workflow('trip', (wf) => Promise.all(branches.map((branch) => travel(wf, branch))), {
+      cancellation: 'lasting',
+    });
   }
 
   async #addWorker(): Promise<{ name: string; db: Database; worker: Worker; state: { isDead: boolean } }> {
     let name = '';
-    const db = await this.#persist(() => this.#sim.cluster.connect({ name: (name = `w${this.#hosts++}`), timeoutMs: 2_000 }));
+    const db = await this.#persist(() =>
+      this.#sim.cluster.connect({ name: (name = `w${this.#hosts++}`), timeoutMs: 2_000 }),
+    );
     const state = { isDead: false };
-    return { name, db, state, worker: db.runWorkflow(this.#definition(() => state.isDead), settings) };
+    return {
+      name,
+      db,
+      state,
+      worker: db.runWorkflow(
+        this.#definition(() => state.isDead),
+        settings,
+      ),
+    };
   }
 
   async #replaceWorkers(): Promise<void> {
@@ -101,8 +125,14 @@ class Endings {
   async #end(fate: string, hadNoWorker: boolean): Promise<void> {
     const { db, sleep, random } = this.#sim;
     const seen = this.#runs.get(fate) as Observed;
-    await this.#commit((tx) => (fate === 'terminated' ? tx.terminateWorkflow('trip', fate) : tx.cancelWorkflow('trip', fate)));
-    seen.atEnding = { begun: [...seen.begun], transactions: await this.#persist(() => db.get([fate, 'transactions'])), hadNoWorker };
+    await this.#commit((tx) =>
+      fate === 'terminated' ? tx.terminateWorkflow('trip', fate) : tx.cancelWorkflow('trip', fate),
+    );
+    seen.atEnding = {
+      begun: [...seen.begun],
+      transactions: await this.#persist(() => db.get([fate, 'transactions'])),
+      hadNoWorker,
+    };
     await sleep(random.between(0, 1_000));
     if (fate === 'cancelled twice') await this.#commit((tx) => tx.cancelWorkflow('trip', fate));
     if (fate !== 'cancelled and terminated') return;
@@ -116,11 +146,21 @@ class Endings {
     const { begun, undone, cleaned, atEnding } = this.#runs.get(fate) as Required<Observed>;
     const result = await db.workflowResult('trip', fate, { timeoutMs: 60_000 });
     const isTerminated = result.status === 'terminated';
-    assert.ok(fate.includes(result.status === 'compensated' ? 'cancelled' : result.status), `${fate}: it is ${result.status}`);
-    assert.equal(await db.get([fate, 'transactions']), atEnding.transactions, `${fate}: a later transaction step committed`);
+    assert.ok(
+      fate.includes(result.status === 'compensated' ? 'cancelled' : result.status),
+      `${fate}: it is ${result.status}`,
+    );
+    assert.equal(
+      await db.get([fate, 'transactions']),
+      atEnding.transactions,
+      `${fate}: a later transaction step committed`,
+    );
     const owed = isTerminated ? [...result.owedUndos, ...result.possibleUndos] : [];
     for (const name of begun)
-      assert.ok(name.startsWith('mail') || undone.has(name) || owed.includes(name), `${fate}: ${name} is neither undone nor owed`);
+      assert.ok(
+        name.startsWith('mail') || undone.has(name) || owed.includes(name),
+        `${fate}: ${name} is neither undone nor owed`,
+      );
     for (const name of [...undone, ...(isTerminated ? result.owedUndos : [])])
       assert.ok(name.startsWith('count') || begun.has(name), `${fate}: ${name} never began, but is undone or owed`);
     for (const branch of branches) {
@@ -128,7 +168,11 @@ class Endings {
       const late = [...begun].filter((name) => name.includes(branch) && !atEnding.begun.includes(name));
       assert.ok(late.length <= (atEnding.hadNoWorker ? 0 : 1), `${fate}: ${late.join(' and ')} began afterwards`);
       const owedCount = owed.filter((name) => name.startsWith(`count ${branch}`)).length;
-      assert.equal((await db.get([fate, branch])) ?? 0, owedCount, `${fate}: the owed transactions of ${branch} are wrong`);
+      assert.equal(
+        (await db.get([fate, branch])) ?? 0,
+        owedCount,
+        `${fate}: the owed transactions of ${branch} are wrong`,
+      );
       assert.ok(isTerminated || begun.size === 0 || cleaned.has(branch), `${fate}: ${branch} did not clean up`);
     }
   }

@@ -16,10 +16,14 @@ describe.each(['once', 'lasting'] as const)('with cancellation: %s', (cancellati
   it('neither begins nor undoes the next step after a worker has stopped', () =>
     withRun(async ({ launch, work, cancel, result, sleep }) => {
       const { calls, note } = recorder();
-      const order = workflow('w', async (wf) => {
-        await wf.step('pack', () => sleep(1_000), { undo: note('unpack') });
-        await wf.step('ship', note('ship'), { undo: note('recall'), undoOnFailure: true });
-      }, { cancellation });
+      const order = workflow(
+        'w',
+        async (wf) => {
+          await wf.step('pack', () => sleep(1_000), { undo: note('unpack') });
+          await wf.step('ship', note('ship'), { undo: note('recall'), undoOnFailure: true });
+        },
+        { cancellation },
+      );
       const worker = await launch(order);
       await sleep(500);
       await worker.stop();
@@ -34,11 +38,15 @@ describe.each(['once', 'lasting'] as const)('with cancellation: %s', (cancellati
       const { calls, note } = recorder();
       const client = await cluster.connect();
       let isDead = false;
-      const order = workflow('w', (wf) => {
-        if (!isDead) cluster.crashClient(client);
-        isDead = true;
-        return wf.step('ship', note('ship'));
-      }, { cancellation });
+      const order = workflow(
+        'w',
+        (wf) => {
+          if (!isDead) cluster.crashClient(client);
+          isDead = true;
+          return wf.step('ship', note('ship'));
+        },
+        { cancellation },
+      );
       await start(order);
       client.runWorkflow(order, { ...quiet, leaseMs: 500 });
       await until(() => isDead);
@@ -66,10 +74,16 @@ describe.each(['once', 'lasting'] as const)('with cancellation: %s', (cancellati
   it('stops after a transaction step that cancels its own run', () =>
     withRun(async ({ launch, result }) => {
       const { calls, note } = recorder();
-      await launch(workflow('w', async (wf) => {
-        await wf.transaction('check', (tx) => tx.cancelWorkflow('w', wf.id));
-        await wf.step('ship', note('ship'));
-      }, { cancellation }));
+      await launch(
+        workflow(
+          'w',
+          async (wf) => {
+            await wf.transaction('check', (tx) => tx.cancelWorkflow('w', wf.id));
+            await wf.step('ship', note('ship'));
+          },
+          { cancellation },
+        ),
+      );
       expect(await result()).toEqual(compensated());
       expect(calls).toEqual([]);
     }));
@@ -77,12 +91,19 @@ describe.each(['once', 'lasting'] as const)('with cancellation: %s', (cancellati
   it('ends the retries of other steps when the run fails, and undoes a step without a storable result', () =>
     withRun(async ({ launch, result }) => {
       const { calls, note } = recorder();
-      await launch(workflow('w', (wf) => Promise.all([
-        wf.step('endless', raise(new Error('down')), { maxAttempts: Infinity, undo: note('needless') }),
-        wf.transaction('buggy', raise(new TypeError('typo'))),
-        wf.step('post', () => new Response(), { undo: note('retract') }),
-        wf.sleep('nap', 500).then(raise(new PermanentError('no'))),
-      ]), { cancellation }));
+      await launch(
+        workflow(
+          'w',
+          (wf) =>
+            Promise.all([
+              wf.step('endless', raise(new Error('down')), { maxAttempts: Infinity, undo: note('needless') }),
+              wf.transaction('buggy', raise(new TypeError('typo'))),
+              wf.step('post', () => new Response(), { undo: note('retract') }),
+              wf.sleep('nap', 500).then(raise(new PermanentError('no'))),
+            ]),
+          { cancellation },
+        ),
+      );
       expect(await result()).toEqual(compensated('no'));
       expect(calls).toEqual(['retract']);
     }));
@@ -139,15 +160,26 @@ it.each([
   ['returns', () => 'done'],
   ['restarts', (wf) => wf.restart(null)],
   ['requests more steps', (wf, step) => Promise.allSettled([wf.step('a', step)]).then(() => wf.transaction('b', step))],
-  ['retries for ever', async (wf, step) => { for (;;) await wf.step('a', step).catch(() => {}); }],
+  [
+    'retries for ever',
+    async (wf, step) => {
+      for (;;) await wf.step('a', step).catch(() => {});
+    },
+  ],
 ])('compensates a function that catches a lasting cancellation and %s', (_how, rest) =>
   withRun(async ({ launch, reaches, cancel, result }) => {
     const { calls, note } = recorder();
-    await launch(workflow('w', async (wf) => {
-      await wf.step('charge', () => 1, { undo: note('refund') });
-      await wf.receive('never').catch(() => {});
-      return rest(wf, note('forward'));
-    }, lasting));
+    await launch(
+      workflow(
+        'w',
+        async (wf) => {
+          await wf.step('charge', () => 1, { undo: note('refund') });
+          await wf.receive('never').catch(() => {});
+          return rest(wf, note('forward'));
+        },
+        lasting,
+      ),
+    );
     await reaches('waiting');
     await cancel();
     expect(await result()).toEqual(compensated());
@@ -158,17 +190,27 @@ it.each([
 it('cleans up the other branches of a failed run, through waits, retries and cancellations', () =>
   withRun(async ({ launch, cancel, result, sleep }) => {
     const { calls, note } = recorder();
-    await launch(workflow('w', (wf) => {
-      const cleanUp = (name: string) => () => wf.cleanup(async () => {
-        await wf.sleep(name, 1_000);
-        await wf.step(name, ({ attempt }) => (attempt < 3 ? Promise.reject(new Error('down')) : note(name)()));
-      });
-      return Promise.all([
-        wf.receive('never').finally(cleanUp('waiter')),
-        wf.step('slow', () => sleep(300)).then(() => wf.step('next', note('next'))).finally(cleanUp('worker')),
-        wf.step('card', raise(new PermanentError('no'))),
-      ]);
-    }, lasting));
+    await launch(
+      workflow(
+        'w',
+        (wf) => {
+          const cleanUp = (name: string) => () =>
+            wf.cleanup(async () => {
+              await wf.sleep(name, 1_000);
+              await wf.step(name, ({ attempt }) => (attempt < 3 ? Promise.reject(new Error('down')) : note(name)()));
+            });
+          return Promise.all([
+            wf.receive('never').finally(cleanUp('waiter')),
+            wf
+              .step('slow', () => sleep(300))
+              .then(() => wf.step('next', note('next')))
+              .finally(cleanUp('worker')),
+            wf.step('card', raise(new PermanentError('no'))),
+          ]);
+        },
+        lasting,
+      ),
+    );
     await sleep(700).then(cancel);
     expect(await result()).toEqual(compensated('no'));
     expect(calls).toEqual(['waiter', 'worker']);
@@ -191,18 +233,21 @@ it.each([
 
 it('terminates a failing undo, and names the undos that are owed', () =>
   withRun(async ({ db, launch, reaches, result, send }) => {
-    await launch(workflow('w', async (wf) => {
-      await wf.transaction('reserve', () => 1, { undo() {} });
-      await wf.step('look', () => 1);
-      await wf.step('charge', () => 1, { undo: raise(new Error('closed')) });
-      await wf.step('label', () => 1, { undo() {} });
-      await wf.step('ship', raise(new PermanentError('no')), { undo() {} });
-    }));
+    await launch(
+      workflow('w', async (wf) => {
+        await wf.transaction('reserve', () => 1, { undo() {} });
+        await wf.step('look', () => 1);
+        await wf.step('charge', () => 1, { undo: raise(new Error('closed')) });
+        await wf.step('label', () => 1, { undo() {} });
+        await wf.step('ship', raise(new PermanentError('no')), { undo() {} });
+      }),
+    );
     await reaches('stuck');
     const aborted = db.transaction(async (tx) => (await tx.terminateWorkflow('w', 'r'), tx.add('n', -1, { min: 0 })));
     await expect(aborted).rejects.toMatchObject({ code: 'bound-crossed' });
     const report = { owedUndos: ['charge', 'reserve'], possibleUndos: [], children: [] };
-    for (const reason of ['first', 'repeated']) expect(await db.workflows.terminate('w', 'r', { reason })).toEqual(report);
+    for (const reason of ['first', 'repeated'])
+      expect(await db.workflows.terminate('w', 'r', { reason })).toEqual(report);
     expect(await result()).toEqual({ status: 'terminated', error: 'first', ...report });
     await expect(send('a', 1)).rejects.toThrow('already finished');
     await expect(db.workflows.terminate('w', 'other')).rejects.toThrow('no run');
@@ -211,12 +256,19 @@ it('terminates a failing undo, and names the undos that are owed', () =>
 it('aborts the running step of a terminated run, and cancels more children than fit into one commit', () =>
   withRun(async ({ db, launch, work, until }) => {
     let signal: AbortSignal;
-    await launch(workflow('w', (wf) => Promise.all([
-      wf.step('charge', (step) => ((signal = step.signal), forever()), { undo() {} }),
-      ...upTo(102).map(() => wf.call('c', 'child', null)),
-    ])));
+    await launch(
+      workflow('w', (wf) =>
+        Promise.all([
+          wf.step('charge', (step) => ((signal = step.signal), forever()), { undo() {} }),
+          ...upTo(102).map(() => wf.call('c', 'child', null)),
+        ]),
+      ),
+    );
     await until(async () => (await db.workflows.get('w', 'r')).waitsFor.length === 102);
-    expect(await db.workflows.terminate('w', 'r')).toMatchObject({ possibleUndos: ['charge'], children: { length: 102 } });
+    expect(await db.workflows.terminate('w', 'r')).toMatchObject({
+      possibleUndos: ['charge'],
+      children: { length: 102 },
+    });
     await until(() => signal.aborted, 2_000);
     await work(workflow('child', (wf) => wf.sleep('long', dayMs))).idle();
     expect(await collect(db.workflows.list())).toEqual([]);
@@ -225,10 +277,12 @@ it('aborts the running step of a terminated run, and cancels more children than 
 it('fails the call of a child that terminates itself', () =>
   withRun(async ({ db, launch, work, result }) => {
     const { calls, note } = recorder();
-    work(workflow('child', async (wf) => {
-      await wf.transaction('end', (tx) => tx.terminateWorkflow('child', wf.id), { undo() {} });
-      await wf.step('more', note('more'));
-    }));
+    work(
+      workflow('child', async (wf) => {
+        await wf.transaction('end', (tx) => tx.terminateWorkflow('child', wf.id), { undo() {} });
+        await wf.step('more', note('more'));
+      }),
+    );
     await launch(workflow('w', (wf) => wf.call('c', 'child', null, { id: 'c' }).catch(({ code }) => code)));
     expect(await result()).toEqual(completed('terminated'));
     expect(await db.workflowResult('child', 'c')).toMatchObject({ owedUndos: ['end'] });

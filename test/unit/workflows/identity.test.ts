@@ -41,19 +41,30 @@ it('repeats the keys of runs that jobs and steps start after a restore, and undo
         await wf.transaction('a', (tx) => tx.startWorkflow(rent, 'transaction'));
         await wf.step('b', () => startAlone('step'));
       });
-      const order = workflow('order', (wf) => wf.step('charge', () => 1, { undo: note('refund') }).then(() => wf.receive('never')));
+      const order = workflow('order', (wf) =>
+        wf.step('charge', () => 1, { undo: note('refund') }).then(() => wf.receive('never')),
+      );
       if (restore === null) {
         await db.transaction((tx) => tx.startWorkflow(order, null, { id: 'r' }));
         const worker = db.runWorkflow(order);
         await worker.idle().then(() => worker.stop());
-        await db.transaction((tx) => [tx.enqueue(monthly, null), tx.startWorkflow(parent, null), tx.cancelWorkflow(order, 'r')]);
+        await db.transaction((tx) => [
+          tx.enqueue(monthly, null),
+          tx.startWorkflow(parent, null),
+          tx.cancelWorkflow(order, 'r'),
+        ]);
         backup = await takeBackup(raw, new MemoryDisk().folder('b'));
       } else await restore(raw, backup, {});
       await sleep(100 * rounds.push(keys));
-      await db.work(monthly, async (job) => {
-        await startAlone('handler');
-        await job.done((tx) => [tx.startWorkflow(rent, 'chosen', { id: job.id }), tx.startWorkflow(rent, 'generated')]);
-      }).idle();
+      await db
+        .work(monthly, async (job) => {
+          await startAlone('handler');
+          await job.done((tx) => [
+            tx.startWorkflow(rent, 'chosen', { id: job.id }),
+            tx.startWorkflow(rent, 'generated'),
+          ]);
+        })
+        .idle();
       for (const each of [order, parent, rent]) await db.runWorkflow(each).idle();
     });
   }
@@ -65,13 +76,19 @@ it('reports a duplicate start, and gives a reused id new step ids and keys', () 
   withRun(async ({ db, work, result, sleep }) => {
     const [ids, keys] = [[], new Set()];
     const note = ({ id, idempotencyKey }) => void (ids.push(id), keys.add(idempotencyKey));
-    const booking = workflow('w', async (wf) => {
-      await wf.step('seat', note, { undo: note });
-      await wf.sleep('replay', 10).then(raise(new PermanentError('no')));
-    }, { keepResultMs: 1_000 });
+    const booking = workflow(
+      'w',
+      async (wf) => {
+        await wf.step('seat', note, { undo: note });
+        await wf.sleep('replay', 10).then(raise(new PermanentError('no')));
+      },
+      { keepResultMs: 1_000 },
+    );
     work(booking);
     for (let i = 0; i < 3; i++) {
-      const starts = await db.transaction((tx) => Promise.all(upTo(2).map(() => tx.tryStartWorkflow(booking, null, { id: 'r' }))));
+      const starts = await db.transaction((tx) =>
+        Promise.all(upTo(2).map(() => tx.tryStartWorkflow(booking, null, { id: 'r' }))),
+      );
       expect(starts.map(({ outcome }) => outcome)).toEqual(['started', 'dropped']);
       await result();
       await sleep(2_000);
@@ -92,13 +109,15 @@ it('warns of a name whose order depends on timing, and of no other', () =>
   withRun(async ({ launch, result }) => {
     const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
     onTestFinished(() => warn.mockRestore());
-    await launch(workflow('w', async (wf) => {
-      const step = (name: string) => wf.step(name, () => 1);
-      for (let i = 0; i < 2; i++) await Promise.all([step('a').then(() => step('b')), wf.sleep('c', 100)]);
-      void wf.receive('never');
-      for (let i = 0; i < 2; i++) await Promise.all([step('d'), step('d')]);
-      await Promise.all(upTo(3).map(() => step('look up').then(() => step('pay'))));
-    }));
+    await launch(
+      workflow('w', async (wf) => {
+        const step = (name: string) => wf.step(name, () => 1);
+        for (let i = 0; i < 2; i++) await Promise.all([step('a').then(() => step('b')), wf.sleep('c', 100)]);
+        void wf.receive('never');
+        for (let i = 0; i < 2; i++) await Promise.all([step('d'), step('d')]);
+        await Promise.all(upTo(3).map(() => step('look up').then(() => step('pay'))));
+      }),
+    );
     await result();
     expect(warn.mock.calls.map(([text]) => text)).toEqual([expect.stringMatching(/step "pay".*unique name/)]);
   }));
@@ -106,7 +125,9 @@ it('warns of a name whose order depends on timing, and of no other', () =>
 it('records wf.now', () =>
   withRun(async ({ launch, result, date }) => {
     const startMs = date().getTime();
-    await launch(workflow('w', async (wf) => ({ before: await wf.now(), after: await wf.sleep('nap', 5_000).then(wf.now) })));
+    await launch(
+      workflow('w', async (wf) => ({ before: await wf.now(), after: await wf.sleep('nap', 5_000).then(wf.now) })),
+    );
     const { before, after } = (await result()).result;
     expect(before).toBeCloseTo(startMs, -3);
     expect(after - before).toBeCloseTo(5_000, -3);
@@ -115,7 +136,11 @@ it('records wf.now', () =>
 it('gives a child its chosen id once, and passes its error code on', () =>
   withRun(async ({ db, launch, work, result }) => {
     work(workflow('child', (wf) => wf.step('s', raise(Object.assign(new PermanentError('no'), { code: 'declined' })))));
-    await launch(workflow('w', (wf) => Promise.all(upTo(2).map(() => wf.call('c', 'child', null, { id: 'mine' }).catch(({ code }) => code)))));
+    await launch(
+      workflow('w', (wf) =>
+        Promise.all(upTo(2).map(() => wf.call('c', 'child', null, { id: 'mine' }).catch(({ code }) => code))),
+      ),
+    );
     expect(await result()).toEqual(completed(['declined', 'duplicate-run']));
     expect(await db.workflowResult('child', 'mine')).toEqual(compensated('no'));
   }));
@@ -125,11 +150,13 @@ it('runs steps and undos in the async context of their call', () =>
     const tenant = new AsyncLocalStorage();
     const seen: unknown[] = [];
     const look = () => void seen.push(tenant.getStore());
-    await launch(workflow('w', async (wf) => {
-      await tenant.run('a', () => wf.step('s', look, { undo: look }));
-      await tenant.run('b', () => wf.transaction('t', look, { undo: look }));
-      await wf.sleep('replay', 100).then(raise(new PermanentError('no')));
-    }));
+    await launch(
+      workflow('w', async (wf) => {
+        await tenant.run('a', () => wf.step('s', look, { undo: look }));
+        await tenant.run('b', () => wf.transaction('t', look, { undo: look }));
+        await wf.sleep('replay', 100).then(raise(new PermanentError('no')));
+      }),
+    );
     await result();
     expect(seen).toEqual(['a', 'b', 'b', 'a']);
   }));

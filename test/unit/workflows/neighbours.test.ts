@@ -25,8 +25,15 @@ it('survives the rejections of a run, but hides no other rejection', () => {
     console.log(status, ...[...errors].sort());
     process.removeAllListeners('unhandledRejection');
     void Promise.reject(new Error('foreign'));`;
-  const ended = spawnSync(process.execPath, ['--input-type=module', '-e', program], { encoding: 'utf8', timeout: 60_000 });
-  expect(ended).toMatchObject({ status: 1, stdout: 'compensated early floating late\n', stderr: expect.stringContaining('Error: foreign') });
+  const ended = spawnSync(process.execPath, ['--input-type=module', '-e', program], {
+    encoding: 'utf8',
+    timeout: 60_000,
+  });
+  expect(ended).toMatchObject({
+    status: 1,
+    stdout: 'compensated early floating late\n',
+    stderr: expect.stringContaining('Error: foreign'),
+  });
   expect(ended.stderr).not.toContain('Warning');
 });
 
@@ -35,11 +42,14 @@ it.each([true, false])('executes and lists other runs while one waits for its da
     const billing = cluster.database('billing');
     const participant = billing.participant(db, { prepare });
     billing.once('before', 'commit', () => billing.crash());
-    work(workflow('w', async (wf) => {
-      if (wf.id === 'free') return wf.step('welcome', () => 0);
-      await wf.transaction('bill', async (tx) => (await tx.join(participant)).add('paid', 1), { maxAttempts: 1 });
-      return wf.step('look', () => billing.get('paid'));
-    }), { concurrency: 1 });
+    work(
+      workflow('w', async (wf) => {
+        if (wf.id === 'free') return wf.step('welcome', () => 0);
+        await wf.transaction('bill', async (tx) => (await tx.join(participant)).add('paid', 1), { maxAttempts: 1 });
+        return wf.step('look', () => billing.get('paid'));
+      }),
+      { concurrency: 1 },
+    );
     await start('w');
     await sleep(1_000);
     expect(await result(await start('w', null, 'free'))).toEqual(completed(0));
@@ -67,10 +77,13 @@ it('leaves newer runs to a busy newer worker, without an error or a delay', () =
 it('wakes a run before a backlog of starts', () =>
   withRun(async ({ db, start, work, reaches, send, result, sleep }) => {
     let others = 0;
-    work(workflow('w', async (wf) => {
-      if (wf.id !== 'r') return wf.step('s', () => (others++, sleep(200)));
-      return wf.receive('go').then(() => wf.sleep('nap', 100));
-    }), { concurrency: 1 });
+    work(
+      workflow('w', async (wf) => {
+        if (wf.id !== 'r') return wf.step('s', () => (others++, sleep(200)));
+        return wf.receive('go').then(() => wf.sleep('nap', 100));
+      }),
+      { concurrency: 1 },
+    );
     await start('w');
     await reaches('waiting');
     await db.transaction((tx) => upTo(30).forEach(() => tx.startWorkflow('w', null)));
@@ -95,7 +108,10 @@ it('is not idle while a step awaits its retry', () =>
   withRun(async ({ db, start, work }) => {
     await start('w');
     const flaky = ({ attempt }) => (attempt < 3 ? Promise.reject(new Error('down')) : attempt);
-    await work(workflow('w', (wf) => wf.step('s', flaky)), { backoffMs: 1_000 }).idle();
+    await work(
+      workflow('w', (wf) => wf.step('s', flaky)),
+      { backoffMs: 1_000 },
+    ).idle();
     expect(await db.workflows.get('w', 'r')).toMatchObject(completed(3));
   }));
 
