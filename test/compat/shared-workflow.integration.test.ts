@@ -1,5 +1,5 @@
 /** Runs pass between workers of 0.4.0 and of the current package, as they do during a deployment. */
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
 import * as current from '../../client/index.ts';
 import { eventually, useClusters } from '../cluster/harness.ts';
 import { fourthRelease, load, released } from './released.ts';
@@ -8,8 +8,12 @@ const packages = { old: await load(await released(fourthRelease), 'client/index.
 const handles = {};
 const makeCluster = useClusters();
 
-const work = (side, name, fn, options = {}, settings = {}) =>
-  handles[side].runWorkflow(packages[side].workflow(name, fn, options), { onError() {}, backoffMs: 20, ...settings });
+const workers = [];
+function work(side, name, fn, options = {}, settings = {}) {
+  const definition = packages[side].workflow(name, fn, options);
+  workers.push(handles[side].runWorkflow(definition, { onError() {}, backoffMs: 20, ...settings }));
+  return workers.at(-1);
+}
 const start = (side, name, options = {}) =>
   handles[side].transaction((tx) =>
     tx.startWorkflow(
@@ -29,6 +33,7 @@ beforeAll(async () => {
     handles[side] = await packages[side].connect({ nodes: cluster.urls, timeoutMs: 30_000 });
 });
 
+afterEach(() => Promise.all(workers.splice(0).map((worker) => worker.stop())));
 afterAll(() => Promise.all(Object.values(handles).map((db) => db.close())));
 
 it.each([
@@ -48,7 +53,7 @@ it.each([
     await eventually('the step has begun', () => calls.length === 1);
     await worker.stop({ graceMs: 0 });
     await cancel(starter, name);
-    await using _next = work(second, name, fn);
+    work(second, name, fn);
     await reaches(name, 'compensated');
     expect(calls).toEqual([calls[0], calls[0], { id: `${name}/r/charge`, result: 'receipt' }]);
   },
@@ -60,11 +65,12 @@ it.each([false, true])('begins no step of a cancelled run of 0.4.0 (stuck: %s)',
   const fn = (wf) => Promise.all(Array.from({ length: 150 }, (_, i) => wf.step(`mail ${i}`, () => mails++)));
   await start('old', name);
   if (isStuck) {
-    await using _old = work('old', name, fn, {}, { backoffMs: 60_000 });
+    const worker = work('old', name, fn, {}, { backoffMs: 60_000 });
     await reaches(name, 'stuck');
+    await worker.stop();
   }
   await cancel('old', name);
-  await using _new = work('new', name, fn);
+  work('new', name, fn);
   await reaches(name, 'compensated');
   expect(mails).toBe(0);
 });
@@ -102,7 +108,7 @@ it('keeps a worker of 0.4.0 from continuing after a lasting cancellation', async
   const second = work('old', 'lasting', fn);
   await reaches('lasting', 'stuck');
   await second.stop();
-  await using _third = work('new', 'lasting', fn, { cancellation: 'lasting' });
+  work('new', 'lasting', fn, { cancellation: 'lasting' });
   await reaches('lasting', 'compensated');
   expect(isCharged).toBe(false);
 });
@@ -110,8 +116,8 @@ it('keeps a worker of 0.4.0 from continuing after a lasting cancellation', async
 it('gets a newer run back from a worker of 0.4.0 without its backoff', async () => {
   let returns = 0;
   await start('new', 'newer', { version: 2 });
-  await using _old = work('old', 'newer', () => 1, {}, { backoffMs: 60_000, onError: () => returns++ });
+  work('old', 'newer', () => 1, {}, { backoffMs: 60_000, onError: () => returns++ });
   await eventually('the old worker has returned the run five times', () => returns >= 5);
-  await using _new = work('new', 'newer', () => 2, { version: 2 });
+  work('new', 'newer', () => 2, { version: 2 });
   expect(await handles.new.workflowResult('newer', 'r')).toEqual({ status: 'completed', result: 2 });
 });

@@ -47,6 +47,8 @@ await db.transaction((tx) => {
   tx.enqueue(plain, 1);
 });
 const end = await db.workflowResult(checked, 'r');
+const count: number = end.status === 'compensated' ? 0 : end.result;
+if (end.status === 'terminated') end.owedUndos.join();
 const text: string = end.status === 'completed' ? end.result.toFixed() : end.error;
 `;
 

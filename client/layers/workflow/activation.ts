@@ -1,5 +1,6 @@
 /** One job's work on a run that has been replayed: it executes steps until the run ends or only waits. */
 import assert from 'node:assert';
+import type { Timer } from '../../wire/environment.ts';
 import { decodeValue } from '../../wire/values/values.ts';
 import { Wakeup } from '../queue/consumer.ts';
 import { leaseLost } from '../queue/lease.ts';
@@ -48,6 +49,7 @@ export class Activation {
   /** The run has crashed its workers too often, and no step has ended since. */
   readonly #crashes: boolean;
   #fault: { readonly error: unknown } | undefined;
+  #refreshTimer: Timer | undefined;
   #watching: AbortController | undefined;
 
   constructor(host: Host, log: Log, replay: Replay, jobDueAt: number | undefined) {
@@ -59,7 +61,10 @@ export class Activation {
     assert(log.begun !== undefined, 'an activation does not know which steps may have begun');
     this.#begun = log.begun;
     // No worker tries a step before its time.
-    for (const step of replay.pending.values()) if (this.#waits.msUntil(step) > 0) this.#begun.delete(step.label);
+    for (const label of this.#begun) {
+      const step = replay.pending.get(label);
+      if (step !== undefined && this.#waits.msUntil(step) > 0) this.#begun.delete(label);
+    }
     const { crashedAt } = log.run;
     this.#crashes =
       crashedAt !== undefined &&
@@ -69,6 +74,7 @@ export class Activation {
   async run(signal: AbortSignal): Promise<Closing> {
     signal.addEventListener('abort', () => this.#fail(new Superseded()));
     if (signal.aborted) throw new Superseded();
+    this.#refreshLater();
     try {
       for (;;) {
         if (this.#fault !== undefined) throw this.#fault.error;
@@ -81,6 +87,8 @@ export class Activation {
       throw error;
     } finally {
       this.#watching?.abort();
+      this.#refreshTimer?.cancel();
+      this.#refreshTimer = undefined;
     }
   }
 
@@ -102,10 +110,9 @@ export class Activation {
       ({ fn, child, isProtected }) =>
         outcome === undefined || isStopped || isProtected === true || (fn ?? child) !== undefined,
     );
-    if (outcome?.kind === 'bug' || log.awaitsBranch || (this.#host.isStopping && open.length > 0)) {
-      if (this.#running.size > 0) return this.#awaitSteps(Infinity);
-      throw outcome?.kind === 'bug' ? outcome.thrown : new Superseded();
-    }
+    log.isDraining = outcome?.kind === 'bug' || log.awaitsBranch || (this.#host.isStopping && open.length > 0);
+    if (outcome?.kind === 'bug') return this.#drain(outcome.thrown);
+    if (log.isDraining) return this.#drain(new Superseded());
     if (outcome?.kind === 'failed' && log.cancelEvent.kind === 'stop' && this.#replay.hasBranchesToStop)
       return log.commit(log.cancelEvent, () => ({ end: { begun: [...this.#begun] } }));
     if (outcome === undefined || open.length > 0) return this.#execute(open);
@@ -114,6 +121,12 @@ export class Activation {
       end: { error: outcome.error, ...codeField(outcome) },
       run: { isCompensating: true },
     }));
+  }
+
+  /** Throws `reason` once no step is running. */
+  #drain(reason: unknown): Promise<void> {
+    if (this.#running.size === 0) throw reason;
+    return this.#log.run.handover === undefined ? this.#log.commit(null, () => ({})) : this.#wakeup.wait();
   }
 
   /** Whether the run's cancellation or failure ends the step now. */
@@ -164,14 +177,21 @@ export class Activation {
     if (fresh.length > 0) return log.commit(null, async () => ({ open: await waits.begun(fresh) }));
     if (action !== undefined) return action.commit();
     const timer = idle.length > 0 ? log.rows.router.later(watchAfterMs, () => this.#watch()) : undefined;
-    await this.#awaitSteps(waits.earliest(idle).ms).finally(() => timer?.cancel());
+    await this.#wakeup.wait(waits.earliest(idle).ms);
+    timer?.cancel();
   }
 
-  async #awaitSteps(msMax: number): Promise<void> {
-    const { router } = this.#log.rows;
-    const startMs = router.nowMs();
-    await this.#wakeup.wait(Math.min(msMax, refreshMs));
-    if (this.#fault === undefined && router.nowMs() - startMs > refreshMs / 2) await this.#log.refresh();
+  #refreshLater(): void {
+    const refresh = async (): Promise<void> => {
+      await this.#refresh();
+      if (this.#refreshTimer !== undefined) this.#refreshLater();
+    };
+    this.#refreshTimer = this.#log.rows.router.later(refreshMs, () => void refresh());
+  }
+
+  async #refresh(): Promise<void> {
+    await this.#log.refresh().catch((error: unknown) => this.#fail(error));
+    this.#wakeup.notify();
   }
 
   #start(step: Pending): void {
@@ -198,10 +218,8 @@ export class Activation {
     const follow = async (): Promise<void> => {
       const watch = consumer.db.watch(rows.run, { signal, keysOnly: true });
       await watch.ready;
-      do {
-        await this.#log.refresh().catch((error: unknown) => this.#fail(error));
-        this.#wakeup.notify();
-      } while ((await watch.next()).done !== true);
+      do await this.#refresh();
+      while ((await watch.next()).done !== true);
     };
     void consumer.persist(() =>
       follow().catch((error: unknown) => (signal.aborted ? undefined : Promise.reject(error as Error))),

@@ -118,7 +118,7 @@ async function terminate(tx: Transaction, rows: RunRows, run: Run, report: Termi
   );
   await cancelChildren(tx, rows, children.splice(0, cancellationsPerCommit));
   while (children.length > 0) rows.enqueue(tx, { id: rows.id, cancel: children.splice(0, cancellationsPerCommit) });
-  const result: WorkflowResult = {
+  const result: Omit<Extract<WorkflowResult, Termination>, 'result'> = {
     status: 'terminated',
     error,
     owedUndos: report.owedUndos.slice(0, storedNamesMax),
@@ -128,7 +128,7 @@ async function terminate(tx: Transaction, rows: RunRows, run: Run, report: Termi
   rows.deleteTimer(tx, run);
   // A running step may have used its id.
   rows.rememberId(tx, run);
-  rows.write(tx, run, await endRun(tx, rows, run, result, 'terminated'));
+  rows.write(tx, run, await endRun(tx, rows, run, result as WorkflowResult, 'terminated'));
 }
 
 export async function cancelChildren(tx: Transaction, parent: RunRows, children: readonly RunName[]): Promise<void> {

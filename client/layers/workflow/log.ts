@@ -86,6 +86,8 @@ export class Log {
   isCancelling = false;
   /** A joined database has not committed its part of a transaction that wrote the run's row. */
   awaitsBranch = false;
+  /** The worker only waits for its running steps. Each commit records a handover, in case it dies before they end. */
+  isDraining = false;
   readonly entries: LogRow[] = [];
   readonly rows: RunRows;
   readonly consumer: Consumer;
@@ -108,7 +110,7 @@ export class Log {
 
   /** Whether the stored run says that this worker may have begun steps. */
   get isHolder(): boolean {
-    return this.run.holder === this.#fields.holder;
+    return this.run.holder === this.#fields.holder && this.run.handover === undefined;
   }
 
   /** The row is the first of the log, unless a cancellation came with it. */
@@ -173,11 +175,12 @@ export class Log {
   }
 
   /** Whether the stored run has had no worker's commit that this log does not know. */
-  isCurrent({ length, holder }: Run): boolean {
-    return length === this.run.length && (holder === this.run.holder || holder === this.#fields.holder);
+  isCurrent({ length, holder, handover }: Run): boolean {
+    const isAsLoaded = holder === this.run.holder && (handover !== undefined || this.run.handover === undefined);
+    return length === this.run.length && (holder === this.#fields.holder || isAsLoaded);
   }
 
-  /** Records which steps may have begun, in the row with which the job ends. */
+  /** Records which steps may have begun, for the next worker. */
   handOver(stored: Run, next: Run): Run {
     return handedOver(next, this.begun !== undefined && this.isCurrent(stored) ? [...this.begun] : undefined);
   }
@@ -219,13 +222,14 @@ export class Log {
       added.push({ ...nameFields(ended), ...times, ...keptOf(open[labelOf(ended)]), ...end });
       delete open[labelOf(ended)];
     }
-    const run: Run = {
+    const next: Run = {
       ...this.resumed(tx, stored),
       ...change.run,
       ...(isCancelled && { cancel: 'logged' }),
       open,
       length: stored.length + added.length,
     };
+    const run = this.isDraining ? this.handOver(stored, next) : next;
     this.rows.write(tx, stored, run);
     added.forEach((row, i) => tx.set(this.rows.log(run, stored.length + i), row));
     if (step?.kind !== 'transaction') return { run, added };

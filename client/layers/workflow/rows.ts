@@ -176,7 +176,14 @@ export type WorkflowResult<Result = unknown> =
       readonly cancelled?: true;
     }
   | { readonly status: 'compensated'; readonly error: string }
-  | ({ readonly status: 'terminated'; readonly error: string } & Termination);
+  | TerminatedResult;
+
+interface TerminatedResult extends Termination {
+  readonly status: 'terminated';
+  readonly error: string;
+  /** Absent. It is declared so that programs which know only the other two statuses still compile. */
+  readonly result: never;
+}
 
 /** The labels of the steps that may have begun and not ended, or undefined if a worker may have begun any. */
 export function begunSteps({ handover, turn, length, waiting, parked }: Run): readonly string[] | undefined {

@@ -21,7 +21,7 @@ import { cancelChildren } from './ending.ts';
 import { argumentOf, readInput } from './input.ts';
 import { Log, mayPass, persist, Superseded } from './log.ts';
 import { Replay } from './replay.ts';
-import { handedOver, RunRows, wakeUpPriority, type Message, type Run, type RunName } from './rows.ts';
+import { handedOver, labelOf, RunRows, wakeUpPriority, type Message, type Run, type RunName } from './rows.ts';
 import { Slot, Slots } from './slots.ts';
 import { backoffOf } from './steps.ts';
 import { cancelledText, checkWorkflow, type Workflow } from './workflow.ts';
@@ -146,8 +146,9 @@ async function activate(host: Host, log: Log, { claim, signal }: JobRun<Message>
     ]),
   );
   log.entries.push(...entries);
+  for (const row of entries) log.begun?.delete(labelOf(row));
   // 0.4.0 does not record whether it has shown a step's id, and a worker that crashed could not.
-  log.hasShownId = log.begun === undefined || (run.holder === undefined && !isUntouched);
+  log.hasShownId = log.begun?.size !== 0 || (run.holder === undefined && !isUntouched);
   await log.awaitBranches(run);
   if (log.awaitsBranch) throw new Superseded();
   if (run.round > 0 && run.length === 0) await db.deleteAll(rows.key(run.serial, 'round', run.round - 1));

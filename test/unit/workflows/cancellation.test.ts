@@ -33,6 +33,27 @@ describe.each(['once', 'lasting'] as const)('with cancellation: %s', (cancellati
       expect(calls).toEqual(['unpack']);
     }));
 
+  it('finishes only the step that outlasted the grace period of its worker', () =>
+    withRun(async ({ launch, work, cancel, result, sleep }) => {
+      const { calls, note } = recorder();
+      const order = workflow(
+        'w',
+        (wf) =>
+          Promise.all([
+            wf.step('slow', () => (calls.push('slow'), sleep(3_000))),
+            wf.step('pack', () => sleep(1_000)).then(() => wf.step('ship', note('ship'))),
+          ]),
+        { cancellation },
+      );
+      const worker = await launch(order);
+      await sleep(500);
+      await worker.stop({ graceMs: 1_000 });
+      await cancel();
+      work(order);
+      expect(await result()).toEqual(compensated());
+      expect(calls).toEqual(['slow', 'slow']);
+    }));
+
   it('does not begin a step that a dead worker had only requested', () =>
     withRun(async ({ cluster, start, work, cancel, result, until }) => {
       const { calls, note } = recorder();

@@ -100,4 +100,18 @@ export const workflowBugs: readonly PlantedBug[] = [
     "$cancelled === 'during' && !$row.isCancelled",
     'false',
   ),
+  bug(
+    'handover-ignored',
+    'A cancellation starts a step that no worker had begun.',
+    'rows',
+    '$handover?.turn === $turn',
+    '$handover?.turn === String($turn).slice(1)',
+  ),
+  bug(
+    'cancel-not-lasting',
+    'A function that catches a lasting cancellation continues.',
+    'replay',
+    'this.isStopped = true;',
+    '',
+  ),
 ];
