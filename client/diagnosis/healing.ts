@@ -104,7 +104,7 @@ export function* healingProblems(nodes: readonly NodeReport[]): Generator<Cluste
       level: 'warning',
       title: `${id} is absent and evacuated`,
       meaning: evacuatedMeaning,
-      details: [`${id} does not answer, and the other nodes hold its partitions. It gets them back when it returns`],
+      details: [`${whyAbsent(id, nodes)}, and the other nodes hold its partitions. It gets them back when it returns`],
       commands: [
         run(`Start ${id}, with or without its data`, `node --id ${id}`),
         run('Or remove it for good', `drain ${id} --dead`),
@@ -112,6 +112,14 @@ export function* healingProblems(nodes: readonly NodeReport[]): Generator<Cluste
       manual: 'runbook.md#a-node-is-down',
     };
   }
+}
+
+function whyAbsent(id: string, nodes: readonly NodeReport[]): string {
+  const node = nodes.find((each) => each.id === id);
+  if (node?.reachable !== true) return `${id} does not answer`;
+  const level = Math.max(...nodes.map((each) => each.level?.cluster ?? 1));
+  if ((node.level?.program ?? 1) >= level) return `${id} is cut off from a majority`;
+  return `${id} runs ${node.version} and must be upgraded for feature level ${level}`;
 }
 
 const shareFactorMax = 1.5;

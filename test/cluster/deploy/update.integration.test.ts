@@ -9,10 +9,13 @@ const newProject = useProjects();
 const kubectl = `#!/bin/sh
 case "$*" in
   *statefulset/shop*) printf '2 3 2 new %s' "$(grep -l True shop-? | wc -l)" ;;
+  *exec*) shift 5; "$@" ;;
+  *delete*) echo "\${4#pod/} deleted" >> log; echo new/False/ > "\${4#pod/}" ;;
   *pod/*) cat "\${4#pod/}" ;;
   *eviction*)
     pod=$(basename "$(dirname "$3")")
     grep -q "\\"name\\":\\"$pod\\"" || exit 1
+    if grep -q lost shop-?; then echo 'disruption budget' >&2; exit 1; fi
     if [ -e refuse ]; then cat refuse >&2; rm refuse; exit 1; fi
     echo "$pod with $(grep -l True shop-? | grep -vc "$pod") others ready" >> log
     echo new/False/ > "$pod" ;;
@@ -28,6 +31,8 @@ function update(pods: string[], refusal?: string) {
   const project = newProject();
   project.write('kubectl', kubectl, 0o755);
   project.write('sleep', sleep, 0o755);
+  const evacuation = (state: string, at: number) => ({ kind: 'evacuate', node: `shop-${at}`, state: state.includes('lost') ? 'done' : 'waiting' });
+  project.write('dtp', `#!/bin/sh\necho '${JSON.stringify({ healing: pods.map(evacuation) })}'; exit 1`, 0o755);
   project.write('log', '');
   if (refusal !== undefined) project.write('refuse', refusal);
   pods.forEach((state, at) => project.write(`shop-${at}`, `${state}/\n`));
@@ -59,4 +64,12 @@ it('waits for the disruption budget, and stops at any other error', () => {
   const budget = "Cannot evict pod as it would violate the pod's disruption budget.";
   expect(update(pods, budget)).toMatchObject({ code: 0, evicted: [expect.any(String)] });
   expect(update(pods, 'Forbidden')).toMatchObject({ code: 1, output: 'Forbidden\n', evicted: [] });
+});
+
+it('replaces the other pods although an evacuated one uses up the budget', () => {
+  expect(update(['old/True', 'old/False/lost', 'old/True'])).toMatchObject({
+    code: 0,
+    output: expect.stringMatching(/Waiting for shop-2[^]*Evacuated: shop-1/),
+    evicted: ['shop-2 deleted', 'shop-0 deleted'],
+  });
 });

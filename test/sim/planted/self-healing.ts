@@ -62,7 +62,9 @@ function stageOf(scene: Scene) {
   };
 }
 
-function script(run: (stage: ReturnType<typeof stageOf>) => Promise<void>, more: Partial<ClusterShape> = {}): Script {
+export type Stage = ReturnType<typeof stageOf>;
+
+export function script(run: (stage: Stage) => Promise<void>, more: Partial<ClusterShape> = {}): Script {
   return { shape: { ...shape, ...more }, run: (scene) => run(stageOf(scene)) };
 }
 

@@ -1,0 +1,55 @@
+/** A machine with several real members, and an evacuated member of an older release. */
+import { writeFileSync } from 'node:fs';
+import path from 'node:path';
+import { expect, it } from 'vitest';
+import { connect } from '../../../client/index.ts';
+import { groupsIn } from '../../../client/wire/placement/full-view.ts';
+import { fourthRelease, released, spawnerOf } from '../../compat/released.ts';
+import { eventually, untilWhole, useClusters } from '../harness.ts';
+import { run } from '../refill/damage.ts';
+import { config, printing, untilAction } from './healing.ts';
+import { freeUrl, untilView } from './machines.ts';
+
+const makeCluster = useClusters();
+
+it('dtp node --processes adds a machine, which is restarted and drained by its name', async () => {
+  const cluster = await makeCluster({ nodes: 4, config });
+  await cluster.start();
+  await using db = await connect({ nodes: cluster.urls });
+  await untilWhole(db);
+  const machine = run(cluster, 'node', '--id', 'm5', '--processes', '2', '--url', await freeUrl(), '--join', cluster.urls[0]);
+  await eventually('both have joined', () => machine.stderr.includes('m5-2 has joined'));
+  const replicasOnIt = groupsIn((await db.members()).view).map((ids) => ids.filter((id) => id.startsWith('m5')).length);
+  expect(Math.max(...replicasOnIt)).toBe(1);
+  expect(await cluster.dtp('status')).toMatchObject(printing(0, /m5 \(m5-1, m5-2\)[^]*loss of any one machine/));
+  expect(await cluster.dtp('maintenance', 'M5', '--for', '1s')).toMatchObject(printing(0, /^m5-1 .*\nm5-2 .*\n$/));
+  expect(await cluster.dtp('restart', '--machine', 'm5')).toMatchObject(printing(0, /^(m5-. has been .*\n){2}$/));
+  const drained = await cluster.dtp('drain', '--machine', 'm5', '--dry-run');
+  expect(drained).toMatchObject(printing(0, /m5-1 leaves[^]*m5-2 leaves/));
+});
+
+it('an evacuated member holds back neither a bulk load nor the feature level, and is told to upgrade', async () => {
+  const cluster = await makeCluster({ nodes: 4, config: { ...config, timing: { outcomeRetentionMs: 121_000 } } });
+  const old = cluster.node('n4');
+  const spawnPresent = old.spawn;
+  old.spawn = await spawnerOf(await released(fourthRelease));
+  await cluster.start();
+  await using db = await connect({ nodes: cluster.urls });
+  await untilWhole(db);
+  await old.kill();
+  await untilAction(db, 'evacuate n4 done');
+  writeFileSync(path.join(cluster.directory, 'rows.jsonl'), '{"key":"row","value":1}\n');
+  const imported = await cluster.dtp('import', 'rows.jsonl', '--bulk');
+  expect(imported).toMatchObject({ code: 0, stderr: expect.not.stringContaining('slower') });
+  await untilView(db, 'n4 is released', ({ members }) => members[3]?.out === 'released');
+  expect(await cluster.dtp('upgrade', '--finish')).toMatchObject(printing(0, /level 5/));
+
+  await old.start();
+  await eventually('n4 is told to upgrade', () => old.tail().includes('Install the version that the other nodes run'));
+  expect((await cluster.dtp('status')).stdout).toMatch(/n4 runs 0\.4\.0/);
+  await old.stop();
+  old.spawn = spawnPresent;
+  await old.start();
+  await untilAction(db, 'return n4 done');
+  expect(await db.verify()).toMatchObject({ identical: true });
+});
