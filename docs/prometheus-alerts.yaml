@@ -276,7 +276,7 @@ groups:
 
       # The lasting problems that have no rule of their own.
       - alert: DtpProblem
-        expr: max by (cluster, problem) (dtp_problem{problem=~"encryption|history|loading|logins|survey-incomplete|tls|transactions-in-doubt"}) > 0
+        expr: max by (cluster, problem) (dtp_problem{problem=~"encryption|history|loading|logins|node-unhealthy|survey-incomplete|tls|transactions-in-doubt|uneven-shares"}) > 0
         for: 1h
         labels: { severity: ticket }
         annotations:

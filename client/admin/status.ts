@@ -101,13 +101,14 @@ export function newestOf(nodes: readonly NodeStatus[]): ChangeStatus | undefined
 type Connection = { readonly id: string; readonly up: boolean };
 const peersOf = ({ peers }: NodeStatus): readonly Connection[] => (peers as Connection[] | undefined) ?? [];
 
-/** The nodes that answered. One that is isolated or has just started knows least about the others. */
+/** The nodes that answered. One that is unhealthy, is isolated or has just started knows least about the others. */
 export function bestInformedFirst(nodes: readonly NodeStatus[]): NodeStatus[] {
   const reached = (node: NodeStatus): number => peersOf(node).filter(({ up }) => up).length;
+  const sick = ({ id, unhealthy = [] }: NodeStatus): number => Number(unhealthy.some(({ node }) => node === id));
   const more = (field: string, a: NodeStatus, b: NodeStatus): number => Number(b[field]) - Number(a[field]);
   return nodes
     .filter(({ reachable }) => reachable)
-    .sort((a, b) => more('epoch', a, b) || reached(b) - reached(a) || more('uptimeMs', a, b));
+    .sort((a, b) => more('epoch', a, b) || sick(a) - sick(b) || reached(b) - reached(a) || more('uptimeMs', a, b));
 }
 
 /** The members that are connected to the others, but unhealthy. */

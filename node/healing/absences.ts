@@ -83,8 +83,11 @@ export class Absences {
 
   /** Call several times a second. */
   look(): void {
-    const { topology, peers } = this.#options;
-    this.#isCutOff = 2 * topology.serving.filter((id) => peers.isUp(id)).length <= topology.serving.length;
+    const { topology, peers, health } = this.#options;
+    // One broken link to a member that the others reach is no outage of the network.
+    const hasBrokenLink = topology.serving.some((id) => !peers.isUp(id) && health.isHealthy(id));
+    const reached = topology.serving.filter((id) => peers.isUp(id)).length + Number(hasBrokenLink);
+    this.#isCutOff = 2 * reached <= topology.serving.length;
     for (const member of topology.full?.members ?? [])
       if (member.out !== undefined && this.backInMs(member) === 0) this.#historyOf(member.id).bad = none;
   }

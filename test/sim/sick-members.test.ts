@@ -75,7 +75,8 @@ it('nothing is evacuated if all members are slow', async () => {
 
 it('healthy members send each other nothing about their health', async () => {
   const run = async ({ cluster, sleep }: Stage) => {
-    const sent = () => [...cluster.nodes.values()].map(({ status }) => JSON.stringify(status.messages, ['condition', 'health']));
+    const sent = () =>
+      [...cluster.nodes.values()].map(({ status }) => JSON.stringify(status.messages, ['condition', 'health']));
     await sleep(2_000);
     const before = sent();
     await sleep(6_000);

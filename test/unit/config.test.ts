@@ -108,7 +108,7 @@ describe('a malformed file is refused with the place and what is allowed', () =>
     ['an unknown key of a section', { ...minimal, timing: { pulse: 5 } },
       /^timing\.pulse: unknown key; known keys are heartbeatIntervalMs, /],
     ['a mistyped key', { ...minimal, timing: { TickintervalMS: 5 } }, 'timing.TickintervalMS: unknown key; is tickIntervalMs meant?'],
-    ['an unknown key of a node', withNode({ port: 7_103 }), 'nodes[2].port: unknown key; known keys are id, url, listen, weight, zone, region'],
+    ['an unknown key of a node', withNode({ port: 7_103 }), 'nodes[2].port: unknown key; known keys are id, url, listen, weight, zone, region, machine'],
     ['no name', { nodes: threeNodes }, /^cluster: must be the name of the cluster.*; it is missing$/],
     ['no nodes', { ...minimal, nodes: [] }, 'nodes: must name at least one node'],
     ['a duplicate id', withNode({ id: 'n1' }), 'nodes[2].id: "n1" is already used by nodes[0]'],

@@ -31,7 +31,11 @@ function update(pods: string[], refusal?: string) {
   const project = newProject();
   project.write('kubectl', kubectl, 0o755);
   project.write('sleep', sleep, 0o755);
-  const evacuation = (state: string, at: number) => ({ kind: 'evacuate', node: `shop-${at}`, state: state.includes('lost') ? 'done' : 'waiting' });
+  const evacuation = (state: string, at: number) => ({
+    kind: 'evacuate',
+    node: `shop-${at}`,
+    state: state.includes('lost') ? 'done' : 'waiting',
+  });
   project.write('dtp', `#!/bin/sh\necho '${JSON.stringify({ healing: pods.map(evacuation) })}'; exit 1`, 0o755);
   project.write('log', '');
   if (refusal !== undefined) project.write('refuse', refusal);

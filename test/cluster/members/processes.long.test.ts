@@ -17,7 +17,18 @@ it('dtp node --processes adds a machine, which is restarted and drained by its n
   await cluster.start();
   await using db = await connect({ nodes: cluster.urls });
   await untilWhole(db);
-  const machine = run(cluster, 'node', '--id', 'm5', '--processes', '2', '--url', await freeUrl(), '--join', cluster.urls[0]);
+  const machine = run(
+    cluster,
+    'node',
+    '--id',
+    'm5',
+    '--processes',
+    '2',
+    '--url',
+    await freeUrl(),
+    '--join',
+    cluster.urls[0],
+  );
   await eventually('both have joined', () => machine.stderr.includes('m5-2 has joined'));
   const replicasOnIt = groupsIn((await db.members()).view).map((ids) => ids.filter((id) => id.startsWith('m5')).length);
   expect(Math.max(...replicasOnIt)).toBe(1);

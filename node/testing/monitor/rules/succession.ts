@@ -3,7 +3,8 @@
  *
  * - No two views have the same epoch.
  * - A partition changes by one replica at a time, through a move that the view records.
- * - It changes again only after that move is settled, or to remove a dead replica, or a new one that is out.
+ * - It changes again only after that move is settled, or to remove a dead replica, or a new one that self-healing has
+ *   given up. The model in test/models/groups.ts checks that such a replica may keep running.
  * - Every node in a group of an epoch that is still needed is a member.
  */
 import { groupsIn, type FullView } from '../../../../client/wire/placement/full-view.ts';
@@ -37,7 +38,11 @@ export class ViewsSucceed implements Rule {
     });
   }
 
-  #faultOf({ epoch, members, needed }: FullView, partition: number, group: readonly string[]): string | null {
+  #faultOf(
+    { epoch, members, needed, change, home }: FullView,
+    partition: number,
+    group: readonly string[],
+  ): string | null {
     const stateOf = (node: string | null): string | undefined => members.find(({ id }) => id === node)?.state;
     const byMoves = this.#views.groupOf(partition);
     if (group.toSorted().join() !== byMoves.toSorted().join())
@@ -46,7 +51,10 @@ export class ViewsSucceed implements Rule {
     const [last, before] = switches.toReversed();
     if (last?.epoch === epoch && before !== undefined) {
       if (before.epoch === epoch) return 'changes by two replicas';
-      const isAbandoned = last.removed === before.added && members.some(({ id, out }) => id === before.added && out);
+      const isOut = members.some(({ id, out }) => id === before.added && out);
+      const isUnwanted =
+        home !== undefined && change !== null && !groupsIn(change.to)[partition]?.includes(before.added ?? '');
+      const isAbandoned = before.added !== null && last.removed === before.added && (isOut || isUnwanted);
       if (!before.isSettled && stateOf(last.removed) !== 'dead' && !isAbandoned)
         return `changes, and its move of epoch ${before.epoch} is not settled`;
     }
