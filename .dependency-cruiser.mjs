@@ -31,6 +31,7 @@ room(
   'client/config',
 );
 room('router-of', '^client/router-of[.]ts$', 'client');
+room('partial-work', '^client/partial-work[.]ts$', 'client/wire');
 room('client/admin', '^client/admin/', 'client/wire', 'client');
 // Features that are built on transaction hooks. The client core does not import them.
 room('client/layers', '^client/layers/', 'client/wire', 'client', 'router-of');
@@ -204,6 +205,7 @@ room(
   'text',
   'diagnosis',
   'router-of',
+  'partial-work',
   'client/admin',
   'client/wire',
 );
