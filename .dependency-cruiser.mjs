@@ -110,9 +110,10 @@ room(
 room('config', '^node/config[.]ts$', ...ground, 'client', 'client/config', 'claims', 'store');
 const storage = [...ground, 'runtime', 'counters', 'store/ground', 'store/journal', 'store', 'config'];
 room('http', '^node/http/', ...storage);
-room('clients', '^node/clients/', ...ground, 'runtime', 'counters');
+room('admission', '^node/admission/', ...ground);
+room('clients', '^node/clients/', ...ground, 'runtime', 'counters', 'admission');
 room('membership', '^node/membership/', ...storage);
-const logic = [...storage, 'membership'];
+const logic = [...storage, 'membership', 'admission'];
 room('anti-entropy', '^node/anti-entropy/', ...logic);
 room('admin', '^node/admin/(?!(status|activity)[.]ts$)', ...logic, 'anti-entropy');
 
@@ -256,11 +257,16 @@ room('released', '^test/(compat/released|npm)[.]ts$');
 // Ten million finished jobs would take hours, so their rows are written into the tables of stopped nodes.
 room('bench/finished-jobs', '^bench/queues/finished-jobs[.]ts$', ...product);
 // Exact limits need links and disks without jitter, and nodes with default settings.
-room('bench/simulated-sites', '^bench/networks/(simulated|layout)[.]ts$', ...product, 'simulator');
+room(
+  'bench/simulated-sites',
+  '^bench/(networks/(simulated|layout)|overload/(simulated|traffic))[.]ts$',
+  ...product,
+  'simulator',
+);
 // Events that need exact timing are measured in a simulated cluster, through the public testing API.
 room(
   'bench',
-  '^bench/(?!(queues/finished-jobs|networks/(simulated|layout))[.]ts$)',
+  '^bench/(?!(queues/finished-jobs|networks/(simulated|layout)|overload/(simulated|traffic))[.]ts$)',
   'bench/simulated-sites',
   'bench/finished-jobs',
   'dashboard/site',

@@ -19,6 +19,7 @@ import { registerLostNode } from './members/lost-node.ts';
 import { registerMicro } from './micro/command.ts';
 import { registerNetworks } from './networks/command.ts';
 import { runProgram } from './options.ts';
+import { registerOverload } from './overload/command.ts';
 import { registerParticipants } from './participants/command.ts';
 import { registerProtocols } from './protocols.ts';
 import { registerQueues } from './queues/command.ts';
@@ -59,6 +60,7 @@ Without a command: figures. Each has options of its own:
   npm run bench -- outage --finished 100000 --return
   npm run bench -- dashboard --rounds 1
   npm run bench -- networks --part simulated
+  npm run bench -- overload --part simulated --nodes 3
   npm run bench -- micro
   npm run bench -- floor
   npm run bench -- protocols --out bench-results`);
@@ -88,6 +90,7 @@ registerWorkflows(program);
 registerOutage(program);
 registerDashboard(program);
 registerNetworks(program);
+registerOverload(program);
 registerMicro(program);
 registerFloor(program);
 registerProtocols(program);

@@ -143,7 +143,7 @@ groups:
           runbook: docs/runbook.md#commits-are-slow
 
       - alert: DtpNodeOverloaded
-        expr: sum without (code) (rate(dtp_request_errors_total{code="overloaded"}[5m])) > 0 or dtp_clients > 0.9 * dtp_clients_limit
+        expr: sum without (code) (rate(dtp_request_errors_total{code="overloaded"}[5m])) > 0 or max without (resource, member) (dtp_overloaded) > 0 or dtp_clients > 0.9 * dtp_clients_limit
         for: 10m
         labels: { severity: ticket }
         annotations:

@@ -46,6 +46,8 @@ export function componentsOf(
     peers,
     health: parts.health,
     core: parts.core,
+    admission: parts.admission,
+    loadReport: parts.loadReport,
     // After the core, so that a transaction which the core ends in this tick is not reported as `outcome-unknown`.
     commits,
     resolver: parts.resolver,

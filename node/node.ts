@@ -364,7 +364,11 @@ export class Node {
         const after = (delayMs: number, action: () => void): Timer => this.#runtime.after(delayMs, () => this.#loopback.during(action));
         audited = this.#part.auditLog.opened(session, greeting, identity, this.#handle);
         const handle = (client: Caller, message: SessionMessage): void => this.#answer(client, message, audited);
-        const caller = this.#part.authorizer.opened({ session: audited ?? session, handle, after }, identity);
+        const { admission, authorizer } = this.#part;
+        const account = admission.open(identity?.name ?? null, session.channel.address);
+        const nowMs = (): number => this.#nowMs();
+        const caller = authorizer.opened({ session: audited ?? session, handle, after, nowMs, admission, account }, identity);
+        session.requests = caller;
         this.#clients.opened(session, caller);
         this.#handover?.tell(session);
         this.#part.commits.clientOpened(caller);
@@ -396,6 +400,7 @@ export class Node {
     const caller = this.#clients.closed(session);
     if (caller === undefined) return;
     commits.clientClosed(caller);
+    this.#part.admission.close(caller.account);
     authorizer.closed(caller);
   }
 

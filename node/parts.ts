@@ -84,6 +84,8 @@ import { CoordinatorAffinity } from './commit/coordinator/affinity.ts';
 import type { Ledger } from './commit/replica/ledger.ts';
 import { Reads } from './commit/reads/quorum-reads.ts';
 import { Resolver } from './commit/recovery/resolver.ts';
+import { Admission } from './admission/admission.ts';
+import { LoadReport } from './admission/load-report.ts';
 
 export interface Surroundings {
   readonly runtime: Runtime;
@@ -137,6 +139,8 @@ export interface Parts extends FlowParts, RangeParts, AccessParts, BackupParts {
   readonly peers: Peers;
   readonly health: MemberHealth;
   readonly core: CommitCore;
+  readonly admission: Admission;
+  readonly loadReport: LoadReport;
   readonly commits: Commits;
   readonly rounds: Rounds;
   readonly singleCoordinator: SingleCoordinatorMode;
@@ -323,9 +327,18 @@ function servantsOf(
     ...common, randomUint32: () => runtime.randomUint32(),
     ownCommits: { commit: (...request) => new OwnCommits({ topology, commits }).commit(...request) },
   });
+  const admission: Admission = new Admission({
+    ...common, wallMs: () => runtime.clock.wallMs(), distanceMs: () => peers.slowParts.farthestMs,
+    holdsUpClients: () => clients.hasBacklog && loadReport.isSaturated,
+  });
+  const loadReport = new LoadReport({
+    ...common, ...timing, admission, flushes: store.diskHealth.latency.journal,
+    peerDelays: () => peers.delays.filter(({ id }) => common.health.isHealthy(id)),
+  });
+  common.health.inputs.isOverloaded = () => admission.isOverloaded;
   const commits = new Commits({
     ...common, turnLeaseMs, outcomeRetentionMs, coordinator, reads, affinity, blocked, defaultProtocol, partsPerBatch: sizes?.partsPerBatch,
-    backlogBytes: () => peers.backlogBytes, isStaying, expiry, confirmations: new Confirmations({ ...common, reads, scans }),
+    admission, isStaying, expiry, confirmations: new Confirmations({ ...common, reads, scans }),
     get rounds() {
       return goesByRounds(topology.view) ? rounds : undefined;
     },
@@ -343,7 +356,7 @@ function servantsOf(
   const sweeper = new Sweeper({ ...common, expiry, pacer });
   // Its deletions would only fill the memory. A read still deletes the expired keys that it finds.
   if (runtime.disk.isReadOnly === true) sweeper.stop();
-  return { expiry, sweeper, reads, blocked, affinity, rounds, singleCoordinator, commits, clientReads, resolver, watermarks };
+  return { admission, loadReport, expiry, sweeper, reads, blocked, affinity, rounds, singleCoordinator, commits, clientReads, resolver, watermarks };
 }
 
 /** What a node needs that may have forgotten something, and what the others say to it. */

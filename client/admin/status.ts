@@ -14,6 +14,7 @@ import type { TunedValue } from '../wire/messages/tuning.ts';
 import type { Work } from '../wire/messages/work.ts';
 import type { NodeHistory } from './history-status.ts';
 import { InquiryCall, type Inquiry, type Member } from './inquiry.ts';
+import type { NodeLoad } from '../wire/messages/load.ts';
 
 /** A node's feature level, and what it knows of the other nodes' levels. */
 export interface NodeLevel {
@@ -37,6 +38,8 @@ export interface NodeStatus extends Member {
   readonly level?: NodeLevel;
   /** Long-running jobs on this node. */
   readonly progress?: readonly Work[];
+  /** Whether the node is overloaded, by what and by whom. Nodes before 0.5.0 do not report it. */
+  readonly load?: NodeLoad;
   /** The values that the node adapts by itself. Nodes before 0.3.0 report none. */
   readonly tuning?: readonly TunedValue[];
   /** Present if the cluster uses logins. */

@@ -1,8 +1,10 @@
 /** Writes any number of keys in transactions of bounded size, a few at a time. */
 import type { Put } from '../transaction/batch-call.ts';
 import type { RawCluster } from './cluster.ts';
+import { TransferSize } from '../formats/blocks/transfer-size.ts';
 
-const bytesTarget = 1_024 * 1_024;
+/** Other clients wait behind each transaction, so its size follows the speed of the cluster. */
+const batchBytes = { least: 32 * 1_024, most: 1_024 * 1_024 } as const;
 const inFlightMax = 4;
 
 /**
@@ -11,13 +13,19 @@ const inFlightMax = 4;
  */
 export async function writeAll(cluster: RawCluster, source: AsyncIterable<readonly Put[]>): Promise<number> {
   const inFlight: Promise<number>[] = [];
+  const size = new TransferSize(batchBytes.least, batchBytes.most);
+  const { router } = cluster.calls;
   let overtaken = 0;
   try {
-    for await (const batch of batchesOf(source, cluster.putsPerCommitMax)) {
+    for await (const { batch, bytes } of batchesOf(source, cluster.putsPerCommitMax, size)) {
       if (inFlight.length === inFlightMax) overtaken += await (inFlight.shift() as Promise<number>);
+      const beganMs = router.nowMs();
       const writing = write(cluster, batch);
       // A failure is reported when this promise is awaited below.
-      writing.catch(() => {});
+      writing.then(
+        () => size.took(bytes, router.nowMs() - beganMs),
+        () => {},
+      );
       inFlight.push(writing);
     }
     for (const writing of inFlight) overtaken += await writing;
@@ -35,17 +43,21 @@ async function write(cluster: RawCluster, puts: readonly Put[]): Promise<number>
   return first + second;
 }
 
-async function* batchesOf(source: AsyncIterable<readonly Put[]>, putsMax: number): AsyncGenerator<Put[]> {
+async function* batchesOf(
+  source: AsyncIterable<readonly Put[]>,
+  putsMax: number,
+  size: TransferSize,
+): AsyncGenerator<{ batch: Put[]; bytes: number }> {
   let [batch, bytes]: [Put[], number] = [[], 0];
   for await (const puts of source) {
     for (const { key, value, seen } of puts) {
       // Copy the value. A slice would keep its whole file in memory.
       batch.push({ key, value: value && Buffer.from(value), seen });
       bytes += key.length + (value?.length ?? 0);
-      if (batch.length < putsMax && bytes < bytesTarget) continue;
-      yield batch;
+      if (batch.length < putsMax && bytes < size.current) continue;
+      yield { batch, bytes };
       [batch, bytes] = [[], 0];
     }
   }
-  if (batch.length > 0) yield batch;
+  if (batch.length > 0) yield { batch, bytes };
 }

@@ -7,6 +7,8 @@ import { TransientSet } from '../wire/transient.ts';
 
 /** How often deadlines are checked. */
 const sweepIntervalMs = 25;
+/** A check visits every call, so a backlog is checked less often. */
+const callsPerMs = 1_000;
 /** While calls only wait, as watches do, and no deadline is near. A call that is locked out notices that this late. */
 const restingIntervalMs = 1_000;
 
@@ -86,7 +88,7 @@ export class CallTimers {
     }
     this.#sweeping = this.#calls.size > 0;
     if (!this.#sweeping) return;
-    const timer = this.later(Math.max(sweepIntervalMs, restMs), this.#sweep);
+    const timer = this.later(Math.max(sweepIntervalMs, restMs, this.#calls.size / callsPerMs), this.#sweep);
     if (restMs > sweepIntervalMs) this.#resting = timer;
   };
 }

@@ -8,12 +8,14 @@
 import { rejectBy } from '../failure.ts';
 import { checkOperationOptions, invalid, timeoutMsOf, type OperationOptions } from '../options.ts';
 import { callChannel, CallTrace, type CallSubject } from './call-trace.ts';
-import { errorOf } from './retry.ts';
+import { errorOf, isForOverload } from './retry.ts';
 import type { Router } from './routing.ts';
 import { follow, unfollow, type Abortable } from './signals.ts';
 import { DtpError, TransactionOutcomeUnknown } from '../wire/errors.ts';
 import { holderNamedIn } from '../wire/placement/hold-range.ts';
 import type { Failed } from '../wire/messages/messages.ts';
+import type { PacedCall } from './send-window.ts';
+import { fieldsOf } from '../wire/messages/fields.ts';
 
 /** What keeps a request from getting on: nobody to send it to, or what a node said when it turned it down. */
 export type Obstacle = 'unreachable' | Failed;
@@ -38,6 +40,7 @@ export abstract class Call<R> implements Abortable {
   readonly promise: Promise<R>;
   /** Null unless the diagnostics channel had subscribers when the call began. */
   trace: CallTrace | null = null;
+  pacing: PacedCall['pacing'];
   #resolve!: (value: R | PromiseLike<R>) => void;
   readonly #signal: AbortSignal | undefined;
   #settled = false;
@@ -99,7 +102,9 @@ export abstract class Call<R> implements Abortable {
   }
 
   protected succeed(value: R): void {
-    if (this.#settle()) this.#resolve(value);
+    if (!this.#settle()) return;
+    this.router.retries.succeeded();
+    this.#resolve(value);
   }
 
   protected fail(error: unknown): void {
@@ -153,6 +158,10 @@ export abstract class Call<R> implements Abortable {
       if (this.#isLockedOut) return this.#lockedOut();
       const told = `No replica could be reached until ${event}: ${this.router.describeNodes()}.`;
       return new DtpError(obstacle, this.subject + told, details, options);
+    }
+    if (isForOverload(obstacle)) {
+      const told = `${this.subject}Nothing was written: ${event}, because ${fieldsOf(obstacle).message}.${this.remark}`;
+      return new DtpError(why, told, { ...details, overloaded: true }, options);
     }
     const { code, message } = errorOf(obstacle);
     return new DtpError(code, `${this.subject}${message} (This lasted until ${event}.)`, { ...details, ...heldIn(message) }, options);

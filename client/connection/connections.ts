@@ -216,7 +216,7 @@ export class Connections {
     if (this.#links.has(entry)) this.#claim(entry, session);
     if (!this.#links.has(entry)) return; // The node has left, or another link already reaches it.
     this.#followMajority();
-    entry.peer?.up(session, this.#background.clock.monotonicMs());
+    entry.peer?.up(session, this.#background.clock);
     this.#dialMissing();
     this.#handlers.changed();
     if ([...this.#peers.values()].some((peer) => peer.session === null)) return;

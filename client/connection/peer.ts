@@ -5,17 +5,16 @@
  * All three live and die with the session. When it ends, nobody knows which of its requests arrived; each is told so and goes on by
  * itself, elsewhere.
  *
- * How much is under way to a node is bounded by bytes, and what is more waits its turn here (transport/flow-window.ts).
- * Large commits have a lane
- * of their own, so that small ones get past them, and so do reads, whose answers are large or small: how large, the last ones tell.
+ * Requests wait here until the node can take them (send-window.ts). Large commits have a lane of their own, so that small ones can
+ * pass them. So do reads, whose responses are expected to be as large as the latest ones.
  */
 import { readOnlyRefusal } from './read-only.ts';
 import type { CallTimers } from './call-timers.ts';
-import type { Timer } from '../wire/environment.ts';
+import type { Environment, Timer } from '../wire/environment.ts';
 import { DtpError } from '../wire/errors.ts';
-import { ExpectedBytes, FlowWindow, type Load } from '../wire/transport/flow-window.ts';
+import { ExpectedBytes } from '../wire/transport/flow-window.ts';
 import { limits } from '../wire/limits.ts';
-import { fieldsOf, namesOf, type Fields } from '../wire/messages/fields.ts';
+import { addNames, fieldsOf, namesOf, type Fields } from '../wire/messages/fields.ts';
 import {
   Gathered, Tag, type Aborted, type Audited, type AuditedKeys, type Committed, type Explained, type Failed, type Grant,
 } from '../wire/messages/messages.ts';
@@ -27,6 +26,9 @@ import type { LedgerAnswer } from '../wire/messages/ledger-messages.ts';
 import type { Ranged } from '../wire/messages/range-messages.ts';
 import type { Session, SessionMessage } from '../wire/transport/session.ts';
 import { TransientMap } from '../wire/transient.ts';
+import { estimatedBytes } from '../wire/messages/codec.ts';
+import { costPerKey } from '../wire/transport/delay-window.ts';
+import { Lane, Paced, SendWindow, type PacedCall } from './send-window.ts';
 
 export type Answer = Values | Ranged | Committed | Aborted | StatusIs | Explained | Points | Audited | AuditedKeys | ViewIs | Failed
   | BackupAnswer | LedgerAnswer | AuditLogPage;
@@ -45,6 +47,10 @@ export interface Question {
   readonly kind: Kind;
   /** Of a commit in bytes, of a read in keys. */
   readonly size: number;
+  /** The keys that a commit writes. */
+  readonly writes?: number;
+  /** The call of the application that the request belongs to. Administrative requests have none, and do not wait for these. */
+  readonly call?: PacedCall | undefined;
   /** Others are held up until it has arrived. */
   readonly isUrgent?: boolean;
   /** At a busy node it would wait for the next round anyway, so it may as well wait here, and share a frame. */
@@ -73,21 +79,24 @@ const busyRequestsMin = 24;
 const companyMsMax = 4;
 
 /** A request from the wish to ask it to its answer. */
-export class Request implements Load {
-  readonly lane: FlowWindow;
+export class Request extends Paced {
   readonly question: Question;
-  readonly size: number;
   readonly #peer: Peer;
   /** Null when nobody wants the answer any more. */
   exchange: Exchange | null;
-  isSent = false;
 
-  constructor(peer: Peer, lane: FlowWindow, exchange: Exchange, question: Question) {
+  constructor(peer: Peer, lane: Lane, exchange: Exchange, question: Question) {
+    const { kind, size, call, writes = 1 } = question;
+    const cost = kind === 'commit' ? size + costPerKey * Math.max(1, writes) : Math.ceil(size * (costPerKey + lane.responseBytes));
+    super(lane, kind === 'commit' ? Math.max(commitBytesMin, size) : size, cost, call);
     this.#peer = peer;
-    this.lane = lane;
     this.exchange = exchange;
     this.question = question;
-    this.size = question.kind === 'commit' ? Math.max(commitBytesMin, question.size) : question.size;
+  }
+
+  /** Null unless it waits because the node cannot take it. */
+  get obstacle(): Failed | null {
+    return this.state === 'waiting' || this.state === 'hopeless' ? this.#peer.backlog : null;
   }
 
   pass(): void {
@@ -102,16 +111,12 @@ export class Request implements Load {
   }
 }
 
-interface Lanes {
-  readonly small: FlowWindow;
-  readonly large: FlowWindow;
-  readonly reads: FlowWindow;
-  readonly questions: FlowWindow;
-  readonly others: FlowWindow;
-}
+type Lanes = Readonly<Record<'small' | 'large' | 'reads' | 'pages' | 'questions' | 'others', Lane>>;
 
 export class Peer {
   readonly id: string;
+  /** Why requests have not been sent. */
+  readonly backlog: Failed;
   #session: Session | null = null;
   /** Why there is no session; empty while there is one, or while the first is being opened. */
   downReason = '';
@@ -134,6 +139,7 @@ export class Peer {
   /** Never reused within a session, and not across sessions either, so that traces are easy to read. */
   #nextRequest = 1;
   #lanes = newLanes();
+  #window: SendWindow | null = null;
   readonly #valueBytes = new ExpectedBytes(valueBytesAtFirst);
 
   #nextNumber = 0;
@@ -152,6 +158,13 @@ export class Peer {
     this.#isReadOnly = isReadOnly;
     this.#timers = timers;
     this.id = id;
+    const why = `node ${id} was busy with earlier requests of this client`;
+    this.backlog = addNames<Failed>([Tag.failed, 0, 'deadline-exceeded', why], { overloaded: true });
+  }
+
+  /** The requests that wait to be sent. */
+  get queuedCount(): number {
+    return this.#unsent.size;
   }
 
   /** The session, if messages can be sent. */
@@ -167,10 +180,12 @@ export class Peer {
     return this.session !== null && !this.#isLeaving;
   }
 
-  up(session: Session, nowMs: number): void {
+  up(session: Session, clock: Environment['clock']): void {
+    this.#window = new SendWindow(Object.values(this.#lanes), { session, clock, timers: this.#timers });
+    session.requests = this;
     this.#isLeaving = false;
     this.gathers = Gathered.nothing;
-    this.#backSinceMs = this.#wasUp ? nowMs : Number.NEGATIVE_INFINITY;
+    this.#backSinceMs = this.#wasUp ? clock.monotonicMs() : Number.NEGATIVE_INFINITY;
     this.#wasUp = true;
     this.#session = session;
     this.downReason = '';
@@ -210,7 +225,7 @@ export class Peer {
 
   down(reason: string): void {
     this.#isRedialling = this.#session?.wasCut === true && !this.#isLeaving;
-    this.#session = null;
+    this.#session = this.#window = null;
     this.downReason = reason;
     this.#nextNumber = this.#endOfNumbers = 0;
     const requests = [...this.#sent.values(), ...this.#unsent];
@@ -233,14 +248,14 @@ export class Peer {
       throw new DtpError('overloaded', `Too many requests are already waiting for node ${this.id}.`, { node: this.id });
     }
     const request = new Request(this, lane, exchange, question);
-    if (lane.enter(request, question.isUrgent)) this.passed(request);
+    this.#window?.enter(request, question.isUrgent === true);
     if (!request.isSent) this.#unsent.add(request);
     return request;
   }
 
   /** The request's turn has come. @internal */
   passed(request: Request): void {
-    if (this.#isHandingBack) return;
+    if (this.#isHandingBack && request.call !== undefined) return;
     if (request.question.kind !== 'commit') return this.#send(request, 0);
     if (this.#nextNumber < this.#endOfNumbers) this.#send(request, this.#nextNumber++);
     else this.#unnumbered.add(request);
@@ -250,7 +265,7 @@ export class Peer {
   dropped(request: Request): void {
     if (!this.#unsent.delete(request)) return;
     this.#unnumbered.delete(request);
-    request.lane.leave(request);
+    this.#window?.leave(request);
   }
 
   send(message: Message): void {
@@ -295,7 +310,7 @@ export class Peer {
   /** What it was to do, and was not sent yet, is for others to do. */
   #leaves(): void {
     this.#isLeaving = true;
-    const unsent = [...this.#unsent].filter(({ question: { kind } }) => kind === 'commit' || kind === 'read');
+    const unsent = [...this.#unsent].filter(({ call }) => call !== undefined);
     const exchanges = unsent.map(({ exchange }) => exchange);
     this.#isHandingBack = true;
     for (const request of unsent) request.drop();
@@ -303,10 +318,11 @@ export class Peer {
     for (const exchange of exchanges) exchange?.lost();
   }
 
-  #laneOf({ kind, size }: Question): FlowWindow {
-    const { small, large, reads, questions, others } = this.#lanes;
+  #laneOf({ kind, size, call }: Question): Lane {
+    const { small, large, reads, pages, questions, others } = this.#lanes;
     if (kind === 'commit') return size > smallBytesMax ? large : small;
-    return kind === 'read' ? reads : kind === 'question' ? questions : others;
+    if (kind === 'question') return call === undefined ? questions : pages;
+    return kind === 'read' ? reads : others;
   }
 
   #send(request: Request, number: number): void {
@@ -337,7 +353,10 @@ export class Peer {
     this.#sent.delete(number);
     if (this.#companyTimer !== null) this.#sendWaiting();
     if (answer[0] === Tag.values) this.#learnSize(answer);
-    request?.lane.leave(request);
+    if (request !== undefined) {
+      if (answer[0] === Tag.values || answer[0] === Tag.ranged) request.lane.learn(estimatedBytes(answer) / request.size);
+      this.#window?.leave(request);
+    }
     if (request?.exchange) request.exchange.answered(answer);
     // Too late for whom it was meant: others wait for that turn.
     else if (answer[0] === Tag.aborted && fieldsOf(answer).lease !== 0) this.send([Tag.giveUp, fieldsOf(answer).lease]);
@@ -363,8 +382,8 @@ export class Peer {
 
 function newLanes(): Lanes {
   return {
-    small: new FlowWindow(underWayBytesMax), large: new FlowWindow(underWayBytesMax),
-    reads: new FlowWindow(underWayBytesMax / valueBytesAtFirst), questions: new FlowWindow(questionsMax),
-    others: new FlowWindow(Number.POSITIVE_INFINITY),
+    small: new Lane(underWayBytesMax, true), large: new Lane(underWayBytesMax, true),
+    reads: new Lane(underWayBytesMax / valueBytesAtFirst), questions: new Lane(questionsMax),
+    pages: new Lane(questionsMax), others: new Lane(Number.POSITIVE_INFINITY),
   };
 }

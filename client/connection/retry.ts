@@ -3,7 +3,7 @@ import { readOnlyError, readOnlyMessage } from './read-only.ts';
 import { doubledMs } from '../wire/backoff.ts';
 import type { Environment } from '../wire/environment.ts';
 import { DtpError, isErrorCode, type ErrorCode } from '../wire/errors.ts';
-import { fieldsOf } from '../wire/messages/fields.ts';
+import { fieldsOf, namesOf } from '../wire/messages/fields.ts';
 import type { Failed } from '../wire/messages/messages.ts';
 
 /**
@@ -29,13 +29,21 @@ const remedies: Partial<Record<ErrorCode, Remedy>> = {
 };
 
 export function remedyFor(answer: Failed): Remedy {
+  // Another node would need the same replicas.
+  if (isForOverload(answer)) return 'again';
   const { code } = fieldsOf(answer);
   // A code of a later version says nothing about what happened.
   return isErrorCode(code) ? (remedies[code] ?? 'final') : 'unknown';
 }
 
+/** The request waited for capacity until its deadline, and was not started. */
+export function isForOverload(answer: Failed): boolean {
+  return namesOf(answer)['overloaded'] === true;
+}
+
 export function errorOf(answer: Failed): DtpError {
   const { code, message } = fieldsOf(answer);
+  if (isForOverload(answer)) return new DtpError('deadline-exceeded', message, { overloaded: true });
   if (message === readOnlyMessage) return readOnlyError();
   return isErrorCode(code) ? new DtpError(code, message) : new DtpError('unavailable', `${code}: ${message}`);
 }

@@ -16,6 +16,7 @@ import type { View } from '../wire/placement/view.ts';
 import { Routes } from '../wire/transport/routes.ts';
 import { wallMsOf } from '../wire/instants.ts';
 import { timeOfVersion, type VersionLead } from '../wire/version-lead.ts';
+import { RetryBudget } from './retry-budget.ts';
 
 /** What became of the writes and transactions of a database handle so far. */
 export interface ClientStats {
@@ -35,6 +36,7 @@ export class Router {
   /** Told by nodes: where transactions on contended keys had better go. */
   readonly affinity = new KeyAffinity();
   readonly cache: Cache;
+  readonly retries: RetryBudget;
   readonly stats = { attempts: 0, retries: 0, lost: 0, resolved: 0 } satisfies ClientStats;
   /** Why the cluster refuses the login; null if it does not. */
   lockout: string | null = null;
@@ -70,6 +72,7 @@ export class Router {
     this.environment = environment;
     this.cache = new Cache(settings.cacheBytes, () => this.nowMs());
     this.#timers = new CallTimers(environment);
+    this.retries = new RetryBudget(environment, this.#timers);
     this.#connections = new Connections(settings, environment, this.#timers, {
       changed: () => {
         this.lockout = this.#connections.lockout;

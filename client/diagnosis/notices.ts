@@ -13,6 +13,7 @@ import { describeEpochs, describeLoading } from './node-text.ts';
 import { describePorts } from './port-text.ts';
 import { plural, run, type ClusterProblem } from './problem.ts';
 import { describeUpgrade } from './upgrade-text.ts';
+import { describeOverload } from './load-text.ts';
 
 const lagMsMax = 15 * 60_000;
 /** A daily backup, and two hours to take it. */
@@ -162,6 +163,13 @@ const notices: readonly Notice[] = [
     title: 'A disk is slow',
     meaning: 'Commits avoid it where they can, but must wait for it if another replica fails.',
     manual: 'regions.md#slow-links-and-disks',
+  },
+  {
+    id: 'overloaded',
+    find: atEach(describeOverload),
+    title: 'The cluster is overloaded',
+    meaning: 'Calls of the busiest clients wait. Those that cannot start before their deadline fail without effect.',
+    manual: 'runbook.md#a-node-is-overloaded',
   },
   {
     id: 'client-limit',

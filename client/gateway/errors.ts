@@ -38,7 +38,7 @@ export function responseTo(error: unknown): ApiError {
   const { code } = error;
   const message = messageFor(error);
   if (ofInput.has(code)) return validationError(message);
-  if (code === 'overloaded' || code === 'conflict') return throttled(message);
+  if (code === 'overloaded' || error.details['overloaded'] === true || code === 'conflict') return throttled(message);
   if (code === 'login-failed')
     return new ApiError('UnrecognizedClientException', `${message} Pass a token of dtp user add as AWS_SESSION_TOKEN.`);
   if (code !== 'not-allowed') return new ApiError('InternalServerError', message, {}, 500);

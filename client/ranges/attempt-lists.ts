@@ -116,7 +116,12 @@ export class AttemptLists {
   readonly #ask: Ask = (question) => {
     if (this.#over !== null) throw this.#over();
     const { router, deadlineAtMs } = this.#lister;
-    const call = new PageCall(router, question, { timeoutMs: Math.max(1, Math.round(deadlineAtMs - router.nowMs())) });
+    const call = new PageCall(
+      router,
+      question,
+      { timeoutMs: Math.max(1, Math.round(deadlineAtMs - router.nowMs())) },
+      this.#lister,
+    );
     this.#calls = [...this.#calls.filter(({ settled }) => !settled), call];
     return call.begin().catch((error: unknown) => {
       this.hasLostInstant ||= isInstantLost(error);

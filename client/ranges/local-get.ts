@@ -100,6 +100,7 @@ class LocalGetCall extends Call<Found | null> implements Exchange {
     try {
       this.#request = peer.ask(this, {
         kind: 'read',
+        call: this,
         size: keys.length,
         compose: (request) => addNames([Tag.get, request, deadlineMs, router.epoch, keys], { staleMs: this.#staleMs }),
       });

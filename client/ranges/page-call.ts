@@ -7,7 +7,7 @@ import type { CallSubject } from '../connection/call-trace.ts';
 import { isOfFirstRelease, notSupported } from '../connection/first-release.ts';
 import type { OperationOptions } from '../options.ts';
 import type { Answer, Exchange, Peer, Request } from '../connection/peer.ts';
-import { backoffMs, errorOf, remedyFor } from '../connection/retry.ts';
+import { errorOf, remedyFor } from '../connection/retry.ts';
 import type { Router } from '../connection/routing.ts';
 import type { Timer } from '../wire/environment.ts';
 import { DtpError } from '../wire/errors.ts';
@@ -17,6 +17,7 @@ import { Tag, type Failed } from '../wire/messages/messages.ts';
 import type { Ranged, RangeMessage, Watch } from '../wire/messages/range-messages.ts';
 import type { View } from '../wire/placement/view.ts';
 import { isVersionLead } from '../wire/version-lead.ts';
+import type { PacedCall } from '../connection/send-window.ts';
 
 export type Page = Omit<Fields<Ranged>, 'request'> & { readonly hints?: readonly string[] };
 
@@ -47,24 +48,32 @@ const nodesShare = 0.75;
 
 /** Each page is a separate call with its own deadline. */
 export function asking(router: Router, { timeoutMs, signal }: OperationOptions): Ask {
-  return (question) => new PageCall(router, question, { timeoutMs, signal }).begin();
+  let pages = 0;
+  return (question) => {
+    const call = new PageCall(router, question, { timeoutMs, signal });
+    if (pages++ > 0) call.pacing = 'started';
+    return call.begin();
+  };
 }
 
 export class PageCall extends Call<Page> implements Exchange {
   readonly #question: PageRequest;
+  readonly #whole: PacedCall;
   #peer: Peer | null = null;
   #request: Request | null = null;
   #timer: Timer | null = null;
   #failures = 0;
   #obstacle: Obstacle | null = null;
 
-  constructor(router: Router, question: PageRequest, options: OperationOptions) {
+  /** `transaction`: the call that this page is a step of. */
+  constructor(router: Router, question: PageRequest, options: OperationOptions, transaction?: PacedCall) {
     super(router, options);
+    this.#whole = transaction ?? this;
     this.#question = question;
   }
 
   get obstacle(): Obstacle | null {
-    return this.#obstacle;
+    return this.#obstacle ?? this.#request?.obstacle ?? null;
   }
 
   get isHeldOpen(): boolean {
@@ -109,6 +118,7 @@ export class PageCall extends Call<Page> implements Exchange {
       const kind = isWatch ? 'other' : 'question';
       this.#request = peer.ask(this, {
         kind,
+        call: isWatch ? undefined : this.#whole,
         size: 1,
         compose: (request) => compose(request, deadlineMs(), router.epoch),
       });
@@ -155,7 +165,7 @@ export class PageCall extends Call<Page> implements Exchange {
   }
 
   #later(): void {
-    this.#timer = this.router.later(backoffMs(this.router.environment, ++this.#failures), () => this.start());
+    this.#timer = this.router.retries.later(++this.#failures, () => this.start());
   }
 }
 

@@ -16,7 +16,7 @@ import { isOfFirstRelease, notSupported, refuseNewFeatures } from '../connection
 import { bodyOf, keysOf, type Order } from './footprint.ts';
 import type { Answer, Exchange, Peer, Request } from '../connection/peer.ts';
 import { Reservation } from './reservation.ts';
-import { backoffMs, errorOf, remedyFor } from '../connection/retry.ts';
+import { backoffMs, errorOf, isForOverload, remedyFor } from '../connection/retry.ts';
 import type { Router } from '../connection/routing.ts';
 import { encodeSharedBody, estimatedBytes } from '../wire/messages/codec.ts';
 import type { Timer } from '../wire/environment.ts';
@@ -76,7 +76,7 @@ export class Commit implements Exchange {
   /** How many nodes were asked what became of it. */
   #resolvesSent = 0;
   /** Why it could not be sent, or was turned down, the last time. */
-  obstacle: Obstacle | null = null;
+  #obstacle: Obstacle | null = null;
 
   constructor(
     router: Router, committer: Committer, order: Order, protocol: number | null, wantsReservation: boolean,
@@ -93,6 +93,10 @@ export class Commit implements Exchange {
 
   start(): void {
     this.#route(null);
+  }
+
+  get obstacle(): Obstacle | null {
+    return this.#obstacle ?? this.#request?.obstacle ?? null;
   }
 
   /** The name of the transaction that was sent last, if one was that may have an effect, or had none. */
@@ -117,10 +121,10 @@ export class Commit implements Exchange {
     const home = this.#order.partitions[0] as number;
     const peer = reservation?.peer ?? this.#advisedCoordinator ?? this.#router.coordinatorFor(home, avoid);
     if (peer === null) {
-      this.obstacle = 'unreachable';
+      this.#obstacle = 'unreachable';
       return this.#later(() => this.#route(null));
     }
-    if (this.obstacle === 'unreachable') this.obstacle = null;
+    if (this.#obstacle === 'unreachable') this.#obstacle = null;
     this.#isNearby = this.#failures === 0 && !this.#wasRedirected && this.#router.isShortcut(home, peer)
       && peer !== this.#advisedCoordinator;
     this.#stage = 'waiting';
@@ -136,7 +140,8 @@ export class Commit implements Exchange {
       // Callers that one node has answered together go on to all others, a few to each.
       const isScattered = members.length > replicationFactor && peer.gathers !== Gathered.everything;
       const isUrgent = reservation !== null;
-      this.#request = peer.ask(this, { kind: 'commit', size, isUrgent, mayWait: isScattered && !isUrgent, compose });
+      const [call, writes] = [this.#committer, this.#order.writes.length / 2];
+      this.#request = peer.ask(this, { kind: 'commit', call, size, writes, isUrgent, mayWait: isScattered && !isUrgent, compose });
     } catch (error) {
       if (!(error instanceof DtpError)) throw error;
       this.#committer.commitFails(error);
@@ -166,9 +171,10 @@ export class Commit implements Exchange {
     const lease = this.#reservation?.serves(this.#order) === true ? this.#reservation.lease : 0;
     this.#reservation = null;
     const remainingMs = this.#committer.deadlineAtMs - this.#router.nowMs();
-    const deadlineMs = Math.max(
-      1, Math.floor(remainingMs - Math.min(answerMarginMs, Math.max(remainingMs / 8, Math.min(answerMarginMsMin, remainingMs / 2)))),
-    );
+    const marginMs = Math.min(answerMarginMs, Math.max(remainingMs / 8, Math.min(answerMarginMsMin, remainingMs / 2)));
+    // The node's time starts when the request arrives, and a busy node is late to answer.
+    const travelMs = Math.min(remainingMs / 2, answerMarginMsMin + 3 * (peer.session as Session).roundTripMs);
+    const deadlineMs = Math.max(1, Math.floor(remainingMs - Math.max(marginMs, travelMs)));
     const { operations } = this.#order;
     let message: Message =
       [Tag.commit, request, deadlineMs, number, this.#epoch, this.#protocol, lease, this.#wantsReservation, this.#body, operations];
@@ -224,21 +230,22 @@ export class Commit implements Exchange {
   #failed(answer: Failed, peer: Peer): void {
     const remedy = remedyFor(answer);
     if (remedy === 'unknown') {
-      this.obstacle = answer;
+      this.#obstacle = answer;
       return this.#resolve();
     }
     // A new number is at hand, so a void one never explains a missed deadline.
-    this.obstacle = fieldsOf(answer).code === 'number-void' ? null : answer;
+    this.#obstacle = fieldsOf(answer).code === 'number-void' ? null : answer;
     this.#stage = 'routing';
     this.#txn = null;
     if (this.#isNearby && namesOf(answer)['redirected'] === true) {
       this.#wasRedirected = true;
-      this.obstacle = null;
+      this.#obstacle = null;
       return this.#route(null);
     }
     if (remedy === 'final') return this.#committer.commitFails(errorOf(answer));
     if (remedy === 'refresh' && this.#router.epoch > this.#epoch) return this.#route(null); // The view has come before the answer.
     if (remedy === 'refresh') this.#router.refreshView(peer);
+    if (isForOverload(answer)) return; // The node has used up the call's time.
     if (fieldsOf(answer).code === 'deadline-exceeded' && isTooLate(this.#router, this.#committer)) return; // The caller's deadline is next.
     this.#later(() => this.#route(remedy === 'elsewhere' ? peer : null));
   }
@@ -274,7 +281,7 @@ export class Commit implements Exchange {
   }
 
   #later(action: () => void): void {
-    this.#timer = this.#router.later(backoffMs(this.#router.environment, ++this.#failures), action);
+    this.#timer = this.#router.retries.later(++this.#failures, action);
   }
 }
 

@@ -9,7 +9,7 @@ import type { Obstacle } from '../connection/call.ts';
 import type { CallTrace } from '../connection/call-trace.ts';
 import { isOfFirstRelease, refuseFamilies } from '../connection/first-release.ts';
 import type { Exchange, Peer, Request } from '../connection/peer.ts';
-import { backoffMs, errorOf, remedyFor } from '../connection/retry.ts';
+import { errorOf, remedyFor } from '../connection/retry.ts';
 import type { Router } from '../connection/routing.ts';
 import type { Timer } from '../wire/environment.ts';
 import { DtpError } from '../wire/errors.ts';
@@ -48,7 +48,7 @@ export class Reading<L extends Located> implements Exchange {
   #failures = 0;
   #timer: Timer | null = null;
   /** Why it was not answered the last time. */
-  obstacle: Obstacle | null = null;
+  #obstacle: Obstacle | null = null;
 
   static start<L extends Located>(router: Router, tag: ReadTag, reader: Reader<L>, items: readonly L[]): void {
     const reading = new Reading(router, tag, reader, items);
@@ -61,6 +61,10 @@ export class Reading<L extends Located> implements Exchange {
     this.#tag = tag;
     this.#reader = reader;
     this.#items = items;
+  }
+
+  get obstacle(): Obstacle | null {
+    return this.#obstacle ?? this.#request?.obstacle ?? null;
   }
 
   get items(): readonly L[] {
@@ -84,7 +88,7 @@ export class Reading<L extends Located> implements Exchange {
     if (answer[0] !== Tag.failed)
       return this.#reader.readingFails(this, new DtpError('bad-message', `Node ${peer?.id} sent an answer that does not match the `
         + 'request.'));
-    this.obstacle = answer;
+    this.#obstacle = answer;
     switch (remedyFor(answer)) {
       case 'final':
         return this.#reader.readingFails(this, errorOf(answer));
@@ -116,23 +120,24 @@ export class Reading<L extends Located> implements Exchange {
   }
 
   #later(avoid: Peer | null): void {
-    this.#timer = this.#router.later(backoffMs(this.#router.environment, ++this.#failures), () => this.#send(avoid));
+    this.#timer = this.#router.retries.later(++this.#failures, () => this.#send(avoid));
   }
 
   #send(avoid: Peer | null): void {
     this.#timer = null;
     const peer = this.#peerFor(this.#items[0]!, avoid);
     if (peer === null) {
-      this.obstacle = 'unreachable';
+      this.#obstacle = 'unreachable';
       return this.#later(null);
     }
-    if (this.obstacle === 'unreachable') this.obstacle = null;
+    if (this.#obstacle === 'unreachable') this.#obstacle = null;
     const others = this.#part(peer, avoid);
     this.#peer = peer;
     this.#reader.trace?.sent(this, 'read', peer.id);
     try {
       if (isOfFirstRelease(peer)) refuseFamilies(peer, this.#items.map(({ key }) => key));
-      this.#request = peer.ask(this, { kind: 'read', size: this.#items.length, compose: (request) => this.#compose(request) });
+      const compose = (request: number): Message => this.#compose(request);
+      this.#request = peer.ask(this, { kind: 'read', call: this.#reader, size: this.#items.length, compose });
     } catch (error) {
       if (!(error instanceof DtpError)) throw error;
       this.#reader.readingFails(this, error);

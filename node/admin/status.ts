@@ -31,6 +31,7 @@ import type { ClusterTimeline } from '../reserved/cluster-timeline.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import type { Store } from '../store/store.ts';
 import { activityOf, type ActivityOptions } from './activity.ts';
+import type { LoadReport } from '../admission/load-report.ts';
 
 export interface StatusOptions extends ChangeStatusSources, ActivityOptions {
   readonly runtime: Pick<Runtime, 'portStatus' | 'clock' | 'disk' | 'encryption'>;
@@ -51,6 +52,7 @@ export interface StatusOptions extends ChangeStatusSources, ActivityOptions {
   readonly peers: Peers;
   readonly health: MemberHealth;
   readonly core: CommitCore;
+  readonly loadReport: Pick<LoadReport, 'status'>;
   readonly commits: Commits;
   readonly rounds: Rounds;
   readonly singleCoordinator: SingleCoordinatorMode;
@@ -139,6 +141,7 @@ export class Status {
       unhealthy: this.#options.health.unhealthy,
       maintenance: this.#options.maintenance.status,
       transactions: this.#transactions,
+      load: this.#options.loadReport.status,
       progress: this.#progress,
       tuning: this.#tuning,
       /** Out-of-sync partitions, which this node does not serve until it has resynced them; null if there are none. */

@@ -14,6 +14,9 @@ import { TransientMap } from '../../client/wire/transient.ts';
 import type { RequestMeter } from '../metrics/requests.ts';
 import { withPlainValues } from './first-protocol.ts';
 import type { TracedCommits } from './traced-commits.ts';
+import type { Account } from '../admission/account.ts';
+import type { Admission } from '../admission/admission.ts';
+import { AdmittedReads } from '../admission/admitted-reads.ts';
 
 /**
  * The response bytes that may wait for the network; as many again may be in preparation. Sending them takes longer than
@@ -23,18 +26,11 @@ const answerBytesMax = 2 * 1_024 * 1_024;
 /** The expected size of a response before any has been measured. */
 const answerBytesAtFirst = answerBytesMax / 16;
 
+const readTags = [Tag.get, Tag.read, Tag.range, Tag.backupLeaves, Tag.backupRows] as const;
+type Read = Extract<SessionMessage, readonly [(typeof readTags)[number], ...unknown[]]>;
+const reads: ReadonlySet<Tag> = new Set(readTags);
 /** Requests that get one prompt and possibly large response. */
-const questionTags = [
-  Tag.get,
-  Tag.read,
-  Tag.range,
-  Tag.status,
-  Tag.progressWanted,
-  Tag.explain,
-  Tag.recent,
-  Tag.backupLeaves,
-  Tag.backupRows,
-] as const;
+const questionTags = [...readTags, Tag.status, Tag.progressWanted, Tag.explain, Tag.recent] as const;
 type Question = Extract<SessionMessage, readonly [(typeof questionTags)[number], ...unknown[]]>;
 const questions: ReadonlySet<Tag> = new Set(questionTags);
 const answers: ReadonlySet<Tag> = new Set([
@@ -51,12 +47,17 @@ export interface CallerOptions {
   /** Handles a message from the client. */
   readonly handle: (caller: Caller, message: SessionMessage) => void;
   readonly after: Environment['after'];
+  readonly nowMs: () => number;
+  readonly admission: Admission;
+  readonly account: Account;
   readonly meter?: RequestMeter;
   readonly traced?: TracedCommits;
   readonly mayRelease?: (key: string) => boolean;
 }
 
 export class Caller {
+  readonly account: Account;
+  readonly reads: AdmittedReads;
   readonly #options: CallerOptions;
   readonly #lane = new FlowWindow(answerBytesMax / answerBytesAtFirst);
   readonly #outlet: Outlet;
@@ -66,6 +67,8 @@ export class Caller {
   constructor(options: CallerOptions) {
     const { session, after } = options;
     this.#options = options;
+    this.account = options.account;
+    this.reads = new AdmittedReads(options.admission, options.account);
     this.#outlet = new Outlet(this.#lane, () => session.open && session.queuedBytes > answerBytesMax, after);
   }
 
@@ -82,6 +85,11 @@ export class Caller {
     return this.#options.mayRelease?.(key) ?? true;
   }
 
+  /** The client's requests that this node has not started. */
+  get queuedCount(): number {
+    return this.#lane.waitingSize + this.account.waiting;
+  }
+
   received(message: SessionMessage): void {
     this.#options.meter?.received(message);
     if (message[0] === Tag.commit) this.#options.traced?.received(message);
@@ -93,12 +101,16 @@ export class Caller {
     const { session, meter, traced } = this.#options;
     meter?.sent(original);
     const message = session.version === 1 ? withPlainValues(original) : (traced?.withReport(original) ?? original);
-    const load = answers.has(message[0]) ? this.#asked.get(message[1] as number) : undefined;
-    if (load === undefined) return session.send(message);
+    if (!answers.has(message[0])) return session.send(message);
+    const request = message[1] as number;
     const before = session.queuedBytes;
     session.send(message);
-    this.#asked.delete(message[1] as number);
-    this.#answerBytes.learn(session.queuedBytes - before);
+    const bytes = session.queuedBytes - before;
+    this.reads.answered(request, message[0] === Tag.failed ? null : bytes);
+    const load = this.#asked.get(request);
+    if (load === undefined) return;
+    this.#asked.delete(request);
+    this.#answerBytes.learn(bytes);
     this.#lane.max = answerBytesMax / this.#answerBytes.each;
     this.#outlet.leave(load);
   }
@@ -108,7 +120,7 @@ export class Caller {
   }
 
   #ask(question: Question): void {
-    const { handle } = this.#options;
+    const arrivedAtMs = this.#options.nowMs();
     if (this.#lane.waitingSize >= limits.sessionRequestsMax) {
       return this.send([
         Tag.failed,
@@ -119,11 +131,30 @@ export class Caller {
     }
     const pass = (): void => {
       this.#asked.set(question[1], load);
-      handle(this, question);
+      if (isRead(question)) this.#admit(question, arrivedAtMs);
+      else this.#options.handle(this, question);
     };
-    const load = { size: 1, pass };
+    // Requests for the status take turns with reads, instead of waiting behind them.
+    const load = { size: 1, owner: isRead(question) ? this.reads : this, pass };
     if (this.#lane.enter(load)) pass();
   }
+
+  #admit(read: Read, arrivedAtMs: number): void {
+    this.reads.enter({
+      tag: read[0],
+      request: read[1],
+      parts: read[0] === Tag.get || read[0] === Tag.read ? Math.max(1, read[4].length) : 1,
+      deadlineAtMs: arrivedAtMs + Math.min(read[2], limits.deadlineMsMax),
+      start: () => this.#options.handle(this, read),
+      refuse: this.#refuse,
+    });
+  }
+
+  readonly #refuse = (refusal: Message): void => this.send(refusal);
+}
+
+function isRead(question: Question): question is Read {
+  return reads.has(question[0]);
 }
 
 function isQuestion(message: SessionMessage): message is Question {

@@ -1,10 +1,13 @@
 import type { Message } from '../../client/wire/messages/messages.ts';
+import type { Account } from '../admission/account.ts';
 
 /** The part of a client's session that commits need. */
 export interface Client {
   send(message: Message): void;
   /** Sends what is queued now, instead of at the end of this event-loop iteration. */
   flush?(): void;
+  /** Absent for the node's own commits, which need no admission. */
+  readonly account?: Account;
   readonly open: boolean;
   /** Whether it may release a hold that changes this key. */
   mayRelease?(key: string): boolean;

@@ -203,11 +203,11 @@ export class Peers implements Outbox, LevelListener {
     for (const session of this.#sessions.values()) this.#takeLeaveOf(session);
   }
 
-  /** What waits for the network to the node to which most does. */
-  get backlogBytes(): number {
-    let most = 0;
-    for (const session of this.#sessions.values()) most = Math.max(most, session.queuedBytes);
-    return most;
+  /** For the report of what limits an overloaded node. */
+  get delays(): { id: string; extraRoundTripMs: number; lagMs: number; flushMs: number }[] {
+    return [...this.#sessions].map(([id, { roundTripMs, peerLagMs, delays }]) => ({
+      id, extraRoundTripMs: roundTripMs - this.slowParts.usualMsTo(id), lagMs: peerLagMs, flushMs: delays.get(id)?.[1] ?? 0,
+    }));
   }
 
   /** Messages that were given to sessions with other nodes so far, by the names of their tags. */

@@ -20,6 +20,16 @@ export class SlowParts {
       .map(({ peer, ms, usualMs }) => ({ peer, ms, usualMs }));
   }
 
+  /** The longest of the usual round trips. */
+  get farthestMs(): number {
+    return Math.max(0, ...[...this.#bestMs.values()].filter(Number.isFinite));
+  }
+
+  /** The round trip without queueing; infinite until it is measured. */
+  usualMsTo(peer: string): number {
+    return this.#bestMs.get(peer) ?? Number.POSITIVE_INFINITY;
+  }
+
   /** A link is compared with its own past, because distance is no fault. The disk is compared with those of other nodes. */
   update(sessions: ReadonlyMap<string, Measured>, flushMs: number, nowMs: number): void {
     this.#nowMs = nowMs;

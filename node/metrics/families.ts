@@ -39,8 +39,8 @@ const abortReasons: Record<AbortReason, string> = {
 export function familiesOf(sources: MetricSources, isReady: boolean): Family[] {
   return [
     gauge('dtp_node_ready', '1 if /readyz reports the node as ready.', Number(isReady)),
-    ...[ofNode, ofRequests, ofTransactions, ofMembers, ofHealing, ofReplicas, ofStorage, ofSafeguards].flatMap((part) =>
-      part(sources),
+    ...[ofNode, ofRequests, ofLoad, ofTransactions, ofMembers, ofHealing, ofReplicas, ofStorage, ofSafeguards].flatMap(
+      (part) => part(sources),
     ),
   ];
 }
@@ -107,6 +107,25 @@ function ofRequests({ localReads, requests, watches }: MetricSources): Family[] 
       by('answer', localReads.counters),
     ),
     gauge('dtp_watches', 'Watches that are waiting for a change.', watches.count),
+  ];
+}
+
+function ofLoad({ loadReport }: MetricSources): Family[] {
+  const { bottleneck, waiting, longestWaitMs, delayed, refused, sources } = loadReport.status;
+  const { resource = 'none', node = '', peer } = bottleneck ?? {};
+  return [
+    gauge('dtp_overloaded', '1 while the node is overloaded, with the resource and the member that limit it.', [
+      [{ resource, member: peer ?? node }, Number(bottleneck !== null)],
+    ]),
+    gauge('dtp_admission_waiting', 'Requests that wait for capacity.', waiting),
+    gauge('dtp_admission_wait_seconds', 'How long the oldest request has waited for capacity.', longestWaitMs / 1_000),
+    counter('dtp_admission_delayed_total', 'Requests that had to wait for capacity.', delayed),
+    counter('dtp_admission_refused_total', 'Requests that were not started for lack of capacity.', refused),
+    gauge(
+      'dtp_load_largest_share',
+      'The share of the load that comes from the busiest user and address.',
+      sources[0]?.share ?? 0,
+    ),
   ];
 }
 

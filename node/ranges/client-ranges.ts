@@ -28,6 +28,7 @@ import { mergePacked } from './merge.ts';
 import { goneInWords, type ScanFailed, type Scans, type ScanWanted } from './scans.ts';
 import { readFilled } from './sparse-pages.ts';
 import type { Watches } from './watches.ts';
+import type { AdmittedReads } from '../admission/admitted-reads.ts';
 
 type Names = Readonly<Record<string, unknown>>;
 
@@ -122,7 +123,7 @@ export class ClientRanges {
     this.#options.localReads.read({ staleMs, at, keys: [], range, limit, flags: rowFlags, deadlineMs, use, fallBack });
   }
 
-  onWatch(client: Client, message: Watch): void {
+  onWatch(client: Client & { readonly reads: AdmittedReads }, message: Watch): void {
     const [, request, deadlineMs, epoch, from, to, first, end, wantedSince, resume, flags, timeline] = message;
     const { scans, watches, nowMs, pageRowsMax: limit } = this.#options;
     const failed: ScanFailed = (code, why) => client.send([Tag.failed, request, code, why]);
@@ -133,12 +134,21 @@ export class ClientRanges {
     const deadlineAtMs = nowMs() + Math.min(deadlineMs, limits.deadlineMsMax);
     const withValues = (flags & RangeFlag.keysOnly) === 0;
     const done = this.#responder(client, request, false);
+    const admit = (start: () => void, refused: ScanFailed): void =>
+      client.reads.enter({
+        tag: Tag.watch,
+        request,
+        parts: 1,
+        deadlineAtMs,
+        start,
+        refuse: (refusal) => refused('overloaded', refusal[3]),
+      });
     const at = namesOf(message)['upTo'] as Version;
     // A continuous backup must not wait, and deletions of absent keys do it no harm.
     if ((flags & RangeFlag.backup) !== 0 && Number.isSafeInteger(at) && at > since) {
       const wanted = { range, at, since, resume, limit, withValues, isReverse: false, isNewest: false };
       const read = (): void => scans.read({ ...wanted, deadlineAtMs, done: (page) => done(page), failed });
-      return scans.verify(at, range, deadlineAtMs, read, failed);
+      return scans.verify(at, range, deadlineAtMs, () => admit(read, failed), failed);
     }
     const hint = (hints: unknown): void => done({ rows: noPackedRows, upTo: since, next: resume }, { hints });
     const hinted = (flags & RangeFlag.hints) === 0 ? undefined : hint;
@@ -146,7 +156,7 @@ export class ClientRanges {
       since,
       range,
       deadlineAtMs,
-      () => watches.add({ range, since, resume, withValues, deadlineAtMs, done, failed, hinted }),
+      () => watches.add({ range, since, resume, withValues, deadlineAtMs, done, failed, hinted, admit }),
       failed,
     );
   }

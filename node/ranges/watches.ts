@@ -37,6 +37,8 @@ export interface Watcher {
   readonly deadlineAtMs: number;
   readonly done: (page: Page<PackedRows>) => void;
   readonly failed: ScanFailed;
+  /** Starts the scan when the node has capacity for it, or fails it. */
+  readonly admit: (start: () => void, failed: ScanFailed) => void;
   /** If set, it may be called instead of `done`, with keys that were just written. The next request then scans at once. */
   readonly hinted?: ((hints: unknown) => void) | undefined;
 }
@@ -141,7 +143,7 @@ export class Watches {
   #scan(question: Question, signalled: Version | null): void {
     const { topology, scans, nowMs, pageRowsMax: limit } = this.#options;
     this.#scanning.set(question, nowMs());
-    const [{ range, since, resume, withValues, deadlineAtMs }] = question.watchers;
+    const [{ range, since, resume, withValues, deadlineAtMs, admit }] = question.watchers;
     const ended = (): Watcher[] => {
       invariant(this.#byName.get(question.name) === question, 'a watch request is answered twice');
       this.#byName.delete(question.name);
@@ -153,14 +155,16 @@ export class Watches {
     const failed: ScanFailed = (code, why) => ended().forEach((watcher) => watcher.failed(code, why));
     const wanted = { range, resume, limit, deadlineAtMs, failed };
     const respond = (page: Page<PackedRows>): void => ended().forEach(({ done }) => done(page));
-    scans.read({
-      ...wanted,
-      at: Math.max(signalled ?? 0, resume === null ? since : since + 1),
-      since,
-      isReverse: false,
-      withValues,
-      isNewest: signalled === null,
-      done: (page) => omitVoidDeletions(page, { scans, partitions: topology.view.partitions, wanted, done: respond }),
-    });
+    const start = (): void =>
+      scans.read({
+        ...wanted,
+        at: Math.max(signalled ?? 0, resume === null ? since : since + 1),
+        since,
+        isReverse: false,
+        withValues,
+        isNewest: signalled === null,
+        done: (page) => omitVoidDeletions(page, { scans, partitions: topology.view.partitions, wanted, done: respond }),
+      });
+    admit(start, failed);
   }
 }

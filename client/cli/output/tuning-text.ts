@@ -46,10 +46,10 @@ export const tuningDescriptions: Record<TunedValue['name'], Description> = {
   },
   'send-window': {
     title: 'Send window',
-    meaning: 'The bytes of large transactions that may be in flight.',
-    learnedFrom: 'the latency of large transactions',
+    meaning: 'The size of the commits that may be in flight. Further ones wait for admission.',
+    learnedFrom: 'the latency of commits',
     value: (value) => size(Math.round(value)),
-    observed: (value) => `the last took ${ms(value)}`,
+    observed: (value) => `commits take ${ms(value)}`,
   },
   'repair-rate': {
     title: 'Repair pacing',

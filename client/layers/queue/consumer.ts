@@ -79,8 +79,11 @@ export class Consumer {
     return this.router.environment.randomUint32() / 2 ** 32;
   }
 
-  /** Resolves after the time, at the end of the consumer, or when `wake` is called, whichever is first. */
-  timer(ms: number): { elapsed: Promise<void>; wake: () => void } {
+  /**
+   * Resolves after the time, at the end of the consumer, or when `wake` is called, whichever is first. After `failures`, the retry
+   * budget may extend the time.
+   */
+  timer(ms: number, failures = 0): { elapsed: Promise<void>; wake: () => void } {
     let wake = (): void => {};
     const elapsed = new Promise<void>((resolve) => {
       if (this.router.closed) this.end();
@@ -91,7 +94,7 @@ export class Consumer {
         this.#sleepers.delete(wake);
         resolve();
       };
-      if (ms !== Infinity) timer = this.router.later(Math.max(1, ms), wake);
+      if (ms !== Infinity) timer = this.router.retries.later(failures, wake, Math.max(1, ms));
       this.#sleepers.add(wake);
     });
     return { elapsed, wake };
@@ -109,7 +112,7 @@ export class Consumer {
   }
 
   backOff(failures: number): Promise<void> {
-    return this.sleep(doubledMs(pauseMsMin, failures, pauseMsMax) * (0.5 + this.random() / 2));
+    return this.timer(doubledMs(pauseMsMin, failures, pauseMsMax) * (0.5 + this.random() / 2), failures + 1).elapsed;
   }
 
   /** Runs the action until it succeeds or is no longer wanted. Never rejects. */

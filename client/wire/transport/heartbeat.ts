@@ -31,6 +31,8 @@ export class Heartbeat {
   lastRoundTripMs = 0;
   /** When each unanswered heartbeat was sent, oldest first. */
   readonly #unanswered: number[] = [];
+  /** The total time by which this process was late for its heartbeats. */
+  pausedMs = 0;
   #timerSetAtMs = 0;
   readonly #environment: Environment;
   readonly #connection: Pick<Connection, 'receivedBytes'>;
@@ -170,6 +172,7 @@ export class Heartbeat {
   #excuseOwnPause(nowMs: number): void {
     const lateMs = nowMs - this.#dueMs;
     if (lateMs <= 0) return;
+    this.pausedMs += lateMs;
     this.#liveness.excuse(lateMs);
     // Excused up to now; what follows until the timer fires is lateness again.
     this.#dueMs = nowMs;

@@ -103,6 +103,11 @@ export class Session {
   isUnhealthy = false;
   /** The number of answered heartbeats. */
   measurements = 0;
+  /** Each pong says how many requests of the client wait on this side. */
+  requests: { readonly queuedCount: number } | null = null;
+  queuedAtPeer = 0;
+  /** How late the peer's timers have recently been, on average. */
+  peerLagMs = 0;
   #sentDelays = noDelays;
   #state: State;
   readonly #environment: Environment;
@@ -244,6 +249,10 @@ export class Session {
     return this.#heartbeat?.distance.bounds ?? [0, Number.POSITIVE_INFINITY];
   }
 
+  get pausedMs(): number {
+    return this.#heartbeat?.pausedMs ?? 0;
+  }
+
   get tuning(): TunedValue | undefined {
     return this.#heartbeat?.tuning;
   }
@@ -365,12 +374,17 @@ export class Session {
     const { delays, lagMs, unhealthy } = namesOf(pong);
     this.isUnhealthy = unhealthy === true;
     if (this.peer.role === 'node') this.delays = decodeDelays(delays) ?? this.delays;
+    const { queued } = namesOf(pong);
+    this.queuedAtPeer = typeof queued === 'number' && queued > 0 ? queued : 0;
+    this.peerLagMs += ((typeof lagMs === 'number' && lagMs > 0 ? lagMs : 0) - this.peerLagMs) / 8;
     this.measurements++;
     this.#heartbeat?.measure(fieldsOf(pong).sentAtMs, nowMs, typeof lagMs === 'number' && lagMs > 0 ? lagMs : 0);
   }
 
   #answerPing(ping: Ping): void {
     let pong: Pong = [Tag.pong, fieldsOf(ping).sentAtMs];
+    const queued = this.requests?.queuedCount ?? 0;
+    if (queued > 0) pong = addNames(pong, { queued });
     const lagMs = this.#heartbeat?.lagMs ?? 0;
     if (lagMs > 0 && this.#options.own !== undefined) pong = addNames(pong, { lagMs });
     if (this.#options.own?.isUnhealthy === true) pong = addNames(pong, { unhealthy: true });

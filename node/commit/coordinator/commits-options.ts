@@ -11,15 +11,14 @@ import type { Coordinator } from './coordinator.ts';
 import type { Expirer } from '../reads/expirer.ts';
 import type { Reads } from '../reads/quorum-reads.ts';
 import type { BatchesOptions } from './batches.ts';
-import type { CommitAdmissionOptions } from './commit-admission.ts';
-import type { CongestionWindowOptions } from './congestion-window.ts';
+import type { CommitValidationOptions } from './commit-validation.ts';
+import type { Admission } from '../../admission/admission.ts';
 import type { ReadOnlyCommitsOptions } from './read-only-commits.ts';
 
 export interface CommitsOptions
-  extends
-    Pick<BatchesOptions, 'partsPerBatch' | 'rounds' | 'recorder'>,
-    Pick<CommitAdmissionOptions, 'isStaying'>,
-    CongestionWindowOptions {
+  extends Pick<BatchesOptions, 'partsPerBatch' | 'rounds' | 'recorder'>, Pick<CommitValidationOptions, 'isStaying'> {
+  readonly admission: Admission;
+  readonly nowMs: () => number;
   readonly topology: Topology;
   readonly store: Store;
   readonly ledger: Ledger;

@@ -12,7 +12,7 @@ import { EventKind } from '../../../client/wire/messages/events.ts';
 import { addNames, fieldsOf, namesOf } from '../../../client/wire/messages/fields.ts';
 import { limits } from '../../../client/wire/limits.ts';
 import { AbortReason, Tag, type Commit } from '../../../client/wire/messages/messages.ts';
-import { ABORT, formatTxnId, type Key, type Version } from '../../../client/wire/messages/transaction.ts';
+import { ABORT, type Key, type Version } from '../../../client/wire/messages/transaction.ts';
 import { TransientSet } from '../../../client/wire/transient.ts';
 import { groupDown } from '../../membership/reachable.ts';
 import { changedKey, newAllowance } from '../../store/history/pages.ts';
@@ -22,11 +22,11 @@ import { damageOfOnlyNode } from '../reads/lone-damage.ts';
 import { freshValues } from '../reads/answer-values.ts';
 import type { ReadEntry } from '../reads/quorum-reads.ts';
 import { Batches, levelOfOrderedBatches } from './batches.ts';
-import { CommitAdmission } from './commit-admission.ts';
+import { CommitValidation } from './commit-validation.ts';
 import { CommitAnswers } from './commit-answers.ts';
 import { CommitTrace } from './commit-trace.ts';
 import type { CommitsOptions } from './commits-options.ts';
-import { CongestionWindow } from './congestion-window.ts';
+import { CommitWaiting } from './commit-waiting.ts';
 import { inabilities, moved, type Refusal } from './coordination.ts';
 import { fixExpiries } from './fixed-expiries.ts';
 import { HeldCommits, isReleasing } from './held-commits.ts';
@@ -42,16 +42,19 @@ import { ServerSideOperations } from './server-side-operations.ts';
 import type { TunedValue } from '../../../client/wire/messages/tuning.ts';
 
 const partitionMoved = ['wrong-view', 'a partition moved during the transaction'] as const;
+/** A client may have this many commits on a node that is full of other clients' commits. */
+const commitsPerClientMin = 16;
+const full = { refusal: ['overloaded', 'too many transactions are in progress on this node'] } as const;
 
 export class Commits {
   readonly #options: CommitsOptions;
   readonly #queue = new KeyQueue();
   readonly #numbers = new Numbers<Client>();
   readonly #pending = new TransientSet<PendingCommit>();
-  readonly #admission: CommitAdmission;
+  readonly #validation: CommitValidation;
   readonly #batches: Batches;
   readonly #trace: CommitTrace;
-  readonly #congestion: CongestionWindow;
+  readonly #waiting: CommitWaiting;
   readonly #reservations: Reservations;
   readonly #rangeTurns: RangeReservations;
   readonly #answers: CommitAnswers;
@@ -70,9 +73,9 @@ export class Commits {
     });
     const answers = new CommitAnswers({ trace, blocked: options.blocked, leave: (commit) => this.#leave(commit) });
     const steps: CommitSteps = {
-      enterQueue: (commit) => this.#enterQueue(commit),
-      waitForBatch: (commit, follows) => this.#waitForBatch(commit, follows),
-      stepAside: (commit) => this.#stepAside(commit),
+      enterQueue: (commit, onTurn) => this.#waiting.enterQueue(commit, onTurn),
+      waitForBatch: (commit, follows) => this.#waiting.waitForBatch(commit, follows),
+      stepAside: (commit) => this.#waiting.waitForExpiry(commit),
       start: (commit) => this.#start(commit),
       lost: (commit, refusal) => this.#lost(commit, refusal),
     };
@@ -81,13 +84,21 @@ export class Commits {
     this.#batches = batches;
     this.#answers = answers;
     this.viewChanged();
-    this.#admission = new CommitAdmission(options);
-    this.#congestion = new CongestionWindow(options);
+    this.#validation = new CommitValidation(options);
     this.#reservations = new Reservations(options);
     this.#rangeTurns = new RangeReservations(options);
     this.#operations = new ServerSideOperations({ ...options, batches, answers, steps });
     this.#readOnly = new ReadOnlyCommits({ ...options, trace, answers, steps });
-    this.#holds = new HeldCommits({ ...options, answers, steps, run: this.#runAgain, isPending: (commit) => this.#pending.has(commit) });
+    const isPending = (commit: PendingCommit): boolean => this.#pending.has(commit);
+    this.#holds = new HeldCommits({ ...options, answers, steps, isPending, run: (commit) => this.#waiting.resume(commit, 'hold') });
+    this.#waiting = new CommitWaiting({
+      ...options, batches, answers, trace, isPending, queue: this.#queue, holds: this.#holds, ranges: this.#rangeTurns,
+      redirect: (commit, contended) => this.#redirect(commit, contended),
+      yieldToReservation: (commit) => this.#yieldToReservation(commit),
+      endsWithoutVote: (commit) => this.#endsWithoutVote(commit),
+      start: (commit) => this.#run(commit),
+      leave: (commit) => this.#leave(commit),
+    });
   }
 
   get batches(): Readonly<Batches['counters']> {
@@ -99,7 +110,7 @@ export class Commits {
   }
 
   get tuning(): TunedValue[] {
-    return [this.#batches.tuning, this.#congestion.tuning];
+    return [this.#batches.tuning, this.#options.admission.tuning];
   }
 
   /** In order of arrival. */
@@ -121,7 +132,7 @@ export class Commits {
   }
 
   get takesWrites(): boolean {
-    return this.#admission.writeObstacle === null;
+    return this.#validation.writeObstacle === null;
   }
 
   /** Clients wait for an answer. */
@@ -184,13 +195,13 @@ export class Commits {
 
   onCommit(client: Client, message: Commit): void {
     const { request, deadlineMs, number, epoch, lease, wantTurn, body: bytes, operations } = fieldsOf(message);
-    const { coordinator, affinity, nowMs } = this.#options;
+    const { affinity, nowMs } = this.#options;
     this.#requests++;
     const returned = this.#reservations.end(client, lease);
     const held = returned?.held ?? null;
     const isGranted = this.#numbers.take(client, number);
     if (this.#numbers.wants(client)) this.clientOpened(client);
-    const admitted = this.#admission.judge(message, isGranted, this.#pending.size + coordinator.busyCount, () => this.#run(commit));
+    const admitted = this.#isFullFor(client) ? full : this.#validation.validate(message, isGranted);
     if ('refusal' in admitted) {
       if (held !== null) this.#leave(held);
       return client.send([Tag.failed, request, ...admitted.refusal]);
@@ -199,7 +210,7 @@ export class Commits {
     const { joinedRunMs } = namesOf(message);
     const isJoined = typeof joinedRunMs === 'number' && joinedRunMs >= 0;
     const isAsking = isJoined && operations === null && body.writeKeys.length === 0 && body.readKeys.length === 1;
-    const place = isAsking ? placeFor([], body.readKeys, admitted.place.onTurn) : admitted.place;
+    const place = isAsking ? placeFor([], body.readKeys) : admitted.place;
     const commit: PendingCommit = {
       client, request, number, epoch, deadlineAtMs: nowMs() + Math.min(deadlineMs, limits.deadlineMsMax), protocolNumber, protocol,
       wantTurn, turns: returned?.turns ?? 0, runMs: Math.max(returned?.runMs ?? 0, isJoined ? joinedRunMs : 0),
@@ -208,17 +219,25 @@ export class Commits {
       isNearby: namesOf(message)['nearby'] === true,
       wantsResults: operations !== null && namesOf(message)['results'] === true,
       bytes, body, place, mayFollow: body.readKeys.length + body.ranges.length === 0 && this.#batches.takes(place.keys),
-      isAlone: false, state: 'waiting', isFollowed: false, isOverwritten: false, answered: false, deletesDue: true,
+      isAlone: false, state: 'waiting', waitsFor: null, ticket: null,
+      isFollowed: false, isOverwritten: false, answered: false, deletesDue: true,
       isRecorded: place.keys.some((key, i) => place.exclusive[i] === true && this.#options.recorder?.covers(key) === true),
     };
     // Each change of a recorded key needs a version of its own.
     commit.mayFollow &&= !commit.isRecorded;
     this.#holds.admit(commit, message);
     this.#pending.add(commit);
+    if (client.account !== undefined) client.account.commits++;
     this.#trace.note(EventKind.requested, commit, 0, protocolNumber);
     const preferred = affinity.arrived(client, place.keys);
     if (preferred !== null) this.#trace.note(EventKind.led, commit, 0, 0, 0, null, null, preferred);
     this.#begin(commit, held);
+  }
+
+  /** Bounds the memory of commits that wait for keys. Admission bounds its own queue. */
+  #isFullFor({ account }: Client): boolean {
+    const admitted = this.#pending.size - this.#options.admission.writes.waitingCount;
+    return admitted >= limits.coordinatorTransactionsMax && (account?.commits ?? 0) >= commitsPerClientMin;
   }
 
   onGiveUp(client: Client, lease: number): void {
@@ -251,11 +270,12 @@ export class Commits {
 
   tick(): void {
     const now = this.#options.nowMs();
-    const obstacles = [this.#admission.writeObstacle ?? []].flat();
+    const obstacles = [this.#validation.writeObstacle ?? []].flat();
     this.#turnAwayMoved();
     this.#holds.tick();
     for (const commit of [...this.#pending]) {
-      if (now < commit.deadlineAtMs || commit.answered) continue;
+      // Admission refuses the commits in its queue.
+      if (now < commit.deadlineAtMs || commit.answered || commit.waitsFor === 'admission') continue;
       const { state, request } = commit;
       const unknown = state === 'running' ? 'no decision' : state === 'applying' ? 'no majority has applied it' : null;
       if (unknown === null) this.#answers.timedOut(commit);
@@ -270,26 +290,22 @@ export class Commits {
     if (held !== null && (this.#rangeTurns.pass(held, commit) || meet(held.place, commit.place))) {
       // The new attempt steps into the place of the old one. It may have other keys, as the one under the next number of a counter.
       this.#reservations.counters.turnsTaken++;
-      this.#pending.delete(held);
+      this.#forget(held);
       commit.isAlone = !this.#queue.change(held.place, commit.place);
       commit.mayFollow &&= !commit.isAlone;
-      return this.#run(commit);
+      return this.#waiting.proceed(commit);
     }
     if (held !== null) this.#leave(held);
+    this.#waiting.admit(commit, this.#admitted);
+  }
+
+  readonly #admitted = (commit: PendingCommit): void => {
     // Reads alone are in nobody's way, so they don't stand in line either.
     if (isReadOnly(commit) && commit.joined !== 'asking') this.#readOnly.confirm(commit, false);
     // Whoever has the turn may be the one who waits for an expiry.
-    else if (commit.body.dueMs > 0) this.#run(commit);
-    else this.#enterQueue(commit);
-  }
-
-  #enterQueue(commit: PendingCommit): void {
-    if (!this.#pending.has(commit)) return;
-    const behind = this.#queue.enter(commit.place);
-    if (behind === null) return;
-    this.#trace.note(EventKind.queued, commit, 0, 0, 0, behind);
-    this.#yieldToReservation(commit);
-  }
+    else if (commit.body.dueMs > 0) this.#waiting.proceed(commit);
+    else this.#waiting.enterQueue(commit);
+  };
 
   #yieldToReservation(commit: PendingCommit): void {
     const key = this.#reservations.keyToYield(commit, this.#rangeTurns);
@@ -298,46 +314,22 @@ export class Commits {
     this.#leave(commit);
   }
 
-  /** It is first in line. It waits for locks of others on this replica; then all replicas are asked. */
-  #run(commit: PendingCommit): void {
-    if (!this.#pending.has(commit) || commit.answered || !commit.client.open) return this.#leave(commit);
-    if (this.#redirect(commit) || this.#waitForLock(commit) || this.#waitForBatch(commit, this.#followsUnder(commit))) return;
-    if (this.#holds.wait(commit)) return this.#congestion.leave(commit);
-    if (this.#rangeTurns.wait(commit, this.#runAgain)) {
-      this.#congestion.leave(commit);
-      return this.#yieldToReservation(commit);
-    }
-    this.#rangeTurns.take(commit);
+  #endsWithoutVote(commit: PendingCommit): boolean {
+    const { writeObstacle } = this.#validation;
     const staleKey = commit.joined === 'asking' ? (commit.place.keys[0] as Key) : this.#staleKeyOf(commit) ?? this.#changedKeyIn(commit);
     // This replica knows better, and nobody has a lock here: what it has itself is as good a guess as what a majority has.
-    if (staleKey !== null) {
-      return this.#lost(commit, { reason: AbortReason.stale, key: staleKey }, this.#knownEntries(commit.place.keys));
-    }
-    if (isReadOnly(commit)) return this.#readOnly.confirm(commit, true);
-    const { writeObstacle } = this.#admission;
-    if (writeObstacle !== null) return this.#answers.failed(commit, 'unavailable', writeObstacle);
-    if (!this.#congestion.admits(commit, () => this.#run(commit))) return;
+    if (staleKey !== null) this.#lost(commit, { reason: AbortReason.stale, key: staleKey }, this.#knownEntries(commit.place.keys));
+    else if (isReadOnly(commit)) this.#readOnly.confirm(commit, true);
+    else if (writeObstacle !== null) this.#answers.failed(commit, 'unavailable', writeObstacle);
+    else return false;
+    return true;
+  }
+
+  #run(commit: PendingCommit): void {
     commit.state = 'running';
     if (commit.hold !== undefined && isReleasing(commit)) this.#holds.release(commit, commit.hold);
     else if (commit.operations === null) this.#start(commit);
     else this.#operations.run(commit, commit.operations);
-  }
-
-  /** The protocol of the open batch whose writes it may follow, or null. */
-  #followsUnder({ mayFollow, operations, place, protocolNumber }: PendingCommit): number | null {
-    if (!mayFollow) return null;
-    // An operation treats an expired value as absent, and only a committed value can be checked for that.
-    const mustWait = operations !== null && place.keys.some((key) => this.#batches.isSetToExpire(key, protocolNumber));
-    return mustWait ? null : protocolNumber;
-  }
-
-  readonly #runAgain = (commit: PendingCommit): void => this.#run(commit);
-
-  #stepAside(commit: PendingCommit): void {
-    commit.state = 'waiting';
-    this.#congestion.leave(commit);
-    this.#rangeTurns.leave(commit);
-    this.#queue.leave(commit.place);
   }
 
   #changedKeyIn({ body: { ranges } }: PendingCommit): Key | null {
@@ -357,33 +349,6 @@ export class Commits {
     this.#answers.tell(commit, addNames([Tag.failed, request, 'not-ready', 'another node coordinates these keys'], { redirected: true }));
     this.#leave(commit);
     return true;
-  }
-
-  /** Looks again when the first of its keys that is locked here is free; returns false if none is. */
-  #waitForLock(commit: PendingCommit): boolean {
-    const { ledger: { locks }, affinity, blocked, during } = this.#options;
-    const { keys, exclusive } = commit.place;
-    const at = keys.findIndex((key, i) => locks.holderOf(key, exclusive[i] as boolean) !== null);
-    const key = keys[at];
-    const holder = key === undefined ? null : locks.holderOf(key, exclusive[at] as boolean);
-    if (key === undefined || holder === null) return false;
-    this.#trace.note(EventKind.queued, commit, 0, 0, 0, key, formatTxnId(holder.id));
-    affinity.met(key, keys, formatTxnId(holder.id));
-    if (holder.id.node !== this.#options.topology.self && this.#redirect(commit, key)) return true;
-    // That may take hours, in which nobody else would get at the other keys.
-    if (blocked.inTheWayOf([key]) !== null) this.#answers.timedOut(commit);
-    else locks.whenFree(key, exclusive[at] as boolean, () => during(() => this.#run(commit)), () => !this.#pending.has(commit));
-    return true;
-  }
-
-  /**
-   * Looks again when those are decided that are out of the queue and change one of its keys; returns false if there are none
-   * that it may not follow.
-   */
-  #waitForBatch(commit: PendingCommit, follows: number | null): boolean {
-    const isInTheWay = this.#batches.wait(commit.place.keys, follows, () => this.#options.during(() => this.#run(commit)));
-    if (isInTheWay) commit.state = 'waiting';
-    return isInTheWay;
   }
 
   /** Null unless this node has something to say of each key. */
@@ -418,6 +383,7 @@ export class Commits {
       number, epoch: commit.epoch, protocolNumber, protocol, bytes, body, isAlone, isRecorded, deadlineAtMs,
       isRelease: isReleasing(commit),
       onOutcome: (decision, refusal) => {
+        commit.ticket?.gate.finish(commit.ticket, decision === ABORT);
         if (decision === ABORT) {
           this.#recent?.forget(commit.place.keys);
           return this.#lost(commit, refusal);
@@ -433,7 +399,10 @@ export class Commits {
         this.#queue.leave(commit.place);
       },
       // A node that is cut off may never learn it; the client, if it asks elsewhere, soon will.
-      onHandedOver: () => this.#answers.tell(commit, [Tag.failed, commit.request, 'outcome-unknown', 'the coordinator cannot decide it']),
+      onHandedOver: () => {
+        commit.ticket?.gate.finish(commit.ticket, true);
+        this.#answers.tell(commit, [Tag.failed, commit.request, 'outcome-unknown', 'the coordinator cannot decide it']);
+      },
     }, commit.mayFollow);
     if (!isFollowed) return;
     commit.isFollowed = true;
@@ -451,7 +420,7 @@ export class Commits {
       const damage = reason === 'unsure' ? damageOfOnlyNode(this.#options) : null;
       return this.#answers.failed(commit, 'unavailable', damage ?? inabilities[reason]);
     }
-    this.#congestion.leave(commit);
+    this.#waiting.releaseCapacity(commit);
     const { keys } = commit.place;
     if (key !== null && holder !== null) affinity.met(key, keys, holder);
     const isContended = known === null && (reason === AbortReason.stale || reason === AbortReason.conflict);
@@ -478,7 +447,13 @@ export class Commits {
 
   #leave(commit: PendingCommit): void {
     this.#rangeTurns.leave(commit);
-    this.#congestion.leave(commit);
-    if (this.#pending.delete(commit)) this.#queue.leave(commit.place);
+    this.#waiting.releaseCapacity(commit);
+    if (this.#forget(commit)) this.#queue.leave(commit.place);
+  }
+
+  #forget(commit: PendingCommit): boolean {
+    const wasPending = this.#pending.delete(commit);
+    if (wasPending && commit.client.account !== undefined) commit.client.account.commits--;
+    return wasPending;
   }
 }

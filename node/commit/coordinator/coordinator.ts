@@ -39,8 +39,6 @@ export class Coordinator {
   #waking = false;
   /** All numbers below it were told to be decided: nothing with a lower one may begin any more. */
   #watermark = 0;
-  /** Decided ones that nobody works on, for only replicas which are away have not acknowledged them. Counted whenever one comes or goes. */
-  #stranded = 0;
   /** `slowCommits` counts all commits that needed a proposal, including `endorsedCommits`. */
   readonly counters = { fastCommits: 0, slowCommits: 0, endorsedCommits: 0, fastAborts: 0, slowAborts: 0, handedOver: 0 };
 
@@ -73,11 +71,6 @@ export class Coordinator {
       if (phase !== 'decided' || [...unacknowledged].some((member) => !topology.excused.includes(member))) return epoch;
     }
     return topology.epoch;
-  }
-
-  /** Those that some node which is there has work with. */
-  get busyCount(): number {
-    return this.#coordinations.size - this.#stranded;
   }
 
   /** Something is undecided that this node can decide, or some node which is there has yet to acknowledge an outcome. */
@@ -289,7 +282,6 @@ export class Coordinator {
       const isAwaited = isAnswerDue && members.includes(peer) && !acknowledged.includes(peer);
       if (isAwaited || unacknowledged.has(peer)) this.#tell(coordination, peer);
     }
-    this.#countStranded();
   }
 
   /** The peer can't vote any more on what it has not voted on. */
@@ -303,7 +295,6 @@ export class Coordinator {
       countVote(coordination, member, absent, 0);
       this.#advance(coordination);
     }
-    this.#countStranded();
   }
 
   /** A dead member needs no outcome. Nor does one that is out once the view is cleaned up, because it then drops its votes (node.ts). */
@@ -314,7 +305,6 @@ export class Coordinator {
       for (const member of unacknowledged) if (!this.#options.topology.active.includes(member)) unacknowledged.delete(member);
       if (phase === 'decided' && unacknowledged.size === 0) this.#finish(coordination);
     }
-    this.#countStranded();
   }
 
   tick(): void {
@@ -357,11 +347,6 @@ export class Coordinator {
       if (coordination.phase === 'decided' && coordination.request.number < watermark) exceptions.push(coordination.request.number);
     }
     return [Tag.marks, watermark, exceptions];
-  }
-
-  #countStranded(): void {
-    this.#stranded = 0;
-    for (const coordination of this.#coordinations.values()) if (this.#isStranded(coordination)) this.#stranded++;
   }
 
   #isStranded({ phase, unacknowledged }: Coordination): boolean {

@@ -65,7 +65,7 @@ export class HeldCommits {
     };
     commit.mayFollow = commit.isRecorded = false;
     // A release must pass the commits that wait for it, and queues only behind another release of the same hold.
-    if (release !== undefined) commit.place = placeFor([], [rows.head], commit.place.onTurn);
+    if (release !== undefined) commit.place = placeFor([], [rows.head]);
   }
 
   /** Returns false if no hold is in the way. Otherwise the commit runs again later, or has been refused. */

@@ -28,6 +28,7 @@ export const passedMax = 16;
 /** How many of those who wait for a key are looked at when somebody leaves it; the others have these before them. */
 export const lookedAtMax = 32;
 
+const unset = (): void => invariant(false, 'a turn that nobody waits for');
 const noKeys: readonly Key[] = [];
 
 interface Entrant {
@@ -202,7 +203,7 @@ function removeFrom({ waiting }: KeyLine, entrant: Entrant): number {
 }
 
 /** A place for reads and writes; a key that is both is exclusive. */
-export function placeFor(readKeys: readonly Key[], writeKeys: readonly Key[], onTurn: () => void): Place {
+export function placeFor(readKeys: readonly Key[], writeKeys: readonly Key[], onTurn: () => void = unset): Place {
   if (writeKeys.length <= 2 && writeKeys[0] !== writeKeys[1] && readKeys.every((key) => writeKeys.includes(key))) {
     return { keys: writeKeys, exclusive: writeKeys.map(() => true), onTurn };
   }

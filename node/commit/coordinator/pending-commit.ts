@@ -8,6 +8,7 @@ import type { Place } from './key-queue.ts';
 import type { Client } from '../client.ts';
 import type { CommitProtocol } from '../protocols/protocol.ts';
 import type { ReadEntry } from '../reads/quorum-reads.ts';
+import type { Ticket } from '../../admission/gate.ts';
 
 /** Of the largest transaction, with what MessagePack adds to its keys and values. */
 export const bodyBytesMax = limits.transactionBytesMax + 32 * limits.transactionKeysMax;
@@ -20,13 +21,16 @@ export const tooLargeToRecord = [
 export const absent: ReadEntry = { version: 0, value: null };
 
 /**
- *   waiting     it is in the queue
+ *   waiting     the replicas have not been asked
  *   running     the replicas are being asked
  *   applying    it is committed and out of the queue, and its client hears of it when a majority has applied it
  *   offering    it lost; fresh values are being read for its client to run again
  *   leased      its client runs again, and its place is reserved
  */
 export type CommitState = 'waiting' | 'running' | 'applying' | 'offering' | 'leased';
+
+/** See commit-waiting.ts. */
+export type Wait = 'admission' | 'keys' | 'lock' | 'batch' | 'hold' | 'range' | 'capacity' | 'expiry';
 
 /** The commit takes a hold, or releases it with a decision. See held-commits.ts. */
 export interface HoldStep {
@@ -69,6 +73,9 @@ export interface PendingCommit {
   body: ParsedBody;
   place: Place;
   state: CommitState;
+  waitsFor: Wait | null;
+  /** Its latest claim on the node's capacity. The node's own commits need none. */
+  ticket: Ticket | null;
   /** May it be applied to what others leave that are not committed yet? It reads nothing by itself, and will travel with them. */
   mayFollow: boolean;
   /** Others may be under way on some of its keys: only the replicas can tell them apart. */
@@ -84,7 +91,7 @@ export interface PendingCommit {
 
 /** Where a commit goes from whoever has worked on it. */
 export interface CommitSteps {
-  enterQueue(commit: PendingCommit): void;
+  enterQueue(commit: PendingCommit, onTurn?: () => void): void;
   /** Returns true, and has it looked at again later, if a batch is under way that changes one of its keys and that it may not follow. */
   waitForBatch(commit: PendingCommit, followsProtocol: number | null): boolean;
   /** It gives up its turn, and waits outside the queue until it enters again. */

@@ -42,12 +42,11 @@ export class ReadOnlyCommits {
       commit.body,
       commit.deadlineAtMs,
       (stale) => {
+        commit.ticket?.gate.finish(commit.ticket, stale !== null);
         if (stale === null) return answers.committed(commit, 0);
         const lose = (): void => steps.lost(commit, { reason: AbortReason.stale, key: stale.key });
         if (isQueued || !commit.wantTurn) return lose();
-        commit.state = 'waiting';
-        commit.place.onTurn = lose;
-        steps.enterQueue(commit);
+        steps.enterQueue(commit, lose);
       },
       (why) => answers.readFailed(commit, why),
     );

@@ -16,6 +16,7 @@ import { Reads } from '../../../../node/commit/reads/quorum-reads.ts';
 import { bodyOf } from '../bodies.ts';
 import { Replica } from '../replica.ts';
 import { keysIn, partitionWhere, viewOf } from '../topologies.ts';
+import { Admission } from '../../../../node/admission/admission.ts';
 
 const three = new Topology(viewOf(3), 'n1');
 export const home = partitionWhere(three, () => true);
@@ -81,9 +82,9 @@ export class Bench {
     this.affinity = new CoordinatorAffinity(shared);
     this.commits = new Commits({
       ...shared, coordinator: this.coordinator, reads: this.reads, affinity: this.affinity, blocked: { inTheWayOf: () => this.blocker },
-      defaultProtocol: 2, outcomeRetentionMs: 150_000, backlogBytes: () => 0, isStaying: (node) => outbox.isUp(node),
+      defaultProtocol: 2, outcomeRetentionMs: 150_000, isStaying: (node) => outbox.isUp(node),
       confirmations: new Confirmations({ ...shared, reads: this.reads, scans: new Scans(shared) }),
-      after: () => ({ cancel: () => {} }),
+      admission: new Admission({ ...shared, wallMs: shared.nowMs, distanceMs: () => 0 }),
     });
   }
 

@@ -245,16 +245,16 @@ describe('replicas that are away', () => {
     }
     bench.acknowledge('n1', 1, 2);
     bench.acknowledge('n3', 1);
-    expect(bench.coordinator.busyCount).toBe(2);
     bench.outbox.down.add('n2');
     bench.coordinator.peerDown('n2');
-    expect([bench.coordinator.busyCount, bench.coordinator.runningCount], 'n3 has yet to acknowledge one').toEqual([1, 2]);
+    expect(bench.coordinator.isAwaited, 'n3 has yet to acknowledge one').toBe(true);
+    bench.acknowledge('n3', 2);
+    expect(bench.coordinator.isAwaited).toBe(false);
     bench.outbox.down.clear();
     bench.coordinator.peerUp('n2');
-    expect(bench.coordinator.busyCount).toBe(2);
+    expect(bench.coordinator.isAwaited).toBe(true);
     bench.acknowledge('n2', 1, 2);
-    bench.acknowledge('n3', 2);
-    expect(bench.coordinator.busyCount).toBe(0);
+    expect(bench.coordinator.runningCount).toBe(0);
   });
 });
 

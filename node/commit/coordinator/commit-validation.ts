@@ -1,4 +1,4 @@
-/** Decides whether a client's commit is admitted. A refusal says what the client can do about it. */
+/** Checks that a client's commit is valid and that this node can coordinate it. A refusal says what the client can do about it. */
 import type { ErrorCode } from '../../../client/wire/errors.ts';
 import { fieldsOf } from '../../../client/wire/messages/fields.ts';
 import { limits } from '../../../client/wire/limits.ts';
@@ -16,7 +16,7 @@ import { placeFor, type Place } from './key-queue.ts';
 import { operationKeys } from './operations.ts';
 import { bodyBytesMax, tooLarge } from './pending-commit.ts';
 
-export interface CommitAdmissionOptions {
+export interface CommitValidationOptions {
   readonly topology: Topology;
   readonly clock: Pick<HybridClock, 'fault'>;
   readonly store: Pick<Store, 'admission' | 'ownIdentity'>;
@@ -26,7 +26,7 @@ export interface CommitAdmissionOptions {
   readonly defaultProtocol: number;
 }
 
-export interface AdmittedCommit {
+export interface ValidCommit {
   readonly protocolNumber: number;
   readonly protocol: CommitProtocol;
   readonly body: ParsedBody;
@@ -40,10 +40,10 @@ export interface RefusedCommit {
 const dtp = 0;
 const refused = (code: ErrorCode, message: string): RefusedCommit => ({ refusal: [code, message] });
 
-export class CommitAdmission {
-  readonly #options: CommitAdmissionOptions;
+export class CommitValidation {
+  readonly #options: CommitValidationOptions;
 
-  constructor(options: CommitAdmissionOptions) {
+  constructor(options: CommitValidationOptions) {
     this.#options = options;
   }
 
@@ -54,11 +54,8 @@ export class CommitAdmission {
     return store.admission.refusal === null ? null : `on node ${topology.self} ${store.admission.refusal}`;
   }
 
-  /**
-   * `isGranted`: the session may use the transaction's number. `underWay`: the number of transactions in flight on this
-   * node.
-   */
-  judge(message: Commit, isGranted: boolean, underWay: number, onTurn: () => void): AdmittedCommit | RefusedCommit {
+  /** `isGranted`: the session may use the transaction's number. */
+  validate(message: Commit, isGranted: boolean): ValidCommit | RefusedCommit {
     const { number, epoch, protocol: namedProtocol, body } = fieldsOf(message);
     const { topology, store, defaultProtocol } = this.#options;
     if (!isGranted) return refused('number-void', `transaction number ${number} is not granted to this session`);
@@ -74,9 +71,7 @@ export class CommitAdmission {
       return refused('invalid-argument', 'a transaction that lists a range can only be committed with DTP');
     const protocol = protocols[protocolNumber];
     if (protocol === undefined) return refused('unknown-protocol', `no commit protocol has number ${protocolNumber}`);
-    if (underWay >= limits.coordinatorTransactionsMax)
-      return refused('overloaded', 'too many transactions are in progress on this node');
-    return this.#validateKeys(message, protocolNumber, protocol, onTurn);
+    return this.#validateKeys(message, protocolNumber, protocol);
   }
 
   /** The node's own keys may use the remaining space, because lists need them. */
@@ -85,12 +80,7 @@ export class CommitAdmission {
     return shortage === undefined || keys.every(isReserved) ? null : shortage;
   }
 
-  #validateKeys(
-    message: Commit,
-    protocolNumber: number,
-    protocol: CommitProtocol,
-    onTurn: () => void,
-  ): AdmittedCommit | RefusedCommit {
+  #validateKeys(message: Commit, protocolNumber: number, protocol: CommitProtocol): ValidCommit | RefusedCommit {
     const { topology, isStaying } = this.#options;
     const { body: bytes, operations } = fieldsOf(message);
     const body = parseBody(bytes, topology.partitionOf);
@@ -101,11 +91,7 @@ export class CommitAdmission {
     if (operands.some((key) => body.writeKeys.includes(key))) {
       return refused('invalid-argument', 'the transaction both writes a key and applies an atomic operation to it');
     }
-    const place = placeFor(
-      body.readKeys,
-      operands.length === 0 ? body.writeKeys : body.writeKeys.concat(operands),
-      onTurn,
-    );
+    const place = placeFor(body.readKeys, operands.length === 0 ? body.writeKeys : body.writeKeys.concat(operands));
     if (bytes.length > bodyBytesMax || place.keys.length > limits.transactionKeysMax) return refused(...tooLarge);
     const down =
       groupDown(topology, isStaying, place.keys) ??

@@ -1,0 +1,73 @@
+/**
+ * Limits how fast the calls of one database handle repeat requests that have failed. Without it, each waiting call would
+ * retry ten times a second, and the load would grow with the length of an outage. A retry beyond the budget is delayed,
+ * not given up.
+ */
+import type { Environment, Timer } from '../wire/environment.ts';
+import { Fifo } from '../wire/transport/deadline-queue.ts';
+import type { CallTimers } from './call-timers.ts';
+import { backoffMs } from './retry.ts';
+
+/** A change of view or coordinator takes this many, which must not wait behind calls that keep failing. */
+const freeRetries = 2;
+const tokensMax = 1_000;
+const tokensPerMs = 0.2;
+const refillIntervalMs = 10;
+
+interface Retry {
+  isWaiting: boolean;
+  readonly action: () => void;
+}
+
+export class RetryBudget {
+  readonly #environment: Environment;
+  readonly #timers: Pick<CallTimers, 'later'>;
+  readonly #due = new Fifo<Retry>();
+  #tokens = tokensMax;
+  #filledAtMs: number;
+  #isRefillDue = false;
+
+  constructor(environment: Environment, timers: Pick<CallTimers, 'later'>) {
+    this.#environment = environment;
+    this.#timers = timers;
+    this.#filledAtMs = environment.clock.monotonicMs();
+  }
+
+  /** Each successful call pays for two retries, so the backlog of an outage is released exponentially once it has ended. */
+  succeeded(): void {
+    this.#tokens += 2;
+  }
+
+  /** Runs the action after a backoff, as soon as the budget allows. */
+  later(failuresInRow: number, action: () => void, delayMs = backoffMs(this.#environment, failuresInRow)): Timer {
+    if (failuresInRow <= freeRetries) return this.#timers.later(delayMs, action);
+    const retry = { isWaiting: true, action };
+    const timer = this.#timers.later(delayMs, () => {
+      this.#due.push(retry);
+      this.#serve();
+    });
+    return {
+      cancel: () => {
+        timer.cancel();
+        retry.isWaiting = false;
+      },
+    };
+  }
+
+  #serve(): void {
+    const nowMs = this.#environment.clock.monotonicMs();
+    this.#tokens = Math.min(tokensMax, this.#tokens + tokensPerMs * (nowMs - this.#filledAtMs));
+    this.#filledAtMs = nowMs;
+    for (let retry = this.#due.first; retry !== undefined && this.#tokens >= 1; retry = this.#due.first) {
+      this.#tokens--;
+      retry.isWaiting = false;
+      retry.action();
+    }
+    if (this.#due.first === undefined || this.#isRefillDue) return;
+    this.#isRefillDue = true;
+    this.#timers.later(refillIntervalMs, () => {
+      this.#isRefillDue = false;
+      this.#serve();
+    });
+  }
+}

@@ -1,0 +1,251 @@
+/**
+ * Decides when a client's requests to one node are sent. Surplus requests wait here, where they cost the cluster nothing
+ * and a missed deadline is a definite failure.
+ *
+ * The window covers a request until the node has admitted it: on the link, in the socket and in the node's queue. A request
+ * that then waits for a lock must not hold up the others. So while the window is full, the client sends extra heartbeats,
+ * whose answers say how many of the earlier requests are still queued.
+ *
+ * Each kind of request also has a lane, which bounds the memory that unanswered requests and their responses take.
+ */
+import type { Environment } from '../wire/environment.ts';
+import { TransientSet } from '../wire/transient.ts';
+import { DeadlineQueue, type Queued } from '../wire/transport/deadline-queue.ts';
+import { DelayWindow, windowBounds, type Slot } from '../wire/transport/delay-window.ts';
+import type { Session } from '../wire/transport/session.ts';
+import type { CallTimers } from './call-timers.ts';
+
+/** The call on whose behalf requests are sent. */
+export interface PacedCall {
+  readonly deadlineAtMs: number;
+  /** `started` once one of its requests was sent. Until then, the requests that wait. */
+  pacing?: 'started' | Paced[] | undefined;
+}
+
+export abstract class Paced implements Queued {
+  readonly lane: Lane;
+  /** In the unit of its lane. */
+  readonly size: number;
+  readonly cost: number;
+  /** Requests without a call, such as for the status, are limited only by their lane. */
+  readonly call: PacedCall | undefined;
+  /** A `hopeless` request is never sent, because it could not meet its deadline. */
+  state: 'new' | 'waiting' | 'hopeless' | 'passed' | 'ended' = 'new';
+  isSent = false;
+  queuedAtMs = 0;
+  passedAtMs = 0;
+  slot: Slot | null = null;
+
+  constructor(lane: Lane, size: number, cost: number, call: PacedCall | undefined) {
+    this.lane = lane;
+    this.size = size;
+    this.cost = cost;
+    this.call = call;
+  }
+
+  get deadlineAtMs(): number {
+    return this.call?.deadlineAtMs ?? Number.POSITIVE_INFINITY;
+  }
+
+  get isWaiting(): boolean {
+    return this.state === 'waiting';
+  }
+
+  /** The request may be sent. */
+  abstract pass(): void;
+}
+
+export class Lane {
+  max: number;
+  readonly isOfCommits: boolean;
+  inFlight = 0;
+  waitingSize = 0;
+  /** The mean size of recent responses, per unit of a request's size. */
+  responseBytes = 0;
+  /** The time that the slower ones of recent responses took. */
+  responseMs = 0;
+  readonly queue = new DeadlineQueue<Paced>((request) => {
+    request.state = 'hopeless';
+    this.waitingSize -= request.size;
+  });
+
+  constructor(max: number, isOfCommits = false) {
+    this.isOfCommits = isOfCommits;
+    this.max = max;
+  }
+
+  took(ms: number): void {
+    this.responseMs += (ms - this.responseMs) / (ms > this.responseMs ? 2 : 32);
+  }
+
+  learn(responseBytes: number): void {
+    this.responseBytes += (responseBytes - this.responseBytes) / 4;
+  }
+
+  hasRoomFor({ size }: Paced): boolean {
+    return this.inFlight === 0 || this.inFlight + size <= this.max;
+  }
+}
+
+export interface SendWindowOptions {
+  readonly session: Pick<Session, 'open' | 'whenHeard' | 'queuedAtPeer' | 'pausedMs' | 'distance'>;
+  readonly clock: Environment['clock'];
+  readonly timers: Pick<CallTimers, 'later'>;
+}
+
+/** The acceptable queueing delay is this share of the calls' time, within bounds. */
+const queueing = { share: 0.1, msMin: 50, msMax: 200 } as const;
+/** The time between two extra heartbeats while the node has a queue. */
+const pollMs = 20;
+/** A node needs this long to refuse a request at its deadline. */
+const refusalMs = 100;
+
+export class SendWindow {
+  readonly #options: SendWindowOptions;
+  /** The lane that was served longest ago is the first. */
+  readonly #lanes: Lane[];
+  readonly #window = new DelayWindow(queueing.msMax);
+  /** The requests that have a slot, the oldest first. */
+  readonly #covered = new TransientSet<Paced>();
+  #usualRoundTripMs = Number.POSITIVE_INFINITY;
+  /** The part of the window that commits occupy. */
+  #commitCost = 0;
+  #nowMs = 0;
+  #advancedAtMs = Number.NEGATIVE_INFINITY;
+  #isFull = false;
+  #isServing = false;
+  #isPolling = false;
+
+  constructor(lanes: readonly Lane[], options: SendWindowOptions) {
+    this.#lanes = [...lanes];
+    this.#options = options;
+  }
+
+  /** Passes the request now or later. An urgent request never waits. */
+  enter(request: Paced, isUrgent: boolean): void {
+    const { lane, call } = request;
+    this.#readClock();
+    const hasRoom = call === undefined || (!this.#isFull && this.#window.hasRoomFor(request.cost));
+    if (isUrgent || (hasRoom && lane.waitingSize === 0 && lane.hasRoomFor(request))) return this.#pass(request);
+    const isFirst = lane.waitingSize === 0;
+    request.state = 'waiting';
+    request.queuedAtMs = this.#nowMs;
+    lane.waitingSize += request.size;
+    lane.queue.add(request, call?.pacing === 'started');
+    if (call !== undefined && call.pacing !== 'started') {
+      const siblings = call.pacing ?? [];
+      siblings.push(request);
+      call.pacing = siblings;
+      const shareMs = queueing.share * (call.deadlineAtMs - request.queuedAtMs);
+      this.#window.queueMs = Math.min(queueing.msMax, Math.max(queueing.msMin, shareMs));
+    }
+    if (isFirst) this.#serve();
+  }
+
+  /** The request was answered, or is dropped before it was sent. */
+  leave(request: Paced): void {
+    const { state, lane, size } = request;
+    request.state = 'ended';
+    this.#readClock();
+    if (request.isSent && request.call !== undefined)
+      lane.took(this.#runningMs - request.passedAtMs);
+    if (state === 'waiting') lane.waitingSize -= size;
+    if (state === 'passed') {
+      lane.inFlight -= size;
+      this.#uncover(request);
+    }
+    if (this.#isFull ? state === 'passed' : lane.waitingSize > 0) this.#serve();
+  }
+
+  #readClock(): void {
+    const { clock, session } = this.#options;
+    this.#nowMs = clock.monotonicMs();
+    if (this.#nowMs - this.#advancedAtMs < pollMs) return;
+    this.#advancedAtMs = this.#nowMs;
+    this.#usualRoundTripMs = Math.min(this.#usualRoundTripMs, session.distance[1]);
+    if (Number.isFinite(this.#usualRoundTripMs)) this.#window.distanceMs = this.#usualRoundTripMs;
+    this.#window.advance(this.#runningMs, clock.wallMs(), this.#isFull);
+  }
+
+  /** A clock that stops while this process stalls, because sending less would not shorten that delay. */
+  get #runningMs(): number {
+    return this.#nowMs - this.#options.session.pausedMs;
+  }
+
+  #pass(request: Paced): void {
+    const { call, lane } = request;
+    request.state = 'passed';
+    lane.inFlight += request.size;
+    if (call !== undefined) {
+      request.slot = this.#window.enter(request.cost);
+      request.passedAtMs = this.#runningMs;
+      this.#covered.add(request);
+      if (lane.isOfCommits) this.#commitCost += request.cost;
+      if (Array.isArray(call.pacing))
+        for (const other of call.pacing) if (other.isWaiting) other.lane.queue.add(other, true);
+      call.pacing = 'started';
+    }
+    request.pass();
+  }
+
+  #uncover(request: Paced): void {
+    if (request.slot === null) return;
+    const { isOfCommits } = request.lane;
+    if (isOfCommits) this.#commitCost -= request.cost;
+    // The quick reads of transactions would widen the window for their commits, which are the scarce part.
+    const counts = request.isSent && (isOfCommits || this.#commitCost < this.#window.limit / 4);
+    this.#window.leave(request.slot, counts ? Math.max(0, this.#runningMs - request.passedAtMs) : null);
+    request.slot = null;
+    this.#covered.delete(request);
+  }
+
+  #serve(): void {
+    if (this.#isServing || !this.#options.session.open) return;
+    this.#isServing = true;
+    for (let request = this.#next(); request !== undefined; request = this.#next()) {
+      request.lane.waitingSize -= request.size;
+      this.#lanes.push(...this.#lanes.splice(this.#lanes.indexOf(request.lane), 1));
+      this.#pass(request);
+    }
+    this.#isServing = false;
+    if (this.#isFull && !this.#isPolling) this.#poll();
+  }
+
+  /** Lanes take turns, but started calls go before new ones. */
+  #next(): Paced | undefined {
+    let fresh: Paced | undefined;
+    let isReserved = false;
+    this.#isFull = false;
+    for (const lane of this.#lanes) {
+      const request = lane.queue.next(this.#nowMs, refusalMs + 1.5 * Math.max(lane.responseMs, this.#window.targetMs));
+      if (request === undefined || !lane.hasRoomFor(request)) continue;
+      if (request.call === undefined) return request;
+      const isStarted = request.call.pacing === 'started';
+      if (!this.#window.hasRoomFor(request.cost)) {
+        this.#isFull = true;
+        isReserved ||= isStarted && request.cost <= windowBounds.min;
+      } else if (isStarted) return request;
+      else fresh ??= request;
+    }
+    return isReserved ? undefined : fresh;
+  }
+
+  #poll(): void {
+    const { session, timers } = this.#options;
+    const earlier = [...this.#covered].filter(({ isSent }) => isSent);
+    const resume = (): void => {
+      this.#isPolling = false;
+      this.#readClock();
+      this.#serve();
+    };
+    this.#isPolling = true;
+    session.whenHeard(() => {
+      this.#readClock();
+      const unanswered = earlier.filter(({ slot }) => slot !== null);
+      for (let i = 0; i < unanswered.length - session.queuedAtPeer; i++) this.#uncover(unanswered[i] as Paced);
+      if (session.queuedAtPeer === 0 && earlier.length > 0) return resume();
+      this.#serve();
+      timers.later(pollMs, resume);
+    });
+  }
+}

@@ -1,0 +1,135 @@
+/**
+ * Limits the work in flight to what completes within a target delay. Nodes admit requests by it, and clients send by it.
+ *
+ * Beyond the capacity of the bottleneck, more work in flight only takes longer, whether the bottleneck is a link, a disk or a
+ * processor. So each request that is quicker than the target widens the window, and each slower one narrows it. The window
+ * also never holds much more than what has completed within the last target delay (Little's law), so a limit that was learned
+ * earlier or from cheaper requests cannot let a flood in.
+ *
+ * The target includes the delay without load, because distance and slow flushes are not overload. A standing queue would
+ * hide that delay. So a full window periodically drains and times one request alone, as BBR does. The periods follow the
+ * wall clock, so that windows which share a bottleneck drain together.
+ */
+
+/** Work is measured in bytes. Each key counts this much more, for the processor time that it takes. */
+export const costPerKey = 256;
+export const windowBounds = {
+  min: 16 * 1_024,
+  /** An eighth of the send backlog at which a session is closed. */
+  max: 8 * 1_024 * 1_024,
+} as const;
+const initialLimit = 4 * windowBounds.min;
+/** A request up to this cost may fill the last gap of a window. Adding it in each round trip evens out competing windows. */
+const smallCost = 2 * 1_024;
+const periodMs = 4_000;
+/** With group commit, a request waits for up to two earlier flushes although capacity is left. */
+const batching = { factor: 2, msMax: 200 } as const;
+/** A delay that remains at the smallest window has another cause, such as a checkpoint. It raises the target for a while. */
+const slack = { msMax: 200, decayMs: 2_000 } as const;
+
+export interface Slot {
+  readonly cost: number;
+  /** The work in flight once the request had entered. */
+  readonly load: number;
+  readonly isProbe: boolean;
+}
+
+export class DelayWindow {
+  /** The acceptable delay from queueing. */
+  queueMs: number;
+  /** A delay that some requests are known to have without load, although the quickest do not. */
+  distanceMs = 0;
+  #limit = initialLimit;
+  #inFlight = 0;
+  /** One large request may be in flight beside the window, so that it neither starves nor blocks small ones. */
+  #oversize: Slot | null = null;
+  /** The completed work, which decays with the target as its time constant. */
+  #completed = 0;
+  #slackMs = 0;
+  #decayedAtMs = 0;
+  #delayMs = 0;
+  #period = 0;
+  /** The least delays of this period and of the one before. */
+  #leastMs = Number.POSITIVE_INFINITY;
+  #earlierLeastMs = 0;
+  /** Null unless the window drains. */
+  #probeUntilMs: number | null = null;
+
+  constructor(queueMs: number) {
+    this.queueMs = queueMs;
+  }
+
+  get limit(): number {
+    return Math.min(this.#limit, initialLimit + this.#completed);
+  }
+
+  /** The mean delay of recent requests. */
+  get delayMs(): number {
+    return this.#delayMs;
+  }
+
+  get targetMs(): number {
+    const baseMs = Math.max(this.distanceMs, Math.min(this.#leastMs, this.#earlierLeastMs));
+    return this.queueMs + baseMs + Math.max(this.#slackMs, Math.min(batching.msMax, batching.factor * baseMs));
+  }
+
+  hasRoomFor(cost: number): boolean {
+    if (this.#probeUntilMs !== null) return this.#inFlight === 0;
+    return this.#fits(cost) || (cost > smallCost && this.#oversize === null);
+  }
+
+  #fits(cost: number): boolean {
+    return this.#inFlight - (this.#oversize?.cost ?? 0) + Math.max(cost, smallCost) <= this.limit;
+  }
+
+  /** Counts a request, even if there is no room for it. */
+  enter(cost: number): Slot {
+    const slot = { cost, load: this.#inFlight + cost, isProbe: this.#probeUntilMs !== null && this.#inFlight === 0 };
+    if (cost > smallCost && !this.#fits(cost)) this.#oversize ??= slot;
+    // A head start is enough, and leaves a long link idle for less time.
+    if (slot.isProbe) this.#probeUntilMs = this.#decayedAtMs + this.queueMs;
+    this.#inFlight += cost;
+    return slot;
+  }
+
+  /**
+   * Call it once for each slot. `delayMs` is null if the request says nothing about the load. The delay of a request that
+   * `isAtypical`, for example because it used no link or disk, is not taken for the delay without load.
+   */
+  leave(slot: Slot, delayMs: number | null, isAtypical = false): void {
+    this.#inFlight -= slot.cost;
+    if (slot === this.#oversize) this.#oversize = null;
+    if (delayMs === null) return;
+    if (slot.isProbe) this.#probeUntilMs = null;
+    if (!isAtypical) this.#leastMs = Math.min(this.#leastMs, delayMs);
+    this.#completed += slot.cost;
+    this.#delayMs += (delayMs - this.#delayMs) * Math.min(1 / 4, slot.cost / slot.load);
+    this.#adjust(slot, delayMs);
+  }
+
+  #adjust({ cost, load }: Slot, delayMs: number): void {
+    const { targetMs } = this;
+    // A limit that is not used is not tested either.
+    if (delayMs <= targetMs && this.#limit > Math.max(initialLimit, 3 * load)) return;
+    const share = Math.min(1, cost / this.#limit);
+    const limit = this.#limit + (cost * (targetMs - delayMs)) / Math.max(targetMs, delayMs) + share * smallCost;
+    if (limit < windowBounds.min) this.#slackMs = Math.min(slack.msMax, this.#slackMs + share * (delayMs - targetMs));
+    this.#limit = Math.min(windowBounds.max, Math.max(windowBounds.min, limit));
+  }
+
+  /** Call it many times per target delay while the window is in use. `isFull`: requests are waiting for room. */
+  advance(nowMs: number, wallMs: number, isFull: boolean): void {
+    const elapsedMs = Math.max(0, nowMs - this.#decayedAtMs);
+    this.#decayedAtMs = nowMs;
+    if (this.#probeUntilMs === null) this.#completed *= Math.exp(-elapsedMs / this.targetMs);
+    this.#slackMs *= Math.exp(-elapsedMs / slack.decayMs);
+    if (this.#inFlight === 0 && !isFull) this.#limit = this.limit;
+    if (this.#probeUntilMs !== null && nowMs >= this.#probeUntilMs) this.#probeUntilMs = null;
+    const period = Math.floor(wallMs / periodMs);
+    if (period === this.#period) return;
+    this.#period = period;
+    if (isFull && this.#delayMs > this.targetMs / 2) this.#probeUntilMs = nowMs + 2 * this.targetMs;
+    if (Number.isFinite(this.#leastMs)) this.#earlierLeastMs = this.#leastMs;
+    this.#leastMs = Number.POSITIVE_INFINITY;
+  }
+}

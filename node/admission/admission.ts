@@ -1,0 +1,97 @@
+/**
+ * Admission control: all work of clients passes one of two gates before it uses links or disks. Reads and writes have a
+ * gate each, because quick reads would hide the delay of a saturated disk. Heartbeats, status requests, the queries for
+ * lost outcomes and the node's own commits pass no gate.
+ */
+import { addNames } from '../../client/wire/messages/fields.ts';
+import { Tag, type Failed } from '../../client/wire/messages/messages.ts';
+import type { TunedValue } from '../../client/wire/messages/tuning.ts';
+import { windowBounds } from '../../client/wire/transport/delay-window.ts';
+import { Account } from './account.ts';
+import { Gate, type GateOptions } from './gate.ts';
+
+export interface AdmissionOptions extends Omit<GateOptions, 'stuckAfterMs'> {
+  readonly topology: { readonly self: string };
+  readonly wallMs: () => number;
+  /** The round trip to the farthest node, without queueing. */
+  readonly distanceMs: () => number;
+  /** Clients hold requests back, and this node's processor or links are saturated. Its own queue may be empty then. */
+  readonly holdsUpClients?: () => boolean;
+}
+
+/** A shorter queue is a burst. The state also outlasts the queue by twice this long, so that it does not flap. */
+const overloadedAfterMs = 1_000;
+
+export class Admission {
+  readonly reads: Gate;
+  readonly writes: Gate;
+  readonly accounts = new Set<Account>();
+  readonly #options: AdmissionOptions;
+  #tickedAtMs: number;
+  /** Rises while requests wait, and falls while none does. */
+  #pressureMs = 0;
+  #overloadedSinceMs: number | null = null;
+
+  constructor(options: AdmissionOptions) {
+    this.#options = options;
+    this.#tickedAtMs = options.nowMs();
+    // A read can wait for a lock on another replica, which this node does not see.
+    this.reads = new Gate({ ...options, stuckAfterMs: 500 });
+    this.writes = new Gate({ ...options, stuckAfterMs: 5_000 });
+  }
+
+  get isOverloaded(): boolean {
+    return this.#overloadedSinceMs !== null;
+  }
+
+  get overloadedForMs(): number {
+    return this.#overloadedSinceMs === null ? 0 : this.#options.nowMs() - this.#overloadedSinceMs;
+  }
+
+  get waitingCount(): number {
+    return this.reads.waitingCount + this.writes.waitingCount;
+  }
+
+  get tuning(): TunedValue {
+    const { limit, delayMs } = this.writes.window;
+    return { name: 'send-window', value: Math.round(limit), ...windowBounds, observed: delayMs === 0 ? null : delayMs };
+  }
+
+  open(user: string | null, address: string): Account {
+    const account = new Account(user, address);
+    this.accounts.add(account);
+    return account;
+  }
+
+  close(account: Account): void {
+    this.accounts.delete(account);
+    if (account.waiting > 0) this.reads.refuseWaiting((ticket) => ticket.account === account);
+  }
+
+  /**
+   * The response to a request that was not admitted. At the deadline its code is `deadline-exceeded`, because a client
+   * before 0.5.0 would repeat an `overloaded` commit up to the last moment, and then not know its outcome.
+   */
+  refusal(request: number, deadlineAtMs: number): Failed {
+    const { topology, nowMs } = this.#options;
+    const text = `node ${topology.self} is overloaded (dtp status shows the cause)`;
+    if (nowMs() < deadlineAtMs) return [Tag.failed, request, 'overloaded', text];
+    return addNames<Failed>([Tag.failed, request, 'deadline-exceeded', text], { overloaded: true });
+  }
+
+  tick(): void {
+    const { nowMs, wallMs, distanceMs } = this.#options;
+    for (const gate of [this.reads, this.writes]) {
+      gate.window.distanceMs = distanceMs();
+      gate.tick(wallMs());
+    }
+    // One stall of the process is no overload.
+    const elapsedMs = Math.min(overloadedAfterMs / 4, nowMs() - this.#tickedAtMs);
+    this.#tickedAtMs = nowMs();
+    const hasSurplus = this.waitingCount > 0 || this.#options.holdsUpClients?.() === true;
+    const pressureMs = this.#pressureMs + (hasSurplus ? elapsedMs : -elapsedMs / 2);
+    this.#pressureMs = Math.min(overloadedAfterMs, Math.max(0, pressureMs));
+    if (this.#pressureMs === overloadedAfterMs) this.#overloadedSinceMs ??= nowMs() - overloadedAfterMs;
+    if (this.#pressureMs === 0) this.#overloadedSinceMs = null;
+  }
+}

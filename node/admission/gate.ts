@@ -1,0 +1,225 @@
+/** Admits one kind of work: as much as its window allows, and the rest in a fair order while it can meet its deadline. */
+import { TransientSet } from '../../client/wire/transient.ts';
+import { costPerKey, DelayWindow, type Slot } from '../../client/wire/transport/delay-window.ts';
+import { invariant } from '../invariant.ts';
+import type { Account } from './account.ts';
+import { FairQueue, type Share } from './fair-queue.ts';
+
+export interface Work {
+  readonly account: Account;
+  readonly cost: number;
+  /** The size of the request. */
+  readonly bytes: number;
+  readonly deadlineAtMs: number;
+  /** Other work waits for it, so it goes before the other requests of its client. */
+  readonly isStarted: boolean;
+  /** One of these is called if the ticket had to wait, unless it is released first. */
+  start(): void;
+  refuse(): void;
+}
+
+/**
+ *   new -> running -> ended
+ *   new -> waiting -> running, hopeless or ended
+ *   new -> ended, if the queue is full
+ *
+ * A `hopeless` request cannot meet its deadline. It is refused only at the deadline, because clients before 0.5.0 would
+ * send it again at once.
+ */
+type State = 'new' | 'waiting' | 'hopeless' | 'running' | 'ended';
+
+export class Ticket implements Share {
+  readonly gate: Gate;
+  readonly work: Work;
+  readonly queuedAtMs: number;
+  state: State = 'new';
+  startedAtMs = 0;
+  slot: Slot | null = null;
+  usesReserve = false;
+
+  constructor(gate: Gate, work: Work, nowMs: number) {
+    this.gate = gate;
+    this.work = work;
+    this.queuedAtMs = nowMs;
+  }
+
+  get account(): Account {
+    return this.work.account;
+  }
+
+  get cost(): number {
+    return this.work.cost;
+  }
+
+  get deadlineAtMs(): number {
+    return this.work.deadlineAtMs;
+  }
+
+  get isWaiting(): boolean {
+    return this.state === 'waiting';
+  }
+}
+
+export interface GateOptions {
+  readonly nowMs: () => number;
+  /** Runs an action at the end of this event-loop iteration. */
+  readonly defer: (action: () => void) => void;
+  readonly during: (work: () => void) => void;
+  /** Work that exceeds the target by this much stops counting, because it probably waits for a lock or a lost node. */
+  readonly stuckAfterMs: number;
+}
+
+/** A tenth of the time after which replicas start a recovery. */
+const queueMs = 100;
+/** Room beside the window for clients that have nothing else here. */
+const reserve = 16 * costPerKey;
+/** A commit needs several iterations of the event loop, so one iteration may take only this fraction of the target. */
+const iterationsPerTarget = 4;
+/** Beyond `total`, only clients that have less than `perClient` waiting may add more. */
+const waitingBytesMax = { total: 128 * 2 ** 20, perClient: 64 * 1_024 } as const;
+const bytesPerTicket = 1_024;
+
+export class Gate {
+  readonly window = new DelayWindow(queueMs);
+  readonly counters = { delayed: 0, refused: 0 };
+  readonly #options: GateOptions;
+  readonly #queue = new FairQueue<Ticket>((ticket) => (ticket.state = 'hopeless'));
+  /** Waiting and hopeless tickets, the oldest first. */
+  readonly #waiting = new Set<Ticket>();
+  readonly #running = new TransientSet<Ticket>();
+  #finishedLocally: Ticket[] = [];
+  #waitingBytes = 0;
+  #reserveLeft = reserve;
+  #isServingDue = false;
+
+  constructor(options: GateOptions) {
+    this.#options = options;
+  }
+
+  get waitingCount(): number {
+    return this.#waiting.size;
+  }
+
+  /** A request that has waited is started only with this much time left. */
+  get neededMs(): number {
+    return 1.5 * Math.min(this.window.delayMs, this.window.targetMs);
+  }
+
+  get longestWaitMs(): number {
+    const [oldest] = this.#waiting;
+    return oldest === undefined ? 0 : this.#options.nowMs() - oldest.queuedAtMs;
+  }
+
+  /** The ticket is `running` if the work may start now, and `ended` if it is refused. No callback is called in those cases. */
+  enter(work: Work): Ticket {
+    const { account, cost } = work;
+    const ticket = new Ticket(this, work, this.#options.nowMs());
+    account.demand += cost;
+    if (this.#queue.isEmpty && this.window.hasRoomFor(cost)) this.#run(ticket, ticket.queuedAtMs);
+    else if (account.running + account.waiting === 0 && cost <= this.#reserveLeft) {
+      ticket.usesReserve = true;
+      this.#reserveLeft -= cost;
+      this.#run(ticket, ticket.queuedAtMs);
+    } else if (this.#waitingBytes >= waitingBytesMax.total && account.waitingBytes >= waitingBytesMax.perClient) {
+      ticket.state = 'ended';
+      this.counters.refused++;
+    } else {
+      ticket.state = 'waiting';
+      this.counters.delayed++;
+      this.#countWaiting(ticket, 1);
+      this.#queue.add(ticket, work.isStarted);
+      if (this.window.hasRoomFor(cost)) this.#serveSoon();
+    }
+    return ticket;
+  }
+
+  /** The work is done, and its duration shows the load. `isAtypical`: it may have been cut short. */
+  finish(ticket: Ticket, isAtypical = false): void {
+    this.#end(ticket, this.#options.nowMs() - ticket.startedAtMs, isAtypical);
+  }
+
+  /** The work was done without waiting for anything. It counts until the end of this iteration, which keeps iterations short. */
+  finishLocally(ticket: Ticket): void {
+    this.#finishedLocally.push(ticket);
+    this.#serveSoon();
+  }
+
+  /** The work was abandoned, or waits for something other than capacity. A ticket may be released in any state. */
+  release(ticket: Ticket): void {
+    this.#end(ticket, null);
+  }
+
+  refuseWaiting(isMeant: (ticket: Ticket) => boolean): void {
+    for (const ticket of this.#waiting) {
+      if (!isMeant(ticket)) continue;
+      this.release(ticket);
+      this.counters.refused++;
+      ticket.work.refuse();
+    }
+  }
+
+  tick(wallMs: number): void {
+    const nowMs = this.#options.nowMs();
+    this.window.advance(nowMs, wallMs, !this.#queue.isEmpty);
+    for (const ticket of this.#running) {
+      if (nowMs - ticket.startedAtMs < this.window.targetMs + this.#options.stuckAfterMs) break;
+      this.#end(ticket, nowMs - ticket.startedAtMs, true);
+    }
+    this.refuseWaiting(({ deadlineAtMs }) => nowMs >= deadlineAtMs);
+    if (!this.#queue.isEmpty) this.#serveSoon();
+  }
+
+  #run(ticket: Ticket, nowMs: number): void {
+    invariant(ticket.state === 'new' || ticket.state === 'waiting', 'a request is admitted twice', ticket.state);
+    ticket.state = 'running';
+    ticket.startedAtMs = nowMs;
+    if (!ticket.usesReserve) ticket.slot = this.window.enter(ticket.cost);
+    ticket.account.running++;
+    this.#running.add(ticket);
+  }
+
+  #end(ticket: Ticket, delayMs: number | null, isAtypical = false): void {
+    const { state, slot } = ticket;
+    if (state === 'ended') return;
+    ticket.state = 'ended';
+    if (state !== 'running') return this.#countWaiting(ticket, -1);
+    this.#running.delete(ticket);
+    ticket.account.running--;
+    if (slot === null) this.#reserveLeft += ticket.cost;
+    else this.window.leave(slot, delayMs, isAtypical);
+    if (!this.#queue.isEmpty) this.#serveSoon();
+  }
+
+  #countWaiting(ticket: Ticket, sign: 1 | -1): void {
+    const bytes = sign * (ticket.work.bytes + bytesPerTicket);
+    if (sign > 0) this.#waiting.add(ticket);
+    else invariant(this.#waiting.delete(ticket), 'a request leaves a queue that it is not in');
+    ticket.account.waiting += sign;
+    ticket.account.waitingBytes += bytes;
+    this.#waitingBytes += bytes;
+  }
+
+  /** Not at once, because the caller may be in the middle of a change. */
+  #serveSoon(): void {
+    if (this.#isServingDue) return;
+    this.#isServingDue = true;
+    this.#options.defer(() => this.#options.during(() => this.#serve()));
+  }
+
+  #serve(): void {
+    const nowMs = this.#options.nowMs();
+    for (const ticket of this.#finishedLocally)
+      this.#end(ticket, iterationsPerTarget * (nowMs - ticket.startedAtMs), true);
+    this.#finishedLocally = [];
+    this.#isServingDue = false;
+    this.#queue.serve(nowMs, 2 * this.window.delayMs, (ticket) => {
+      if (ticket.deadlineAtMs - nowMs < this.neededMs) ticket.state = 'hopeless';
+      else if (this.window.hasRoomFor(ticket.cost)) {
+        this.#countWaiting(ticket, -1);
+        this.#run(ticket, nowMs);
+        ticket.work.start();
+      }
+      return !ticket.isWaiting;
+    });
+  }
+}

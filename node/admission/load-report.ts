@@ -1,0 +1,105 @@
+/** Finds what limits an overloaded node, and who causes its load. What is admitted does not depend on it. */
+import type { Bottleneck, LoadSource, NodeLoad } from '../../client/wire/messages/load.ts';
+import type { Admission } from './admission.ts';
+
+/** What heartbeats have recently shown of another node. */
+export interface PeerDelays {
+  readonly id: string;
+  /** How much longer than usual a round trip takes. */
+  readonly extraRoundTripMs: number;
+  /** How late its timers are. */
+  readonly lagMs: number;
+  readonly flushMs: number;
+}
+
+export interface LoadReportOptions {
+  readonly topology: { readonly self: string };
+  readonly admission: Admission;
+  readonly nowMs: () => number;
+  readonly busyShare?: () => number;
+  readonly tickIntervalMs: number;
+  readonly flushes: { readonly sumMs: number; readonly count: number };
+  readonly peerDelays: () => readonly PeerDelays[];
+}
+
+interface Suspect extends Bottleneck {
+  readonly ms: number;
+}
+
+const saturated = { busyShare: 0.8, ms: 20 } as const;
+const sourcesMax = 5;
+/** Each period halves the weight of earlier requests. */
+const periodMs = 1_000;
+/** A busy processor also delays flushes and round trips, by a few iterations of its event loop. */
+const lagFactor = 4;
+
+export class LoadReport {
+  readonly #options: LoadReportOptions;
+  #period: { atMs: number; ticks: number; flushMs: number; flushes: number };
+  #lagMs = 0;
+  #flushMs = 0;
+
+  constructor(options: LoadReportOptions) {
+    this.#options = options;
+    this.#period = { atMs: options.nowMs(), ticks: 0, flushMs: 0, flushes: 0 };
+  }
+
+  get status(): NodeLoad {
+    const { reads, writes, waitingCount, overloadedForMs, isOverloaded } = this.#options.admission;
+    const { resource, node, peer } = this.#bottleneck;
+    return {
+      overloadedForMs: Math.round(overloadedForMs),
+      waiting: waitingCount,
+      longestWaitMs: Math.round(Math.max(reads.longestWaitMs, writes.longestWaitMs)),
+      delayed: reads.counters.delayed + writes.counters.delayed,
+      refused: reads.counters.refused + writes.counters.refused,
+      bottleneck: isOverloaded ? { resource, node, peer } : null,
+      sources: this.#sources,
+    };
+  }
+
+  get isSaturated(): boolean {
+    return (this.#options.busyShare?.() ?? 0) > saturated.busyShare || this.#bottleneck.ms > saturated.ms;
+  }
+
+  tick(): void {
+    const { admission, nowMs, tickIntervalMs, flushes } = this.#options;
+    const period = this.#period;
+    period.ticks++;
+    if (nowMs() - period.atMs < periodMs) return;
+    this.#lagMs = Math.max(0, (nowMs() - period.atMs) / period.ticks - tickIntervalMs);
+    if (flushes.count > period.flushes)
+      this.#flushMs = (flushes.sumMs - period.flushMs) / (flushes.count - period.flushes);
+    this.#period = { atMs: nowMs(), ticks: 0, flushMs: flushes.sumMs, flushes: flushes.count };
+    for (const account of admission.accounts) account.demand = Math.floor(account.demand / 2);
+  }
+
+  /** The longest delay. One that far exceeds the delay of requests belongs to a replica that they do without. */
+  get #bottleneck(): Suspect {
+    const { topology, admission, peerDelays } = this.#options;
+    const processor: Suspect = { resource: 'processor', node: topology.self, peer: null, ms: lagFactor * this.#lagMs };
+    const others = peerDelays().flatMap(({ id, extraRoundTripMs, lagMs, flushMs }): Suspect[] => [
+      { resource: 'processor', node: id, peer: null, ms: lagFactor * lagMs },
+      { resource: 'disk', node: id, peer: null, ms: flushMs },
+      { resource: 'link', node: topology.self, peer: id, ms: extraRoundTripMs - lagFactor * lagMs - processor.ms },
+    ]);
+    const disk: Suspect = { resource: 'disk', node: topology.self, peer: null, ms: this.#flushMs - processor.ms };
+    const msMax = 3 * Math.max(admission.reads.window.delayMs, admission.writes.window.delayMs);
+    return [disk, ...others].reduce(
+      (worst, each) => (each.ms > worst.ms && each.ms <= msMax ? each : worst),
+      processor,
+    );
+  }
+
+  get #sources(): LoadSource[] {
+    const active = [...this.#options.admission.accounts].filter(({ demand }) => demand > 0);
+    const total = active.reduce((sum, { demand }) => sum + demand, 0);
+    const sources = new Map<string, LoadSource>();
+    for (const { user, address, demand } of active) {
+      const name = `${address} ${user}`;
+      const { clients = 0, share = 0 } = sources.get(name) ?? {};
+      sources.set(name, { user, address, clients: clients + 1, share: share + demand / total });
+    }
+    return [...sources.values()].sort((a, b) => b.share - a.share).slice(0, sourcesMax);
+  }
+}

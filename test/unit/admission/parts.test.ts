@@ -1,0 +1,115 @@
+import { describe, expect, it } from 'vitest';
+import { DeadlineQueue } from '../../../client/wire/transport/deadline-queue.ts';
+import { DelayWindow } from '../../../client/wire/transport/delay-window.ts';
+import { Account } from '../../../node/admission/account.ts';
+import { Gate } from '../../../node/admission/gate.ts';
+
+/** Keeps windows full for 40 s in front of one bottleneck, and measures the last 20 s. */
+function saturate({ bytesPerMs, fixedMs, count }) {
+  const cost = 4_000;
+  const windows = Array.from({ length: count }, () => new DelayWindow(100));
+  const inFlight = [];
+  let [freeAtMs, bytes, worstMs] = [0, 0, 0];
+  for (let nowMs = 0; nowMs < 40_000; nowMs += 5) {
+    while (inFlight[0]?.endMs <= nowMs) {
+      const { window, slot, beganMs } = inFlight.shift();
+      window.leave(slot, nowMs - beganMs);
+      if (nowMs < 20_000) continue;
+      bytes += cost;
+      worstMs = Math.max(worstMs, nowMs - beganMs);
+    }
+    for (const window of windows) {
+      window.advance(nowMs, nowMs, true);
+      while (window.hasRoomFor(cost)) {
+        freeAtMs = Math.max(freeAtMs, nowMs) + cost / bytesPerMs;
+        inFlight.push({ window, slot: window.enter(cost), beganMs: nowMs, endMs: freeAtMs + fixedMs });
+      }
+    }
+  }
+  return { utilization: bytes / (20_000 * bytesPerMs), queueMs: worstMs - fixedMs };
+}
+
+describe('a delay window', () => {
+  it.each([
+    { bytesPerMs: 100, fixedMs: 1, count: 1 },
+    { bytesPerMs: 10_000, fixedMs: 1, count: 1 },
+    { bytesPerMs: 5_000, fixedMs: 80, count: 1 },
+    { bytesPerMs: 2_000, fixedMs: 400, count: 1 },
+    { bytesPerMs: 2_000, fixedMs: 1, count: 7 },
+  ])('fills the bottleneck with a short queue: %o', (path) => {
+    const { utilization, queueMs } = saturate(path);
+    expect(utilization).toBeGreaterThan(0.8);
+    // After a drain, what a long link holds is sent at once.
+    expect(queueMs).toBeLessThan(600 + path.fixedMs);
+  });
+
+  it('admits one oversize request, and small ones beside it', () => {
+    const window = new DelayWindow(100);
+    window.enter(4e6);
+    expect(window.hasRoomFor(4e6)).toBe(false);
+    expect(window.hasRoomFor(300)).toBe(true);
+  });
+});
+
+it('a queue serves started work first and late work last, and gives up only what cannot succeed', () => {
+  const queue = new DeadlineQueue((request) => (request.isWaiting = false));
+  for (const [name, queuedAtMs] of Object.entries({ hopeless: 50, late: 300, first: 800, second: 850, started: 900 }))
+    queue.add({ name, queuedAtMs, deadlineAtMs: queuedAtMs + 1_000, isWaiting: true }, name === 'started');
+  const served = [];
+  for (let next = queue.next(1_000, 100); next; next = queue.next(1_000, 100)) {
+    served.push(next.name);
+    next.isWaiting = false;
+  }
+  expect(served).toEqual(['started', 'first', 'second', 'late']);
+});
+
+describe('a gate', () => {
+  function bench() {
+    const [deferred, started, refused] = [[], [], []];
+    const clock = { nowMs: 0 };
+    const gate = new Gate({
+      nowMs: () => clock.nowMs,
+      defer: (action) => deferred.push(action),
+      during: (work) => work(),
+      stuckAfterMs: 5_000,
+    });
+    const enter = (account, count, cost = 8_000) =>
+      Array.from({ length: count }, () => {
+        const work = { account, cost, bytes: cost, deadlineAtMs: 1_000, isStarted: false };
+        const ticket = gate.enter({ ...work, start: () => started.push(ticket), refuse: () => refused.push(ticket) });
+        if (ticket.state === 'running') started.push(ticket);
+        return ticket;
+      });
+    return { gate, clock, enter, started, refused, endTurn: () => deferred.splice(0).forEach((action) => action()) };
+  }
+
+  it('gives a user with ten clients as much as a user with one', () => {
+    const { gate, enter, started, endTurn } = bench();
+    for (let i = 0; i < 10; i++) enter(new Account('many', ''), 100);
+    enter(new Account('one', ''), 500);
+    for (let i = 0; i < 400; i++) {
+      gate.release(started[i]);
+      endTurn();
+    }
+    expect(started.filter(({ account }) => account.user === 'one').length / started.length).toBeCloseTo(0.5, 1);
+  });
+
+  it('refuses at the deadline all that it has not started', () => {
+    const { gate, clock, enter, started, refused, endTurn } = bench();
+    const account = new Account(null, '');
+    enter(account, 100);
+    clock.nowMs = 1_000;
+    gate.tick(0);
+    for (const ticket of started) gate.finish(ticket);
+    endTurn();
+    expect(started.length).toBeLessThan(12);
+    expect(refused).toHaveLength(100 - started.length);
+    expect(account).toMatchObject({ waiting: 0, waitingBytes: 0, running: 0 });
+  });
+
+  it('bounds its memory at the cost of the client that fills it', () => {
+    const { enter } = bench();
+    expect(enter(new Account(null, ''), 100, 4e6).at(-1).state).toBe('ended');
+    expect(enter(new Account(null, ''), 1, 4e6)[0].state).toBe('waiting');
+  });
+});
