@@ -23,6 +23,18 @@ export class Outside {
     this.#seen.set(subject, value);
   }
 
+  copy(): Outside {
+    const copy = new Outside();
+    for (const [id, state] of this.seats) copy.seats.set(id, state);
+    for (const [subject, value] of this.#seen) copy.#seen.set(subject, value);
+    return copy;
+  }
+
+  /** Services remember the idempotency keys that they got after a backup. */
+  learnKeys(later: Outside): void {
+    for (const [subject, value] of later.#seen) if (/^the (use of )?key /.test(subject)) this.#seen.set(subject, value);
+  }
+
   has(subject: string): boolean {
     return this.#seen.has(subject);
   }

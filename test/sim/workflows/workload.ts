@@ -3,8 +3,15 @@
  * three nodes and random faults. Odd seeds have one healthy node with a true clock, so they also check the length of sleeps.
  */
 import assert from 'node:assert/strict';
-import { DtpError, type Transaction, type Worker } from '../../../client/index.ts';
+import { isDeepStrictEqual } from 'node:util';
+import type { Backup } from '../../../client/backup/backup.ts';
+import { RawCluster } from '../../../client/backup/cluster.ts';
+import { takeBackup } from '../../../client/backup/take.ts';
+import { DtpError, queue, type Transaction, type Worker } from '../../../client/index.ts';
+import { routerOf } from '../../../client/router-of.ts';
 import { simulate, type Simulation } from '../../../node/testing/index.ts';
+import { MemoryDisk } from '../memory-folder.ts';
+import { onCopy } from '../restored/copy.ts';
 import { definitions, fates, napMs, Outside, type Fate } from './shop.ts';
 
 const leaseMs = 1_000;
@@ -12,10 +19,19 @@ const settings = { concurrency: 5, leaseMs, backoffMs: 20, backoffMaxMs: 300, ma
 /** After the faults. It allows for the recovery of branches. */
 const endingMsMax = 60_000;
 
+const starts = queue<Fate>('starts');
+
+interface Saved {
+  readonly backup: Backup;
+  readonly outside: Outside;
+}
+
 class Shop {
   readonly counts = { killed: 0, paused: 0 };
   readonly #sim: Simulation;
-  readonly #outside = new Outside();
+  #outside = new Outside();
+  /** In an original and its copy, jobs start the runs, so a run has the same keys even if it starts after the backup. */
+  #role: 'alone' | 'original' | 'copy' = 'alone';
   readonly #hasChaos: boolean;
   readonly #prepares: boolean;
   readonly #retirements: (() => unknown)[] = [];
@@ -32,7 +48,9 @@ class Shop {
     const { cluster, sleep, random, now } = this.#sim;
     await Promise.all([this.#addProcess(), this.#addProcess()]);
     if (this.#hasChaos) cluster.chaos('normal');
-    const customers = Promise.all(fates.map((fate) => this.#customer(fate)));
+    const customers = Promise.all(
+      fates.map((fate) => this.#customer(fate).catch((error: unknown) => this.#excuse(error))),
+    );
     customers.catch(() => {});
     for (const atMs = now() + random.between(1_000, 4_000); now() < atMs && !this.#outside.has('the bug');)
       await sleep(100);
@@ -52,6 +70,46 @@ class Shop {
       'a run is left over',
     );
     assert.deepEqual(this.#outside.violations, []);
+  }
+
+  async runWithBackup(): Promise<Saved> {
+    const { db, random } = this.#sim;
+    this.#role = 'original';
+    for (const fate of fates)
+      await db.enqueue(starts, fate, { delayMs: random.between(0, fate === 'bug' ? 0 : 1_500) });
+    const [saved] = await Promise.all([this.#backUp(), this.run()]);
+    saved.outside.learnKeys(this.#outside);
+    return saved;
+  }
+
+  /** The checker needs the seats as of the backup's timestamp, so it takes another backup if they have changed meanwhile. */
+  async #backUp(): Promise<Saved> {
+    const { db, sleep, random } = this.#sim;
+    await sleep(random.between(0, 3_000));
+    for (;;) {
+      const outside = this.#outside.copy();
+      const raw = new RawCluster(routerOf(db), { timeoutMs: 3_000 });
+      const backup = await this.#persist(() => takeBackup(raw, new MemoryDisk().folder('backup')));
+      if (isDeepStrictEqual(outside.seats, this.#outside.seats)) return { backup, outside };
+    }
+  }
+
+  /** Resolves to the number of runs that the backup had unfinished. */
+  async runOnCopy(outside: Outside): Promise<number> {
+    const { db, cluster } = this.#sim;
+    this.#role = 'copy';
+    this.#outside = outside;
+    // As the manual asks, the operator makes the joined database match the restored data, and forgets the old branches.
+    const billing = cluster.database('billing');
+    for (const { key, value } of await db.list<string[]>(['entries']).toArray())
+      if (value.includes('pay')) billing.set(key[1] as string, Number(!value.includes('undo pay')));
+    const participant = billing.participant(db, { prepare: this.#prepares });
+    for (const { branch } of (await db.participants.list(participant)).open)
+      await db.participants.forget(participant, branch);
+    const unfinished: unknown[] = [];
+    for await (const run of db.workflows.list()) unfinished.push(run);
+    await this.run();
+    return unfinished.length;
   }
 
   async #persist<R>(call: () => Promise<R>): Promise<R> {
@@ -91,6 +149,14 @@ class Shop {
     const workers: Worker[] = definitions(this.#sim, this.#outside, billing, process).map((each) =>
       db.runWorkflow(each, settings),
     );
+    if (this.#role !== 'alone')
+      workers.push(
+        db.work(
+          starts,
+          ({ message, done }) => done((tx) => tx.startWorkflow('order', message, { id: message })),
+          settings,
+        ),
+      );
     this.#retirements.push(async () => {
       await this.#sim.sleep(random.between(0, 1_000));
       if (state === 'dead') return;
@@ -102,16 +168,24 @@ class Shop {
     });
   }
 
+  /** On a copy, customers repeat all their requests, and a run that has finished refuses them. */
+  #excuse(error: unknown): void {
+    const refusal = error instanceof assert.AssertionError ? error.actual : error;
+    if (this.#role !== 'copy' || !(refusal instanceof DtpError) || refusal.details['run'] === undefined) throw error;
+  }
+
   async #customer(fate: Fate): Promise<void> {
     const { db, sleep, random } = this.#sim;
     const commit = (fn: (tx: Transaction) => unknown) => this.#persist(() => db.transaction(fn, { timeoutMs: 1_000 }));
     const start = (tx: Transaction) => tx.startWorkflow('order', fate, { id: fate });
-    await sleep(random.between(0, fate === 'bug' ? 0 : 1_500));
+    if (this.#role === 'alone') await sleep(random.between(0, fate === 'bug' ? 0 : 1_500));
+    else while ((await this.#persist(() => db.workflows.get('order', fate))) === undefined) await sleep(100);
     await commit(start);
     const signals = fate === 'unapproved' ? 0 : fate === 'cancelled' ? random.pick([0, 3, 3]) : 3;
     for (let i = 0; i < signals; i++) {
       // Aims some signals at the moment at which the run suspends.
-      if (random.chance(0.6)) while (!this.#outside.has(`wait ${i} of ${fate}`)) await sleep(2);
+      if (this.#role !== 'copy' && random.chance(0.6))
+        while (!this.#outside.has(`wait ${i} of ${fate}`)) await sleep(2);
       const send = (tx: Transaction) => tx.signal('order', fate, 'approval', i, { id: `${i}` });
       await commit(send);
       if (random.chance(0.3)) await commit((tx) => [start(tx), send(tx)]);
@@ -172,4 +246,12 @@ export async function runShop(seed: number): Promise<{ killed: number; paused: n
     return shop.counts;
   });
   return { ...result, faults: Object.values(faults).reduce((sum, count) => sum + count, 0) };
+}
+
+/** Also takes a backup at a random moment, and runs the shop to its end on the restored copy. Resolves to the backup's unfinished runs. */
+export async function runRestoredShop(seed: number): Promise<number> {
+  const hasChaos = seed % 2 === 0;
+  const nodes = hasChaos ? 3 : 1;
+  const { result } = await simulate({ seed, nodes }, (simulation) => new Shop(simulation, hasChaos).runWithBackup());
+  return onCopy(result.backup, seed, nodes, (copy) => new Shop(copy, hasChaos).runOnCopy(result.outside));
 }

@@ -1,5 +1,5 @@
 /** What the workloads of queues, sagas and the outbox share: one consumer per client process, which dies with it. */
-import { DtpError, type Worker } from '../../../client/index.ts';
+import { DtpError, type Queue, type Worker } from '../../../client/index.ts';
 import { routerOf } from '../../../client/router-of.ts';
 import { undisturbedMs, type Client } from '../../../node/testing/client.ts';
 import { longLatencyMs } from '../../../node/testing/plan/conditions.ts';
@@ -25,6 +25,7 @@ export class Consumers {
   /** Short enough to expire within a run, and long enough for a renewal on the run's network. */
   readonly leaseMs: number;
   readonly #started = new WeakSet<Client>();
+  readonly #seen = new Map<string, unknown>();
   readonly #hung = new WeakSet<Client>();
   readonly #start: (client: Client, options: ConsumerOptions) => Worker;
 
@@ -45,6 +46,12 @@ export class Consumers {
     this.#started.add(client);
     (runtimeOf(client).clock as SimClock).jump(client.random.pick([0, 0, 0, 0, 5_000, -5_000, 3_600_000, -3_600_000]));
     this.#start(client, { leaseMs: this.leaseMs, onError: (error) => this.#judge(client, error) });
+  }
+
+  /** Every report of a subject must have the same value, also on a restored copy. */
+  same(subject: string, value: unknown): void {
+    if ((this.#seen.get(subject) ?? value) !== value) this.failures.push(`identity-changed: ${subject}`);
+    this.#seen.set(subject, value);
   }
 
   noteActivity(): void {
@@ -112,4 +119,10 @@ export async function readAll<T>({ db }: Client, prefix: string): Promise<Map<un
     }
   });
   return new Map(rows.map(({ key, value }) => [key[1], value]));
+}
+
+export async function unfinishedMessages<T>({ db }: Client, queue: Queue<T>): Promise<T[]> {
+  const messages: T[] = [];
+  for await (const { state, message } of db.queues.jobs(queue)) if (state !== 'dead') messages.push(message as T);
+  return messages;
 }

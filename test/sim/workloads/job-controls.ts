@@ -139,7 +139,8 @@ const driftMax = 0.002;
  * No window has more starts than the limit. No more jobs run at once than the limit, counting those whose commit proves that their
  * claim was valid. No job commits after a purge that began after its enqueue.
  */
-export const jobLimits: MakeWorkload = (random, _nowMs, chronicle) => {
+export const jobLimits: MakeWorkload = (random, originalNowMs, chronicle) => {
+  let nowMs = originalNowMs;
   const limit = { jobs: random.pick([3, 6]), perMs: random.pick([200, 500]), running: random.pick([2, 3]) };
   const starts: number[] = [];
   const spans: { fromMs: number; toMs: number }[] = [];
@@ -148,14 +149,14 @@ export const jobLimits: MakeWorkload = (random, _nowMs, chronicle) => {
   let count = 0;
   const consumers: Consumers = new Consumers(random, chronicle, (client, options) =>
     start(client, options, async (all, done) => {
-      const fromMs = chronicle.nowMs;
+      const fromMs = nowMs();
       starts.push(...all.map(() => fromMs));
       consumers.noteActivity();
       await consumers.mayHang(client, 0.1);
       await client.sleep(client.random.pick([1, 1, 150]));
       const error = randomFailure(client);
       if (error !== undefined) throw error;
-      const [toMs, gone] = [chronicle.nowMs, all.filter(({ id }) => purged.has(id))];
+      const [toMs, gone] = [nowMs(), all.filter(({ id }) => purged.has(id))];
       await done();
       spans.push(...all.map(() => ({ fromMs, toMs })));
       for (const { id } of gone) consumers.failures.push(`survived-purge: job ${id} committed`);
@@ -187,6 +188,12 @@ export const jobLimits: MakeWorkload = (random, _nowMs, chronicle) => {
     linger: (client) => consumers.linger(client),
     async finish(client) {
       await consumers.drain(client, async () => (await client.db.queues.status(jobs)).depth);
+    },
+    rewind(_copy, copyNowMs) {
+      nowMs = copyNowMs;
+      starts.length = spans.length = 0;
+      purged.clear();
+      return Promise.resolve();
     },
     check() {
       const crowded = starts.find((ms, i) => (starts[i + limit.jobs] ?? Infinity) - ms < limit.perMs * (1 - driftMax));

@@ -4,7 +4,7 @@
  */
 import { queue } from '../../../client/index.ts';
 import { perform } from './attempt.ts';
-import { Consumers, Flaky, patiently, untilListable } from './consumers.ts';
+import { Consumers, Flaky, patiently, unfinishedMessages, untilListable } from './consumers.ts';
 import type { MakeWorkload } from './workload.ts';
 
 const events = queue<number>('events');
@@ -18,7 +18,8 @@ export const outbox: MakeWorkload = (random, _nowMs, chronicle) => {
       async (messages) => {
         consumers.noteActivity();
         await consumers.mayHang(client, 0.05);
-        for (const { id, message } of messages) {
+        for (const { id, deduplicationId, message } of messages) {
+          consumers.same(`the ids of event ${message}`, `${id} ${deduplicationId}`);
           if (client.hasty && client.random.chance(0.1))
             await client.sleep(client.random.exponential(options.leaseMs / 3));
           if (client.hasty && client.random.chance(0.1)) throw new Flaky();
@@ -49,6 +50,11 @@ export const outbox: MakeWorkload = (random, _nowMs, chronicle) => {
       await perform(client, `skip ${sent.number}`, (terms) => client.db.queues.skip(events, sent.id, terms));
     },
     linger: (client) => consumers.linger(client),
+    async rewind(copy) {
+      const count = (await copy.db.get<number | undefined>('count')) ?? 0;
+      const unfinished = await unfinishedMessages(copy, events);
+      for (const [id, number] of broker) if (number >= count || unfinished.includes(number)) broker.delete(id);
+    },
     async finish(client) {
       await consumers.drain(client, async () => (await client.db.queues.status(events)).depth);
       const count = (await patiently(() => client.db.get<number | undefined>('count'))) ?? 0;

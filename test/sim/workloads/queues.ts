@@ -2,7 +2,7 @@
 import { PermanentError, queue, type Job } from '../../../client/index.ts';
 import type { Client } from '../../../node/testing/client.ts';
 import { perform } from './attempt.ts';
-import { Consumers, Flaky, patiently, readAll, untilListable } from './consumers.ts';
+import { Consumers, Flaky, patiently, readAll, unfinishedMessages, untilListable } from './consumers.ts';
 import type { MakeWorkload } from './workload.ts';
 
 interface Message {
@@ -14,6 +14,13 @@ interface Message {
 
 const jobs = queue<Message>('jobs');
 const messagesMax = 100;
+const retries = { maxAttempts: Infinity, maxLostLeases: Infinity, backoffMs: 20, backoffMaxMs: 100 };
+
+async function deadNumbers({ db }: Client): Promise<number[]> {
+  const numbers: number[] = [];
+  for await (const { message } of db.queues.deadLetters(jobs)) numbers.push((message as Message).number);
+  return numbers;
+}
 
 export const queues: MakeWorkload = (random, _nowMs, chronicle) => {
   const attempts = new Map<number, Set<number>>();
@@ -21,7 +28,6 @@ export const queues: MakeWorkload = (random, _nowMs, chronicle) => {
   let count = 0;
   let observations = 0;
   const consumers = new Consumers(random, chronicle, (client, options) => {
-    const retries = { maxAttempts: Infinity, maxLostLeases: Infinity, backoffMs: 20, backoffMaxMs: 100 };
     return client.db.work(jobs, (job) => handle(client, job), {
       ...options,
       ...retries,
@@ -35,6 +41,7 @@ export const queues: MakeWorkload = (random, _nowMs, chronicle) => {
     const started = attempts.get(number) ?? new Set();
     if (started.has(job.attempt)) failures.push(`delivered-twice: attempt ${job.attempt} of message ${number}`);
     attempts.set(number, started.add(job.attempt));
+    consumers.same(`the id of message ${number}`, job.id);
     consumers.noteActivity();
     client.tell('handles', `message ${number}, attempt ${job.attempt}`);
     if (client.hasty && client.random.chance(0.3)) await client.sleep(client.random.exponential(consumers.leaseMs / 3));
@@ -94,15 +101,16 @@ export const queues: MakeWorkload = (random, _nowMs, chronicle) => {
       );
     },
     linger: (client) => consumers.linger(client),
+    async rewind(copy) {
+      const sent = await readAll(copy, 'sent');
+      for (const number of attempts.keys()) if (!sent.has(number)) attempts.delete(number);
+      for (const { number } of await unfinishedMessages(copy, jobs)) attempts.delete(number);
+    },
     async finish(client) {
       await consumers.drain(client, async () => (await client.db.queues.status(jobs)).depth);
       const sent = await readAll<Message['kind']>(client, 'sent');
       const effects = await readAll<number>(client, 'effect');
-      const dead = await patiently(async () => {
-        const numbers: number[] = [];
-        for await (const { message } of client.db.queues.deadLetters(jobs)) numbers.push((message as Message).number);
-        return numbers;
-      });
+      const dead = await patiently(() => deadNumbers(client));
       for (let number = 0; number < count; number++) {
         const kind = sent.get(number);
         const found = [attempts.has(number), effects.get(number) ?? 0, dead.filter((each) => each === number).length];

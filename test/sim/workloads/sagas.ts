@@ -17,6 +17,8 @@ const abortsMax = 8;
 /** Each client runs its own copy of the steps, on its own clock. */
 function transfer(client: Client, consumers: Consumers): Saga<Input> {
   const apply = async (step: StepContext<Input>, amount: number): Promise<void> => {
+    consumers.same(`the key of ${step.sagaId} for ${amount}`, step.idempotencyKey);
+    consumers.same(`the use of key ${step.idempotencyKey}`, `${step.sagaId} ${amount}`);
     consumers.noteActivity();
     if (client.hasty && client.random.chance(0.3)) await client.sleep(client.random.exponential(50));
     // A compensation must survive even a permanent error.

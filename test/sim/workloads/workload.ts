@@ -18,6 +18,8 @@ export interface Workload {
   settle?(client: Client): Promise<void>;
   /** Reads the last state; run by one client after all faults. */
   finish(client: Client): Promise<void>;
+  /** Forgets what happened after a backup, before `finish` and `check` run again on the restored copy. */
+  rewind?(copy: Client, nowMs: () => number): Promise<void>;
   check(): Findings;
 }
 
