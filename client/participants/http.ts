@@ -191,7 +191,14 @@ class HttpParticipant<Payload, Result> implements Participant<JoinedService<Payl
     }
     if (status >= 500 || status === 429) {
       const advice = "Check the service's log.";
-      throw participantError('unavailable', this.name, `${action} was answered with status ${status}.`, advice, cause);
+      const error = participantError(
+        'unavailable',
+        this.name,
+        `${action} was answered with status ${status}.`,
+        advice,
+        cause,
+      );
+      throw new DtpError(error.code, error.message, { ...error.details, status }, { cause });
     }
     if (status !== 200 || answer === undefined || (expected !== undefined && answer['state'] !== expected))
       throw this.#badAnswer(action, `status ${status} and an unexpected body`, cause);

@@ -2,6 +2,7 @@
  * A branch on one SQL connection. It keeps the connection until it is finished: otherwise transactions that wait for its locks could
  * take the whole pool, and leave no connection for the commit that would release them.
  */
+import { noteConnectionError } from '../layers/join/lost-connection.ts';
 import { missingAwait, participantError, usedTooLate } from '../layers/join/participant.ts';
 import type { Branch, BranchContext, Decision, Ending } from '../layers/join/participant.ts';
 import type { DtpError } from '../wire/errors.ts';
@@ -66,7 +67,7 @@ export class SqlBranch<Handle> implements Branch<Handle>, BranchGuard {
       return await statement();
     } catch (error) {
       if (this.#driver.isTransient(error)) transient = error;
-      throw error;
+      throw noteConnectionError(error);
     } finally {
       // In this order, so that the rollback finds the connection idle.
       this.#running--;
@@ -102,7 +103,7 @@ export class SqlBranch<Handle> implements Branch<Handle>, BranchGuard {
       if (this.#state === 'uncertain') this.#state = 'prepared';
     } catch (error) {
       if (this.#driver.isTransient(error)) this.#context.retry(error);
-      throw this.#driver.explain(error) ?? error;
+      throw this.#driver.explain(error) ?? noteConnectionError(error);
     }
   }
 

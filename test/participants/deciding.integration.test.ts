@@ -5,7 +5,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { postgresPool, SqlServers } from '../../bench/participants/sql-servers.ts';
-import { open, type Database } from '../../client/index.ts';
+import { open, queue, type Database } from '../../client/index.ts';
 import { postgres, type JoinedPostgres } from '../../client/participants/postgres.ts';
 import { sqlite } from '../../client/participants/sqlite.ts';
 import { participantConformance } from '../../node/testing/index.ts';
@@ -62,6 +62,17 @@ describe('PostgreSQL', () => {
     );
     expect([await notified, await db.get('n')]).toMatchObject([{ payload: 'paid' }, 1]);
     listener.release();
+  });
+
+  it('counts a failed statement against a job, but not a broken connection', async () => {
+    const { db, run } = await setUp();
+    const statements = ['SELECT pg_terminate_backend(pg_backend_pid())', 'SELECT 1/0', 'SELECT 1'];
+    const id = await db.enqueue(queue('bills'), null);
+    const handler = (job) => run((sql) => sql.query(statements[job.attempt - 1]));
+    const worker = db.work(queue('bills'), handler, { maxAttempts: 1, backoffMs: 1, onError() {} });
+    await worker.idle();
+    await worker.stop();
+    expect((await db.queues.deadLetter('bills', id)).errors.at(-1).message).toContain('division by zero');
   });
 
   it('frees the keys if COMMIT fails, and runs again after a serialization failure', async () => {

@@ -20,6 +20,7 @@ import { messageOf } from '../../wire/message-of.ts';
 import type { Handle } from '../handle.ts';
 import { contextOf, hooksAfter } from './branch-context.ts';
 import { newBranchName, parseBranchName } from './branch-name.ts';
+import { noteConnectionError } from './lost-connection.ts';
 import { missingAwait, outcomeOf, participantError, usedTooLate } from './participant.ts';
 import type { Branch, CommitHooks, Decision, Participant } from './participant.ts';
 import { decisionOf, type BranchRecord } from './records.ts';
@@ -53,6 +54,7 @@ export class DecidingBranch {
     this.#registration = register(db, participant);
     const hooks = hooksAfter(attempt, this.#router.environment, () => this.#abandon());
     this.handle = this.#begin(hasOtherBranches, hooks);
+    this.handle.catch(noteConnectionError);
     this.handle.catch((error: unknown) => this.fail(error));
   }
 
@@ -120,7 +122,7 @@ export class DecidingBranch {
       decision = failure === null ? 'commit' : await this.#ask(begun);
       const version = await this.#release(begun, decision);
       if (failure === null || decision === 'commit') return { kind: 'committed', version };
-      const { error } = failure;
+      const error = noteConnectionError(failure.error);
       return begun.branch.isTransient?.(error) === true ? { kind: 'retry', cause: error } : { kind: 'failed', error };
     } catch (cause) {
       this.#registration.recovery.takeOver(begun.name);

@@ -9,6 +9,7 @@ import type { Handle } from '../handle.ts';
 import type { QueueName } from '../queue/queue.ts';
 import { contextOf, hooksAfter } from './branch-context.ts';
 import { newBranchName } from './branch-name.ts';
+import { noteConnectionError } from './lost-connection.ts';
 import { missingAwait, participantError, usedTooLate } from './participant.ts';
 import type { Branch, BranchContext, CommitHooks, Decision, Ending, Participant } from './participant.ts';
 import type { BranchRecord } from './records.ts';
@@ -57,7 +58,7 @@ export class JoinedBranch {
     this.#hooks = hooksAfter(attempt, this.#router.environment, (outcome) => this.#conclude(outcome));
     this.#beginning = this.#begin(hasOtherBranches);
     this.handle = this.#beginning.then(({ branch }) => branch.handle);
-    this.handle.catch((error: unknown) => (this.#failure = { error }));
+    this.handle.catch((error: unknown) => (this.#failure = { error: noteConnectionError(error) }));
   }
 
   /** A failed join fails the transaction even if the function caught the error. */

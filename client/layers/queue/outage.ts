@@ -30,8 +30,11 @@ export const codeOf = (error: unknown): ErrorCode | undefined => (isA(error, Dtp
 /** Whether the call has waited for a key that is held until a joined database reports its decision. */
 export const metHeldKey = (error: unknown): boolean => isA(error, DtpError) && error.details['held'] !== undefined;
 
+/** A joined HTTP service that answers 500 is running, and may fail on this job every time. */
+const isServiceFailure = (error: unknown): boolean => isA(error, DtpError) && error.details['status'] === 500;
+
 export const isOutage = (error: unknown): boolean =>
-  outageCodes.includes(codeOf(error)) || metHeldKey(error) || isLostConnection(error);
+  (outageCodes.includes(codeOf(error)) && !isServiceFailure(error)) || metHeldKey(error) || isLostConnection(error);
 
 /** The cause can be an outage, a held key, or slow code of the application. */
 export const isTimeout = (error: unknown): boolean =>

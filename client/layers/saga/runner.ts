@@ -115,6 +115,7 @@ async function runStep(saga: AnySaga, job: Job<string>, run: JobRun<string>, uns
   const context: StepContext<unknown> = {
     sagaId,
     id,
+    uniqueId: state.serial === undefined ? id : `${id}/${state.serial}`,
     idempotencyKey,
     input: run.decode(saga, sagaId, state.input),
     results: decodeValue(encodeValue(state.results)) as SagaState['results'],

@@ -10,6 +10,8 @@ export interface StepContext<Input> {
   readonly sagaId: string;
   /** Identifies this step of this saga, in all attempts of its action and its compensation. */
   readonly id: string;
+  /** Like `id`, but different in a later saga that reuses the saga's id. */
+  readonly uniqueId: string;
   /** For other services. It is the same in all attempts, and differs between the action and the compensation. */
   readonly idempotencyKey: string;
   readonly input: Input;

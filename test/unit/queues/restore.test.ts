@@ -74,7 +74,7 @@ it('what jobs, schedules and saga steps start again after a restore has the same
 it('a saga that reuses an expired id has new keys, whether the same job starts it or another', () =>
   inCluster(async ({ db, sleep }) => {
     const keys = [];
-    const pay = saga('pay', [{ name: 'charge', action: (step) => keys.push(step.idempotencyKey) }], {
+    const pay = saga('pay', [{ name: 'charge', action: (step) => keys.push(step.idempotencyKey, step.uniqueId) }], {
       keepResultMs: 1_000,
     });
     db.runSaga(pay);
@@ -86,5 +86,5 @@ it('a saga that reuses an expired id has new keys, whether the same job starts i
       if (++calls === 1) throw new RetryLater({ delayMs: 3_000 });
     });
     await sleep(7_000);
-    expect(new Set(keys).size).toBe(3);
+    expect(new Set(keys).size).toBe(6);
   }));
