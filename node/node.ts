@@ -106,7 +106,7 @@ export class Node {
     this.#topology = new Topology(record === null ? this.#firstView() : viewOfRecord(record), this.#id);
     const common = { topology: this.#topology, store: this.#store, nowMs: this.#nowMs, outcomeRetentionMs };
     const views = (this.#views = new ViewAdoption({ ...common, stored }));
-    const isStale: StaleCheck = (range, allowance) => mayHaveChanged(this.#store, this.#topology, range, allowance);
+    const isStale: StaleCheck = (range, allowance) => mayHaveChanged(this.#store, this.#topology, this.#store.syncState, range, allowance);
     const ledger = (this.#ledger = new Ledger({ ...common, clock: this.#clock, isStale }));
     const owner: JournalOwner = {
       replay: (each) => (each[0] === Kind.view ? views.replay(each) : ledger.replay(each)),

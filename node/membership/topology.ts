@@ -46,6 +46,8 @@ export class Topology {
   excused: readonly string[] = [];
   /** The members that have joined, and are neither dead nor out. */
   serving: readonly string[] = [];
+  /** The distinct groups of this view. */
+  currentGroups: readonly Group[] = [];
   #view!: View;
   #full: FullView | null = null;
   #active: readonly string[] = [];
@@ -74,6 +76,7 @@ export class Topology {
     this.#active = (full?.members.filter(({ state }) => state !== 'dead') ?? view.members).map(({ id }) => id);
     this.#placement = placement;
     this.#groups = Array.from({ length: view.partitions }, (_, partition) => intern(placement.coordinatorsOf(partition)));
+    this.currentGroups = [...this.#interned.values()];
     this.#soleGroup = this.#interned.size === 1 ? this.groupOf(0) : null;
     this.serving = (full?.members.filter(isServing) ?? view.members).map(({ id }) => id);
     this.out = full?.members.filter(({ out }) => out !== undefined).map(({ id }) => id) ?? [];

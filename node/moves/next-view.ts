@@ -130,8 +130,8 @@ function withSwitches(
     (move) => isSyncing(move, view, reports) && !isAbandoned(move) && mayFinish(move),
   );
   const room = roomFor(view, [...unsettled.values()], syncing.length, slice);
-  // An out-of-sync new replica votes NO on the whole transaction, so also in its other groups. Two of them could leave
-  // such a group without a majority.
+  // Votes are counted by group, not by partition. Two new replicas that are each out of sync for one partition of a
+  // group would leave it without a majority.
   let newReplica = syncing[0]?.added ?? null;
   const maySyncNow = ({ added }: Switch): boolean =>
     added === null || (added === (newReplica ?? added) && syncing.every((move) => move.added === added));

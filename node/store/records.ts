@@ -12,8 +12,10 @@ export const Kind = {
 } as const;
 export type Kind = (typeof Kind)[keyof typeof Kind];
 
-/** The replica voted OK at `timestamp` and holds the transaction's locks. */
-export type Prepared = [kind: typeof Kind.prepared, ...Id, epoch: number, protocol: number, timestamp: number, body: Uint8Array];
+/** The replica voted OK at `timestamp` and holds the transaction's locks. Only a partial vote has `onlyIn`, from level 5 on. */
+export type Prepared = [
+  kind: typeof Kind.prepared, ...Id, epoch: number, protocol: number, timestamp: number, body: Uint8Array, onlyIn?: readonly string[],
+];
 /** The replica takes part in no ballot below this one. */
 export type PromisedRecord = [kind: typeof Kind.promised, ...Id, round: number, proposer: string];
 export type AcceptedRecord = [kind: typeof Kind.accepted, ...Id, round: number, proposer: string, decision: Decision];

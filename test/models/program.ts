@@ -2,6 +2,8 @@
 import { Company, type CompanyMistake, type CompanyScope } from './company.ts';
 import { Decree, type DecreeMistake, type DecreeScope } from './decree.ts';
 import { Groups, type GroupsMistake, type GroupsScope } from './groups.ts';
+import { Query, type QueryMistake } from './query.ts';
+import { Receiver, type ReceiverMistake } from './receiver.ts';
 import { search, type Finding } from './search.ts';
 
 export interface Run<Mistake = never> {
@@ -37,6 +39,14 @@ function company(
     isLarge: false,
     search: (mistake) => search(new Company({ travel, stays, moves, clientView }, mistake)),
   };
+}
+
+function receiver(views: string): Run<ReceiverMistake> {
+  return { name: `receiver ${views}`, isLarge: false, search: (mistake) => search(new Receiver(views, mistake)) };
+}
+
+function query(views: string): Run<QueryMistake> {
+  return { name: `query ${views}`, isLarge: false, search: (mistake) => search(new Query(views, mistake)) };
 }
 
 const large = <Mistake>(run: Run<Mistake>): Run<Mistake> => ({ ...run, isLarge: true });
@@ -112,6 +122,21 @@ const ofCompany: Shows<CompanyMistake> = {
   'a common record is written again with the present epoch': [company('round', 'a', 'a b'), twice],
 };
 
+const evacuated = receiver('abc abd bcd');
+
+const ofReceiver: Shows<ReceiverMistake> = {
+  'a partial vote counts everywhere': [evacuated, missed],
+  'a coordinator counts a partial vote everywhere': [evacuated, missed],
+  'a recovery counts a partial vote everywhere': [evacuated, missed],
+  'a resync completes a partial vote': [evacuated, missed],
+};
+
+const ofQuery: Shows<QueryMistake> = {
+  'an answer without a former group that the client named': [query('abc abd'), twice],
+  'an answer without former groups is recorded': [query('abc abd'), twice],
+  'a denial is no promise': [query('abc abd'), twice],
+};
+
 function planted<Mistake extends string>(shows: Shows<Mistake>) {
   return (Object.keys(shows) as Mistake[]).map((name) => {
     const [run, fault] = shows[name];
@@ -119,9 +144,17 @@ function planted<Mistake extends string>(shows: Shows<Mistake>) {
   });
 }
 
-export const mistakes = [...planted(ofGroups), ...planted(ofDecree), ...planted(ofCompany)];
+export const mistakes = [
+  ...planted(ofGroups),
+  ...planted(ofDecree),
+  ...planted(ofCompany),
+  ...planted(ofReceiver),
+  ...planted(ofQuery),
+];
 
 const further: readonly Run[] = [
+  ...['a ab abc', 'abc abd ade'].map(query),
+  receiver('ab abc bc'),
   ...['a ab abc', 'a ab b', 'abc abcd'].map((views) => groups(views, 'two updates')),
   ...[
     ...['a ab', 'ab abc', 'abc ab', 'abc abd'].flatMap((views) => [

@@ -4,6 +4,7 @@ import { ABORT, UNDECIDED, type Decision, type Key, type TxnId } from '../../../
 import { invariant } from '../../invariant.ts';
 import { membersOf, type Group, type Views } from '../../membership/topology.ts';
 import type { ParsedBody } from '../body.ts';
+import { countsIn, type OnlyIn } from '../partial-vote.ts';
 import { isQuorum, type CommitProtocol, type Patience } from '../protocols/protocol.ts';
 
 /** Why a transaction was aborted, as far as the votes told. */
@@ -66,6 +67,8 @@ export interface Coordination {
   /** The coordinator is the only replica in that view, and the protocol commits on unanimous votes. */
   readonly isSole: boolean;
   readonly votes: MemberVote[];
+  /** By member, the groups of its partial vote; null while there is none. */
+  partialVotes: Map<string, OnlyIn> | null;
   readonly startedAtMs: number;
   /** When a majority of each group had voted OK; null before. */
   majorityAtMs: number | null;
@@ -132,7 +135,7 @@ export function newCoordination(
     tallies: groups.map(({ members: { length }, majority }) => ({ size: length, majority, ok: 0, no: 0, absent: 0 })),
     members,
     isSole: members.length === 1 && members[0] === topology.self && request.protocol.hasFastPath === true,
-    votes: members.map(() => Vote.none),
+    votes: members.map(() => Vote.none), partialVotes: null,
     startedAtMs, majorityAtMs: null, dataLosses,
     unacknowledged: new Set(), acknowledged: [], spared: nobody, settledAtMs: null,
     path: allVotes, askedAtMs: null, acceptedByPartner: UNDECIDED,
@@ -156,8 +159,8 @@ export function hasAccepted(coordination: Coordination, member: string): boolean
   return coordination.acceptedBy.includes(member) || (member === coordination.path.partner && isEndorsed(coordination));
 }
 
-/** Counts the vote of a member, given by its place among the members. */
-export function countVote(coordination: Coordination, member: number, vote: MemberVote, timestamp: number): void {
+/** Counts the vote of a member, given by its place among the members. A partial vote is a NO in the groups that it leaves out. */
+export function countVote(coordination: Coordination, member: number, vote: MemberVote, timestamp: number, onlyIn?: OnlyIn): void {
   invariant(coordination.votes[member] === Vote.none, 'a vote that is counted twice', coordination.id);
   coordination.votes[member] = vote;
   if (vote === Vote.ok) {
@@ -165,10 +168,14 @@ export function countVote(coordination: Coordination, member: number, vote: Memb
     coordination.maxTimestamp = Math.max(coordination.maxTimestamp, timestamp);
   }
   const name = coordination.members[member] as string;
+  if (onlyIn !== undefined) {
+    (coordination.partialVotes ??= new Map()).set(name, onlyIn);
+    noteRefusal(coordination, Vote.unsure, null, null);
+  }
   for (let g = 0; g < coordination.groups.length; g++) {
     if (!(coordination.groups[g] as Group).members.includes(name)) continue;
     const tally = coordination.tallies[g] as Coordination['tallies'][number];
-    if (vote === Vote.ok) tally.ok++;
+    if (vote === Vote.ok && countsIn(onlyIn, coordination.groups[g] as Group)) tally.ok++;
     else if (vote === absent) tally.absent++;
     else tally.no++;
   }
@@ -195,11 +202,12 @@ export function mayNeedSpared({ spared, phase, isAnswerDue }: Coordination): boo
 /** Too many of the other replicas have disconnected, or cannot vote on anything. */
 export function needsSpared(coordination: Coordination, outbox: { isUp(node: string): boolean }): boolean {
   if (!mayNeedSpared(coordination)) return false;
-  const { groups, members, votes, spared } = coordination;
-  return !isQuorum(groups, (member) => {
+  const { groups, members, votes, spared, partialVotes } = coordination;
+  return !groups.every((group) => isQuorum([group], (member) => {
+    if (!countsIn(partialVotes?.get(member), group)) return false;
     const vote = votes[members.indexOf(member)];
     return vote !== Vote.unable && vote !== Vote.unsure && !spared.includes(member) && outbox.isUp(member);
-  });
+  }));
 }
 
 /** Ballot 0 is the coordinator's. */
@@ -220,10 +228,10 @@ export function assertCovered({ id, proposed, maxTimestamp, tallies }: Coordinat
 
 export function described({
   request: { number }, phase, patience, votes, sameTimestamp, maxTimestamp, proposed, acceptedBy, outcome, isAnswerDue, acknowledged,
-  unacknowledged, path, askedAtMs, acceptedByPartner,
+  unacknowledged, path, askedAtMs, acceptedByPartner, partialVotes,
 }: Coordination) {
   return {
-    path, hasAsked: askedAtMs !== null, acceptedByPartner,
+    path, hasAsked: askedAtMs !== null, acceptedByPartner, partialVotes: [...partialVotes ?? []].sort(),
     number, phase, patience, votes: [...votes], sameTimestamp, maxTimestamp, proposed, acceptedBy: [...acceptedBy].sort(), outcome,
     isAnswerDue, acknowledged: [...acknowledged].sort(), unacknowledged: [...unacknowledged].sort(),
   };

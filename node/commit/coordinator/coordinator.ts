@@ -17,6 +17,7 @@ import { ABORT, UNDECIDED, type Decision, type TxnId } from '../../../client/wir
 import { invariant } from '../../invariant.ts';
 import { membersOf } from '../../membership/topology.ts';
 import { hasFlowMessages } from '../flow-level.ts';
+import { onlyInOf } from '../partial-vote.ts';
 import { isQuorum } from '../protocols/protocol.ts';
 import {
   absent, assertCovered, countVote, described, hasAccepted, isEndorsed, isNo, mayEndorse, needsSpared, newCoordination, noteRefusal,
@@ -192,7 +193,7 @@ export class Coordinator {
     }
     const member = coordination.members.indexOf(from);
     if (member < 0 || coordination.votes[member] !== Vote.none) return;
-    countVote(coordination, member, vote, detail);
+    countVote(coordination, member, vote, detail, onlyInOf(message));
     if (vote === Vote.ok) this.#votedOk(coordination, from, message, nowMs);
     else noteRefusal(coordination, vote, key, holder);
     this.#advance(coordination);

@@ -13,7 +13,7 @@
  */
 import { ABORT, UNDECIDED, type Decision } from '../../../client/wire/messages/transaction.ts';
 import type { Group } from '../../membership/topology.ts';
-import { highestAccepted, wait, type CommitProtocol, type Progress, type Step, type Witness } from './protocol.ts';
+import { highestAccepted, okVotesIn, wait, type CommitProtocol, type Progress, type Step, type Witness } from './protocol.ts';
 
 function next({ groups, sameTimestamp, maxTimestamp, patience, proposed, proposalAccepted }: Progress): Step {
   const unanimous = sameTimestamp && groups.every(({ size, ok }) => ok === size);
@@ -44,9 +44,9 @@ function recover(heard: readonly Witness[], groups: readonly Group[]): Decision 
   if (accepted !== null) return accepted;
 
   let timestamp = 0;
-  for (const { members, majority } of groups) {
-    const ok = heard.filter((witness) => witness.timestamp !== 0 && members.includes(witness.node));
-    if (ok.length < majority) return ABORT;
+  for (const group of groups) {
+    const ok = okVotesIn(group, heard);
+    if (ok.length < group.majority) return ABORT;
     for (const witness of ok) timestamp = Math.max(timestamp, witness.timestamp);
   }
   return timestamp;

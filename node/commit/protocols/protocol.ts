@@ -16,6 +16,7 @@
 import { ABORT, UNDECIDED, type Decision } from '../../../client/wire/messages/transaction.ts';
 import type { Group } from '../../membership/topology.ts';
 import { compareBallots } from '../ballot.ts';
+import { countsIn, type OnlyIn } from '../partial-vote.ts';
 
 /** The votes of one replica group. `size - ok - no - absent` replicas may still vote. */
 export interface Tally {
@@ -57,6 +58,7 @@ export interface Witness {
   readonly node: string;
   /** The timestamp of its OK vote; 0 if it never voted OK, and now never will. */
   readonly timestamp: number;
+  readonly onlyIn?: OnlyIn;
   readonly accepted: { readonly round: number; readonly proposer: string; readonly decision: Decision } | null;
 }
 
@@ -89,6 +91,11 @@ export function highestAccepted(heard: readonly Witness[]): Decision | null {
     if (accepted !== null && (highest === null || compareBallots(accepted, highest) > 0)) highest = accepted;
   }
   return highest?.decision ?? null;
+}
+
+/** The witnesses whose OK votes count in the group. */
+export function okVotesIn(group: Group, heard: readonly Witness[]): Witness[] {
+  return heard.filter(({ node, timestamp, onlyIn }) => timestamp !== 0 && group.members.includes(node) && countsIn(onlyIn, group));
 }
 
 /** Is there a majority of each group among those for whom `counts` is true? */

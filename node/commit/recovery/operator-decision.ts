@@ -31,7 +31,8 @@ import type { TraceRecorder } from '../trace-recorder.ts';
 import type { Client } from '../client.ts';
 import type { Ledger } from '../replica/ledger.ts';
 import { offsetOf, outcomeOf, outcomeOfMember } from '../replica/record.ts';
-import { highestAccepted, isQuorum, type Witness } from '../protocols/protocol.ts';
+import { onlyInOf } from '../partial-vote.ts';
+import { highestAccepted, isQuorum, okVotesIn, type Witness } from '../protocols/protocol.ts';
 import { protocols } from '../protocols/registry.ts';
 import type { Recovery } from './recovery.ts';
 import type { HeuristicOutcome } from '../replica/heuristic-outcomes.ts';
@@ -108,7 +109,7 @@ export class OperatorDecision {
     resolution.body ??= body;
     const { acceptedRound, acceptedProposer, acceptedDecision } = fieldsOf(message);
     const accepted = acceptedRound < 0 ? null : { round: acceptedRound, proposer: acceptedProposer, decision: acceptedDecision };
-    resolution.heard.set(from, { node: from, timestamp, accepted });
+    resolution.heard.set(from, { node: from, timestamp, onlyIn: onlyInOf(message), accepted });
     // All who can be heard are: one of them may know the outcome, or have the OK vote that is missing.
     if (resolution.asked.every((member) => resolution.heard.has(member))) this.#judge(resolution);
   }
@@ -235,7 +236,7 @@ export class OperatorDecision {
     if (resolution.wish === 'abort') return ABORT;
     const ok = heard.filter(({ timestamp }) => timestamp !== 0);
     for (const { members, majority } of resolution.groups) {
-      const count = ok.filter(({ node }) => members.includes(node)).length;
+      const count = okVotesIn({ members, majority }, heard).length;
       if (count >= majority) continue;
       this.#refuse(resolution, ['invalid-argument', `it can't be committed: of the replicas ${members.join(', ')} ${count} voted OK, and ${majority} would be needed. It can be aborted`]);
       return null;

@@ -1,5 +1,5 @@
 /** What a recovery knows and where it stands: of which transaction, whom it asks, in which ballot, and what it heard. */
-import { UNDECIDED, type Decision, type TxnId } from '../../../client/wire/messages/transaction.ts';
+import { ABORT, UNDECIDED, type Decision, type TxnId } from '../../../client/wire/messages/transaction.ts';
 import { membersOf, type Group, type Views } from '../../membership/topology.ts';
 import type { CommitProtocol, Witness } from '../protocols/protocol.ts';
 
@@ -54,6 +54,8 @@ export interface RecoveryAttempt {
   /** A majority of each of these must be heard, and of each of those must accept. */
   witnessing: readonly Group[];
   accepting: readonly Group[];
+  /** The groups that clients named, and in the scope `everywhere` also all current ones. No client is answered without them. */
+  readonly essential: Set<Group>;
   /** All who are asked and told: the replicas, and whoever else is among the above. */
   members: readonly string[];
   readonly listeners: OnOutcome[];
@@ -86,7 +88,7 @@ export function newAttempt(
     id, epoch, protocol, scope: protocol === null ? 'claimed' : 'known', partitions, groups: [], witnessing: [], accepting: [],
     members: [], listeners: [], startedAtMs: nowMs, phase: 'pausing', round: 0, highestRoundSeen: 0, rounds: 0, untilMs: 0,
     blockedSinceMs: null, witnesses: new Map(), proposal: UNDECIDED, acceptedBy: new Set(), forgotBy: new Set(), finishedAt: new Map(),
-    askedAtMs: nowMs, body: null,
+    askedAtMs: nowMs, body: null, essential: new Set(),
   };
 }
 
@@ -100,6 +102,11 @@ export function chooseMembers(attempt: RecoveryAttempt, topology: Views, partiti
   attempt.witnessing = withHome(protocol?.witnesses(id.node, groups) ?? groups, groups);
   attempt.accepting = withHome(protocol?.acceptors(id.node, groups) ?? [], groups);
   attempt.members = membersOf([...groups, ...attempt.witnessing, ...attempt.accepting]);
+}
+
+/** The member will never vote OK on the transaction, and would remember a commit for which it had voted in the home group. */
+export function deniesCommit({ finishedAt, witnesses }: RecoveryAttempt, member: string): boolean {
+  return finishedAt.has(member) ? finishedAt.get(member) === ABORT : witnesses.get(member)?.timestamp === 0;
 }
 
 /** All recoveries meet in the home group, of whatever protocol: there lies what an operator decided. */

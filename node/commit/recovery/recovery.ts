@@ -21,7 +21,8 @@
  * All of that is right only for the protocol of the transaction, and the groups that it touches in its own view. A client that names a
  * transaction may be wrong about the groups, and others would pay for it; the protocol it can't even know. So its word is
  * where to begin; what counts is the record of some replica. If none shows one, a majority of every group there is must
- * have said so: then no group can ever vote for it, and under every protocol it is aborted.
+ * have said so: then no group can ever vote for it, and under every protocol it is aborted. If only groups of earlier views
+ * are missing, the client is answered and nothing is decided (`#answerWithoutFormerGroups`).
  */
 import { doubledMs } from '../../../client/wire/backoff.ts';
 import { EventKind } from '../../../client/wire/messages/events.ts';
@@ -35,12 +36,14 @@ import { membersOf, type Group, type Views } from '../../membership/topology.ts'
 import { invariant } from '../../invariant.ts';
 import type { Log } from '../../runtime/runtime.ts';
 import {
-  chooseMembers, newAttempt, type RecoveryAttempt, type BlockedTransaction, type RecoveryRequest, type OnOutcome, type ReservedBallot,
+  chooseMembers, deniesCommit, newAttempt, type RecoveryAttempt, type BlockedTransaction, type RecoveryRequest, type OnOutcome,
+  type ReservedBallot,
 } from './recovery-attempt.ts';
 import { BallotSlots } from './ballot-slots.ts';
 import type { Timeouts } from './timeouts.ts';
 import { hasFlowMessages, type Level } from '../flow-level.ts';
 import { parseBody } from '../body.ts';
+import { onlyInOf } from '../partial-vote.ts';
 import type { TraceRecorder } from '../trace-recorder.ts';
 import { protocols } from '../protocols/registry.ts';
 import type { Ledger } from '../replica/ledger.ts';
@@ -73,6 +76,8 @@ const ballotMsMax = 30_000;
 /** Who is blocked asks those who are there again, once a second at first and in the end this seldom; who comes back is asked at once. */
 const blockedAskMsMin = 1_000;
 const blockedAskMsMax = 15_000;
+/** The wait for connected members of former groups, whose disks may hang. A client gives each node one second. */
+const formerGroupsWaitMs = 250;
 
 export class Recovery {
   readonly #options: RecoveryOptions;
@@ -97,11 +102,11 @@ export class Recovery {
     return [...this.#attempts.values()].map(
       ({
         id, protocol, scope, partitions, listeners, phase, round, highestRoundSeen, witnesses, proposal, acceptedBy, forgotBy,
-        finishedAt, body,
+        finishedAt, body, essential,
       }) => ({
         id, protocol: protocol?.name ?? null, scope, partitions, listeners: listeners.length, phase, round, highestRoundSeen,
         witnesses: [...witnesses.values()], proposal, acceptedBy: [...acceptedBy].sort(), forgotBy: [...forgotBy].sort(),
-        finishedAt: [...finishedAt], hasBody: body !== null,
+        finishedAt: [...finishedAt], hasBody: body !== null, essential: scope === 'everywhere' ? [...essential] : [],
       }),
     );
   }
@@ -147,7 +152,14 @@ export class Recovery {
     } else if (protocol !== null) {
       this.#learnScope(attempt, epoch, protocol, partitions);
     }
+    if (protocol === null) this.addClaim({ id, epoch, partitions });
     if (onOutcome !== undefined) attempt.listeners.push(onOutcome);
+  }
+
+  /** Notes the groups that a waiting client named. One client's wrong description must not determine the answer to another. */
+  addClaim({ id, epoch, partitions }: Omit<RecoveryRequest, 'protocolNumber'>): void {
+    const attempt = this.#attempts.get(formatTxnId(id));
+    for (const group of this.#options.topology.at(epoch).groupsOf(partitions)) attempt?.essential.add(group);
   }
 
   onPromise(from: string, message: Promised): void {
@@ -163,7 +175,7 @@ export class Recovery {
       if (this.#learnScope(attempt, epoch, protocols[protocol] as CommitProtocol, partitions)) return;
     }
     const accepted = acceptedRound < 0 ? null : { round: acceptedRound, proposer: acceptedProposer, decision: acceptedDecision };
-    attempt.witnesses.set(from, { node: from, timestamp, accepted });
+    attempt.witnesses.set(from, { node: from, timestamp, onlyIn: onlyInOf(message), accepted });
     attempt.forgotBy.delete(from);
     this.#evaluate(attempt);
   }
@@ -241,6 +253,7 @@ export class Recovery {
   tick(): void {
     const now = this.#options.nowMs();
     for (const attempt of [...this.#attempts.values()]) {
+      if (this.#answerWithoutFormerGroups(attempt)) continue;
       if (now < attempt.untilMs || this.#isInTime(attempt, now)) continue;
       if (attempt.phase !== 'pausing') this.#pause(attempt);
       else if (!this.#isBlocked(attempt)) this.#ask(attempt);
@@ -278,9 +291,9 @@ export class Recovery {
     return waitsFor.length > 0;
   }
 
-  #waitsFor({ witnessing, accepting, forgotBy }: RecoveryAttempt): string[] {
+  #waitsFor({ scope, essential, witnessing, accepting, forgotBy }: RecoveryAttempt): string[] {
     const isUp = (member: string): boolean => this.#options.outbox.isUp(member) && !forgotBy.has(member);
-    const short = [...witnessing, ...accepting].filter((group) => !isQuorum([group], isUp));
+    const short = [...scope === 'everywhere' ? essential : witnessing, ...accepting].filter((group) => !isQuorum([group], isUp));
     return membersOf(short).filter((member) => !isUp(member));
   }
 
@@ -298,29 +311,48 @@ export class Recovery {
     const counts = (member: string) =>
       finishedAt.has(member) || (isFinished ? witnesses.get(member)?.timestamp === 0 : witnesses.has(member));
     const required = isFinished && scope === 'known' ? groups.slice(0, 1) : witnessing;
-    if (!isQuorum(required, counts)) return;
+    if (!isQuorum(required, counts)) return void this.#answerWithoutFormerGroups(attempt);
     if (scope === 'claimed') this.#askEverywhere(attempt);
     else if (!isFinished) this.#propose(attempt);
-    else this.#endFinished(attempt, required, counts);
+    else this.#endFinished(attempt, required);
   }
 
   /**
    * A replica that has forgotten the outcome, because it expired or its disk was lost, proves nothing. The others may still
    * know it, so the recovery waits for them while they can form a majority.
    */
-  #endFinished(attempt: RecoveryAttempt, required: readonly Group[], hasAnswered: (member: string) => boolean): void {
+  #endFinished(attempt: RecoveryAttempt, required: readonly Group[]): void {
+    if (isQuorum(required, (member) => deniesCommit(attempt, member))) this.#end(attempt, ABORT);
+    else if (!this.#mayDeny(attempt, attempt.scope === 'everywhere' ? [...attempt.essential] : required)) this.#end(attempt, UNDECIDED);
+    else this.#answerWithoutFormerGroups(attempt);
+  }
+
+  /** Whether a majority of each group has denied a commit or may still do so. */
+  #mayDeny(attempt: RecoveryAttempt, groups: readonly Group[]): boolean {
     const { finishedAt, witnesses, forgotBy } = attempt;
-    const deniesCommit = (member: string): boolean => hasAnswered(member) && finishedAt.get(member) !== UNDECIDED;
     const mayAnswer = (member: string): boolean =>
       !finishedAt.has(member) && !witnesses.has(member) && !forgotBy.has(member) && this.#options.outbox.isUp(member);
-    if (isQuorum(required, deniesCommit)) this.#end(attempt, ABORT);
-    else if (!isQuorum(required, (member) => deniesCommit(member) || mayAnswer(member))) this.#end(attempt, UNDECIDED);
+    return isQuorum(groups, (member) => deniesCommit(attempt, member) || mayAnswer(member));
+  }
+
+  /**
+   * After an evacuation, one more failure leaves former groups without a majority. The transaction that the client described cannot
+   * commit without the groups that it named, so the client is told ABORT. No replica is, because the description may be wrong.
+   */
+  #answerWithoutFormerGroups(attempt: RecoveryAttempt): boolean {
+    const { scope, proposal, essential, witnessing, askedAtMs } = attempt;
+    if (scope !== 'everywhere' || proposal > ABORT || witnessing.every((group) => essential.has(group))) return false;
+    if (!isQuorum([...essential], (member) => deniesCommit(attempt, member))) return false;
+    if (this.#options.nowMs() - askedAtMs < formerGroupsWaitMs && this.#mayDeny(attempt, witnessing)) return false;
+    this.#end(attempt, ABORT);
+    return true;
   }
 
   /** No replica of the groups that a client named has a record of it: those of all others are asked too. */
   #askEverywhere(attempt: RecoveryAttempt): void {
     const { topology } = this.#options;
     attempt.scope = 'everywhere';
+    for (const group of topology.present.currentGroups) attempt.essential.add(group);
     if (topology.allGroups.length === attempt.groups.length) return this.#evaluate(attempt);
     this.#begin(attempt, attempt.partitions);
   }

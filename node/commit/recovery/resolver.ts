@@ -1,4 +1,5 @@
 /** Clients that lost their coordinator ask here what became of their transaction, by its name. */
+import { LRUCache } from 'lru-cache';
 import { AbortReason, Tag, type Resolve } from '../../../client/wire/messages/messages.ts';
 import { ABORT, formatTxnId, UNDECIDED, type Decision, type TxnId } from '../../../client/wire/messages/transaction.ts';
 import { limits } from '../../../client/wire/limits.ts';
@@ -14,6 +15,7 @@ import type { Recovery } from './recovery.ts';
  * that no restarts can have come to was made up, and what is remembered of such an incarnation would stay for ever.
  */
 const unmetIncarnationsMax = 1_000;
+const lateAbortBytesMax = 256 * 1_024;
 
 export interface ResolverOptions {
   readonly topology: Views;
@@ -38,6 +40,8 @@ export class Resolver {
    */
   readonly #askers = new Map<string, WaitingClient[]>();
   #askerCount = 0;
+  /** Queries whose answer, ABORT, came too late. It may be in no record, and the next recovery could be just as slow. */
+  readonly #lateAborts = new LRUCache<string, true>({ maxSize: lateAbortBytesMax, sizeCalculation: (_value, query) => query.length });
 
   /** Clients that wait for an answer. */
   get askerCount(): number {
@@ -78,12 +82,17 @@ export class Resolver {
       return client.send([Tag.failed, request, 'overloaded', 'too many recoveries are in progress on this node']);
     }
     const name = formatTxnId(id);
+    const query = `${name} ${epoch} ${partitions.join()}`;
+    if (this.#lateAborts.has(query)) return answer(client, request, ABORT);
     const waiting: WaitingClient = { id, client, request, untilMs: nowMs() + Math.min(deadlineMs, limits.deadlineMsMax) };
     this.#askerCount++;
     const others = this.#askers.get(name);
-    if (others !== undefined) return void others.push(waiting);
+    if (others !== undefined) {
+      others.push(waiting);
+      return recovery.addClaim({ id, epoch, partitions });
+    }
     this.#askers.set(name, [waiting]);
-    recovery.start({ id, epoch, protocolNumber: null, partitions }, 'a client asks', (decision) => this.#learn(name, decision));
+    recovery.start({ id, epoch, protocolNumber: null, partitions }, 'a client asks', (decision) => this.#learn(name, query, decision));
   }
 
   tick(): void {
@@ -106,8 +115,9 @@ export class Resolver {
       : `undecided before the deadline: it is ${this.#options.blocked.inWords(blocked)}`;
   }
 
-  #learn(name: string, decision: Decision): void {
+  #learn(name: string, query: string, decision: Decision): void {
     const waiting = this.#askers.get(name) ?? [];
+    if (waiting.length === 0 && decision === ABORT) this.#lateAborts.set(query, true);
     this.#askers.delete(name);
     this.#askerCount -= waiting.length;
     for (const { client, request } of waiting) answer(client, request, decision);

@@ -11,6 +11,7 @@ import type { Groups, Views } from '../../membership/topology.ts';
 import { Kind } from '../../store/records.ts';
 import { compareBallots } from '../ballot.ts';
 import type { ParsedBody } from '../body.ts';
+import type { OnlyIn } from '../partial-vote.ts';
 import { readBallot, readOutcome, readPrepared, type TransactionRecord, type TxnRecord } from './record.ts';
 
 /** The replica's state, as its transaction table provides it. */
@@ -19,7 +20,7 @@ export interface ReplicaMemory {
   isFinished(id: TxnId): boolean;
   hasForgotten(id: TxnId): boolean;
   parse(body: Uint8Array): ParsedBody;
-  isInSync(body: ParsedBody): boolean;
+  votingGroups(body: ParsedBody): OnlyIn;
   latestVersion(partition: number, key: Key): number;
   readWatermark(partition: number): number;
 }
@@ -54,8 +55,10 @@ export function assertMayEnter(memory: ReplicaMemory, topology: Views, record: T
     known?.outcome,
   );
   if (kind === Kind.prepared) {
-    const { epoch, timestamp, body } = readPrepared(record);
+    const { epoch, timestamp, body, onlyIn } = readPrepared(record);
     assertMayVote(known, id);
+    const allowed = memory.votingGroups(memory.parse(body));
+    invariant(onlyIn?.join() === allowed?.join(), 'a vote on a partition that is out of sync', id);
     assertFollowsAll(memory, topology.at(epoch), memory.parse(body), timestamp, id);
   } else if (known !== undefined && known.promised.round > 0) {
     const ballot = readBallot(record);
@@ -84,7 +87,6 @@ function assertFollowsAll(
   id: TxnId,
 ): void {
   const { readKeys, readPartitions, writeKeys, writePartitions } = body;
-  invariant(memory.isInSync(body), 'a vote on a partition that is out of sync', id);
   for (let i = 0; i < readKeys.length; i++) {
     const partition = readPartitions[i] as number;
     if (!topology.isMine(partition)) continue;

@@ -2,31 +2,26 @@
 import { heldKeysIn, isRelease } from '../../../client/formats/holds.ts';
 import type { Key } from '../../../client/wire/messages/transaction.ts';
 import { isHoldKey } from '../../../client/wire/placement/hold-range.ts';
-import type { Groups } from '../../membership/topology.ts';
-import type { HoldIndex } from '../../store/hold-index.ts';
 import type { ParsedBody } from '../body.ts';
 import type { Ledger } from './ledger.ts';
 
-type Locks = Pick<Ledger, 'heldKeys' | 'locks' | 'rangeLocks'>;
+type Locks = Pick<Ledger, 'heldKeys' | 'locks' | 'rangeLocks' | 'validates'>;
 
 /**
  * A key by which the transaction conflicts with a hold, or by which a hold that it takes conflicts with a lock.
  * A release conflicts with no hold: it validates that its own is still in place, so any other on its keys is stale or will abort.
  */
-export function heldKeyOf(body: ParsedBody, ledger: Locks, groups: Pick<Groups, 'isMine'>): Key | undefined {
-  const key = inWrites(body, ledger, groups) ?? inReads(body, ledger.heldKeys, groups);
+export function heldKeyOf(body: ParsedBody, ledger: Locks): Key | undefined {
+  const key = inWrites(body, ledger) ?? inReads(body, ledger);
   return key === undefined || isRelease(body) ? undefined : key;
 }
 
-function inWrites(
-  body: ParsedBody,
-  { heldKeys: holds, locks, rangeLocks }: Locks,
-  groups: Pick<Groups, 'isMine'>,
-): Key | undefined {
+function inWrites(body: ParsedBody, ledger: Locks): Key | undefined {
+  const { heldKeys: holds, locks, rangeLocks } = ledger;
   for (let i = 0; i < body.writeKeys.length; i++) {
     const key = body.writeKeys[i] as Key;
     const partition = body.writePartitions[i] as number;
-    if (!groups.isMine(partition)) continue;
+    if (!ledger.validates(partition)) continue;
     if (!isHoldKey(key)) {
       if (holds.holdOn(key, partition, true) !== undefined) return key;
       continue;
@@ -41,14 +36,15 @@ function inWrites(
   return undefined;
 }
 
-function inReads(body: ParsedBody, holds: HoldIndex, groups: Pick<Groups, 'isMine'>): Key | undefined {
+function inReads(body: ParsedBody, ledger: Locks): Key | undefined {
+  const holds = ledger.heldKeys;
   for (let i = 0; i < body.readKeys.length; i++) {
     const key = body.readKeys[i] as Key;
     const partition = body.readPartitions[i] as number;
-    if (groups.isMine(partition) && holds.holdOn(key, partition, false) !== undefined) return key;
+    if (ledger.validates(partition) && holds.holdOn(key, partition, false) !== undefined) return key;
   }
   for (const range of body.ranges) {
-    const [writer] = holds.writersIn(range, (_key, partition) => groups.isMine(partition));
+    const [writer] = holds.writersIn(range, (_key, partition) => ledger.validates(partition));
     if (writer !== undefined) return writer[1];
   }
   return undefined;

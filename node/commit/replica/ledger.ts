@@ -23,6 +23,7 @@ import { Kind, type JournalRecord } from '../../store/records.ts';
 import type { JournalOwner } from '../../store/store.ts';
 import { dropParse, isOrdered, lastVersion, parseBody, versionOfWrite, type ParsedBody } from '../body.ts';
 import type { HybridClock } from '../clock.ts';
+import { groupsInSync, type OnlyIn } from '../partial-vote.ts';
 import { CoordinatorHistories, type CoordinatorHistory } from './coordinator-histories.ts';
 import type { LedgerOptions, LedgerStore, Objection } from './ledger-types.ts';
 import { LockTable } from './locks.ts';
@@ -144,7 +145,7 @@ export class Ledger implements JournalOwner {
       const holder = this.locks.holderOf(key, false);
       if (holder !== null) return { vote: Vote.conflict, key, holder };
       const version = this.#store.versions.newerThan(body.readPartitions[i] as number, key, body.readVersions[i] as number);
-      if (version > 0) return { vote: Vote.stale, key, version };
+      if (version > 0 && this.validates(body.readPartitions[i] as number)) return { vote: Vote.stale, key, version };
     }
     for (let i = 0; i < body.writeKeys.length; i++) {
       if (!this.#topology.present.isMine(body.writePartitions[i] as number)) continue;
@@ -155,10 +156,15 @@ export class Ledger implements JournalOwner {
     return this.rangeLocks.objection(body.ranges);
   }
 
-  /** May this replica vote OK at all, on what the transaction touches here? */
-  isInSync({ partitions, readKeys, writeKeys, ranges }: ParsedBody): boolean {
-    if (this.#store.syncState.isLoading && (ranges.length > 0 || !readKeys.concat(writeKeys).every(isReserved))) return false;
-    return partitions.every((partition) => !this.#topology.present.isMine(partition) || this.#store.syncState.isInSync(partition));
+  /** The rows of an out-of-sync partition may be outdated, so they are no reason to refuse a transaction. */
+  validates(partition: number): boolean {
+    return this.#topology.present.isMine(partition) && this.#store.syncState.isInSync(partition);
+  }
+
+  /** The groups in which this replica may vote OK on the transaction. */
+  votingGroups({ partitions, readKeys, writeKeys, ranges }: ParsedBody): OnlyIn {
+    if (this.#store.syncState.isLoading && (ranges.length > 0 || !readKeys.concat(writeKeys).every(isReserved))) return [];
+    return groupsInSync(partitions, this.#topology.present, this.#store.syncState);
   }
 
   /**

@@ -20,10 +20,11 @@ import type { ChangeRecorder } from '../change-recorder.ts';
 import type { TraceRecorder } from '../trace-recorder.ts';
 import { hasFlowMessages, type Level } from '../flow-level.ts';
 import type { HybridClock } from '../clock.ts';
+import { mayVoteOk, withOnlyIn } from '../partial-vote.ts';
 import type { VoteGate, DataLosses } from '../../membership/vote-gate.ts';
 import { heldKeyOf } from './hold-votes.ts';
 import type { Ledger } from './ledger.ts';
-import { offsetOf, outcomeOf, type TxnRecord } from './record.ts';
+import { limitedTo, offsetOf, outcomeOf, type TxnRecord } from './record.ts';
 import { protocols } from '../protocols/registry.ts';
 
 /** What a participant does with its store. */
@@ -134,15 +135,16 @@ export class Participant {
     const objection = this.#ledger.objection(parsed);
     if (objection?.vote === Vote.stale) return this.#voteNo(from, id, Vote.stale, objection.version, objection.key);
     if (objection !== null) return this.#voteNo(from, id, Vote.conflict, 0, objection.key, formatTxnId(objection.holder.id));
-    const heldKey = heldKeyOf(parsed, this.#ledger, present);
+    const heldKey = heldKeyOf(parsed, this.#ledger);
     if (heldKey !== undefined) return this.#voteNo(from, id, Vote.conflict, 0, heldKey);
     const timestamp = this.#ledger.timestampFor(parsed, proposed);
     // Last, for it may be what was just read that turned out to be damaged.
-    if (!this.#ledger.isInSync(parsed)) return this.#voteNo(from, id, Vote.unsure, 0);
+    const onlyIn = this.#ledger.votingGroups(parsed);
+    if (!mayVoteOk(onlyIn, this.#levels)) return this.#voteNo(from, id, Vote.unsure, 0);
     // Its groups are the same in the present view, and this node may have reported that it needs no older one.
-    this.#ledger.enter([Kind.prepared, node, incarnation, number, present.epoch, protocol, timestamp, body]);
+    this.#ledger.enter(limitedTo(onlyIn, [Kind.prepared, node, incarnation, number, present.epoch, protocol, timestamp, body]));
     if (timestamp > proposed) (this.#ledger.find(id) as TxnRecord).proposed = proposed;
-    const vote: VoteMessage = [Tag.vote, node, incarnation, number, Vote.ok, timestamp, null, null];
+    const vote = withOnlyIn<VoteMessage>([Tag.vote, node, incarnation, number, Vote.ok, timestamp, null, null], onlyIn);
     if (from === this.#topology.self && protocols[protocol]?.ownVoteWaitsForDecision === true) this.#outbox.send(from, vote);
     else this.#sendWhenDurable(from, this.#acceptIfEndorsed(message, vote), parsed.dueMs === 0);
   }
@@ -205,10 +207,10 @@ export class Participant {
     const record = this.#ledger.find(id);
     invariant(record !== undefined, 'no record after a promise', id);
     const { timestamp, epoch, protocol, accepted, body } = record;
-    this.#sendWhenDurable(from, [
+    this.#sendWhenDurable(from, withOnlyIn([
       Tag.promise, node, incarnation, number, round, proposer, timestamp === 0 ? Vote.none : Vote.ok, timestamp, epoch, protocol,
       accepted?.ballot.round ?? -1, accepted?.ballot.proposer ?? '', accepted?.decision ?? UNDECIDED, wantsBody ? body : null,
-    ]);
+    ], record.onlyIn));
   }
 
   onDecide(from: string, [, node, incarnation, number, decision, body]: Decide): void {

@@ -10,6 +10,7 @@ import { Vote } from '../../../client/wire/messages/messages.ts';
 import type { Key } from '../../../client/wire/messages/transaction.ts';
 import type { Topology } from '../../membership/topology.ts';
 import { hasChanged, newAllowance, type Allowance, type Source } from '../../store/history/pages.ts';
+import type { SyncState } from '../../store/sync-state.ts';
 import type { ListedRange, ParsedBody } from '../body.ts';
 import type { Objection } from './ledger-types.ts';
 import type { TxnRecord } from './record.ts';
@@ -101,14 +102,15 @@ export function writersIn(votes: Votes, range: KeyRange, timestamp: number): Wri
   return writers;
 }
 
-/** Whether this replica's part of the range may have changed since it was listed. */
+/** Whether the range may have changed since it was listed, in the partitions for which this replica's vote counts. */
 export function mayHaveChanged(
   store: Source,
   topology: Pick<Topology, 'own'>,
+  syncState: Pick<SyncState, 'isInSync'>,
   range: ListedRange,
   allowance?: Allowance,
 ): boolean {
-  const own = topology.own.filter((partition) => partition >= range.first && partition < range.end);
+  const own = topology.own.filter((each) => each >= range.first && each < range.end && syncState.isInSync(each));
   if (own.length === 0) return false;
   const { past } = store;
   return (

@@ -12,6 +12,7 @@
 import { ABORT, UNDECIDED, type Decision, type TxnId } from '../../../client/wire/messages/transaction.ts';
 import { Kind, type AcceptedRecord, type JournalRecord, type Outcome, type Prepared, type PromisedRecord } from '../../store/records.ts';
 import { compareBallots, noBallot, type Ballot } from '../ballot.ts';
+import type { OnlyIn } from '../partial-vote.ts';
 
 export type TxnState = 'witnessed' | 'prepared' | 'decided';
 
@@ -23,6 +24,7 @@ export interface TxnRecord {
   protocol: number;
   /** The timestamp of our OK vote; 0 for none. */
   timestamp: number;
+  onlyIn: OnlyIn;
   /** The coordinator's proposal if our vote is above it, or else 0. It is not journalled. */
   proposed: number;
   /** Reads and writes, as the client encoded them; null where we never had them. */
@@ -52,10 +54,17 @@ export interface OwnVote {
   readonly protocol: number;
   readonly timestamp: number;
   readonly body: Uint8Array;
+  readonly onlyIn: OnlyIn;
 }
 
-export function readPrepared([, , , , epoch, protocol, timestamp, body]: Prepared): OwnVote {
-  return { epoch, protocol, timestamp, body };
+export function readPrepared([, , , , epoch, protocol, timestamp, body, onlyIn]: Prepared): OwnVote {
+  return { epoch, protocol, timestamp, body, onlyIn };
+}
+
+/** Adds the groups of a partial vote. Any other vote keeps the fields that all levels read. */
+export function limitedTo(onlyIn: OnlyIn, record: Prepared): Prepared {
+  if (onlyIn !== undefined) record.push(onlyIn);
+  return record;
 }
 
 export function readBallot([, , , , round, proposer]: PromisedRecord | AcceptedRecord): Ballot {
@@ -83,7 +92,7 @@ export const transitions: Readonly<Record<TxnState, Readonly<Record<TxnEvent, Tx
 
 export function newRecord(id: TxnId, segment: number, sinceMs: number): TxnRecord {
   return {
-    id, state: 'witnessed', epoch: 0, protocol: 0, timestamp: 0, proposed: 0, body: null,
+    id, state: 'witnessed', epoch: 0, protocol: 0, timestamp: 0, onlyIn: undefined, proposed: 0, body: null,
     promised: noBallot, accepted: null, outcome: UNDECIDED, others: [], isOrdered: false, segment, sinceMs,
   };
 }
@@ -112,11 +121,12 @@ export function accept(txn: TxnRecord, accepted: { readonly ballot: Ballot; read
   if (txn.accepted === null || compareBallots(accepted.ballot, txn.accepted.ballot) >= 0) txn.accepted = accepted;
 }
 
-export function vote(txn: TxnRecord, { epoch, protocol, timestamp, body }: OwnVote): void {
+export function vote(txn: TxnRecord, { epoch, protocol, timestamp, body, onlyIn }: OwnVote): void {
   txn.epoch = epoch;
   txn.protocol = protocol;
   txn.timestamp = timestamp;
   txn.body = body;
+  txn.onlyIn = onlyIn;
 }
 
 /** What the journal must say to bring this record back. A decided one's data is in the table by the time its segment goes. */
@@ -128,7 +138,7 @@ export function journalOf(txn: TxnRecord): JournalRecord[] {
     return [others.length === 0 ? [Kind.outcome, ...name, outcome, null] : [Kind.outcome, ...name, outcome, null, [...others]]];
   }
   const records: JournalRecord[] = [];
-  if (timestamp !== 0 && body !== null) records.push([Kind.prepared, ...name, epoch, protocol, timestamp, body]);
+  if (timestamp !== 0 && body !== null) records.push(limitedTo(txn.onlyIn, [Kind.prepared, ...name, epoch, protocol, timestamp, body]));
   if (promised.round > 0) records.push([Kind.promised, ...name, promised.round, promised.proposer]);
   if (accepted !== null) records.push([Kind.accepted, ...name, accepted.ballot.round, accepted.ballot.proposer, accepted.decision]);
   return records;

@@ -46,6 +46,8 @@ export interface Prepared {
   readonly coordinator: string;
   /** The replica groups that it touches, its home first. */
   readonly groups: readonly (readonly string[])[];
+  /** By replica, the groups to which it has limited its OK vote. */
+  readonly partialVotes?: ReadonlyMap<string, readonly string[]>;
 }
 
 /** Whose promises and acceptances a protocol needs, beside the home group's: all groups', or those of the coordinator's node alone. */
@@ -71,6 +73,15 @@ export function higherBallot(a: Ballot | null, { round, proposer }: Ballot): Bal
 /** Are there majorities of all of these groups among them? */
 export function isMajority(groups: readonly (readonly string[])[], has: (member: string) => boolean): boolean {
   return groups.every((group) => 2 * group.filter(has).length > group.length);
+}
+
+/** Whether the member has left this group out of its OK vote. */
+export function abstains({ partialVotes }: Pick<Prepared, 'partialVotes'>, member: string, group: readonly string[]): boolean {
+  return partialVotes?.get(member)?.includes(group.toSorted().join(' ')) === false;
+}
+
+function hasOkMajorities(prepared: Prepared, isOk: (member: string) => boolean): boolean {
+  return prepared.groups.every((group) => isMajority([group], (member) => isOk(member) && !abstains(prepared, member, group)));
 }
 
 /**
@@ -112,17 +123,17 @@ function followsFrom(prepared: Prepared, decision: Decision, heard: readonly Pro
  * As all who could have committed it at once voted OK, majorities of OK are proof that it may have been; anything less, that it was
  * not.
  */
-function followsFromVotes({ groups }: Prepared, decision: Decision, heard: readonly Promised[], own: OwnRecord | null): boolean {
+function followsFromVotes(prepared: Prepared, decision: Decision, heard: readonly Promised[], own: OwnRecord | null): boolean {
   const ok = heard.filter(({ vote }) => vote !== 0);
   const highest = Math.max(0, ...ok.map(({ vote }) => vote));
   const isOk = (member: string): boolean => ok.some(({ node }) => node === member);
   const withOwn = (member: string): boolean => member === own?.node || isOk(member);
   const follows = (all: boolean, timestamp: number): boolean => (all ? decision === timestamp : decision === ABORT);
-  if (own === null || own.vote === 0) return follows(isMajority(groups, isOk), highest);
-  if (own.vote !== null) return follows(isMajority(groups, withOwn), Math.max(highest, own.vote));
+  if (own === null || own.vote === 0) return follows(hasOkMajorities(prepared, isOk), highest);
+  if (own.vote !== null) return follows(hasOkMajorities(prepared, withOwn), Math.max(highest, own.vote));
   return (
-    follows(isMajority(groups, isOk), highest) ||
-    (isMajority(groups, withOwn) ? decision !== ABORT && decision >= highest : decision === ABORT)
+    follows(hasOkMajorities(prepared, isOk), highest) ||
+    (hasOkMajorities(prepared, withOwn) ? decision !== ABORT && decision >= highest : decision === ABORT)
   );
 }
 
@@ -131,10 +142,11 @@ function followsFromVotes({ groups }: Prepared, decision: Decision, heard: reado
  * its OK vote, 0 for a
  * refusal. One that came after its voter was lost does not count, so the timestamp need not be above all of them.
  */
-export function mayProposeCommit({ coordinator, groups }: Prepared, timestamp: number, told: ReadonlyMap<string, number>): boolean {
+export function mayProposeCommit(prepared: Prepared, timestamp: number, told: ReadonlyMap<string, number>): boolean {
+  const { coordinator, groups } = prepared;
   const isReplica = groups.some((group) => group.includes(coordinator));
   const isOk = (member: string): boolean => member === coordinator || isBetween(told.get(member) ?? 0, timestamp);
-  return isMajority(groups, isOk) && (isReplica || [...told.values()].includes(timestamp));
+  return hasOkMajorities(prepared, isOk) && (isReplica || [...told.values()].includes(timestamp));
 }
 
 /** May a coordinator ask this replica to accept a commit on their two votes? */
@@ -153,8 +165,10 @@ export function mayDecideAlone(
   if (proposed !== null && (proposed !== decision || decision === ABORT || protocol !== 'dtp')) return false;
   if (protocol === '2pc' || protocol === 'o2pc') return decision === ABORT || mayProposeCommit(prepared, decision, told);
   if (protocol === '3pc') return decision === ABORT;
+  if (decision !== ABORT && (prepared.partialVotes?.size ?? 0) > 0) return false;
   if (decision !== ABORT) return groups.every((group) => group.every((member) => member === coordinator || told.get(member) === decision));
-  return groups.some((group) => isMajority([group], (member) => member === coordinator || told.get(member) === 0));
+  return groups.some((group) => isMajority([group], (member) =>
+    member === coordinator || told.get(member) === 0 || (told.has(member) && abstains(prepared, member, group))));
 }
 
 /** Have enough accepted what was proposed? `isKnown`: some replica has shown a record of it to whoever proposed. */

@@ -11,6 +11,7 @@ import {
 } from '../../../client/wire/messages/transaction.ts';
 import type { View } from '../../../client/wire/placement/view.ts';
 import { contentOf } from '../checker/commits.ts';
+import { abstains } from './commit-rules.ts';
 import { getOrAdd } from './get-or-add.ts';
 import type { Observed } from './rule.ts';
 import { Scans } from './scans.ts';
@@ -34,6 +35,8 @@ export interface Transaction {
   readonly proposers: Set<string>;
   /** By replica, its OK vote. */
   readonly votes: Map<string, { readonly timestamp: number; readonly atMs: number }>;
+  /** By replica, the groups to which it has limited that vote. */
+  readonly partialVotes: Map<string, readonly string[]>;
 }
 
 export const keysOf = ({ reads, writes }: Transaction): Key[] => [...reads.map(([key]) => key), ...writes];
@@ -122,11 +125,20 @@ export class History {
     return getOrAdd(this.#transactions, name, () => {
       const transaction: Transaction = {
         name, sinceMs: this.nowMs, epoch: 1, reads: [], writes: [], ranges: [], others: [], writeOffsets: [], decision: UNDECIDED,
-        proposers: new Set(), votes: new Map(),
+        proposers: new Set(), votes: new Map(), partialVotes: new Map(),
       };
       this.undecided.add(transaction);
       return transaction;
     });
+  }
+
+  /** The transaction without the keys for which the replica's vote does not count. */
+  votedPart(replica: string, id: TxnId): Transaction {
+    const transaction = this.transaction(id);
+    const { partialVotes, reads, writes, epoch } = transaction;
+    if (!partialVotes.has(replica)) return transaction;
+    const counts = (key: Key): boolean => !abstains(transaction, replica, this.views.groupOf(this.placement.partitionOf(key), epoch));
+    return { ...transaction, reads: reads.filter(([key]) => counts(key)), writes: writes.filter(counts) };
   }
 
   /** The batch in which the transaction of this name is, if it goes by the name of another member. */
@@ -228,6 +240,9 @@ export class History {
 
   /** What a message says about a transaction. */
   #learn(from: string, message: Observed['message']): void {
+    if ((message[0] === Tag.vote || message[0] === Tag.promise) && 'onlyIn' in namesOf(message)) {
+      this.transaction(fieldsOf(message)).partialVotes.set(from, namesOf(message)['onlyIn'] as string[]);
+    }
     switch (message[0]) {
       case Tag.accept:
         this.transaction(fieldsOf(message)).proposers.add(from);

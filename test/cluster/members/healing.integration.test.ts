@@ -32,8 +32,6 @@ it('five nodes lose two machines in turn and no write, and both return to their 
     await db.transaction((tx) => doomed.forEach((key) => tx.delete(key)));
 
     await cluster.node('n3').kill();
-    // The groups of n2 and n3 are retained for another minute, and cannot rule out a commit that only n3 received.
-    transfers.allowUnknownOutcomes('n3');
     rmSync(path.join(cluster.dataDirectory, 'n3'), { recursive: true });
     await untilAction(db, 'evacuate n3 done');
   });

@@ -105,9 +105,6 @@ it('recovery points are restored under a later view, with a stale configuration 
   const [, n2, n3] = machines as [Machine, Machine, Machine];
   const restore = async (machine: Machine, flags: readonly string[], meanwhile = (): void => {}): Promise<void> => {
     await transfers.underDtpAlone(() => machine.kill());
-    // Ruling out a commit that no replica has seen needs a majority of every retained group. The former groups (n1) and
-    // (n1, n2) are still retained, and have none once a member has lost its votes. The groups of n3 keep theirs.
-    if (machine !== n3) transfers.allowUnknownOutcomes(machine.id);
     meanwhile();
     const finished = await machine.dtp('restore', '--node', machine.id, ...flags);
     expect(finished).toMatchObject({

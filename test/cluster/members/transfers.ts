@@ -42,8 +42,6 @@ export class Transfers {
   readonly #recorder = new Recorder<ListOperation>(() => performance.now());
   readonly #errors: unknown[] = [];
   readonly #made: number[] = [];
-  /** Each transfer in progress, with the coordinator that may leave its outcome unknown. */
-  readonly #pending = new Map<number, string | null>();
   readonly #work: Promise<unknown>;
   #isOn = true;
   #mayBlock = true;
@@ -91,11 +89,6 @@ export class Transfers {
     this.#mayBlock = true;
   }
 
-  /** Allows `outcome-unknown` for the transfers now in progress, if this node coordinates them. They must be atomic. */
-  allowUnknownOutcomes(coordinator: string): void {
-    for (const id of this.#pending.keys()) this.#pending.set(id, coordinator);
-  }
-
   /** Stops the transfers and checks that no call has failed. */
   async check(db: Database): Promise<void> {
     await this.progress();
@@ -121,7 +114,6 @@ export class Transfers {
   async #transfer(db: Database, teller: number, protocol: CommitProtocol): Promise<void> {
     const id = this.#recorder.begin(teller);
     const keys = [id * 7, id * 7 + 1 + (id % 13)].map((index) => accounts[index % accounts.length] as string);
-    this.#pending.set(id, null);
     try {
       await db.transaction(
         async (tx) => {
@@ -142,13 +134,10 @@ export class Transfers {
       this.#recorder.ok(id);
       (this.#made[teller] as number)++;
     } catch (error) {
-      const { code, details } = error as Partial<DtpError>;
+      const { code } = error as Partial<DtpError>;
       const isUnknown = code === 'outcome-unknown';
-      const [coordinator] = String(details?.['transaction']).split(':');
-      if (isUnknown && coordinator === this.#pending.get(id)) console.info(`${coordinator} left an outcome unknown`);
-      else this.#errors.push(error);
+      this.#errors.push(error);
       this.#recorder[isUnknown ? 'unknown' : 'fail'](id);
     }
-    this.#pending.delete(id);
   }
 }

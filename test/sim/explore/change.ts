@@ -20,15 +20,15 @@ export const epochs = { before: 2, after: 3 } as const;
 
 export const diskOf = (node: string): string => `disk of ${node}`;
 
-/** Initially, the nodes in `from` store all partitions. */
-export function changeOf(view: View, from: readonly string[], to: readonly string[]): Change {
+/** Initially, the nodes in `from` store the moving partition, and those in `others` the rest. */
+export function changeOf(view: View, from: readonly string[], to: readonly string[], others = from): Change {
   const { members, partitions } = view;
   const placed = (first: readonly string[], rest: readonly string[]) =>
     listOf(
       members,
       Array.from({ length: partitions }, (_, partition) => (partition === movingPartition ? first : rest)),
     );
-  const founded = fullViewOf({ ...view, replicas: placed(from, from) });
+  const founded = fullViewOf({ ...view, replicas: placed(from, others) });
   const shape = { members, replicationFactor: from.length, placement: founded.placement };
   const before: FullView = {
     ...founded,
@@ -44,7 +44,7 @@ export function changeOf(view: View, from: readonly string[], to: readonly strin
   };
   const [added = null, removed = null] = [to.find((id) => !from.includes(id)), from.find((id) => !to.includes(id))];
   const move = { epoch: epochs.after, partition: movingPartition, added, removed, isSettled: false };
-  const after: FullView = { ...before, epoch: epochs.after, replicas: placed(to, from), moves: [move] };
+  const after: FullView = { ...before, epoch: epochs.after, replicas: placed(to, others), moves: [move] };
   const recordOf = (each: FullView): ViewRecord => [Kind.view, each.epoch, Uint8Array.from(encodeView(each))];
   return {
     before,

@@ -46,7 +46,7 @@ describe('every order holds:', () => {
 });
 
 describe('every order holds while a partition moves:', () => {
-  it.each([['pass/early', 1, 500], ['double/early', 1, 500], ['double/late', 0, 200], ['halve/early', 0, 1_000], ['add/early', 0, 5_000]])(
+  it.each([['pass/early', 1, 500], ['double/early', 1, 500], ['double/late', 0, 200], ['halve/early', 0, 1_000], ['add/early', 0, 5_000], ['receive/stalled', 0, 100]])(
     '%s with %i crashes', async (scope, crashes, statesMin) => {
       const finding = await explore(run(scope, { crashes }), { mistake: null, strict: true }, async () => 'go on');
       expect(finding).toMatchObject({ end: 'exhausted', violation: null, story: null });

@@ -102,7 +102,7 @@ export function restore(
   if (list !== null) store.keepPast(topology.partitionOf);
   const ledger = new Ledger({
     topology, store, clock, nowMs, outcomeRetentionMs: Number.MAX_SAFE_INTEGER,
-    isStale: (range) => mayHaveChanged(store.source!, topology, range),
+    isStale: (range) => mayHaveChanged(store.source!, topology, store.syncState, range),
   });
   const views = change && restoreViews(change, topology, store);
   mistake?.spoils?.(ledger, hearing, topology);
@@ -163,7 +163,7 @@ export class Life {
       },
     };
     const gate = new VoteGate(topology.self, ledger.histories.identities);
-    this.core = new CommitCore({ ...shared, gate, paths: pathsOf(scope) });
+    this.core = new CommitCore({ ...shared, gate, paths: pathsOf(scope), levels: { current: scope.epoch === epochs.after ? 5 : 4 } });
     mistake?.patches?.(this.core);
     this.lister = store.source && new Lister({ ...shared, scope, mistake, source: store.source });
     const nextNumber = (): number => (scope.losesDisk ? Math.max(-1, ...this.begun) + 2 : 0);
@@ -318,14 +318,18 @@ export class Life {
     const named = plan + 1 === orderedNumber ? mates : [plan];
     const what = isAsked ? { protocolNumber: null, partitions: touchedBy(named).slice(-1) } : isPart ? { protocolNumber: null, partitions: touchedBy([plan]) } : { protocolNumber: this.#protocolOf(batch), partitions: touchedBy(mates) };
     this.askedFor |= 1 << plan;
-    this.core.recovery.start({ id: this.idOf(plan, incarnation), epoch, ...what }, 'explored', (decision) => {
+    // Such a client may be told of an abort that did not happen, but must not cause one.
+    const isMisnamed = isAsked && this.#happening.scope.isMisnamed;
+    if (isMisnamed) this.mover?.adopt();
+    this.core.recovery.start({ id: this.idOf(plan, incarnation), epoch: isMisnamed ? epochs.after : epoch, ...what }, 'explored', (decision) => {
       this.askedFor &= ~(1 << plan);
-      if (decision !== UNDECIDED) this.facts.push({ plan, decision });
+      if (decision !== UNDECIDED && !isMisnamed) this.facts.push({ plan, decision });
     });
   }
 
   #send(to: string, meant: Message): boolean {
     if (to !== this.topology.self && !this.up.has(to)) return false;
+    if (meant[0] === Tag.vouch && this.#happening.scope.isStalled) return true;
     const message = this.#happening.mistake?.utters?.(meant, this.said) ?? meant;
     if (!this.#isBacked(to, message)) this.hollow.push(`${this.topology.self} sends ${to} ${JSON.stringify(message)}, which is not on its disk`);
     this.said.push([to, message]);

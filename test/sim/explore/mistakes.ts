@@ -14,6 +14,7 @@ import {
   type Step,
 } from '../../../node/commit/protocols/protocol.ts';
 import { batchMistakes } from './batch-mistakes.ts';
+import { healingMistakes } from './healing-mistakes.ts';
 import { holdMistakes } from './hold-mistakes.ts';
 import { endorsementMistakes } from './endorsement-mistakes.ts';
 import { listMistakes } from './list-mistakes.ts';
@@ -184,6 +185,7 @@ export const mistakes = {
   ...batchMistakes,
   ...roundMistakes,
   ...moveMistakes,
+  ...healingMistakes,
   ...listMistakes,
   ...holdMistakes,
 } as const satisfies Readonly<Record<string, Mistake>>;

@@ -73,7 +73,20 @@ const ofSiblings: readonly Run[] = (['2pc', 'o2pc', '3pc'] as const).flatMap((si
 
 const changes = ['replace', 'add', 'remove'];
 
+export const ofEvacuations: readonly Run[] = [
+  ...commitProtocols.map((protocol) => run('receive/across', { protocols: [protocol], promptDisk: true })),
+  run('receive/across', { crashes: 1, delays: 1, promptDisk: true }),
+  run('receive/across', { recoveries: 1, delays: 1, promptDisk: true }),
+  run('receive/across', { asks: 1, breaks: 1, delays: 0, promptDisk: true }),
+  run('receive/stalled', { crashes: 1 }),
+  run('receive/stalled', { recoveries: 1, delays: 2, promptDisk: true }),
+  run('evacuate/stalled', { crashes: 1, recoveries: 1, delays: 0, promptDisk: true }),
+  ...commitProtocols.map((protocol) => run('evacuate/stalled', { protocols: [protocol], breaks: 1, delays: 1, promptDisk: true })),
+  ...['early', 'late', 'misnamed'].map((conflict) => run(`vacate/${conflict}`, { asks: 1, breaks: 1, promptDisk: true })),
+];
+
 const ofMoves: readonly Run[] = [
+  ...ofEvacuations,
   ...changes.flatMap((layout) => [
     run(`${layout}/early`),
     run(`${layout}/late`),
@@ -196,6 +209,11 @@ export const shows: Readonly<Record<MistakeName, Run>> = {
   'recovery-in-present-group': run('pass/early', { crashes: 1 }),
   'locks-by-present-groups': run('pass/early', { crashes: 1 }),
   'leaver-is-silent': run('pass/early'),
+  'partial-vote-sent-as-whole': run('receive/stalled', { crashes: 1 }),
+  'partial-vote-recovered-as-whole': run('receive/stalled', { crashes: 1 }),
+  'partial-vote-journalled-as-whole': run('receive/stalled', { crashes: 1 }),
+  'named-former-group-skipped': run('vacate/early', { asks: 1, breaks: 1, promptDisk: true }),
+  'answer-recorded-as-decision': run('vacate/misnamed', { asks: 1, breaks: 1, promptDisk: true }),
   'list-without-bar': run('two/glance'),
   'list-does-not-wait': run('two/glance'),
   'ceiling-forgotten': run('one/glance', { crashes: 1 }),

@@ -104,6 +104,8 @@ function faultOfHolding(world: Judged, state: State, plan: number): string | nul
       const { durableVersions, durablyLocked, standing, versions } = world.view(state, node);
       // A node that lost its disk answers for nothing until it has resynchronized. Its copied rows are in no journal.
       if (world.scope.losesDisk && (standing === 'outOfSync' || (standing === 'level' && versions[at]! >= timestamp))) return true;
+      // A new replica that was never in sync has validated nothing, so the others must be a majority.
+      if (world.scope.isStalled && standing === 'outOfSync' && world.scope.moving.includes(at)) return false;
       return durablyLocked[plan]! || durableVersions[at]! >= timestamp;
     });
     if (2 * holders.length > group.length) continue;

@@ -33,6 +33,10 @@ export interface Scope {
   /** Of the view by which clients send their transactions, and ask for them. */
   readonly epoch: number;
   readonly change: Change | null;
+  /** Clients that ask for an outcome name the new view, although they sent the transaction in the old one. */
+  readonly isMisnamed: boolean;
+  /** The new replica never resyncs. */
+  readonly isStalled: boolean;
   /** A node that crashes returns with an empty disk. */
   readonly losesDisk: boolean;
   /** Commits are endorsed where they can be. This is the partner's place among the coordinator's two fellow replicas. */
@@ -59,7 +63,7 @@ interface Layout {
   /** Which nodes keep x, and which keep y. */
   readonly x: readonly string[];
   readonly y: readonly string[];
-  /** Where the partition of x moves to, if it does; then y lies where x does at first. */
+  /** Where the partition of x moves to, if it does. */
   readonly to?: readonly string[];
   readonly losesDisk?: boolean;
   /** Who coordinates the first and the second transaction. */
@@ -78,6 +82,8 @@ interface Conflict {
   readonly isOrdered?: boolean;
   /** Where a partition moves, clients have the new view. */
   readonly isLate?: boolean;
+  readonly isMisnamed?: boolean;
+  readonly isStalled?: boolean;
   /** The last node lists at this instant; null for the newest. A transaction that reads does so by that list, at that node. */
   readonly listAt?: Version | null;
 }
@@ -109,6 +115,9 @@ export const layouts: Readonly<Record<string, Layout>> = {
   remove: moving('x has three replicas, and one is removed', [1, 2, 3], [1, 2]),
   replace: moving('x has three replicas, and one is replaced', [1, 2, 3], [1, 2, 4]),
   leave: moving('x has three replicas, and the coordinator is replaced', [1, 2, 3], [2, 3, 4]),
+  receive: { ...moving('x gets a third replica, which y needs for a majority', [1, 2], [1, 2, 3]), y: ['n2', 'n3'] },
+  evacuate: { ...moving('a replica of x is replaced by another replica of y', [1, 2, 3], [1, 2, 4]), y: ['n2', 'n3', 'n4'] },
+  vacate: { ...moving('x moves to the only replica of y, so its old group is not in the new view', [1], [2]), y: ['n2'] },
 };
 
 const writers = (...all: string[]): Conflict['transactions'] => all.map((writes) => ({ reads: '', writes }));
@@ -140,6 +149,9 @@ export const conflicts: Readonly<Record<string, Conflict>> = {
   },
   early: { says: 'one transaction that reads and writes x, sent before x moves', transactions: [{ reads: 'x', writes: 'x' }] },
   late: { says: 'the same, sent in the new view', isLate: true, transactions: [{ reads: 'x', writes: 'x' }] },
+  across: { says: 'one transaction on both keys, sent in the new view', isLate: true, transactions: [{ reads: 'xy', writes: 'xy' }] },
+  stalled: { says: 'the same while the resync is stalled', isLate: true, isStalled: true, transactions: [{ reads: 'xy', writes: 'xy' }] },
+  misnamed: { says: 'one writer of x, sent in the old view and queried in the new one', isMisnamed: true, transactions: writers('x') },
   list: { says: 'a list of the current state against two writers of one key each', listAt: null, transactions: writers('x', 'y') },
   past: { says: 'a list at the first timestamp against two writers that share a key', listAt: 1, transactions: writers('x', 'yx') },
   glance: { says: 'a list at the first timestamp against one writer', listAt: 1, transactions: writers('xy') },
@@ -185,7 +197,7 @@ export function scopeOf(name: string): Scope {
   const members = Array.from({ length: layout.nodes }, (_, i) => ({ id: `n${i + 1}`, url: `ws://127.0.0.1:${7_101 + i}`, weight: 1, zone: null }));
   const view: View = { epoch: 1, cluster: 'explored', partitions, replicationFactor: layout.replicationFactor, members };
   const nodes = members.map(({ id }) => id);
-  const change = layout.to === undefined ? null : changeOf(view, layout.x, layout.to);
+  const change = layout.to === undefined ? null : changeOf(view, layout.x, layout.to, layout.y);
   const isLate = change !== null && conflict.isLate === true;
   const topologies = nodes.map((node) => new Topology(change?.before ?? view, node));
   const topology = topologies[0] as Topology;
@@ -200,6 +212,8 @@ export function scopeOf(name: string): Scope {
   const orderedNumber = conflict.isOrdered === true ? batchOf.lastIndexOf(0) + 1 : null;
   return {
     name, nodes, topologies, keys, letters, isRound: conflict.isRound === true, orderedNumber, change, losesDisk, partner, list,
+    isStalled: conflict.isStalled === true,
+    isMisnamed: change !== null && conflict.isMisnamed === true,
     epoch: isLate ? epochs.after : topology.epoch,
     moving: keys.flatMap((key, at) => (change !== null && topology.partitionOf(key) === movingPartition ? [at] : [])),
     groups: keys.map(topology.partitionOf).map((partition) => (

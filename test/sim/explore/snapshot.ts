@@ -53,10 +53,10 @@ export interface View {
 /** Writes down a ledger and the versions in its store, up to what a restart changes nothing about. */
 function ledgerText({ nodes, keys, plans }: Scope, ledger: Ledger, store: MemoryStore): string {
   const histories = [...ledger.histories].map((life) => {
-    const records = [...life.records].sort(([a], [b]) => a - b).map(([number, { id, state, epoch, protocol, timestamp, body, promised, accepted, outcome, others, isOrdered }]) => {
+    const records = [...life.records].sort(([a], [b]) => a - b).map(([number, { id, state, epoch, protocol, timestamp, onlyIn, body, promised, accepted, outcome, others, isOrdered }]) => {
       if (id.number !== number) return [number, id.number];
       // Of what is decided the outcome is all that is ever looked at, and the writes, for those who ask.
-      return state === 'decided' ? [number, state, outcome, body, others, isOrdered] : [number, state, epoch, protocol, timestamp, body, promised, accepted, outcome, others];
+      return state === 'decided' ? [number, state, outcome, body, others, isOrdered] : [number, state, epoch, protocol, timestamp, onlyIn, body, promised, accepted, outcome, others];
     });
     const retained = plans.map((plan, i) => (nodes[plan.coordinator] === life.node ? ledger.outcomeOfFinished({ node: life.node, incarnation: life.incarnation, number: i + 1 }) : null));
     return { name: `${life.node}:${life.incarnation}`, watermark: life.watermark, exceptions: [...life.exceptions], records, retained };

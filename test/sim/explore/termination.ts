@@ -82,10 +82,10 @@ export class Termination {
   }
 
   #waiting(state: State): string {
-    const { nodes, plans } = this.#world.scope;
+    const { nodes, plans, isStalled } = this.#world.scope;
     const waiting = nodes.flatMap((node, i) => {
       const { idle, standing } = this.#world.view(state, i);
-      if (standing === 'outOfSync' || standing === 'unlevel') return [`${node} for evidence`];
+      if (!isStalled && (standing === 'outOfSync' || standing === 'unlevel')) return [`${node} for evidence`];
       return idle ? [] : [node];
     });
     const isUndecided = (plan: number): boolean => this.#world.decisionOf(state, plan) === UNDECIDED && this.#world.isBegun(state, plan);

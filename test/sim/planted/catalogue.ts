@@ -10,6 +10,7 @@ import { compactingBugs } from './bugs/compacting.ts';
 import { copyingBugs } from './bugs/copying.ts';
 import { decidingBugs } from './bugs/deciding.ts';
 import { encryptingBugs } from './bugs/encrypting.ts';
+import { evacuatingBugs } from './bugs/evacuating.ts';
 import { forgettingBugs } from './bugs/forgetting.ts';
 import { healingBugs } from './bugs/healing.ts';
 import { holdingBugs } from './bugs/holding.ts';
@@ -42,7 +43,7 @@ export const catalogue: readonly PlantedBug[] = [
   ...roundBugs, ...cachingBugs, ...stoppingBugs, ...tellingBugs, ...upgradingBugs,
   ...placingBugs, ...movingBugs, ...steeringBugs, ...listingBugs, ...localReadBugs, ...keepingBugs, ...joiningBugs, ...holdingBugs,
   ...copyingBugs, ...compactingBugs,
-  ...refillingBugs, ...soleReplicaBugs,
+  ...refillingBugs, ...soleReplicaBugs, ...evacuatingBugs,
   ...auditBugs, ...encryptingBugs,
   ...queueBugs, ...workflowBugs, ...gatewayBugs, ...ledgerBugs, ...backupBugs, ...loadingBugs,
 ];

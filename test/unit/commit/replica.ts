@@ -34,6 +34,7 @@ export class Replica {
   /** What this node says to itself goes to its outbox like the rest. */
   readonly loopback = new Loopback(() => {});
   readonly participant: Participant;
+  readonly levels = { current: 1 };
 
   private constructor(topology: Topology, disk: MemoryDisk, options: Partial<StoreOptions>) {
     const runtime = new MemoryRuntime(disk);
@@ -48,7 +49,7 @@ export class Replica {
     this.clock = clock;
     this.store = store;
     this.ledger = ledger;
-    this.participant = new Participant({ topology, store, ledger, clock, outbox: this.outbox, during: (work) => this.loopback.during(work), defer: (action) => runtime.defer(action) });
+    this.participant = new Participant({ topology, store, ledger, clock, levels: this.levels, outbox: this.outbox, during: (work) => this.loopback.during(work), defer: (action) => runtime.defer(action) });
   }
 
   static open(topology: Topology, disk = new MemoryDisk(), options: Partial<StoreOptions> = {}): Replica {

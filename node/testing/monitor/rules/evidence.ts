@@ -75,12 +75,12 @@ const noAnswers = (): Answers => ({ votes: new Map(), promises: new Map(), accep
 
 export class DecisionsFollow implements Rule {
   readonly #findings: Findings;
-  readonly #history: Pick<History, 'placement' | 'proposed' | 'views'>;
+  readonly #history: Pick<History, 'placement' | 'proposed' | 'views' | 'transaction'>;
   readonly #transactions = new Map<string, Transaction>();
   /** The transaction that a client asks about, by queried process, client and request. */
   readonly #questions = new Map<string, string>();
 
-  constructor(findings: Findings, history: Pick<History, 'placement' | 'proposed' | 'views'>) {
+  constructor(findings: Findings, history: Pick<History, 'placement' | 'proposed' | 'views' | 'transaction'>) {
     this.#findings = findings;
     this.#history = history;
   }
@@ -294,7 +294,9 @@ export class DecisionsFollow implements Rule {
     return decision === ABORT && isMajority(prepared.groups.slice(0, 1), (member) => hasNone.has(member));
   }
 
-  #preparedBy({ node, epoch, protocol, body }: Fields<Prepare>, process: string): Prepared {
+  #preparedBy(prepare: Fields<Prepare>, process: string): Prepared {
+    const { node, epoch, protocol, body } = prepare;
+    const { partialVotes } = this.#history.transaction(prepare);
     const { reads, writes, ranges } = contentOf(body);
     const placement = this.#history.proposed.get(process) ?? this.#history.placement;
     const partitions = [
@@ -305,7 +307,7 @@ export class DecisionsFollow implements Rule {
       (epoch === 1 ? placement : this.#history.views).groupOf(partition, epoch),
     );
     const different = new Map(groups.map((group) => [[...group].sort().join(' '), group])).values();
-    return { protocol: commitProtocols[protocol] ?? 'dtp', coordinator: node, groups: [...different] };
+    return { protocol: commitProtocols[protocol] ?? 'dtp', coordinator: node, groups: [...different], partialVotes };
   }
 
   #violation(node: string, { name }: Transaction, what: string): void {

@@ -7,7 +7,7 @@
  * - A node that has announced a level no longer communicates with nodes that do not support it.
  * - A disk's level never decreases.
  */
-import { fieldsOf } from '../../../../client/wire/messages/fields.ts';
+import { namesOf, fieldsOf } from '../../../../client/wire/messages/fields.ts';
 import { Tag, type Message } from '../../../../client/wire/messages/messages.ts';
 import { firstTagOfLevel3, firstTagOfLevel4, firstTagOfLevel5 } from '../../../../client/wire/release.ts';
 import { getOrAdd } from '../get-or-add.ts';
@@ -129,7 +129,7 @@ export class LevelsAreKept implements Rule {
   #levelOf(message: Message): number {
     // These came with protocol version 2 and leave nothing on disk.
     if (message[0] === Tag.stopping || message[0] === Tag.farewell || message[0] === Tag.gather) return 1;
-    if (message[0] >= firstTagOfLevel5) return 5;
+    if (message[0] >= firstTagOfLevel5 || 'onlyIn' in namesOf(message)) return 5;
     if (message[0] >= firstTagOfLevel4) return 4;
     if (message[0] >= firstTagOfLevel3) return 3;
     if (this.#carriesOrderedBatch(message)) return orderedBatchesSince;

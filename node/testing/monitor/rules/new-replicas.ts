@@ -66,7 +66,7 @@ export class NewReplicasHaveEvidence implements Rule {
       case Tag.report:
         return this.#checkReport(observed, fieldsOf(message));
       case Tag.vote: {
-        const transaction = this.#history.transaction(fieldsOf(message));
+        const transaction = this.#history.votedPart(from, fieldsOf(message));
         if (fieldsOf(message).vote === Vote.ok)
           this.#speaksOf(from, keysOf(transaction), transaction.epoch, 'votes on');
         return;

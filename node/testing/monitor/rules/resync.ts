@@ -81,7 +81,7 @@ export class ResyncIsComplete implements Rule {
         return;
       case Tag.vote: {
         const fields = fieldsOf(message);
-        if (fields.vote === Vote.ok) this.#checkVote(from, this.#history.transaction(fields));
+        if (fields.vote === Vote.ok) this.#checkVote(from, this.#history.votedPart(from, fields));
         return;
       }
       case Tag.differ:

@@ -103,7 +103,7 @@ export class VersionsOnlyRise implements Rule {
     switch (message[0]) {
       case Tag.vote: {
         const fields = fieldsOf(message);
-        if (fields.vote === Vote.ok) this.#checkVote(from, this.#history.transaction(fields), fields.detail);
+        if (fields.vote === Vote.ok) this.#checkVote(from, this.#history.votedPart(from, fields), fields.detail);
         return;
       }
       case Tag.promise:

@@ -118,8 +118,9 @@ export const decidingBugs: readonly PlantedBug[] = [
       },
       {
         module: rule,
-        find: 'for (const { members: $members, majority: $majority } of $groups) $count',
-        replace: 'for (const { members: $members, majority: $majority } of $groups.slice(0, 1)) $count',
+        find: 'for (const $group of $groups) $count',
+        where: ['okVotesIn($group, $heard)'],
+        replace: 'for (const $group of $groups.slice(0, 1)) $count',
       },
     ],
   },

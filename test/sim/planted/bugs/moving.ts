@@ -30,10 +30,9 @@ export const movingBugs: readonly PlantedBug[] = [
     patches: [
       {
         module: ledger,
-        find: 'this.$store.syncState.isInSync($partition)',
-        where: ['this.$topology.present.isMine($partition)'],
+        find: 'groupsInSync($partitions, $present, $syncState)',
         replace:
-          'this.$store.syncState.isInSync($partition) || this.$topology.present.unsettledMoveOf($partition) !== undefined',
+          'groupsInSync($partitions.filter((each) => $present.unsettledMoveOf(each) === undefined), $present, $syncState)',
       },
     ],
   },

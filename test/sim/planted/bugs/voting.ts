@@ -10,7 +10,7 @@ export const votingBugs: readonly PlantedBug[] = [
     name: 'stale-read-accepted',
     faults: needs.contention,
     wrong: 'A replica votes OK although it holds a newer version than the transaction has read.',
-    patches: [{ module: ledger, in: 'objection', find: 'if ($version > 0) return $objection;', replace: '' }],
+    patches: [{ module: ledger, in: 'objection', find: 'if ($version > 0 && $isInSync) return $objection;', replace: '' }],
   },
   {
     name: 'reads-not-locked',
