@@ -60,6 +60,7 @@ room(
   'client/wire',
   'client/config',
   'client',
+  'client/backup',
   'client/database',
 );
 room(

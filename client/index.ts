@@ -5,7 +5,7 @@ export { open, type OpenOptions } from './embedded/open.ts';
 export type { EncryptionOptions, EncryptionStatus, KeySource, ReencryptionStatus } from './formats/encryption/options.ts';
 export { listBackups, verifyBackups } from './backup/calls.ts';
 export type {
-  BackupInfo, BackupOptions, BackupSchedule, BackupScheduleOptions, BackupStoreOptions, ContinuousBackupOptions,
+  BackupInfo, BackupOptions, BackupSchedule, BackupScheduleOptions, BackupStoreOptions, ContinuousBackupOptions, OpenBackupOptions,
   RestoreOptions, RestoreResult, S3Credentials,
   S3Options,
 } from './backup/api-types.ts';

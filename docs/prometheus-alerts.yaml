@@ -267,7 +267,9 @@ groups:
           runbook: docs/runbook.md#there-is-no-recent-backup
 
       - alert: DtpBackupBehind
-        expr: min by (cluster) (dtp_backup_lag_seconds) > 1
+        expr: |
+          (min by (cluster) (dtp_backup_lag_seconds) and min by (cluster) (dtp_backup_behind) == 1)
+          or (min by (cluster) (dtp_backup_lag_seconds) > 1 unless min by (cluster) (dtp_backup_behind))
         for: 1m
         labels: { severity: ticket }
         annotations:

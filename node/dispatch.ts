@@ -243,8 +243,10 @@ const ofOperators = (
   [Tag.accessWanted]: (client, message) => userAdmin.onWanted(client, message),
   [Tag.setAccess]: (client, message) => userAdmin.onSet(client, message),
   [Tag.settle]: (client, message) => operatorDecision.onSettle(client, message),
-  [Tag.status]: (client, message) =>
-    client.send([Tag.statusIs, message[1], status.answer(namesOf(message)['activity'])]),
+  [Tag.status]: (client, message) => {
+    const { activity, backup } = namesOf(message);
+    client.send([Tag.statusIs, message[1], backup === true ? status.ofBackups : status.answer(activity)]);
+  },
   [Tag.progressWanted]: (client, message) => {
     if (namesOf(message)['survey'] !== true) return client.send([Tag.statusIs, message[1], status.ofChange]);
     const rights = authorizer.rightsOf(client);

@@ -14,6 +14,7 @@ const efforts = {
   'deaths in a founding': [4, 60],
   'protocols in rounds': [1, 4],
   'backups under faults': [2, 100],
+  'lives of a backup series': [16, 1_000],
   'streams under faults': [3, 60],
   'segments of a stream': [3_000, 100_000],
   'indexes under faults': [3, 60],

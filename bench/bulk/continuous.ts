@@ -4,8 +4,8 @@ import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DiskFolder } from '../../client/backup/disk-folder.ts';
 import { BackupFault } from '../../client/backup/fault.ts';
-import { pickBackup } from '../../client/backup/series.ts';
-import { nameOf, StreamFiles } from '../../client/backup/stream/files.ts';
+import { Catalog, type Branch } from '../../client/backup/stream/catalog.ts';
+import { nameOf } from '../../client/backup/stream/files.ts';
 import { wallMsOf } from '../../client/wire/instants.ts';
 import { milliseconds, number, say, table } from '../report/table.ts';
 import { startCommand } from '../runner/dtp-command.ts';
@@ -25,7 +25,7 @@ interface Phase {
 /** From a change's commit until its file was written. */
 async function longestLagMs(directory: string, [fromMs, toMs]: Window): Promise<number> {
   const series = new DiskFolder(directory);
-  const files = new StreamFiles(series, (await pickBackup(series)).manifest.line);
+  const { files } = (await (await Catalog.of(series)).head()) as Branch;
   let longest = 0;
   for await (const [segment, content] of files.readAll(files.after(0))) {
     if (content instanceof BackupFault) throw content;

@@ -8,6 +8,7 @@ import type { CompactionStatus } from '../wire/messages/compaction-messages.ts';
 import { fieldsOf } from '../wire/messages/fields.ts';
 import type { HealingAction, MaintenanceWindow } from '../wire/messages/healing.ts';
 import type { UnhealthyMember } from '../wire/messages/health.ts';
+import { addNames } from '../wire/messages/fields.ts';
 import { Tag } from '../wire/messages/messages.ts';
 import type { PortStatus } from '../wire/messages/port-status.ts';
 import type { TunedValue } from '../wire/messages/tuning.ts';
@@ -81,6 +82,12 @@ export const statusInquiry: Inquiry<NodeStatus> = {
 export const progressInquiry: Inquiry<NodeStatus> = {
   ...statusInquiry,
   message: (request) => [Tag.progressWanted, request],
+};
+
+/** Only what backups need. A node of 0.4.0 answers with its whole status. */
+export const backupInquiry: Inquiry<NodeStatus> = {
+  ...statusInquiry,
+  message: (request) => addNames([Tag.status, request], { backup: true }),
 };
 
 /** Omits nodes that were removed as dead: the view lists them for a while, but they should not be reported as down. */

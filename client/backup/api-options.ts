@@ -51,12 +51,31 @@ const store = {
   onProgress: callback,
   onNote: callback,
 };
-const series = { ...store, keep: count, fullEvery: count, unencrypted: flagOf, everyMs, continuous: flagOf };
+const series = {
+  ...store,
+  keep: count,
+  keepForMs: count,
+  fullEvery: count,
+  unencrypted: flagOf,
+  everyMs,
+  continuous: flagOf,
+};
+const schedule = { ...series, onBackup: callback, onError: callback };
+const upTo =
+  (most: number) =>
+  (name: string, value: unknown): number =>
+    boundedInteger(name, value, most);
+/** The nodes keep their history for a waiting stream for an hour. */
+export const intervalMsMax = 1_800_000;
+const continuous = { ...schedule, intervalMs: upTo(intervalMsMax), lagMsMax: count, rejectOnClose: flagOf };
+const waitMs = (name: string, value: unknown): unknown => value === 0 || count(name, value);
 export const checks = {
   store,
   backup: { ...series, since: checkedOnUse, at },
-  schedule: { ...series, onBackup: callback, onError: callback },
-  restore: { ...store, at, access: flagOf },
+  schedule,
+  continuous,
+  open: { ...continuous, target: checkedOnUse, waitMs, drill: flagOf },
+  restore: { ...store, at, run: count, access: flagOf, drill: flagOf },
 } satisfies Record<string, Checks>;
 
 export function checkAll(what: string, options: object, known: Checks): void {

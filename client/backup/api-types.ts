@@ -42,6 +42,8 @@ export interface BackupOptions extends BackupStoreOptions {
   at?: number | Date | undefined;
   /** Adds to a series, and retains this many of its backups and their bases. */
   keep?: number | undefined;
+  /** Adds to a series, and retains all that is needed to restore this far back. With `keep`, both apply. */
+  keepForMs?: number | undefined;
   /** One in this many backups of the series is full. By default `keep`, and at most 24. */
   fullEvery?: number | undefined;
   /** Writes plain text, although the database is encrypted. */
@@ -58,9 +60,25 @@ export interface BackupScheduleOptions extends Omit<BackupOptions, 'since' | 'at
   onError?: ((error: Error) => void) | undefined;
 }
 
-/** `everyMs` defaults to an hour. `onError` also receives gaps and a lag above a second. */
+/** `everyMs` defaults to an hour. `onError` also receives gaps and a lag above `lagMsMax`. */
 export interface ContinuousBackupOptions extends Partial<BackupScheduleOptions> {
   continuous: true;
+  /** The least time between two uploads of changes; by default 400, and at most half an hour. */
+  intervalMs?: number | undefined;
+  /** A larger lag raises the alert; by default `intervalMs` plus 600. */
+  lagMsMax?: number | undefined;
+  /** Whether `stop` and `db.close` reject if the last changes could not be stored; by default only with `open`. */
+  rejectOnClose?: boolean | undefined;
+}
+
+/** The option `backup` of `open`. */
+export interface OpenBackupOptions extends Partial<ContinuousBackupOptions> {
+  /** The series: a directory or `s3://bucket/prefix`. */
+  target: string | URL;
+  /** How long to wait for the series' owner to stop; by default 120,000. */
+  waitMs?: number | undefined;
+  /** Restores without waiting for the owner, and never writes to the series. */
+  drill?: boolean | undefined;
 }
 
 export interface BackupSchedule extends AsyncDisposable {
@@ -73,6 +91,10 @@ export interface BackupSchedule extends AsyncDisposable {
 export interface RestoreOptions extends BackupStoreOptions {
   /** Selects this moment of a continuous backup, or else the newest backup at or before it. */
   at?: number | Date | undefined;
+  /** Restores from this run and its ancestors, also if another database has taken the series over since. */
+  run?: number | undefined;
+  /** Marks the database as a rehearsal, which never becomes the owner of a series. */
+  drill?: boolean | undefined;
   /** Also restores users and roles. */
   access?: boolean | undefined;
 }

@@ -4,7 +4,7 @@ import { encryptionByVariables, encryptionOption } from '../config/key-source.ts
 import type { Router } from '../connection/routing.ts';
 import { loadEngine } from '../embedded/engine.ts';
 import { KeyError } from '../formats/encryption/keyring.ts';
-import { timeoutMsOf } from '../options.ts';
+import { invalid, timeoutMsOf } from '../options.ts';
 import { DtpError } from '../wire/errors.ts';
 import { limits } from '../wire/limits.ts';
 import { checkAll, checks, locationOf } from './api-options.ts';
@@ -14,28 +14,35 @@ import type {
   BackupSchedule,
   BackupScheduleOptions,
   BackupStoreOptions,
+  ContinuousBackupOptions,
+  OpenBackupOptions,
   RestoreOptions,
   RestoreResult,
 } from './api-types.ts';
 import { RawCluster } from './cluster.ts';
 import { temporaryDirectory } from './disk-folder.ts';
-import { BackupFault, TargetFault } from './fault.ts';
+import { BackupFault, TargetBusy, TargetFault } from './fault.ts';
 import { infoOf, inspectAll } from './inspect.ts';
-import { restoreCluster } from './restore-cluster.ts';
+import { restoreFrom } from './restore-cluster.ts';
 import { backUp, checkKey, type Job } from './run.ts';
-import { checkSchedule, isTransient, keepSeries, type ScheduleOptions } from './schedule.ts';
-import { checkContinuous, Continuous, everyMsDefault } from './stream/continuous.ts';
-import { pickMoment } from './stream/pick.ts';
+import { checkSchedule, isTransient, keepSeries } from './schedule.ts';
+import { StartUp } from './start-up.ts';
+import { Continuous, type ContinuousOptions } from './stream/continuous.ts';
+import { NotOwner } from './stream/ownership.ts';
 import { Target, type TargetOptions } from './target.ts';
 import { causeOf } from '../partial-work.ts';
 
 interface Call<T> {
   readonly router: Router | null;
   readonly result: Promise<T>;
-  /** Runs before the call is stopped, and never rejects. */
+  /** Runs before the call is stopped. */
   flush?: () => Promise<void>;
-  /** Never rejects. */
+  /** Rejects only if `flush` does. */
   stop(reason?: DtpError): Promise<void>;
+}
+
+interface Reporter extends Pick<ContinuousOptions, 'onBackup' | 'onError' | 'onAlert' | 'onHealthy'> {
+  readonly handle: BackupSchedule;
 }
 
 /** How long the start of a schedule waits for the check of its settings, and for a stream's first backup. */
@@ -45,8 +52,13 @@ const ignore = (): void => {};
 const closed = (): DtpError => new DtpError('closed', 'The database was closed.');
 
 export function close(router: Router): Promise<void> {
-  const stopping = [...running].filter((call) => call.router === router).map((call) => call.stop(closed()));
-  return stopping.length === 0 ? router.close() : Promise.all(stopping).then(() => close(router));
+  const calls = [...running].filter((call) => call.router === router);
+  if (calls.length === 0) return router.close();
+  const stopping = calls.map((call) => call.stop(closed()));
+  return Promise.allSettled(stopping).then(async () => {
+    await close(router);
+    await Promise.all(stopping);
+  });
 }
 
 export function backup(
@@ -61,8 +73,8 @@ export function backup(
 
 function once(router: Router, location: unknown, options: BackupOptions): Promise<BackupInfo> {
   checkAll('backup', options, checks.backup);
-  const { since, at, keep, fullEvery } = options;
-  if ((since ?? at) !== undefined && (keep ?? fullEvery) !== undefined)
+  const { since, at, keep, keepForMs, fullEvery } = options;
+  if ((since ?? at) !== undefined && (keep ?? keepForMs ?? fullEvery) !== undefined)
     throw new DtpError(
       'invalid-argument',
       'backup: since and at are for a single backup, keep and fullEvery for a series.',
@@ -70,84 +82,130 @@ function once(router: Router, location: unknown, options: BackupOptions): Promis
   return start(router, location, options, async (target) => {
     await checkKey(target);
     const base = since === undefined ? undefined : locationOf(since);
-    return infoOf((await backUp(jobOf(router, target, options), { since: base, at, keep, fullEvery })).backup);
+    return infoOf(
+      (await backUp(jobOf(router, target, options), { since: base, at, keep, keepForMs, fullEvery })).backup,
+    );
   }).result;
+}
+
+/** Passes what a schedule reports to the program. */
+function reporterFor(router: Router, options: Partial<BackupScheduleOptions>, stop: () => Promise<void>): Reporter {
+  const handle = { error: undefined as Error | undefined, stop, [Symbol.asyncDispose]: stop };
+  let warned: string | undefined;
+  const report = (cause: unknown, isSevere = false): void => {
+    const error = (handle.error = publicError(cause));
+    if ((isSevere || !options.onError) && error.message !== warned)
+      router.environment.warn?.(`db.backup: ${(warned = error.message)}`);
+    Promise.resolve(error).then(options.onError).catch(ignore);
+  };
+  const onHealthy = (): void => void (handle.error = warned = undefined);
+  return {
+    handle,
+    onHealthy,
+    onError: (error) => report(error, error instanceof NotOwner),
+    onAlert: (message, isSevere) => report(new TargetFault('output', message), isSevere),
+    onBackup: (taken) => {
+      onHealthy();
+      Promise.resolve(infoOf(taken.backup)).then(options.onBackup).catch(report);
+    },
+  };
+}
+
+function flusher(continuous: Continuous, { onAlert }: Reporter, rejects: boolean): () => Promise<void> {
+  return () =>
+    continuous.flush().catch((error: Error) => {
+      onAlert(error.message, true);
+      if (rejects) throw publicError(error, { reason: 'not-stored' });
+    });
 }
 
 /** Rejects for a mistake in the settings. An outage of the store does not keep the application from starting. */
 function schedule(router: Router, location: unknown, options: BackupScheduleOptions): Promise<BackupSchedule> {
-  checkAll('a backup schedule', options, checks.schedule);
+  checkAll('a backup schedule', options, options.continuous === true ? checks.continuous : checks.schedule);
   return new Promise((resolve, reject) => {
-    const continuous = options.continuous === true ? new Continuous() : undefined;
-    const stop = (): Promise<void> => call.stop();
-    const handle = { error: undefined as Error | undefined, stop, [Symbol.asyncDispose]: stop };
-    const onError = (cause: unknown): void => {
-      const before = handle.error?.message;
-      handle.error = publicError(cause);
-      if (!options.onError && handle.error.message !== before)
-        router.environment.warn?.(`db.backup: ${handle.error.message}`);
-      Promise.resolve(handle.error).then(options.onError).catch(ignore);
-    };
-    const onAlert = (message: string): void => onError(new TargetFault('output', message));
+    const reporter = reporterFor(router, options, () => call.stop());
+    let continuous: Continuous | undefined;
     let isStarted = false;
     const started = (): void => {
       isStarted = true;
       timer.cancel();
-      resolve(handle);
+      resolve(reporter.handle);
+    };
+    const onError = (error: unknown): void => {
+      // The unchanged application must start in a drill, and on a copy that waits for a handover.
+      const isExpected = error instanceof NotOwner && error.relation !== 'other';
+      if (!(isStarted || isExpected || isTransient(error, continuous?.hasSucceeded))) throw error;
+      reporter.onError(error, 0);
+      if (isExpected) started();
     };
     const call = start(router, location, options, async (target) => {
       const job = jobOf(router, target, options);
-      await checkKey(target)
-        .then(() => (continuous ? checkContinuous : checkSchedule)(job))
-        .catch((error: unknown) => {
-          if (target.signal.aborted || !(isStarted || isTransient(error))) throw error;
-          onError(error);
-        });
-      const settings: ScheduleOptions = {
-        ...options,
-        everyMs: options.everyMs ?? everyMsDefault,
-        onError,
-        onBackup: (taken) => {
-          handle.error = undefined;
-          Promise.resolve(infoOf(taken.backup)).then(options.onBackup).catch(onError);
-        },
-      };
-      if (continuous === undefined) {
+      await checkKey(target).catch(onError);
+      if (options.continuous !== true) {
+        await checkSchedule(job).catch((error: unknown) => (target.signal.throwIfAborted(), onError(error)));
         started();
-        return keepSeries(job, settings);
+        return keepSeries(job, { ...options, ...reporter });
       }
       // A small database is protected by the time that the call resolves.
       const onHealthy = (): void => {
-        handle.error = undefined;
+        reporter.onHealthy();
         started();
       };
-      return continuous.keep(job, { ...settings, onHealthy, onAlert, onStandby: started });
+      continuous = new Continuous(job, { ...options, ...reporter, onError, onHealthy, onWaiting: started });
+      call.flush = flusher(continuous, reporter, (options as ContinuousBackupOptions).rejectOnClose === true);
+      await continuous.keep();
+      if (!isStarted) target.signal.throwIfAborted();
     });
     const timer = router.later(checkMs, () => {
-      if (continuous?.isStreaming === false && handle.error === undefined)
-        onAlert('The continuous backup has not started yet: the store or the database is slow to answer.');
+      if (options.continuous === true && continuous?.stream === undefined && reporter.handle.error === undefined)
+        reporter.onAlert(
+          'The continuous backup has not started yet: the store or the database is slow to answer.',
+          false,
+        );
       started();
     });
-    if (continuous) call.flush = () => continuous.flush().catch(onError);
     void call.result.catch(reject).then(started);
+  });
+}
+
+/** Throws before `open` has created anything. */
+export function checkStartUp(options: OpenBackupOptions): void {
+  checkAll('backup', options, checks.open);
+  locationOf(options.target);
+  if ((options.continuous as unknown) === false) throw invalid('backup.continuous', 'true', false);
+}
+
+/** Resolves when the application may use the database. `close` ends the stream. */
+export function startUp(router: Router, options: OpenBackupOptions): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const reporter = reporterFor(router, options, () => call.stop());
+    const call = start(router, options.target, options, async (target) => {
+      await checkKey(target);
+      const starting: StartUp = new StartUp(jobOf(router, target, options), { ...options, ...reporter }, () => {
+        call.flush = flusher(starting.continuous, reporter, options.rejectOnClose !== false);
+        resolve();
+      });
+      await starting.run();
+      target.signal.throwIfAborted();
+    });
+    call.result.catch(reject);
   });
 }
 
 export function restore(router: Router, location: unknown, options: RestoreOptions): Promise<RestoreResult> {
   checkAll('restore', options, checks.restore);
-  const { at, access, onNote = ignore } = options;
+  const { at, run, access, drill, onNote = ignore } = options;
   let [hasBegun, hasWritten] = [false, false];
   const onProgress: RestoreOptions['onProgress'] = (work) => {
     hasWritten ||= work.what === 'restoring';
     options.onProgress?.(work);
   };
   const { result } = start(router, location, options, async (target) => {
-    const picked = await pickMoment(target.folder(), at, onProgress);
-    const { cluster, instant, time } = picked.manifest;
-    hasBegun = true;
-    const restored = await jobOf(router, target, options).connect(target.signal, (raw) =>
-      restoreCluster(raw, picked, { access, onProgress, onNote }),
+    const onPicked = (): void => void (hasBegun = true);
+    const { picked, restored } = await jobOf(router, target, options).connect(target.signal, (raw) =>
+      restoreFrom(raw, target, { at, run, access, drill, onProgress, onNote, onPicked }),
     );
+    const { cluster, instant, time } = picked.manifest;
     return { backup: picked.folder.path, cluster, instant, time, ...restored };
   });
   return result.catch((cause: unknown) => {
@@ -191,7 +249,7 @@ function jobOf(router: Router, target: Target, { onProgress = ignore, onNote = i
     target,
     connect: (signal, work) =>
       work(new RawCluster(router, { signal, timeoutMs: target.options.timeoutMs }), onProgress),
-    onNote: (note) => onNote(withOptions(note)),
+    onNote,
     keyAdvice: 'Pass the option encryption, or unencrypted: true.',
   };
 }
@@ -234,10 +292,14 @@ function start<T>(
       await Promise.allSettled(scratches.map((each) => rm(each, { recursive: true, force: true })));
       running.delete(call);
     });
+  let flushed: Promise<void> | undefined;
   const stop = async (reason?: DtpError): Promise<void> => {
-    if (call.flush && !ended.signal.aborted) await call.flush();
-    ended.abort(reason);
-    return result.then(ignore, ignore);
+    try {
+      if (call.flush && !ended.signal.aborted) await (flushed ??= call.flush());
+    } finally {
+      ended.abort(reason);
+      await result.then(ignore, ignore);
+    }
   };
   const call: Call<T> = { router, result, stop };
   running.add(call);
@@ -253,15 +315,17 @@ const targetCodes = {
   output: 'backup-unavailable',
 } as const;
 
-/** The shared code names the flags of the commands. */
-const withOptions = (message: string): string =>
-  message.replaceAll(/(?<=^|[ (])--(at|since|keep|access)(?: (\d+))?(?=[ .,)])/g, (_, name: string, value?: string) =>
-    value === undefined ? `the option ${name}` : `${name}: ${value}`,
-  );
-
 function publicError(error: unknown, details: Record<string, unknown> = {}): Error {
-  if (error instanceof BackupFault) return new DtpError(`backup-${error.kind}`, withOptions(error.message), details);
-  if (error instanceof TargetFault) return new DtpError(targetCodes[error.ending], withOptions(error.message));
+  if (error instanceof BackupFault)
+    return new DtpError(`backup-${error.kind}`, error.forProgram, {
+      ...details,
+      ...(error.reason && { reason: error.reason }),
+    });
+  if (error instanceof TargetFault) {
+    const reason =
+      error instanceof TargetBusy ? 'locked' : error.ending === 'denied' ? error.ending : details['reason'];
+    return new DtpError(targetCodes[error.ending], error.message, reason === undefined ? {} : { reason });
+  }
   if (error instanceof KeyError) return new DtpError('invalid-argument', error.message, { reason: error.code });
   return error as Error;
 }

@@ -2,6 +2,7 @@
 import { prefixesKey } from '../formats/ledger/rows.ts';
 import { isDeepStrictEqual } from 'node:util';
 import type { Layout } from '../formats/blocks/leaves.ts';
+import { isInHoldRange } from '../wire/placement/hold-range.ts';
 import { BackupFault, damaged } from './fault.ts';
 import { contentOf, type Folder } from './folder.ts';
 import { blockFilePattern } from './format2/block-file.ts';
@@ -24,6 +25,14 @@ import { readSealed, readSegments, segmentPattern } from './segments.ts';
 import { Sorter } from './sorter.ts';
 
 export const isRowFile = (name: string): boolean => segmentPattern.test(name) || blockFilePattern.test(name);
+
+/** The kinds of rows that a restore treats specially. */
+export type Contents = Record<'hasLedger' | 'hasHolds', boolean>;
+
+export function noteContents(contents: Contents, rows: readonly Row[]): void {
+  contents.hasLedger ||= rows.some(({ key }) => key === prefixesKey);
+  contents.hasHolds ||= rows.some(({ key }) => isInHoldRange(key));
+}
 
 export class Backup {
   readonly folder: Folder;
@@ -121,16 +130,16 @@ export class Backup {
   }
 
   /** Reads and checks everything that a restore would read. */
-  async verify(onProgress?: OnProgress): Promise<{ readonly hasLedger: boolean }> {
-    let hasLedger = false;
+  async verify(onProgress?: OnProgress): Promise<Contents> {
+    const contents = { hasLedger: false, hasHolds: false };
     const [found, expected] = [noSums(), this.manifest.sums];
     await this.access();
     for await (const batch of this.storedRows(true)) {
       for (const row of batch) this.addTo(found, row);
-      hasLedger ||= batch.some(({ key }) => key === prefixesKey);
+      noteContents(contents, batch);
       onProgress?.({ what: 'checking the backup', done: found.keys, total: expected.keys, unit: 'keys' });
     }
-    if (isDeepStrictEqual(found, expected)) return { hasLedger };
+    if (isDeepStrictEqual(found, expected)) return contents;
     throw damaged(`${this.folder.path} holds ${sumsInWords(found)}, but its manifest says ${sumsInWords(expected)}`);
   }
 }
@@ -142,12 +151,16 @@ export function checkOrigin(
   here: Pick<Manifest, 'cluster' | 'line'>,
   advice: string,
 ): void {
-  if (manifest.line === here.line) return;
+  if (manifest.line !== here.line)
+    throw new BackupFault('refused', `${otherOrigin(folder, manifest, here.cluster)} ${advice}`);
+}
+
+export function otherOrigin({ path }: Folder, { cluster }: Pick<Manifest, 'cluster'>, here: string): string {
   const which =
-    manifest.cluster === here.cluster
-      ? `also named "${here.cluster}", or of this one before it was restored`
-      : `"${manifest.cluster}", and this is "${here.cluster}"`;
-  throw new BackupFault('refused', `${folder.path} is a backup of another cluster, ${which}. ${advice}`);
+    cluster === here
+      ? `also named "${here}", or of this one before it was restored`
+      : `"${cluster}", and this is "${here}"`;
+  return `${path} is a backup of another cluster, ${which}.`;
 }
 
 async function whyNone(folder: Folder): Promise<BackupFault> {

@@ -1,6 +1,6 @@
 /** The public backup functions. Only this part is loaded with the client. */
 import type { Router } from '../connection/routing.ts';
-import type { BackupInfo, BackupStoreOptions } from './api-types.ts';
+import type { BackupInfo, BackupStoreOptions, OpenBackupOptions } from './api-types.ts';
 import { loadApi } from './load-api.ts';
 
 type Api = Awaited<ReturnType<typeof loadApi>>;
@@ -8,9 +8,34 @@ let loaded: Api | undefined;
 
 export const backupApi = async (): Promise<Api> => (loaded ??= await loadApi());
 
+/** The router that the option `backup` of `open` streams through, by the application's router. */
+const streaming = new WeakMap<Router, Router>();
+
+/**
+ * Opens two routers: one for the stream and, once the database is ready, one for the application. The application's
+ * closes first, so no write is acknowledged after the last changes have been read.
+ */
+export async function openWithBackup(
+  options: OpenBackupOptions,
+  openRouter: (isFirst: boolean) => Promise<Router>,
+): Promise<Router> {
+  const [api, first] = [await backupApi(), await openRouter(true)];
+  try {
+    await api.startUp(first, options);
+    const router = await openRouter(false);
+    streaming.set(router, first);
+    return router;
+  } catch (error) {
+    await api.close(first).catch(() => {});
+    throw error;
+  }
+}
+
 /** Ends the router's backups and schedules, and closes it when they have released their locks. */
 export function closeWithBackups(router: Router): Promise<void> {
-  return loaded === undefined ? router.close() : loaded.close(router);
+  const closing = loaded === undefined ? router.close() : loaded.close(router);
+  const first = streaming.get(router);
+  return first === undefined ? closing : closing.finally(() => closeWithBackups(first));
 }
 
 /** The backups of a series, or a backup and its bases, oldest first. It needs no database. */

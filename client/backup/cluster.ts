@@ -1,7 +1,7 @@
 /** Reads and writes a cluster's rows in encoded form. A backup stores the exact bytes and never decodes them. */
 import { ask } from '../admin/ledger-request.ts';
 import { Access } from '../admin/access.ts';
-import { statusOfMembers } from '../admin/status.ts';
+import { backupInquiry, statusOfMembers, type NodeStatus } from '../admin/status.ts';
 import type { OperationOptions } from '../options.ts';
 import { momentOf, present, type Moment } from '../ranges/instant.ts';
 import { asking, type Page } from '../ranges/page-call.ts';
@@ -23,6 +23,7 @@ import { BatchCall, type Put } from '../transaction/batch-call.ts';
 import { drawLine } from './new-timeline.ts';
 import { NodeCalls } from './node-calls.ts';
 import { allKeys, type Bounds, type Pair, type Row, type Rows } from './rows.ts';
+import { randomHex } from './timing.ts';
 
 /** A snapshot, which stays readable until it is released. */
 export interface RawSnapshot {
@@ -44,6 +45,7 @@ export interface HoldOptions {
 
 const expiriesPerRequest = 500;
 const pollIntervalMs = 100;
+const statusMs = 3_000;
 const bootstrapMs = 3_000;
 
 export class RawCluster {
@@ -69,6 +71,11 @@ export class RawCluster {
     return new RawCluster(this.#router, this.options, [key]);
   }
 
+  /** The same cluster, whose calls end with this signal. */
+  until(signal: AbortSignal): RawCluster {
+    return new RawCluster(this.#router, { ...this.options, signal }, this.#absentKeys);
+  }
+
   get putsPerCommitMax(): number {
     return limits.transactionKeysMax - this.#absentKeys.length;
   }
@@ -79,9 +86,7 @@ export class RawCluster {
   }
 
   newId(): string {
-    return Array.from({ length: 4 }, () => this.#router.environment.randomUint32().toString(16).padStart(8, '0')).join(
-      '',
-    );
+    return randomHex(this.#router.environment, 4);
   }
 
   /** Returns the cluster's name, timeline ID and current timestamp. */
@@ -161,7 +166,9 @@ export class RawCluster {
   async hasLevel(wanted: number): Promise<boolean> {
     const beganMs = this.#router.nowMs();
     for (;;) {
-      const nodes = (await statusOfMembers(this.#router, this.options)).filter(({ reachable }) => reachable);
+      const nodes = (await statusOfMembers(this.#router, this.options, backupInquiry)).filter(
+        ({ reachable }) => reachable,
+      );
       if (nodes.some(({ level }) => (level?.cluster ?? 1) >= wanted)) return true;
       // A new cluster raises its level when all nodes have met.
       const isNew = nodes.some((node) => node['founded'] === false || node.level?.risesInMs === 0);
@@ -196,13 +203,25 @@ export class RawCluster {
   /** Lets the nodes report the age of the last backup. Below feature level 4 they cannot, and it does nothing. */
   async recordBackup(atMs: number, names: { source?: string } = {}): Promise<void> {
     if (this.#router.settings.readOnly === true) return;
-    const nodes = await statusOfMembers(this.#router, this.options);
+    const nodes = await this.briefStatus();
     if (nodes.some(({ level }) => (level?.cluster ?? 1) >= levelOfBackupRecord))
       await this.calls.askAny(0, (request) => addNames([Tag.backupTaken, request, atMs], names), Tag.statusIs);
   }
 
+  /** Of the nodes that answer soon; at least one. */
+  async briefStatus(): Promise<NodeStatus[]> {
+    const { timeoutMs } = this.calls;
+    for (const untilMs = this.#router.nowMs() + timeoutMs; this.#router.nowMs() < untilMs;) {
+      const options = { ...this.options, timeoutMs: Math.min(timeoutMs, statusMs) };
+      const nodes = (await statusOfMembers(this.#router, options, backupInquiry)).filter(({ reachable }) => reachable);
+      if (nodes.length > 0) return nodes;
+      await this.calls.pause(pollIntervalMs);
+    }
+    throw new DtpError('unreachable', `No node of "${this.name}" answers.`);
+  }
+
   async backupStatus(): Promise<BackupStatus[]> {
-    const nodes = await statusOfMembers(this.#router, this.options);
+    const nodes = await this.briefStatus();
     return nodes.flatMap((node) => (node['backup'] as BackupStatus | undefined) ?? []);
   }
 

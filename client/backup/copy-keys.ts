@@ -4,7 +4,7 @@ import { endOfKeys, keyBehind } from '../wire/placement/key-range.ts';
 import type { Backup } from './backup.ts';
 import type { RawSnapshot } from './cluster.ts';
 import { writeManifest, type CopyOptions, type Manifest } from './manifest.ts';
-import { addTo, join, keyOf, type Bounds, type Pair } from './rows.ts';
+import { addTo, isSameValue, join, keyOf, type Bounds, type Pair } from './rows.ts';
 import { SegmentWriter, type Place } from './segments.ts';
 
 const segmentBytesDefault = 2 * 1_024 * 1_024;
@@ -38,7 +38,8 @@ export async function copyKeys(
     for (const pair of pairs) {
       const [before, now] = pair;
       if (now !== undefined) addTo(sums, now);
-      if (now?.version !== before?.version) {
+      // A copy of the database may have given the same version to another value.
+      if (now?.version !== before?.version || (now && before && !isSameValue(now, before))) {
         writer.add(now ?? { key: keyOf(pair), version: instant.at, value: null });
         written[now === undefined ? 'deletions' : 'values']++;
       }

@@ -1,3 +1,6 @@
+/** Writes a message that names options, which a command and a program spell differently. */
+export type Wording = (option: (name: string, value?: number | string) => string) => string;
+
 /** Why a backup can't be taken or used. The message is one line and says what to do. */
 export class BackupFault extends Error {
   /**
@@ -5,11 +8,26 @@ export class BackupFault extends Error {
    * this release.
    */
   readonly kind: 'absent' | 'damaged' | 'refused';
+  /** Tells the refusals apart that a program may want to handle. */
+  readonly reason: 'not-empty' | 'not-owner' | 'owner-running' | 'drill' | undefined;
+  /** The message with the names of options in place of flags. */
+  readonly forProgram: string;
 
-  constructor(kind: BackupFault['kind'], message: string) {
-    super(message);
+  constructor(kind: BackupFault['kind'], message: string | Wording, reason?: BackupFault['reason']) {
+    const wording = typeof message === 'string' ? (): string => message : message;
+    super(wording((name, value) => (value === undefined ? `--${name}` : `--${name} ${value}`)));
     this.kind = kind;
+    this.reason = reason;
+    this.forProgram = wording((name, value) => (value === undefined ? `the option ${name}` : `${name}: ${value}`));
   }
+}
+
+export const isDamage = (error: unknown): error is BackupFault =>
+  error instanceof BackupFault && error.kind === 'damaged';
+
+/** Resolves to null if a file is missing or corrupt. */
+export function unlessDamaged<T>(reading: Promise<T>): Promise<T | null> {
+  return reading.catch((error: Error) => (isDamage(error) ? null : Promise.reject(error)));
 }
 
 export function damaged(what: string): BackupFault {

@@ -1,10 +1,11 @@
 /** Lists and verifies backups, which needs no cluster. */
 import type { BackupInfo } from './api-types.ts';
 import { Backup } from './backup.ts';
-import { BackupFault } from './fault.ts';
+import { BackupFault, damaged } from './fault.ts';
 import { contentOf, type Folder } from './folder.ts';
 import type { OnProgress } from './manifest.ts';
 import { namesInSeries } from './series.ts';
+import { Catalog } from './stream/catalog.ts';
 import { spansOf, type Span } from './stream/spans.ts';
 import { SeriesVerifier } from './verify-chain.ts';
 
@@ -36,7 +37,9 @@ export interface Inspection {
 
 /** Processes every backup of a series, and then rejects if some are unusable. */
 export async function inspectAll(folder: Folder, { verify, onBackup, onSpan, onFault }: Inspection): Promise<void> {
-  const names = await namesInSeries(folder);
+  const { backups: names, runs } = await Catalog.of(folder);
+  if (names.length === 0 && runs.length > 0)
+    throw damaged(`${folder.path} has a stream of changes, but all its backups are missing`);
   const faults: BackupFault[] = [];
   const opened = await openAll(names.length === 0 ? [folder] : names.map((name) => folder.folder(name)));
   const verifier = new SeriesVerifier([...opened.values()].filter((each) => each instanceof Backup));

@@ -34,6 +34,14 @@ export interface Manifest {
   readonly written: { values: number; deletions: number; files: number; bytes: number };
   /** Whether users and roles are included. */
   readonly access: 'included' | 'none' | 'not-allowed';
+  /** The run whose changes apply to this backup. */
+  readonly run?: string | undefined;
+  /** In a series: the store's time when the backup began. Retention does not depend on the database's clock. */
+  readonly storeMs?: number | undefined;
+  /** The files with the settings of an embedded database, by their names. */
+  readonly settings?: Readonly<Record<string, string>> | undefined;
+  /** Whether the database has recorded the backup's ID. */
+  readonly isRecorded?: boolean;
   /** Only in format 2. */
   readonly layout?: Layout;
   /** Only in a draft: everything before this key (format 1) or leaf (format 2) has been copied. */

@@ -26,6 +26,7 @@ import type { OnProgress } from './manifest.ts';
 import { reconcile, type Comparison, type Tally } from './reconcile.ts';
 import { rowsToRestore, type RowToRestore } from './rows-to-restore.ts';
 import { allKeys, join, keyOf, noSums, sumsInWords, type Pair, type Row } from './rows.ts';
+import type { Loaded } from './stream/runs.ts';
 
 const markKey = encodeKey('dtp:restore-cluster');
 /** Two passes suffice unless keys expire during the restore. */
@@ -53,6 +54,7 @@ export interface TransactionsOptions {
   /** See `rowsToRestore`. By default true. */
   readonly keepsDiscarded?: boolean;
   readonly onProgress?: OnProgress;
+  readonly onLoaded?: (loaded: Loaded) => void;
 }
 
 export interface Restored {
@@ -80,12 +82,18 @@ export async function restoreByTransactions(
     const what = pass === 0 && mark !== null && !isFresh ? 'restoring' : 'comparing';
     const onProgress = (done: number): void =>
       options.onProgress?.({ what, done, total: backup.manifest.sums.keys, unit: 'keys' });
-    const { same, missing, overtaken, expired, malformed } = await cluster.during({ isUrgent: mark !== null }, (now) =>
-      fill(cluster, backup, now, { isOurs: mark !== null, keepsDiscarded }, onProgress),
+    const { at, expiredMs, same, missing, overtaken, expired, malformed } = await cluster.during(
+      { isUrgent: mark !== null },
+      async (now) => ({
+        at: now.at,
+        expiredMs: cluster.wallMsAt(now.at),
+        ...(await fill(cluster, backup, now, { isOurs: mark !== null, keepsDiscarded }, onProgress)),
+      }),
     );
     written += missing - overtaken;
     if (missing > 0) continue;
     if (mark !== null) await finish(cluster, mark);
+    options.onLoaded?.({ at, version: at, expiredMs });
     return { keys: same, written, expired, ...(malformed !== undefined && { malformed }) };
   }
   throw new BackupFault(
@@ -175,6 +183,7 @@ async function fill(
         ? `another client wrote the key ${inspect(decodeKey(keyOf(pair)))} during the restore. ` +
             'Stop that program, delete what it wrote, and restore again.'
         : `cluster "${cluster.name}" is not empty, and nothing was written. Start a new cluster, or restore keys with dtp restore-keys.`,
+      'not-empty',
     );
   };
   const tally = await reconcile(cluster, join(rowsToRestore(backup.rows(), keepsDiscarded, count), dataOf(now)), {

@@ -2,30 +2,83 @@
 import { levelOfDiscardedWrites } from '../wire/placement/hold-range.ts';
 import type { Backup } from './backup.ts';
 import type { RawCluster } from './cluster.ts';
+import { restoreSettings } from './directory-settings.ts';
 import { BackupFault } from './fault.ts';
+import { contentOf } from './folder.ts';
+import { closeIfEmpty, reopen } from './load/close.ts';
 import { bulkLoad, slowerBecause } from './load/bulk-load.ts';
 import { contentOfBackup } from './load/contents.ts';
 import { momentId } from './manifest.ts';
 import { restoreByTransactions, type Restored, type TransactionsOptions } from './restore-by-transactions.ts';
+import type { At } from './stream/locate.ts';
+import { pickMoment, type Picked } from './stream/pick.ts';
+import { drillPrefix, readRecords, recordRestore } from './stream/records.ts';
+import type { Link, Loaded } from './stream/runs.ts';
+import type { Target } from './target.ts';
 
 export interface RestoreOptions extends Omit<TransactionsOptions, 'hasLedger' | 'keepsDiscarded'> {
   /** Also restore users and roles. */
   readonly access?: boolean | undefined;
+  /** The cluster never becomes the owner of a series by itself. */
+  readonly drill?: boolean | undefined;
+  /** Of an embedded database, which also gets its settings back. */
+  readonly dataDirectory?: string | undefined;
   readonly blockBytes?: number;
   /** Receives notices for the operator that are not errors. */
   readonly onNote?: (note: string) => void;
 }
 
+/** Picks the moment and restores it. After any failure but an absent backup, an empty cluster stays closed. */
+export async function restoreFrom(
+  cluster: RawCluster,
+  target: Target,
+  options: RestoreOptions & { at?: At | undefined; run?: number | undefined; onPicked?: () => void },
+): Promise<{ picked: Picked; restored: Restored }> {
+  const folder = target.folder();
+  // Before the download, during which the process may be killed.
+  if ((await contentOf(folder).catch(unlessAbsent)).length > 0) await closeIfEmpty(cluster);
+  const picked = await pickMoment(folder, options.at, { ...options, target }).catch(unlessAbsent);
+  options.onPicked?.();
+  return {
+    picked,
+    restored: await restoreCluster(cluster, picked, { ...options, dataDirectory: target.options.dataDirectory }),
+  };
+
+  async function unlessAbsent(error: unknown): Promise<never> {
+    await afterFailure(cluster, error);
+    throw error;
+  }
+}
+
+/** A program that finds no backup at its first start goes on with the empty database. Never rejects. */
+export async function afterFailure(cluster: RawCluster, error: unknown): Promise<void> {
+  const isAbsent = error instanceof BackupFault && error.kind === 'absent';
+  // The caller's signal may be what has ended the restore, and its error says more than one from here.
+  await (isAbsent ? reopen : closeIfEmpty)(cluster.until(new AbortController().signal)).catch(() => {});
+}
+
 export async function restoreCluster(
   cluster: RawCluster,
-  backup: Backup,
+  backup: Picked,
   options: RestoreOptions = {},
 ): Promise<Restored> {
   const access = options.access === true ? await accessFor(cluster, backup) : null;
-  const { hasLedger } = await backup.verify(options.onProgress);
-  const restored = await restoreRows(cluster, backup, { ...options, hasLedger });
+  const { hasLedger, hasHolds } = backup.contents ?? (await backup.verify(options.onProgress));
+  let link: Link | undefined;
+  const onLoaded = (loaded: Loaded): void => {
+    // A later restore can repeat only the changes that depend on one row.
+    if (backup.cut !== undefined && !hasHolds) link = { ...backup.cut, loaded };
+  };
+  const restored = await restoreRows(cluster, backup, { ...options, hasLedger, onLoaded });
   await cluster.resumeLedger(() => backup.storedRows());
-  await cluster.recordBackup(0, { source: momentId(backup.manifest) });
+  await restoreSettings(options.dataDirectory, backup.manifest.settings, options.onNote);
+  const records = await readRecords(cluster, (await cluster.origin()).line);
+  // Otherwise the database was only compared with its own backup.
+  if (records.line !== backup.manifest.line && records.positions.length === 0) {
+    const prefix = options.drill === true || records.isDrill ? drillPrefix : '';
+    await cluster.recordBackup(0, { source: prefix + momentId(backup.manifest) });
+    await recordRestore(cluster, records, { link });
+  }
   // Done last, because it may close this session.
   if (access !== null) await cluster.writeAccess(access);
   return restored;
@@ -36,7 +89,7 @@ async function restoreRows(
   backup: Backup,
   options: RestoreOptions & TransactionsOptions,
 ): Promise<Restored> {
-  const { onProgress, onNote, blockBytes, hasLedger } = options;
+  const { onProgress, onNote, blockBytes, hasLedger, onLoaded } = options;
   const total = backup.manifest.sums.keys;
   const keepsDiscarded = await cluster.hasLevel(levelOfDiscardedWrites);
   const loaded = await bulkLoad(cluster, contentOfBackup(backup, onProgress, keepsDiscarded), {
@@ -45,6 +98,7 @@ async function restoreRows(
     onProgress,
     blockBytes,
     hasLedger,
+    onLoaded,
   });
   if (typeof loaded === 'object') {
     const { malformed, ...counts } = loaded;
@@ -58,10 +112,13 @@ async function restoreRows(
 async function accessFor(cluster: RawCluster, backup: Backup): Promise<Uint8Array> {
   const access = await backup.access();
   if (access === null)
-    throw new BackupFault('refused', `${backup.folder.path} has no users and roles. Restore it without --access.`);
+    throw new BackupFault(
+      'refused',
+      (option) => `${backup.folder.path} has no users and roles. Restore it without ${option('access')}.`,
+    );
   if ((await cluster.readAccess()) !== 'not-allowed') return access;
   throw new BackupFault(
     'refused',
-    '--access needs a cluster with logins, and the admin right. Log in as an administrator.',
+    (option) => `${option('access')} needs a cluster with logins, and the admin right. Log in as an administrator.`,
   );
 }

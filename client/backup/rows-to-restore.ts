@@ -5,6 +5,9 @@ import { valueToRestore } from '../layers/queue/restored.ts';
 import { isHoldKey, isInHoldRange } from '../wire/placement/hold-range.ts';
 import type { Row, Rows } from './rows.ts';
 
+export const restoredValue = ({ key, version, value }: Row): Row['value'] =>
+  valueToRestore(key, version, recordToRestore(key, value));
+
 export interface RowToRestore extends Row {
   /** The row in the backup, if its value differs. */
   readonly original?: Row;
@@ -28,7 +31,7 @@ export async function* rowsToRestore(
     }
     if (kept.length === 0) continue;
     yield kept.map((row) => {
-      const value = valueToRestore(row.key, row.version, recordToRestore(row.key, row.value));
+      const value = restoredValue(row);
       return value === row.value ? row : { ...row, value, original: row };
     });
   }

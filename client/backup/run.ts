@@ -3,16 +3,20 @@ import { statusOfMembers, type NodeStatus } from '../admin/status.ts';
 import { fetchMasterKeys } from '../config/key-source.ts';
 import { momentOf } from '../ranges/instant.ts';
 import { DtpError } from '../wire/errors.ts';
+import { streamReportMs } from '../wire/messages/survey.ts';
 import type { Backup } from './backup.ts';
 import type { RawCluster } from './cluster.ts';
+import { readSettings } from './directory-settings.ts';
 import { EncryptedFolder } from './encrypted-folder.ts';
-import { TargetFault } from './fault.ts';
+import { BackupFault, TargetBusy, TargetFault } from './fault.ts';
 import type { Folder } from './folder.ts';
 import { draftName, type BackupFormat, type OnProgress } from './manifest.ts';
-import { extendSeries, intactManifest, namesInSeries, openBase, unfinishedName } from './series.ts';
-import { isSuccessor, pruneStream } from './stream/upkeep.ts';
+import { extendSeries, intactManifest, namesInSeries, openBase, unfinishedName, type SeriesOptions } from './series.ts';
+import { stopOlderReleases } from './stream/files.ts';
+import { checkOwner, readStanding, type Standing } from './stream/ownership.ts';
+import { readRecords } from './stream/records.ts';
 import { takeBackup } from './take.ts';
-import { Target } from './target.ts';
+import { Target, type HoldOptions } from './target.ts';
 
 export interface Job {
   readonly target: Target;
@@ -27,10 +31,10 @@ export interface RunOptions {
   readonly since?: string | undefined;
   readonly at?: number | Date | undefined;
   readonly format?: BackupFormat | undefined;
-  readonly continuous?: boolean | undefined;
-  /** Each of these three makes the target a series. */
+  /** Each of these four makes the target a series. */
   readonly everyMs?: number | undefined;
   readonly keep?: number | undefined;
+  readonly keepForMs?: number | undefined;
   readonly fullEvery?: number | undefined;
 }
 
@@ -41,6 +45,7 @@ export interface Taken {
 
 /** Nodes that are down must not delay a backup for long. */
 const statusMs = 1_000;
+const pollMs = 250;
 
 /** Reports an unusable key before anything is created. */
 export async function checkKey({ options }: Target): Promise<void> {
@@ -48,41 +53,128 @@ export async function checkKey({ options }: Target): Promise<void> {
   if (settings !== undefined) await fetchMasterKeys(settings);
 }
 
-export function backUp(job: Job, options: RunOptions): Promise<Taken> {
-  return job.target.hold((target) => backUpHeld({ ...job, target }, options), job);
+/** Finds out early whether the cluster allows a backup with these settings. */
+export async function checkRights(job: Job, cluster: RawCluster): Promise<void> {
+  await cluster.during({ isBackup: true }, () => Promise.resolve());
+  await checkEncryption(cluster, job);
 }
 
-async function backUpHeld(job: Job, options: RunOptions): Promise<Taken> {
+/** Runs `work` with a lock of the job's target. */
+export function withLock<T>(job: Job, work: (held: Job) => Promise<T>, options: HoldOptions = {}): Promise<T> {
+  return job.target.hold((target) => work({ ...job, target }), { ...options, onNote: job.onNote });
+}
+
+export function backUp(job: Job, options: RunOptions): Promise<Taken> {
+  const { everyMs, keep, keepForMs, fullEvery } = options;
+  const isSingle = (everyMs ?? keep ?? keepForMs ?? fullEvery) === undefined;
+  return withLock(job, (held) => (isSingle ? backUpAlone : backUpInSeries)(held, options));
+}
+
+async function backUpAlone(job: Job, { at, format, since: location }: RunOptions): Promise<Taken> {
   const { target, onNote } = job;
-  const { at, format, everyMs, keep } = options;
   const folder = target.folder();
   if (at !== undefined) await checkInstant(folder, at);
-  const mayBuildOn = (base: Backup): boolean => {
-    const path = target.encrypts ? unprotectedIn(base)?.folder.path : undefined;
-    if (path !== undefined)
-      onNote(`This will be a full backup, because ${path} is not encrypted with the current key.`);
-    return path === undefined;
-  };
-  const base = options.since === undefined ? undefined : await baseAt(options.since, target);
-  const since = base !== undefined && mayBuildOn(base) ? base : undefined;
-  const isSingle = (everyMs ?? keep ?? options.fullEvery) === undefined;
-  const last = (await namesInSeries(folder)).at(-1);
-  // A new chain lets the backups in plain text age out of a series.
-  const fullEvery = last === undefined || (await folder.folder(last).matchesNewBackups()) ? options.fullEvery : 1;
+  const base = location === undefined ? undefined : await baseAt(location, target);
+  const since = base !== undefined && mayBuildOn(job, base) ? base : undefined;
   return job.connect(target.signal, async (cluster, onProgress) => {
     await checkEncryption(cluster, job);
-    if (isSingle || !folder.isRemote)
-      await (isSingle ? folder : folder.folder(unfinishedName)).discardMismatchedDraft();
-    const taken = isSingle
-      ? { backup: await takeBackup(cluster, folder, { since, at, format, onProgress, onNote }), removed: [] }
-      : await extendSeries(cluster, folder, { keep, fullEvery, mayBuildOn, isSuccessor, format, onProgress, onNote });
-    if (!isSingle) await pruneStream(folder, options.continuous === true);
-    await cluster.recordBackup(Date.parse(taken.backup.manifest.time)).catch((error: unknown) => {
-      if (!(error instanceof DtpError)) throw error;
-      onNote(`The backup is complete, but the cluster could not record its time: ${error.message}`);
+    await folder.discardMismatchedDraft();
+    const labels = { settings: await readSettings(target.options.dataDirectory) };
+    const backup = await takeBackup(cluster, folder, {
+      since,
+      at,
+      format,
+      labels,
+      recordsDraft: true,
+      onProgress,
+      onNote,
     });
-    return taken;
+    return recorded(job, cluster, { backup, removed: [] });
   });
+}
+
+function backUpInSeries(outer: Job, { keep, keepForMs, fullEvery, format }: RunOptions): Promise<Taken> {
+  return outer.connect(outer.target.signal, async (cluster, onProgress) => {
+    const job = connectedTo(outer, cluster, onProgress);
+    await checkEncryption(cluster, job);
+    const standing = await readStanding(cluster, job.target.folder());
+    await checkOwner(cluster, standing);
+    const options = { keep, keepForMs, fullEvery, format };
+    if (standing.catalog.runs.length === 0) return addToSeries(job, options);
+    const run = await liveRun(job, cluster, standing);
+    // Retention is left to the stream's settings.
+    if (run !== undefined) return addToSeries(job, { fullEvery, format, run });
+    return withLock(job, (held) => addToSeries(held, { ...options, isOwner: false }), { lock: 'stream' });
+  });
+}
+
+/** The job with a connection that is already open. */
+export function connectedTo(job: Job, cluster: RawCluster, onProgress: OnProgress): Job {
+  return { ...job, connect: (signal, work) => work(cluster.until(signal), onProgress) };
+}
+
+/** The run that is storing this database's changes. A copy has its position too, but there it does not advance. */
+async function liveRun(
+  { target }: Job,
+  cluster: RawCluster,
+  { records: before, catalog }: Standing,
+): Promise<string | undefined> {
+  const run = catalog.runs.at(-1);
+  const [name, facts] = [...before.facts].find(([, { positions }]) => positions?.[0]?.run === run) ?? [];
+  for (const untilMs = target.nowMs + 3 * streamReportMs; name !== undefined; await target.sleep(pollMs)) {
+    const records = await readRecords(cluster, before.line);
+    if (records.reports.get(name)?.isWriting !== true) break;
+    const now = records.facts.get(name);
+    if (now?.epoch === facts?.epoch && now?.serial !== facts?.serial) return run;
+    if (target.nowMs > untilMs) throw new TargetBusy(target.path);
+  }
+  return undefined;
+}
+
+type AddOptions = Pick<
+  SeriesOptions,
+  'at' | 'keep' | 'keepForMs' | 'fullEvery' | 'format' | 'isOwner' | 'beforePruning'
+>;
+
+/** Adds a backup of the owner. `run` makes it a base for the changes of that run. */
+export function addToSeries(outer: Job, options: AddOptions & { run?: string }): Promise<Taken> {
+  const { at, keep, keepForMs, format, run, isOwner = true } = options;
+  return withLock(outer, (job) =>
+    job.connect(job.target.signal, async (cluster, onProgress) => {
+      const { target, onNote } = job;
+      const folder = target.folder();
+      await checkEncryption(cluster, job);
+      const last = (await namesInSeries(folder)).at(-1);
+      // A new chain lets the backups in plain text age out of a series.
+      const fullEvery = last === undefined || (await folder.folder(last).matchesNewBackups()) ? options.fullEvery : 1;
+      if (!folder.isRemote) await folder.folder(unfinishedName).discardMismatchedDraft();
+      const taken = await extendSeries(cluster, folder, {
+        ...{ at, keep, keepForMs, fullEvery, format, isOwner, onProgress, onNote },
+        labels: { run, storeMs: target.storeMs, settings: await readSettings(target.options.dataDirectory) },
+        recordsDraft: !folder.isRemote && run === undefined,
+        mayBuildOn: (base) => mayBuildOn(job, base),
+        beforePruning: async (backup) => {
+          if (run !== undefined) await stopOlderReleases(target.stored, backup.manifest.line);
+          await options.beforePruning?.(backup);
+        },
+      });
+      return recorded(job, cluster, taken);
+    }),
+  );
+}
+
+async function recorded({ onNote }: Job, cluster: RawCluster, taken: Taken): Promise<Taken> {
+  await cluster.recordBackup(Date.parse(taken.backup.manifest.time)).catch((error: unknown) => {
+    if (!(error instanceof DtpError)) throw error;
+    onNote(`The backup is complete, but the cluster could not record its time: ${error.message}`);
+  });
+  return taken;
+}
+
+function mayBuildOn({ target, onNote }: Job, base: Backup): boolean {
+  const path = target.encrypts ? unprotectedIn(base)?.folder.path : undefined;
+  if (path !== undefined) onNote(`This will be a full backup, because ${path} is not encrypted with the current key.`);
+  return path === undefined;
 }
 
 /** A manifest names its base by a relative path. */
@@ -103,18 +195,16 @@ const unprotectedIn = ({ chain }: Backup): Backup | undefined =>
 async function checkInstant(folder: Folder, at: number | Date): Promise<void> {
   const draft = await intactManifest(folder, draftName);
   if (draft === null || draft.instant === momentOf('--at', at).at) return;
-  throw new TargetFault(
+  throw new BackupFault(
     'refused',
-    `${folder.path} is an unfinished backup of another point in time, ${draft.time}. Resume it with --at ` +
-      `${draft.instant}, or specify a new directory.`,
+    (option) =>
+      `${folder.path} is an unfinished backup of another point in time, ${draft.time}. Resume it with ` +
+      `${option('at', draft.instant)}, or specify a new directory.`,
   );
 }
 
 /** Refuses a backup in plain text of a cluster in which a node encrypts its data, unless the user has asked for it. */
-export async function checkEncryption(
-  { calls: { router }, name }: RawCluster,
-  { target, keyAdvice }: Job,
-): Promise<void> {
+async function checkEncryption({ calls: { router }, name }: RawCluster, { target, keyAdvice }: Job): Promise<void> {
   if (target.options.unencrypted === true || target.encrypts) return;
   const answering = async (timeoutMs?: number): Promise<NodeStatus[]> =>
     (await statusOfMembers(router, { timeoutMs, signal: target.signal })).filter(({ reachable }) => reachable);

@@ -38,9 +38,9 @@ export function timeMsOf(name: string): number {
 }
 
 /** The number of an abandoned backup is not used again, so two writers never share a folder. */
-export async function nextName(series: Folder, time: string): Promise<string> {
+export async function nextName(series: Folder, time: string, last = 0): Promise<string> {
   const used = (await series.names()).filter((name) => namePattern.test(name.replace(/\.(unfinished|removed)$/, '')));
-  const number = used.reduce((most, name) => Math.max(most, parseInt(name)), 0) + 1;
+  const number = used.reduce((most, name) => Math.max(most, parseInt(name)), last) + 1;
   return `${String(number).padStart(6, '0')}-${time.slice(0, 19).replaceAll(':', '-')}Z`;
 }
 
@@ -51,22 +51,31 @@ export async function writeMarked<T>(series: Folder, name: string, write: (folde
   return written;
 }
 
-export async function removeMarked(series: Folder, name: string, markedUntilMs = 0): Promise<void> {
+/** On a disk, a backup gets this name before it is removed. */
+export const removedName = '.removed';
+
+export async function discard(series: Folder, name: string): Promise<void> {
+  if (series.rename === undefined) return removeMarked(series, name);
+  await series.rename(name, removedName);
+  await series.remove(removedName);
+}
+
+async function removeMarked(series: Folder, name: string, markedUntilMs = 0): Promise<void> {
   await (series.stored ?? series).write(name + removedMarker, Buffer.from(String(markedUntilMs)));
   await series.remove(name);
   if (markedUntilMs === 0) await series.remove(name + removedMarker);
 }
 
 /** Removes what interrupted writers have left. */
-export async function clearMarkers(series: Folder, nowMs: () => Promise<number>): Promise<void> {
+export async function clearMarkers(series: Folder, nowMs: number): Promise<void> {
   const names = await series.names();
   for (const name of marked(names, removedMarker)) {
     if (names.includes(name)) await series.remove(name);
-    if (Number(String(await (series.stored ?? series).read(name + removedMarker))) < (await nowMs()))
+    if (Number(String(await (series.stored ?? series).read(name + removedMarker))) < nowMs)
       await series.remove(name + removedMarker);
   }
   for (const name of marked(names, unfinishedMarker)) {
-    if (!(await hasManifest(series, name))) await removeMarked(series, name, (await nowMs()) + lateUploadMs);
+    if (!(await hasManifest(series, name))) await removeMarked(series, name, nowMs + lateUploadMs);
     await series.remove(name + unfinishedMarker);
   }
 }

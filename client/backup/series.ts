@@ -6,9 +6,9 @@
  */
 import { wallMsOf } from '../wire/instants.ts';
 import type { Version } from '../wire/messages/transaction.ts';
-import { Backup, checkOrigin } from './backup.ts';
+import { Backup } from './backup.ts';
 import type { RawCluster } from './cluster.ts';
-import { BackupFault, damaged } from './fault.ts';
+import { BackupFault, damaged, isDamage, unlessDamaged } from './fault.ts';
 import type { Folder } from './folder.ts';
 import { draftName, manifestName, readManifest, type Manifest } from './manifest.ts';
 import {
@@ -16,16 +16,19 @@ import {
   namePattern,
   namesInSeries,
   nextName,
-  removeMarked,
+  discard,
+  removedName,
   timeMsOf,
   writeMarked,
 } from './series-names.ts';
+import { Catalog } from './stream/catalog.ts';
+import { checkOwner, readStanding } from './stream/ownership.ts';
+import { prune, type Retention } from './stream/retention.ts';
 import { takeBackup, type TakeOptions } from './take.ts';
 
 export { namesInSeries, timeMsOf };
 
 export const unfinishedName = 'unfinished';
-const removedName = '.removed';
 const chainLengthDefault = 24;
 
 /**
@@ -47,8 +50,12 @@ export async function pickBackup(folder: Folder, at: Version | Date = Infinity):
   const found = chain.findLast(({ manifest }) => isOldEnough(manifest));
   if (found !== undefined) return found;
   const oldest = chain[0]?.manifest ?? (await intactManifest(folder.folder(names[0] as string)));
+  throw nothingThatOld(folder, oldest, at);
+}
+
+export function nothingThatOld(folder: Folder, oldest: Manifest | null, at: Version | Date | undefined): BackupFault {
   const hint = typeof at === 'number' ? ' A number means a version, not a Unix time.' : '';
-  throw new BackupFault(
+  return new BackupFault(
     'absent',
     `${folder.path} has no backup that old. Its oldest is ${oldest ? `of ${oldest.time}` : 'damaged'}.${hint}`,
   );
@@ -63,19 +70,20 @@ export async function openBase(folder: Folder): Promise<Backup> {
     return new Backup(lasting, backup.manifest, backup.chain.at(-2) ?? null);
   throw new BackupFault(
     'refused',
-    `${backup.folder.path} belongs to a series, which will eventually remove it. Add to that series with ` +
-      '--keep, not --since.',
+    (option) =>
+      `${backup.folder.path} belongs to a series, which will eventually remove it. Add to that series with ` +
+      `${option('keep')}, not ${option('since')}.`,
   );
 }
 
-export interface SeriesOptions extends Omit<TakeOptions, 'since' | 'at'> {
-  /** Keep this many of the newest backups, and those they depend on. By default all are kept. */
-  readonly keep?: number | undefined;
+export interface SeriesOptions extends Omit<TakeOptions, 'since' | 'at'>, Retention {
+  readonly at?: Version | undefined;
   readonly fullEvery?: number | undefined;
   /** If it returns false, the next backup is a full one. */
   readonly mayBuildOn?: (base: Backup) => boolean;
-  /** Whether a restored cluster may continue the series. */
-  readonly isSuccessor?: (cluster: RawCluster, series: Folder) => Promise<boolean>;
+  /** The caller has made sure that the cluster may add to the series. */
+  readonly isOwner?: boolean;
+  readonly beforePruning?: ((backup: Backup) => Promise<void>) | undefined;
 }
 
 export async function extendSeries(
@@ -83,29 +91,45 @@ export async function extendSeries(
   folder: Folder,
   options: SeriesOptions,
 ): Promise<{ backup: Backup; removed: string[] }> {
-  const { keep = Infinity, fullEvery = Math.min(keep, chainLengthDefault), onNote } = options;
+  const { keep = Infinity, fullEvery = Math.min(keep, chainLengthDefault), labels, onNote } = options;
+  if (options.isOwner !== true) await checkOwner(cluster, await readStanding(cluster, folder));
+  const { line, at: now } = await cluster.origin();
+  const nowMs = labels?.storeMs ?? cluster.wallMsAt(now);
+  const { lastNumber } = await Catalog.of(folder);
   const working = folder.folder(unfinishedName);
   const renames = folder.rename !== undefined;
-  const whole = renames ? await intactManifest(working) : null;
-  if (whole !== null) await admit(folder, whole);
-  const isTakenOver = await checkSeries(cluster, folder, options.isSuccessor);
-  const nowMs = async (): Promise<number> => cluster.wallMsAt((await cluster.origin()).at);
-  if (renames) await folder.remove(removedName);
-  if (renames && (await working.names()).some((name) => isTakenOver || name === manifestName))
-    await discard(folder, unfinishedName);
+  const admit = async ({ time }: Manifest): Promise<Folder> => {
+    const name = await nextName(folder, time, lastNumber);
+    await folder.rename?.(unfinishedName, name);
+    return folder.folder(name);
+  };
+  if (renames) {
+    await folder.remove(removedName);
+    const [whole, draft] = [await intactManifest(working), await intactManifest(working, draftName)];
+    const isOwn = (left: Manifest): boolean => left.line === line && left.run === labels?.run;
+    if (whole !== null && isOwn(whole)) await admit(whole);
+    else if ((draft !== null && !isOwn(draft)) || (await working.names()).includes(manifestName))
+      await discard(folder, unfinishedName);
+  }
   await clearMarkers(folder, nowMs);
   const isFull =
-    isTakenOver ||
     (await namesInSeries(folder)).length === 0 ||
     (renames && (await intactManifest(working, draftName))?.since === null);
   const take = (since?: Backup): Promise<Backup> =>
-    renames ? takeBackup(cluster, working, { ...options, since }) : takeInPlace(cluster, folder, { ...options, since });
+    renames
+      ? takeBackup(cluster, working, { ...options, since })
+      : takeInPlace(cluster, folder, lastNumber, { ...options, since });
+  const fits = ({ manifest, chain }: Backup): boolean =>
+    manifest.line === line &&
+    manifest.instant <= (options.at ?? now) &&
+    manifest.format === (options.format ?? manifest.format) &&
+    // Format 1 has no digests that would reveal the base of a copy.
+    (manifest.format > 1 || manifest.run === labels?.run) &&
+    chain.length < fullEvery;
   let taken: Backup;
   try {
     const last = isFull ? undefined : await pickBackup(folder);
-    const hasFormat = last?.manifest.format === (options.format ?? last?.manifest.format);
-    const since =
-      last && last.chain.length < fullEvery && hasFormat && options.mayBuildOn?.(last) !== false ? last : undefined;
+    const since = last && fits(last) && options.mayBuildOn?.(last) !== false ? last : undefined;
     await since?.checkAsBase();
     taken = await take(since);
   } catch (error) {
@@ -113,69 +137,20 @@ export async function extendSeries(
     onNote?.(`This will be a full backup, because ${error.message}`);
     taken = await take();
   }
-  const backup = renames ? await Backup.open(await admit(folder, taken.manifest)) : taken;
-  return { backup, removed: await prune(folder, keep) };
+  const backup = renames ? await Backup.open(await admit(taken.manifest)) : taken;
+  await options.beforePruning?.(backup);
+  return { backup, removed: await prune(folder, options, nowMs) };
 }
 
 /** The name has the time of the snapshot, so that is taken first. */
-function takeInPlace(cluster: RawCluster, series: Folder, options: TakeOptions): Promise<Backup> {
-  return cluster.during({ isBackup: true }, async ({ at }) => {
-    const name = await nextName(series, new Date(cluster.wallMsAt(at)).toISOString());
+function takeInPlace(cluster: RawCluster, series: Folder, lastNumber: number, options: TakeOptions): Promise<Backup> {
+  return cluster.during({ at: options.at, isBackup: true }, async ({ at }) => {
+    const name = await nextName(series, new Date(cluster.wallMsAt(at)).toISOString(), lastNumber);
     return writeMarked(series, name, (folder) => takeBackup(cluster, folder, { ...options, at }));
   });
 }
 
-/**
- * Checks that the series belongs to this cluster. Otherwise backups of an empty replacement cluster would rotate out
- * the ones that are needed. Resolves to true for a successor that has no backup in it yet.
- */
-export async function checkSeries(
-  cluster: RawCluster,
-  folder: Folder,
-  isSuccessor?: SeriesOptions['isSuccessor'],
-): Promise<boolean> {
-  if ((await folder.names()).some((name) => name === manifestName || name === draftName)) {
-    throw new BackupFault('refused', `${folder.path} holds a single backup. Specify another directory for a series.`);
-  }
-  for (const name of (await namesInSeries(folder)).reverse()) {
-    const manifest = await intactManifest(folder.folder(name));
-    if (manifest === null) continue;
-    const here = await cluster.origin();
-    if (manifest.line !== here.line && (await isSuccessor?.(cluster, folder)) === true) return true;
-    const advice = 'Start a new series in another directory. If this database has lost its data, restore it first.';
-    checkOrigin(folder.folder(name), manifest, here, advice);
-    break;
-  }
-  return false;
-}
-
-async function admit(folder: Folder, { time }: Manifest): Promise<Folder> {
-  const name = await nextName(folder, time);
-  await folder.rename?.(unfinishedName, name);
-  return folder.folder(name);
-}
-
-async function prune(folder: Folder, keep: number): Promise<string[]> {
-  const names = await namesInSeries(folder);
-  let first = Math.max(0, names.length - keep);
-  while (first > 0 && (await intactManifest(folder.folder(names[first] as string)))?.since !== null) first--;
-  // Remove the newest first, so that no backup outlives its base.
-  const surplus = names.slice(0, first).reverse();
-  for (const name of surplus) await discard(folder, name);
-  return surplus;
-}
-
-async function discard(folder: Folder, name: string): Promise<void> {
-  if (folder.rename === undefined) return removeMarked(folder, name);
-  await folder.rename(name, removedName);
-  await folder.remove(removedName);
-}
-
 /** Resolves to null if the manifest is missing or damaged. */
 export function intactManifest(folder: Folder, name = manifestName): Promise<Manifest | null> {
-  return readManifest(folder, name).catch((error: Error) => (isDamage(error) ? null : Promise.reject(error)));
-}
-
-function isDamage(error: unknown): error is BackupFault {
-  return error instanceof BackupFault && error.kind === 'damaged';
+  return unlessDamaged(readManifest(folder, name));
 }

@@ -11,6 +11,7 @@ import type { Version } from '../wire/messages/transaction.ts';
 import { Backup, checkOrigin, isRowFile } from './backup.ts';
 import type { RawSnapshot, RawCluster } from './cluster.ts';
 import { copyKeys } from './copy-keys.ts';
+import { hasBegunDraft, recordDraft } from './drafts.ts';
 import { BackupFault } from './fault.ts';
 import { contentOf, inParallel, type Folder } from './folder.ts';
 import { checkBlockFiles } from './format2/block-files.ts';
@@ -38,6 +39,9 @@ export interface TakeOptions extends CopyOptions {
   readonly at?: Version | Date | undefined;
   /** Defaults to the base's format, or else to the newest that the cluster supports. */
   readonly format?: BackupFormat | undefined;
+  readonly labels?: Pick<Manifest, 'run' | 'storeMs' | 'settings'>;
+  /** Lets only this database resume the backup, at the cost of a write. */
+  readonly recordsDraft?: boolean;
   /** Receives notices for the operator that are not errors. */
   readonly onNote?: (note: string) => void;
 }
@@ -51,7 +55,9 @@ export async function takeBackup(cluster: RawCluster, folder: Folder, options: T
     const what = names.includes(manifestName) ? 'already holds a backup' : 'is not empty';
     throw new BackupFault(
       'refused',
-      `${folder.path} ${what}, and nothing is overwritten. Specify a new directory, or use --keep for a series.`,
+      (option) =>
+        `${folder.path} ${what}, and nothing is overwritten. Specify a new directory, or use ${option('keep')} for a series.`,
+      'not-empty',
     );
   }
   const resumed = names.length > 0 ? await resume(cluster, folder, options) : null;
@@ -117,7 +123,9 @@ async function resume(
     const draft = (await readManifest(folder, draftName)) as Manifest;
     checkOrigin(folder, draft, await cluster.origin(), 'Specify a new directory.');
     if (draft.since?.id !== since?.id || momentOf('at', at ?? draft.instant).at !== draft.instant)
-      return startOver(folder, options, 'it was started with another --since or --at');
+      return startOver(folder, options, 'it was started with another base or time');
+    if (draft.isRecorded === true && !(await hasBegunDraft(cluster, draft.line, draft.id)))
+      return startOver(folder, options, 'it may have been started by a copy of this database');
     if ((format ?? draft.format) !== draft.format)
       return startOver(folder, options, 'it was started in another format');
     instant = await cluster.hold({ at: draft.instant, line: draft.line, isBackup: true });
@@ -147,7 +155,7 @@ async function begin(
 ): Promise<Manifest> {
   const { since } = options;
   const origin = { cluster: cluster.name, line: instant.line };
-  if (since !== undefined) checkOrigin(since.folder, since.manifest, origin, 'Take a full backup, without --since.');
+  if (since !== undefined) checkOrigin(since.folder, since.manifest, origin, 'Take a full backup.');
   if ((await unfinishedRestore(instant)) !== null) {
     throw new BackupFault(
       'refused',
@@ -156,10 +164,13 @@ async function begin(
   }
   const access = (await cluster.mayHaveUsers()) ? await cluster.readAccess() : 'none';
   const format = await formatFor(cluster, options);
+  const id = cluster.newId();
   const draft: Manifest = {
     format,
     release: presentRelease.version,
-    id: cluster.newId(),
+    id,
+    ...options.labels,
+    ...(options.recordsDraft === true && { isRecorded: await recordDraft(cluster, instant.line, id) }),
     ...origin,
     instant: instant.at,
     time: new Date(cluster.wallMsAt(instant.at)).toISOString(),

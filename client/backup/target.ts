@@ -1,9 +1,12 @@
 /** Where backups are kept, in a directory or on S3, with their keys and the writer's lock. */
-import { randomBytes } from 'node:crypto';
+import { hash, randomBytes } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
+import { hostname } from 'node:os';
+import { join, resolve } from 'node:path';
 import type { DirectoryLock } from '../../node/runtime/directory-lock.ts';
 import { fetchMasterKeys, type EncryptionSettings } from '../config/key-source.ts';
 import type { MasterKeys } from '../formats/encryption/keyring.ts';
+import { realEnvironment } from '../wire/real-environment.ts';
 import type { S3Options } from './api-types.ts';
 import { DiskFolder, fileFault } from './disk-folder.ts';
 import { EncryptedFolder } from './encrypted-folder.ts';
@@ -11,9 +14,11 @@ import { TargetBusy } from './fault.ts';
 import type { Folder } from './folder.ts';
 import { addressOf, parseS3Url } from './s3/address.ts';
 import type { Bucket } from './s3/bucket.ts';
-import { Lease } from './s3/lease.ts';
-import type { LocalOptions } from './s3/local-writers.ts';
+import { backupLease, Lease, streamLease, type LeaseOptions } from './s3/lease.ts';
+import { lockWriter, type LocalOptions } from './s3/local-writers.ts';
 import { S3Folder } from './s3/s3-folder.ts';
+import { keepHeartbeat } from './stream/runs.ts';
+import { sleep, type Timing } from './timing.ts';
 
 export interface TargetOptions extends LocalOptions {
   readonly s3: S3Options;
@@ -25,11 +30,27 @@ export interface TargetOptions extends LocalOptions {
   readonly unencrypted?: boolean | undefined;
   /** Creates a temporary directory, which the caller removes. */
   readonly makeScratch: () => string;
+  /** A simulation replaces these. */
+  readonly timing?: Timing;
+  readonly disk?: Folder;
+  readonly lockWriter?: LeaseOptions['lockWriter'];
+}
+
+/** `backup` is held while backups are added or removed, and `stream` for as long as a stream runs. */
+export type Lock = 'backup' | 'stream';
+
+export interface HoldOptions {
+  readonly lock?: Lock;
+  /** Whether to wait for the lease of a writer that has died. */
+  readonly waits?: boolean;
+  readonly onNote?: (note: string) => void;
 }
 
 export interface Remote {
   readonly bucket: Bucket;
   readonly prefix: string;
+  /** Tells equally named buckets of different stores apart. */
+  readonly endpoint?: string;
   readonly fence?: () => Promise<void>;
 }
 
@@ -39,31 +60,68 @@ export class Target {
   /** Without decryption. */
   readonly stored: Folder;
   readonly signal: AbortSignal;
-  #isHeld = false;
+  readonly timing: Timing;
+  #locks: Partial<Record<Lock, DirectoryLock>> = {};
 
   static async open(location: string, options: TargetOptions): Promise<Target> {
     const url = parseS3Url(location);
     if (url === null) return new Target(location, null, options);
     const { Bucket } = await import('./s3/bucket.ts');
-    const bucket = new Bucket(addressOf(url.bucket, options.s3), options.s3, options.timeoutMs);
-    return new Target(location, { bucket, prefix: url.prefix }, options);
+    const address = addressOf(url.bucket, options.s3);
+    const bucket = new Bucket(address, options.s3, options.timeoutMs);
+    return new Target(location, { bucket, prefix: url.prefix, endpoint: String(address.endpoint) }, options);
   }
 
-  private constructor(directory: string, remote: Remote | null, options: TargetOptions) {
+  constructor(directory: string, remote: Remote | null, options: TargetOptions) {
     const { makeScratch, signal = new AbortController().signal } = options;
     // Each request under way listens, and Node.js would print a warning.
     setMaxListeners(0, signal);
     const scratch = (): Folder => new DiskFolder(makeScratch(), false);
-    this.options = options;
+    this.timing = options.timing ?? realEnvironment();
+    this.options = { ...options, timing: this.timing };
     this.remote = remote;
     this.signal = signal;
     this.stored = remote
       ? new S3Folder({ ...remote, signal, scratch }, remote.prefix)
-      : new DiskFolder(directory, true, { makeScratch, signal });
+      : (options.disk ?? new DiskFolder(directory, true, { makeScratch, signal }));
   }
 
   get path(): string {
     return this.stored.path;
+  }
+
+  /** Under this name, a database records its continuous backup to this target. */
+  get name(): string {
+    return hash('sha256', this.remote ? `${this.remote.endpoint} ${this.path}` : resolve(this.path)).slice(0, 16);
+  }
+
+  /** The machine of this process. */
+  get host(): string {
+    return hostname();
+  }
+
+  /** Monotonic. */
+  get nowMs(): number {
+    return this.timing.clock.monotonicMs();
+  }
+
+  /** The time of day by the store's clock. */
+  get storeMs(): number {
+    return this.remote?.bucket.nowMs() ?? this.timing.clock.wallMs();
+  }
+
+  /** The stream's lock, if it is held on S3. */
+  get lease(): Lease | undefined {
+    return this.#locks.stream instanceof Lease ? this.#locks.stream : undefined;
+  }
+
+  holds(lock: Lock): boolean {
+    return lock in this.#locks;
+  }
+
+  /** Resolves early if the signal aborts. */
+  sleep(ms: number): Promise<void> {
+    return sleep(this.timing, ms, this.signal);
   }
 
   /** Whether new backups are encrypted. */
@@ -73,7 +131,7 @@ export class Target {
 
   /** Each call fetches the key anew, if it is needed, so a long-running series follows a change of keys. */
   folder(): EncryptedFolder {
-    const encrypts = this.#isHeld && this.encrypts;
+    const encrypts = (this.holds('backup') || this.holds('stream')) && this.encrypts;
     let fetched: Promise<MasterKeys | undefined> | undefined;
     const fetchKeys = async (): Promise<MasterKeys | undefined> => {
       const settings = this.options.encryption();
@@ -82,43 +140,71 @@ export class Target {
     return EncryptedFolder.of(this.stored, { masterKeys: () => (fetched ??= fetchKeys()), encrypts, randomBytes });
   }
 
-  /**
-   * Runs `work` as the only writer, or rejects with TargetBusy. The signal of `held` also aborts when the lock is lost
-   * or `abort` is called. With `waits`, it waits for the lease of a writer that has died.
-   */
-  async hold<T>(
-    work: (held: Target, abort: (reason: unknown) => void) => Promise<T>,
-    { waits = true, onNote }: { waits?: boolean; onNote?: (note: string) => void } = {},
-  ): Promise<T> {
+  /** Runs `work` with a target whose signal also aborts when `end` is called, or the work is done. */
+  async within<T>(work: (inner: Target, end: (reason?: unknown) => void) => Promise<T>): Promise<T> {
     this.signal.throwIfAborted();
     const ended = new AbortController();
-    const { signal } = ended;
-    const stop = (): void => ended.abort(this.signal.reason);
-    const lose = (): void => ended.abort(new TargetBusy(this.path));
+    let cause: unknown;
+    const end = (reason?: unknown): void => {
+      if (!ended.signal.aborted) cause = reason;
+      ended.abort(reason);
+    };
+    const stop = (): void => end(this.signal.reason);
     this.signal.addEventListener('abort', stop);
-    let [remote, lock]: [Remote | null, DirectoryLock?] = [this.remote];
     try {
-      if (!this.#isHeld && remote !== null) {
-        const lease = (lock = new Lease(remote.bucket, remote.prefix, signal, lose, this.options));
-        if (!(await lease.take(waits))) throw new TargetBusy(this.path);
-        remote = { ...remote, fence: lease.fence };
-      } else if (!this.#isHeld) lock = await this.#lockDirectory();
-      if (lock?.warning !== undefined) onNote?.(lock.warning);
-      const held = new Target(this.path, remote, { ...this.options, signal });
-      held.#isHeld = true;
-      return await work(held, (reason) => ended.abort(reason));
+      return await work(this.#with(this.remote, ended.signal, this.#locks), end);
     } catch (error) {
-      throw signal.aborted ? signal.reason : error;
+      throw cause ?? error;
     } finally {
       this.signal.removeEventListener('abort', stop);
       ended.abort();
-      await lock?.release();
     }
   }
 
-  async #lockDirectory(): Promise<DirectoryLock> {
-    await new DiskFolder(this.path).make();
-    return this.options.lockDirectory(this.path).catch((error: Error) => {
+  /** Runs `work` with a lock, or rejects with TargetBusy. The signal of `held` also aborts when the lock is lost. */
+  async hold<T>(
+    work: (held: Target) => Promise<T>,
+    { lock: kind = 'backup', waits = true, onNote }: HoldOptions = {},
+  ): Promise<T> {
+    if (this.holds(kind)) return this.within(work);
+    let lock: DirectoryLock | undefined;
+    return this.within(async (inner, end) => {
+      let { remote } = inner;
+      if (remote === null)
+        lock = await this.#lockDirectory(kind === 'stream' ? join(this.path, streamLease.folder) : this.path);
+      else {
+        const lease = (lock = inner.#newLease(remote, kind, () => end(new TargetBusy(this.path))));
+        if (!(await lease.take(waits))) throw new TargetBusy(this.path);
+        const outer = remote.fence;
+        remote = { ...remote, fence: () => lease.fence().then(outer) };
+      }
+      if (lock.warning !== undefined) onNote?.(lock.warning);
+      return work(this.#with(remote, inner.signal, { ...this.#locks, [kind]: lock }));
+    }).finally(() => lock?.release());
+  }
+
+  #with(remote: Remote | null, signal: AbortSignal, locks: Partial<Record<Lock, DirectoryLock>>): Target {
+    const target = new Target(this.path, remote, { ...this.options, signal });
+    target.#locks = locks;
+    return target;
+  }
+
+  #newLease({ bucket, prefix }: Remote, kind: Lock, onLost: () => void): Lease {
+    const { timing, signal, options } = this;
+    return new Lease(bucket, prefix, {
+      ...(kind === 'backup'
+        ? backupLease
+        : { ...streamLease, inherit: (content) => keepHeartbeat(this.stored, content) }),
+      timing,
+      signal,
+      onLost,
+      lockWriter: options.lockWriter ?? ((which, id) => lockWriter(which, id, options)),
+    });
+  }
+
+  async #lockDirectory(directory: string): Promise<DirectoryLock> {
+    if (this.stored instanceof DiskFolder) await new DiskFolder(directory).make();
+    return this.options.lockDirectory(directory).catch((error: Error) => {
       throw error.name === 'DirectoryLocked' ? new TargetBusy(this.path) : fileFault(error, this.path, 'written');
     });
   }

@@ -3,7 +3,7 @@ import { upgradeIn } from '../admin/upgrade.ts';
 import { formatDate } from '../cli/data/dates.ts';
 import { duration } from '../cli/output/duration.ts';
 import type { Key } from '../keys/keys.ts';
-import { streamLagMsMax, type BackupStatus } from '../wire/messages/survey.ts';
+import { isBehind, streamLagMsMax, type BackupStatus, type StreamReport } from '../wire/messages/survey.ts';
 import { describeChange, describeDifferences } from './change-text.ts';
 import { remarkOnEncryption } from './encryption-text.ts';
 import { remarkOnHistory } from './history-text.ts';
@@ -235,10 +235,13 @@ const notices: readonly Notice[] = [
   },
   {
     id: 'backup-behind',
-    find: (nodes) => {
-      const lagMs = streamLagMsOf(nodes) ?? 0;
-      return lagMs > streamLagMsMax ? [`The continuous backup is ${duration(lagMs)} behind`] : [];
-    },
+    find: (nodes) =>
+      streamsOf(nodes)
+        .filter(isBehind)
+        .map(
+          ({ problem, target, lagMs }) =>
+            problem ?? `The continuous backup is ${duration(lagMs)} behind${target ? ` (${target})` : ''}`,
+        ),
     title: 'The continuous backup is behind',
     meaning: 'Its process has stopped, or cannot store the changes in time. A restore would lose them.',
     commands: [run('If it was stopped for good', 'backup --retire')],
@@ -259,13 +262,21 @@ function backupOf(nodes: readonly NodeReport[]): BackupStatus | undefined {
     .sort((a, b) => (b.atMs ?? 0) - (a.atMs ?? 0) || b.ageMs - a.ageMs)[0];
 }
 
-/** The smallest, because an isolated node gets no reports. */
-function streamLagMsOf(nodes: readonly NodeReport[]): number | undefined {
-  return nodes.flatMap(({ backup }) => backup?.lagMs ?? []).sort((a, b) => a - b)[0];
+/** From the node with the newest records and the smallest lag, because an isolated node gets no reports. */
+function streamsOf(nodes: readonly NodeReport[]): StreamReport[] {
+  const [best] = nodes
+    .flatMap(({ backup }) => (backup?.lagMs === undefined ? [] : { ...backup, lagMs: backup.lagMs }))
+    .sort((a, b) => (b.recordsVersion ?? 0) - (a.recordsVersion ?? 0) || a.lagMs - b.lagMs);
+  if (best === undefined) return [];
+  return (
+    best.records?.flatMap(({ report }) => report ?? []) ?? [
+      { lagMs: best.lagMs, lagMsMax: streamLagMsMax, isWriting: true },
+    ]
+  );
 }
 
 export function describeBackup(nodes: readonly NodeReport[]): string[] {
   const atMs = backupOf(nodes)?.atMs ?? null;
-  const stream = (streamLagMsOf(nodes) ?? Infinity) <= streamLagMsMax ? ', and continuously since' : '';
+  const stream = streamsOf(nodes).some((each) => !isBehind(each)) ? ', and continuously since' : '';
   return atMs === null ? [] : [`Last backup: ${formatDate(new Date(atMs), { milliseconds: false })}${stream}`];
 }

@@ -1,4 +1,6 @@
 /** `open`: one call for a database in a directory, in memory, or in a cluster. */
+import type { OpenBackupOptions } from '../backup/api-types.ts';
+import { backupApi, openWithBackup } from '../backup/calls.ts';
 import { encryptionOption } from '../config/key-source.ts';
 import { environmentOf, withNodes } from '../connection/connect-defaults.ts';
 import { Router } from '../connection/routing.ts';
@@ -35,6 +37,8 @@ export interface OpenOptions extends Omit<ConnectOptions, 'nodes'> {
   addressSpaceBytes?: number | undefined;
   /** Refuses all writes with `not-allowed`. A directory stays unchanged, and may be on a read-only or full disk. */
   readOnly?: boolean | undefined;
+  /** Restores this series if the database is empty, and then stores every change in it. */
+  backup?: OpenBackupOptions | undefined;
   /** Receives the log of the node while it runs in this process. By default nothing is logged. */
   onLog?: ((event: LogEvent) => void) | undefined;
 }
@@ -48,6 +52,7 @@ const optionNames = {
   history: true,
   addressSpaceBytes: true,
   readOnly: true,
+  backup: true,
   onLog: true,
 };
 
@@ -68,7 +73,8 @@ export async function open(location: string | URL | readonly string[], options: 
   try {
     const parsed = parseLocation(location);
     refuseUnknown(options, optionNames, 'the options of open');
-    const { create, autoCompact, audit, encryption, history, addressSpaceBytes, readOnly, onLog, ...others } = options;
+    const { create, autoCompact, audit, encryption, history, addressSpaceBytes, readOnly, backup, onLog, ...others } =
+      options;
     if (onLog !== undefined && typeof onLog !== 'function') throw invalid('onLog', 'a function', onLog);
     const checked = {
       create: flagOf('create', create ?? readOnly !== true),
@@ -81,10 +87,14 @@ export async function open(location: string | URL | readonly string[], options: 
       onLog,
     };
     if (checked.readOnly && checked.create) throw invalid('create', 'false with readOnly', create);
-    if (typeof parsed === 'string') return await openEmbedded({ ...checked, location: parsed }, others);
+    if (backup !== undefined) {
+      if (checked.readOnly) throw invalid('readOnly', 'false with backup', readOnly);
+      (await backupApi()).checkStartUp(backup);
+    }
+    if (typeof parsed === 'string') return await openEmbedded({ ...checked, location: parsed }, others, { backup });
     const complete = await withNodes({ ...others, nodes: parsed });
     const settings = { ...settingsOf(complete), readOnly: checked.readOnly, encryption: checked.encryption };
-    return new Database(await Router.open(settings, environmentOf(complete)));
+    return await databaseOf(backup, () => Router.open(settings, environmentOf(complete)));
   } catch (error) {
     placeHere(error, open);
     throw error;
@@ -94,7 +104,7 @@ export async function open(location: string | URL | readonly string[], options: 
 async function openEmbedded(
   where: Omit<AttachOptions, 'timeoutMs'>,
   options: ConnectOptions,
-  copy?: Engine,
+  { copy, backup }: { copy?: Engine | undefined; backup?: OpenBackupOptions | undefined },
 ): Promise<Database> {
   const isMemory = where.location === memoryLocation;
   const given = { ...options, nodes: [embeddedUrl] };
@@ -104,12 +114,18 @@ async function openEmbedded(
   const environment = environmentOf(complete);
   const engine = copy ?? loadEngine<Engine>(isMemory ? 'memory' : 'directory');
   const embedded = await engine.attach({ ...where, timeoutMs: settings.connectTimeoutMs });
-  const clone = isMemory ? (): Promise<Database> => openEmbedded(where, options, embedded.copies) : undefined;
+  const clone = isMemory ? (): Promise<Database> => openEmbedded(where, options, { copy: embedded.copies }) : undefined;
   const dataDirectory = isMemory || settings.readOnly ? undefined : where.location;
   try {
-    return new Database(
-      await Router.open(
-        { ...settings, embedded, clone, dataDirectory, encryption: where.encryption },
+    return await databaseOf(backup, (isFirst) =>
+      Router.open(
+        {
+          ...settings,
+          embedded: isFirst ? embedded : borrowed(embedded),
+          clone,
+          dataDirectory,
+          encryption: where.encryption,
+        },
         dialingThrough(embedded, environment),
       ),
     );
@@ -118,6 +134,22 @@ async function openEmbedded(
     throw error;
   }
 }
+
+async function databaseOf(
+  backup: OpenBackupOptions | undefined,
+  openRouter: (isFirst: boolean) => Promise<Router>,
+): Promise<Database> {
+  return new Database(await (backup === undefined ? openRouter(true) : openWithBackup(backup, openRouter)));
+}
+
+/** For a second router, whose end leaves the node running. */
+const borrowed = (embedded: Attachment): Attachment => ({
+  dial: () => embedded.dial(),
+  get failure() {
+    return embedded.failure;
+  },
+  detach: () => Promise.resolve(),
+});
 
 /** Other addresses are dialed as usual, because the directory may become one node of a cluster. */
 function dialingThrough(embedded: Attachment, environment: Environment): Environment {

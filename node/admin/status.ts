@@ -90,6 +90,20 @@ export class Status {
     return { epoch: this.#options.topology.epoch, membership: changeStatusOf(this.#options) };
   }
 
+  /** What a waiting backup asks for every second. */
+  get ofBackups(): Record<string, unknown> {
+    const { lastBackup, levels, timeline, loading, store } = this.#options;
+    const { status: backup } = lastBackup;
+    const founded = !store.ownIdentity.isBootstrapping;
+    return {
+      level: levels.status,
+      line: timeline.current,
+      loading: loading.status,
+      founded,
+      ...(backup && { backup }),
+    };
+  }
+
   /** The dashboard sends `cursors`, and gets the recent activity too. */
   answer(cursors: unknown): Record<string, unknown> {
     return cursors === undefined ? this.report : { ...this.summary, activity: activityOf(this.#options, cursors) };

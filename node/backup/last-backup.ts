@@ -2,20 +2,33 @@
 import { uint } from '../../client/wire/messages/field-types.ts';
 import { namesOf } from '../../client/wire/messages/fields.ts';
 import { Tag, type MessageOf } from '../../client/wire/messages/messages.ts';
-import { levelOfBackupRecord, streamReportMs, type BackupStatus } from '../../client/wire/messages/survey.ts';
-import type { Key } from '../../client/wire/messages/transaction.ts';
+import {
+  isBehind,
+  levelOfBackupRecord,
+  streamLagMsMax,
+  streamReportMs,
+  type BackupRecord,
+  type BackupStatus,
+  type StreamReport,
+} from '../../client/wire/messages/survey.ts';
+import type { Body, Key } from '../../client/wire/messages/transaction.ts';
 import { reservedKey } from '../../client/wire/placement/reserved-keys.ts';
 import type { Client } from '../commit/client.ts';
 import type { Levels } from '../membership/levels.ts';
+import type { Topology } from '../membership/topology.ts';
 import type { Notices } from '../reserved/notices.ts';
 import type { OwnCommits } from '../reserved/own-commits.ts';
+import { parseRecord, withRecord, type StoredRecord } from './stream-records.ts';
 
 /** Milliseconds since 1970, in decimal digits. */
 const timeKey = reservedKey('backup');
-/** The time of the continuous backup's last report, a space, and its lag. Empty once it is retired. */
+/** The records, as JSON. */
+const recordsKey = reservedKey('backup-records');
+/** The only report that 0.4.0 knows: its time and its lag, and `waiting` if it is no writer's. Empty once retired. */
 const streamKey = reservedKey('backup-stream');
 const sourceKey = reservedKey('backup-source');
 const sourceLengthMax = 200;
+const commitMs = 10_000;
 /** A recorded time further ahead came from a wrong clock, and counts as none. */
 const aheadMsMax = 3_600_000;
 
@@ -24,12 +37,15 @@ export interface LastBackupOptions {
   readonly nowMs: () => number;
   readonly levels: Pick<Levels, 'current'>;
   readonly notices: Pick<Notices, 'get'>;
-  readonly ownCommits: Pick<OwnCommits, 'write'>;
+  readonly ownCommits: Pick<OwnCommits, 'commit'>;
+  readonly topology: Pick<Topology, 'view'>;
   readonly startedAtMs: number;
 }
 
 export class LastBackup {
   readonly #options: LastBackupOptions;
+  /** When each name was last reported to this process, by the monotonic clock. */
+  readonly #heardAtMs = new Map<string, number>();
 
   constructor(options: LastBackupOptions) {
     this.#options = options;
@@ -39,8 +55,17 @@ export class LastBackup {
   get status(): BackupStatus | undefined {
     const { clock, nowMs, levels, startedAtMs } = this.#options;
     if (levels.current < levelOfBackupRecord) return undefined;
-    const [stream, source] = [this.#read(streamKey), this.#read(sourceKey)];
-    const others = { ...(stream !== '' && { lagMs: this.#lagMsOf(stream) }), ...(source !== '' && { source }) };
+    const [records, source] = [this.#current(), this.#read(sourceKey)];
+    const reports = records.flatMap(({ report }) => report ?? []);
+    const others = {
+      ...(reports.length > 0 && {
+        lagMs: Math.max(...reports.map(({ lagMs }) => lagMs)),
+        isBehind: reports.some(isBehind),
+      }),
+      ...(source !== '' && { source }),
+      records,
+      recordsVersion: this.#versionOf(recordsKey),
+    };
     const atMs = Number(this.#read(timeKey) || Infinity);
     const ageMs = Math.round(clock.wallMs - atMs);
     if (ageMs > -aheadMsMax) return { atMs, ageMs: Math.max(0, ageMs), ...others };
@@ -49,32 +74,101 @@ export class LastBackup {
 
   onTaken(client: Client, message: MessageOf<typeof Tag.backupTaken>): void {
     const [, request, atMs] = message;
-    const { lagMs, source } = namesOf(message);
+    const { lagMs, isWriting, source, record: text } = namesOf(message);
     const { clock, ownCommits } = this.#options;
     const { status } = this;
     if (status === undefined)
       return client.send([Tag.failed, request, 'not-supported', `This needs feature level ${levelOfBackupRecord}.`]);
-    const write = (key: Key, text: string): void =>
-      ownCommits.write(key, Buffer.from(text), null, ([tag]) =>
-        client.send(
-          tag === Tag.committed
-            ? [Tag.statusIs, request, {}]
-            : [Tag.failed, request, 'unavailable', 'The write was not confirmed.'],
+    const commit = (body: Body, name?: string): void =>
+      ownCommits.commit(body, commitMs, ([tag]) => {
+        if (tag !== Tag.committed)
+          return client.send([Tag.failed, request, 'unavailable', 'The write was not confirmed.']);
+        if (name !== undefined) this.#noteHeard(name);
+        client.send([Tag.statusIs, request, text === undefined ? {} : { isRecorded: true }]);
+      });
+    const write = (key: Key, value: string, name?: string): void => commit([[], [key, Buffer.from(value)]], name);
+    const wallMs = Math.round(clock.wallMs);
+    if (text !== undefined) {
+      const record = parseRecord(text);
+      if (record === null)
+        return client.send([Tag.failed, request, 'invalid-argument', 'That is not a backup record.']);
+      const { name, report, facts } = record;
+      const live = status.records?.find((each) => each.name === name)?.report;
+      // A process that has not noticed the writer yet must not replace its report.
+      if (report?.isWriting === false && !facts && live?.isWriting === true && live.sender !== report.sender)
+        return client.send([Tag.statusIs, request, {}]);
+      commit(this.#replacement(withRecord(this.#stored(), record, wallMs)), report ? name : undefined);
+    } else if (lagMs === null)
+      commit(
+        this.#replacement(
+          this.#stored().map((each) => ({ ...each, report: null })),
+          true,
         ),
       );
-    if (lagMs === null) write(streamKey, '');
-    else if (uint(lagMs)) write(streamKey, `${Math.round(clock.wallMs)} ${lagMs as number}`);
+    else if (uint(lagMs)) write(streamKey, `${wallMs} ${lagMs as number}${isWriting === false ? ' waiting' : ''}`, '');
     else if (typeof source === 'string') write(sourceKey, source.slice(0, sourceLengthMax));
     // A backup of an earlier point in time does not make the newest one older.
     else if (atMs > (status.atMs ?? 0)) write(timeKey, String(atMs));
     else client.send([Tag.statusIs, request, {}]);
   }
 
-  /** A writer that has missed a report may be dead, so nothing counts as stored since its last one. */
-  #lagMsOf(report: string): number {
-    const [reportedAtMs = 0, lagMs = 0] = report.split(' ').map(Number);
-    const silentMs = Math.abs(Math.round(this.#options.clock.wallMs - reportedAtMs));
-    return silentMs > 2 * streamReportMs ? lagMs + silentMs : lagMs;
+  #noteHeard(name: string): void {
+    const names = new Set(['', ...this.#stored().map((each) => each.name)]);
+    for (const known of this.#heardAtMs.keys()) if (!names.has(known)) this.#heardAtMs.delete(known);
+    this.#heardAtMs.set(name, this.#options.nowMs());
+  }
+
+  /** Nodes of 0.4.0 get the report that reaches furthest back. */
+  #replacement(records: readonly StoredRecord[], isRetired = false): Body {
+    const [worst] = records
+      .flatMap(({ atMs, report }) => (report ? { atMs, ...report } : []))
+      .sort((a, b) => a.atMs - a.lagMs - (b.atMs - b.lagMs));
+    const summary =
+      worst || isRetired ? [streamKey, Buffer.from(worst ? `${worst.atMs} ${worst.lagMs} summary` : '')] : [];
+    return [
+      [recordsKey, this.#versionOf(recordsKey)],
+      [recordsKey, Buffer.from(JSON.stringify(records)), ...summary],
+    ];
+  }
+
+  #stored(): StoredRecord[] {
+    return JSON.parse(this.#read(recordsKey) || '[]') as StoredRecord[];
+  }
+
+  /** The records as of now. A report that has no name comes last, under the empty name. */
+  #current(): BackupRecord[] {
+    const [atMs, lagMs, kind] = this.#read(streamKey).split(' ');
+    const stored = this.#stored();
+    if (lagMs !== undefined && kind !== 'summary')
+      stored.push({
+        name: '',
+        atMs: Number(atMs),
+        report: { lagMs: Number(lagMs), lagMsMax: streamLagMsMax, isWriting: kind === undefined },
+      });
+    return stored.map(({ atMs: reportedAtMs, ...record }) => {
+      const silentMs = this.#silentMs(record.name, reportedAtMs);
+      if (!record.report || silentMs === null) return record;
+      // A writer or a node of 0.4.0 has taken over the reporting.
+      if (record.name !== '' && kind === undefined) return { ...record, report: null };
+      // A writer that has missed a report may be dead, so nothing counts as stored since its last one.
+      const report: StreamReport = { ...record.report, lagMs: record.report.lagMs + silentMs, isWriting: false };
+      return { ...record, report };
+    });
+  }
+
+  /** Null if the report is current. A sole node gets every report, so one that it has only on disk may be a copy's. */
+  #silentMs(name: string, reportedAtMs: number): number | null {
+    const { clock, nowMs, topology, startedAtMs } = this.#options;
+    const [isAlone, heardAtMs] = [topology.view.members.length === 1, this.#heardAtMs.get(name)];
+    const ms = Math.round(
+      isAlone && heardAtMs !== undefined ? nowMs() - heardAtMs : Math.abs(clock.wallMs - reportedAtMs),
+    );
+    if (isAlone && heardAtMs === undefined) return Math.max(ms, Math.round(nowMs() - startedAtMs));
+    return ms > 2 * streamReportMs ? ms : null;
+  }
+
+  #versionOf(key: Key): number {
+    return this.#options.notices.get(key)?.version ?? 0;
   }
 
   #read(key: Key): string {

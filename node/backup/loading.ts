@@ -60,7 +60,7 @@ export class Loading {
     if (this.mark.phase === 'open' || !usesData.has(message[0])) return null;
     const why =
       'the cluster is closed while dtp restore-cluster or dtp import --bulk loads it. ' +
-      'If that command was interrupted, run it again';
+      'If that command was interrupted, run it again. After a failed restore by db.restore or open, repeat that call';
     return [Tag.failed, message[1] as number, 'unavailable', why];
   }
 

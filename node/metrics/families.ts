@@ -311,5 +311,10 @@ function ofSafeguards({ auditLog: { status: audit }, lastBackup: { status: backu
       'How far the continuous backup is behind; 0 if there is none.',
       backup && (backup.lagMs ?? 0) / 1_000,
     ),
+    gauge(
+      'dtp_backup_behind',
+      '1 while a continuous backup exceeds its lag limit or stores nothing.',
+      backup && Number(backup.isBehind === true),
+    ),
   ];
 }

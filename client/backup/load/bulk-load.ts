@@ -7,7 +7,7 @@ import type { LoadingMark } from '../../formats/blocks/loading-mark.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
 import type { RawCluster } from '../cluster.ts';
-import { BackupFault } from '../fault.ts';
+import { BackupFault, type Wording } from '../fault.ts';
 import type { NodeCalls } from '../node-calls.ts';
 import type { Rows } from '../rows.ts';
 import { fillReplicas, pollIntervalMs, type FillOptions } from './fill-replicas.ts';
@@ -108,9 +108,9 @@ async function versionOnceClosed(calls: NodeCalls, markVersion: Version, emptyAt
 export function partlyLoaded(cluster: string, { id, time }: Pick<LoadContent, 'id' | 'time'>): BackupFault {
   // A millisecond has many moments, so only the version in a `momentId` selects the same one again.
   const at = id.split('@')[1] ?? time;
-  const how =
+  const how: Wording = (option) =>
     time === null
       ? 'partly loaded by dtp import --bulk, with other rows. Repeat that import'
-      : `partly restored from another backup, that of ${time}. Resume that restore (--at ${at})`;
-  return new BackupFault('refused', `cluster "${cluster}" is ${how}, or start a new cluster.`);
+      : `partly restored from another backup, that of ${time}. Resume that restore (${option('at', at as string)})`;
+  return new BackupFault('refused', (option) => `cluster "${cluster}" is ${how(option)}, or start a new cluster.`);
 }

@@ -2,10 +2,12 @@
 import type { Layout } from '../../formats/blocks/leaves.ts';
 import { openMark } from '../../formats/blocks/loading-mark.ts';
 import { DtpError } from '../../wire/errors.ts';
+import { ticksPerMs } from '../../wire/instants.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
 import type { OnProgress } from '../manifest.ts';
 import type { NodeCalls } from '../node-calls.ts';
 import type { Rows } from '../rows.ts';
+import type { Loaded } from '../stream/runs.ts';
 import { isConfirmed, writeMark } from './marks.ts';
 import { confirmAgain, inspectNodes, type NodeReport } from './node-reports.ts';
 import { sendRows, type RowCounts, type SendOptions } from './send-rows.ts';
@@ -26,25 +28,29 @@ export interface FillOptions {
   readonly blockBytes?: number | undefined;
   /** The rows include a ledger, so the cluster opens only for reads. */
   readonly hasLedger?: boolean | undefined;
+  readonly onLoaded?: ((loaded: Loaded) => void) | undefined;
 }
 
 export const pollIntervalMs = 50;
 const blockBytesDefault = 256 * 1_024;
 /** The share of the timeout for which the command waits for a replica that the others do not need for a majority. */
 const patienceShare = 1 / 4;
+/** After a longer load, history begins at its end, so that a continuous backup still finds that in the window. */
+const longLoadMs = 5_000;
 
 /** Resolves to null if another command finishes the load first. */
 export async function fillReplicas(
   calls: NodeCalls,
   rows: () => Rows,
   load: Load,
-  { what, total, onProgress, blockBytes = blockBytesDefault, hasLedger = false }: FillOptions,
+  { what, total, onProgress, blockBytes = blockBytesDefault, hasLedger = false, onLoaded }: FillOptions,
 ): Promise<RowCounts | null> {
   const { router, timeoutMs } = calls;
   const { markVersion, version, isFresh } = load;
+  const expiredMs = router.wallMsAt(version);
   const send = (step: string, isWanted: SendOptions['isWanted']): ReturnType<typeof sendRows> => {
     const report = (done: number): void => onProgress?.({ what: step, done, total, unit: 'keys' });
-    return sendRows(calls, rows(), { ...load, blockBytes, isWanted, onProgress: report });
+    return sendRows(calls, rows(), { ...load, expiredMs, blockBytes, isWanted, onProgress: report });
   };
   const { digests: expected, ...counts } = await send(isFresh ? what : 'comparing', () => isFresh);
   let [leastLacking, progressMs] = [Infinity, router.nowMs()];
@@ -62,7 +68,12 @@ export async function fillReplicas(
     if (!isIndexing || quorum === 'majority') {
       const isLoaded = isComplete(reports) && isComplete(await confirmAgain(calls, reports, { expected }));
       mayHaveOpened ||= isLoaded;
-      if (isLoaded && (await writeMark(calls, markVersion, openMark(version, hasLedger))) !== null) return counts;
+      const latest = Math.max(...reports.map((report) => report.latest));
+      const at = latest - version > longLoadMs * ticksPerMs ? latest : version;
+      if (isLoaded && (await writeMark(calls, markVersion, openMark(at, hasLedger))) !== null) {
+        onLoaded?.({ at, version, expiredMs });
+        return counts;
+      }
     }
     if (!hasProgress && stalledMs > timeoutMs) throw stalled(calls, reports);
     const behind = new Map(

@@ -16,6 +16,8 @@ export interface SendOptions {
   readonly markVersion: Version;
   readonly version: Version;
   /** The largest block. */
+  /** Rows that have expired by this time are left out. */
+  readonly expiredMs: number;
   readonly blockBytes: number;
   readonly isWanted: (node: string, leaf: number) => boolean;
   readonly onProgress: (rows: number) => void;
@@ -84,7 +86,7 @@ class NodeQueue {
 export async function sendRows(
   calls: NodeCalls,
   source: Rows,
-  { layout, markVersion, version, blockBytes, isWanted, onProgress }: SendOptions,
+  { layout, markVersion, version, expiredMs, blockBytes, isWanted, onProgress }: SendOptions,
 ): Promise<RowCounts & { digests: Buffer }> {
   const { router } = calls;
   const counts: RowCounts = { keys: 0, written: 0, expired: 0, malformed: 0 };
@@ -115,11 +117,10 @@ export async function sendRows(
     unreportedBytes = 0;
     onProgress(counts.keys + counts.expired + counts.malformed);
   };
-  const nowMs = router.wallMsAt(version);
   for await (const batch of source) {
     for (const { key, value } of batch) {
       if (!isTupleKey(key)) counts.malformed++;
-      else if ((dueMsOf(value, version) ?? Infinity) <= nowMs) counts.expired++;
+      else if ((dueMsOf(value, version) ?? Infinity) <= expiredMs) counts.expired++;
       else {
         const partition = router.partitionOf(key);
         const leafOfRow = leafAt(partition, slotOf(key), layout.leavesPerPartition);

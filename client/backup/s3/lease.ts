@@ -1,55 +1,94 @@
 /**
  * One writer for a prefix (docs/formats.md).
  *
- * A writer creates an entry in `.writers/` and then lists the entries. Of two writers, at least one sees the other and
+ * A writer creates an entry in the lease's folder and then lists the entries. Of two writers, at least one sees the other and
  * withdraws. This needs consistent listings but no conditional writes, which some stores ignore. Entries expire by the
  * store's clock.
  */
-import { randomUUID } from 'node:crypto';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { randomHex, sleep, type Timing } from '../timing.ts';
 import type { Bucket, Listed } from './bucket.ts';
-import { lockWriter, type LocalOptions, type Unlock } from './local-writers.ts';
+import type { Unlock } from './local-writers.ts';
 
-const expiryMs = 15_000;
-/** Shorter than the expiry, because the store's times are rounded to seconds and a request takes time to arrive. */
-const validMs = 10_000;
-const renewalMs = 4_000;
+export interface Terms {
+  readonly folder: string;
+  readonly expiryMs: number;
+  /** Shorter than the expiry, because the store's times are rounded to seconds and a request takes time to arrive. */
+  readonly validMs: number;
+  readonly renewalMs: number;
+  /** After an outage of the store, a live holder's entry has expired too. It gets this long to renew it. */
+  readonly graceMs: number;
+}
+
+/** For adding and removing backups. All releases agree on these terms. */
+export const backupLease: Terms = {
+  folder: '.writers',
+  expiryMs: 15_000,
+  validMs: 10_000,
+  renewalMs: 4_000,
+  graceMs: 0,
+};
+/** For a stream. Its renewals are nearly all that an idle database costs. */
+export const streamLease: Terms = {
+  folder: '.owner',
+  expiryMs: 53_000,
+  validMs: 48_000,
+  renewalMs: 40_000,
+  graceMs: 7_000,
+};
+
+export interface LeaseOptions extends Terms {
+  readonly timing: Timing;
+  readonly signal: AbortSignal;
+  /** Must abort the signal. */
+  readonly onLost: () => void;
+  readonly lockWriter: (which: 'new' | 'dead', id: string) => Promise<Unlock | null>;
+  /** Receives the content of a dead holder's entry before that is deleted. */
+  readonly inherit?: (content: Buffer) => Promise<void>;
+}
+
 const pollMs = 1_000;
 const releaseMs = 2_000;
 /** Names the writer that took the lease last. */
 const holderName = 'holder';
 
 export class Lease {
+  /** What each renewal stores in the entry. */
+  content = (): Buffer => Buffer.from(this.#id as string);
   readonly #bucket: Bucket;
   readonly #prefix: string;
   readonly #signal: AbortSignal;
-  readonly #onLost: () => void;
-  readonly #local: LocalOptions;
+  readonly #options: LeaseOptions;
   #unlock: Unlock | null = null;
   #id: string | undefined;
   /** The monotonic clock stands still while a machine is suspended, so the store's clock counts too. */
   #renewed = { localMs: -Infinity, storeMs: 0 };
   #renewing: Promise<void> | undefined;
-  #timer: NodeJS.Timeout | undefined;
 
-  /** `onLost` must abort the signal. */
-  constructor(bucket: Bucket, prefix: string, signal: AbortSignal, onLost: () => void, local: LocalOptions) {
-    this.#local = local;
+  constructor(bucket: Bucket, prefix: string, options: LeaseOptions) {
     this.#bucket = bucket;
-    this.#prefix = `${prefix}.writers/`;
-    this.#signal = signal;
-    this.#onLost = onLost;
+    this.#prefix = `${prefix}${options.folder}/`;
+    this.#signal = options.signal;
+    this.#options = options;
   }
 
   /** Resolves to false if there is another writer. With `waits`, only if that one proves to be alive. */
   async take(waits: boolean): Promise<boolean> {
-    const [seen, signal] = [new Map<string, number>(), this.#signal];
-    for (const untilMs = performance.now() + 2 * expiryMs; performance.now() < untilMs;) {
-      const live = (await this.#others()).filter(this.#isLive);
+    const { timing, expiryMs, graceMs } = this.#options;
+    const seen = new Map<string, number>();
+    for (const untilMs = this.#localMs + 2 * expiryMs; this.#localMs < untilMs;) {
+      let others = await this.#others();
+      // A slow listing may have spanned an outage, after which the holder needs its time anew.
+      for (let leftMs = graceMs; leftMs > 0 && others.length > 0 && !others.some(this.#isLive);) {
+        await sleep(timing, pollMs, this.#signal);
+        const beganMs = this.#localMs;
+        others = await this.#others();
+        leftMs = this.#localMs - beganMs > pollMs && this.#localMs < untilMs ? graceMs : leftMs - pollMs;
+      }
+      const live = others.filter(this.#isLive);
       if (live.length === 0 && (await this.#claim())) return true;
       if (live.some(({ name, modifiedMs }) => !waits || modifiedMs > (seen.get(name) ?? Infinity))) break;
       for (const { name, modifiedMs } of live) seen.set(name, modifiedMs);
-      await sleep(Math.random() * pollMs, undefined, { signal });
+      await sleep(timing, timing.randomUint32() % pollMs, this.#signal);
     }
     return false;
   }
@@ -61,34 +100,53 @@ export class Lease {
 
   /** Call it after the signal is aborted. If it fails, the entry expires. */
   async release(): Promise<void> {
-    clearInterval(this.#timer);
-    const signal = AbortSignal.timeout(releaseMs);
+    const limit = new AbortController();
+    const { signal } = limit;
+    const timer = this.#options.timing.after(releaseMs, () => limit.abort());
     try {
       if (this.#isValid) await this.#delete(holderName, signal);
       if (this.#id !== undefined) await this.#delete(this.#id, signal);
     } catch {
       // The caller's result matters more.
     }
+    timer.cancel();
     await this.#unlock?.();
   }
 
   async #claim(): Promise<boolean> {
     // Without the right to delete, a writer would wait for its own entries.
-    await this.#delete(randomUUID());
+    await this.#delete(randomHex(this.#options.timing, 4));
     // A new name each time, so that a late deletion of the last entry cannot remove this one.
-    const id = (this.#id = randomUUID());
+    const id = (this.#id = randomHex(this.#options.timing, 4));
     await this.#unlock?.();
-    this.#unlock = await lockWriter('new', id, this.#local);
+    this.#unlock = await this.#options.lockWriter('new', id);
     const began = this.#now();
     await this.#put(id);
     const others = await this.#others();
     if (others.some(this.#isLive)) return this.#delete(id).then(() => false);
     // The read only checks that right.
-    await Promise.all([this.#put(holderName), this.#get(id), ...others.map(({ name }) => this.#delete(name))]);
+    await Promise.all([this.#put(holderName), this.#get(id), ...others.map(({ name }) => this.#removeDead(name))]);
     this.#renewed = began;
-    // The next write repeats a failed renewal, and reports its error.
-    this.#timer = setInterval(() => void this.#renew().catch(() => {}), renewalMs).unref();
+    void this.#keepRenewing();
     return true;
+  }
+
+  /** The next write repeats a failed renewal, and reports its error. */
+  async #keepRenewing(): Promise<void> {
+    const { timing, renewalMs } = this.#options;
+    while (!this.#signal.aborted) {
+      await sleep(timing, Math.max(pollMs, this.#renewed.localMs + renewalMs - this.#localMs), this.#signal);
+      if (!this.#signal.aborted) await this.#renew().catch(() => {});
+    }
+  }
+
+  async #removeDead(name: string): Promise<void> {
+    await this.#options.inherit?.(Buffer.from(await this.#get(name)));
+    await this.#delete(name);
+  }
+
+  get #localMs(): number {
+    return this.#options.timing.clock.monotonicMs();
   }
 
   #renew(): Promise<void> {
@@ -96,10 +154,10 @@ export class Lease {
       const began = this.#now();
       await this.#put(this.#id as string).catch((error: Error) => {
         // MinIO limits the versions of an object. The next lease has a new name.
-        if (error.message.includes('MaxVersionsExceeded')) this.#onLost();
+        if (error.message.includes('MaxVersionsExceeded')) this.#options.onLost();
         throw error;
       });
-      if (!this.#isValid && (await this.#hasSuccessor())) this.#onLost();
+      if (!this.#isValid && (await this.#hasSuccessor())) this.#options.onLost();
       this.#signal.throwIfAborted();
       this.#renewed = began;
     };
@@ -113,27 +171,27 @@ export class Lease {
   }
 
   #now(): { localMs: number; storeMs: number } {
-    return { localMs: performance.now(), storeMs: this.#bucket.nowMs() };
+    return { localMs: this.#localMs, storeMs: this.#bucket.nowMs() };
   }
 
   get #isValid(): boolean {
     const [now, then] = [this.#now(), this.#renewed];
-    return Math.max(now.localMs - then.localMs, now.storeMs - then.storeMs) < validMs;
+    return Math.max(now.localMs - then.localMs, now.storeMs - then.storeMs) < this.#options.validMs;
   }
 
-  readonly #isLive = ({ modifiedMs }: Listed): boolean => modifiedMs + expiryMs > this.#listedMs;
+  readonly #isLive = ({ modifiedMs }: Listed): boolean => modifiedMs + this.#options.expiryMs > this.#listedMs;
   #listedMs = 0;
 
   async #others(): Promise<Listed[]> {
-    const beganMs = performance.now();
+    const beganMs = this.#localMs;
     const entries = await this.#bucket.list(this.#prefix, this.#signal);
     // An entry must not seem expired only because the listing was slow.
-    this.#listedMs = this.#bucket.nowMs() - (performance.now() - beganMs);
+    this.#listedMs = this.#bucket.nowMs() - (this.#localMs - beganMs);
     const others: Listed[] = [];
     for (const entry of entries.filter(({ name }) => name !== this.#id && name !== holderName)) {
-      const unlock = await lockWriter('dead', entry.name, this.#local);
+      const unlock = await this.#options.lockWriter('dead', entry.name);
       if (unlock === null) others.push(entry);
-      else await this.#delete(entry.name).finally(unlock);
+      else await this.#removeDead(entry.name).finally(unlock);
     }
     return others;
   }
@@ -143,10 +201,7 @@ export class Lease {
   }
 
   #put(name: string): Promise<unknown> {
-    return this.#bucket.send('PUT', this.#prefix + name, {
-      body: Buffer.from(this.#id as string),
-      signal: this.#signal,
-    });
+    return this.#bucket.send('PUT', this.#prefix + name, { body: this.content(), signal: this.#signal });
   }
 
   #delete(name: string, signal = this.#signal): Promise<unknown> {

@@ -1,35 +1,55 @@
-/** A schedule that also writes the stream. `dtp backup --continuous` and `db.backup` share this. */
-import { levelOfBackupRecord, streamReportMs } from '../../wire/messages/survey.ts';
-import { startTimer } from '../../wire/real-clock.ts';
+/**
+ * A continuous backup from its start to its stop: it waits for the stream's lock, checks that the database may own the
+ * series, and begins runs. `dtp backup --continuous`, `db.backup` and `open` share this.
+ */
+import { levelOfBackupRecord, streamLagMsMax } from '../../wire/messages/survey.ts';
 import type { RawCluster } from '../cluster.ts';
-import { BackupFault, TargetFault } from '../fault.ts';
-import type { Job } from '../run.ts';
-import { checkSchedule, keepSeries, type ScheduleOptions } from '../schedule.ts';
+import { BackupFault, TargetBusy, TargetFault } from '../fault.ts';
+import { checkRights, connectedTo, withLock, type Job } from '../run.ts';
+import { isTransient, type ScheduleOptions } from '../schedule.ts';
+import type { Target } from '../target.ts';
+import { randomHex } from '../timing.ts';
+import { beginRun, type Run } from './begin.ts';
 import { reportLag } from './feed.ts';
-import { Stream, type StreamOptions } from './stream.ts';
+import { Monitor, repeatMs, tickMs, type MonitorOptions } from './monitor.ts';
+import { checkOwner, drillRefusal, NotOwner, readStanding } from './ownership.ts';
+import { readRecords } from './records.ts';
+import { keepHeartbeat } from './runs.ts';
+import { RunEnded, StillBlank, Stream, type StreamOptions } from './stream.ts';
 
-export type ContinuousOptions = Omit<ScheduleOptions, 'alongside'> & Pick<StreamOptions, 'onAlert' | 'onHealthy'>;
+export interface ContinuousOptions
+  extends
+    Omit<ScheduleOptions, 'everyMs'>,
+    Omit<MonitorOptions, 'lagMsMax' | 'sender'>,
+    Pick<StreamOptions, 'segmentBytes' | 'chunkSegments'> {
+  readonly everyMs?: number | undefined;
+  readonly intervalMs?: number | undefined;
+  readonly lagMsMax?: number | undefined;
+  /** It was started by `open`, which has made sure that no other database is in use. */
+  readonly isStartUp?: boolean;
+  /** The database has the lock and may own the series. */
+  readonly onOwner?: () => void;
+  /** Another process has the lock. `isStandby`: it stores the changes of this database. */
+  readonly onWaiting?: (isStandby: boolean) => void;
+}
 
 /** Backups bound the number of segments that a restore reads. */
-export const everyMsDefault = 3_600_000;
+const everyMsDefault = 3_600_000;
+/** The rest of `streamLagMsMax` is left for reading and uploading. */
+const intervalMsDefault = 400;
 /** Container runtimes kill a process ten seconds after SIGTERM. */
 const flushMsMax = 7_000;
-/** A standby raises an alert at this lag. It asks the nodes at one in several attempts to get the lock. */
-const silenceMs = 4 * streamReportMs;
-const attemptsPerCheck = 4;
+/** The pauses between attempts to get the lock. */
+const retryMs = { urgent: 1_000, failed: 3_000, idle: 65_000, refused: 900_000 } as const;
+/** The process that has just got the lock needs a moment to say which database it belongs to. */
+const unexplainedMs = 2_000;
 
-export function checkContinuous(job: Job): Promise<void> {
-  return job.connect(job.target.signal, async (cluster) => {
-    // Without an answer, the level would seem too low.
-    await cluster.origin();
-    if (!(await cluster.hasLevel(levelOfBackupRecord))) {
-      const advice = 'Upgrade all nodes, and run dtp upgrade --finish (with --data for an embedded database).';
-      throw new BackupFault('refused', `a continuous backup needs feature level ${levelOfBackupRecord}. ${advice}`);
-    }
-    // From now on the nodes expect reports, so a backup that never gets going raises the alert too.
-    if ((await cluster.backupStatus()).every(({ lagMs }) => lagMs === undefined)) await reportLag(cluster, 0);
-    await checkSchedule(job);
-  });
+export async function checkLevel(cluster: RawCluster): Promise<void> {
+  // Without an answer, the level would seem too low.
+  await cluster.origin();
+  if (await cluster.hasLevel(levelOfBackupRecord)) return;
+  const advice = 'Upgrade all nodes, and run dtp upgrade --finish (with --data for an embedded database).';
+  throw new BackupFault('refused', `a continuous backup needs feature level ${levelOfBackupRecord}. ${advice}`);
 }
 
 export async function retireContinuous(cluster: RawCluster): Promise<void> {
@@ -38,90 +58,265 @@ export async function retireContinuous(cluster: RawCluster): Promise<void> {
 }
 
 export class Continuous {
-  /** Only while this process has the lock. */
-  #stream: Stream | undefined;
-  #hasBegun = false;
-  /** Flushes that wait for the result of the next attempt to start the stream. */
-  readonly #waiting: ((error?: unknown) => void)[] = [];
+  /** This database has stored changes in the target before, so its settings were right. */
+  hasSucceeded = false;
+  readonly #job: Job;
+  readonly #options: ContinuousOptions & Record<'everyMs' | 'intervalMs' | 'lagMsMax', number> & { sender: string };
+  readonly #skipsIdle: boolean;
+  #monitor: Monitor | undefined;
+  #isStopping = false;
+  #isHealthy = false;
+  /** How the last attempt ended, and since when attempts have ended in that way. */
+  #last: { error: unknown; sinceMs: number; atMs: number } | undefined;
+  #errorAtMs = -Infinity;
+  #reported = '';
 
-  get isStreaming(): boolean {
-    return (this.#stream?.writer.stored ?? 0) > 0;
+  constructor(job: Job, options: ContinuousOptions) {
+    const { everyMs = everyMsDefault, intervalMs = intervalMsDefault, keep } = options;
+    const { lagMsMax = intervalMs + streamLagMsMax - intervalMsDefault } = options;
+    // Gaps and extra backups add to the count, so the time that `keep` stands for is kept too.
+    const keepForMs = Math.max(options.keepForMs ?? 0, (keep ?? 0) * everyMs) || undefined;
+    this.#job = job;
+    this.#options = { ...options, everyMs, intervalMs, lagMsMax, keepForMs, sender: randomHex(job.target.timing, 2) };
+    this.#skipsIdle = options.everyMs === undefined;
   }
 
-  /** Like `keepSeries`. */
-  keep(job: Job, options: ContinuousOptions): Promise<void> {
-    let isStandby = false;
-    const attempted = (error?: unknown): void => this.#waiting.splice(0).forEach((resume) => resume(error));
-    let [attempts, isBehind] = [0, false];
-    const blocked = `the process with the lock of ${job.target.path} has not stored this database’s changes.`;
-    // The lock may belong to a dead process on another machine, or to a copy of this database.
-    const checkWriter = async (cluster: RawCluster): Promise<void> => {
-      const [wasBehind, nodes] = [isBehind, await cluster.backupStatus()];
-      if (!isStandby || nodes.length === 0) return;
-      // A restored database has no backup of its own at first.
-      isBehind = nodes.every(({ lagMs = 0, source, atMs }) => lagMs > silenceMs || (source && atMs === null));
-      if (isBehind && !wasBehind) options.onAlert(`The continuous backup is waiting: ${blocked}`);
-      if (wasBehind && !isBehind) options.onHealthy();
-    };
-    this.#hasBegun = true;
-    return keepSeries(job, {
-      ...options,
-      onError: (error, retryMs) => {
-        attempted(error);
-        options.onError(error, retryMs);
-      },
-      onStandby: () => {
-        attempted(isBehind ? new Error(blocked) : undefined);
-        if (!isStandby) job.onNote(`Another process has the lock of ${job.target.path}. This one takes over after it.`);
-        isStandby = true;
-        options.onStandby?.();
-        if (isBehind || attempts++ % attemptsPerCheck === 0)
-          job.connect(job.target.signal, checkWriter).catch(() => {});
-      },
-      // A backup and the changes after it then have the same key, and are pruned together.
-      beforeBackup: () => this.#stream?.writer.endChunk(),
-      alongside: async (held, backUpNow, ready) => {
-        const { target, onNote } = held;
-        isStandby = isBehind = false;
-        const onHealthy = (): void => {
-          ready();
-          options.onHealthy();
-        };
-        const hooks = {
-          ...options,
-          series: () => target.folder(),
-          signal: target.signal,
-          onNote,
-          onHealthy,
-          backUpNow,
-        };
-        await checkContinuous(held);
-        await held.connect(target.signal, async (cluster) => {
-          this.#stream = new Stream(cluster, (await cluster.origin()).line, hooks);
-          const running = this.#stream.run();
-          attempted();
-          await running.finally(() => (this.#stream = undefined));
-        });
-      },
-    });
+  /** Only while this process has a run. */
+  get stream(): Stream | undefined {
+    return this.#monitor?.stream;
   }
 
   /**
-   * Stores the last changes. Call it before the target's signal aborts. A standby tries the lock once more, because the
-   * writer may have stopped before this process made its last write.
+   * Resolves when the target's signal has aborted and the lock is released. Rejects with what `onError` throws. `first`
+   * replaces the first attempt, for a caller that has work to do between getting the lock and streaming.
    */
-  flush(): Promise<void> {
-    let cancel: () => void;
-    return new Promise<void>((resolve, reject) => {
-      const fail = (why: string): void =>
-        reject(new TargetFault('output', `the continuous backup has stopped without its last changes: ${why}`));
-      cancel = startTimer(() => fail(`they were not stored within ${flushMsMax / 1_000} s.`), flushMsMax);
-      const store = (error?: unknown): void => {
-        if (error instanceof Error) fail(error.message);
-        else Promise.resolve(this.#stream?.flush()).then(resolve, (cause: Error) => fail(cause.message));
+  async keep(first?: (own: (held: Target) => Promise<void>) => Promise<void>): Promise<void> {
+    const { target } = this.#job;
+    await first?.((held) => this.#connected(held, (job, cluster, monitor) => this.#own(job, cluster, monitor)));
+    while (!target.signal.aborted)
+      await this.#connected(target, (job, cluster, monitor) => this.#contend(job, cluster, monitor)).catch(
+        async (error: unknown) => {
+          if (!target.signal.aborted) this.#onError(error, retryMs.failed);
+          await target.sleep(retryMs.failed);
+        },
+      );
+  }
+
+  /** Stores the last changes, or rejects. Call it before the target's signal aborts. */
+  async flush(): Promise<void> {
+    const { target } = this.#job;
+    const beganMs = target.nowMs;
+    const progress = { why: `they were not stored within ${flushMsMax / 1_000} s.`, isStored: false };
+    this.#isStopping = true;
+    await target.within(async (limited, end) => {
+      const store = async (): Promise<void> => {
+        while (!limited.signal.aborted && !(await this.#finish(beganMs, progress))) await limited.sleep(tickMs / 5);
       };
-      if (this.#hasBegun && this.#stream === undefined) this.#waiting.push(store);
-      else store();
-    }).finally(() => cancel());
+      await Promise.race([store(), limited.sleep(flushMsMax)]);
+      end(undefined);
+    });
+    if (!progress.isStored)
+      throw new TargetFault('output', `the continuous backup has stopped without its last changes: ${progress.why}`);
+  }
+
+  /** Resolves to false if it is worth another attempt. */
+  async #finish(beganMs: number, progress: { why: string; isStored: boolean }): Promise<boolean> {
+    const [monitor, stream, last] = [this.#monitor, this.stream, this.#last];
+    if (last?.error instanceof Error && last.error.message !== '') progress.why = last.error.message;
+    if (monitor === undefined) return false;
+    try {
+      if (stream !== undefined) {
+        // From now on, a standby that stops must store its own last writes.
+        monitor.isWriting = false;
+        await monitor.report();
+        await stream.writer.catchUp();
+        progress.isStored = !stream.hasGap;
+        await stream.finish();
+        return (progress.isStored = true);
+      }
+      const { isDrill } = await monitor.look();
+      progress.isStored = this.stream === undefined && monitor.isWriting && !monitor.hasUnstored;
+      if (monitor.isWriting || this.stream !== undefined) return false;
+      const hasTried = last !== undefined && last.atMs >= beganMs;
+      progress.isStored =
+        isDrill || (monitor.isStandby ? hasTried && last.error instanceof TargetBusy : !monitor.hasUnstored);
+      return progress.isStored || (hasTried && last.error instanceof NotOwner);
+    } catch (error) {
+      progress.why = (error as Error).message;
+      return false;
+    }
+  }
+
+  /** Checks the settings, and runs `work` while a monitor reports the lag. */
+  #connected(outer: Target, work: (job: Job, cluster: RawCluster, monitor: Monitor) => Promise<void>): Promise<void> {
+    return outer.within((target, end) =>
+      this.#job.connect(target.signal, async (cluster, onProgress) => {
+        const job = connectedTo({ ...this.#job, target }, cluster, onProgress);
+        await checkLevel(cluster);
+        await checkRights(job, cluster);
+        const before = await readRecords(cluster, (await cluster.origin()).line);
+        this.hasSucceeded ||= before.facts.has(target.name);
+        // This needs the right to write. From now on, a backup that never gets going raises the alert too.
+        if (before.reports.size === 0) await reportLag(cluster, 0);
+        const monitor = (this.#monitor = new Monitor(cluster, target, {
+          ...this.#options,
+          onHealthy: () => this.stream?.isSound !== false && this.#onHealthy(),
+        }));
+        monitor.isReporting = this.hasSucceeded;
+        await monitor.look();
+        const monitoring = monitor.run();
+        try {
+          await work(job, cluster, monitor);
+        } finally {
+          end(undefined);
+          await monitoring;
+          this.#monitor = undefined;
+        }
+      }),
+    );
+  }
+
+  async #contend(job: Job, cluster: RawCluster, monitor: Monitor): Promise<void> {
+    const { target } = job;
+    while (!target.signal.aborted) {
+      const atMs = target.nowMs;
+      const error = await this.#attempt(job, cluster, monitor).catch((cause: unknown) => cause);
+      if (target.signal.aborted) return;
+      const isSame = Object(error).constructor === Object(this.#last?.error).constructor;
+      this.#last = { error, atMs, sinceMs: isSame ? (this.#last?.sinceMs ?? atMs) : target.nowMs };
+      await monitor.look();
+      if (error instanceof TargetBusy) {
+        if (!isSame) job.onNote(`Another process has the lock of ${target.path}. This one takes over after it.`);
+      } else if (error instanceof NotOwner) {
+        if (!isSame) this.#options.onError(error, retryMs.refused);
+        monitor.problem = `The writes of this database are not being backed up: ${error.message}`;
+      } else if (!(error instanceof StillBlank)) this.#onError(error, retryMs.failed);
+      monitor.isReporting = true;
+      await this.#untilDue(target, monitor, error);
+    }
+  }
+
+  /** Never resolves. A database that would be refused does not touch the lock. */
+  async #attempt(job: Job, cluster: RawCluster, monitor: Monitor): Promise<void> {
+    const { target, onNote } = job;
+    if (monitor.records?.isDrill === true) throw drillRefusal(target.path);
+    if (!(this.#last?.error instanceof TargetBusy || this.#last?.error instanceof StillBlank))
+      await checkOwner(cluster, await readStanding(cluster, target.folder()), this.#options.isStartUp);
+    await target.hold((held) => this.#own({ ...job, target: held }, cluster, monitor), {
+      lock: 'stream',
+      waits: false,
+      onNote,
+    });
+  }
+
+  /** Watches only the database, so that waiting costs no requests to the store. */
+  async #untilDue(target: Target, monitor: Monitor, error: unknown): Promise<void> {
+    const [beganMs, epoch] = [target.nowMs, monitor.records?.nextEpoch];
+    for (let wasStandby = false; !target.signal.aborted; await target.sleep(this.#isStopping ? tickMs / 5 : tickMs)) {
+      const { isStandby, hasUnstored, records } = monitor;
+      const blockedMs = target.nowMs - (this.#last?.sinceMs ?? beganMs);
+      let pauseMs: number = retryMs.failed;
+      if (error instanceof NotOwner) pauseMs = retryMs.refused;
+      else if (error instanceof StillBlank) pauseMs = hasUnstored ? 0 : this.#options.everyMs;
+      else if (error instanceof TargetBusy) {
+        this.#options.onWaiting?.(isStandby);
+        const isUrgent = !isStandby && (hasUnstored || this.#options.isStartUp === true || blockedMs < retryMs.failed);
+        pauseMs = isUrgent || target.remote === null ? retryMs.urgent : retryMs.idle;
+        if (isStandby && this.#last) this.#last.sinceMs = target.nowMs;
+        monitor.problem =
+          blockedMs < unexplainedMs
+            ? undefined
+            : `The continuous backup is waiting: the process with the lock of ${target.path} does not store this database’s changes.`;
+      }
+      const hasChanged = !isStandby && (wasStandby || records?.nextEpoch !== epoch);
+      if (hasChanged || target.nowMs - beganMs >= (this.#isStopping ? tickMs / 5 : pauseMs)) return;
+      wasStandby = isStandby;
+    }
+  }
+
+  /** Keeps the lock through failures, so that no other database gets the series while this one lives. */
+  async #own(job: Job, cluster: RawCluster, monitor: Monitor): Promise<void> {
+    const { target } = job;
+    try {
+      for (;;) {
+        await target
+          .within((each, end) => this.#stream({ ...job, target: each }, cluster.until(each.signal), monitor, end))
+          .catch(async (error: unknown) => {
+            target.signal.throwIfAborted();
+            if (error instanceof RunEnded) return;
+            if (!isTransient(error, this.hasSucceeded) && !(error instanceof TargetBusy && monitor.isWriting))
+              throw error;
+            if (!(error instanceof TargetBusy)) this.#onError(error, retryMs.failed);
+            await target.sleep(this.#isStopping ? tickMs : retryMs.failed);
+          });
+      }
+    } finally {
+      const wasWriting = monitor.isWriting;
+      monitor.isWriting = false;
+      if (wasWriting) await monitor.report();
+    }
+  }
+
+  async #stream(job: Job, cluster: RawCluster, monitor: Monitor, end: (reason: unknown) => void): Promise<void> {
+    const options = this.#options;
+    const onGap = (why: string): void => {
+      this.#isHealthy = false;
+      options.onAlert(`The continuous backup has a gap, because ${why}. A new backup will close it.`, false);
+    };
+    const begin = async (each: Job): Promise<Run> => {
+      const standing = await readStanding(cluster, each.target.folder());
+      // A writer of 0.4.0 knows only the lock for backups.
+      if (standing.catalog.runs.length === 0 && !each.target.holds('backup'))
+        return withLock(each, begin, { waits: false });
+      await checkOwner(cluster, standing, options.isStartUp);
+      [monitor.isWriting, monitor.isReporting, monitor.problem, this.#last] = [true, true, undefined, undefined];
+      await monitor.look();
+      await monitor.report();
+      options.onOwner?.();
+      return beginRun(each, cluster, standing, { ...options, onGap });
+    };
+    // The lease may still carry the heartbeat of this process's last run.
+    if (job.target.lease) await keepHeartbeat(job.target.stored, job.target.lease.content());
+    const run = await begin(job);
+    const stream = new Stream(job, cluster, run, monitor.lagMs, {
+      ...options,
+      skipsIdle: this.#skipsIdle,
+      yieldsIfBlank: options.isStartUp !== true,
+      record: () => monitor.report(),
+      onGap,
+      onStored: () => this.#onStored(),
+      onError: (error, ms) => this.#onError(error, ms),
+    });
+    [monitor.stream, this.hasSucceeded] = [stream, true];
+    try {
+      if (run.taken === null) await cluster.recordBackup(run.start.timeMs);
+      else options.onBackup(run.taken);
+      await monitor.report();
+      await stream.run(end);
+    } finally {
+      monitor.stream = undefined;
+    }
+    job.target.signal.throwIfAborted();
+  }
+
+  #onStored(): void {
+    if (!this.#isHealthy && this.stream?.isSound === true && this.stream.lagMs <= this.#options.lagMsMax)
+      this.#onHealthy();
+  }
+
+  #onHealthy(): void {
+    // The next outage is news, however soon it comes.
+    [this.#isHealthy, this.#errorAtMs] = [true, -Infinity];
+    this.#options.onHealthy();
+  }
+
+  /** Reports a lasting failure once in a while. */
+  #onError(error: unknown, ms: number): void {
+    const { nowMs } = this.#job.target;
+    this.#isHealthy = false;
+    const isLasting = !isTransient(error, this.hasSucceeded) && String(error) !== this.#reported;
+    if (nowMs - this.#errorAtMs < repeatMs && !isLasting) return;
+    this.#options.onError(error, ms);
+    [this.#errorAtMs, this.#reported] = [nowMs, String(error)];
   }
 }

@@ -6,11 +6,9 @@ import { addNames } from '../../wire/messages/fields.ts';
 import { Tag } from '../../wire/messages/messages.ts';
 import { RangeFlag, type Watch } from '../../wire/messages/range-messages.ts';
 import type { Key, Value, Version } from '../../wire/messages/transaction.ts';
-import { keyBehind } from '../../wire/placement/key-range.ts';
 import { rowsIn, type RawCluster } from '../cluster.ts';
 import { allKeys, type Row } from '../rows.ts';
 import { bytesOf } from '../segments.ts';
-import type { Header } from './files.ts';
 
 /** All changes after `since`: up to `upTo`, or fewer whole transactions once they have `bytesMax` bytes. */
 export async function readChanges(
@@ -43,50 +41,47 @@ export async function readUsers({ calls }: RawCluster): Promise<Row> {
   return { key: accessKey, version: version as Version, value: value as Value };
 }
 
-/**
- * False for a clone or a copied data directory, which has the same timeline but another past. The original has the
- * stream's newest change, and no other up to `at`. If its history does not reach back that far, the samples decide.
- */
-export async function hasSamePast(cluster: RawCluster, line: string, at: Version, header: Header): Promise<boolean> {
-  const { newest } = header;
-  const hasChanges = async (since: Version, upTo: Version): Promise<boolean> =>
-    (await readChanges(cluster, { line, since, upTo, bytesMax: 1 })).rows.length > 0;
-  try {
-    if (await hasChanges(newest ?? header.since, at)) return false;
-    if (newest !== undefined) return await hasChanges(newest - 1, newest);
-  } catch (error) {
-    if (!(error instanceof DtpError && error.code === 'history-gone')) throw error;
-  }
-  return hasSamples(cluster, line, at, header);
-}
-
-function hasSamples(cluster: RawCluster, line: string, at: Version, { samples }: Header): Promise<boolean> {
-  return cluster.during({ at, line, isUrgent: true }, async (snapshot) => {
-    for (const [key, version] of samples) {
-      let found = 0;
-      for await (const [row] of snapshot.rows({ from: key, to: keyBehind(key) }, { keysOnly: true }))
-        found = row?.version ?? found;
-      if (found !== version) return false;
-    }
-    return true;
-  });
-}
-
-/** The newest values and the newest deletion. */
-export function samplesAfter({ samples }: Header, rows: readonly Row[]): Header['samples'] {
-  const versions = new Map(samples);
-  for (const { key, version, value } of rows) {
-    versions.delete(key);
-    versions.set(key, value === null ? 0 : version);
-  }
-  const all = [...versions];
-  return [
-    ...all.filter(([, version]) => version > 0).slice(-3),
-    ...all.filter(([, version]) => version === 0).slice(-1),
+/** Waits up to a second. Resolves to null if there is a change after `since`, or else to a later version without one. */
+export async function awaitChange(cluster: RawCluster, line: string, since: Version): Promise<Version | null> {
+  const { router } = cluster.calls;
+  const bounds = [allKeys.from, allKeys.to, 0, router.view.partitions] as const;
+  const compose = (request: number, deadlineMs: number, epoch: number): Watch => [
+    Tag.watch,
+    request,
+    deadlineMs,
+    epoch,
+    ...bounds,
+    since,
+    null,
+    RangeFlag.keysOnly,
+    line,
   ];
+  const page = await asking(router, cluster.options)({ route: { partition: 0, detour: null }, isWatch: true, compose });
+  return rowsIn(page).length > 0 || page.next !== null ? null : page.at;
 }
 
-/** Null retires the continuous backup, so that the nodes expect no more reports. */
+export const hasCode = (error: unknown, code: string): boolean => error instanceof DtpError && error.code === code;
+
+/** Whether the cluster has all changes after this version. If so, it keeps them for a while. */
+export async function hasHistory(cluster: RawCluster, line: string, since: Version): Promise<boolean> {
+  const { at: upTo } = await cluster.origin();
+  if (upTo < since) return false;
+  try {
+    await cluster.during({ at: since, line, isBackup: true }, () =>
+      readChanges(cluster, { line, since, upTo, bytesMax: 1 }),
+    );
+    return true;
+  } catch (error) {
+    if (hasCode(error, 'history-gone')) return false;
+    throw error;
+  }
+}
+
+/** For a continuous backup that has not reached its target yet. Null retires all, so that the nodes expect no reports. */
 export async function reportLag({ calls }: RawCluster, lagMs: number | null): Promise<void> {
-  await calls.askAny(0, (request) => addNames([Tag.backupTaken, request, 0], { lagMs }), Tag.statusIs);
+  await calls.askAny(
+    0,
+    (request) => addNames([Tag.backupTaken, request, 0], { lagMs, isWriting: false }),
+    Tag.statusIs,
+  );
 }

@@ -1,42 +1,71 @@
 /** The state of a cluster at a moment: a backup, and the stream's changes from there up to the moment. */
-import { prefixesKey } from '../../formats/ledger/rows.ts';
 import { accessKey } from '../../wire/auth/access-record.ts';
-import { Backup } from '../backup.ts';
+import { isTupleKey } from '../../wire/placement/tuple-keys.ts';
+import { dueMsOf } from '../../wire/values/expiry.ts';
+import { Backup, noteContents, type Contents } from '../backup.ts';
+import { BackupFault } from '../fault.ts';
 import { placed, unplaced } from '../load/table-order.ts';
 import { momentId, type OnProgress } from '../manifest.ts';
+import { restoredValue } from '../rows-to-restore.ts';
 import { detached, merge, noSums, type Row } from '../rows.ts';
 import { Sorter } from '../sorter.ts';
-import type { Point } from './spans.ts';
+import type { Point } from './catalog.ts';
+import { segmentsOf, type Leg } from './plan.ts';
+import type { Loaded } from './runs.ts';
 
-const newer = (a: Row, b: Row): Row => (b.version > a.version ? b : a);
+/** Changes are added in their order. Their versions cannot be compared across a restore. */
+const later = (_earlier: Row, row: Row): Row => row;
+const restoresIn = (legs: readonly Leg[]): Loaded[] => legs.flatMap(({ to }) => to.loaded ?? []);
+
+/** The row as these restores have left it. */
+function afterRestores(row: Row, restores: readonly Loaded[]): Row {
+  for (const { version, expiredMs } of restores) {
+    const isDropped = !isTupleKey(row.key) || (dueMsOf(row.value, row.version) ?? Infinity) <= expiredMs;
+    row = { key: row.key, version, value: isDropped ? null : restoredValue(row) };
+  }
+  return row;
+}
 
 export class Moment extends Backup {
   readonly #base: Backup;
+  readonly #legs: readonly Leg[];
   readonly #changes: Sorter;
   #users: Row | null = null;
 
   /** The manifest has the sums of the base until `verify` has run. */
-  constructor(base: Backup, point: Point) {
-    const manifest = { ...base.manifest, ...point, sums: { ...base.manifest.sums } };
+  constructor(base: Backup, legs: readonly Leg[], point: Point) {
+    const { line, cluster } = (legs.at(-1) as Leg).branch;
+    const manifest = { ...base.manifest, ...point, line, cluster, sums: { ...base.manifest.sums } };
     // Format 2 promises no order of rows unless there is a layout, so it also describes a base in format 1.
     super(base.folder, { ...manifest, format: 2, id: momentId(manifest) }, base);
     this.#base = base;
-    this.#changes = new Sorter(() => base.folder.scratch(), newer);
+    this.#legs = legs;
+    this.#changes = new Sorter(() => base.folder.scratch(), later);
   }
 
-  /** Takes the rows of a segment. The changes of a transaction share a version, so none is taken in part. */
-  async add(rows: readonly Row[]): Promise<void> {
-    const changes: Row[] = [];
-    for (const row of rows) {
-      if (row.version <= this.#base.manifest.instant || row.version > this.manifest.instant) continue;
-      if (row.key === accessKey) this.#users = newer(this.#users ?? row, row);
-      else changes.push(this.#inOrderOfBase(detached(row)));
+  /** Reads and checks the changes. Those of a transaction share a version, so none is taken in part. */
+  async load(onProgress?: OnProgress): Promise<void> {
+    let done = 0;
+    for (const [place, leg] of this.#legs.entries()) {
+      const restores = restoresIn(this.#legs.slice(place));
+      let reached = leg.from;
+      for await (const [segment, content] of leg.branch.files.readAll(segmentsOf(leg))) {
+        if (content instanceof BackupFault) throw content;
+        const changes: Row[] = [];
+        for (const row of content.rows.filter(({ version }) => version <= leg.to.at)) {
+          // A run begins with the users as they are, which may be older than the run.
+          if (row.key === accessKey && (place > 0 || row.version > leg.from)) this.#users = row;
+          else if (row.version > reached) changes.push(this.#inOrderOfBase(afterRestores(detached(row), restores)));
+        }
+        await this.#changes.add(changes);
+        reached = segment.to;
+        onProgress?.({ what: 'reading the changes', done: (done += content.rows.length), total: null, unit: 'keys' });
+      }
     }
-    await this.#changes.add(changes);
   }
 
   override async *storedRows(verifies = false): AsyncGenerator<readonly Row[]> {
-    for await (const batch of merge([this.#baseRows(verifies), this.#changes.sorted()], newer)) {
+    for await (const batch of merge([this.#baseRows(verifies), this.#changes.sorted()], later)) {
       const values = batch.filter(({ value }) => value !== null);
       yield this.manifest.layout === undefined ? values : values.map(unplaced);
     }
@@ -46,21 +75,22 @@ export class Moment extends Backup {
     return this.#users?.value ?? this.#base.access();
   }
 
-  override async verify(onProgress?: OnProgress): Promise<{ readonly hasLedger: boolean }> {
-    const sums = noSums();
-    let hasLedger = false;
+  override async verify(onProgress?: OnProgress): Promise<Contents> {
+    const [sums, contents] = [noSums(), { hasLedger: false, hasHolds: false }];
     await this.access();
     for await (const batch of this.storedRows(true)) {
       for (const row of batch) this.addTo(sums, row);
-      hasLedger ||= batch.some(({ key }) => key === prefixesKey);
+      noteContents(contents, batch);
       onProgress?.({ what: 'checking the backup', done: sums.keys, total: null, unit: 'keys' });
     }
     Object.assign(this.manifest.sums, sums);
-    return { hasLedger };
+    return contents;
   }
 
   async *#baseRows(verifies: boolean): AsyncGenerator<Row[]> {
-    for await (const batch of this.#base.storedRows(verifies)) yield batch.map((row) => this.#inOrderOfBase(row));
+    const restores = restoresIn(this.#legs);
+    for await (const batch of this.#base.storedRows(verifies))
+      yield batch.map((row) => this.#inOrderOfBase(afterRestores(row, restores)));
   }
 
   #inOrderOfBase(row: Row): Row {

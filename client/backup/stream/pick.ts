@@ -1,88 +1,120 @@
 /** Selects what a restore restores: a moment of the stream or, without one, a backup. */
-import { instantAt, wallMsOf } from '../../wire/instants.ts';
-import type { Version } from '../../wire/messages/transaction.ts';
-import type { Backup } from '../backup.ts';
-import { BackupFault, damaged } from '../fault.ts';
+import { Backup, type Contents } from '../backup.ts';
+import { BackupFault, damaged, isDamage, type Wording } from '../fault.ts';
 import type { Folder } from '../folder.ts';
 import type { OnProgress } from '../manifest.ts';
-import { namesInSeries, pickBackup } from '../series.ts';
-import { heartbeatMs, StreamFiles, type Segment } from './files.ts';
+import { streamLease } from '../s3/lease.ts';
+import { nothingThatOld, pickBackup } from '../series.ts';
+import type { Target } from '../target.ts';
+import { Catalog, type Point } from './catalog.ts';
+import { locate, msAfter, msOf, type At, type Located } from './locate.ts';
 import { Moment } from './moment.ts';
-import { endOf, manifestsIn, missingBefore, pointOf, type Point } from './spans.ts';
+import { plansFor } from './plan.ts';
+import type { Cut } from './runs.ts';
+import { spansOf } from './spans.ts';
+import { diskHeartbeatMs } from './writer.ts';
 
-type At = Version | Date | undefined;
-
-/** An idle stream ends this long before the present at most. */
-const idleMsMax = heartbeatMs + 1_000;
-
-/** Without `at`, the newest moment. It reads and checks all changes that the moment needs. */
-export async function pickMoment(series: Folder, at?: At, onProgress?: OnProgress): Promise<Backup> {
-  const base = await pickBackup(series, at);
-  const point = await locate(series, base, at);
-  let reached = pointOf(base.manifest);
-  if (point.instant === reached.instant) return base;
-  const files = new StreamFiles(series, base.manifest.line);
-  const moment = new Moment(base, point);
-  let done = 0;
-  for await (const [segment, content] of files.readAll(files.after(reached.instant))) {
-    if (content instanceof BackupFault) throw await refusal(series, reached, base, content);
-    if (segment.from > reached.instant) break;
-    await moment.add(content.rows);
-    onProgress?.({ what: 'reading the changes', done: (done += content.rows.length), total: null, unit: 'keys' });
-    if (segment.to >= point.instant) return moment;
-    reached = endOf(segment);
-  }
-  throw damaged(`a file was removed from ${files.folder.path} while it was read`);
+export interface PickOptions {
+  readonly run?: number | string | undefined;
+  /** Reads what the caller needs, so that damage leads to another base. By default everything is verified. */
+  readonly check?: (backup: Backup) => Promise<unknown>;
+  /** With it, a moment after the last heartbeat of a live writer waits for the next one. */
+  readonly target?: Target;
+  readonly onProgress?: OnProgress | undefined;
+  readonly onNote?: ((note: string) => void) | undefined;
 }
 
-/** Finds the moment by the names of the files. */
-export async function locate(series: Folder, base: Backup, at?: At): Promise<Point> {
-  const files = new StreamFiles(series, base.manifest.line);
-  const start = pointOf(base.manifest);
-  let last: Segment | undefined;
-  let behindGap: Segment | undefined;
-  if (at === start.instant) return start;
-  for await (const segment of files.after(start.instant)) {
-    const from = last?.to ?? start.instant;
-    if (segment.from > from) {
-      behindGap = segment;
-      break;
+/** `cut` is its place in the series. `contents` is set if it has been verified. */
+export type Picked = Backup & { cut?: Cut; contents?: Contents };
+
+const pollMs = 1_000;
+
+/** Without `at`, the newest moment. */
+export async function pickMoment(series: Folder, at?: At, options: PickOptions = {}): Promise<Picked> {
+  let catalog = await Catalog.of(series);
+  if (catalog.isEmpty && options.run === undefined) return checked(await pickBackup(series, at), options);
+  let located = await locate(catalog, at, options.run);
+  if (located === null && at !== undefined && options.target !== undefined) {
+    catalog = await afterHeartbeat(catalog, at, options.target, options);
+    located = await locate(catalog, at, options.run);
+  }
+  const built = located && (await build(catalog, located, options));
+  if (built instanceof Backup) return built;
+  // The writer may have pruned the base meanwhile.
+  if (built !== null && (await Catalog.of(series)).backups[0] !== catalog.backups[0])
+    return pickMoment(series, at, options);
+  throw await refusal(catalog, at, built);
+}
+
+async function checked(backup: Picked, { check, onProgress }: PickOptions): Promise<Picked> {
+  if (check === undefined) backup.contents = await backup.verify(onProgress);
+  else await check(backup);
+  return backup;
+}
+
+/** Tries each base in turn. Resolves to the first damage if none leads to the moment. */
+async function build(catalog: Catalog, { cut, point }: Located, options: PickOptions): Promise<Picked | BackupFault> {
+  let first: BackupFault | undefined;
+  for await (const { base, legs } of plansFor(catalog, cut)) {
+    let isReadingChanges = false;
+    try {
+      let backup = await Backup.open(catalog.series.folder(base.name));
+      if (legs.length > 1 || base.instant !== point.instant) {
+        const moment = (backup = new Moment(backup, legs, point));
+        isReadingChanges = true;
+        await moment.load(options.onProgress);
+        isReadingChanges = false;
+      }
+      await checked(backup, options);
+      if (first !== undefined)
+        options.onNote?.(`The restore starts from the earlier backup ${base.name}, because ${first.message}`);
+      return Object.assign(backup, { cut });
+    } catch (error) {
+      if (!isDamage(error)) throw error;
+      first ??= error;
+      // Every earlier base needs those changes too.
+      if (isReadingChanges) break;
     }
-    const point = at === undefined ? null : pointIn({ ...segment, from }, at);
-    if (point !== null) return point;
-    last = segment;
   }
-  const end = last === undefined ? start : endOf(last);
-  if (at instanceof Date && at.getTime() === Date.parse(end.time)) return end;
-  if (behindGap === undefined) {
-    if (at === undefined || last === undefined) return end;
-    const beyondMs = typeof at === 'number' ? wallMsOf(at) - wallMsOf(last.to) : at.getTime() - last.timeMs;
-    if (beyondMs <= idleMsMax) return end;
-    throw await refusal(series, end, base, null);
-  }
-  const content = await files.read(behindGap);
-  const fault = content instanceof BackupFault ? content : missingBefore(behindGap, content);
-  if (fault === null && (await files.isFirst(behindGap))) return start;
-  throw await refusal(series, end, base, fault);
+  return first ?? damaged(`no intact backup leads to run ${parseInt(cut.branch)} of ${catalog.series.path}`);
 }
 
-/** Null if `at` is later. A time includes its whole millisecond. */
-function pointIn({ from, to, timeMs }: Segment, at: Version | Date): Point | null {
-  const leadMs = wallMsOf(to) - timeMs;
-  const instant = typeof at === 'number' ? at : Math.max(from, instantAt(at.getTime() + leadMs + 1) - 1);
-  if (instant > to) return null;
-  return { instant, time: new Date(typeof at === 'number' ? wallMsOf(at) - leadMs : at).toISOString() };
+/** Only the writer knows whether anything has changed since its last file. */
+async function afterHeartbeat(catalog: Catalog, at: At, target: Target, { onNote }: PickOptions): Promise<Catalog> {
+  const waitMs = target.remote === null ? 2 * diskHeartbeatMs : streamLease.validMs;
+  for (let waitedMs = 0; waitedMs < waitMs && target.storeMs < msOf(at) + waitMs; waitedMs += pollMs) {
+    const head = await catalog.head();
+    if (head?.isRun !== true) break;
+    const { end, isFinal } = await catalog.tail(head);
+    if (isFinal || msAfter(end, at) <= 0 || msAfter(end, at) > waitMs) break;
+    if (waitedMs === 0)
+      onNote?.(`Waiting up to ${waitMs / 1_000} s for the writer to confirm the time after ${end.time}.`);
+    await target.sleep(pollMs);
+    target.signal.throwIfAborted();
+    catalog = await Catalog.of(catalog.series);
+  }
+  return catalog;
 }
 
-async function refusal(series: Folder, before: Point, base: Backup, fault: BackupFault | null): Promise<BackupFault> {
-  const inWords = ({ time, instant }: Point): string => `${time} (--at ${instant})`;
-  const name = series.pathTo(base.folder);
-  const later = (await namesInSeries(series)).filter((each) => parseInt(each) > parseInt(name));
-  const { value: next } = await manifestsIn(series, later).next();
-  const nearest = next ? `moments are ${inWords(before)} and ${inWords(next)}` : `moment is ${inWords(before)}`;
-  return new BackupFault(
-    fault?.kind ?? 'refused',
-    `${series.path} cannot restore that moment, because its stream of changes has a gap or has ended. ` +
-      `The nearest restorable ${nearest}.${fault === null ? '' : ` Cause: ${fault.message}`}`,
-  );
+async function refusal(catalog: Catalog, at: At | undefined, fault: BackupFault | null): Promise<BackupFault> {
+  const { series, backups } = catalog;
+  const oldest = backups[0] === undefined ? null : await catalog.backup(backups[0]);
+  if (at !== undefined && oldest !== null && msAfter(oldest, at) < 0) return nothingThatOld(series, oldest, at);
+  const isBefore = (point: Point): boolean => at === undefined || msAfter(point, at) >= 0;
+  const spans = await spansOf(series, fault !== null);
+  if (spans.length === 0) return fault ?? nothingThatOld(series, oldest, at);
+  const ends = spans.filter(({ kind }) => kind === 'restorable').flatMap(({ from, to }) => [from, to]);
+  const nearest = [ends.findLast(isBefore), ends.find((each) => !isBefore(each))].filter((each) => each !== undefined);
+  // A writer of 0.4.0 left a gap without damage when it started anew.
+  const gap = spans.findLast(({ from }) => isBefore(from));
+  const cause = gap?.kind === 'gap' && gap.fault === undefined ? null : fault;
+  const wording: Wording = (option) => {
+    const moments = nearest.map(({ time, instant }) => `${time} (${option('at', instant)})`).join(' and ');
+    return (
+      `${series.path} cannot restore that moment, because its stream of changes has a gap or has ended.` +
+      (moments && ` The nearest restorable ${nearest.length > 1 ? 'moments are' : 'moment is'} ${moments}.`) +
+      (cause === null ? '' : ` Cause: ${cause.message}`)
+    );
+  };
+  return new BackupFault(cause?.kind ?? 'refused', wording);
 }

@@ -1,84 +1,127 @@
 /** Which moments of a series can be restored, and where its stream has gaps. */
-import type { Version } from '../../wire/messages/transaction.ts';
 import { BackupFault, damaged } from '../fault.ts';
 import type { Folder } from '../folder.ts';
-import type { Manifest } from '../manifest.ts';
-import { intactManifest, namesInSeries } from '../series.ts';
-import { StreamFiles, streamName, type Content, type Segment } from './files.ts';
-
-export interface Point {
-  readonly instant: Version;
-  readonly time: string;
-}
+import { namesInSeries } from '../series-names.ts';
+import { Catalog, endOf, pointOf, type Branch, type Point } from './catalog.ts';
+import { streamName, type Segment } from './files.ts';
+import { missingAfter } from './plan.ts';
 
 /** The ends of a gap are not part of it, unless it ends the stream. */
 export interface Span {
   readonly kind: 'restorable' | 'gap';
   readonly from: Point;
   to: Point;
+  /** The number of the run in which it ends. */
+  run?: number;
   /** Set if a gap is caused by a missing or corrupt file. */
   fault?: string;
-}
-
-export const endOf = ({ to, timeMs }: Segment): Point => ({ instant: to, time: new Date(timeMs).toISOString() });
-export const pointOf = ({ instant, time }: Point): Point => ({ instant, time });
-
-/** Oldest first. */
-export async function* manifestsIn(series: Folder, names?: readonly string[]): AsyncGenerator<Manifest, void> {
-  for (const name of names ?? (await namesInSeries(series))) {
-    const manifest = await intactManifest(series.folder(name));
-    if (manifest !== null) yield manifest;
-  }
 }
 
 /** Oldest first; empty without a stream. Only `verifies` reads all files, and so finds the corrupt ones. */
 export async function spansOf(series: Folder, verifies = false): Promise<Span[]> {
   if (!(await series.names()).includes(streamName)) return [];
-  const names = await namesInSeries(series);
-  const backups: Manifest[] = [];
-  for await (const manifest of manifestsIn(series, names)) backups.push(manifest);
+  const catalog = await Catalog.of(series);
   const spans: Span[] = [];
-  for (const line of new Set(backups.map((each) => each.line))) {
-    const points = backups.filter((each) => each.line === line).map(pointOf);
-    spans.push(...(await spansOfTimeline(new StreamFiles(series, line), points, verifies)));
+  /** By the folder of their files, which the backups of a stream of 0.4.0 share. */
+  const found = new Map<string, Span[]>();
+  let previous: Branch | undefined;
+  for (const branch of await streamsIn(catalog)) {
+    const link = branch.start?.parent ?? null;
+    const parent = link && (await catalog.branch(link.branch));
+    const ofParent = parent && found.get(parent.files.folder.path);
+    const isReached =
+      link !== null &&
+      (ofParent?.some(
+        ({ kind, from, to }) => kind === 'restorable' && from.instant <= link.at && link.changed <= to.instant,
+      ) ??
+        parent?.isRun === false);
+    const own = await spansOfBranch(catalog, branch, { isReached, isOldest: spans.length === 0, verifies });
+    found.set(branch.files.folder.path, own);
+    const [first, last] = [own[0], spans.at(-1)];
+    const isNext = isReached && previous !== undefined && parent?.files.folder.path === previous.files.folder.path;
+    const tail = previous && (await catalog.tail(previous));
+    // A killed writer may have left writes that no restore has.
+    const isSeamless =
+      isNext && tail !== undefined && link.at >= tail.changed && (link.loaded === undefined || tail.isFinal);
+    const copies = own.map((span) => ({ ...span, ...(branch.isRun && { run: parseInt(branch.id) }) }));
+    if (first?.kind === 'restorable' && last?.kind === 'restorable') {
+      const isSameLine = link === null && branch.line === previous?.line;
+      if (isSeamless || (isSameLine && first.from.instant === last.to.instant))
+        Object.assign(last, copies.shift(), { from: last.from });
+      else if (isSameLine && first.from.instant > last.to.instant)
+        spans.push({ kind: 'gap', from: last.to, to: first.from });
+    }
+    spans.push(...copies);
+    previous = branch;
   }
-  const isPruned = spans.some(({ fault }) => fault !== undefined) && (await namesInSeries(series))[0] !== names[0];
+  const isPruned =
+    spans.some(({ fault }) => fault !== undefined) && (await namesInSeries(series))[0] !== catalog.backups[0];
   return isPruned ? spansOf(series, verifies) : spans;
 }
 
-async function spansOfTimeline(files: StreamFiles, backups: Point[], verifies: boolean): Promise<Span[]> {
-  const oldest = backups[0] as Point;
-  const spans: Span[] = [];
-  const extend = (kind: Span['kind'], to: Point, start = oldest): Span => {
-    const last = spans.at(-1);
-    if (last?.kind === kind) return Object.assign(last, { to });
-    return spans[spans.push({ kind, from: last?.to ?? start, to }) - 1] as Span;
-  };
-  let [reached, next] = [oldest.instant, 0];
-  const segments = files.after(reached);
-  for await (const [segment, verified] of verifies ? files.readAll(segments) : unread(segments)) {
-    if (verified instanceof BackupFault || segment.from > reached) {
-      const content = verified ?? (await files.read(segment));
-      const fault = content instanceof BackupFault ? content : missingBefore(segment, content);
-      if (fault !== null) extend('gap', endOf(segment)).fault ??= fault.message;
-      else if (!(await files.isFirst(segment))) extend('gap', endOf(segment));
-    }
-    reached = segment.to;
-    if (verified instanceof BackupFault) continue;
-    while ((backups[next]?.instant ?? Infinity) < segment.from) next++;
-    const [base, last] = [backups[next], spans.at(-1)];
-    const hasBase = base !== undefined && base.instant <= segment.to;
-    if (last?.kind === 'gap') last.to = hasBase ? base : endOf(segment);
-    if (hasBase || last?.kind === 'restorable') extend('restorable', endOf(segment), base);
+/** Oldest first. */
+async function streamsIn(catalog: Catalog): Promise<Branch[]> {
+  const streams = new Map<string, Branch>();
+  for await (const branch of catalog.branches()) {
+    const { path } = branch.files.folder;
+    if (!streams.has(path) && (await catalog.tail(branch)).hasStream) streams.set(path, branch);
   }
-  return spans;
+  return [...streams.values()].reverse();
 }
 
-/** For a segment that does not follow the one before it. Null if the writer itself has started anew there. */
-export function missingBefore(segment: Segment, { since }: Content): BackupFault | null {
-  return since < segment.from
-    ? damaged(`a file before ${endOf(segment).time} is missing in or before ${segment.chunk.path}`)
-    : null;
+async function spansOfBranch(
+  catalog: Catalog,
+  branch: Branch,
+  { isReached, isOldest, verifies }: Record<'isReached' | 'isOldest' | 'verifies', boolean>,
+): Promise<Span[]> {
+  const { files, isRun, start, begin } = branch;
+  const tail = await catalog.tail(branch);
+  const bases: Point[] = [];
+  for await (const base of catalog.bases(branch)) bases.unshift(pointOf(base));
+  const first = isReached ? begin : bases[0];
+  const spans: Span[] = [];
+  // Retention removes the beginning of the oldest run, but never all bases of the newest.
+  const isExpired = isOldest && (first !== undefined || branch.id !== catalog.runs.at(-1));
+  if (isExpired && first === undefined) return spans;
+  if (isRun && (start === null || (first?.instant !== begin.instant && !isExpired))) {
+    const what =
+      start === null
+        ? `${files.folder.path}/start/run is missing or damaged`
+        : `no intact backup leads to ${files.folder.path}`;
+    spans.push({ kind: 'gap', from: begin, to: first ?? tail.end, fault: damaged(what).message });
+  }
+  if (first === undefined) return spans;
+  let last: Span = { kind: 'restorable', from: first, to: first };
+  let reached = first.instant;
+  spans.push(last);
+  const breakOff = (fault: BackupFault | null): void => {
+    if (last.kind !== 'gap') spans.push((last = { kind: 'gap', from: last.to, to: last.to }));
+    if (fault !== null) last.fault ??= fault.message;
+  };
+  /** The changes from `from` up to `to` are intact. */
+  const cover = (from: number, to: Point): void => {
+    const base = last.kind === 'gap' && bases.find(({ instant }) => from <= instant && instant <= to.instant);
+    if (base) {
+      last.to = base;
+      spans.push((last = { kind: 'restorable', from: base, to }));
+    }
+    [last.to, reached] = [to, to.instant];
+  };
+  let beforeStream = 0;
+  const segments = files.after(reached);
+  for await (const [segment, verified] of verifies ? files.readAll(segments) : unread(segments)) {
+    if (segment.from > reached) {
+      const content = verified ?? (await files.read(segment));
+      const isRestart = !(content instanceof BackupFault) && content.since >= segment.from;
+      breakOff(isRestart ? null : missingAfter(files.folder.path, reached));
+      if (isRestart && (await files.beginsWith(segment))) beforeStream = spans.length;
+    }
+    if (verified instanceof BackupFault) breakOff(verified);
+    cover(verified instanceof BackupFault ? segment.to : segment.from, endOf(segment));
+  }
+  if (isRun && tail.stored > reached) breakOff(missingAfter(files.folder.path, reached));
+  if (isRun && tail.idleUntil.instant > reached) cover(tail.stored, tail.idleUntil);
+  return spans.slice(beforeStream);
 }
 
 async function* unread(segments: AsyncIterable<Segment>): AsyncGenerator<[Segment, null]> {

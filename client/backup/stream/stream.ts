@@ -1,186 +1,208 @@
-/** Keeps a series' stream current: copies the changes, reports the lag, and closes gaps with a backup. */
-import { streamLagMsMax, streamReportMs } from '../../wire/messages/survey.ts';
+/** Keeps one run going: copies the changes, takes the scheduled backups, and replaces lost files with a backup. */
+import { ticksPerMs } from '../../wire/instants.ts';
+import { streamLagMsMax } from '../../wire/messages/survey.ts';
 import type { RawCluster } from '../cluster.ts';
-import { BackupFault } from '../fault.ts';
-import { namesInSeries, pickBackup } from '../series.ts';
-import { reportLag } from './feed.ts';
-import { locate } from './pick.ts';
-import { StreamWriter, type WriterOptions } from './writer.ts';
+import { BackupFault, TargetBusy } from '../fault.ts';
+import { textOf } from '../manifest.ts';
+import { addToSeries, type Job } from '../run.ts';
+import { dueInMs, type ScheduleOptions } from '../schedule.ts';
+import { inTurns } from '../timing.ts';
+import type { Run } from './begin.ts';
+import { Catalog } from './catalog.ts';
+import { hasCode } from './feed.ts';
+import { planFor, type Plan } from './plan.ts';
+import { hasCurrentKey, writeHeartbeat } from './runs.ts';
+import { diskHeartbeatMs, StreamWriter, type WriterOptions } from './writer.ts';
 
-export interface StreamOptions extends Omit<WriterOptions, 'onGap'> {
-  readonly signal: AbortSignal;
-  readonly backUpNow: () => Promise<unknown>;
-  /** The present has become restorable, or the lag is normal again. */
-  readonly onHealthy: () => void;
-  /** Receives gaps and a large lag. */
-  readonly onAlert: (message: string) => void;
-  /** If it throws, the stream ends with that error. */
-  readonly onError: (error: unknown, retryMs: number) => void;
+export interface StreamOptions extends ScheduleOptions, Omit<WriterOptions, 'series' | 'onNote'> {
+  readonly intervalMs: number;
+  /** A scheduled backup is left out if nothing has changed. */
+  readonly skipsIdle: boolean;
+  /** Ends the run if the database stays without a key. */
+  readonly yieldsIfBlank: boolean;
+  readonly onGap: (why: string) => void;
+  /** All changes have just been stored. */
+  readonly onStored: () => void;
 }
 
-/** The rest of `streamLagMsMax` is left for reading and uploading. */
-const intervalMs = 400;
-/** Between two backups that close gaps, and between two messages of one kind. */
-const repeatMs = 30_000;
-/** How often the files since the newest backup are listed. */
+const retryMs = 30_000;
+/** How often the files since the newest backup are listed, if there are new ones. */
 const checkMs = 600_000;
-/** How long the nodes keep their history for a store that is down. */
-const holdMsMax = 3_600_000;
+/** Even an idle database gets a backup this often, so that retention and new keys take effect. */
+const idleBackupMs = 86_400_000;
+/** Each link since the last backup costs a restore several requests in a row. */
+const linksMax = 32;
+const blankMs = 3_000;
 
 export class Stream {
   readonly writer: StreamWriter;
+  readonly #job: Job;
   readonly #cluster: RawCluster;
   readonly #options: StreamOptions;
-  /** When each periodic step is next due. */
-  readonly #due = { check: 0, backup: 0, report: 0, alert: 0, error: 0 };
-  #copying: Promise<void> = Promise.resolve();
-  #securing: Promise<void> | null = null;
-  /** Set while no backup closes a gap. What is stored meanwhile cannot be restored. */
+  readonly #heartbeats = inTurns();
+  /** Set while a lost file keeps the stored changes from being restored. */
   #gapSinceMs = Infinity;
-  #hasAlerted = false;
-  #reportedMs = 0;
-  #hasEnded = false;
+  #isFinishing = false;
+  readonly #failing = new Set<() => Promise<void>>();
 
-  constructor(cluster: RawCluster, line: string, options: StreamOptions) {
+  /** The job's target holds the stream's lock. */
+  constructor(job: Job, cluster: RawCluster, run: Run, lagMs: number, options: StreamOptions) {
+    this.#job = job;
     this.#cluster = cluster;
     this.#options = options;
-    this.writer = new StreamWriter(cluster, line, { ...options, onGap: (why) => this.#onGap(why) });
+    this.writer = new StreamWriter(cluster, run, lagMs, {
+      ...options,
+      series: () => job.target.folder(),
+      onNote: job.onNote,
+    });
   }
 
   /** The age of the oldest acknowledged write that a restore might lack. */
   get lagMs(): number {
-    return Math.round(this.#nowMs - Math.min(this.writer.currentAtMs, this.#gapSinceMs));
+    return Math.max(this.writer.lagMs, this.#job.target.nowMs - this.#gapSinceMs);
   }
 
-  /** Runs until the signal aborts. Each step has its own loop, so that a slow one delays no other. */
-  async run(): Promise<void> {
-    await (this.#copying = this.writer.open());
-    const steps = [() => this.#copy(), () => this.#secure(), () => this.#report(), () => this.#alert()];
-    const loops = steps.map((step) => this.#repeat(step).finally(() => (this.#hasEnded = true)));
-    await Promise.allSettled(loops);
-    await Promise.all(loops);
+  get hasGap(): boolean {
+    return this.#gapSinceMs < Infinity;
   }
 
-  /** Resolves when every write that was acknowledged before the call can be restored. */
-  async flush(): Promise<void> {
-    await this.#copy(true);
-    while (this.#due.check === 0 || this.#securing !== null) {
-      this.#due.backup = 0;
-      await this.#secure();
+  /** No step has failed in its last attempt. */
+  get isSound(): boolean {
+    return !this.hasGap && this.#failing.size === 0;
+  }
+
+  /** Runs until the target's signal aborts, which `end` does. Each step has its own loop, so none delays another. */
+  async run(end: (reason: unknown) => void): Promise<void> {
+    const { target } = this.#job;
+    const loops = [this.#keepCopying(), this.#keepBackingUp()];
+    if (target.lease === undefined) loops.push(this.#repeat(diskHeartbeatMs, () => this.#beat()));
+    else {
+      target.lease.content = () => textOf(this.writer.heartbeat);
+      // An idle stream makes no other request that would reveal an outage.
+      loops.push(this.#repeat(diskHeartbeatMs, target.lease.fence));
     }
+    if (this.#options.yieldsIfBlank) loops.push(this.#yieldIfBlank(end));
+    await Promise.all(loops.map((loop) => loop.catch(end)));
   }
 
-  get #nowMs(): number {
-    return this.#cluster.calls.router.nowMs();
+  /** Resolves when every write that was acknowledged before the call can be restored, and marks the run as ended. */
+  async finish(): Promise<void> {
+    if (this.hasGap) await this.backUp();
+    await this.writer.catchUp();
+    this.#isFinishing = true;
+    await this.#options.record();
+    // The changes are safe without it.
+    await this.#beat().catch(() => {});
   }
 
-  #isDue(step: 'report' | 'alert' | 'error', everyMs: number): boolean {
-    if (this.#nowMs < this.#due[step]) return false;
-    this.#due[step] = this.#nowMs + everyMs;
-    return true;
+  async backUp(): Promise<void> {
+    // A backup and the changes after it then have the same key, and are pruned together.
+    this.writer.endChunk();
+    const beforePruning = async (): Promise<void> => void (await this.writer.catchUp());
+    const taken = await addToSeries(this.#job, { ...this.#options, run: this.writer.run.name, beforePruning });
+    this.#options.onBackup(taken);
   }
 
-  async #repeat(step: () => Promise<void> | void): Promise<void> {
-    const { signal, onError } = this.#options;
-    while (!signal.aborted && !this.#hasEnded) {
-      const nextAtMs = this.#nowMs + intervalMs;
-      try {
-        await step();
-      } catch (error) {
-        if (signal.aborted) return;
-        if (error instanceof BackupFault && error.kind === 'refused') throw error;
-        if (this.#isDue('error', repeatMs)) onError(error, intervalMs);
-        this.#hasAlerted ||= this.lagMs > streamLagMsMax;
-      }
-      if (!signal.aborted) await this.#pause(Math.max(0, nextAtMs - this.#nowMs));
+  #beat(): Promise<void> {
+    return this.#heartbeats(() =>
+      writeHeartbeat(this.#job.target.stored, { ...this.writer.heartbeat, isFinal: this.#isFinishing }),
+    );
+  }
+
+  async #yieldIfBlank(end: (reason: unknown) => void): Promise<void> {
+    await this.#job.target.sleep(blankMs);
+    if (!this.writer.isBlank || this.#job.target.signal.aborted) return;
+    await this.finish();
+    end(new StillBlank());
+  }
+
+  #keepCopying(): Promise<void> {
+    let [isIdle, nextAtMs] = [false, 0];
+    const { target } = this.#job;
+    return this.#repeat(
+      0,
+      async () => {
+        const wasIdle = isIdle;
+        isIdle = false;
+        if (wasIdle) await this.writer.untilChanged().catch(endIfGone);
+        await target.sleep(nextAtMs - target.nowMs);
+        nextAtMs = target.nowMs + this.#options.intervalMs;
+        // During a long interval, the lag must count from the first write and not from the last upload.
+        isIdle = !(await this.writer.catchUp().catch(endIfGone)) || this.#options.intervalMs > streamLagMsMax;
+        this.#options.onStored();
+      },
+      Math.min(this.#options.intervalMs, retryMs),
+    );
+  }
+
+  #keepBackingUp(): Promise<void> {
+    const { target } = this.#job;
+    const { everyMs, skipsIdle } = this.#options;
+    let dueAtMs = this.writer.run.taken === null ? undefined : target.nowMs + everyMs;
+    let checked = { atMs: target.nowMs, stored: this.writer.run.start.from };
+    return this.#repeat(
+      0,
+      async () => {
+        dueAtMs ??= target.nowMs + (this.writer.run.links > linksMax ? 0 : await dueInMs(target, everyMs));
+        if (!this.hasGap) await target.sleep(Math.min(checkMs, dueAtMs - target.nowMs));
+        target.signal.throwIfAborted();
+        const [atMs, { stored, timeMs }] = [target.nowMs, this.writer.heartbeat];
+        const isDue = atMs >= dueAtMs;
+        if (!isDue && !this.hasGap && stored === checked.stored) return;
+        const plan = await this.#plan(checked.atMs);
+        const isIdle =
+          plan !== null &&
+          plan.legs.length <= linksMax &&
+          plan.legs.every(({ from, to }) => to.changed <= from) &&
+          timeMs - Date.parse(plan.base.time) < idleBackupMs;
+        if (isDue && skipsIdle && isIdle) await this.#cluster.recordBackup(timeMs);
+        else if (isDue || plan === null) await this.backUp();
+        [checked, this.#gapSinceMs] = [{ atMs, stored }, Infinity];
+        if (isDue) dueAtMs = atMs + everyMs;
+      },
+      Math.min(everyMs, retryMs),
+    );
+  }
+
+  /** Null if a file that the newest moment needs has been lost since `checkedAtMs`. */
+  async #plan(checkedAtMs: number): Promise<Plan | null> {
+    const { target } = this.#job;
+    const { run, stored, to } = this.writer.heartbeat;
+    const catalog = await Catalog.of(target.folder());
+    if (catalog.runs.at(-1) !== run) throw new RunEnded();
+    // The start of a run never ages out, so it would need a former key for ever.
+    if (target.encrypts && !(await hasCurrentKey(target.folder(), run))) throw new RunEnded();
+    const plan = await planFor(catalog, { branch: run, at: to, changed: stored }, false);
+    if (plan === null && this.#gapSinceMs === Infinity) {
+      // Any change since the last backup may be in the lost file.
+      const since = (await catalog.backup(catalog.backups.at(-1) ?? ''))?.instant ?? this.writer.run.start.from;
+      this.#gapSinceMs = Math.min(checkedAtMs, target.nowMs - (to - since) / ticksPerMs);
+      this.#options.onGap('one of its files is missing or damaged');
     }
+    return plan;
   }
 
-  #pause(ms: number): Promise<void> {
-    const { signal } = this.#options;
-    return new Promise((resolve) => {
-      const end = (): void => {
-        timer.cancel();
-        signal.removeEventListener('abort', end);
-        resolve();
-      };
-      const timer = this.#cluster.calls.router.environment.after(ms, end);
-      signal.addEventListener('abort', end);
-    });
-  }
-
-  #copy(isLast = false): Promise<void> {
-    const copy = (): Promise<void> => this.writer.catchUp(isLast);
-    return (this.#copying = this.#copying.then(copy, copy));
-  }
-
-  #onGap(why: string): void {
-    this.#gapSinceMs = Math.min(this.#gapSinceMs, this.#nowMs);
-    this.#due.check = 0;
-    this.#options.onAlert(`The continuous backup has a gap, because ${why}. A new backup will close it.`);
-  }
-
-  #secure(): Promise<void> {
-    return (this.#securing ??= this.#backUpIfNeeded().finally(() => (this.#securing = null)));
-  }
-
-  async #backUpIfNeeded(): Promise<void> {
-    if (this.#nowMs < Math.max(this.#due.check, this.#due.backup)) return;
-    const { since } = this.writer;
-    if (!(await this.#isRestorable())) {
-      // Frequent gaps must not rotate the older backups out within seconds.
-      this.#due.backup = this.#nowMs + repeatMs;
-      await this.#options.backUpNow().catch((error: unknown) => {
-        this.#gapSinceMs = Math.min(this.#gapSinceMs, this.#nowMs);
-        throw error;
+  async #repeat(pauseMs: number, step: () => Promise<void>, failedMs = 0): Promise<void> {
+    const { target } = this.#job;
+    while (!target.signal.aborted) {
+      const onSuccess = (): void => void (this.#failing.delete(step) && this.#options.onStored());
+      await step().then(onSuccess, (error: unknown) => {
+        if (target.signal.aborted) return;
+        this.#failing.add(step);
+        if (error instanceof RunEnded || (error instanceof BackupFault && error.kind === 'refused')) throw error;
+        const waitMs = pauseMs || failedMs;
+        if (error instanceof TargetBusy) this.#job.onNote(`The next backup is waiting: ${error.message}`);
+        else this.#options.onError(error, waitMs);
       });
-      await this.#copy(true);
-      // That may have resumed an unfinished backup from before the gap.
-      if (!(await this.#isRestorable())) return;
-    }
-    if (since !== this.writer.since) return;
-    [this.#due.check, this.#gapSinceMs] = [this.#nowMs + checkMs, Infinity];
-    this.#options.onHealthy();
-  }
-
-  async #isRestorable(): Promise<boolean> {
-    const { line, since, stored } = this.writer;
-    const series = this.#options.series();
-    if ((await namesInSeries(series)).length === 0) return false;
-    try {
-      const base = await pickBackup(series);
-      if (base.manifest.line !== line || base.manifest.instant < since) return false;
-      if ((await locate(series, base)).instant >= stored) return true;
-    } catch (error) {
-      if (!(error instanceof BackupFault)) throw error;
-    }
-    if (since === this.writer.since) this.#onGap('one of its files is missing or damaged');
-    return false;
-  }
-
-  async #report(): Promise<void> {
-    const { lagMs, writer } = this;
-    const isBehind = lagMs > streamLagMsMax;
-    if (!this.#isDue('report', streamReportMs) && isBehind === this.#reportedMs > streamLagMsMax) return;
-    this.#reportedMs = lagMs;
-    const hold = { at: writer.stored, line: writer.line, isBackup: isBehind };
-    // The writer finds out by itself if the cluster is down or the history is gone.
-    await Promise.allSettled([
-      lagMs < holdMsMax && this.#cluster.during(hold, () => Promise.resolve()),
-      reportLag(this.#cluster, lagMs),
-    ]);
-  }
-
-  #alert(): void {
-    const { lagMs } = this;
-    if (lagMs <= streamLagMsMax) {
-      if (this.#hasAlerted && this.#due.check > 0) this.#options.onHealthy();
-      // The next outage is news, however soon it comes.
-      if (this.#hasAlerted) this.#due.error = 0;
-      this.#hasAlerted = false;
-    } else if (this.#isDue('alert', repeatMs)) {
-      this.#hasAlerted = true;
-      this.#options.onAlert(`The continuous backup is ${(lagMs / 1_000).toFixed(1)} s behind.`);
+      if (pauseMs > 0 || this.#failing.has(step)) await target.sleep(pauseMs || failedMs);
     }
   }
 }
+
+/** The run cannot go on, but a new one can begin. */
+export class RunEnded extends Error {}
+/** The database has no key, so it leaves the lock to others. */
+export class StillBlank extends Error {}
+
+const endIfGone = (error: Error): Promise<never> =>
+  Promise.reject(hasCode(error, 'history-gone') ? new RunEnded() : error);

@@ -1,122 +1,138 @@
 /**
- * Appends the cluster's changes to the stream. It has one segment in memory: while the store is down, the cluster's
- * history is the buffer. Every method may be called again after it has failed.
+ * Appends the cluster's changes to a run. It has one segment in memory: while the store is down, the cluster's history
+ * is the buffer. Every method may be called again after it has failed.
  */
-import { DtpError } from '../../wire/errors.ts';
 import { ticksPerMs } from '../../wire/instants.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
 import type { RawCluster } from '../cluster.ts';
 import { BackupFault } from '../fault.ts';
 import type { Folder } from '../folder.ts';
 import type { Row } from '../rows.ts';
-import { hasSamePast, readChanges, readUsers, samplesAfter } from './feed.ts';
-import { heartbeatMs, StreamFiles, type Header } from './files.ts';
+import { inTurns } from '../timing.ts';
+import type { Run } from './begin.ts';
+import { awaitChange, hasCode, readChanges, readUsers } from './feed.ts';
+import { StreamFiles, type Header } from './files.ts';
+import type { Facts } from './records.ts';
+import { runsIn, type Heartbeat } from './runs.ts';
 
 export interface WriterOptions {
   /** Called for each chunk, so that the stream follows a change of keys. */
   readonly series: () => Folder;
-  readonly onGap: (why: string) => void;
+  /** Stores `facts` in the database. Resolves to false if it cannot. */
+  readonly record: () => Promise<boolean>;
   readonly onNote: (note: string) => void;
   readonly segmentBytes?: number;
   readonly chunkSegments?: number;
 }
 
+/** On S3, the renewals of the lease carry the heartbeat. */
+export const diskHeartbeatMs = 3_000;
 const segmentBytesDefault = 2 * 1_024 * 1_024;
 /** With the keyring, they fit in one page of an S3 listing. */
 const chunkSegmentsDefault = 990;
-const historyGone = 'the changes are no longer in the cluster’s history';
-const hasCode = (error: unknown, code: string): boolean => error instanceof DtpError && error.code === code;
+/** A node answers a watch within this time, and at once if something changes. */
+const watchMs = 1_600;
 
 export class StreamWriter {
-  readonly line: string;
-  /** The end of the last segment. */
-  stored: Version = 0;
-  /** Every write that was acknowledged before this monotonic time is stored. */
-  currentAtMs: number;
+  readonly run: Run;
   readonly #cluster: RawCluster;
   readonly #options: WriterOptions;
-  #header: Header = { since: 0, samples: [] };
-  /** There is no change between `stored` and this. */
-  #fetched: Version = 0;
-  #isOpen = false;
-  #writtenAtMs = -Infinity;
+  readonly #inTurn = inTurns();
+  /** The end of the last segment. */
+  #stored: Version;
+  /** There is no change between `#stored` and this. */
+  #fetched: { readonly to: Version; readonly timeMs: number };
+  /** The end of the last segment that may have reached the store. */
+  #attempted: Version;
+  /** Every write that was acknowledged before this monotonic time is stored. */
+  #currentAtMs: number;
+  #isWatching = false;
+  #header: Header;
+  #serial = 0;
   #chunk: { readonly folder: Folder; segments: number } | null = null;
   /** The version of the users and roles that were stored last; null if they are not included. */
-  #usersVersion: Version | null = null;
+  #usersVersion: Version | null | undefined;
 
-  constructor(cluster: RawCluster, line: string, options: WriterOptions) {
-    this.line = line;
+  constructor(cluster: RawCluster, run: Run, lagMs: number, options: WriterOptions) {
+    const { from, timeMs } = run.start;
+    this.run = run;
     this.#cluster = cluster;
     this.#options = options;
-    this.currentAtMs = this.#nowMs;
+    this.#stored = this.#attempted = from;
+    this.#fetched = { to: run.fetched, timeMs: run.fetched === from ? timeMs : cluster.wallMsAt(run.fetched) };
+    this.#header = { since: from };
+    this.#currentAtMs = this.#nowMs - lagMs;
   }
 
-  /** Only a backup from this timestamp on makes the end of the stream restorable. */
-  get since(): Version {
-    return this.#header.since;
+  /** The age of the oldest acknowledged write that may not be stored. */
+  get lagMs(): number {
+    const lagMs = this.#nowMs - this.#currentAtMs;
+    return this.#isWatching && lagMs < watchMs ? 0 : lagMs;
   }
 
   get files(): StreamFiles {
-    return new StreamFiles(this.#options.series(), this.line);
+    return new StreamFiles(runsIn(this.#options.series()).folder(this.run.name), this.run.name);
   }
 
-  /** Continues the stored stream if the cluster can, and otherwise starts at the present. */
-  async open(): Promise<void> {
-    await this.#findEnd();
-    [this.#isOpen, this.currentAtMs] = [true, this.#nowMs];
+  get heartbeat(): Heartbeat {
+    return { run: this.run.name, ...this.#header, stored: this.#stored, ...this.#fetched, isFinal: false };
   }
 
-  async #findEnd(): Promise<void> {
-    const { files } = this;
-    if (await this.#cluster.mayHaveUsers()) this.#usersVersion = 0;
-    for (const name of (await files.chunks()).reverse()) {
-      const last = (await files.segmentsIn(name)).at(-1);
-      if (last === undefined) {
-        await files.folder.remove(name);
-        continue;
-      }
-      this.stored = this.#fetched = last.to;
-      const content = await files.read(last);
-      if (content instanceof BackupFault) return this.#restart('its last file is damaged');
-      this.#header = { since: content.since, newest: content.newest, samples: content.samples };
-      return this.#unlessGone(async () => {
-        if (!(await hasSamePast(this.#cluster, this.line, last.to, content)))
-          await this.#restart(
-            `this database lacks changes or has others, as a copy does (--at ${last.to} is the original)`,
-          );
-      });
-    }
-    await this.#restart(null);
+  get isBlank(): boolean {
+    return this.run.facts.isBlank === true && this.#header.newest === undefined && this.#attempted <= this.#stored;
   }
 
-  /** Stores every write that was acknowledged before the call. `isLast` also stores the idle time up to now. */
-  catchUp(isLast = false): Promise<void> {
-    return this.#unlessGone(async () => {
-      if (!this.#isOpen) await this.open();
+  /** Each result replaces the one before it in the database. */
+  nextFacts(): Facts {
+    const { to } = this.#fetched;
+    const position = { run: this.run.name, upTo: Math.max(to, this.#attempted), changed: this.#attempted };
+    // The former position stays, in case the only file of this run is lost.
+    const positions = [position, ...(this.run.facts.positions?.slice(1) ?? [])];
+    return { ...this.run.facts, serial: ++this.#serial, positions, stored: to, isBlank: this.isBlank };
+  }
+
+  /** Stores every write that was acknowledged before the call. Resolves to whether there was one. */
+  catchUp(): Promise<boolean> {
+    return this.#inTurn(async () => {
       const { segmentBytes: bytesMax = segmentBytesDefault } = this.#options;
-      const beganMs = this.#nowMs;
+      const [beganMs, before] = [this.#nowMs, this.#stored];
       const now = await this.#now();
       const users = await this.#changedUsers();
       const upTo = Math.max(now, users?.version ?? 0);
-      while (this.#fetched < upTo) {
-        const { rows, to } = await readChanges(this.#cluster, {
-          line: this.line,
-          since: this.#fetched,
-          upTo,
-          bytesMax,
-        });
+      while (this.#fetched.to < upTo) {
+        const { line } = this.run.start;
+        const { rows, to } = await readChanges(this.#cluster, { line, since: this.#fetched.to, upTo, bytesMax });
+        const end = { to, timeMs: this.#cluster.wallMsAt(to) };
         const isUsersDue = users !== null && users.version <= to && users.version !== this.#usersVersion;
-        if (rows.length > 0 || isUsersDue || isLast || beganMs - this.#writtenAtMs >= heartbeatMs) {
-          const newest = rows.at(-1)?.version ?? this.#header.newest;
-          const header = { since: this.since, newest, samples: samplesAfter(this.#header, rows) };
-          await this.#append(this.stored, to, header, isUsersDue ? [...rows, users] : rows);
-          if (isUsersDue) this.#usersVersion = users.version;
-        }
-        this.#fetched = to;
-        this.currentAtMs = beganMs - (upTo - to) / ticksPerMs;
+        if (rows.length > 0 || isUsersDue) await this.#append(end, rows, isUsersDue ? [users] : []);
+        if (isUsersDue) this.#usersVersion = users.version;
+        this.#fetched = end;
+        this.#currentAtMs = beganMs - (upTo - to) / ticksPerMs;
       }
-      this.currentAtMs = beganMs;
+      this.#currentAtMs = beganMs;
+      return this.#stored > before;
     });
+  }
+
+  /** Resolves when there may be a change to store. That costs an idle database less than polling does. */
+  async untilChanged(): Promise<void> {
+    // No watch reports a change of the users.
+    this.#isWatching = this.#usersVersion === null;
+    try {
+      while (this.#isWatching) {
+        const beganMs = this.#nowMs;
+        const to = await awaitChange(this.#cluster, this.run.start.line, this.#fetched.to);
+        if (to !== null) this.#currentAtMs = this.#nowMs;
+        else if (this.lagMs === 0) this.#currentAtMs = Math.min(this.#nowMs, this.#currentAtMs + this.#nowMs - beganMs);
+        if (to === null) return;
+        await this.#inTurn(() => {
+          if (to > this.#fetched.to) this.#fetched = { to, timeMs: this.#cluster.wallMsAt(to) };
+          return Promise.resolve();
+        });
+      }
+    } finally {
+      this.#isWatching = false;
+    }
   }
 
   /** The next segment starts a chunk, with a new data key. */
@@ -130,12 +146,13 @@ export class StreamWriter {
 
   async #now(): Promise<Version> {
     const { line, at } = await this.#cluster.origin();
-    if (line === this.line) return at;
+    if (line === this.run.start.line) return at;
     const { path } = this.#options.series();
     throw new BackupFault('refused', `the cluster was restored or replaced during its continuous backup to ${path}.`);
   }
 
   async #changedUsers(): Promise<Row | null> {
+    if (this.#usersVersion === undefined) this.#usersVersion = (await this.#cluster.mayHaveUsers()) ? 0 : null;
     if (this.#usersVersion === null) return null;
     try {
       const users = await readUsers(this.#cluster);
@@ -147,27 +164,18 @@ export class StreamWriter {
     }
   }
 
-  #unlessGone(work: () => Promise<void>): Promise<void> {
-    return work().catch((error: Error) =>
-      hasCode(error, 'history-gone') ? this.#restart(historyGone) : Promise.reject(error),
-    );
-  }
-
-  async #restart(whyGap: string | null): Promise<void> {
-    const beganMs = this.#nowMs;
-    const since = Math.max(await this.#now(), this.stored + 1);
-    await this.#append(since, since, { since, samples: [] }, []);
-    [this.#fetched, this.currentAtMs] = [since, beganMs];
-    if (whyGap !== null) this.#options.onGap(whyGap);
-  }
-
-  async #append(from: Version, to: Version, header: Header, rows: readonly Row[]): Promise<void> {
-    const { files } = this;
-    // The next chunk may start at `to`, and must sort after this one even if the segment covers no time.
-    const start = Math.min(from, to - 1);
-    const chunk = (this.#chunk ??= { folder: files.newChunk(start, this.#cluster.newId().slice(0, 8)), segments: 0 });
-    await files.write({ chunk: chunk.folder, from, to, timeMs: this.#cluster.wallMsAt(to) }, { ...header, rows });
-    [this.stored, this.#header, this.#writtenAtMs] = [to, header, this.#nowMs];
+  async #append(end: { to: Version; timeMs: number }, rows: readonly Row[], users: readonly Row[]): Promise<void> {
+    const [{ files }, from, newest] = [this, this.#stored, rows.at(-1)?.version];
+    this.#attempted = Math.max(this.#attempted, end.to);
+    // Before the upload, so that the database can always prove that it has what the store has.
+    const isRecorded = await this.#options.record();
+    const header = {
+      ...this.#header,
+      ...(newest !== undefined && { newest, ...(isRecorded && { recorded: newest }) }),
+    };
+    const chunk = (this.#chunk ??= { folder: files.newChunk(from, this.#cluster.newId().slice(0, 8)), segments: 0 });
+    await files.write({ chunk: chunk.folder, from, ...end }, { ...header, rows: [...rows, ...users] });
+    [this.#stored, this.#fetched, this.#header] = [end.to, end, header];
     if (++chunk.segments >= (this.#options.chunkSegments ?? chunkSegmentsDefault)) this.endChunk();
   }
 }

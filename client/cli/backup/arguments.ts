@@ -5,6 +5,7 @@ import { select } from '../../ranges/selector.ts';
 import { InputError } from '../exit-codes.ts';
 import { selectorOf, type RangeOptions } from '../data/ranges.ts';
 import { instantHelp, parseInstant, spanMsOf } from '../data/times.ts';
+import { duration } from '../output/duration.ts';
 
 export function boundsOf(options: RangeOptions): Bounds | null {
   const selector = selectorOf(options);
@@ -31,3 +32,17 @@ export function wholeNumber(flag: string): (text: string) => number {
     return Number(text);
   };
 }
+
+export function spanMs(flag: string, mostMs = Number.MAX_SAFE_INTEGER): (text: string) => number {
+  return (text) => {
+    const ms = Math.round(spanMsOf(text) ?? 0);
+    if (ms >= 1 && ms <= mostMs) return ms;
+    const expected = ms > mostMs ? `at most ${duration(mostMs)}` : 'a duration such as 10s, 15m or 7d';
+    throw new InputError(`${flag} takes ${expected}, not ${text}`, 'usage');
+  };
+}
+
+export const runOption = (): Option =>
+  new Option('--run <number>', 'use this run of a continuous backup, also of a former owner').argParser(
+    wholeNumber('--run'),
+  );

@@ -1,23 +1,20 @@
 /** `dtp backup`: takes a consistent backup of the whole cluster, once or periodically. */
 import { Option, type Command } from 'commander';
+import { intervalMsMax } from '../../backup/api-options.ts';
 import { infoOf } from '../../backup/inspect.ts';
 import { backupFormats, type BackupFormat } from '../../backup/manifest.ts';
 import { backUp, checkKey, type Job, type Taken } from '../../backup/run.ts';
 import { checkSchedule, dueInMs, isTransient, keepSeries } from '../../backup/schedule.ts';
-import {
-  Continuous,
-  everyMsDefault,
-  retireContinuous,
-  type ContinuousOptions,
-} from '../../backup/stream/continuous.ts';
+import { Continuous, retireContinuous } from '../../backup/stream/continuous.ts';
+import { takeOver } from '../../backup/stream/handover.ts';
 import type { ConnectionOptions } from '../connection.ts';
 import { duration } from '../output/duration.ts';
 import { InputError } from '../exit-codes.ts';
 import { onEndOfShell } from '../parent.ts';
 import type { Terminal } from '../output/terminal.ts';
-import { atOption, intervalMs, wholeNumber } from './arguments.ts';
+import { atOption, intervalMs, spanMs, wholeNumber } from './arguments.ts';
 import { withBulkOptions, withCluster } from './bulk.ts';
-import { backupInWords, inspectBackups } from './inspect.ts';
+import { backupInWords, inspectBackups, showOwner } from './inspect.ts';
 import { endpointOption, targetAt } from './location.ts';
 
 interface BackupOptions extends ConnectionOptions {
@@ -28,6 +25,11 @@ interface BackupOptions extends ConnectionOptions {
   readonly continuous?: boolean;
   readonly retire?: boolean;
   readonly keep?: number;
+  readonly keepFor?: number;
+  readonly interval?: number;
+  readonly lagMax?: number;
+  readonly owner?: boolean;
+  readonly takeOver?: boolean;
   readonly fullEvery?: number;
   readonly unencrypted?: boolean;
   readonly verify?: boolean;
@@ -43,10 +45,12 @@ Examples:
   dtp backup backups/hourly --every 1h --keep 24        runs until stopped, for a service manager
   dtp backup backups/nightly --keep 7                   adds one backup to a series, for cron
   dtp backup s3://bucket/shop --continuous --keep 48    can restore any moment of two days
+  dtp backup s3://bucket/shop --take-over               after a rollback to this database
   dtp backup --verify backups/hourly`;
 
 export function registerBackup(program: Command, terminal: Terminal): void {
-  const seriesOptions = ['every', 'continuous', 'keep', 'fullEvery'];
+  const seriesOptions = ['every', 'continuous', 'keep', 'keepFor', 'fullEvery'];
+  const modes = ['verify', 'list', 'retire'];
   const writeOptions = [...seriesOptions, 'since', 'at', 'format', 'unencrypted'];
   withBulkOptions(
     program
@@ -70,6 +74,21 @@ export function registerBackup(program: Command, terminal: Terminal): void {
         wholeNumber('--keep'),
       )
       .option(
+        '--keep-for <duration>',
+        'keep all that is needed to restore this far back: 36h, 7d',
+        spanMs('--keep-for'),
+      )
+      .option(
+        '--interval <duration>',
+        'with --continuous: the time between uploads (default: 0.4s)',
+        spanMs('--interval', intervalMsMax),
+      )
+      .option(
+        '--lag-max <duration>',
+        'with --continuous: alert at a larger lag (default: --interval plus 0.6s)',
+        spanMs('--lag-max'),
+      )
+      .option(
         '--full-every <number>',
         'make every nth backup of the series a full one (default: --keep, at most 24)',
         wholeNumber('--full-every'),
@@ -89,18 +108,39 @@ export function registerBackup(program: Command, terminal: Terminal): void {
           'list',
         ]),
       )
+      .addOption(
+        new Option('--owner', 'show which database owns the series; needs no cluster').conflicts([
+          ...writeOptions,
+          ...modes,
+        ]),
+      )
+      .addOption(
+        new Option('--take-over', 'make this database the owner of the series').conflicts([
+          ...seriesOptions,
+          ...modes,
+          'since',
+          'at',
+          'owner',
+        ]),
+      )
       .addOption(endpointOption())
       .addHelpText('after', help),
-  ).action(async (directory: string | undefined, options: BackupOptions, command: Command) => {
+  ).action((directory: string | undefined, options: BackupOptions, command: Command) => runBackup(directory, options, command, terminal));
+}
+
+async function runBackup(directory: string | undefined, options: BackupOptions, command: Command, terminal: Terminal): Promise<void> {
     if (options.retire === true) {
       await withCluster(options, terminal, retireContinuous);
       return terminal.out(options.json === true ? '{"retired":true}' : 'The cluster expects no continuous backup.');
     }
     if (directory === undefined)
       command.error("error: missing required argument 'directory'", { code: 'commander.missingArgument' });
+    if (options.continuous !== true && (options.interval ?? options.lagMax) !== undefined)
+      throw new InputError('--interval and --lag-max need --continuous', 'usage');
     const stop = new AbortController();
     const target = await targetAt(directory, options, stop.signal);
     if (options.verify === true || options.list === true) return inspectBackups(target.folder(), options, terminal);
+    if (options.owner === true) return showOwner(target, options, terminal);
     const job: Job = {
       target,
       connect: (signal, work) => withCluster({ ...options, signal }, terminal, work),
@@ -108,11 +148,12 @@ export function registerBackup(program: Command, terminal: Terminal): void {
       keyAdvice:
         'Name a key file in DTP_ENCRYPTION_KEY_FILE, pass a configuration with "encryption", or use --unencrypted.',
     };
-    const continuous = options.continuous === true ? new Continuous() : undefined;
-    const { every = continuous && everyMsDefault } = options;
-    if (every === undefined) {
+    const continuous = options.continuous === true ? continuousOf(job, options, terminal) : undefined;
+    const { every } = options;
+    if ((every ?? continuous) === undefined) {
       await checkKey(target);
-      return report(await backUp(job, options), options, terminal);
+      if (options.takeOver === true) return takeOver(job).then(() => showOwner(target, options, terminal));
+      return report(await backUp(job, { ...options, keepForMs: options.keepFor }), options, terminal);
     }
     await checkKey(target).catch((error: unknown) => job.onNote(transient(error).message));
     let flushed: Promise<void> | undefined;
@@ -122,11 +163,11 @@ export function registerBackup(program: Command, terminal: Terminal): void {
     };
     for (const name of ['SIGINT', 'SIGTERM'] as const) process.on(name, end);
     onEndOfShell(end);
-    if (continuous) return continuous.keep(job, streamOptions(job, every, options, terminal)).then(() => flushed);
-    const run = (held = target): Promise<void> => keepTaking({ ...job, target: held }, every, options, terminal);
+    if (continuous) return continuous.keep().then(() => flushed);
+    const run = (held = target): Promise<void> =>
+      keepTaking({ ...job, target: held }, every as number, options, terminal);
     // A directory stays locked between backups. On S3, that would cost a request every few seconds.
     return target.remote === null ? target.hold(run, job) : run();
-  });
 }
 
 function formatIn(text: string): BackupFormat {
@@ -147,44 +188,56 @@ async function keepTaking(job: Job, everyMs: number, options: BackupOptions, ter
   const { target, onNote } = job;
   // The schedule reports it if the target can't be read.
   const waitMs = await dueInMs(target, everyMs).catch(() => 0);
+  let hasSucceeded = false;
   if (waitMs > 0) {
-    await checkSchedule(job).catch((error: unknown) => target.signal.aborted || onNote(transient(error).message));
+    await checkSchedule(job).then(
+      () => (hasSucceeded = true),
+      (error: unknown) => target.signal.aborted || onNote(transient(error).message),
+    );
     onNote(`The next backup is due in ${duration(waitMs)}.`);
   }
   await keepSeries(job, {
     ...options,
     everyMs,
-    onBackup: (taken) => report(taken, options, terminal),
-    onError: (error, ms) => onNote(`No backup was taken; retrying in ${duration(ms)}. ${transient(error).message}`),
+    keepForMs: options.keepFor,
+    onBackup: (taken) => {
+      hasSucceeded = true;
+      report(taken, options, terminal);
+    },
+    onError: (error, ms) =>
+      onNote(`No backup was taken; retrying in ${duration(ms)}. ${transient(error, hasSucceeded).message}`),
   });
 }
 
-function streamOptions(
-  { onNote }: Job,
-  everyMs: number,
-  options: BackupOptions,
-  terminal: Terminal,
-): ContinuousOptions {
+function continuousOf(job: Job, options: BackupOptions, terminal: Terminal): Continuous {
+  const { onNote } = job;
   let isHealthy = false;
   const onAlert = (message: string): void => {
     isHealthy = false;
     onNote(message);
   };
-  return {
+  const continuous: Continuous = new Continuous(job, {
     ...options,
-    everyMs,
+    everyMs: options.every,
+    keepForMs: options.keepFor,
+    intervalMs: options.interval,
+    lagMsMax: options.lagMax,
     onAlert,
     onBackup: (taken) => report(taken, options, terminal),
-    onError: (error, ms) => onAlert(`The backup has failed; retrying in ${duration(ms)}. ${transient(error).message}`),
+    onError: (error, ms) =>
+      onAlert(
+        `The backup has failed; retrying in ${duration(ms)}. ${transient(error, continuous.hasSucceeded).message}`,
+      ),
     onHealthy: () => {
       if (!isHealthy) onNote('The continuous backup is up to date.');
       isHealthy = true;
     },
-  };
+  });
+  return continuous;
 }
 
 /** An error that needs an operator ends the command, so that the service shows as failed. */
-function transient(error: unknown): Error {
-  if (isTransient(error)) return error;
+function transient(error: unknown, hasSucceeded = false): Error {
+  if (isTransient(error, hasSucceeded)) return error;
   throw error;
 }

@@ -2,6 +2,8 @@
 import type { Backup } from '../../backup/backup.ts';
 import type { Folder } from '../../backup/folder.ts';
 import { infoOf, inspectAll } from '../../backup/inspect.ts';
+import { ownerOf } from '../../backup/stream/handover.ts';
+import type { Target } from '../../backup/target.ts';
 import { withProgress } from '../output/progress.ts';
 import { size, type Terminal } from '../output/terminal.ts';
 import { counted } from './bulk.ts';
@@ -30,12 +32,23 @@ export function inspectBackups(
           ? JSON.stringify({ ...infoOf(backup), verified: verify })
           : `${backupInWords(backup)}${verify ? '; verified' : ''}`,
       ),
-    onSpan: ({ kind, from, to, fault }) => {
+    onSpan: ({ kind, from, to, run, fault }) => {
       const what = kind === 'gap' ? 'gap: no moment' : 'continuous: every moment';
-      const words = `${what} between ${from.time} and ${to.time} can be restored${fault ? `: ${fault}` : ''}`;
-      terminal.out(json ? JSON.stringify({ stream: kind, from, to, fault, verified: verify }) : words);
+      const where = run === undefined ? '' : ` (run ${run})`;
+      const words = `${what} between ${from.time} and ${to.time} can be restored${where}${fault ? `: ${fault}` : ''}`;
+      terminal.out(json ? JSON.stringify({ stream: kind, from, to, run, fault, verified: verify }) : words);
     },
     onFault: (backup, { message }) =>
       terminal.out(json ? JSON.stringify({ backup, fault: message }) : `${backup}: unusable: ${message}`),
   });
+}
+
+export async function showOwner(target: Target, { json }: { json?: boolean }, terminal: Terminal): Promise<void> {
+  const owner = await ownerOf(target);
+  if (json === true) return terminal.out(JSON.stringify({ series: target.path, owner }));
+  if (owner === null) return terminal.out(`${target.path} has no owner.`);
+  const { cluster, host, run, time, stopped } = owner;
+  terminal.out(`${target.path} belongs to "${cluster}"${host === null ? '' : `, backed up from ${host}`}.`);
+  if (run === null) terminal.out(`Its newest state is of ${time}.`);
+  else terminal.out(`Run ${run} ${stopped ? 'stopped' : 'was last heard from'} at ${time}.`);
 }

@@ -1,7 +1,6 @@
 /** The directory or S3 prefix that a command names. */
 import { Option } from 'commander';
 import { lockDirectory } from '../../../node/runtime/directory-lock.ts';
-import type { EncryptedFolder } from '../../backup/encrypted-folder.ts';
 import { Target } from '../../backup/target.ts';
 import type { ConnectionOptions } from '../connection.ts';
 import { encryptionFor } from '../security/encryption-settings.ts';
@@ -27,6 +26,3 @@ export function targetAt(location: string, options: Options, signal?: AbortSigna
     makeScratch: () => makeScratch('dtp-sort-'),
   });
 }
-
-export const backupFolder = async (location: string, options: Options): Promise<EncryptedFolder> =>
-  (await targetAt(location, options)).folder();

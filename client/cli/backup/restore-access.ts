@@ -11,7 +11,7 @@ import type { AccessRecord } from '../../wire/auth/access-record.ts';
 import { withConnectionOptions, withDatabase, type ConnectionOptions } from '../connection.ts';
 import type { Terminal } from '../output/terminal.ts';
 import { atOption } from './arguments.ts';
-import { backupFolder, endpointOption } from './location.ts';
+import { endpointOption, targetAt } from './location.ts';
 
 interface Options extends ConnectionOptions, Pick<AccessSelection, 'overwrite' | 'deleteNew'> {
   readonly onlyUser?: string[];
@@ -72,7 +72,8 @@ async function restoreAccess(
   directory: string,
   options: Options,
 ): Promise<{ time: string; differences: AccessDifference[] }> {
-  const backup = await pickMoment(await backupFolder(directory, options), options.at);
+  const target = await targetAt(directory, options);
+  const backup = await pickMoment(target.folder(), options.at, { target, check: (each) => each.access() });
   const { folder, manifest } = backup;
   const bytes = await backup.access();
   if (bytes === null) {

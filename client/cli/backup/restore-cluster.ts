@@ -1,13 +1,24 @@
 /** `dtp restore-cluster`: restores a whole backup into a new cluster. */
 import type { Command } from 'commander';
-import { restoreCluster } from '../../backup/restore-cluster.ts';
+import { closeIfEmpty } from '../../backup/load/close.ts';
+import { afterFailure, restoreCluster } from '../../backup/restore-cluster.ts';
 import { pickMoment } from '../../backup/stream/pick.ts';
 import type { ConnectionOptions } from '../connection.ts';
 import { withProgress } from '../output/progress.ts';
 import type { Terminal } from '../output/terminal.ts';
-import { atOption } from './arguments.ts';
+import { atOption, runOption } from './arguments.ts';
 import { counted, partlyDone, withBulkOptions, withCluster } from './bulk.ts';
-import { backupFolder, endpointOption } from './location.ts';
+import { endpointOption, targetAt } from './location.ts';
+
+interface Options extends ConnectionOptions {
+  readonly at?: number | Date;
+  readonly run?: number;
+  readonly access?: boolean;
+  readonly drill?: boolean;
+}
+
+/** How long a failed restore tries to reach the cluster, in order to close it. */
+const closingMs = 5_000;
 
 const help = `
 The cluster must be running and empty. Its name, nodes and partition count may differ from the original's.
@@ -26,17 +37,31 @@ export function registerRestoreCluster(program: Command, terminal: Terminal): vo
       .description('Restore a backup into a new, empty cluster.')
       .argument('<directory>', 'a backup, or a series (its newest state is used)')
       .addOption(atOption('restore this moment of a continuous backup, or else the newest backup up to it'))
+      .addOption(runOption())
+      .option('--drill', 'mark the database as a rehearsal, which never becomes the owner of a series')
       .option('--access', 'also restore users and roles, replacing the existing ones')
       .addOption(endpointOption())
       .addHelpText('after', help),
-  ).action(async (directory: string, options: ConnectionOptions & { at?: number | Date; access?: boolean }) => {
-    const { at, access = false, json = false } = options;
-    const folder = await backupFolder(directory, options);
-    const backup = await withProgress(terminal, options, (show) => pickMoment(folder, at, show));
+  ).action(async (directory: string, options: Options) => {
+    const { at, run, drill, access = false, json = false } = options;
     const onNote = (note: string): void => terminal.note(json ? JSON.stringify({ note }) : note);
-    const restored = await withCluster(options, terminal, (cluster, onProgress) =>
-      restoreCluster(cluster, backup, { access, onProgress, onNote }).catch(partlyDone),
-    );
+    const target = await targetAt(directory, options);
+    // A directory is created only when the backup has proved to be intact.
+    const backup = await withProgress(terminal, options, (onProgress) =>
+      pickMoment(target.folder(), at, { run, target, onProgress, onNote }),
+    ).catch(async (error: unknown) => {
+      const existing = { ...options, createsData: false, timeout: Math.min(options.timeout, closingMs) };
+      await withCluster(existing, terminal, (cluster) => afterFailure(cluster, error)).catch(() => {});
+      throw error;
+    });
+    let hasLogins = false;
+    const restored = await withCluster(options, terminal, async (cluster, onProgress) => {
+      await closeIfEmpty(cluster);
+      hasLogins = (await cluster.mayHaveUsers()) && (await cluster.readAccess()) !== 'not-allowed';
+      return restoreCluster(cluster, backup, { access, drill, dataDirectory: options.data, onProgress, onNote }).catch(
+        partlyDone,
+      );
+    });
     const { cluster, instant, time } = backup.manifest;
     if (json)
       return terminal.out(JSON.stringify({ backup: backup.folder.path, cluster, instant, time, ...restored, access }));
@@ -50,6 +75,10 @@ export function registerRestoreCluster(program: Command, terminal: Terminal): vo
     if (malformed > 0) terminal.out(`Skipped because they are not valid tuples: ${counted(malformed, 'key')}.`);
     if (access) terminal.out('Users and roles were restored from the backup.');
     else if (backup.manifest.access === 'included')
-      terminal.out('To restore its users and roles, run the command again with --access.');
+      terminal.out(
+        hasLogins
+          ? 'To restore its users and roles, run the command again with --access.'
+          : 'Its users and roles were not restored, because this database has no logins.',
+      );
   });
 }

@@ -17,13 +17,13 @@ import { entryOf } from '../interchange/entry.ts';
 import { BypassedIndexes } from '../data/bypassed-indexes.ts';
 import { formatKey } from '../data/keys.ts';
 import { isOutputTaken } from '../output/output.ts';
-import type { Show } from '../output/progress.ts';
+import { withProgress, type Show } from '../output/progress.ts';
 import { withRangeOptions, type RangeOptions } from '../data/ranges.ts';
 import type { Terminal } from '../output/terminal.ts';
 import { formatTypedJson } from '../data/typed-json.ts';
-import { atOption, boundsOf } from './arguments.ts';
+import { atOption, runOption, boundsOf } from './arguments.ts';
 import { counted, partlyDone, withBulkOptions, withCluster } from './bulk.ts';
-import { backupFolder, endpointOption } from './location.ts';
+import { endpointOption, targetAt } from './location.ts';
 import { tableBoundsOf } from './table-bounds.ts';
 
 interface Options extends ConnectionOptions, RangeOptions {
@@ -31,6 +31,7 @@ interface Options extends ConnectionOptions, RangeOptions {
   readonly dryRun?: boolean;
   readonly overwrite?: boolean;
   readonly deleteNew?: boolean;
+  readonly run?: number;
   readonly otherCluster?: boolean;
 }
 
@@ -66,6 +67,7 @@ export function registerRestoreKeys(program: Command, terminal: Terminal, finish
       )
       .argument('[directory]', 'a backup, or a series (its newest state is used)')
       .addOption(atOption('restore the state at this time, or the newest backup up to it'))
+      .addOption(runOption())
       .option('--dry-run', 'list the keys that would change, without changing them')
       .option('--overwrite', 'also restore keys whose value has changed')
       .option('--delete-new', 'delete keys that did not exist at that time')
@@ -78,8 +80,7 @@ export function registerRestoreKeys(program: Command, terminal: Terminal, finish
       throw new InputError('specify the keys: --prefix KEY, --starts-with TEXT, or --prefix "[]" for all', 'usage');
     if ((directory ?? options.at) === undefined)
       throw new InputError('specify a backup, or a recent time: --at 2m', 'usage');
-    const backup =
-      directory === undefined ? null : await pickMoment(await backupFolder(directory, options), options.at);
+    const backup = directory === undefined ? null : await pickRange(directory, bounds, options, terminal);
     const tally = await withCluster(options, terminal, (cluster, show, db) =>
       cluster.during({}, (now) => {
         const job = { cluster, now, bounds, options, terminal, show, bypassed: new BypassedIndexes() };
@@ -100,6 +101,20 @@ export function registerRestoreKeys(program: Command, terminal: Terminal, finish
   });
 }
 
+/** Reads the whole range, so that corruption is detected before any key is written. */
+async function pickRange(directory: string, bounds: Bounds, options: Options, terminal: Terminal): Promise<Backup> {
+  const target = await targetAt(directory, options);
+  const onNote = (note: string): void => terminal.note(options.json === true ? JSON.stringify({ note }) : note);
+  return withProgress(terminal, options, (show) => {
+    const check = async (backup: Backup): Promise<void> => {
+      let done = 0;
+      for await (const { length } of backup.rows(bounds, show))
+        show({ what: 'checking the backup', done: (done += length), total: null, unit: 'keys' });
+    };
+    return pickMoment(target.folder(), options.at, { run: options.run, target, check, onNote });
+  });
+}
+
 function fromHistory(job: Job): Promise<Tally> {
   return job.cluster
     .during({ at: job.options.at }, (past) => restoreRows(past, past.at, job))
@@ -112,15 +127,9 @@ function fromHistory(job: Job): Promise<Tally> {
 }
 
 async function fromBackup(backup: Backup, job: Job): Promise<Tally> {
-  const { cluster, bounds, options, show } = job;
+  const { cluster, options } = job;
   if (options.otherCluster !== true)
     checkOrigin(backup.folder, backup.manifest, await cluster.origin(), 'To use it anyway, add --other-cluster');
-  // Read the whole range first, so that corruption is detected before any key is written.
-  let done = 0;
-  for await (const { length } of backup.rows(bounds, show)) {
-    done += length;
-    show({ what: 'checking the backup', done, total: null, unit: 'keys' });
-  }
   return restoreRows(backup, backup.manifest.instant, job);
 }
 

@@ -6,7 +6,7 @@ export const loadingMarkKey = reservedKey('loading');
 
 export type LoadingMark =
   /**
-   * `version`: that of the last load's rows, or 0. `awaitsLedger`: a backup with a ledger is being restored, and only that
+   * `version`: where history begins after the last load, or 0. `awaitsLedger`: a backup with a ledger is being restored, and only that
    * restore may write until the ledger's prefixes are in force.
    */
   | { readonly phase: 'open'; readonly version: Version; readonly awaitsLedger?: true }

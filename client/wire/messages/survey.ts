@@ -52,19 +52,47 @@ export const emptySurvey: Survey = {
   error: null,
 };
 
+/** What a continuous backup says about itself. */
+export interface StreamReport {
+  readonly target?: string;
+  readonly lagMs: number;
+  readonly lagMsMax: number;
+  /** A random ID of the reporting process, and whether that has the stream's lock. */
+  readonly sender?: string;
+  readonly isWriting: boolean;
+  /** Why the changes are not being stored. */
+  readonly problem?: string;
+}
+
+export const isBehind = ({ lagMs, lagMsMax, problem }: StreamReport): boolean =>
+  lagMs > lagMsMax || problem !== undefined;
+
+export interface BackupRecord {
+  readonly name: string;
+  /** Null once it is retired. */
+  readonly report?: StreamReport | null;
+  /** Only clients interpret them. A higher epoch, or a higher serial in one epoch, is newer. */
+  readonly facts?: { readonly epoch: number; readonly serial: number };
+}
+
 export interface BackupStatus {
   /** The time of the newest backup's snapshot; null if none is recorded. */
   readonly atMs: number | null;
   /** The node's uptime if none is recorded. */
   readonly ageMs: number;
-  /** How far the continuous backup is behind; absent if there is none. */
+  /** How far the slowest continuous backup is behind; absent if there is none. */
   readonly lagMs?: number;
+  /** Whether a continuous backup exceeds its limit, or stores nothing. */
+  readonly isBehind?: boolean;
+  /** Both are absent before 0.5.0. */
+  readonly records?: readonly BackupRecord[];
+  readonly recordsVersion?: number;
   /** The `momentId` of what the cluster was restored from. */
   readonly source?: string;
 }
 
 export const levelOfBackupRecord = 4;
-/** The most that a healthy continuous backup is behind. */
+/** The most that a healthy continuous backup is behind by default. */
 export const streamLagMsMax = 1_000;
 /** How often a continuous backup reports its lag. */
 export const streamReportMs = 5_000;

@@ -191,11 +191,15 @@ it('a restored database that waits for the lease says that its changes are not s
   await (await db.backup(url, { continuous: true, onError: () => {} })).stop();
   await restored.restore(url);
   const target = await at(url);
-  await target.hold(async () => {
-    await restored.backup(url, { continuous: true, onError });
-    await vi.waitUntil(() => onError.mock.calls.join().includes('is waiting'), patiently);
-    await restored.close();
-  });
+  await target.hold(
+    async () => {
+      await restored.backup(url, { continuous: true, onError });
+      await vi.waitUntil(() => onError.mock.calls.join().includes('is waiting'), patiently);
+      await restored.set('unstored', 1);
+      await restored.close();
+    },
+    { lock: 'stream' },
+  );
   expect(String(onError.mock.lastCall)).toContain('stopped without its last changes');
 });
 

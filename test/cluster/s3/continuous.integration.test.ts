@@ -3,7 +3,8 @@ import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import path from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import { listBackups, open, queue, space, type Database } from '../../../client/index.ts';
+import { targetAt } from '../../../client/cli/backup/location.ts';
+import { listBackups, open, queue, space, verifyBackups, type Database } from '../../../client/index.ts';
 import { start, succeed } from '../embedded-programs.ts';
 import { Dtp, eventually, useClusters } from '../harness.ts';
 import { Machine, untilInPlace } from '../members/machines.ts';
@@ -81,8 +82,9 @@ it('one command brings back a killed application whose disk is gone, and it cont
   for (const other of [earlier, await opened(':memory:')])
     await expect(other.backup(target, { continuous: true })).rejects.toMatchObject({ code: 'backup-refused' });
 
+  // The lease of the killed writer would last for a minute.
+  await (await targetAt(target, { timeout: 60_000 })).stored.remove('.owner');
   await db.backup(target, { continuous: true, onError: () => {} });
-  await untilStored(target);
   await db.set('last', 1);
   await db.close();
   const [newest, former] = [await opened(':memory:'), await opened(':memory:')];
@@ -112,7 +114,7 @@ it('the same holds for three nodes, through a join and the loss of a node', asyn
   const [cluster, target] = [await makeCluster({ nodes: 3, config: { partitions: 8 } }), 's3://backups/cluster'];
   await cluster.start();
   const backup = new Dtp(['backup', target, '--continuous'], cluster.directory);
-  await untilStored(target);
+  await eventually('it runs', () => backup.stderr.includes('up to date'));
   const opening = `const db = await open(${JSON.stringify(cluster.urls)}, patient);`;
   const application = start(path.join(cluster.directory, 'app'), shop(opening));
   await application.prints(5);
@@ -145,6 +147,7 @@ it('the command encrypts, stores the last change at SIGTERM, hands over, and fol
   const dtp = (line: string, key = second, former = {}): Dtp =>
     new Dtp(line.split(' '), cluster.directory, undefined, { DTP_ENCRYPTION_KEY: key, ...former });
   const both = { DTP_FORMER_ENCRYPTION_KEY: first };
+  await db.set('b', 1);
   const one = dtp('backup series --continuous', first);
   await eventually('it runs', () => one.stderr.includes('up to date'));
   const other = dtp('backup series --continuous', second, both);
@@ -173,7 +176,7 @@ it('the command encrypts, stores the last change at SIGTERM, hands over, and fol
   expect((await db.status())[0].backup).not.toHaveProperty('lagMs');
 });
 
-it('a standby stores what it wrote after the writer closed, and an older copy of the directory is noticed', async () => {
+it('a standby stores what it wrote after the writer closed, and an older copy of the directory needs a handover', async () => {
   const { directory: home } = await makeCluster({ nodes: 1 });
   const [data, older, target] = [path.join(home, 'app'), path.join(home, 'older'), 's3://backups/standby'];
   const errors: string[] = [];
@@ -182,9 +185,9 @@ it('a standby stores what it wrote after the writer closed, and an older copy of
     await db.backup(target, { continuous: true, onError: ({ message }) => errors.push(message) });
     return db;
   };
-  const restoredKeys = async () => {
+  const restoredKeys = async (options = {}) => {
     const db = await opened(':memory:');
-    await db.restore(target);
+    await db.restore(target, options);
     return (await db.list([]).toArray()).flatMap(({ key }) => key);
   };
   await (await protect(data)).close();
@@ -199,6 +202,43 @@ it('a standby stores what it wrote after the writer closed, and an older copy of
   const reverted = await protect(older);
   await reverted.set('other', 1);
   await reverted.close();
+  expect(await restoredKeys()).toEqual(['late']);
+  expect(errors.join()).toContain('--take-over');
+  const { owner } = JSON.parse(await succeed(home, `backup ${target} --owner --json`));
+  expect(await succeed(home, `backup ${target} --take-over --data older`)).toContain(`Run ${owner.run + 1} stopped`);
   expect(await restoredKeys()).toEqual(['other']);
-  expect(errors.join()).toContain('has a gap');
+  expect(await restoredKeys({ run: owner.run })).toEqual(['late']);
+  await expect(open(data, { backup: { target } })).rejects.toMatchObject({ details: { reason: 'not-owner' } });
+});
+
+it('ten deployments without a volume, half of them overlapping, lose no acknowledged write', async () => {
+  const [{ directory: home }, target] = [await makeCluster({ nodes: 1 }), 's3://backups/deployments'];
+  const encryption = { key: { value: randomBytes(32) } };
+  const acknowledged: string[] = [];
+  /** The callers go on until the database rejects them. */
+  const order = async (db: Database, caller: string): Promise<void> => {
+    for (let count = 0; ; count++) {
+      await db.set(['order', `${caller}-${count}`], 'paid');
+      acknowledged.push(`${caller}-${count}`);
+      await new Promise((resume) => setTimeout(resume, 20));
+    }
+  };
+  let stopOld = async (): Promise<void> => {};
+  for (let release = 0; release <= 10; release++) {
+    const [data, notes] = [path.join(home, `release-${release}`), [] as string[]];
+    if (release % 2 === 0) await stopOld();
+    const opening = opened(data, {
+      encryption,
+      backup: { target, keep: 2, onNote: (note) => notes.push(note), onError() {} },
+    });
+    if (release % 2 === 1) await eventually('the new one waits', () => notes.join().includes('Waiting')).then(stopOld);
+    const db = await opening;
+    const found = new Set((await db.list(['order']).toArray()).map(({ key }) => key[1]));
+    expect(acknowledged.filter((id) => !found.has(id))).toEqual([]);
+    const callers = Promise.allSettled([1, 2, 3].map((caller) => order(db, `${release}-${caller}`)));
+    await eventually('it takes orders', () => acknowledged.includes(`${release}-1-3`));
+    stopOld = () => Promise.all([db.close(), callers]).then(() => fs.rmSync(data, { recursive: true }));
+  }
+  await stopOld();
+  expect(await verifyBackups(target, { encryption })).toHaveLength(1);
 });

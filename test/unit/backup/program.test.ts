@@ -48,6 +48,7 @@ it('a clone and a restored chain have the indexes, jobs and expiry times, and ar
 it('an encrypted database gives a plain backup only on request, and its schedule ends with it', async () => {
   const encryption = { key: { value: randomBytes(32) } };
   const db = await closing(open(at('data'), { encryption }));
+  await db.set('a', 1);
   await expect(db.clone()).rejects.toMatchObject({ code: 'not-supported' });
   expect(await db.backup(at('plain'), { unencrypted: true })).toMatchObject({ encrypted: false });
   await new Promise(
@@ -93,7 +94,7 @@ it('a continuous backup has the write just before close', async () => {
   expect(await verifyBackups(at('continuous'))).toMatchObject([{ keys: 0, restorableUntil: time }]);
 });
 
-it.each(['original', 'clone'])('a clone does not continue a stream after deletions in the %s', async (changed) => {
+it.each(['original', 'clone'])('a clone never mixes with its original after deletions in the %s', async (changed) => {
   const [db, restored, onError] = [await closing(), await closing(), vi.fn()];
   await db.set('a', 1);
   await db.backup(at(changed), { continuous: true, onError });
@@ -107,6 +108,6 @@ it.each(['original', 'clone'])('a clone does not continue a stream after deletio
   await db.close();
   await (await clone.backup(at(changed), { continuous: true, onError })).stop();
   await restored.restore(at(changed));
-  expect(await restored.get('a')).toBe(await clone.get('a'));
-  expect(onError.mock.calls.join()).toMatch(/as a copy does \(at: \d+/);
+  expect(await restored.count([])).toBe(0);
+  expect(onError.mock.calls.join().includes('--take-over')).toBe(changed === 'original');
 });

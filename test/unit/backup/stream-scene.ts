@@ -2,39 +2,55 @@
 import { RawCluster } from '../../../client/backup/cluster.ts';
 import type { Folder } from '../../../client/backup/folder.ts';
 import { allKeys, type Rows } from '../../../client/backup/rows.ts';
-import { extendSeries, type SeriesOptions } from '../../../client/backup/series.ts';
-import { Stream, type StreamOptions } from '../../../client/backup/stream/stream.ts';
-import { pruneStream } from '../../../client/backup/stream/upkeep.ts';
+import type { Job } from '../../../client/backup/run.ts';
+import { Continuous, type ContinuousOptions } from '../../../client/backup/stream/continuous.ts';
+import { Target } from '../../../client/backup/target.ts';
 
-export type Streaming = Awaited<ReturnType<typeof startStream>>;
+/** Its locks exclude nobody. */
+export function jobFor(
+  { calls: { router } }: RawCluster,
+  disk: Folder,
+  signal?: AbortSignal,
+  onNote: Job['onNote'] = () => {},
+): Job {
+  const lockDirectory = async () => ({ release: async () => {} });
+  return {
+    target: new Target(disk.path, null, {
+      disk,
+      signal,
+      timing: router.environment,
+      lockDirectory,
+      encryption: () => undefined,
+    }),
+    connect: (signal, work) => work(new RawCluster(router, { signal, timeoutMs: 60_000 }), () => {}),
+    onNote,
+    keyAdvice: '',
+  };
+}
 
 /** Resolves when the present is restorable. `kill` stops without a flush. */
-export async function startStream(
-  { calls: { router } }: RawCluster,
-  series: Folder,
-  options: Partial<StreamOptions> & SeriesOptions = {},
-) {
+export async function startStream(raw: RawCluster, series: Folder, options: Partial<ContinuousOptions> = {}) {
   const ended = new AbortController();
-  const { signal } = ended;
-  const raw = new RawCluster(router, { signal, timeoutMs: 60_000 });
   const messages: string[] = [];
-  const onNote = (message: string): void => void messages.push(message);
-  const backUpNow = async (): Promise<void> => {
-    stream.writer.endChunk();
-    await extendSeries(raw, series, options);
-    await pruneStream(series, true);
-  };
+  const say = (message: unknown): void => void messages.push(String(message));
   let onHealthy = (): void => {};
   const healthy = new Promise<void>((resolve) => (onHealthy = resolve));
-  const hooks = { backUpNow, onHealthy, onNote, onAlert: onNote, onError: (error: unknown) => onNote(String(error)) };
-  const stream = new Stream(raw, (await raw.origin()).line, { series: () => series, signal, ...hooks, ...options });
-  const running = stream.run();
+  const hooks = { onAlert: say, onError: say, onBackup() {}, onHealthy: () => continuous.stream && onHealthy() };
+  const continuous = new Continuous(jobFor(raw, series, ended.signal, say), { ...hooks, ...options });
+  const running = continuous.keep();
   await Promise.race([running, healthy]);
   const kill = (): Promise<void> => {
     ended.abort();
     return running;
   };
-  return { stream, messages, backUpNow, kill, stop: () => stream.flush().then(kill) };
+  return {
+    continuous,
+    stream: continuous.stream,
+    messages,
+    backUpNow: () => continuous.stream.backUp(),
+    kill,
+    stop: () => continuous.flush().then(kill),
+  };
 }
 
 export async function linesOf(rows: Rows): Promise<string[]> {

@@ -9,14 +9,14 @@ import { reportLag } from '../../../client/backup/stream/feed.ts';
 import { StreamFiles } from '../../../client/backup/stream/files.ts';
 import { pickMoment } from '../../../client/backup/stream/pick.ts';
 import { spansOf } from '../../../client/backup/stream/spans.ts';
-import { isSuccessor, pruneStream } from '../../../client/backup/stream/upkeep.ts';
+import { checkOwner, readStanding } from '../../../client/backup/stream/ownership.ts';
 import { diagnose } from '../../../client/diagnosis/diagnose.ts';
 import { encodeKey } from '../../../client/keys/keys.ts';
 import { routerOf } from '../../../client/router-of.ts';
 import { effort } from '../../effort.ts';
 import { MemoryDisk } from '../../sim/memory-folder.ts';
 import { entriesIn, fill, inCluster } from './scene.ts';
-import { linesOf, startStream, stateOf } from './stream-scene.ts';
+import { jobFor, linesOf, startStream, stateOf } from './stream-scene.ts';
 
 function store() {
   const disk = new MemoryDisk();
@@ -24,7 +24,7 @@ function store() {
   return {
     disk,
     series,
-    segments: () => [...disk.files.keys()].filter((path) => path.endsWith('.changes')).sort(),
+    segments: () => [...disk.files.keys()].filter((path) => /runs.*changes$/.test(path)).sort(),
     valuesAt: async (at?: number | Date) =>
       (await entriesIn((await pickMoment(series, at)).rows())).map(({ value }) => value),
     kinds: async () => (await spansOf(series, true)).map(({ kind, fault }) => (fault ? 'damage' : kind)),
@@ -43,8 +43,10 @@ it('restores by time and by version, also while idle, which takes few files', ()
     await db.set('a', 2);
     await sleep(25_000);
     const idle = date();
-    expect(await valuesAt(idle)).toEqual([2]);
-    expect(segments().length).toBeLessThan(8);
+    await expect(valuesAt(idle)).rejects.toThrow('The nearest restorable moment is');
+    const confirmed = await pickMoment(series, idle, { target: jobFor(raw, series).target });
+    expect(confirmed.manifest.time).toBe(idle.toISOString());
+    expect(segments()).toHaveLength(1);
     await sleep(100);
     const { version } = await db.delete('a');
     await stop();
@@ -57,6 +59,8 @@ it('restores by time and by version, also while idle, which takes few files', ()
 it('orders its chunks by their versions alone, so that a writer resumes in the last one', () =>
   inCluster(async ({ db, raw }) => {
     const { stop, stream } = await startStream(raw, store().series, { chunkSegments: 1 });
+    await db.set('a', 0);
+    await stream.writer.catchUp();
     await db.set('a', 1);
     await stop();
     const versions = (await stream.writer.files.chunks()).map((name) => parseInt(name));
@@ -94,7 +98,11 @@ it('stays current during a slow backup, and outlasts an outage that is longer th
     const { version } = await db.set('a', 2);
     await db.set('a', 3);
     await sleep(25_000);
-    expect(messages).toEqual(['Error: down', expect.stringContaining('s behind')]);
+    expect(messages).toEqual([
+      'Error: down',
+      expect.stringMatching(/is 1.\d s behind/),
+      expect.stringMatching(/is 6.\d s behind/),
+    ]);
     expect(await problems()).toEqual(['backup-behind']);
     disk.onChange = () => {};
     await sleep(1_000);
@@ -127,9 +135,12 @@ it('closes a gap in the history with a backup, and names the moments around it',
   }, shortHistory));
 
 it('takes a backup after a bulk load, whose rows are in no change log', () =>
-  inCluster(async ({ raw }) => {
+  inCluster(async ({ db, raw }) => {
     const { series, valuesAt } = store();
-    const { stop, messages } = await startStream(raw, series);
+    const { stop, messages, stream } = await startStream(raw, series);
+    await db.set('b', 1);
+    await db.delete('b');
+    await stream.writer.catchUp();
     const rows = [[{ key: encodeKey('a'), version: 0, value: Buffer.of(7) }]];
     const content = { id: 'import', time: null, prepare: async () => () => rows };
     expect(await bulkLoad(raw, content, { what: 'importing', total: 1 })).toMatchObject({ keys: 1 });
@@ -147,7 +158,11 @@ it('continues without a gap after the cluster was down for longer than a request
     await sleep(70_000);
     await cluster.restart('n1');
     await stop();
-    expect([await valuesAt(), await kinds(), errors.map(isTransient)]).toEqual([[1], ['restorable'], [true]]);
+    expect([await valuesAt(), await kinds(), errors.map((error) => isTransient(error))]).toEqual([
+      [1],
+      ['restorable'],
+      [true],
+    ]);
   }));
 
 it.each(['missing', 'corrupt', 'reordered', 'foreign'])('refuses the moments after a %s file', (damage) =>
@@ -157,7 +172,7 @@ it.each(['missing', 'corrupt', 'reordered', 'foreign'])('refuses the moments aft
     const versions = [];
     for (const value of [1, 2, 3]) {
       versions.push((await db.set('a', value)).version);
-      await stream.flush();
+      await stream.writer.catchUp();
     }
     await kill();
     const [path, next] = segments().slice(-2);
@@ -165,8 +180,7 @@ it.each(['missing', 'corrupt', 'reordered', 'foreign'])('refuses the moments aft
     if (damage === 'missing') disk.files.delete(path);
     if (damage === 'corrupt') disk.files.get(path)[40] ^= 1;
     if (damage === 'reordered') disk.files.set(path, disk.files.get(next));
-    if (damage === 'foreign')
-      await new StreamFiles(series, 'other').write(segment, { since: 0, samples: [], rows: [] });
+    if (damage === 'foreign') await new StreamFiles(series, 'other').write(segment, { since: 0, rows: [] });
     expect(await valuesAt(versions[0])).toEqual([1]);
     for (const at of [versions[1], undefined]) await expect(valuesAt(at)).rejects.toMatchObject({ kind: 'damaged' });
     expect(await kinds()).toEqual(['restorable', 'damage']);
@@ -180,31 +194,20 @@ it.each(['missing', 'corrupt', 'reordered', 'foreign'])('refuses the moments aft
   }),
 );
 
-it('does not continue a stream whose changes the database lacks', () =>
-  inCluster(async ({ db, raw }) => {
-    const { series, valuesAt } = store();
-    const { stop, stream } = await startStream(raw, series);
-    await stop();
-    const { files, stored: from, since } = stream.writer;
-    const row = { key: encodeKey('lost'), version: from + 1, value: Buffer.of(1) };
-    const segment = { chunk: files.newChunk(from, 'ff'), from, to: from + 1, timeMs: raw.wallMsAt(from) };
-    await files.write(segment, { since, samples: [[row.key, row.version]], rows: [row] });
-    await db.set('a', 2);
-    const again = await startStream(raw, series);
-    await again.stop();
-    expect([again.messages, await valuesAt()]).toEqual([[expect.stringContaining('lacks changes')], [2]]);
-  }));
-
 it('tolerates two writers, and prunes only what the oldest backup does not need', () =>
   inCluster(async ({ db, raw, sleep }) => {
     const { series, segments, kinds } = store();
-    const options = { keep: 2, fullEvery: 1, chunkSegments: 2 };
-    const [one, other] = [await startStream(raw, series, options), await startStream(raw, series, options)];
+    const options = { keepForMs: 1_000, fullEvery: 1, chunkSegments: 2 };
+    await db.set('first', 1);
+    const other = await startStream(raw, series, options);
+    await db.set('first', 2);
+    await other.stream.writer.catchUp();
+    const one = await startStream(raw, series, options);
     const [oldest] = segments();
     const states = [];
     for (let step = 0; step < 20; step++) {
       if (step % 5 === 0) await one.backUpNow();
-      if (step === 13) await other.kill();
+      if (step === 4) await other.kill();
       await db.set(['k', step % 7], step);
       states.push(await stateOf(raw));
       await sleep(300);
@@ -216,7 +219,8 @@ it('tolerates two writers, and prunes only what the oldest backup does not need'
       expect(await linesOf((await pickMoment(series, at)).rows())).toEqual(lines);
     await sleep(500);
     await extendSeries(raw, series, { keep: 1 });
-    await pruneStream(series, false);
+    await sleep(3_000);
+    await extendSeries(raw, series, { keep: 1 });
     expect(segments()).toEqual([]);
   }));
 
@@ -224,6 +228,7 @@ it('has the users of each moment, or says that it may not read them', () =>
   inCluster(
     async ({ db, raw, cluster, sleep, date }) => {
       const { series } = store();
+      await db.set('a', 1);
       const { stop } = await startStream(raw, series);
       const records = [];
       for (const name of ['first', 'second']) {
@@ -260,9 +265,10 @@ it('resumes an interrupted restore, and accepts only the newest moment as the su
         await expect(restoreCluster(raw, moment, { onProgress })).rejects.toThrow('interrupted');
         const { instant } = moment.manifest;
         await expect(restoreCluster(raw, await pickMoment(series, earlier - 1))).rejects.toThrow(`--at ${instant}`);
-        expect(await isSuccessor(raw, series)).toBe(false);
         await restoreCluster(raw, await pickMoment(series, instant));
-        expect([await db.get('a'), await isSuccessor(raw, series)]).toEqual(at ? [1, false] : [2, true]);
+        const [{ status }] = await Promise.allSettled([checkOwner(raw, await readStanding(raw, series))]);
+        expect(await db.get('a')).toBe(at ? 1 : 2);
+        expect(status).toBe(at ? 'rejected' : 'fulfilled');
       },
       { seed: 2 },
     );
@@ -273,12 +279,13 @@ it('needs a listing per chunk to resume, and reads in parallel to restore', () =
     const { series } = store();
     const { stop, stream } = await startStream(raw, series);
     await stop();
-    const { files, stored, since } = stream.writer;
+    const { files } = stream.writer;
+    const { stored, since } = stream.writer.heartbeat;
     const count = effort('segments of a stream');
     for (let i = 0, from = stored; i < count; i++, from++) {
       const chunk = files.newChunk(from - (i % 990), 'ffffffff');
       const rows = [{ key: encodeKey(['k', i % 10]), version: from + 1, value: Buffer.of(i % 100) }];
-      await files.write({ chunk, from, to: from + 1, timeMs: raw.wallMsAt(from) }, { since, samples: [], rows });
+      await files.write({ chunk, from, to: from + 1, timeMs: raw.wallMsAt(from) }, { since, rows });
     }
     let requests = 0;
     const roundTrip = () => (requests++, sleep(1));
@@ -294,6 +301,6 @@ it('needs a listing per chunk to resume, and reads in parallel to restore', () =
     expect(now() - beganMs).toBeLessThan(count / 16);
     requests = 0;
     await (await startStream(raw, remote(series))).kill();
-    expect(requests).toBeLessThan(20 + count / 990);
+    expect(requests).toBeLessThan(60 + count / 990);
     expect(await namesInSeries(series)).toHaveLength(1);
   }));

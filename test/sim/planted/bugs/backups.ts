@@ -60,16 +60,53 @@ export const backupBugs: readonly PlantedBug[] = [
     patches: [
       {
         module: 'client/backup/stream/writer.ts',
-        find: 'samplesAfter(this.$header, $rows)',
-        replace: '((this.#fetched = to), samplesAfter(this.$header, $rows))',
+        find: 'Math.max(this.$attempted, $end.to)',
+        replace: '((this.#fetched = $end), Math.max(this.$attempted, $end.to))',
       },
     ],
   },
   {
     name: 'moment-takes-whole-segment',
     wrong: 'A restore applies the changes of its last segment that are after the moment.',
+    patches: [{ module: 'client/backup/stream/moment.ts', find: 'version <= $leg.to.at', replace: 'version > 0' }],
+  },
+  {
+    name: 'run-forks-at-stream-end',
+    wrong: 'A run continues from the end of the stored changes, although its database has left that run earlier.',
     patches: [
-      { module: 'client/backup/stream/moment.ts', find: '$row.version > this.manifest.instant', replace: 'false' },
+      {
+        module: 'client/backup/stream/begin.ts',
+        find: '$position.upTo >= $tail.end.instant',
+        replace: '$position.upTo >= 0',
+      },
+    ],
+  },
+  {
+    name: 'stale-copy-takes-series',
+    wrong: 'Any copy of the owner may continue the series, also one that lacks stored changes.',
+    patches: [{ module: 'client/backup/stream/ownership.ts', find: 'Math.min($upTo, $tail.recorded)', replace: '0' }],
+  },
+  {
+    name: 'open-restores-before-lock',
+    wrong: 'A new machine restores while the former owner still writes.',
+    patches: [
+      {
+        module: 'client/backup/start-up.ts',
+        find: "withLock(this.$job, $work, { lock: 'stream', waits: false })",
+        replace: "this.#restore(this.$job).then(() => withLock(this.$job, $work, { lock: 'stream', waits: false }))",
+      },
+    ],
+  },
+  {
+    name: 'retention-only-counts',
+    wrong: 'Retention counts backups, whatever their age.',
+    patches: [
+      {
+        module: 'client/backup/stream/retention.ts',
+        find: '$nowMs - $ageMs',
+        where: ['$ageMs === 0'],
+        replace: '$nowMs + $ageMs',
+      },
     ],
   },
   {

@@ -1,0 +1,192 @@
+/** Measures the lag of a continuous backup, also while no run is going, and reports it to the database and the user. */
+import { ticksPerMs } from '../../wire/instants.ts';
+import { streamReportMs } from '../../wire/messages/survey.ts';
+import type { Version } from '../../wire/messages/transaction.ts';
+import type { RawCluster } from '../cluster.ts';
+import type { Target } from '../target.ts';
+import { inTurns } from '../timing.ts';
+import { hasCode, readChanges, reportLag } from './feed.ts';
+import { readRecords, restoreRecord, tryRecord, type Records } from './records.ts';
+import type { Stream } from './stream.ts';
+
+export interface MonitorOptions {
+  /** Tells this backup's reports from those of other processes. */
+  readonly sender: string;
+  readonly lagMsMax: number;
+  /** `isSevere`: writes are not being stored, as opposed to being stored late. */
+  readonly onAlert: (message: string, isSevere: boolean) => void;
+  /** The lag is normal again. */
+  readonly onHealthy: () => void;
+}
+
+export const tickMs = 500;
+/** Between two alerts of one kind. */
+export const repeatMs = 30_000;
+/** How long the nodes keep their history for changes that cannot be stored. */
+const holdMsMax = 3_600_000;
+/** A lag that exceeds its limit by this much is an outage. */
+const severeMs = 5_000;
+
+export class Monitor {
+  /** Whether this process has the lock, and has not begun to stop. */
+  isWriting = false;
+  /** False while the target may be a mistake, which must not leave an alert under its name. */
+  isReporting = false;
+  /** Why no run is going, if that will not pass by itself in a moment. */
+  problem: string | undefined;
+  /** As of the last `look`. */
+  records: Records | undefined;
+  readonly #cluster: RawCluster;
+  readonly #target: Target;
+  readonly #options: MonitorOptions;
+  readonly #beganMs: number;
+  readonly #reports = inTurns();
+  readonly #looks = inTurns();
+  #stream: Stream | undefined;
+  /** While no run is going: nothing has changed from `stored` up to `checked`, or has since the time `sinceMs`. */
+  #unstored: { stored: Version | undefined; checked: Version | undefined; sinceMs: number } | undefined;
+  #reported = { atMs: -Infinity, state: '' };
+  #alerted = { atMs: -Infinity, state: '' };
+  #heldAtMs = -Infinity;
+
+  constructor(cluster: RawCluster, target: Target, options: MonitorOptions) {
+    this.#cluster = cluster;
+    this.#target = target;
+    this.#options = options;
+    this.#beganMs = target.nowMs;
+  }
+
+  get stream(): Stream | undefined {
+    return this.#stream;
+  }
+
+  set stream(stream: Stream | undefined) {
+    this.#stream = stream;
+    if (stream !== undefined) this.problem = this.#unstored = undefined;
+  }
+
+  /** The age of the oldest write that cannot be restored. */
+  get lagMs(): number {
+    return Math.max(0, Math.round(this.#stream?.lagMs ?? this.#target.nowMs - (this.#unstored?.sinceMs ?? Infinity)));
+  }
+
+  get hasUnstored(): boolean {
+    return (this.#unstored?.sinceMs ?? Infinity) < Infinity;
+  }
+
+  /** Another process stores the changes of this very database. */
+  get isStandby(): boolean {
+    const isWriting = (name: string): boolean => {
+      const report = this.records?.reports.get(name);
+      return report?.isWriting === true && report.sender !== this.#options.sender;
+    };
+    return !this.isWriting && this.#stream === undefined && (isWriting(this.#target.name) || isWriting(''));
+  }
+
+  /** Runs until the target's signal aborts. Alerts have their own loop, because the database may be what is slow. */
+  async run(): Promise<void> {
+    const target = this.#target;
+    let working: Promise<void> | undefined;
+    while (!target.signal.aborted) {
+      // The writer reports it if the database is down.
+      working ??= this.#tick()
+        .catch(() => {})
+        .finally(() => (working = undefined));
+      this.#alert();
+      await target.sleep(tickMs);
+    }
+    await working;
+  }
+
+  /** Finds out from the database what is stored, and when the first write after that was made. */
+  look(): Promise<Records> {
+    return this.#looks(async () => {
+      const [cluster, { nowMs, name }] = [this.#cluster, this.#target];
+      const { line, at } = await cluster.origin();
+      const records = await this.#reports(async () => (this.records = await readRecords(cluster, line)));
+      if (this.#stream !== undefined || this.isStandby) {
+        this.#unstored = undefined;
+        return records;
+      }
+      const stored = records.facts.get(name)?.stored ?? records.facts.get(restoreRecord)?.link?.loaded?.at;
+      if (this.#unstored === undefined || this.#unstored.stored !== stored)
+        this.#unstored = { stored, checked: stored, sinceMs: Infinity };
+      const unstored = this.#unstored;
+      if (unstored.sinceMs < Infinity) return records;
+      const first = await this.#firstChange(line, unstored.checked, at);
+      if (first === null) unstored.checked = at;
+      else
+        unstored.sinceMs = nowMs - Math.max((at - first) / ticksPerMs, cluster.wallMsAt(at) - cluster.wallMsAt(first));
+      return records;
+    });
+  }
+
+  /** Stores the lag and the writer's position in the database. Resolves to false if it cannot. */
+  report(): Promise<boolean> {
+    return this.#reports(async () => {
+      const { lagMs, isWriting, problem } = this;
+      const { name, path, nowMs } = this.#target;
+      const facts = this.#stream?.writer.nextFacts();
+      const words = { target: path.slice(-500), ...(problem !== undefined && { problem: problem.slice(0, 1_000) }) };
+      const report = { lagMs, lagMsMax: this.#options.lagMsMax, sender: this.#options.sender, isWriting, ...words };
+      this.#reported = { atMs: nowMs, state: this.#state };
+      return tryRecord(this.#cluster, { name, report, ...(facts && { facts }) });
+    });
+  }
+
+  get #state(): string {
+    return `${this.lagMs > this.#options.lagMsMax} ${this.isWriting} ${this.problem}`;
+  }
+
+  async #firstChange(line: string, since: Version | undefined, upTo: Version): Promise<Version | null> {
+    // The lag of a database that was never backed up counts from the start of its backup.
+    if (since === undefined) return (await this.#cluster.emptyAt()) === null ? upTo : null;
+    try {
+      return (await readChanges(this.#cluster, { line, since, upTo, bytesMax: 1 })).rows[0]?.version ?? null;
+    } catch (error) {
+      if (hasCode(error, 'history-gone')) return since;
+      throw error;
+    }
+  }
+
+  async #tick(): Promise<void> {
+    if (this.#stream === undefined) await this.look();
+    if (this.isStandby) return this.#target.sleep(tickMs);
+    const { nowMs } = this.#target;
+    const isBehind = this.lagMs > this.#options.lagMsMax;
+    const isDue =
+      nowMs - this.#reported.atMs >= (isBehind ? tickMs : streamReportMs) || this.#state !== this.#reported.state;
+    // Nodes of 0.4.0 would take a report of a waiting process for one of a writer.
+    if (isDue && (this.isWriting || this.records?.isKept === true)) {
+      if (this.isReporting) await this.report();
+      else if (isBehind) await reportLag(this.#cluster, this.lagMs);
+    }
+    const at = this.#stream?.writer.heartbeat.to ?? this.#unstored?.stored;
+    if (
+      at === undefined ||
+      this.lagMs > holdMsMax ||
+      this.records?.isDrill !== false ||
+      nowMs - this.#heldAtMs < streamReportMs
+    )
+      return;
+    this.#heldAtMs = nowMs;
+    await this.#cluster.during({ at, line: this.records.line, isBackup: isBehind }, () => Promise.resolve());
+  }
+
+  #alert(): void {
+    const { lagMs } = this;
+    const { lagMsMax, onAlert, onHealthy } = this.#options;
+    const problem = this.isStandby ? undefined : this.problem;
+    const isSevere = problem !== undefined || Math.min(lagMs, this.#target.nowMs - this.#beganMs) > lagMsMax + severeMs;
+    // The first backup of a small database, or the start of a run, may take a few seconds.
+    if (!isSevere && (lagMs <= lagMsMax || this.#stream === undefined)) {
+      if (this.#alerted.state === '' || lagMs > lagMsMax) return;
+      this.#alerted.state = '';
+      return onHealthy();
+    }
+    const [atMs, state] = [this.#target.nowMs, problem ?? String(isSevere)];
+    if (atMs - this.#alerted.atMs < repeatMs && (!isSevere || state === this.#alerted.state)) return;
+    this.#alerted = { atMs, state };
+    onAlert(problem ?? `The continuous backup is ${(lagMs / 1_000).toFixed(1)} s behind.`, isSevere);
+  }
+}

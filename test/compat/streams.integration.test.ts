@@ -1,0 +1,83 @@
+/** Continuous backups of 0.4.0 are restored and continued, also while that release is running. */
+import * as fs from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
+import * as present from '../../client/index.ts';
+import { eventually } from '../cluster/harness.ts';
+import { fourthRelease, load, released } from './released.ts';
+
+const directory = fs.mkdtempSync(path.join(os.tmpdir(), 'dtp-cluster-test-'));
+const at = (name: string): string => path.join(directory, name);
+const quietly = { continuous: true, onError() {} } as const;
+let former: typeof present;
+
+beforeAll(async () => void (former = await load(await released(fourthRelease), 'client/index.js')));
+afterAll(() => fs.rmSync(directory, { recursive: true }));
+
+async function opened(release: typeof present, location = ':memory:', options = {}): Promise<present.Database> {
+  const db = await release.open(location, { timeoutMs: 60_000, ...options });
+  onTestFinished(() => db.close());
+  return db;
+}
+
+async function restored(target: string, version?: number): Promise<unknown> {
+  const db = await opened(present);
+  await db.restore(target, { at: version });
+  return db.get('a');
+}
+
+it('an upgraded directory continues its stream without a gap, and 0.4.0 then refuses to return an old state', async () => {
+  const [data, target, versions] = [at('upgraded'), at('upgraded-series'), [] as number[]];
+  for (const release of [former, present, present]) {
+    const db = await opened(release, data);
+    if (release === present) versions.push((await db.set('a', versions.length)).version);
+    await db.backup(target, quietly);
+    versions.push((await db.set('a', versions.length)).version);
+    await db.close();
+  }
+  for (const [value, version] of versions.entries()) expect(await restored(target, version)).toBe(value);
+  const [first, second] = await present.verifyBackups(target);
+  expect(first.restorableUntil).toBe(second.restorableUntil);
+  await expect((await opened(former)).restore(target)).rejects.toThrow('later release');
+});
+
+it('a new machine waits for a writer of 0.4.0, which cannot disturb the series when it returns', async () => {
+  const [target, onNote, onError] = [at('moved-series'), vi.fn(), vi.fn()];
+  const old = await opened(former, at('old'));
+  await new Promise((onBackup) => void old.backup(target, { ...quietly, onBackup }));
+  const opening = opened(present, ':memory:', { backup: { target, ...quietly, onNote } });
+  await eventually('the new one waits', () => onNote.mock.calls.join().includes('Waiting'));
+  await old.set('a', 1);
+  await old.close();
+  const fresh = await opening;
+  await fresh.add('a', 1);
+  expect(await present.listBackups(target)).toHaveLength(1);
+
+  const returned = await opened(former, at('old'));
+  await returned.set('a', 'stale');
+  await returned.backup(target, { keep: 9 });
+  await returned.backup(target, { continuous: true, onError });
+  await eventually('it is refused', () => onError.mock.calls.join().includes('later release'));
+  await fresh.add('a', 1);
+  await fresh.close();
+  expect(await restored(target)).toBe(3);
+  await present.verifyBackups(target);
+});
+
+it('a new process takes over from a writer of 0.4.0 whose process runs the node', async () => {
+  const [data, target] = [at('shared'), at('shared-series')];
+  const old = await opened(former, data);
+  await old.set('a', 1);
+  const writer = await old.backup(target, quietly);
+  const db = await opened(present, data);
+  const standby = await db.backup(target, quietly);
+  await writer.stop();
+  await db.set('a', 2);
+  await standby.stop();
+  expect(await restored(target)).toBe(2);
+  await old.close();
+  await db.set('a', 3);
+  await (await db.backup(target, quietly)).stop();
+  expect(await restored(target)).toBe(3);
+});

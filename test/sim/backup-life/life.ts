@@ -1,0 +1,346 @@
+/** One life of a series: machines write, idle, crash, overlap, and are copied, restored and drilled, under faults. */
+import assert from 'node:assert/strict';
+import { BackupFault, TargetFault } from '../../../client/backup/fault.ts';
+import { restoreFrom } from '../../../client/backup/restore-cluster.ts';
+import { backUp } from '../../../client/backup/run.ts';
+import { takeOver } from '../../../client/backup/stream/handover.ts';
+import { entriesOf } from '../../unit/backup/scene.ts';
+import { Machine, newSite, type Site } from './machine.ts';
+import { includes, Truth, type State } from './truth.ts';
+
+const keepForMs = 45_000;
+/** The default limit of the lag, below which it is reported rarely, and the time that a report takes. */
+const lagSlackMs = 2_000;
+/** After a restart, versions are up to a second ahead of the clock. */
+const clockSlackMs = 1_100;
+const keys = [...'abcdefgh'];
+
+class Application extends Machine {
+  state: State | undefined;
+  holding: State['held'][number] | undefined;
+  isDrill = false;
+  /** It has been cut off from the store, so others may have taken it for dead. */
+  wasCutOff = false;
+  writes: { state: State; atMs: number; version: number }[] = [];
+}
+
+export class Life {
+  readonly #site: Site;
+  readonly #truth: Truth;
+  readonly #machines: Application[] = [];
+  readonly #story: string[] = [];
+  readonly #settings: Record<string, number>;
+  readonly #faults: Record<'clocks' | 'store' | 'files', boolean>;
+  /** The moments that have been restorable. */
+  readonly #moments: { state: State; atMs: number; version: number; run: string }[] = [];
+  readonly #drilled = new Set<State>();
+  #newest: State;
+  #hasLostFile = false;
+
+  constructor(seed: number) {
+    this.#site = newSite(seed);
+    const { random } = this.#site.world;
+    this.#truth = new Truth(this.#site.store.series);
+    this.#newest = this.#truth.states[0];
+    this.#faults = { clocks: random.chance(0.4), store: random.chance(0.5), files: random.chance(0.3) };
+    const everyMs = random.pick([12_000, 12_000, 3_600_000]);
+    // Format 2 costs as much for ten keys as for ten thousand.
+    const format = seed % 2 === 0 ? 2 : 1;
+    this.#settings = { format, everyMs, keepForMs, fullEvery: random.pick([1, 3]), chunkSegments: 3, waitMs: 70_000 };
+  }
+
+  async run(): Promise<void> {
+    const { world, store } = this.#site;
+    const { random } = world;
+    const { clocks, files } = this.#faults;
+    const steps = [
+      ...[this.#idle, this.#deploy, this.#deploy, this.#restart, this.#restart, this.#copy, this.#copy],
+      ...[this.#stopOne, this.#restore, this.#drill, this.#handOver, this.#extraBackup],
+      ...(clocks ? [this.#stepClock, this.#stepClock] : []),
+      ...(this.#faults.store ? [this.#outage, this.#outage] : []),
+      ...(files ? [this.#loseFile, this.#loseFile] : []),
+    ];
+    try {
+      await this.#deploy();
+      await this.#write(this.#machines[0]);
+      store.failureChance = this.#faults.store ? 0.05 : 0;
+      for (let count = 0; count < 9; count++) {
+        const step = this.#up.length === 0 && random.chance(0.6) ? this.#restart : random.pick(steps);
+        this.#note(step.name);
+        await step.call(this);
+        await this.#work();
+        await this.#check();
+        const surplus = this.#up.slice(0, -2).find((each) => !each.continuous?.stream);
+        if (surplus) await this.#stop(surplus);
+      }
+      await this.#checkMoments();
+    } catch (error) {
+      const lines = [...this.#story, ...this.#machines.flatMap(({ messages }) => messages)];
+      error.message += `\n${lines
+        .sort((a, b) => parseInt(a) - parseInt(b))
+        .map((line) => line.slice(0, 150))
+        .join('\n')}`;
+      throw error;
+    }
+  }
+
+  get #up(): Application[] {
+    return this.#machines.filter(({ isUp, state }) => isUp && state);
+  }
+
+  get #owner(): Application | undefined {
+    return this.#up.find(({ continuous, wasCutOff }) => continuous?.stream && !wasCutOff);
+  }
+
+  #note(text: string): void {
+    this.#story.push(`${Math.round(this.#site.world.nowMs)} ${text}`);
+  }
+
+  #add(): Application {
+    const { random } = this.#site.world;
+    const machine = new Application(this.#site, `m${this.#machines.length}`);
+    if (this.#faults.clocks) machine.host.clock.jump(random.pick([0, 0, -3_600_000, -20_000, 20_000]));
+    this.#machines.push(machine);
+    return machine;
+  }
+
+  /** A stopped database keeps its state. */
+  #hold(machine: Application, state: State): void {
+    const { nowMs } = this.#site.store;
+    if (machine.holding) machine.holding.toMs = nowMs;
+    state.held.push((machine.holding = { fromMs: nowMs, toMs: Infinity }));
+    machine.state = state;
+  }
+
+  /** Resolves to false after a refusal or an outage. */
+  #attempt(work: Promise<unknown>): Promise<boolean> {
+    const failed = (error: Error): boolean => {
+      if (!(error instanceof BackupFault || error instanceof TargetFault)) throw error;
+      this.#note(`failed: ${error.message}`);
+      return false;
+    };
+    return work.then(() => true, failed);
+  }
+
+  async #started(machine: Application, starting: Promise<boolean> = Promise.resolve(true)): Promise<boolean> {
+    const { settle } = this.#site;
+    if (!(await settle(starting))) {
+      machine.host.crash();
+      return false;
+    }
+    this.#hold(machine, this.#truth.identify(await settle(entriesOf(machine.db))));
+    this.#note(`${machine.name} serves state ${machine.state.number}`);
+    return true;
+  }
+
+  async #write(machine: Application): Promise<void> {
+    const { world, store, settle } = this.#site;
+    const [set, deleted] = [[world.random.pick(keys), world.random.pick(keys)], world.random.pick(keys)];
+    const state = this.#truth.next(machine.state, set, deleted);
+    await settle(
+      machine.db.transaction((tx) => {
+        for (const key of ['state', ...set]) tx.set(key, state.number);
+        tx.delete(deleted);
+      }),
+    );
+    this.#hold(machine, state);
+    machine.writes.push({ state, atMs: store.nowMs, version: (await settle(machine.db.entry('state'))).version });
+    if (machine.isDrill) this.#drilled.add(state);
+    this.#note(`${machine.name} writes state ${state.number}`);
+  }
+
+  async #work(): Promise<void> {
+    const { world } = this.#site;
+    for (let count = world.random.below(4); count > 0 && this.#up.length > 0; count--) {
+      await this.#write(world.random.pick(this.#up));
+      await world.runFor(world.random.pick([0, 300, 2_500]));
+    }
+  }
+
+  async #stop(machine: Application, isKilled = this.#site.world.random.chance(0.25)): Promise<void> {
+    this.#note(`${machine.name} is ${isKilled ? 'killed' : 'closed'}`);
+    if (isKilled) return machine.host.crash();
+    const isOwner = machine === this.#owner;
+    if (!(await machine.close()) || !isOwner) return;
+    await this.#expect(await this.#truth.restore(), machine.state, 'a close that resolved has lost writes');
+  }
+
+  async #stopOne(): Promise<void> {
+    if (this.#up.length > 0) await this.#stop(this.#owner ?? this.#up[0]);
+  }
+
+  async #idle(): Promise<void> {
+    await this.#site.world.runFor(this.#site.world.random.pick([12_000, 25_000]));
+  }
+
+  async #deploy(): Promise<void> {
+    const { world } = this.#site;
+    const [fresh, owner] = [await this.#add().boot(), this.#owner];
+    for (const each of this.#up) if (each !== owner) await this.#stop(each);
+    if (owner && world.random.chance(0.5)) await this.#stop(owner);
+    const opening = this.#attempt(fresh.open(this.#settings));
+    if (owner?.isUp) {
+      await world.runFor(1_500);
+      await this.#write(owner);
+      await this.#stop(owner);
+    }
+    const newest = await this.#truth.restore();
+    const isOpen = await this.#started(fresh, opening);
+    assert.ok(isOpen || this.#faults.store || this.#hasLostFile, 'a deployment has failed without a fault');
+    if (isOpen && !(newest instanceof BackupFault)) assert.ok(includes(fresh.state, newest), 'open has lost writes');
+  }
+
+  async #restart(): Promise<void> {
+    const { random } = this.#site.world;
+    const used = this.#machines.filter(({ state }) => state);
+    const owner = this.#owner;
+    const machine = random.chance(0.6) ? (owner ?? used.at(-1)) : random.pick(used);
+    const hasRival = this.#up.length > 1;
+    if (machine.isUp) await this.#stop(machine, random.chance(0.5));
+    await this.#resume(machine);
+    assert.ok(machine.isUp || machine !== owner || hasRival, 'the owner cannot open its own directory');
+  }
+
+  async #resume(machine: Application): Promise<void> {
+    await machine.boot();
+    machine.wasCutOff = false;
+    if (this.#site.world.random.chance(0.4))
+      return void (await this.#started(machine, this.#attempt(machine.open({ ...this.#settings, waitMs: 4_000 }))));
+    machine.protect(this.#settings);
+    await this.#started(machine);
+  }
+
+  /** The original may be running, as with a snapshot of its disk. */
+  async #copy(): Promise<void> {
+    const { world } = this.#site;
+    const original = this.#owner ?? world.random.pick(this.#machines.filter(({ state }) => state));
+    const copy = this.#add();
+    copy.host.disk.restore(original.host.disk.image());
+    copy.isDrill = original.isDrill;
+    await this.#resume(copy);
+    if (!copy.isUp || !original.isUp || world.random.chance(0.4)) return;
+    await this.#write(copy);
+    await world.runFor(world.random.pick([2_000, 12_000]));
+    await this.#stop(original);
+  }
+
+  /** The program of two calls: a restore, and then a backup to the same target. */
+  async #restore(drill = false): Promise<void> {
+    const { world } = this.#site;
+    const machine = await this.#add().boot();
+    const moment = this.#moments.length > 0 && world.random.chance(0.3) ? world.random.pick(this.#moments) : undefined;
+    machine.isDrill = drill;
+    const restoring = restoreFrom(machine.raw, machine.job.target, { drill, at: moment?.version, run: moment?.run });
+    if (await this.#started(machine, this.#attempt(restoring))) machine.protect(this.#settings);
+  }
+
+  async #drill(): Promise<void> {
+    if (this.#owner && this.#site.world.random.chance(0.6)) await this.#stop(this.#owner, false);
+    await this.#restore(true);
+  }
+
+  async #handOver(): Promise<void> {
+    const { world, settle } = this.#site;
+    const others = this.#machines.filter((each) => each.state?.number > 0 && each !== this.#owner && !each.isDrill);
+    if (others.length === 0) return;
+    const machine = world.random.pick(others);
+    for (const each of this.#up) await this.#stop(each, false);
+    await machine.boot();
+    const isOwner = await settle(this.#attempt(takeOver(machine.job)));
+    this.#note(`${machine.name} takes over`);
+    this.#newest = this.#truth.states[0];
+    if (isOwner) await this.#expect(await this.#truth.restore(), machine.state, 'a handover has not stored the state');
+    machine.protect(this.#settings);
+  }
+
+  async #extraBackup(): Promise<void> {
+    if (this.#owner)
+      await this.#site.settle(this.#attempt(backUp(this.#owner.job, { keep: 1, format: this.#settings.format })));
+  }
+
+  async #stepClock(): Promise<void> {
+    const { random } = this.#site.world;
+    (this.#owner ?? random.pick(this.#machines)).host.clock.jump(random.pick([-3_600_000, -5_000, 5_000, 86_400_000]));
+  }
+
+  async #outage(): Promise<void> {
+    const { world, store } = this.#site;
+    const machine = world.random.chance(0.5) ? this.#owner : undefined;
+    if (machine) machine.wasCutOff = true;
+    store.downFor.add(machine?.name ?? 'all');
+    await this.#work();
+    await world.runFor(world.random.pick([3_000, 3_000, 12_000, 65_000]));
+    await this.#check();
+    store.downFor.clear();
+  }
+
+  /** Nothing can reveal the loss of a run's last file before a later file or a heartbeat names it. */
+  async #loseFile(): Promise<void> {
+    const { files } = this.#site.store.disk;
+    const paths = [...files.keys()].filter((path) => /\.blocks$|manifest|runs.*(\.changes|run)$/.test(path));
+    const isNamed = (path: string): boolean => {
+      const [run, end] = [path.split('/').slice(0, 4).join('/'), /-(\d{16})-/.exec(path)?.[1]];
+      return (
+        files.has(`${run}/heartbeat.json`) || paths.some((each) => each.startsWith(run) && each.includes(`/${end}-0`))
+      );
+    };
+    const path = this.#site.world.random.pick(paths.filter((each) => !each.endsWith('.changes') || isNamed(each)));
+    this.#note(`lost: ${path}`);
+    this.#hasLostFile = files.delete(path) || this.#hasLostFile;
+  }
+
+  /** Only a lost file excuses a refusal, and only if the verification reports it. */
+  async #expect(found: State | BackupFault, wanted: State, what: string): Promise<boolean> {
+    if (!(found instanceof BackupFault)) {
+      assert.ok(includes(found, wanted), `${what}: state ${found.number} lacks ${wanted.number}`);
+      return true;
+    }
+    const isExcused = wanted.number === 0 || (this.#hasLostFile && (await this.#truth.damage()) !== null);
+    assert.ok(isExcused, `${what}: state ${wanted.number} is refused: ${found.message}`);
+    return false;
+  }
+
+  async #check(): Promise<void> {
+    const newest = await this.#truth.restore();
+    if (await this.#expect(newest, this.#newest, 'the series has dropped writes without a handover'))
+      this.#newest = newest as State;
+    assert.ok(!this.#drilled.has(this.#newest), 'a drill has taken the series');
+    const owners = this.#up.filter(({ continuous, wasCutOff }) => continuous?.stream && !wasCutOff);
+    assert.ok(owners.length <= 1, 'a live owner was displaced');
+    for (const machine of this.#up) await this.#checkLag(machine);
+  }
+
+  async #checkLag(machine: Application): Promise<void> {
+    const { store, settle } = this.#site;
+    const [{ lagMs = Infinity, records }] = await settle(machine.raw.backupStatus());
+    const write = machine.writes.findLast(({ atMs }) => atMs < store.nowMs - lagMs - lagSlackMs);
+    if (write === undefined || (machine !== this.#owner && write.atMs < store.nowMs - keepForMs)) return;
+    const runs = await store.series.folder('stream/runs').names();
+    const run = records.flatMap(({ facts }) => facts?.positions ?? []).find((each) => runs.includes(each.run))?.run;
+    const found = await this.#truth.restore(undefined, machine === this.#owner ? undefined : run);
+    if (!(await this.#expect(found, write.state, `${machine.name} reports a lag of ${lagMs} ms`))) return;
+    const exact = await this.#truth.restore(write.version, run);
+    if (exact instanceof BackupFault) return;
+    assert.equal(exact.number, write.state.number, 'a restore has returned another moment');
+    this.#moments.push({ ...write, run });
+  }
+
+  async #checkMoments(): Promise<void> {
+    const { store, world } = this.#site;
+    if (!this.#hasLostFile) assert.equal(await this.#truth.damage(), null);
+    for (const { state, atMs, version, run } of this.#moments) {
+      const found = await this.#truth.restore(version, run);
+      if (atMs > store.nowMs - keepForMs) await this.#expect(found, state, 'retention has removed a promised moment');
+      assert.ok(found instanceof BackupFault || found === state, 'a restore has returned another moment');
+    }
+    for (let count = 0; count < 6; count++) {
+      const atMs = store.nowMs - world.random.below(Math.floor(world.nowMs));
+      const found = await this.#truth.restore(new Date(atMs));
+      if (found instanceof BackupFault || this.#faults.clocks || found.number === 0) continue;
+      const wasHeld = found.held.some(
+        ({ fromMs, toMs }) => fromMs - clockSlackMs <= atMs && atMs <= toMs + clockSlackMs,
+      );
+      assert.ok(wasHeld, `no database had state ${found.number} at ${world.nowMs - store.nowMs + atMs}`);
+    }
+  }
+}

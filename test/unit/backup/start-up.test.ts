@@ -1,0 +1,78 @@
+/** The option `backup` of `open`, and failed restores, with real embedded databases. */
+import * as fs from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
+import { afterAll, expect, it, onTestFinished, vi } from 'vitest';
+import { open, type Database } from '../../../client/index.ts';
+
+const directory = fs.mkdtempSync(path.join(os.tmpdir(), 'dtp-cluster-test-'));
+afterAll(() => fs.rmSync(directory, { recursive: true }));
+const at = (name: string): string => path.join(directory, name);
+
+async function opened(location = ':memory:', options = {}): Promise<Database> {
+  const db = await open(location, options);
+  onTestFinished(() => db.close());
+  return db;
+}
+
+it('two handles share one restore, which brings the settings back, and a drill stores nothing', async () => {
+  const backup = { target: at('series'), onError: vi.fn() };
+  const first = await opened(at('first'), { backup, history: { windowMs: 77_000 } });
+  await first.set('a', 1);
+  await first.close();
+  const drill = await opened(':memory:', { backup: { ...backup, drill: true } });
+  await drill.add('a', 10);
+  await drill.close();
+  expect(backup.onError.mock.calls.join()).toContain('as a drill');
+  for (const db of await Promise.all([1, 2].map(() => opened(at('second'), { backup })))) {
+    await db.add('a', 1);
+    await db.close();
+  }
+  expect(fs.readFileSync(at('second/n1/history.json'), 'utf8')).toContain('77000');
+  expect(await (await opened(':memory:', { backup })).get('a')).toBe(3);
+});
+
+it('close rejects if the last changes cannot be stored', async () => {
+  const db = await open(':memory:', { backup: { target: at('broken/series'), onError() {} } });
+  fs.renameSync(at('broken'), at('moved'));
+  fs.writeFileSync(at('broken'), '');
+  await db.set('a', 1);
+  await expect(db.close()).rejects.toMatchObject({ code: 'backup-unavailable', details: { reason: 'not-stored' } });
+  await expect(db.get('a')).rejects.toMatchObject({ code: 'closed' });
+});
+
+it('a database stays closed after a failed restore, unless there is no backup', async () => {
+  const [db, fresh] = [await opened(), await opened()];
+  await expect(db.restore(at('single'))).rejects.toMatchObject({ code: 'backup-absent' });
+  await db.set('a', 1);
+  await db.backup(at('single'));
+  fs.renameSync(at('single/000001.blocks'), at('blocks'));
+  await expect(fresh.restore(at('single'))).rejects.toMatchObject({ code: 'backup-damaged' });
+  expect((await fresh.status())[0].loading).toMatchObject({ phase: 'closing' });
+  fs.renameSync(at('blocks'), at('single/000001.blocks'));
+  await fresh.restore(at('single'));
+  expect(await fresh.get('a')).toBe(1);
+});
+
+it('a clone does not finish a backup that its original has begun', async () => {
+  const [db, onNote] = [await opened(), vi.fn()];
+  await db.set('a', 1);
+  // A list waits for the timeline ID, which the clone is to share.
+  await db.count([]);
+  const clone = await db.clone();
+  onTestFinished(() => clone.close());
+  const onProgress = (): never => {
+    throw new Error('interrupted');
+  };
+  await expect(db.backup(at('draft'), { onProgress })).rejects.toThrow('interrupted');
+  await clone.backup(at('draft'), { onNote });
+  expect(onNote.mock.calls.join()).toContain('by a copy');
+});
+
+it.each([null, 'series', {}, { target: 'x', keepForMs: '7d' }, { target: 'x', at: 1 }])(
+  'refuses %j at once',
+  async (backup) => {
+    await expect(open(at('none'), { backup } as never)).rejects.toMatchObject({ code: 'invalid-argument' });
+    expect(fs.existsSync(at('none'))).toBe(false);
+  },
+);
