@@ -39,7 +39,7 @@ const table = [
   },
   {
     name: 'properties',
-    pattern: /test[/](unit|fuzz)[/]/,
+    pattern: /test[/](unit|fuzz|participants)[/]/,
     what: 'property tests of the store, commits, repair and formats, with many inputs',
   },
 ];

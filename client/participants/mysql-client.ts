@@ -3,12 +3,13 @@ import { EventEmitter } from 'node:events';
 import type { Pool as CallbackPool } from 'mysql2';
 import type { PoolConnection, QueryOptions } from 'mysql2/promise';
 import { DtpError } from '../wire/errors.ts';
-import { Savepoints } from './savepoints.ts';
+import { lending, type Lender } from './lender.ts';
+import { Savepoints, type Borrower, type SavepointHost } from './savepoints.ts';
 import type { Guard } from './sql-driver.ts';
 
 /** It has the type of a pool's connection, for libraries. It supports `query` and `execute`, also with callbacks, and escaping. */
 export type JoinedMysql = PoolConnection & {
-  /** A callback pool whose only connection is this one, for libraries such as Kysely. */
+  /** A callback pool that lends this connection, for libraries such as Kysely. */
   asPool(): CallbackPool;
 };
 
@@ -34,20 +35,56 @@ function commandIn(text: unknown): string {
     .toLowerCase();
 }
 
+function hostOn(connection: PoolConnection, isolation: string | undefined): SavepointHost<unknown[]> {
+  return {
+    async isolation() {
+      if (isolation !== undefined) return isolation;
+      const sql = "SHOW SESSION VARIABLES WHERE Variable_name IN ('transaction_isolation', 'tx_isolation')";
+      const [rows] = await connection.query({ sql, rowsAsArray: true, nestTables: false, typeCast: (field) => field.string('utf8') });
+      return String((rows as unknown as string[][])[0]?.[1]).toLowerCase().replace('-', ' ');
+    },
+    async open(savepoint) {
+      await connection.query(`SAVEPOINT ${savepoint}`);
+      return {
+        commit: async (isLast) => !isLast || connection.query(`RELEASE SAVEPOINT ${savepoint}`).then(() => true),
+        rollBack: () => connection.query(`ROLLBACK TO SAVEPOINT ${savepoint}`),
+      };
+    },
+    resultOf: () => [{ fieldCount: 0, affectedRows: 0, insertId: 0, info: '', serverStatus: 3, warningStatus: 0, changedRows: 0 }, undefined],
+    // The clause does not reach subqueries.
+    asCurrentRead(text, { words }) {
+      const bare = text.trimEnd().replace(/;$/, '');
+      const isSimple = /^select\b/.test(words) && !/.\bselect\b/s.test(words) && (!words.includes(';') || bare !== text.trimEnd());
+      return isSimple ? `${bare}\nLOCK IN SHARE MODE` : undefined;
+    },
+  };
+}
+
 class JoinedConnection {
   readonly #connection: PoolConnection;
   readonly #guard: Guard;
   readonly #savepoints: Savepoints<unknown[]>;
+  readonly #borrower: Borrower;
 
-  constructor(connection: PoolConnection, guard: Guard, isolation: string | undefined) {
+  constructor(connection: PoolConnection, guard: Guard, savepoints: Savepoints<unknown[]>, borrower: Borrower) {
     this.#connection = connection;
     this.#guard = guard;
-    this.#savepoints = new Savepoints({
-      isolation,
-      send: (text) => connection.query(text),
-      refuse: (...args) => guard.refuse(...args),
-    });
-    guard.checkEnd = () => this.#savepoints.checkClosed();
+    this.#savepoints = savepoints;
+    this.#borrower = borrower;
+  }
+
+  get [lending](): Lender<JoinedConnection> {
+    return {
+      hooks: this.#guard.hooks,
+      borrow: () => new JoinedConnection(this.#connection, this.#guard, this.#savepoints, this.#savepoints.borrow()),
+      sessionToCancel: () => (this.#savepoints.mayCancel(this.#borrower) ? this.#connection.threadId : undefined),
+      refuse: (problem, advice) => this.#guard.refuse(problem, advice),
+    };
+  }
+
+  /** Drizzle takes an object with this method for a pool, and borrows a connection for each transaction. */
+  getConnection(): Promise<JoinedConnection> {
+    return Promise.resolve(this[lending].borrow());
   }
 
   query(sql: string | QueryOptions, values?: unknown, done?: unknown): Promise<unknown[]> | EventEmitter {
@@ -90,13 +127,19 @@ class JoinedConnection {
   }
 
   asPool(): unknown {
-    const query = (sql: string, values: unknown, done?: Callback): void => {
+    const queryOn = (on: JoinedConnection) => (sql: string, values: unknown, done?: Callback): void => {
       if (typeof values !== 'function' && done === undefined)
         throw new DtpError('invalid-argument', 'A joined connection does not support streams.');
-      void this.query(sql, values, done);
+      void on.query(sql, values, done);
     };
-    const connection = { query, release: () => {} };
-    return { query, getConnection: (done: Callback) => done(null, connection), end: (done?: Callback) => done?.(null) };
+    // Kysely sets up each object that it has not seen, so they are lent again.
+    const idle = new Set<object>();
+    const getConnection = (done: Callback): void => {
+      const [lent = {}] = idle;
+      idle.delete(lent);
+      done(null, Object.assign(lent, { query: queryOn(this[lending].borrow()), release: () => void idle.add(lent) }));
+    };
+    return { query: queryOn(this), getConnection, end: (done?: Callback) => done?.(null) };
   }
 
   /** With a callback, it behaves like the callback interface of mysql2. */
@@ -108,8 +151,10 @@ class JoinedConnection {
   ): Promise<unknown[]> | EventEmitter {
     const callback = (typeof values === 'function' ? values : done) as Callback | undefined;
     const given = (callback === values ? undefined : values) as never;
-    const send = (): Promise<unknown[]> => this.#connection[method as 'query'](sql as QueryOptions, given);
-    const result = this.#run(() => this.#savepoints.run(commandIn(typeof sql === 'string' ? sql : sql?.sql), send));
+    const text = (typeof sql === 'string' ? sql : sql?.sql) ?? '';
+    const send = (final: string): Promise<unknown[]> =>
+      this.#connection[method as 'query']((final === text ? sql : { ...(typeof sql === 'object' && sql), sql: final }) as QueryOptions, given);
+    const result = this.#run(() => this.#savepoints.run(this.#borrower, { text, command: commandIn(text), send }));
     if (typeof callback !== 'function') return result;
     result.then(([rows, fields]) => callback(null, rows, fields), callback);
     return new EventEmitter();
@@ -126,5 +171,6 @@ class JoinedConnection {
 }
 
 export function joinedMysql(connection: PoolConnection, guard: Guard, isolation: string | undefined): JoinedMysql {
-  return new JoinedConnection(connection, guard, isolation) as unknown as JoinedMysql;
+  const savepoints = new Savepoints(hostOn(connection, isolation), guard);
+  return new JoinedConnection(connection, guard, savepoints, savepoints.root) as unknown as JoinedMysql;
 }

@@ -4,6 +4,7 @@
  */
 import { PoolWatch } from '../transaction/pool-use.ts';
 import { DtpError } from '../wire/errors.ts';
+import { lenderOf } from './lender.ts';
 
 /** What `tx.join` returns for PostgreSQL or MySQL. */
 export interface JoinedSql {
@@ -49,7 +50,8 @@ const sessionOf = {
   mysql: `SELECT CONCAT_WS(', ', DATABASE(), TIME(FROM_UNIXTIME(${noon}))) AS session`,
 };
 
-export async function connectionFor(sql: JoinedSql, pool: OrmPool): Promise<object> {
+/** Resolves to a function that converts the joined connection, or one that is borrowed from it. */
+export async function converterFor(sql: JoinedSql, pool: OrmPool): Promise<(connection: JoinedSql) => object> {
   if (typeof sql?.asPool !== 'function')
     throw new DtpError(
       'invalid-argument',
@@ -63,7 +65,7 @@ export async function connectionFor(sql: JoinedSql, pool: OrmPool): Promise<obje
     );
   const joined = sql as unknown as OrmConnection;
   // A shared pool converts alike, and might have no second connection to lend.
-  if (pool.driverPool !== undefined && PoolWatch.has(pool.driverPool)) return joined;
+  if (pool.driverPool !== undefined && PoolWatch.has(pool.driverPool)) return (connection) => connection;
   const [lender] = pool.lender;
   const watch = PoolWatch.of(...pool.lender, pool.name);
   watch.joined();
@@ -84,7 +86,29 @@ export async function connectionFor(sql: JoinedSql, pool: OrmPool): Promise<obje
     const problem = `${pool.name} (${own}) and the joined connection (${other}) differ in database, search path or local time at noon UTC.`;
     process.emitWarning(`${problem} Give the participant's pool the same settings.`, 'DtpWarning');
   }
-  return dialect === 'mysql' ? likeMysql(joined, template) : likePostgres(joined, template);
+  return (connection) => (dialect === 'mysql' ? likeMysql : likePostgres)(connection as unknown as OrmConnection, template);
+}
+
+/** The same connection for another borrower, which asks for this isolation level. A level that the branch cannot give is refused. */
+export async function borrowAt(sql: JoinedSql, level: string | null | undefined): Promise<JoinedSql> {
+  if (!level) return sql;
+  const borrowed = lenderOf(sql).borrow();
+  await borrowed.query(`SET TRANSACTION ISOLATION LEVEL ${level}`);
+  return borrowed;
+}
+
+/** The joined connection refuses both statements, and says what to do instead. */
+export function endings(sql: JoinedSql): object {
+  return { commit: () => sql.query('COMMIT'), rollback: () => sql.query('ROLLBACK') };
+}
+
+export function expected(call: string, what: string): DtpError {
+  return new DtpError('invalid-argument', `${call}() takes the result of await tx.join(...), and then ${what}.`);
+}
+
+export function outcomeNotKnown(what: string): DtpError {
+  const advice = 'Act in the caller, after db.transaction.';
+  return new DtpError('not-supported', `${what} cannot work in a service, whose branch another process may finish. ${advice}`, { advice });
 }
 
 function describe(connection: OrmConnection, select: string): Promise<string> {

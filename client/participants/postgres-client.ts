@@ -1,39 +1,56 @@
 /** What `tx.join` returns for PostgreSQL. It never exposes the pool's client, which will serve other transactions later. */
 import type pg from 'pg';
 import { DtpError } from '../wire/errors.ts';
+import { lending, type Lender } from './lender.ts';
+import { PostgresScopes } from './postgres-scopes.ts';
 import { loneCommandIn, transactionCommandIn } from './postgres-statements.ts';
-import { Savepoints } from './savepoints.ts';
+import { Savepoints, type Borrower } from './savepoints.ts';
 import type { Guard } from './sql-driver.ts';
 
 /** It has the type of a pool's client so that libraries accept it. It supports `query` and the two escape methods. */
 export type JoinedPostgres = pg.PoolClient & {
-  /** A pool whose only connection is this one, for libraries such as Kysely. */
+  /** A pool that lends this connection, for libraries such as Kysely. */
   asPool(): pg.Pool;
 };
 
 type Callback = (error: unknown, result?: pg.QueryResult) => void;
 type Query = pg.QueryConfig & { callback?: Callback | undefined };
 
-/** Drizzle takes any object for a pool if the name of its class contains "Pool". */
+interface Shared {
+  readonly client: pg.PoolClient;
+  readonly guard: Guard;
+  readonly savepoints: Savepoints<pg.QueryResult>;
+  /** Kysely sets up each object that it has not seen, so they are lent again. */
+  readonly idle: Set<JoinedClient>;
+}
+
 class JoinedClient {
+  readonly #shared: Shared;
   readonly #client: pg.PoolClient;
   readonly #guard: Guard;
-  readonly #savepoints: Savepoints<pg.QueryResult>;
+  #borrower: Borrower;
 
-  constructor(client: pg.PoolClient, guard: Guard, isolation: string | undefined) {
-    this.#client = client;
-    this.#guard = guard;
-    this.#savepoints = new Savepoints({
-      isolation,
-      send: (text) => client.query(text),
-      // A savepoint that stayed would keep an entry in the server's lock table, which all sessions share.
-      async rollBack(savepoint) {
-        const results: unknown = await client.query(`ROLLBACK TO ${savepoint}; RELEASE ${savepoint}`);
-        return (results as [pg.QueryResult])[0];
-      },
-      refuse: (...args) => guard.refuse(...args),
-    });
-    guard.checkEnd = () => this.#savepoints.checkClosed();
+  constructor(shared: Shared, borrower: Borrower) {
+    this.#shared = shared;
+    this.#client = shared.client;
+    this.#guard = shared.guard;
+    this.#borrower = borrower;
+  }
+
+  get [lending](): Lender<JoinedClient> {
+    const { savepoints, guard, client } = this.#shared;
+    return {
+      hooks: guard.hooks,
+      borrow: () => new JoinedClient(this.#shared, savepoints.borrow()),
+      sessionToCancel: () => (savepoints.mayCancel(this.#borrower) ? (client as { processID?: number }).processID : undefined),
+      refuse: (problem, advice) => guard.refuse(problem, advice),
+    };
+  }
+
+  connect(): Promise<JoinedClient> {
+    const [lent = this[lending].borrow()] = this.#shared.idle;
+    if (this.#shared.idle.delete(lent)) lent.#borrower = this.#shared.savepoints.borrow();
+    return Promise.resolve(lent);
   }
 
   query(query: string | Query, values?: unknown[] | Callback, done?: Callback): Promise<pg.QueryResult> | undefined {
@@ -51,7 +68,8 @@ class JoinedClient {
       if (command !== undefined) throw this.#guard.refuseEnding(command);
       return this.#client.query(query, values);
     };
-    const result = this.#guard.run(() => this.#savepoints.run(loneCommandIn(text), send));
+    const statement = { text, values: values ?? (query as Query).values, command: loneCommandIn(text), send };
+    const result = this.#guard.run(() => this.#shared.savepoints.run(this.#borrower, statement));
     if (typeof done !== 'function') return result;
     result.then((rows) => done(null, rows), done);
     return undefined;
@@ -65,14 +83,23 @@ class JoinedClient {
     return this.#client.escapeLiteral(text);
   }
 
-  /** The transaction releases the connection when it ends. */
-  release(): void {}
+  /** The transaction releases the real connection when it ends. */
+  release(): void {
+    const { savepoints, idle } = this.#shared;
+    if (this.#borrower !== savepoints.root && this.#borrower.open.length === 0) idle.add(this);
+  }
 
   asPool(): unknown {
-    return { connect: () => Promise.resolve(this), query: this.query.bind(this), end: () => Promise.resolve() };
+    const pool = { connect: () => this.connect(), query: this.query.bind(this), end: () => Promise.resolve() };
+    return Object.assign(Object.create(poolLike) as object, pool);
   }
 }
 
+/** Drizzle borrows a connection for each transaction only if the name of the class contains "Pool". A minifier cannot change this one. */
+export const poolLike = { constructor: { name: 'JoinedPool' } };
+Object.defineProperty(JoinedClient, 'name', { value: poolLike.constructor.name });
+
 export function joinedPostgres(client: pg.PoolClient, guard: Guard, isolation: string | undefined): JoinedPostgres {
-  return new JoinedClient(client, guard, isolation) as unknown as JoinedPostgres;
+  const savepoints = new Savepoints(new PostgresScopes(client, guard, isolation), guard);
+  return new JoinedClient({ client, guard, savepoints, idle: new Set() }, savepoints.root) as unknown as JoinedPostgres;
 }

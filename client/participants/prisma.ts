@@ -9,13 +9,19 @@ import type pg from 'pg';
 import { checkParticipant, participantError, type Branch, type Participant } from '../layers/join/participant.ts';
 import { DtpError } from '../wire/errors.ts';
 import { limits } from '../wire/limits.ts';
+import { lenderOf } from './lender.ts';
 import type { JoinedPostgres } from './postgres-client.ts';
 
 /** The same type as `Prisma.TransactionClient`, with the client's extensions. */
 export type JoinedPrisma<Client> = Omit<Client, '$connect' | '$disconnect' | '$on' | '$use' | '$extends'>;
 
 interface PrismaClient {
-  $transaction(work: (client: unknown) => Promise<void>, options: object): Promise<void>;
+  $transaction(work: (client: unknown) => unknown, options: object): Promise<unknown>;
+}
+
+/** A lazy query. */
+interface PrismaPromise {
+  requestTransaction?(transaction: unknown): Promise<unknown>;
 }
 
 /** The branch ends first. */
@@ -64,6 +70,8 @@ function overriding<T extends object>(target: T, own: Partial<T>): T {
 interface Link {
   readonly sql: JoinedPostgres;
   hasEnded: boolean;
+  /** Set for a transaction of the application, whose BEGIN and COMMIT go to the joined connection. */
+  readonly onNestedBegin?: () => void;
 }
 
 interface Opened {
@@ -119,10 +127,23 @@ class Bridge {
             link.hasEnded = true;
             finish();
           };
-          resolve({ handle, end });
+          const $transaction = (work: unknown, options: object): Promise<unknown> => this.#nest(link.sql, work, options);
+          resolve({ handle: overriding(handle as PrismaClient, { $transaction }), end });
         });
       };
       this.#client.$transaction(hold, timeouts).catch(reject);
+    });
+  }
+
+  /** Nested by Prisma, a transaction would lose its isolation level, and keep its local settings. So it starts as a new one. */
+  #nest(sql: JoinedPostgres, work: unknown, options: object): Promise<unknown> {
+    const run = typeof work === 'function' ? (work as () => unknown) : (client: unknown) => runBatch(sql, client, work as PrismaPromise[]);
+    return new Promise((resolve, reject) => {
+      const start = (onNestedBegin: () => void): void => {
+        this.#starting = { sql: lenderOf(sql).borrow(), hasEnded: false, onNestedBegin };
+        void this.#client.$transaction(run, { ...timeouts, ...options }).then(resolve, reject).finally(onNestedBegin);
+      };
+      this.#turn = this.#turn.then(() => new Promise<void>(start)).catch(reject).then(() => (this.#starting = undefined));
     });
   }
 
@@ -135,6 +156,17 @@ class Bridge {
     this.#starting = undefined;
     return link;
   }
+}
+
+/** The queries were made by the outer client, and are redirected to the transaction of this one. */
+async function runBatch(sql: JoinedPostgres, client: unknown, queries: readonly PrismaPromise[]): Promise<unknown[]> {
+  const { _createPrismaPromise: lazily } = client as { _createPrismaPromise?: (run: (transaction: unknown) => unknown) => unknown };
+  if (lazily === undefined || !queries.every((query) => typeof query?.requestTransaction === 'function'))
+    throw lenderOf(sql).refuse('$transaction cannot run this array.', 'Pass queries that are not awaited yet, or a function.');
+  const transaction = await lazily((given) => given);
+  const results: unknown[] = [];
+  for (const query of queries) results.push(await query.requestTransaction?.(transaction));
+  return results;
 }
 
 /** What a `pg.Pool` needs of a client. The branch stands for Prisma's outermost BEGIN and COMMIT. */
@@ -152,9 +184,11 @@ class BridgeClient extends EventEmitter {
   }
 
   query(query: pg.QueryConfig): Promise<unknown> {
-    if (this.#link === undefined) this.#link = this.#claim(query.text);
-    else if (!this.#link.hasEnded || !['COMMIT', 'ROLLBACK'].includes(query.text)) return this.#link.sql.query(query);
-    return Promise.resolve({ rowCount: 0 });
+    const isFirst = this.#link === undefined;
+    const { sql, hasEnded, onNestedBegin } = (this.#link ??= this.#claim(query.text));
+    onNestedBegin?.();
+    const isBranch = onNestedBegin === undefined && (isFirst || (hasEnded && ['COMMIT', 'ROLLBACK'].includes(query.text)));
+    return isBranch ? Promise.resolve({ rowCount: 0 }) : sql.query(query);
   }
 
   end(done?: () => void): void {

@@ -1,73 +1,250 @@
-/** Turns the transactions that an application or its ORM starts inside a branch into savepoints. */
+/**
+ * Runs the transactions that an application or its ORM starts inside a branch. Each becomes a savepoint, and either behaves as it
+ * would on a pool, or makes the branch fail.
+ *
+ * A savepoint undoes all that followed it, whoever sent it. So the joined connection acts as a pool, and every statement arrives with
+ * its borrower.
+ */
+import assert from 'node:assert';
+import type { Guard } from './sql-driver.ts';
+import { TableUse, takesLock, traitsOf, type Traits } from './statement-traits.ts';
+import { StatementTurns, type Access } from './statement-turns.ts';
 
 const levels = ['read uncommitted', 'read committed', 'repeatable read', 'serializable'];
-const modes = `(?: read write,?)?(?: isolation level (${levels.join('|')}))?(?:,? read write)?`;
-const command = new RegExp(
-  `^(begin|start|set(?= transaction)|commit|end|rollback|abort)(?: work| transaction)?${modes}$`,
-);
+const modes = `(?: read (?:write|only),?)?(?: isolation level (${levels.join('|')}))?(?:,? read (?:write|only))?`;
+const commandPattern = new RegExp(`^(begin|start|set(?= transaction)|commit|end|rollback|abort)(?: work| transaction)?${modes}$`);
+const hasSnapshot = (level: string | undefined): boolean => level === 'repeatable read' || level === 'serializable';
 
-export interface SavepointHost<Result> {
-  /** Of the enclosing transaction, if it is known. */
-  readonly isolation: string | undefined;
+export interface Statement<Result> {
+  readonly text: string;
+  readonly values?: unknown;
+  /** In lower case with single spaces, or empty if it is no transaction command. */
+  readonly command: string;
   send(text: string): Promise<Result>;
-  /** For a server on which `ROLLBACK TO` is not enough. */
-  rollBack?(savepoint: string): Promise<Result>;
-  /** Returns the error to throw, and makes the enclosing transaction fail. */
-  refuse(problem: string, advice: string, cause?: unknown): Error;
 }
 
+/** The savepoint of one nested transaction, with all else that must end with it. */
+export interface Scope {
+  /** It has changed settings, which would apply to the statements of others. */
+  readonly hasSettings?: boolean;
+  /** It sees each statement first. */
+  prepareFor?(statement: Statement<unknown>): Promise<void>;
+  /** False if an earlier statement has aborted it. `isLast`: no later savepoint is in use. `isAlone`: no other is. */
+  commit(isLast: boolean, isAlone: boolean): Promise<boolean>;
+  rollBack(): Promise<unknown>;
+}
+
+export interface SavepointHost<Result> {
+  /** Of the branch. */
+  isolation(): Promise<string>;
+  open(savepoint: string, isReadOnly: boolean): Promise<Scope>;
+  /** What the driver returns for this command. */
+  resultOf(command: string): Result;
+  /** It sees each statement first, and may refuse it. */
+  check?(text: string, isNested: boolean): void;
+  /** For a server whose locking reads ignore the snapshot: the query as such a read, if it can be one. */
+  asCurrentRead?(text: string, traits: Traits): string | undefined;
+}
+
+interface Modes {
+  level?: string | undefined;
+  isReadOnly?: boolean | undefined;
+}
+
+export interface Borrower {
+  /** The transactions that were open on the joined connection itself when it was borrowed. They include its statements. */
+  within: readonly Nested[];
+  /** Its open transactions, the outermost first. */
+  readonly open: Nested[];
+  /** From a SET TRANSACTION outside a nested transaction. */
+  modes: Modes;
+  /** Its COMMIT has failed and rolled back. Some ORMs send ROLLBACK then. */
+  hasFailedCommit?: boolean;
+}
+
+interface Nested extends Modes {
+  readonly tables: TableUse;
+  /** From its first statement on. */
+  scope?: Scope;
+  isOpen: boolean;
+  /** A rollback would undo the work of others. */
+  isMixed: boolean;
+  /** The branch had read before this transaction began. */
+  hasOldSnapshot?: boolean;
+  hasLocked?: boolean;
+}
+
+const overlapAdvice = 'Run them one after another, and inside a transaction use only the object that its callback receives.';
+
 export class Savepoints<Result> {
+  /** The joined connection itself. */
+  readonly root: Borrower = { within: [], open: [], modes: {} };
   readonly #host: SavepointHost<Result>;
-  #depth = 0;
-  #running = 0;
-  /** A transaction began while a statement of another was running, so they are concurrent and not nested. */
-  #isInterleaved = false;
+  readonly #guard: Guard;
+  readonly #turns: StatementTurns<Borrower>;
+  /** The open transactions that have a savepoint, in the order of those. */
+  readonly #started: Nested[] = [];
+  #openCount = 0;
+  #savepoints = 0;
+  #level: string | undefined;
+  /** The queries that `#tablesRead` does not include yet. Most branches never need that. */
+  readonly #queries = new Set<string>();
+  readonly #tablesRead = new Set<string>();
 
-  constructor(host: SavepointHost<Result>) {
+  constructor(host: SavepointHost<Result>, guard: Guard) {
     this.#host = host;
-  }
-
-  /** `statement` is in lower case with single spaces, or empty if it is no transaction command. `otherwise` handles all others. */
-  run(statement: string, otherwise: () => Promise<Result>): Promise<Result> {
-    const result = this.#translate(statement, otherwise);
-    if (this.#depth === 0) return result;
-    this.#running++;
-    return result.finally(() => this.#running--);
-  }
-
-  checkClosed(): void {
-    if (this.#depth > 0)
-      throw this.#host.refuse(
-        'a nested transaction was still open at the end.',
-        'Await it, or end it with COMMIT or ROLLBACK.',
-      );
-  }
-
-  #translate(statement: string, otherwise: () => Promise<Result>): Promise<Result> {
-    const [, verb, level = ''] = command.exec(statement.replaceAll(/ ?, ?/g, ', ')) ?? [];
-    if (verb === undefined) return otherwise();
-    const host = this.#host;
-    const isSatisfied = levels.indexOf(level) <= levels.indexOf(host.isolation ?? 'read committed');
-    const refuseLevel = (cause?: unknown): never => {
-      const advice = `Create the participant with isolation: '${level}'.`;
-      throw host.refuse('a nested transaction cannot raise the isolation level.', advice, cause);
+    this.#guard = guard;
+    const problem = 'a statement overlaps with a nested transaction that stays open, and one connection cannot isolate them.';
+    this.#turns = new StatementTurns(() => guard.refuse(problem, overlapAdvice));
+    guard.checkEnd = () => {
+      if (this.#openCount > 0) throw guard.refuse('a nested transaction was still open at the end.', 'Await it, or end it with COMMIT or ROLLBACK.');
     };
-    if (verb === 'set') return isSatisfied ? host.send('SELECT 1') : otherwise().catch(refuseLevel);
-    if (verb === 'begin' || verb === 'start') {
-      if (!isSatisfied) refuseLevel();
-      this.#isInterleaved = this.#depth > 0 && (this.#isInterleaved || this.#running > 0);
-      return host.send(`SAVEPOINT dtp_nested_${++this.#depth}`);
+  }
+
+  borrow(): Borrower {
+    return { within: [...this.root.open], open: [], modes: {} };
+  }
+
+  /** Whether a request to cancel the connection's statement would hit one of this borrower. */
+  mayCancel(borrower: Borrower): boolean {
+    if (this.#turns.current === borrower || !this.#turns.isWaiting(borrower)) return this.#turns.current === borrower;
+    throw this.#guard.refuse('a statement timed out while it waited for a nested transaction.', overlapAdvice);
+  }
+
+  run(borrower: Borrower, statement: Statement<Result>): Promise<Result> {
+    const [, verb, level] = commandPattern.exec(statement.command.replaceAll(/ ?, ?/g, ', ')) ?? [];
+    const isConcurrent = this.#turns.current === borrower || this.#turns.isWaiting(borrower);
+    let known: Traits | undefined;
+    const traits = (): Traits => (known ??= traitsOf(statement.text));
+    const access = (): Access => (verb === undefined ? this.#accessOf(borrower, traits) : 'free');
+    return this.#turns.run(borrower, access, async () => {
+      // The branch may have ended while the statement waited.
+      this.#guard.check();
+      if (verb === undefined) return this.#send(borrower, statement, traits);
+      if (!['begin', 'start', 'set'].includes(verb)) return this.#end(borrower, verb === 'commit' || verb === 'end', statement);
+      if (level !== undefined) await this.#requireLevel(level);
+      const wanted = { ...(level && { level }), ...(statement.command.includes('read only') && { isReadOnly: true }) };
+      if (verb === 'set') Object.assign(borrower.open.at(-1) ?? borrower.modes, wanted);
+      else this.#begin(borrower, wanted, isConcurrent);
+      return this.#host.resultOf(verb);
+    });
+  }
+
+  #othersOf(borrower: Borrower): Nested[] {
+    return this.#started.filter((nested) => !borrower.open.includes(nested) && !borrower.within.includes(nested));
+  }
+
+  #accessOf(borrower: Borrower, traits: () => Traits): Access {
+    const others = this.#othersOf(borrower);
+    if (others.length === 0) return 'free';
+    const conflicts = ({ scope, isReadOnly, tables, level = this.#level }: Nested): boolean =>
+      scope?.hasSettings === true || isReadOnly === true || tables.conflictsWith(traits(), hasSnapshot(level));
+    return others.some(conflicts) ? 'conflicting' : 'independent';
+  }
+
+  async #requireLevel(level: string): Promise<void> {
+    this.#level ??= await this.#host.isolation();
+    if (levels.indexOf(level) <= levels.indexOf(this.#level)) return;
+    const problem = `a nested transaction or an ORM cannot raise the isolation level, which is ${this.#level}.`;
+    throw this.#guard.refuse(problem, `Create the participant with isolation: '${level}'.`);
+  }
+
+  /** `isConcurrent`: a statement of the same borrower was running, so this transaction is beside its others and not inside them. */
+  #begin(borrower: Borrower, wanted: Modes, isConcurrent: boolean): void {
+    borrower.open.push({ ...borrower.modes, ...wanted, tables: new TableUse(), isOpen: true, isMixed: false });
+    if (isConcurrent && borrower.open.length > 1) for (const nested of borrower.open) nested.isMixed = true;
+    borrower.modes = {};
+    borrower.hasFailedCommit = false;
+    this.#openCount++;
+  }
+
+  async #send(borrower: Borrower, statement: Statement<Result>, traits: () => Traits): Promise<Result> {
+    const own = [...borrower.within.filter(({ isOpen }) => isOpen), ...borrower.open];
+    const [innermost, others] = [own.at(-1), this.#othersOf(borrower)];
+    borrower.hasFailedCommit = false;
+    this.#host.check?.(statement.text, innermost !== undefined);
+    for (const other of others) other.isMixed ||= traits().kind !== 'read';
+    try {
+      for (const nested of own) await this.#enter(nested, traits());
+      const wanted = innermost ?? borrower.modes;
+      if (wanted.isReadOnly === true && /^(?:insert|update|delete|replace|merge|call)\b/.test(traits().words))
+        throw this.#guard.refuse('a read-only transaction tried to write.', 'Remove the write, or the option.');
+      const text = innermost === undefined && wanted.level === undefined ? statement.text : this.#asFreshRead(statement.text, traits(), wanted);
+      await innermost?.scope?.prepareFor?.(statement);
+      if (/\bselect\b/i.test(text)) this.#queries.add(statement.text);
+      return await statement.send(text);
+    } catch (error) {
+      // In PostgreSQL, it has aborted their savepoints too.
+      for (const other of others) other.isMixed = true;
+      throw error;
     }
-    if (this.#depth === 0) return otherwise();
-    const savepoint = `SAVEPOINT dtp_nested_${this.#depth--}`;
-    if (verb === 'commit' || verb === 'end') {
-      return host.send(`RELEASE ${savepoint}`).catch((error: unknown) => {
-        this.#depth++; // A ROLLBACK follows a failed COMMIT.
-        throw error;
-      });
+  }
+
+  async #enter(nested: Nested, traits: Traits): Promise<void> {
+    if (nested.scope === undefined) {
+      this.#level ??= await this.#host.isolation();
+      nested.hasOldSnapshot = hasSnapshot(this.#level) && this.#readTables().size > 0;
+      nested.scope = await this.#host.open(`dtp_nested_${++this.#savepoints}`, nested.isReadOnly === true);
+      this.#started.push(nested);
     }
-    if (!this.#isInterleaved) return host.rollBack?.(savepoint) ?? host.send(`ROLLBACK TO ${savepoint}`);
-    const problem = 'one of several concurrent nested transactions rolled back, which would undo work of the others.';
-    throw host.refuse(problem, 'Run them one after another.');
+    if (nested.isMixed && /\brollback\b/.test(traits.words)) throw this.#refuseRollback();
+    nested.tables.add(traits);
+    nested.hasLocked ||= takesLock(traits);
+  }
+
+  #readTables(): ReadonlySet<string> {
+    for (const query of this.#queries) for (const table of traitsOf(query).tables ?? []) this.#tablesRead.add(table);
+    this.#queries.clear();
+    return this.#tablesRead;
+  }
+
+  /** Above read committed, the branch has one snapshot. On a pool, each transaction or even each statement would get a new one. */
+  #asFreshRead(text: string, traits: Traits, { level, hasOldSnapshot, hasLocked }: Partial<Nested>): string {
+    const host = this.#host;
+    if (!hasSnapshot(this.#level) || traits.kind !== 'read' || traits.tables?.length === 0) return text;
+    const wantsLatest = level !== undefined && !hasSnapshot(level);
+    const read = this.#readTables();
+    if (host.asCurrentRead !== undefined) {
+      if (this.#level === 'serializable' || !(wantsLatest ? read.size > 0 : hasOldSnapshot)) return text;
+      const current = host.asCurrentRead(text, traits);
+      if (current !== undefined) return current;
+    } else if (!wantsLatest) return text;
+    if (hasLocked !== true && !(wantsLatest && traits.tables?.some((table) => read.has(table)))) return text;
+    const problem = `a query expects current rows, but would read the older snapshot of the joined transaction (${this.#level}).`;
+    throw this.#guard.refuse(problem, "Create the participant with isolation: 'read committed'.");
+  }
+
+  async #end(borrower: Borrower, commits: boolean, statement: Statement<Result>): Promise<Result> {
+    const nested = borrower.open.pop();
+    if (borrower.hasFailedCommit === true && !commits) {
+      borrower.hasFailedCommit = false;
+      if (nested !== undefined) borrower.open.push(nested);
+      return this.#host.resultOf('rollback');
+    }
+    // The driver refuses it.
+    if (nested === undefined) return statement.send(statement.text);
+    assert(nested.isOpen && this.#openCount > 0, 'a nested transaction ends twice');
+    nested.isOpen = false;
+    this.#openCount--;
+    const { scope } = nested;
+    const isLast = scope === undefined || this.#started.at(-1) === nested;
+    if (scope !== undefined) this.#started.splice(this.#started.indexOf(nested), 1);
+    const rollBack = async (): Promise<void> => {
+      if (nested.isMixed || !isLast) throw this.#refuseRollback();
+      await scope?.rollBack();
+    };
+    try {
+      if (commits && (await scope?.commit(isLast, this.#started.length === 0)) !== false) return this.#host.resultOf('commit');
+    } catch (error) {
+      borrower.hasFailedCommit = true;
+      await rollBack();
+      throw error;
+    }
+    await rollBack();
+    return this.#host.resultOf('rollback');
+  }
+
+  #refuseRollback(): Error {
+    return this.#guard.refuse('a nested transaction that overlaps with other statements rolled back, which would undo their work.', overlapAdvice);
   }
 }

@@ -46,6 +46,10 @@ export class SqlBranch<Handle> implements Branch<Handle>, BranchGuard {
     return this.#state === 'active' && !this.#context.signal.aborted;
   }
 
+  get hooks(): BranchContext['hooks'] {
+    return this.#context.hooks;
+  }
+
   check(): void {
     if (!this.isOpen) throw usedTooLate(this.#participant);
   }

@@ -1,5 +1,5 @@
 /** What a kind of SQL database provides to sql-participant.ts. */
-import { participantError, type BranchOrigin, type Decision } from '../layers/join/participant.ts';
+import { participantError, type BranchOrigin, type CommitHooks, type Decision } from '../layers/join/participant.ts';
 import { invalid } from '../options.ts';
 import type { DtpError } from '../wire/errors.ts';
 import type { KeepCommits } from './kept-commits.ts';
@@ -61,6 +61,9 @@ export interface SqlConnection<Handle> {
 
 /** Every statement of the application goes through it. */
 export interface Guard {
+  readonly hooks?: CommitHooks | undefined;
+  /** Throws unless the branch is open. */
+  check(): void;
   run<T>(statement: () => Promise<T>): Promise<T>;
   /** Returns the error to throw. The transaction cannot commit any more, even if the application catches it. */
   refuseEnding(statement: string, cause?: unknown): DtpError;
@@ -73,8 +76,6 @@ export interface Guard {
 /** For drivers whose statements do not go through `run`. */
 export interface BranchGuard extends Guard {
   readonly isOpen: boolean;
-  /** Throws unless the branch is open. */
-  check(): void;
 }
 
 export const markerBatch = 400;

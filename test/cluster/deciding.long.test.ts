@@ -22,6 +22,7 @@ import {
 } from '../../bench/participants/deciders.ts';
 import { runDyingClient } from '../../bench/participants/dying-client.ts';
 import { requireLibrary } from '../libraries.ts';
+import { leaveUndecided, statesOf } from '../participants/lost-client.ts';
 import { eventually, useClusters, type TestCluster } from './harness.ts';
 
 const makeCluster = useClusters();
@@ -168,6 +169,23 @@ it('MongoDB conforms, commits with a journaled majority, retries conflicts, and 
   await expect(write(late)).rejects.toThrow(/expired|ended/);
   expect([await count('n'), await db.get('n'), [...concerns]]).toEqual([5, 5, ['{"w":"majority","j":true}']]);
   await db.participants.recover(shop);
+});
+
+it('MongoDB proves no rollback with a copy of its markers, and remembers commits', async () => {
+  const client = new MongoClient(places.mongodb.url);
+  onTestFinished(() => client.close());
+  const [original, copy] = ['original', 'copy'].map((collection) => mongodb(client, { name: 'copied', collection }));
+  await original.identity();
+  const rows = await client.db().collection('original').find().toArray();
+  await client.db().collection('copy').insertMany(rows, { writeConcern: { w: 'majority' } });
+  await using own = await connect({ nodes: cluster.urls, ...patiently });
+  const committed = await leaveUndecided(own, original, 'paid', 'commit');
+  const aborted = await leaveUndecided(own, original, 'declined', 'rollback');
+  expect(statesOf(await own.participants.recover(copy))).toEqual(['other-database', 'other-database']);
+  expect(statesOf(await own.participants.recover(original))).toEqual([]);
+  expect(await own.get('paid')).toBe(true);
+  expect(await original.remembersCommit(committed)).toBe(true);
+  expect(await original.remembersCommit(aborted)).toBe(false);
 });
 
 it('the largest number of keys commits together with a list of all partitions', async () => {

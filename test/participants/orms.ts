@@ -4,7 +4,7 @@ import { int, mysqlTable, varchar } from 'drizzle-orm/mysql-core';
 import { drizzle as drizzleMysql } from 'drizzle-orm/mysql2';
 import { drizzle as drizzlePostgres } from 'drizzle-orm/node-postgres';
 import { integer, pgTable, text } from 'drizzle-orm/pg-core';
-import { Kysely, MysqlDialect, PostgresDialect } from 'kysely';
+import { Kysely, MysqlDialect, PostgresDialect, sql as kyselySql } from 'kysely';
 import { knexOn, sequelizeOn, typeormOn } from '../../client/participants/orms.ts';
 import { prisma } from '../../client/participants/prisma.ts';
 import { requireLibrary } from '../libraries.ts';
@@ -14,7 +14,8 @@ export function prismaClient(config) {
   return new PrismaClient({ adapter: new PrismaPg(config) });
 }
 
-const nest = (orm, work) => orm.transaction(work);
+const nest = (orm, work, isolationLevel) => orm.transaction(work, isolationLevel && { isolationLevel });
+const rowsOf = (result) => result.rows ?? result[0];
 
 /** `outside` is the ORM on a pool. `values` runs a query whose result depends on the ORM's conversions. */
 export const orms = {
@@ -26,13 +27,14 @@ export const orms = {
       on: (sql) => knexOn(sql, knex),
       insert: (trx, id) => trx('authors').insert({ id }),
       nest,
+      query: (trx, text) => trx.raw(text).then(rowsOf),
       values: (trx, columns) => trx.select(trx.raw(`${columns}, ? AS sent`, [new Date(0)])),
       close: () => knex.destroy(),
     };
   },
-  Sequelize({ dialect, login }) {
+  Sequelize({ dialect, login }, options) {
     const { Sequelize, DataTypes } = requireLibrary('sequelize');
-    const sequelize = new Sequelize({ ...login, username: login.user, dialect, logging: false });
+    const sequelize = new Sequelize({ ...login, username: login.user, dialect, logging: false, ...options });
     const Author = sequelize.define(
       'author',
       { id: { type: DataTypes.STRING, primaryKey: true } },
@@ -42,12 +44,14 @@ export const orms = {
       outside: undefined,
       on: (sql) => sequelizeOn(sql, sequelize),
       insert: (transaction, id) => Author.create({ id }, { transaction }),
-      nest: (transaction, work) => sequelize.transaction({ transaction }, work),
+      nest: (transaction, work, level) => sequelize.transaction({ transaction, ...(level && { isolationLevel: level.toUpperCase() }) }, work),
+      query: (transaction, text) => sequelize.query(text, { transaction }).then(rowsOf),
+      Author,
       values: (transaction, columns) => sequelize.query(`SELECT ${columns}`, { transaction, type: 'SELECT' }),
       close: () => sequelize.close(),
     };
   },
-  async TypeORM({ dialect, login }) {
+  async TypeORM({ dialect, login }, options) {
     const { DataSource, EntitySchema } = requireLibrary('typeorm');
     const Author = new EntitySchema({ name: 'authors', columns: { id: { type: 'varchar', primary: true } } });
     const source = await new DataSource({
@@ -55,12 +59,15 @@ export const orms = {
       username: login.user,
       type: dialect,
       entities: [Author],
+      ...options,
     }).initialize();
     return {
       outside: source.manager,
       on: (sql) => typeormOn(sql, source),
       insert: (manager, id) => manager.save(Author, { id }),
-      nest,
+      nest: (manager, work, level) => (level ? manager.transaction(level.toUpperCase(), work) : manager.transaction(work)),
+      query: (manager, text) => manager.query(text),
+      source,
       values: (manager, columns) => manager.query(`SELECT ${columns}`),
       close: () => source.destroy(),
     };
@@ -75,6 +82,7 @@ export const orms = {
       on,
       insert: (orm, id) => orm.insert(authors).values({ id }),
       nest,
+      query: (orm, text) => orm.execute(text).then(rowsOf),
       values: (orm) => orm.select().from(authors),
     };
   },
@@ -85,7 +93,8 @@ export const orms = {
       outside: create(pool.pool ?? pool),
       on: (sql) => create(sql.asPool()),
       insert: (orm, id) => orm.insertInto('authors').values({ id }).execute(),
-      nest: (orm, work) => orm.transaction().execute(work),
+      nest: (orm, work, level) => (level ? orm.transaction().setIsolationLevel(level) : orm.transaction()).execute(work),
+      query: (orm, text) => kyselySql.raw(text).execute(orm).then(rowsOf),
       values: (orm) => orm.selectFrom('authors').selectAll().execute(),
     };
   },
@@ -94,7 +103,8 @@ export const orms = {
     outside: prismaClient(pool),
     on: (client) => client,
     insert: (client, id) => client.author.create({ data: { id, books: { create: { id } } } }),
-    nest: (client, work) => client.$transaction(work),
+    nest: (client, work, level) => client.$transaction(work, { maxWait: 60_000, timeout: 60_000, isolationLevel: level?.replaceAll(/(?:^| )(.)/g, (_, first) => first.toUpperCase()) }),
+    query: (client, text) => client.$queryRawUnsafe(text),
     values: (client, columns) => client.$queryRawUnsafe(`SELECT ${columns}`),
   }),
 };

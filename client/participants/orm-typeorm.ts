@@ -1,0 +1,102 @@
+/** TypeORM on a joined connection. */
+import { lenderOf } from './lender.ts';
+import { borrowAt, converterFor, expected, outcomeNotKnown, type JoinedSql, type OrmConnection, type OrmPool } from './orm-connection.ts';
+
+interface Runner {
+  readonly manager: { transaction(...parameters: unknown[]): Promise<unknown> };
+  readonly broadcaster: { broadcast(event: string, ...parameters: unknown[]): Promise<void> };
+  data: object;
+  isTransactionActive: boolean;
+  transactionDepth: number;
+  connect(): Promise<OrmConnection>;
+  startTransaction(level?: string): Promise<void>;
+  release(): unknown;
+}
+
+interface TypeormParts {
+  readonly isInitialized: boolean;
+  readonly options: { readonly type: string; readonly isolationLevel?: string };
+  readonly driver: { readonly master?: object; readonly pool?: object };
+  readonly subscribers: readonly object[];
+  createQueryRunner(): Runner;
+}
+
+/** TypeORM names savepoints by their depth, so the runners of one connection must share it, or roll back to each other's. */
+const typeormDepths = new WeakMap<JoinedSql, number>();
+
+/** @example const manager = await typeormOn(await tx.join(billing), dataSource); */
+export async function typeormOn<Manager>(
+  sql: JoinedSql,
+  dataSource: { createQueryRunner(): { manager: Manager } },
+): Promise<Manager> {
+  const parts = dataSource as unknown as TypeormParts;
+  if (parts?.isInitialized !== true) throw expected('typeormOn', 'an initialized DataSource');
+  const { driver, options } = parts;
+  const borrow: OrmPool['borrow'] = async () => {
+    const runner = parts.createQueryRunner();
+    return [await runner.connect(), () => runner.release()];
+  };
+  const convert = await converterFor(sql, {
+    name: 'TypeORM',
+    dialect: options.type === 'mariadb' ? 'mysql' : options.type,
+    lender: [driver, 'obtainMasterConnection'],
+    driverPool: driver.master ?? driver.pool,
+    borrow,
+  });
+  const runnerOn = (connection: JoinedSql): Runner => Object.assign(parts.createQueryRunner(), { databaseConnection: convert(connection) });
+  const runner = Object.defineProperty(runnerOn(await borrowAt(sql, options.isolationLevel)), 'transactionDepth', {
+    get: () => typeormDepths.get(sql) ?? 1,
+    set: (depth: number) => void typeormDepths.set(sql, depth),
+  });
+  runner.isTransactionActive = true;
+  // As a savepoint of TypeORM, a transaction would lose its isolation level, and keep its local settings.
+  runner.manager.transaction = (...parameters) => {
+    const nested = Object.assign(runnerOn(lenderOf(sql).borrow()), { data: runner.data });
+    delayCommitEvents(nested, sql, parts);
+    return nested.manager.transaction(...parameters);
+  };
+  const startSavepoint = runner.startTransaction.bind(runner);
+  runner.startTransaction = (level) => borrowAt(sql, level).then(() => startSavepoint(level));
+  if (parts.subscribers.length > 0) await announce(runner, sql, parts);
+  return runner.manager as Manager;
+}
+
+/** Tells the subscribers of the branch as of a transaction of this runner. */
+async function announce(runner: Runner, sql: JoinedSql, source: TypeormParts): Promise<void> {
+  const { hooks } = lenderOf(sql);
+  const endsCommits = (subscriber: object): boolean => 'afterTransactionCommit' in subscriber || 'beforeTransactionCommit' in subscriber;
+  if (hooks === undefined && source.subscribers.some(endsCommits)) throw outcomeNotKnown('A commit subscriber of TypeORM');
+  delayCommitEvents(runner, sql, source);
+  hooks?.before(() => runner.broadcaster.broadcast('BeforeTransactionCommit'));
+  for (const event of ['BeforeTransactionStart', 'AfterTransactionStart', 'AfterTransactionCommit']) await runner.broadcaster.broadcast(event);
+}
+
+/** Holds each AfterTransactionCommit back until the real commit. It becomes a rollback if its work is undone before that. */
+function delayCommitEvents(runner: Runner, sql: JoinedSql, source: TypeormParts): void {
+  if (source.subscribers.length === 0) return;
+  const broadcast = runner.broadcaster.broadcast.bind(runner.broadcaster);
+  /** For each delayed event, the depth of the transaction that has its work now. */
+  let depths: number[] = [];
+  runner.broadcaster.broadcast = async (event, ...parameters) => {
+    const depth = runner.transactionDepth;
+    if (event === 'AfterTransactionRollback') depths = depths.filter((each) => each <= depth);
+    if (event === 'AfterTransactionCommit') depths = [...depths.map((each) => Math.min(each, depth)), depth];
+    else await broadcast(event, ...parameters);
+  };
+  lenderOf(sql).hooks?.after(async (ending) => {
+    if (ending === 'unknown') return;
+    const events = ending === 'commit' ? ['AfterTransactionCommit'] : ['BeforeTransactionRollback', 'AfterTransactionRollback'];
+    // The queries of a subscriber run outside the transaction, so they get a connection of the pool.
+    const [pooled, connect] = [source.createQueryRunner(), runner.connect.bind(runner)];
+    Object.assign(runner, { connect: () => pooled.connect(), isTransactionActive: false, transactionDepth: 0 });
+    Reflect.deleteProperty(runner.manager, 'transaction');
+    Reflect.deleteProperty(runner, 'startTransaction');
+    runner.broadcaster.broadcast = broadcast;
+    try {
+      for (const event of depths.flatMap(() => events)) await broadcast(event);
+    } finally {
+      runner.connect = connect;
+      await pooled.release();
+    }
+  });
+}

@@ -1,0 +1,51 @@
+/** What the text of a statement shows about its effects. Views, triggers and functions can do more than that. */
+
+export interface Traits {
+  /** `read`: a query without locks. `lock`: one with. `insert`: a plain insert of values. `write`: anything else. */
+  readonly kind: 'read' | 'lock' | 'insert' | 'write';
+  /** Null if it may touch anything. */
+  readonly tables: readonly string[] | null;
+  /** In lower case, without comments, strings and the quotes of names. */
+  readonly words: string;
+}
+
+const inert = /'[^']*'|\/\*.*?\*\/|--[^\n]*/gs;
+const name = String.raw`(?:[\p{L}\w$]+\.)*([\p{L}\w$]+)`;
+const tableList = /\b(?:from|join|into|(?<!for |key |do )update|table|using)\s+(?:only\s+)?((?:[\p{L}\w$.]+(?:\s+(?:as\s+)?\w+)?\s*,\s*)*[\p{L}\w$.]+)/gu;
+const firstName = new RegExp(name, 'u');
+const locking = /\bfor\s+(?:no\s+key\s+|key\s+)?(?:update|share)\b|\block\s+in\s+share\b/g;
+const namedLock = /\b(?:pg_(?:try_)?advisory\w+|get_lock)\s*\(/;
+
+export function traitsOf(text: string): Traits {
+  const words = text.replaceAll(inert, ' ').replaceAll(/["`]/g, '').toLowerCase().trim();
+  const tables = [...words.matchAll(tableList)].flatMap(([, list = '']) => list.split(',').map((item) => firstName.exec(item)?.[1] ?? ''));
+  const unlocked = words.replaceAll(locking, '');
+  const isQuery = /^[(\s]*(?:select|with|table|values|show)\b/.test(words) && !/\b(?:insert|update|delete|merge|into)\b|;\s*\S/.test(unlocked);
+  if (isQuery && namedLock.test(words)) return { kind: 'lock', tables: null, words };
+  // Without a table, a query may consist of a function that does anything.
+  if (isQuery && tables.length === 0 && words.includes('(')) return { kind: 'lock', tables: null, words };
+  if (isQuery) return { kind: unlocked === words ? 'read' : 'lock', tables, words };
+  const isInsert = words.startsWith('insert') && !/\b(?:select|update|conflict|ignore)\b|;\s*\S/.test(words);
+  return { kind: isInsert ? 'insert' : 'write', tables: tables.length > 0 ? tables : null, words };
+}
+
+/** Whether the statement takes row locks or a named lock without writing. */
+export function takesLock({ kind, tables, words }: Traits): boolean {
+  return kind === 'lock' && (tables !== null || namedLock.test(words));
+}
+
+/** The tables that an open transaction has used. */
+export class TableUse {
+  readonly #kinds = new Map<string | null, Set<Traits['kind']>>();
+
+  add({ kind, tables }: Traits): void {
+    for (const table of tables ?? [null]) this.#kinds.set(table, (this.#kinds.get(table) ?? new Set()).add(kind));
+  }
+
+  /** Whether another connection might be blocked by the transaction, or be isolated from it. */
+  conflictsWith({ kind, tables }: Traits, hasSnapshot: boolean): boolean {
+    if (tables === null || this.#kinds.has(null)) return true;
+    const isCompatible = (own: Traits['kind']): boolean => (own === 'read' ? kind === 'read' || !hasSnapshot : own === 'insert' && kind === 'insert');
+    return tables.some((table) => ![...(this.#kinds.get(table) ?? [])].every(isCompatible));
+  }
+}

@@ -1,0 +1,82 @@
+/**
+ * Runs the statements of several borrowers on one connection, as a pool of one connection would: while one borrower has a transaction
+ * open, the others wait.
+ *
+ * That transaction may itself await one of the others. So if the connection stays idle, statements that are independent of it run.
+ */
+
+/** `independent`: another's transaction is open, but the statement does not conflict with it. */
+export type Access = 'free' | 'independent' | 'conflicting';
+
+interface Turn {
+  readonly access: () => Access;
+  readonly start: () => Promise<void>;
+  readonly reject: (error: Error) => void;
+}
+
+const shareAfterMs = 100;
+const refuseAfterMs = 2_000;
+
+export class StatementTurns<Borrower> {
+  /** Whose statement is running. */
+  current: Borrower | undefined;
+  readonly #refuse: () => Error;
+  /** No list is empty. */
+  readonly #waiting = new Map<Borrower, Turn[]>();
+  #last: Borrower | undefined;
+  #timer: NodeJS.Timeout | undefined;
+  /** It stays set, so that a loop does not wait in each round. */
+  #isShared = false;
+
+  constructor(refuse: () => Error) {
+    this.#refuse = refuse;
+  }
+
+  isWaiting(borrower: Borrower): boolean {
+    return this.#waiting.has(borrower);
+  }
+
+  run<T>(borrower: Borrower, access: () => Access, work: () => Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const start = async (): Promise<void> => {
+        try {
+          resolve(await work());
+        } catch (error) {
+          reject(error as Error);
+        }
+        this.current = undefined;
+        this.#next();
+      };
+      const turns = this.#waiting.get(borrower) ?? [];
+      turns.push({ access, start, reject });
+      this.#waiting.set(borrower, turns);
+      this.#next();
+    });
+  }
+
+  #next(): void {
+    if (this.current !== undefined) return;
+    clearTimeout(this.#timer);
+    if (this.#waiting.size === 0 || (this.#last !== undefined && this.#tryStart(this.#last))) return;
+    for (const borrower of this.#waiting.keys()) if (this.#tryStart(borrower)) return;
+    this.#timer = setTimeout(() => this.#stalled(false), shareAfterMs);
+  }
+
+  #tryStart(borrower: Borrower, isShared = this.#isShared): boolean {
+    const turns = this.#waiting.get(borrower) ?? [];
+    const access = turns[0]?.access();
+    if (access !== 'free' && !(access === 'independent' && isShared)) return false;
+    if (turns.length === 1) this.#waiting.delete(borrower);
+    this.#isShared = isShared;
+    this.current = this.#last = borrower;
+    void turns.shift()?.start();
+    return true;
+  }
+
+  #stalled(isFinal: boolean): void {
+    for (const borrower of this.#waiting.keys()) if (this.#tryStart(borrower, true)) return;
+    if (!isFinal) return void (this.#timer = setTimeout(() => this.#stalled(true), refuseAfterMs));
+    for (const turns of this.#waiting.values()) for (const { reject } of turns) reject(this.#refuse());
+    this.#waiting.clear();
+  }
+}

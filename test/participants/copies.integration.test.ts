@@ -1,0 +1,221 @@
+/** Recovery through copies and standbys of real databases, also beside a process of 0.4.0. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
+import path from 'node:path';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { freePorts } from '../../bench/free-ports.ts';
+import { openSqlite } from '../../bench/participants/deciders.ts';
+import { postgresPool, program } from '../../bench/participants/sql-servers.ts';
+import { runOnce, Servers, untilServes } from '../../bench/targets/servers.ts';
+import { connect, featurePrefix, open } from '../../client/index.ts';
+import { postgresStore, tccService } from '../../client/participants/http.ts';
+import { postgres } from '../../client/participants/postgres.ts';
+import { sqlite } from '../../client/participants/sqlite.ts';
+import { eventually, runDtp } from '../cluster/harness.ts';
+import { fourthRelease, load, released } from '../compat/released.ts';
+import { requireLibrary } from '../libraries.ts';
+import { leaveUndecided, statesOf } from './lost-client.ts';
+
+const release = await released(fourthRelease);
+const servers = new Servers('copies');
+const cwd = servers.makeDirectory('tools', true);
+const tool = (name, ...args) => runOnce(program(name), args, { cwd, unprivileged: true });
+const deciding = { name: 'billing', prepare: false };
+const pools = [];
+let paths = 0;
+const newPath = () => path.join(servers.directory, `path${paths++}`);
+
+afterAll(async () => {
+  await Promise.all(pools.map((pool) => pool.end()));
+  await servers.stop();
+});
+
+async function opened(location = ':memory:', by = open) {
+  const db = await by(location, { timeoutMs: 60_000 });
+  onTestFinished(() => db.close());
+  return db;
+}
+
+const newSqlite = (file = newPath()) => openSqlite(requireLibrary.resolve('better-sqlite3'), file);
+
+/** With `source`, it is a copy of that server's files. */
+async function startPostgres(source, ...backupOptions) {
+  const [port] = await freePorts(1);
+  const [id, data] = [`postgres${port}`, path.join(cwd, String(port))];
+  if (source === undefined) tool('initdb', '-D', data, '-U', 'postgres', '-A', 'trust', '--no-sync');
+  else tool('pg_basebackup', ...source.flags, '-D', data, '-c', 'fast', '--no-sync', ...backupOptions);
+  const args = ['-D', data, '-p', String(port), '-k', '', '-h', '127.0.0.1', '-F', '-c', 'max_prepared_transactions=10'];
+  await servers.start([{ id, port, program: program('postgres'), args, unprivileged: true }]);
+  const pool = (options) => pools[pools.push(postgresPool({ postgres: port }, { user: 'app', ...options })) - 1];
+  const admin = pool({ user: 'postgres' });
+  const rows = async (text) => (await admin.query(text)).rows;
+  await untilServes(() => rows('SELECT'));
+  return { pool, rows, flags: ['-h', '127.0.0.1', '-p', String(port), '-U', 'postgres'], billing: postgres(pool(), deciding) };
+}
+
+async function expectToDecideNothing(original, copy) {
+  const db = await opened();
+  for (const ending of ['commit', 'rollback']) await leaveUndecided(db, original, ending, ending);
+  const report = await db.participants.recover(copy);
+  expect(statesOf(report)).toEqual(['other-database', 'other-database']);
+  await expect(db.participants.forget(copy, report.open[0].branch)).rejects.toThrow('holds keys');
+  expect(statesOf(await db.participants.recover(original))).toEqual([]);
+  expect(await db.get('commit')).toBe(true);
+  expect(await db.get('rollback')).toBeUndefined();
+}
+
+async function expectCompletionAfterRestore(participant) {
+  const [db, backups, data] = [await opened(), newPath(), newPath()];
+  const committed = await leaveUndecided(db, participant, 'paid', 'commit');
+  const aborted = await leaveUndecided(db, participant, 'declined', 'rollback');
+  await db.backup(backups);
+  await db.participants.recover(participant);
+  const restored = await opened(data);
+  await restored.restore(backups);
+  const { open: branches } = await restored.participants.recover(participant);
+  const reasonOf = (name) => branches.find(({ branch }) => branch === name).reason;
+  expect(reasonOf(committed)).toContain('Its database has committed it');
+  expect(reasonOf(aborted)).toContain('remembers no commit');
+  await restored.participants.forget(participant, aborted);
+  const dtp = (...words) => runDtp(['participants', '--data', data, ...words], servers.directory);
+  expect(Object.values(await dtp('--show', committed))).toContain('set paid true\n');
+  expect(await dtp('--commit', committed)).toMatchObject({ code: 0 });
+  expect(await restored.get('paid')).toBe(true);
+}
+
+describe('PostgreSQL, for a user without special rights', () => {
+  let primary;
+  let dumped;
+  beforeAll(async () => {
+    [primary, dumped] = [await startPostgres(), await startPostgres()];
+    for (const { rows } of [primary, dumped])
+      await rows(`CREATE ROLE app LOGIN; GRANT CREATE ON DATABASE postgres TO app; GRANT CREATE ON SCHEMA public TO app;
+        REVOKE EXECUTE ON FUNCTION pg_control_system FROM PUBLIC`);
+    await primary.billing.identity();
+    tool('pg_dump', ...primary.flags, '-f', 'dump.sql');
+    tool('psql', ...dumped.flags, '-f', 'dump.sql');
+  });
+
+  it('a loaded dump decides nothing', () => expectToDecideNothing(primary.billing, dumped.billing));
+
+  it('nor does a copy of the files', async () => expectToDecideNothing(primary.billing, (await startPostgres(primary)).billing));
+
+  it('a promoted standby decides earlier branches, and its former primary no later ones', async () => {
+    const [db, standby] = [await opened(), await startPostgres(primary, '-R')];
+    await leaveUndecided(db, primary.billing, 'declined', 'rollback');
+    await standby.rows('SELECT pg_promote()');
+    await standby.rows('VACUUM FULL dtp_markers.dtp_branches');
+    expect(await db.participants.recover(standby.billing)).toMatchObject({ open: [], finished: [{ decision: 'rollback' }] });
+    await expectToDecideNothing(standby.billing, primary.billing);
+    await standby.rows('GRANT pg_read_all_stats TO app');
+    await expectToDecideNothing(primary.billing, standby.billing);
+  });
+
+  it('a copy does not report a prepared branch as damaged', async () => {
+    const [db, lost] = [await opened(), () => Promise.reject(new Error('lost'))];
+    const [doomed, original, copy] = [primary, primary, dumped].map(({ pool }) => postgres(pool(), { name: 'billing' }));
+    const begin = async (...args) => Object.assign(await original.begin(...args), { finish: lost });
+    await db.transaction((tx) => tx.join(Object.assign(doomed, { begin, commit: lost, pending: lost })));
+    expect(statesOf(await db.participants.recover(copy))).toEqual(['other-database']);
+    expect(await db.participants.recover(original)).toMatchObject({ open: [], finished: [{ decision: 'commit' }] });
+  });
+
+  it('remembers a commit for a restored cluster', () => expectCompletionAfterRestore(primary.billing));
+
+  it('recovers the holds of 0.4.0, and repairs what 0.4.0 discards through a copy', async () => {
+    const [{ open: openOld }, drivers] = await Promise.all(['index', 'participants/postgres'].map((name) => load(release, `client/${name}.js`)));
+    const [oldBilling, oldCopy] = [primary, dumped].map(({ pool }) => drivers.postgres(pool(), deciding));
+    const data = newPath();
+    const before = await opened(data, openOld);
+    for (const ending of ['commit', 'rollback']) await leaveUndecided(before, oldBilling, ending, ending);
+    const mistaken = await leaveUndecided(before, oldBilling, 'mistaken', 'commit');
+    await before.close();
+    const db = await opened(data);
+    expect(await runDtp(['upgrade', '--finish', '--data', data], servers.directory)).toMatchObject({ code: 0 });
+    await db.participants.decide(mistaken, 'rollback');
+    expect(statesOf(await db.participants.recover(primary.billing))).toEqual(['damaged']);
+    await db.participants.decide(mistaken, 'commit');
+    const old = await opened(data, openOld);
+    await leaveUndecided(db, primary.billing, 'new', 'commit');
+    expect(statesOf(await old.participants.recover(oldBilling))).toEqual([]);
+    const branch = await leaveUndecided(db, primary.billing, 'discarded', 'commit');
+    await old.participants.recover(oldCopy);
+    expect(statesOf(await db.participants.recover(primary.billing))).toEqual(['damaged']);
+    await db.participants.decide(branch, 'commit');
+    expect(statesOf(await db.participants.recover(primary.billing))).toEqual([]);
+    const keys = (await old.list([]).toArray()).map(({ key }) => key[0]);
+    expect(keys).toEqual(['commit', 'discarded', 'mistaken', 'new']);
+  });
+
+  it('takes no cancelled wait for a standby as durable, even if the session hides warnings', async () => {
+    const pool = primary.pool({ options: '-c client_min_messages=error -c synchronous_commit=local' });
+    const service = tccService(postgresStore(pool, 'seats'), { try() {}, confirm() {}, cancel() {} });
+    await service.respond('pending', { prefix: '' });
+    const requireStandby = (names) => primary.rows(`ALTER SYSTEM SET synchronous_standby_names = '${names}'`).then(() => primary.rows('SELECT pg_reload_conf()'));
+    const waiting = "FROM pg_stat_activity WHERE wait_event = 'SyncRep'";
+    const cancel = () => eventually('a commit waits', async () => (await primary.rows(`SELECT pg_cancel_backend(pid) ${waiting}`)).length > 0);
+    const cancelled = (call) => Promise.all([call, cancel()]);
+    await requireStandby('absent');
+    onTestFinished(() => requireStandby(''));
+    // The checkpointer publishes the setting.
+    await eventually('the setting applies', async () => (await primary.rows('SHOW synchronous_standby_names'))[0].synchronous_standby_names !== '');
+    await primary.rows('CHECKPOINT');
+    for (let i = 0; i < 2; i++) await expect(cancelled(service.respond('try', { branch: 'a' }))).rejects.toThrow('was cancelled');
+    const run = (db, participant) => db.transaction((tx) => tx.join(participant).then(() => tx.set('paid', true)));
+    await expect(cancelled(run(await opened(), postgres(pool, { name: 'billing' })))).rejects.toThrow('was cancelled');
+    const db = await opened();
+    const call = run(db, postgres(pool, deciding));
+    await cancel();
+    await cancel();
+    expect(statesOf(await db.participants.list())).toEqual(['deciding']);
+    await requireStandby('');
+    await call;
+    expect(await db.get('paid')).toBe(true);
+  });
+});
+
+describe('SQLite', () => {
+  it('a copy of the file decides only the commits that it contains', async () => {
+    const [db, database, file] = [await opened(), newSqlite(), newPath()];
+    const shop = sqlite(database, { name: 'shop' });
+    await leaveUndecided(db, shop, 'paid', 'commit');
+    await database.backup(file);
+    const copy = sqlite(newSqlite(file), { name: 'shop' });
+    expect(await db.participants.recover(copy)).toMatchObject({ open: [], finished: [{ decision: 'commit' }] });
+    await expectToDecideNothing(shop, copy);
+  });
+
+  it('remembers a commit for a restored cluster', () => expectCompletionAfterRestore(sqlite(newSqlite(), { name: 'shop' })));
+
+  it('forgets it after keepDecisionsMs', async () => {
+    const [db, shop] = [await opened(), sqlite(newSqlite(), { name: 'shop', keepDecisionsMs: 1 })];
+    const branch = await leaveUndecided(db, shop, 'paid', 'commit');
+    await db.participants.recover(shop);
+    expect(await shop.remembersCommit(branch)).toBe(true);
+    await eventually('it is forgotten', () => shop.forget(['other']).then(async () => !(await shop.remembersCommit(branch))));
+  });
+});
+
+it('with recoveryNeedsKeyRights, only a user who may write the held keys recovers them', async () => {
+  const [directory, url] = [servers.makeDirectory('cluster'), `wss://127.0.0.1:${(await freePorts(1))[0]}`];
+  const tls = { certificate: 'certs/{id}.pem', key: 'certs/{id}.key', authority: 'certs/authority.pem' };
+  const config = { cluster: 'shop', partitions: 16, nodes: [{ id: 'n1', url }], tls, login: 'required', recoveryNeedsKeyRights: true };
+  writeFileSync(path.join(directory, 'cluster.config.json'), JSON.stringify(config));
+  await runDtp(['certs'], directory);
+  const node = spawn(process.execPath, [path.resolve('dist/client/cli/main.js'), 'node', '--id', 'n1'], { cwd: directory, stdio: 'ignore' });
+  const exited = once(node, 'exit');
+  onTestFinished(() => (node.kill(), exited));
+  const [authority, certificate] = ['authority', 'user.administrator'].map((name) => path.join(directory, `certs/${name}.pem`));
+  const login = (options) => opened(null, () => connect({ nodes: [url], connectTimeoutMs: 60_000, timeoutMs: 60_000, ...options }));
+  const [db, shop] = [await login({ tls: { authority, certificate } }), sqlite(newSqlite(), { name: 'shop' })];
+  const recoverAs = async (name, ...keys) => {
+    const rights = [featurePrefix('participant', 'shop'), ...keys];
+    await db.access.setRole(name, { read: rights, write: rights });
+    const { token } = await db.access.addUser(name, { roles: [name] });
+    return (await login({ tls: { authority }, token })).participants.recover(shop);
+  };
+  await leaveUndecided(db, shop, 'paid', 'commit');
+  expect((await recoverAs('helper')).open).toMatchObject([{ state: 'deciding', reason: expect.stringContaining('recoveryNeedsKeyRights') }]);
+  expect(statesOf(await recoverAs('shop', ['paid']))).toEqual([]);
+});

@@ -1,0 +1,3 @@
+import { compareWithPools, useOrms } from './differential.ts';
+
+compareWithPools(useOrms(), Array.from({ length: 60 }, (_, i) => 100 + i));
