@@ -76,7 +76,7 @@ class JoinedConnection {
   get [lending](): Lender<JoinedConnection> {
     return {
       hooks: this.#guard.hooks,
-      borrow: () => new JoinedConnection(this.#connection, this.#guard, this.#savepoints, this.#savepoints.borrow()),
+      borrow: () => new JoinedConnection(this.#connection, this.#guard, this.#savepoints, this.#savepoints.borrow(this.#borrower)),
       sessionToCancel: () => (this.#savepoints.mayCancel(this.#borrower) ? this.#connection.threadId : undefined),
       refuse: (problem, advice) => this.#guard.refuse(problem, advice),
     };

@@ -41,7 +41,7 @@ class JoinedClient {
     const { savepoints, guard, client } = this.#shared;
     return {
       hooks: guard.hooks,
-      borrow: () => new JoinedClient(this.#shared, savepoints.borrow()),
+      borrow: () => new JoinedClient(this.#shared, savepoints.borrow(this.#borrower)),
       sessionToCancel: () => (savepoints.mayCancel(this.#borrower) ? (client as { processID?: number }).processID : undefined),
       refuse: (problem, advice) => guard.refuse(problem, advice),
     };
@@ -49,7 +49,7 @@ class JoinedClient {
 
   connect(): Promise<JoinedClient> {
     const [lent = this[lending].borrow()] = this.#shared.idle;
-    if (this.#shared.idle.delete(lent)) lent.#borrower = this.#shared.savepoints.borrow();
+    if (this.#shared.idle.delete(lent)) lent.#borrower = this.#shared.savepoints.borrow(this.#borrower);
     return Promise.resolve(lent);
   }
 
@@ -68,7 +68,9 @@ class JoinedClient {
       if (command !== undefined) throw this.#guard.refuseEnding(command);
       return this.#client.query(query, values);
     };
-    const statement = { text, values: values ?? (query as Query).values, command: loneCommandIn(text), send };
+    // The server enforces this itself, until the savepoint or the branch ends.
+    const command = loneCommandIn(text).replace(/^set transaction read only$/, '');
+    const statement = { text, values: values ?? (query as Query).values, command, send };
     const result = this.#guard.run(() => this.#shared.savepoints.run(this.#borrower, statement));
     if (typeof done !== 'function') return result;
     result.then((rows) => done(null, rows), done);

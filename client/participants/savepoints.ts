@@ -52,8 +52,8 @@ interface Modes {
 }
 
 export interface Borrower {
-  /** The transactions that were open on the joined connection itself when it was borrowed. They include its statements. */
-  within: readonly Nested[];
+  /** The transactions that its lender had open when it was borrowed. They include its statements. */
+  readonly within: readonly Nested[];
   /** Its open transactions, the outermost first. */
   readonly open: Nested[];
   /** From a SET TRANSACTION outside a nested transaction. */
@@ -101,8 +101,8 @@ export class Savepoints<Result> {
     };
   }
 
-  borrow(): Borrower {
-    return { within: [...this.root.open], open: [], modes: {} };
+  borrow(lender: Borrower): Borrower {
+    return { within: [...lender.within, ...lender.open], open: [], modes: {} };
   }
 
   /** Whether a request to cancel the connection's statement would hit one of this borrower. */

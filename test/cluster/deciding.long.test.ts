@@ -4,11 +4,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { MongoClient, type ClientSession } from 'mongodb';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { freePorts } from '../../bench/free-ports.ts';
-import { SqlServers } from '../../bench/participants/sql-servers.ts';
+import { mariadbPool, SqlServers } from '../../bench/participants/sql-servers.ts';
 import { findProgram, Servers, untilServes } from '../../bench/targets/servers.ts';
 import { spawnNode } from '../../client/cli/local/node-process.ts';
 import { connect, type Database, type DtpError } from '../../client/index.ts';
 import { mongodb } from '../../client/participants/mongodb.ts';
+import { mysql } from '../../client/participants/mysql.ts';
 import { participantConformance } from '../../node/testing/index.ts';
 import { load, released, spawnerOf, thirdRelease } from '../compat/released.ts';
 import {
@@ -186,6 +187,20 @@ it('MongoDB proves no rollback with a copy of its markers, and remembers commits
   expect(await own.get('paid')).toBe(true);
   expect(await original.remembersCommit(committed)).toBe(true);
   expect(await original.remembersCommit(aborted)).toBe(false);
+});
+
+it('a copy of MariaDB does not report a committed branch as damaged', async () => {
+  const second = await SqlServers.start();
+  const pools = [sql, sql, second].map(({ ports }) => mariadbPool(ports));
+  onTestFinished(() => Promise.all(pools.map((pool) => pool.end())).then(() => second.stop()));
+  const [doomed, original, copy] = pools.map((pool) => mysql(pool, { name: 'moved', table: 'moved' }));
+  for (const pool of pools.slice(1)) await pool.query("CREATE TABLE moved (branch VARBINARY(64) PRIMARY KEY) SELECT 'identity:1' AS branch");
+  const lost = (): Promise<never> => Promise.reject(new Error('lost'));
+  const begin = async (...args) => Object.assign(await original.begin(...args), { finish: lost });
+  await using own = await connect({ nodes: cluster.urls, ...patiently });
+  await own.transaction((tx) => tx.join(Object.assign(doomed, { begin, commit: lost, pending: lost })));
+  expect(statesOf(await own.participants.recover(copy))).toEqual(['other-database']);
+  expect(await own.participants.recover(original)).toMatchObject({ open: [], finished: [{ decision: 'commit' }] });
 });
 
 it('the largest number of keys commits together with a list of all partitions', async () => {

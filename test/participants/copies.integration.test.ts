@@ -42,7 +42,8 @@ const newSqlite = (file = newPath()) => openSqlite(requireLibrary.resolve('bette
 /** With `source`, it is a copy of that server's files. */
 async function startPostgres(source, ...backupOptions) {
   const [port] = await freePorts(1);
-  const [id, data] = [`postgres${port}`, path.join(cwd, String(port))];
+  const id = `postgres${port}`;
+  const data = path.join(servers.makeDirectory(id, true), 'data');
   if (source === undefined) tool('initdb', '-D', data, '-U', 'postgres', '-A', 'trust', '--no-sync');
   else tool('pg_basebackup', ...source.flags, '-D', data, '-c', 'fast', '--no-sync', ...backupOptions);
   const args = ['-D', data, '-p', String(port), '-k', '', '-h', '127.0.0.1', '-F', '-c', 'max_prepared_transactions=10'];

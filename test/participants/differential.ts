@@ -55,7 +55,7 @@ export function useOrms() {
 class Declined extends Error {}
 
 const countOf = async (orm, on, from) => Number((await orm.query(on, `SELECT count(*) AS n FROM ${from}`))[0].n);
-const settings = "concat(current_setting('app.tenant', true), '/', current_setting('app.user', true), '/', current_setting('timezone'))";
+const settings = "concat(current_setting('app.tenant', true), '/', current_setting('app.user', true), '/', current_setting('timezone') = 'Asia/Tokyo')";
 let newsCount = 0;
 
 /** Each gets the ORM, the object to use, a unique ID, and the outermost object. What it returns is compared. */

@@ -3,6 +3,7 @@ import { expect, it } from 'vitest';
 import { restoreCluster } from '../../client/backup/restore-cluster.ts';
 import { takeBackup } from '../../client/backup/take.ts';
 import { featurePrefix, queue } from '../../client/index.ts';
+import { clusterStore, http, tccService } from '../../client/participants/http.ts';
 import { featureMark } from '../../client/wire/placement/feature-range.ts';
 import { simulate } from '../../node/testing/index.ts';
 import { MemoryDisk } from '../sim/memory-folder.ts';
@@ -169,3 +170,20 @@ it.each([1, 3])('every call that waits for a held key names the branch, on %i no
     }
   });
 });
+
+it('the right service clears the damage that a copy of it has reported', () =>
+  inCluster(async ({ db, cluster }) => {
+    const serviceAt = (store, losesAnswers = false) => {
+      const service = tccService(clusterStore(db, store), { try() {}, confirm() {}, cancel() {} });
+      const fetch = async ({ pathname }, request) => {
+        const { status, body } = await service.respond(pathname.slice(1), JSON.parse(request.body));
+        return { status: losesAnswers && pathname === '/confirm' ? 502 : status, text: async () => JSON.stringify(body) };
+      };
+      return http('http://127.0.0.1', { name: 'seats', fetch });
+    };
+    const client = await cluster.connect();
+    await client.transaction(async (tx) => (await tx.join(serviceAt('original', true))).try('12A'));
+    await client.close();
+    expect(statesOf(await db.participants.recover(serviceAt('copy')))).toEqual(['damaged']);
+    expect(statesOf(await db.participants.recover(serviceAt('original')))).toEqual([]);
+  }));

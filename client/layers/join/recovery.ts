@@ -118,7 +118,8 @@ export class Recovery {
       if (waitMs <= 0 || handedOver.has(finding.branch)) return true;
       if (isUrgent && (finding.prepared === true || finding.state !== 'running')) return true;
       // Under load there is always a young branch. It must not turn the interval into a busy loop.
-      const isLikelyLeft = isFirst || (finding.record?.unchangedMs ?? 0) >= finishingMs;
+      const wasSeen = this.#firstSeen.get(finding.branch) !== nowMs;
+      const isLikelyLeft = isFirst || wasSeen || (finding.record?.unchangedMs ?? 0) >= finishingMs;
       if ((finding.prepared === true || finding.state === 'deciding') && isLikelyLeft) this.#schedule(waitMs);
       return false;
     });
