@@ -3,7 +3,7 @@ import { checkName } from '../layers/join/participant.ts';
 import type { Handle } from '../layers/handle.ts';
 import type { Transaction } from '../layers/transaction.ts';
 import { DtpError } from '../wire/errors.ts';
-import { withNestedTransactions } from './handler-client.ts';
+import { withNestedTransactions } from './http-handler-client.ts';
 import { retentionDays, type Reservation, type ReservationStore } from './http-service.ts';
 import { durably, replicated, type Noticing } from './postgres-durability.ts';
 

@@ -24,8 +24,7 @@ export function keptNameOf(branch: string): string {
   return branch.slice(-22).replaceAll(/[^0-9a-z]/g, '-');
 }
 
-export function keptCommits(branches: readonly string[], forMs: number): KeptCommits {
-  const nowMs = Date.now();
+export function keptCommits(branches: readonly string[], nowMs: number, forMs: number): KeptCommits {
   const prefixAt = (ms: number): string => keptPrefix + ms.toString(36).padStart(9, '0');
   const rows: string[] = [];
   for (let start = 0; start < branches.length; start += branchesPerRow)
@@ -39,7 +38,7 @@ export function keptCommits(branches: readonly string[], forMs: number): KeptCom
 }
 
 /** Makes the rows for the markers that a deletion has found. */
-export type KeepCommits = (branches: readonly string[]) => KeptCommits;
+export type KeepCommits = (branches: readonly string[], nowMs: number) => KeptCommits;
 
 /** For PostgreSQL and SQLite. */
 export function keepingSql(table: string, { rows, expiredBefore }: KeptCommits): string {

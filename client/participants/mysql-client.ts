@@ -40,8 +40,15 @@ function hostOn(connection: PoolConnection, isolation: string | undefined): Save
     async isolation() {
       if (isolation !== undefined) return isolation;
       const sql = "SHOW SESSION VARIABLES WHERE Variable_name IN ('transaction_isolation', 'tx_isolation')";
-      const [rows] = await connection.query({ sql, rowsAsArray: true, nestTables: false, typeCast: (field) => field.string('utf8') });
-      return String((rows as unknown as string[][])[0]?.[1]).toLowerCase().replace('-', ' ');
+      const [rows] = await connection.query({
+        sql,
+        rowsAsArray: true,
+        nestTables: false,
+        typeCast: (field) => field.string('utf8'),
+      });
+      return String((rows as unknown as string[][])[0]?.[1])
+        .toLowerCase()
+        .replace('-', ' ');
     },
     async open(savepoint) {
       await connection.query(`SAVEPOINT ${savepoint}`);
@@ -50,11 +57,15 @@ function hostOn(connection: PoolConnection, isolation: string | undefined): Save
         rollBack: () => connection.query(`ROLLBACK TO SAVEPOINT ${savepoint}`),
       };
     },
-    resultOf: () => [{ fieldCount: 0, affectedRows: 0, insertId: 0, info: '', serverStatus: 3, warningStatus: 0, changedRows: 0 }, undefined],
+    resultOf: () => [
+      { fieldCount: 0, affectedRows: 0, insertId: 0, info: '', serverStatus: 3, warningStatus: 0, changedRows: 0 },
+      undefined,
+    ],
     // The clause does not reach subqueries.
     asCurrentRead(text, { words }) {
       const bare = text.trimEnd().replace(/;$/, '');
-      const isSimple = /^select\b/.test(words) && !/.\bselect\b/s.test(words) && (!words.includes(';') || bare !== text.trimEnd());
+      const isSimple =
+        /^select\b/.test(words) && !/.\bselect\b/s.test(words) && (!words.includes(';') || bare !== text.trimEnd());
       return isSimple ? `${bare}\nLOCK IN SHARE MODE` : undefined;
     },
   };
@@ -76,7 +87,8 @@ class JoinedConnection {
   get [lending](): Lender<JoinedConnection> {
     return {
       hooks: this.#guard.hooks,
-      borrow: () => new JoinedConnection(this.#connection, this.#guard, this.#savepoints, this.#savepoints.borrow(this.#borrower)),
+      borrow: () =>
+        new JoinedConnection(this.#connection, this.#guard, this.#savepoints, this.#savepoints.borrow(this.#borrower)),
       sessionToCancel: () => (this.#savepoints.mayCancel(this.#borrower) ? this.#connection.threadId : undefined),
       refuse: (problem, advice) => this.#guard.refuse(problem, advice),
     };
@@ -127,11 +139,13 @@ class JoinedConnection {
   }
 
   asPool(): unknown {
-    const queryOn = (on: JoinedConnection) => (sql: string, values: unknown, done?: Callback): void => {
-      if (typeof values !== 'function' && done === undefined)
-        throw new DtpError('invalid-argument', 'A joined connection does not support streams.');
-      void on.query(sql, values, done);
-    };
+    const queryOn =
+      (on: JoinedConnection) =>
+      (sql: string, values: unknown, done?: Callback): void => {
+        if (typeof values !== 'function' && done === undefined)
+          throw new DtpError('invalid-argument', 'A joined connection does not support streams.');
+        void on.query(sql, values, done);
+      };
     // Kysely sets up each object that it has not seen, so they are lent again.
     const idle = new Set<object>();
     const getConnection = (done: Callback): void => {
@@ -153,7 +167,10 @@ class JoinedConnection {
     const given = (callback === values ? undefined : values) as never;
     const text = (typeof sql === 'string' ? sql : sql?.sql) ?? '';
     const send = (final: string): Promise<unknown[]> =>
-      this.#connection[method as 'query']((final === text ? sql : { ...(typeof sql === 'object' && sql), sql: final }) as QueryOptions, given);
+      this.#connection[method as 'query'](
+        (final === text ? sql : { ...(typeof sql === 'object' && sql), sql: final }) as QueryOptions,
+        given,
+      );
     const result = this.#run(() => this.#savepoints.run(this.#borrower, { text, command: commandIn(text), send }));
     if (typeof callback !== 'function') return result;
     result.then(([rows, fields]) => callback(null, rows, fields), callback);

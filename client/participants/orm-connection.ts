@@ -86,7 +86,8 @@ export async function converterFor(sql: JoinedSql, pool: OrmPool): Promise<(conn
     const problem = `${pool.name} (${own}) and the joined connection (${other}) differ in database, search path or local time at noon UTC.`;
     process.emitWarning(`${problem} Give the participant's pool the same settings.`, 'DtpWarning');
   }
-  return (connection) => (dialect === 'mysql' ? likeMysql : likePostgres)(connection as unknown as OrmConnection, template);
+  return (connection) =>
+    (dialect === 'mysql' ? likeMysql : likePostgres)(connection as unknown as OrmConnection, template);
 }
 
 /** The same connection for another borrower, which asks for this isolation level. A level that the branch cannot give is refused. */
@@ -108,7 +109,11 @@ export function expected(call: string, what: string): DtpError {
 
 export function outcomeNotKnown(what: string): DtpError {
   const advice = 'Act in the caller, after db.transaction.';
-  return new DtpError('not-supported', `${what} cannot work in a service, whose branch another process may finish. ${advice}`, { advice });
+  return new DtpError(
+    'not-supported',
+    `${what} cannot work in a service, whose branch another process may finish. ${advice}`,
+    { advice },
+  );
 }
 
 function describe(connection: OrmConnection, select: string): Promise<string> {

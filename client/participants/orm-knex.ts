@@ -1,7 +1,14 @@
 /** Knex on a joined connection. */
 import { DtpError, TransactionOutcomeUnknown } from '../wire/errors.ts';
 import { lenderOf } from './lender.ts';
-import { converterFor, endings, expected, outcomeNotKnown, type JoinedSql, type OrmConnection } from './orm-connection.ts';
+import {
+  converterFor,
+  endings,
+  expected,
+  outcomeNotKnown,
+  type JoinedSql,
+  type OrmConnection,
+} from './orm-connection.ts';
 
 interface KnexParts {
   readonly client: {
@@ -38,9 +45,14 @@ export async function knexOn<Trx>(sql: JoinedSql, knex: { transactionProvider():
     const options = { ...config, connection: makeCancellable(convert(borrowed), borrowed) };
     // Knex's transactions take `transaction(options)` for a call with a container.
     const hasOnlyOptions = typeof container === 'object';
-    return parts.context._transaction(hasOnlyOptions ? null : container, { ...(hasOnlyOptions && container), ...options }, outer);
+    return parts.context._transaction(
+      hasOnlyOptions ? null : container,
+      { ...(hasOnlyOptions && container), ...options },
+      outer,
+    );
   };
-  const savepoint = (container: unknown, config?: object): unknown => trx.transaction(container, { ...config, isSavepoint: true });
+  const savepoint = (container: unknown, config?: object): unknown =>
+    trx.transaction(container, { ...config, isSavepoint: true });
   // Knex's own commit and rollback would report the refusal through a promise that nobody awaits.
   return Object.assign(trx, endings(sql), completionOf(sql), { savepoint }) as Trx;
 }

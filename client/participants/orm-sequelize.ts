@@ -1,6 +1,14 @@
 /** Sequelize on a joined connection. */
 import { lenderOf } from './lender.ts';
-import { borrowAt, converterFor, endings, expected, outcomeNotKnown, type JoinedSql, type OrmConnection } from './orm-connection.ts';
+import {
+  borrowAt,
+  converterFor,
+  endings,
+  expected,
+  outcomeNotKnown,
+  type JoinedSql,
+  type OrmConnection,
+} from './orm-connection.ts';
 
 interface TransactionParts {
   readonly options: { readonly isolationLevel?: string | null };
@@ -41,15 +49,20 @@ export async function sequelizeOn<Transaction>(
   });
   const root = new parts.Sequelize.Transaction(sequelize, {});
   root.connection = convert(await borrowAt(sql, root.options.isolationLevel));
-  adopt(root, sql, () => false, (child) => {
-    const prepare = child.prepareEnvironment.bind(child);
-    child.prepareEnvironment = async (isManaged) => {
-      // Without a callback it stays a savepoint, because it need not be ended. findOrCreate does not end its own.
-      if (isManaged === false) await borrowAt(sql, child.options.isolationLevel);
-      else beginOn(child, convert(lenderOf(sql).borrow()));
-      return prepare(isManaged);
-    };
-  });
+  adopt(
+    root,
+    sql,
+    () => false,
+    (child) => {
+      const prepare = child.prepareEnvironment.bind(child);
+      child.prepareEnvironment = async (isManaged) => {
+        // Without a callback it stays a savepoint, because it need not be ended. findOrCreate does not end its own.
+        if (isManaged === false) await borrowAt(sql, child.options.isolationLevel);
+        else beginOn(child, convert(lenderOf(sql).borrow()));
+        return prepare(isManaged);
+      };
+    },
+  );
   return Object.assign(root, endings(sql)) as Transaction;
 }
 
@@ -63,7 +76,12 @@ function beginOn(transaction: TransactionParts, connection: object): void {
 }
 
 /** Delays the commit hooks of the transaction and its descendants until the real commit, and keeps their connections from the pool. */
-function adopt(transaction: TransactionParts, sql: JoinedSql, isParentUndone: () => boolean, onChild?: (child: TransactionParts) => void): void {
+function adopt(
+  transaction: TransactionParts,
+  sql: JoinedSql,
+  isParentUndone: () => boolean,
+  onChild?: (child: TransactionParts) => void,
+): void {
   const { hooks } = lenderOf(sql);
   let hasFailed = false;
   const isUndone = (): boolean => hasFailed || transaction.finished === 'rollback' || isParentUndone();

@@ -1,6 +1,14 @@
 /** TypeORM on a joined connection. */
 import { lenderOf } from './lender.ts';
-import { borrowAt, converterFor, expected, outcomeNotKnown, type JoinedSql, type OrmConnection, type OrmPool } from './orm-connection.ts';
+import {
+  borrowAt,
+  converterFor,
+  expected,
+  outcomeNotKnown,
+  type JoinedSql,
+  type OrmConnection,
+  type OrmPool,
+} from './orm-connection.ts';
 
 interface Runner {
   readonly manager: { transaction(...parameters: unknown[]): Promise<unknown> };
@@ -43,7 +51,8 @@ export async function typeormOn<Manager>(
     driverPool: driver.master ?? driver.pool,
     borrow,
   });
-  const runnerOn = (connection: JoinedSql): Runner => Object.assign(parts.createQueryRunner(), { databaseConnection: convert(connection) });
+  const runnerOn = (connection: JoinedSql): Runner =>
+    Object.assign(parts.createQueryRunner(), { databaseConnection: convert(connection) });
   const runner = Object.defineProperty(runnerOn(await borrowAt(sql, options.isolationLevel)), 'transactionDepth', {
     get: () => typeormDepths.get(sql) ?? 1,
     set: (depth: number) => void typeormDepths.set(sql, depth),
@@ -64,11 +73,14 @@ export async function typeormOn<Manager>(
 /** Tells the subscribers of the branch as of a transaction of this runner. */
 async function announce(runner: Runner, sql: JoinedSql, source: TypeormParts): Promise<void> {
   const { hooks } = lenderOf(sql);
-  const endsCommits = (subscriber: object): boolean => 'afterTransactionCommit' in subscriber || 'beforeTransactionCommit' in subscriber;
-  if (hooks === undefined && source.subscribers.some(endsCommits)) throw outcomeNotKnown('A commit subscriber of TypeORM');
+  const endsCommits = (subscriber: object): boolean =>
+    'afterTransactionCommit' in subscriber || 'beforeTransactionCommit' in subscriber;
+  if (hooks === undefined && source.subscribers.some(endsCommits))
+    throw outcomeNotKnown('A commit subscriber of TypeORM');
   delayCommitEvents(runner, sql, source);
   hooks?.before(() => runner.broadcaster.broadcast('BeforeTransactionCommit'));
-  for (const event of ['BeforeTransactionStart', 'AfterTransactionStart', 'AfterTransactionCommit']) await runner.broadcaster.broadcast(event);
+  for (const event of ['BeforeTransactionStart', 'AfterTransactionStart', 'AfterTransactionCommit'])
+    await runner.broadcaster.broadcast(event);
 }
 
 /** Holds each AfterTransactionCommit back until the real commit. It becomes a rollback if its work is undone before that. */
@@ -85,7 +97,8 @@ function delayCommitEvents(runner: Runner, sql: JoinedSql, source: TypeormParts)
   };
   lenderOf(sql).hooks?.after(async (ending) => {
     if (ending === 'unknown') return;
-    const events = ending === 'commit' ? ['AfterTransactionCommit'] : ['BeforeTransactionRollback', 'AfterTransactionRollback'];
+    const events =
+      ending === 'commit' ? ['AfterTransactionCommit'] : ['BeforeTransactionRollback', 'AfterTransactionRollback'];
     // The queries of a subscriber run outside the transaction, so they get a connection of the pool.
     const [pooled, connect] = [source.createQueryRunner(), runner.connect.bind(runner)];
     Object.assign(runner, { connect: () => pooled.connect(), isTransactionActive: false, transactionDepth: 0 });

@@ -42,7 +42,8 @@ class JoinedClient {
     return {
       hooks: guard.hooks,
       borrow: () => new JoinedClient(this.#shared, savepoints.borrow(this.#borrower)),
-      sessionToCancel: () => (savepoints.mayCancel(this.#borrower) ? (client as { processID?: number }).processID : undefined),
+      sessionToCancel: () =>
+        savepoints.mayCancel(this.#borrower) ? (client as { processID?: number }).processID : undefined,
       refuse: (problem, advice) => guard.refuse(problem, advice),
     };
   }

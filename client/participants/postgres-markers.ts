@@ -126,7 +126,7 @@ export class Markers {
       for (const { branch = '' } of [await this.#query(begin + remove)].flat().at(-1)?.rows ?? []) found.push(branch);
       begin = '';
     }
-    await this.#query(keep === undefined ? 'COMMIT' : `${keepingSql(this.#tables.own, keep(found))}; COMMIT`);
+    await this.#query(keep === undefined ? 'COMMIT' : `${keepingSql(this.#tables.own, keep(found, Date.now()))}; COMMIT`);
   }
 
   get #all(): string[] {

@@ -44,7 +44,10 @@ export class PostgresScopes implements SavepointHost<pg.QueryResult> {
   }
 
   async isolation(): Promise<string> {
-    return this.#isolation ?? ((await this.#client.query('SHOW transaction_isolation')).rows[0].transaction_isolation as string);
+    return (
+      this.#isolation ??
+      ((await this.#client.query('SHOW transaction_isolation')).rows[0].transaction_isolation as string)
+    );
   }
 
   resultOf(command: string): pg.QueryResult {
@@ -54,7 +57,8 @@ export class PostgresScopes implements SavepointHost<pg.QueryResult> {
   check(text: string, isNested: boolean): void {
     this.#hasOwnModes ||= !isNested && /\bset\s+constraints\b/i.test(text);
     if (!this.#hasUnknownSetting) return;
-    const problem = 'a nested transaction has made a local setting with a computed name, which would apply to later statements too.';
+    const problem =
+      'a nested transaction has made a local setting with a computed name, which would apply to later statements too.';
     throw this.#guard.refuse(problem, 'Pass the name to set_config as a literal or a parameter.');
   }
 
@@ -62,7 +66,12 @@ export class PostgresScopes implements SavepointHost<pg.QueryResult> {
     const catalog = (this.#catalog ??= await this.#readCatalog());
     const checkConstraints = await this.#checkEarlierWork(catalog);
     await this.#client.query(`SAVEPOINT ${savepoint}${isReadOnly ? '; SET TRANSACTION READ ONLY' : ''}`);
-    return new PostgresScope(this.#client, savepoint, { ...catalog, checkConstraints }, () => (this.#hasUnknownSetting = true));
+    return new PostgresScope(
+      this.#client,
+      savepoint,
+      { ...catalog, checkConstraints },
+      () => (this.#hasUnknownSetting = true),
+    );
   }
 
   /** If the branch relies on a deferred constraint at this point, a nested transaction must leave all checks to its end. */
@@ -81,7 +90,10 @@ export class PostgresScopes implements SavepointHost<pg.QueryResult> {
       [name: string, source: string][] | null,
       [name: string, isDeferred: boolean, canBeNamed: boolean][] | null,
     ];
-    const setters = (functions ?? []).map(([name, source]) => ({ name: name.toLowerCase(), ...settingsOfCode(source) }));
+    const setters = (functions ?? []).map(([name, source]) => ({
+      name: name.toLowerCase(),
+      ...settingsOfCode(source),
+    }));
     const deferred = (constraints ?? []).filter(([, isDeferred]) => isDeferred);
     const restore = deferred.length === 0 ? '' : `; SET CONSTRAINTS ${deferred.map(([name]) => name).join()} DEFERRED`;
     const canCheck = constraints !== null && deferred.every(([, , canBeNamed]) => canBeNamed);
@@ -120,12 +132,15 @@ class PostgresScope implements Scope {
     this.hasSettings ||= hasUnknown || names.length + setters.length > 0;
     for (const [, table, action] of words.matchAll(temporaryTable)) {
       const name = text.match(new RegExp(`"${table}"`, 'i'))?.[0] ?? table;
-      this.#onCommit.push(action === 'drop' ? `DROP TABLE IF EXISTS pg_temp.${name} CASCADE` : `TRUNCATE pg_temp.${name}`);
+      this.#onCommit.push(
+        action === 'drop' ? `DROP TABLE IF EXISTS pg_temp.${name} CASCADE` : `TRUNCATE pg_temp.${name}`,
+      );
     }
     const fresh = [...new Set([...names, ...this.#catalog.settings])].filter((name) => !this.#earlier.has(name));
     if (fresh.length === 0) return;
     const select = 'SELECT name, current_setting(name, true) AS value FROM unnest($1::text[]) AS name';
-    for (const { name, value } of (await this.#client.query(select, [fresh])).rows) this.#earlier.set(name as string, value as string | null);
+    for (const { name, value } of (await this.#client.query(select, [fresh])).rows)
+      this.#earlier.set(name as string, value as string | null);
   }
 
   async commit(isLast: boolean, isAlone: boolean): Promise<boolean> {
@@ -135,10 +150,15 @@ class PostgresScope implements Scope {
     const restore = [...this.#earlier]
       .sort(([a], [b]) => rank(b) - rank(a))
       .map(([name, value]) => [literal(name), literal(value)])
-      .map(([name, value]) => `SELECT set_config(${name}, ${value}, true) WHERE current_setting(${name}, true) IS DISTINCT FROM ${value}`);
+      .map(
+        ([name, value]) =>
+          `SELECT set_config(${name}, ${value}, true) WHERE current_setting(${name}, true) IS DISTINCT FROM ${value}`,
+      );
     const checks = isAlone ? (this.#catalog.checkConstraints ?? []) : [];
     try {
-      await this.#client.query([checks, this.#onCommit, restore, isLast ? `RELEASE ${this.#savepoint}` : 'SELECT'].flat().join('; '));
+      await this.#client.query(
+        [checks, this.#onCommit, restore, isLast ? `RELEASE ${this.#savepoint}` : 'SELECT'].flat().join('; '),
+      );
     } catch (error) {
       if ((error as pg.DatabaseError).code === transactionFailed) return false;
       throw error;

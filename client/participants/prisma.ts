@@ -127,7 +127,8 @@ class Bridge {
             link.hasEnded = true;
             finish();
           };
-          const $transaction = (work: unknown, options: object): Promise<unknown> => this.#nest(link.sql, work, options);
+          const $transaction = (work: unknown, options: object): Promise<unknown> =>
+            this.#nest(link.sql, work, options);
           resolve({ handle: overriding(handle as PrismaClient, { $transaction }), end });
         });
       };
@@ -137,13 +138,22 @@ class Bridge {
 
   /** Nested by Prisma, a transaction would lose its isolation level, and keep its local settings. So it starts as a new one. */
   #nest(sql: JoinedPostgres, work: unknown, options: object): Promise<unknown> {
-    const run = typeof work === 'function' ? (work as () => unknown) : (client: unknown) => runBatch(sql, client, work as PrismaPromise[]);
+    const run =
+      typeof work === 'function'
+        ? (work as () => unknown)
+        : (client: unknown) => runBatch(sql, client, work as PrismaPromise[]);
     return new Promise((resolve, reject) => {
       const start = (onNestedBegin: () => void): void => {
         this.#starting = { sql: lenderOf(sql).borrow(), hasEnded: false, onNestedBegin };
-        void this.#client.$transaction(run, { ...timeouts, ...options }).then(resolve, reject).finally(onNestedBegin);
+        void this.#client
+          .$transaction(run, { ...timeouts, ...options })
+          .then(resolve, reject)
+          .finally(onNestedBegin);
       };
-      this.#turn = this.#turn.then(() => new Promise<void>(start)).catch(reject).then(() => (this.#starting = undefined));
+      this.#turn = this.#turn
+        .then(() => new Promise<void>(start))
+        .catch(reject)
+        .then(() => (this.#starting = undefined));
     });
   }
 
@@ -160,9 +170,14 @@ class Bridge {
 
 /** The queries were made by the outer client, and are redirected to the transaction of this one. */
 async function runBatch(sql: JoinedPostgres, client: unknown, queries: readonly PrismaPromise[]): Promise<unknown[]> {
-  const { _createPrismaPromise: lazily } = client as { _createPrismaPromise?: (run: (transaction: unknown) => unknown) => unknown };
+  const { _createPrismaPromise: lazily } = client as {
+    _createPrismaPromise?: (run: (transaction: unknown) => unknown) => unknown;
+  };
   if (lazily === undefined || !queries.every((query) => typeof query?.requestTransaction === 'function'))
-    throw lenderOf(sql).refuse('$transaction cannot run this array.', 'Pass queries that are not awaited yet, or a function.');
+    throw lenderOf(sql).refuse(
+      '$transaction cannot run this array.',
+      'Pass queries that are not awaited yet, or a function.',
+    );
   const transaction = await lazily((given) => given);
   const results: unknown[] = [];
   for (const query of queries) results.push(await query.requestTransaction?.(transaction));
@@ -187,7 +202,8 @@ class BridgeClient extends EventEmitter {
     const isFirst = this.#link === undefined;
     const { sql, hasEnded, onNestedBegin } = (this.#link ??= this.#claim(query.text));
     onNestedBegin?.();
-    const isBranch = onNestedBegin === undefined && (isFirst || (hasEnded && ['COMMIT', 'ROLLBACK'].includes(query.text)));
+    const isBranch =
+      onNestedBegin === undefined && (isFirst || (hasEnded && ['COMMIT', 'ROLLBACK'].includes(query.text)));
     return isBranch ? Promise.resolve({ rowCount: 0 }) : sql.query(query);
   }
 

@@ -12,7 +12,9 @@ import { StatementTurns, type Access } from './statement-turns.ts';
 
 const levels = ['read uncommitted', 'read committed', 'repeatable read', 'serializable'];
 const modes = `(?: read (?:write|only),?)?(?: isolation level (${levels.join('|')}))?(?:,? read (?:write|only))?`;
-const commandPattern = new RegExp(`^(begin|start|set(?= transaction)|commit|end|rollback|abort)(?: work| transaction)?${modes}$`);
+const commandPattern = new RegExp(
+  `^(begin|start|set(?= transaction)|commit|end|rollback|abort)(?: work| transaction)?${modes}$`,
+);
 const hasSnapshot = (level: string | undefined): boolean => level === 'repeatable read' || level === 'serializable';
 
 export interface Statement<Result> {
@@ -74,7 +76,8 @@ interface Nested extends Modes {
   hasLocked?: boolean;
 }
 
-const overlapAdvice = 'Run them one after another, and inside a transaction use only the object that its callback receives.';
+const overlapAdvice =
+  'Run them one after another, and inside a transaction use only the object that its callback receives.';
 
 export class Savepoints<Result> {
   /** The joined connection itself. */
@@ -94,10 +97,15 @@ export class Savepoints<Result> {
   constructor(host: SavepointHost<Result>, guard: Guard) {
     this.#host = host;
     this.#guard = guard;
-    const problem = 'a statement overlaps with a nested transaction that stays open, and one connection cannot isolate them.';
-    this.#turns = new StatementTurns(() => guard.refuse(problem, overlapAdvice));
+    const problem =
+      'a statement overlaps with a nested transaction that stays open, and one connection cannot isolate them.';
+    this.#turns = new StatementTurns(guard, () => guard.refuse(problem, overlapAdvice));
     guard.checkEnd = () => {
-      if (this.#openCount > 0) throw guard.refuse('a nested transaction was still open at the end.', 'Await it, or end it with COMMIT or ROLLBACK.');
+      if (this.#openCount > 0)
+        throw guard.refuse(
+          'a nested transaction was still open at the end.',
+          'Await it, or end it with COMMIT or ROLLBACK.',
+        );
     };
   }
 
@@ -121,7 +129,8 @@ export class Savepoints<Result> {
       // The branch may have ended while the statement waited.
       this.#guard.check();
       if (verb === undefined) return this.#send(borrower, statement, traits);
-      if (!['begin', 'start', 'set'].includes(verb)) return this.#end(borrower, verb === 'commit' || verb === 'end', statement);
+      if (!['begin', 'start', 'set'].includes(verb))
+        return this.#end(borrower, verb === 'commit' || verb === 'end', statement);
       if (level !== undefined) await this.#requireLevel(level);
       const wanted = { ...(level && { level }), ...(statement.command.includes('read only') && { isReadOnly: true }) };
       if (verb === 'set') Object.assign(borrower.open.at(-1) ?? borrower.modes, wanted);
@@ -169,7 +178,10 @@ export class Savepoints<Result> {
       const wanted = innermost ?? borrower.modes;
       if (wanted.isReadOnly === true && /^(?:insert|update|delete|replace|merge|call)\b/.test(traits().words))
         throw this.#guard.refuse('a read-only transaction tried to write.', 'Remove the write, or the option.');
-      const text = innermost === undefined && wanted.level === undefined ? statement.text : this.#asFreshRead(statement.text, traits(), wanted);
+      const text =
+        innermost === undefined && wanted.level === undefined
+          ? statement.text
+          : this.#asFreshRead(statement.text, traits(), wanted);
       await innermost?.scope?.prepareFor?.(statement);
       if (/\bselect\b/i.test(text)) this.#queries.add(statement.text);
       return await statement.send(text);
@@ -234,7 +246,8 @@ export class Savepoints<Result> {
       await scope?.rollBack();
     };
     try {
-      if (commits && (await scope?.commit(isLast, this.#started.length === 0)) !== false) return this.#host.resultOf('commit');
+      if (commits && (await scope?.commit(isLast, this.#started.length === 0)) !== false)
+        return this.#host.resultOf('commit');
     } catch (error) {
       borrower.hasFailedCommit = true;
       await rollBack();
@@ -245,6 +258,9 @@ export class Savepoints<Result> {
   }
 
   #refuseRollback(): Error {
-    return this.#guard.refuse('a nested transaction that overlaps with other statements rolled back, which would undo their work.', overlapAdvice);
+    return this.#guard.refuse(
+      'a nested transaction that overlaps with other statements rolled back, which would undo their work.',
+      overlapAdvice,
+    );
   }
 }

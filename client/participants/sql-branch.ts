@@ -50,6 +50,10 @@ export class SqlBranch<Handle> implements Branch<Handle>, BranchGuard {
     return this.#context.hooks;
   }
 
+  after(delayMs: number, action: () => void): { cancel(): void } {
+    return this.#context.after(delayMs, action);
+  }
+
   check(): void {
     if (!this.isOpen) throw usedTooLate(this.#participant);
   }

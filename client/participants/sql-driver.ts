@@ -64,6 +64,7 @@ export interface Guard {
   readonly hooks?: CommitHooks | undefined;
   /** Throws unless the branch is open. */
   check(): void;
+  after(delayMs: number, action: () => void): { cancel(): void };
   run<T>(statement: () => Promise<T>): Promise<T>;
   /** Returns the error to throw. The transaction cannot commit any more, even if the application catches it. */
   refuseEnding(statement: string, cause?: unknown): DtpError;

@@ -102,7 +102,7 @@ export class SqlParticipant<Handle> implements Participant<Handle> {
     this.decides = others.decides === true;
     this.#driver = driver;
     const { keepDecisionsMs = keepDecisionsMsDefault } = others;
-    this.#keep = this.decides ? (branches) => keptCommits(branches, keepDecisionsMs) : undefined;
+    this.#keep = this.decides ? (branches, nowMs) => keptCommits(branches, nowMs, keepDecisionsMs) : undefined;
     this.#lockTimeoutMs = lockTimeoutMs;
   }
 

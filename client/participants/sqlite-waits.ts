@@ -18,6 +18,8 @@ const watched = new WeakSet<object>();
  */
 export function watchDriverOf(own: SqliteDatabase): void {
   files.set(own, '');
+  // If another participant had the file while this connection was opened, it would get the driver's timeout back.
+  silenced.delete(own);
   wrap(own, ['exec', 'prepare'], (database) => database as SqliteDatabase);
   wrap(
     own.prepare('SELECT 1'),

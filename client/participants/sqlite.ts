@@ -216,7 +216,7 @@ class SqliteConnection<Database extends SqliteDatabase>
   async deleteMarkers(branches: readonly string[], keep?: KeepCommits): Promise<void> {
     const markers = `FROM ${this.#table} WHERE branch IN (${branches.map(literal).join()})`;
     const found = await this.#whenUnlocked(() => valueOf(this.#database, `SELECT group_concat(branch) ${markers}`));
-    const kept = keep?.(typeof found === 'string' ? found.split(',') : []);
+    const kept = keep?.(typeof found === 'string' ? found.split(',') : [], Date.now());
     await this.#write(`DELETE ${markers}; ${kept === undefined ? '' : keepingSql(this.#table, kept)}`);
   }
 

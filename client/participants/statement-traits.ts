@@ -11,16 +11,21 @@ export interface Traits {
 
 const inert = /'[^']*'|\/\*.*?\*\/|--[^\n]*/gs;
 const name = String.raw`(?:[\p{L}\w$]+\.)*([\p{L}\w$]+)`;
-const tableList = /\b(?:from|join|into|(?<!for |key |do )update|table|using)\s+(?:only\s+)?((?:[\p{L}\w$.]+(?:\s+(?:as\s+)?\w+)?\s*,\s*)*[\p{L}\w$.]+)/gu;
+const tableList =
+  /\b(?:from|join|into|(?<!for |key |do )update|table|using)\s+(?:only\s+)?((?:[\p{L}\w$.]+(?:\s+(?:as\s+)?\w+)?\s*,\s*)*[\p{L}\w$.]+)/gu;
 const firstName = new RegExp(name, 'u');
 const locking = /\bfor\s+(?:no\s+key\s+|key\s+)?(?:update|share)\b|\block\s+in\s+share\b/g;
 const namedLock = /\b(?:pg_(?:try_)?advisory\w+|get_lock)\s*\(/;
 
 export function traitsOf(text: string): Traits {
   const words = text.replaceAll(inert, ' ').replaceAll(/["`]/g, '').toLowerCase().trim();
-  const tables = [...words.matchAll(tableList)].flatMap(([, list = '']) => list.split(',').map((item) => firstName.exec(item)?.[1] ?? ''));
+  const tables = [...words.matchAll(tableList)].flatMap(([, list = '']) =>
+    list.split(',').map((item) => firstName.exec(item)?.[1] ?? ''),
+  );
   const unlocked = words.replaceAll(locking, '');
-  const isQuery = /^[(\s]*(?:select|with|table|values|show)\b/.test(words) && !/\b(?:insert|update|delete|merge|into)\b|;\s*\S/.test(unlocked);
+  const isQuery =
+    /^[(\s]*(?:select|with|table|values|show)\b/.test(words) &&
+    !/\b(?:insert|update|delete|merge|into)\b|;\s*\S/.test(unlocked);
   if (isQuery && namedLock.test(words)) return { kind: 'lock', tables: null, words };
   // Without a table, a query may consist of a function that does anything.
   if (isQuery && tables.length === 0 && words.includes('(')) return { kind: 'lock', tables: null, words };
@@ -45,7 +50,8 @@ export class TableUse {
   /** Whether another connection might be blocked by the transaction, or be isolated from it. */
   conflictsWith({ kind, tables }: Traits, hasSnapshot: boolean): boolean {
     if (tables === null || this.#kinds.has(null)) return true;
-    const isCompatible = (own: Traits['kind']): boolean => (own === 'read' ? kind === 'read' || !hasSnapshot : own === 'insert' && kind === 'insert');
+    const isCompatible = (own: Traits['kind']): boolean =>
+      own === 'read' ? kind === 'read' || !hasSnapshot : own === 'insert' && kind === 'insert';
     return tables.some((table) => ![...(this.#kinds.get(table) ?? [])].every(isCompatible));
   }
 }

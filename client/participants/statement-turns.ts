@@ -4,6 +4,7 @@
  *
  * That transaction may itself await one of the others. So if the connection stays idle, statements that are independent of it run.
  */
+import type { Guard } from './sql-driver.ts';
 
 /** `independent`: another's transaction is open, but the statement does not conflict with it. */
 export type Access = 'free' | 'independent' | 'conflicting';
@@ -20,15 +21,17 @@ const refuseAfterMs = 2_000;
 export class StatementTurns<Borrower> {
   /** Whose statement is running. */
   current: Borrower | undefined;
+  readonly #clock: Pick<Guard, 'after'>;
   readonly #refuse: () => Error;
   /** No list is empty. */
   readonly #waiting = new Map<Borrower, Turn[]>();
   #last: Borrower | undefined;
-  #timer: NodeJS.Timeout | undefined;
+  #timer: { cancel(): void } | undefined;
   /** It stays set, so that a loop does not wait in each round. */
   #isShared = false;
 
-  constructor(refuse: () => Error) {
+  constructor(clock: Pick<Guard, 'after'>, refuse: () => Error) {
+    this.#clock = clock;
     this.#refuse = refuse;
   }
 
@@ -56,10 +59,11 @@ export class StatementTurns<Borrower> {
 
   #next(): void {
     if (this.current !== undefined) return;
-    clearTimeout(this.#timer);
+    this.#timer?.cancel();
+    this.#timer = undefined;
     if (this.#waiting.size === 0 || (this.#last !== undefined && this.#tryStart(this.#last))) return;
     for (const borrower of this.#waiting.keys()) if (this.#tryStart(borrower)) return;
-    this.#timer = setTimeout(() => this.#stalled(false), shareAfterMs);
+    this.#timer = this.#clock.after(shareAfterMs, () => this.#stalled(false));
   }
 
   #tryStart(borrower: Borrower, isShared = this.#isShared): boolean {
@@ -75,7 +79,7 @@ export class StatementTurns<Borrower> {
 
   #stalled(isFinal: boolean): void {
     for (const borrower of this.#waiting.keys()) if (this.#tryStart(borrower, true)) return;
-    if (!isFinal) return void (this.#timer = setTimeout(() => this.#stalled(true), refuseAfterMs));
+    if (!isFinal) return void (this.#timer = this.#clock.after(refuseAfterMs, () => this.#stalled(true)));
     for (const turns of this.#waiting.values()) for (const { reject } of turns) reject(this.#refuse());
     this.#waiting.clear();
   }

@@ -178,7 +178,10 @@ it('MongoDB proves no rollback with a copy of its markers, and remembers commits
   const [original, copy] = ['original', 'copy'].map((collection) => mongodb(client, { name: 'copied', collection }));
   await original.identity();
   const rows = await client.db().collection('original').find().toArray();
-  await client.db().collection('copy').insertMany(rows, { writeConcern: { w: 'majority' } });
+  await client
+    .db()
+    .collection('copy')
+    .insertMany(rows, { writeConcern: { w: 'majority' } });
   await using own = await connect({ nodes: cluster.urls, ...patiently });
   const committed = await leaveUndecided(own, original, 'paid', 'commit');
   const aborted = await leaveUndecided(own, original, 'declined', 'rollback');
@@ -194,7 +197,8 @@ it('a copy of MariaDB does not report a committed branch as damaged', async () =
   const pools = [sql, sql, second].map(({ ports }) => mariadbPool(ports));
   onTestFinished(() => Promise.all(pools.map((pool) => pool.end())).then(() => second.stop()));
   const [doomed, original, copy] = pools.map((pool) => mysql(pool, { name: 'moved', table: 'moved' }));
-  for (const pool of pools.slice(1)) await pool.query("CREATE TABLE moved (branch VARBINARY(64) PRIMARY KEY) SELECT 'identity:1' AS branch");
+  for (const pool of pools.slice(1))
+    await pool.query("CREATE TABLE moved (branch VARBINARY(64) PRIMARY KEY) SELECT 'identity:1' AS branch");
   const lost = (): Promise<never> => Promise.reject(new Error('lost'));
   const begin = async (...args) => Object.assign(await original.begin(...args), { finish: lost });
   await using own = await connect({ nodes: cluster.urls, ...patiently });

@@ -46,13 +46,30 @@ async function startPostgres(source, ...backupOptions) {
   const data = path.join(servers.makeDirectory(id, true), 'data');
   if (source === undefined) tool('initdb', '-D', data, '-U', 'postgres', '-A', 'trust', '--no-sync');
   else tool('pg_basebackup', ...source.flags, '-D', data, '-c', 'fast', '--no-sync', ...backupOptions);
-  const args = ['-D', data, '-p', String(port), '-k', '', '-h', '127.0.0.1', '-F', '-c', 'max_prepared_transactions=10'];
+  const args = [
+    '-D',
+    data,
+    '-p',
+    String(port),
+    '-k',
+    '',
+    '-h',
+    '127.0.0.1',
+    '-F',
+    '-c',
+    'max_prepared_transactions=10',
+  ];
   await servers.start([{ id, port, program: program('postgres'), args, unprivileged: true }]);
   const pool = (options) => pools[pools.push(postgresPool({ postgres: port }, { user: 'app', ...options })) - 1];
   const admin = pool({ user: 'postgres' });
   const rows = async (text) => (await admin.query(text)).rows;
   await untilServes(() => rows('SELECT'));
-  return { pool, rows, flags: ['-h', '127.0.0.1', '-p', String(port), '-U', 'postgres'], billing: postgres(pool(), deciding) };
+  return {
+    pool,
+    rows,
+    flags: ['-h', '127.0.0.1', '-p', String(port), '-U', 'postgres'],
+    billing: postgres(pool(), deciding),
+  };
 }
 
 async function expectToDecideNothing(original, copy) {
@@ -100,14 +117,18 @@ describe('PostgreSQL, for a user without special rights', () => {
 
   it('a loaded dump decides nothing', () => expectToDecideNothing(primary.billing, dumped.billing));
 
-  it('nor does a copy of the files', async () => expectToDecideNothing(primary.billing, (await startPostgres(primary)).billing));
+  it('nor does a copy of the files', async () =>
+    expectToDecideNothing(primary.billing, (await startPostgres(primary)).billing));
 
   it('a promoted standby decides earlier branches, and its former primary no later ones', async () => {
     const [db, standby] = [await opened(), await startPostgres(primary, '-R')];
     await leaveUndecided(db, primary.billing, 'declined', 'rollback');
     await standby.rows('SELECT pg_promote()');
     await standby.rows('VACUUM FULL dtp_markers.dtp_branches');
-    expect(await db.participants.recover(standby.billing)).toMatchObject({ open: [], finished: [{ decision: 'rollback' }] });
+    expect(await db.participants.recover(standby.billing)).toMatchObject({
+      open: [],
+      finished: [{ decision: 'rollback' }],
+    });
     await expectToDecideNothing(standby.billing, primary.billing);
     await standby.rows('GRANT pg_read_all_stats TO app');
     await expectToDecideNothing(primary.billing, standby.billing);
@@ -115,7 +136,9 @@ describe('PostgreSQL, for a user without special rights', () => {
 
   it('a copy does not report a prepared branch as damaged', async () => {
     const [db, lost] = [await opened(), () => Promise.reject(new Error('lost'))];
-    const [doomed, original, copy] = [primary, primary, dumped].map(({ pool }) => postgres(pool(), { name: 'billing' }));
+    const [doomed, original, copy] = [primary, primary, dumped].map(({ pool }) =>
+      postgres(pool(), { name: 'billing' }),
+    );
     const begin = async (...args) => Object.assign(await original.begin(...args), { finish: lost });
     await db.transaction((tx) => tx.join(Object.assign(doomed, { begin, commit: lost, pending: lost })));
     expect(statesOf(await db.participants.recover(copy))).toEqual(['other-database']);
@@ -125,7 +148,9 @@ describe('PostgreSQL, for a user without special rights', () => {
   it('remembers a commit for a restored cluster', () => expectCompletionAfterRestore(primary.billing));
 
   it('recovers the holds of 0.4.0, and repairs what 0.4.0 discards through a copy', async () => {
-    const [{ open: openOld }, drivers] = await Promise.all(['index', 'participants/postgres'].map((name) => load(release, `client/${name}.js`)));
+    const [{ open: openOld }, drivers] = await Promise.all(
+      ['index', 'participants/postgres'].map((name) => load(release, `client/${name}.js`)),
+    );
     const [oldBilling, oldCopy] = [primary, dumped].map(({ pool }) => drivers.postgres(pool(), deciding));
     const data = newPath();
     const before = await opened(data, openOld);
@@ -153,16 +178,27 @@ describe('PostgreSQL, for a user without special rights', () => {
     const pool = primary.pool({ options: '-c client_min_messages=error -c synchronous_commit=local' });
     const service = tccService(postgresStore(pool, 'seats'), { try() {}, confirm() {}, cancel() {} });
     await service.respond('pending', { prefix: '' });
-    const requireStandby = (names) => primary.rows(`ALTER SYSTEM SET synchronous_standby_names = '${names}'`).then(() => primary.rows('SELECT pg_reload_conf()'));
+    const requireStandby = (names) =>
+      primary
+        .rows(`ALTER SYSTEM SET synchronous_standby_names = '${names}'`)
+        .then(() => primary.rows('SELECT pg_reload_conf()'));
     const waiting = "FROM pg_stat_activity WHERE wait_event = 'SyncRep'";
-    const cancel = () => eventually('a commit waits', async () => (await primary.rows(`SELECT pg_cancel_backend(pid) ${waiting}`)).length > 0);
+    const cancel = () =>
+      eventually(
+        'a commit waits',
+        async () => (await primary.rows(`SELECT pg_cancel_backend(pid) ${waiting}`)).length > 0,
+      );
     const cancelled = (call) => Promise.all([call, cancel()]);
     await requireStandby('absent');
     onTestFinished(() => requireStandby(''));
     // The checkpointer publishes the setting.
-    await eventually('the setting applies', async () => (await primary.rows('SHOW synchronous_standby_names'))[0].synchronous_standby_names !== '');
+    await eventually(
+      'the setting applies',
+      async () => (await primary.rows('SHOW synchronous_standby_names'))[0].synchronous_standby_names !== '',
+    );
     await primary.rows('CHECKPOINT');
-    for (let i = 0; i < 2; i++) await expect(cancelled(service.respond('try', { branch: 'a' }))).rejects.toThrow('was cancelled');
+    for (let i = 0; i < 2; i++)
+      await expect(cancelled(service.respond('try', { branch: 'a' }))).rejects.toThrow('was cancelled');
     const run = (db, participant) => db.transaction((tx) => tx.join(participant).then(() => tx.set('paid', true)));
     await expect(cancelled(run(await opened(), postgres(pool, { name: 'billing' })))).rejects.toThrow('was cancelled');
     const db = await opened();
@@ -187,28 +223,44 @@ describe('SQLite', () => {
     await expectToDecideNothing(shop, copy);
   });
 
-  it('remembers a commit for a restored cluster', () => expectCompletionAfterRestore(sqlite(newSqlite(), { name: 'shop' })));
+  it('remembers a commit for a restored cluster', () =>
+    expectCompletionAfterRestore(sqlite(newSqlite(), { name: 'shop' })));
 
   it('forgets it after keepDecisionsMs', async () => {
     const [db, shop] = [await opened(), sqlite(newSqlite(), { name: 'shop', keepDecisionsMs: 1 })];
     const branch = await leaveUndecided(db, shop, 'paid', 'commit');
     await db.participants.recover(shop);
     expect(await shop.remembersCommit(branch)).toBe(true);
-    await eventually('it is forgotten', () => shop.forget(['other']).then(async () => !(await shop.remembersCommit(branch))));
+    await eventually('it is forgotten', () =>
+      shop.forget(['other']).then(async () => !(await shop.remembersCommit(branch))),
+    );
   });
 });
 
 it('with recoveryNeedsKeyRights, only a user who may write the held keys recovers them', async () => {
   const [directory, url] = [servers.makeDirectory('cluster'), `wss://127.0.0.1:${(await freePorts(1))[0]}`];
   const tls = { certificate: 'certs/{id}.pem', key: 'certs/{id}.key', authority: 'certs/authority.pem' };
-  const config = { cluster: 'shop', partitions: 16, nodes: [{ id: 'n1', url }], tls, login: 'required', recoveryNeedsKeyRights: true };
+  const config = {
+    cluster: 'shop',
+    partitions: 16,
+    nodes: [{ id: 'n1', url }],
+    tls,
+    login: 'required',
+    recoveryNeedsKeyRights: true,
+  };
   writeFileSync(path.join(directory, 'cluster.config.json'), JSON.stringify(config));
   await runDtp(['certs'], directory);
-  const node = spawn(process.execPath, [path.resolve('dist/client/cli/main.js'), 'node', '--id', 'n1'], { cwd: directory, stdio: 'ignore' });
+  const node = spawn(process.execPath, [path.resolve('dist/client/cli/main.js'), 'node', '--id', 'n1'], {
+    cwd: directory,
+    stdio: 'ignore',
+  });
   const exited = once(node, 'exit');
   onTestFinished(() => (node.kill(), exited));
-  const [authority, certificate] = ['authority', 'user.administrator'].map((name) => path.join(directory, `certs/${name}.pem`));
-  const login = (options) => opened(null, () => connect({ nodes: [url], connectTimeoutMs: 60_000, timeoutMs: 60_000, ...options }));
+  const [authority, certificate] = ['authority', 'user.administrator'].map((name) =>
+    path.join(directory, `certs/${name}.pem`),
+  );
+  const login = (options) =>
+    opened(null, () => connect({ nodes: [url], connectTimeoutMs: 60_000, timeoutMs: 60_000, ...options }));
   const [db, shop] = [await login({ tls: { authority, certificate } }), sqlite(newSqlite(), { name: 'shop' })];
   const recoverAs = async (name, ...keys) => {
     const rights = [featurePrefix('participant', 'shop'), ...keys];
@@ -217,6 +269,8 @@ it('with recoveryNeedsKeyRights, only a user who may write the held keys recover
     return (await login({ tls: { authority }, token })).participants.recover(shop);
   };
   await leaveUndecided(db, shop, 'paid', 'commit');
-  expect((await recoverAs('helper')).open).toMatchObject([{ state: 'deciding', reason: expect.stringContaining('recoveryNeedsKeyRights') }]);
+  expect((await recoverAs('helper')).open).toMatchObject([
+    { state: 'deciding', reason: expect.stringContaining('recoveryNeedsKeyRights') },
+  ]);
   expect(statesOf(await recoverAs('shop', ['paid']))).toEqual([]);
 });

@@ -181,25 +181,39 @@ describe.each(['better-sqlite3', ...(isBuiltin('node:sqlite') ? ['node:sqlite'] 
     await expect(forgetting).resolves.toBeUndefined();
   });
 
-  it.each(['a connection', 'a function'])('with %s, other connections wait for no lock of this process', async (source) => {
+  it.each(['a connection', 'a function'])(
+    'with %s, other connections wait for no lock of this process',
+    async (source) => {
+      const file = newFile();
+      const [db, own, other] = [await inMemory(), openSqlite(driver, file), openSqlite(driver, file)];
+      for (const each of [own, other]) each.exec('PRAGMA busy_timeout = 20000; CREATE TABLE IF NOT EXISTS t (n)');
+      const shop = sqlite(source === 'a function' ? () => openSqlite(driver, file) : own, { name: 'shop' });
+      const timeouts = () => [own, other].map((each) => each.prepare('PRAGMA busy_timeout').get().timeout);
+      await db.transaction(async (tx) => {
+        await tx.join(shop);
+        expect(timeouts()).toEqual([0, 0]);
+        expect(() => other.exec('INSERT INTO t VALUES (1)')).toThrow('locked');
+      });
+      await db.close();
+      await expect.poll(timeouts).toEqual([20_000, 20_000]);
+    },
+  );
+
+  it('two participants on one file never wait for each other synchronously', async () => {
     const file = newFile();
-    const [db, own, other] = [await inMemory(), openSqlite(driver, file), openSqlite(driver, file)];
-    for (const each of [own, other]) each.exec('PRAGMA busy_timeout = 20000; CREATE TABLE IF NOT EXISTS t (n)');
-    const shop = sqlite(source === 'a function' ? () => openSqlite(driver, file) : own, { name: 'shop' });
-    const timeouts = () => [own, other].map((each) => each.prepare('PRAGMA busy_timeout').get().timeout);
-    await db.transaction(async (tx) => {
-      await tx.join(shop);
-      expect(timeouts()).toEqual([0, 0]);
-      expect(() => other.exec('INSERT INTO t VALUES (1)')).toThrow('locked');
-    });
-    await db.close();
-    await expect.poll(timeouts).toEqual([20_000, 20_000]);
+    const shops = [1, 2].map(() => sqlite(openSqlite(driver, file), { name: 'shop' }));
+    const db = await inMemory();
+    await db.transaction((tx) => tx.join(shops[0]).then(() => shops[1].identity()));
+    await db.participants.recover();
+    const own = await db.transaction(async (tx) => (await tx.join(shops[1])).prepare('PRAGMA busy_timeout').get());
+    expect(own.timeout).toBe(0);
   });
 
   it('follows the settings of a connection that a function returns, and leaves it open', async () => {
     const [db, own] = [await inMemory(), openSqlite(driver, newFile())];
     const shop = sqlite(() => own, { name: 'shop' });
-    const read = () => db.transaction(async (tx) => (await tx.join(shop)).prepare('PRAGMA secure_delete').get().secure_delete);
+    const read = () =>
+      db.transaction(async (tx) => (await tx.join(shop)).prepare('PRAGMA secure_delete').get().secure_delete);
     for (const [number, mode] of ['OFF', 'ON', 'FAST'].entries()) {
       own.exec(`PRAGMA secure_delete = ${mode}`);
       expect(await read()).toBe(number);
@@ -214,14 +228,24 @@ describe.each(['better-sqlite3', ...(isBuiltin('node:sqlite') ? ['node:sqlite'] 
     const own = openSqlite(driver, file);
     own.exec('CREATE TABLE t (n)');
     const reader = new own.constructor(file, kind === 'node:sqlite' ? { readOnly: true } : { readonly: true });
-    await expect((await inMemory()).transaction((tx) => tx.join(sqlite(reader, { name: 'shop' })))).rejects.toThrow('read-only');
+    await expect((await inMemory()).transaction((tx) => tx.join(sqlite(reader, { name: 'shop' })))).rejects.toThrow(
+      'read-only',
+    );
     expect(own.prepare('SELECT name FROM sqlite_master').all()).toHaveLength(1);
   });
 
   it('turns transactions into savepoints', async () => {
     const { run, database } = await setUp();
-    const script = (...texts) => run((sql) => texts.forEach((text, i) => (i % 2 === 0 ? sql.exec(text) : sql.prepare(text).run())));
-    await script('BEGIN IMMEDIATE', 'INSERT INTO t VALUES (1)', 'rollback;', 'begin', 'INSERT INTO t VALUES (2)', 'END');
+    const script = (...texts) =>
+      run((sql) => texts.forEach((text, i) => (i % 2 === 0 ? sql.exec(text) : sql.prepare(text).run())));
+    await script(
+      'BEGIN IMMEDIATE',
+      'INSERT INTO t VALUES (1)',
+      'rollback;',
+      'begin',
+      'INSERT INTO t VALUES (2)',
+      'END',
+    );
     await expect(script('BEGIN', 'BEGIN')).rejects.toThrow('overlap');
     await expect(script('BEGIN')).rejects.toThrow('still open');
     await expect(script('COMMIT')).rejects.toThrow('would start or end');
@@ -238,8 +262,13 @@ it('Kysely runs its transactions on a joined SQLite, beside a statement that was
   const [file, driver] = [path.join(directory, 'kysely.db'), requireLibrary.resolve('better-sqlite3')];
   const own = openSqlite(driver, file);
   own.exec('PRAGMA busy_timeout = 61000; CREATE TABLE t (n)');
-  const [earlier, shop] = [own.prepare('INSERT INTO t VALUES (0)'), sqlite(() => openSqlite(driver, file), { name: 'shop' })];
-  await (await inMemory()).transaction(async (tx) => {
+  const [earlier, shop] = [
+    own.prepare('INSERT INTO t VALUES (0)'),
+    sqlite(() => openSqlite(driver, file), { name: 'shop' }),
+  ];
+  await (
+    await inMemory()
+  ).transaction(async (tx) => {
     const orm = new Kysely({ dialect: new SqliteDialect({ database: await tx.join(shop) }) });
     const insert = (n) =>
       orm.transaction().execute(async (inner) => {

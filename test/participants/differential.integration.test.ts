@@ -20,7 +20,11 @@ describe.each(['postgres', 'mysql'])('on %s', (dialect) => {
   it('a read beside a nested transaction never sees its uncommitted rows', async () => {
     const orm = await setUp('Drizzle', dialect);
     const readBeside = (table) =>
-      orm.joined((on) => orm.nest(on, (inner) => orm.insert(inner, table).then(() => orm.query(on, `SELECT n FROM ${table}`))).catch(ignore));
+      orm.joined((on) =>
+        orm
+          .nest(on, (inner) => orm.insert(inner, table).then(() => orm.query(on, `SELECT n FROM ${table}`)))
+          .catch(ignore),
+      );
     expect(await readBeside('counter')).toEqual([{ n: 0 }]);
     await expect(readBeside('authors')).rejects.toThrow('cannot isolate them');
   });
@@ -29,7 +33,9 @@ describe.each(['postgres', 'mysql'])('on %s', (dialect) => {
     const orm = await setUp('Kysely', dialect, { isolation: 'repeatable read' });
     const read = (on) => orm.query(on, 'SELECT (SELECT count(*) FROM authors) FROM counter');
     const lockAndRead = (inner) => orm.query(inner, 'SELECT n FROM counter FOR UPDATE').then(() => read(inner));
-    await expect(orm.joined((on) => read(on).then(() => orm.nest(on, lockAndRead, 'read committed')))).rejects.toThrow('older snapshot');
+    await expect(orm.joined((on) => read(on).then(() => orm.nest(on, lockAndRead, 'read committed')))).rejects.toThrow(
+      'older snapshot',
+    );
   });
 
   it('Knex cancels at its timeout, keeps readOnly, and settles executionPromise with the transaction', async () => {
@@ -52,11 +58,15 @@ describe.each(['postgres', 'mysql'])('on %s', (dialect) => {
   it('the commit hooks of Sequelize run after the real commit, and only for work that is in it', async () => {
     const orm = await setUp('Sequelize', dialect, dialect === 'postgres' ? { prepare: false } : {});
     const seen = {};
-    orm.Author.afterCreate(({ id }, { transaction }) => transaction.afterCommit(async () => (seen[id] = (await orm.ids()).includes(id))));
+    orm.Author.afterCreate(({ id }, { transaction }) =>
+      transaction.afterCommit(async () => (seen[id] = (await orm.ids()).includes(id))),
+    );
     await orm.joined(async (transaction) => {
       await orm.insert(transaction, 'outer');
       await orm.nest(transaction, (inner) => orm.insert(inner, 'nested'));
-      await orm.nest(transaction, (inner) => orm.nest(inner, (last) => orm.insert(last, 'undone')).then(fail)).catch(ignore);
+      await orm
+        .nest(transaction, (inner) => orm.nest(inner, (last) => orm.insert(last, 'undone')).then(fail))
+        .catch(ignore);
       await orm.Author.findOrCreate({ where: { id: 'found' }, transaction });
     });
     await orm.joined((on) => orm.nest(on, (inner) => orm.insert(inner, 'failed')).then(fail)).catch(ignore);
@@ -82,7 +92,8 @@ it('a batch of Prisma is one nested transaction, with its own settings', async (
   const orm = await setUp('Prisma', 'postgres');
   await orm.joined(async (client) => {
     const read = () => client.$queryRaw`SELECT current_setting('app.tenant', true) AS tenant`;
-    const as = (tenant) => client.$transaction([client.$executeRaw`SELECT set_config(${'app.tenant'}, ${tenant}, true)`, read()]);
+    const as = (tenant) =>
+      client.$transaction([client.$executeRaw`SELECT set_config(${'app.tenant'}, ${tenant}, true)`, read()]);
     const results = await Promise.all(['ann', 'bob'].map(as));
     expect(results.map(([, [{ tenant }]]) => tenant)).toEqual(['ann', 'bob']);
     expect(await read()).toEqual([{ tenant: '' }]);
@@ -97,9 +108,18 @@ it('roles and temporary tables end with a nested transaction, and a setting that
     orm.joined(async (on) => {
       await orm.query(on, "SET LOCAL app.tenant = 'outer'");
       await orm.nest(on, (inner) => orm.query(inner, text));
-      return orm.query(on, "SELECT current_user, to_regclass('scratch') AS scratch, current_setting('app.tenant') AS tenant");
+      return orm.query(
+        on,
+        "SELECT current_user, to_regclass('scratch') AS scratch, current_setting('app.tenant') AS tenant",
+      );
     });
-  for (const text of ['SET /* a */ LOCAL ROLE pg_monitor', 'CREATE TEMP TABLE scratch (n int) ON COMMIT DROP', 'set local "app"."tenant" to x', "DO $$ BEGIN PERFORM set_config('app.tenant', now()::text, true); END $$", "SELECT 'set_config(a)'"])
+  for (const text of [
+    'SET /* a */ LOCAL ROLE pg_monitor',
+    'CREATE TEMP TABLE scratch (n int) ON COMMIT DROP',
+    'set local "app"."tenant" to x',
+    "DO $$ BEGIN PERFORM set_config('app.tenant', now()::text, true); END $$",
+    "SELECT 'set_config(a)'",
+  ])
     expect(await after(text)).toEqual([{ current_user: 'postgres', scratch: null, tenant: 'outer' }]);
   await expect(after("SELECT set_config('app.' || 'tenant', 'x', true)")).rejects.toThrow('computed name');
 });

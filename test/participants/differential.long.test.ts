@@ -1,3 +1,6 @@
 import { compareWithPools, useOrms } from './differential.ts';
 
-compareWithPools(useOrms(), Array.from({ length: 60 }, (_, i) => 100 + i));
+compareWithPools(
+  useOrms(),
+  Array.from({ length: 60 }, (_, i) => 100 + i),
+);

@@ -25,7 +25,9 @@ export function useOrms() {
       ? { host: '127.0.0.1', port: servers.ports.mariadb, user: 'root', database: 'shop' }
       : { host: '127.0.0.1', port: servers.ports.postgres, user: 'postgres', database: 'postgres' };
   const poolOf = (dialect, options) =>
-    dialect === 'mysql' ? mariadbPool(servers.ports, options) : new (requireLibrary('pg').Pool)(loginOf(dialect)).on('error', () => {});
+    dialect === 'mysql'
+      ? mariadbPool(servers.ports, options)
+      : new (requireLibrary('pg').Pool)(loginOf(dialect)).on('error', () => {});
   beforeAll(async () => {
     servers = await SqlServers.start();
     await servers.allowPreparedTransactions();
@@ -42,9 +44,15 @@ export function useOrms() {
     const participant = (dialect === 'mysql' ? mysql : postgres)(pool, { name: dialect, ...options });
     const own = { dialect, login: loginOf(dialect), pool, participant };
     const orm = { ...own, ...(await orms[name](own, ormOptions)) };
-    onTestFinished(() => db.close().then(orm.close).then(() => pool.end()));
+    onTestFinished(() =>
+      db
+        .close()
+        .then(orm.close)
+        .then(() => pool.end()),
+    );
     const elsewhere = (text) => admins[dialect].query(text).then((result) => result.rows ?? result[0]);
-    const reset = () => elsewhere('DELETE FROM books; DELETE FROM authors; DELETE FROM counter; INSERT INTO counter VALUES (0)');
+    const reset = () =>
+      elsewhere('DELETE FROM books; DELETE FROM authors; DELETE FROM counter; INSERT INTO counter VALUES (0)');
     const ids = async () => (await elsewhere('SELECT id FROM authors')).map(({ id }) => id).sort();
     const joined = (work) => db.transaction(async (tx) => work(await orm.on(await tx.join(orm.participant)), tx));
     await reset();
@@ -55,7 +63,8 @@ export function useOrms() {
 class Declined extends Error {}
 
 const countOf = async (orm, on, from) => Number((await orm.query(on, `SELECT count(*) AS n FROM ${from}`))[0].n);
-const settings = "concat(current_setting('app.tenant', true), '/', current_setting('app.user', true), '/', current_setting('timezone') = 'Asia/Tokyo')";
+const settings =
+  "concat(current_setting('app.tenant', true), '/', current_setting('app.user', true), '/', current_setting('timezone') = 'Asia/Tokyo')";
 let newsCount = 0;
 
 /** Each gets the ORM, the object to use, a unique ID, and the outermost object. What it returns is compared. */
@@ -89,14 +98,26 @@ function programs(name, dialect) {
   const ifPostgres = (...names) => (dialect === 'postgres' ? names : []);
   const list = (item, maxLength) => fc.array(item, { minLength: 1, maxLength, size: 'max' });
   const rarely = (usual, rare, weight) => fc.oneof({ arbitrary: usual, weight }, { arbitrary: rare, weight: 1 });
-  const anyLevel = rarely(fc.constant(undefined), fc.constantFrom('read committed', 'repeatable read', 'serializable'), 12);
+  const anyLevel = rarely(
+    fc.constant(undefined),
+    fc.constantFrom('read committed', 'repeatable read', 'serializable'),
+    12,
+  );
   const transaction = (item, level = fc.constant(undefined)) =>
     fc.record({ body: list(item, 4), level, isDeclined: fc.constantFrom(false, false, true) });
-  const plain = fc.constantFrom('insert', 'increment', ...ifPostgres('setLocal', 'setConfig', 'setInFunction', 'readSettings'));
+  const plain = fc.constantFrom(
+    'insert',
+    'increment',
+    ...ifPostgres('setLocal', 'setConfig', 'setInFunction', 'readSettings'),
+  );
   const failing = fc.constantFrom('duplicate', 'caughtDuplicate', ...ifPostgres('breakDeferred'));
   const commuting = rarely(plain, failing, 7);
   // Kysely cannot nest.
-  const inner = rarely(commuting, name === 'Kysely' ? fc.constant('count') : fc.oneof(fc.constant('count'), transaction(plain)), 3);
+  const inner = rarely(
+    commuting,
+    name === 'Kysely' ? fc.constant('count') : fc.oneof(fc.constant('count'), transaction(plain)),
+    3,
+  );
   const part = fc.oneof(
     fc.constantFrom('insert', 'count', 'readNews', 'readNews', ...ifPostgres('readSettings')),
     rarely(transaction(inner, anyLevel), transaction(fc.constantFrom('insert', 'insertOutside')), 6),
@@ -115,11 +136,15 @@ async function interpret(orm, root, program) {
     if (Array.isArray(part)) return Promise.all(part.map((each, i) => perform(each, on, `${id}-${i}`)));
     if (typeof part === 'string') return (seen[id] = await steps[part](orm, on, id, root));
     const work = async (inner) => {
-      if (part.level && orm.dialect === 'postgres') seen[`${id} level`] = await orm.query(inner, "SELECT current_setting('transaction_isolation')");
+      if (part.level && orm.dialect === 'postgres')
+        seen[`${id} level`] = await orm.query(inner, "SELECT current_setting('transaction_isolation')");
       await inOrder(part.body, inner, id);
       if (part.isDeclined) throw new Declined();
     };
-    return (seen[id] = await orm.nest(on, work, part.level).then(() => 'committed', (error) => (error instanceof Declined ? 'declined' : 'failed')));
+    return (seen[id] = await orm.nest(on, work, part.level).then(
+      () => 'committed',
+      (error) => (error instanceof Declined ? 'declined' : 'failed'),
+    ));
   }
   await inOrder(program, root, 'step');
   return seen;
@@ -128,7 +153,11 @@ async function interpret(orm, root, program) {
 const textOf = (error) => (error ? `${error.message} ${textOf(error.cause ?? error.original)}` : '');
 
 export function compareWithPools(setUp, seeds: readonly number[]) {
-  const modes = [['postgres', {}], ['postgres', { prepare: false }], ['mysql', {}]];
+  const modes = [
+    ['postgres', {}],
+    ['postgres', { prepare: false }],
+    ['mysql', {}],
+  ];
   const cases = Object.keys(orms)
     .flatMap((name) => modes.map((mode) => [name, ...mode]))
     .filter(([name, dialect]) => name !== 'Prisma' || dialect === 'postgres');
@@ -136,17 +165,26 @@ export function compareWithPools(setUp, seeds: readonly number[]) {
     const orm = await setUp(name, dialect, options);
     const resultOf = async (run) => {
       await orm.reset();
-      const outcome = await run().then((seen) => ({ seen }), (error) => ({ refusal: textOf(error) }));
+      const outcome = await run().then(
+        (seen) => ({ seen }),
+        (error) => ({ refusal: textOf(error) }),
+      );
       return { ...outcome, ids: await orm.ids(), counter: await orm.elsewhere('SELECT n FROM counter') };
     };
     const refused = { refusal: expect.stringMatching(/isolation level|overlaps with/), ids: [], counter: [{ n: 0 }] };
     let equal = 0;
     for (const seed of seeds) {
-      const [program] = fc.sample(programs(name, dialect), { seed: options.prepare === false ? -seed : seed, numRuns: 1, unbiased: true });
+      const [program] = fc.sample(programs(name, dialect), {
+        seed: options.prepare === false ? -seed : seed,
+        numRuns: 1,
+        unbiased: true,
+      });
       const pooled = await resultOf(() => interpret(orm, orm.outside, program));
       const joined = await resultOf(() => orm.joined((handle) => interpret(orm, handle, program)));
       expect(pooled.refusal).toBeUndefined();
-      expect(joined, `seed ${seed}: ${JSON.stringify(program)}`).toEqual(joined.refusal === undefined ? pooled : refused);
+      expect(joined, `seed ${seed}: ${JSON.stringify(program)}`).toEqual(
+        joined.refusal === undefined ? pooled : refused,
+      );
       if (joined.refusal === undefined) equal++;
     }
     // Refusing everything would be no solution.

@@ -177,7 +177,10 @@ it('the right service clears the damage that a copy of it has reported', () =>
       const service = tccService(clusterStore(db, store), { try() {}, confirm() {}, cancel() {} });
       const fetch = async ({ pathname }, request) => {
         const { status, body } = await service.respond(pathname.slice(1), JSON.parse(request.body));
-        return { status: losesAnswers && pathname === '/confirm' ? 502 : status, text: async () => JSON.stringify(body) };
+        return {
+          status: losesAnswers && pathname === '/confirm' ? 502 : status,
+          text: async () => JSON.stringify(body),
+        };
       };
       return http('http://127.0.0.1', { name: 'seats', fetch });
     };

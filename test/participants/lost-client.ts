@@ -20,7 +20,9 @@ export async function leaveUndecided(db, participant, id, ending, write = () => 
     },
   };
   const work = async (tx) => (tx.set(id, true), write(await tx.join(doomed)));
-  await assert.rejects(db.transaction(work, { signal: stopping.signal, timeoutMs: 60_000 }), { code: 'outcome-unknown' });
+  await assert.rejects(db.transaction(work, { signal: stopping.signal, timeoutMs: 60_000 }), {
+    code: 'outcome-unknown',
+  });
   return name;
 }
 

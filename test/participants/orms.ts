@@ -44,7 +44,8 @@ export const orms = {
       outside: undefined,
       on: (sql) => sequelizeOn(sql, sequelize),
       insert: (transaction, id) => Author.create({ id }, { transaction }),
-      nest: (transaction, work, level) => sequelize.transaction({ transaction, ...(level && { isolationLevel: level.toUpperCase() }) }, work),
+      nest: (transaction, work, level) =>
+        sequelize.transaction({ transaction, ...(level && { isolationLevel: level.toUpperCase() }) }, work),
       query: (transaction, text) => sequelize.query(text, { transaction }).then(rowsOf),
       Author,
       values: (transaction, columns) => sequelize.query(`SELECT ${columns}`, { transaction, type: 'SELECT' }),
@@ -65,7 +66,8 @@ export const orms = {
       outside: source.manager,
       on: (sql) => typeormOn(sql, source),
       insert: (manager, id) => manager.save(Author, { id }),
-      nest: (manager, work, level) => (level ? manager.transaction(level.toUpperCase(), work) : manager.transaction(work)),
+      nest: (manager, work, level) =>
+        level ? manager.transaction(level.toUpperCase(), work) : manager.transaction(work),
       query: (manager, text) => manager.query(text),
       source,
       values: (manager, columns) => manager.query(`SELECT ${columns}`),
@@ -93,7 +95,8 @@ export const orms = {
       outside: create(pool.pool ?? pool),
       on: (sql) => create(sql.asPool()),
       insert: (orm, id) => orm.insertInto('authors').values({ id }).execute(),
-      nest: (orm, work, level) => (level ? orm.transaction().setIsolationLevel(level) : orm.transaction()).execute(work),
+      nest: (orm, work, level) =>
+        (level ? orm.transaction().setIsolationLevel(level) : orm.transaction()).execute(work),
       query: (orm, text) => kyselySql.raw(text).execute(orm).then(rowsOf),
       values: (orm) => orm.selectFrom('authors').selectAll().execute(),
     };
@@ -103,7 +106,12 @@ export const orms = {
     outside: prismaClient(pool),
     on: (client) => client,
     insert: (client, id) => client.author.create({ data: { id, books: { create: { id } } } }),
-    nest: (client, work, level) => client.$transaction(work, { maxWait: 60_000, timeout: 60_000, isolationLevel: level?.replaceAll(/(?:^| )(.)/g, (_, first) => first.toUpperCase()) }),
+    nest: (client, work, level) =>
+      client.$transaction(work, {
+        maxWait: 60_000,
+        timeout: 60_000,
+        isolationLevel: level?.replaceAll(/(?:^| )(.)/g, (_, first) => first.toUpperCase()),
+      }),
     query: (client, text) => client.$queryRawUnsafe(text),
     values: (client, columns) => client.$queryRawUnsafe(`SELECT ${columns}`),
   }),

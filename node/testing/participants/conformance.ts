@@ -197,7 +197,7 @@ const checks: Record<string, Check> = {
 const decidingChecksOf = (decision: Decision): Record<string, Check> => ({
   [`outcome is final even if it is asked before the ${decision}, and can be repeated`]: async (trial) => {
     const [name, branch] = await trial.prepare();
-    const origin = { identity: await trial.first.identity?.(), session: branch.session };
+    const origin = { identity: await trial.first.identity?.(), session: branch.session, instance: branch.instance };
     const ask = (): Promise<Decision> => trial.eventually(() => outcomeOf(trial.second, name, origin));
     const early = ask();
     await Promise.race([early, trial.sleep(10 * pollMs)]);

@@ -9,7 +9,8 @@ interface Client {
   query(...args: never[]): unknown;
 }
 
-const endingAdvice = 'tccService commits for you. Throw to roll back; a plain BEGIN and its COMMIT or ROLLBACK become a savepoint.';
+const endingAdvice =
+  'tccService commits for you. Throw to roll back; a plain BEGIN and its COMMIT or ROLLBACK become a savepoint.';
 
 /** Runs the handler with a client on which transactions are savepoints. Rejects if a statement was refused, even if it was caught. */
 export async function withNestedTransactions<C extends Client, T>(
@@ -20,8 +21,16 @@ export async function withNestedTransactions<C extends Client, T>(
   let isOver = false;
   let refusal: DtpError | undefined;
   const guard: Guard = {
+    after(delayMs, action) {
+      const timer = setTimeout(action, delayMs);
+      return { cancel: () => clearTimeout(timer) };
+    },
     check() {
-      if (isOver) throw new DtpError('closed', 'The connection of a tccService handler was used after it had returned. Add the missing await.');
+      if (isOver)
+        throw new DtpError(
+          'closed',
+          'The connection of a tccService handler was used after it had returned. Add the missing await.',
+        );
     },
     run(statement) {
       guard.check();
@@ -29,7 +38,8 @@ export async function withNestedTransactions<C extends Client, T>(
       running.add(result);
       return result;
     },
-    refuse: (problem, advice) => (refusal ??= new DtpError('invalid-argument', `A handler of tccService: ${problem} ${advice}`, { advice })),
+    refuse: (problem, advice) =>
+      (refusal ??= new DtpError('invalid-argument', `A handler of tccService: ${problem} ${advice}`, { advice })),
     refuseEnding: (command) => guard.refuse(`it cannot run this ${command}.`, endingAdvice),
   };
   const joined = joinedPostgres(client as unknown as pg.PoolClient, guard, 'read committed');
