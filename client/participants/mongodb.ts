@@ -154,7 +154,8 @@ class MongoConnection extends UnpreparedConnection implements SqlConnection<Clie
 
   async deleteMarkers(branches: readonly string[], keep?: KeepCommits): Promise<void> {
     const filter = { _id: { $in: branches } };
-    const { rows = [], expiredBefore = keptPrefix } = keep?.(await this.#markers.distinct('_id', filter), Date.now()) ?? {};
+    const { rows = [], expiredBefore = keptPrefix } =
+      keep?.(await this.#markers.distinct('_id', filter), Date.now()) ?? {};
     await this.#markers.bulkWrite([
       ...rows.map((_id) => ({ replaceOne: { filter: { _id }, replacement: {}, upsert: true } })),
       { deleteMany: { filter } },

@@ -126,7 +126,9 @@ export class Markers {
       for (const { branch = '' } of [await this.#query(begin + remove)].flat().at(-1)?.rows ?? []) found.push(branch);
       begin = '';
     }
-    await this.#query(keep === undefined ? 'COMMIT' : `${keepingSql(this.#tables.own, keep(found, Date.now()))}; COMMIT`);
+    await this.#query(
+      keep === undefined ? 'COMMIT' : `${keepingSql(this.#tables.own, keep(found, Date.now()))}; COMMIT`,
+    );
   }
 
   get #all(): string[] {
