@@ -130,3 +130,19 @@ it('pauses and limits all workers of a workflow', () =>
     for (const id of ids) await result(id);
     expect(most).toBe(2);
   }));
+
+it('counts no attempt if the connection to a joined database breaks in a step', () =>
+  withRun(async ({ db, cluster, launch, result, sleep }) => {
+    const billing = cluster.database('billing');
+    const participant = billing.participant(db);
+    let calls = 0;
+    const pay = async (tx) => {
+      const connection = await tx.join(participant);
+      if (++calls === 1) billing.crash();
+      return connection.add('paid', 1);
+    };
+    await launch(workflow('w', (wf) => wf.transaction('pay', pay, { maxAttempts: 1 })));
+    await sleep(1_000);
+    billing.restart();
+    expect(await result()).toEqual(completed(1));
+  }));
