@@ -20,6 +20,8 @@ export interface AbsencesOptions {
   readonly maintenance: Pick<Maintenance, 'remainingMs' | 'changedAt'>;
   readonly replaceAfterMs: number;
   readonly replaceZoneAfterMs: number;
+  /** Only simulations shorten this. */
+  readonly probationMsMax?: number;
   readonly nowMs: () => number;
 }
 
@@ -33,9 +35,9 @@ const graceMs = {
 
 /**
  * How long a member must stay healthy to get its share back. Each evacuation multiplies that, which ends flapping. A
- * delay undoes `delayCost` times its length, so a member that is late a tenth of the time never passes.
+ * delay undoes `delayCost` times its length, so a member that is late a third of the time never passes.
  */
-const probation = { firstMsMax: 60_000, factor: 4, msMax: 86_400_000, delayCost: 9 } as const;
+const probation = { firstMsMax: 60_000, factor: 4, msMax: 86_400_000, delayCost: 2 } as const;
 
 /** A period, up to now, in which a member was useless most of the time. */
 interface BadPeriod {
@@ -124,17 +126,18 @@ export class Absences {
 
   /** The time until a healthy member that is out counts as back. */
   backInMs({ id, healed }: FullMember): number {
-    const { maintenance, replaceAfterMs } = this.#options;
+    const { maintenance, replaceAfterMs, probationMsMax = probation.msMax } = this.#options;
     // After maintenance, an operator has repaired whatever made the member flap.
     const repeats = healed === undefined || maintenance.changedAt(id) > healed.since ? 0 : healed.evacuations - 1;
     const firstMs = Math.min(probation.firstMsMax, replaceAfterMs || Infinity);
-    const probationMs = Math.min(probation.msMax, firstMs * probation.factor ** repeats);
+    const probationMs = Math.min(probationMsMax, firstMs * probation.factor ** repeats);
     return Math.max(maintenance.remainingMs(id), Math.ceil(probationMs - this.#historyOf(id).provenMs));
   }
 
   /** Whether the member has been healthy for so long that its earlier evacuations do not count. */
   isSteady(node: string): boolean {
-    return node !== this.#options.topology.self && this.#historyOf(node).provenMs > 2 * probation.msMax;
+    const { topology, probationMsMax = probation.msMax } = this.#options;
+    return node !== topology.self && this.#historyOf(node).provenMs > 2 * probationMsMax;
   }
 
   #add(node: string, ms: number, fault: HealthFault | null): void {

@@ -17,6 +17,7 @@ import { SimEncryption } from './encryption.ts';
 import { GoodStops } from './good-stops.ts';
 import { machineIds, nodeIds, urlOf } from './plan/shape.ts';
 import type { Conditions } from './plan/conditions.ts';
+import { LastingFaults } from './lasting-faults.ts';
 import { LevelWatch } from './level-watch.ts';
 import { allOf, releases, type ReleasesPlan } from './plan/releases.ts';
 import type { ClusterShape } from './plan/shape.ts';
@@ -74,6 +75,7 @@ export class SimCluster {
   readonly failures: string[] = [];
   /** Damaged nodes that could not refill themselves, and got an empty disk from the operator. */
   readonly replaced = new Set<string>();
+  readonly lastingFaults: LastingFaults = new LastingFaults(this);
   readonly refills = new SimRefills(this);
   /** How the operations of clients ended. */
   readonly outcomes: Record<Outcome, number> = { ok: 0, failed: 0, unknown: 0 };
@@ -136,7 +138,7 @@ export class SimCluster {
   }
 
   start(host: string): void {
-    if (!this.isRunning(host) && !this.roster.switchedOff.has(host)) this.#memberAt(host).start();
+    if (!this.isRunning(host) && !this.roster.switchedOff.has(host) && !this.lastingFaults.heldDown.has(host)) this.#memberAt(host).start();
   }
 
   /** Kills the node, and keeps it down until `switchOn`. */

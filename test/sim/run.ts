@@ -16,6 +16,7 @@ import { clientName, type ClientPlan } from './plan/clients.ts';
 import { crowdName } from './plan/crowds.ts';
 import { drawPlan, type Plan, type PlanOptions } from './plan/plan.ts';
 import { hasOnlyChanges, hasOnlyStops } from './plan/stops.ts';
+import { checkSurvival } from './survival.ts';
 import { RateProbe } from './rate-probe.ts';
 import { Random } from '../../node/testing/world/random.ts';
 import { StepBoundExceeded } from '../../node/testing/world/scheduler.ts';
@@ -228,6 +229,8 @@ class Run {
     await this.#until(() => this.#cluster.clientsDone || this.#world.nowMs >= this.#endMs, durationMs, () => '');
     this.#nemesis.stop();
     this.#cluster.over = true;
+    // Sick machines and broken links may have taken majorities, without which the clients cannot finish.
+    if (this.#cluster.lastingFaults.count > 0) await this.#healWithoutLost();
   }
 
   get #needsEmptyCluster(): boolean {
@@ -263,12 +266,20 @@ class Run {
     }
   }
 
-  /** The cluster must first heal without its lost machines, and then take them back. An unfinished bulk load forbids all moves. */
+  /** The cluster must first heal without its lost and sick machines, and then take them back. An unfinished bulk load forbids all moves. */
   async #healWithoutLost(): Promise<void> {
     const cluster = this.#cluster;
-    if (cluster.roster.switchedOff.size === 0) return;
+    if (cluster.roster.switchedOff.size + cluster.lastingFaults.count === 0) return;
     const isLoading = (): boolean => [...cluster.nodes.values()].some(({ status }) => status['loading'] !== null);
     await this.#until(() => unreplicated(cluster) === null || isLoading(), healingMsMax, () => `not-replicated: ${unreplicated(cluster)}`);
+    if (!this.#needsEmptyCluster) {
+      const options = { random: this.#random.fork('survivor'), hasty: false, outlastsFaults: true };
+      cluster.addClient('survivor', options, async (client) => {
+        if (await checkSurvival(cluster, client) > 0) this.#nemesis.injected['promised-failure'] = 1;
+      });
+      await this.#until(() => !cluster.isWorking('survivor'), 2 * farewellMsMax, () => 'not-survived: calls come to no end');
+    }
+    cluster.lastingFaults.endAll();
     for (const id of cluster.roster.switchedOff) cluster.switchOn(id);
   }
 

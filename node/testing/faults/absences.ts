@@ -17,7 +17,7 @@ const stages: Readonly<Record<string, Stage>> = {
 };
 
 /** Runs the action once the condition holds, unless the faults end first. */
-function when(site: Site, holds: (view: FullView) => boolean, action: () => void): void {
+export function when(site: Site, holds: (view: FullView) => boolean, action: () => void): void {
   const { roster, world } = site.cluster;
   let isOver = false;
   site.undoAtEnd(() => (isOver = true));

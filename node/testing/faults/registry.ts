@@ -14,10 +14,11 @@ import { momentous } from './moments.ts';
 import { exchanges } from './releases.ts';
 import { rot } from './rot.ts';
 import { crashAtScan } from './scans.ts';
+import { grayFailures } from './sickness.ts';
 import { stalking } from './stalking.ts';
 
 export const faults: ReadonlyMap<string, Fault> = new Map([
   ...crashes, ...momentous, ...answering, ...stalking, ...connections, ...machines, ...rot, ...losses, ...exchanges, ...histories,
   ...load,
-  membership, crashAtScan, access, absentMachine,
+  membership, crashAtScan, access, absentMachine, ...grayFailures,
 ].map((fault) => [fault.name, fault]));

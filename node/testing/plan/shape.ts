@@ -24,7 +24,7 @@ export interface ClusterShape {
   readonly timing: Partial<Timing>;
   readonly store: Partial<StoreSettings>;
   /** As configured by default, unless told. */
-  readonly healing?: Partial<Healing>;
+  readonly healing?: Partial<Healing> & { readonly probationMsMax?: number };
   readonly history?: HistorySettings;
   /** As of any store, unless told. */
   readonly sizes?: Sizes;

@@ -49,6 +49,7 @@ export interface DiskImage {
 
 /** Concurrent writes to a limited disk take turns in pieces of this size. */
 const pieceBytes = 32_768;
+const hungRetryMs = 200;
 
 export class SimDisk {
   readonly name: string;
@@ -79,6 +80,7 @@ export class SimDisk {
   #mountedBy: SimProcess | null = null;
   #delayedUntilMs = 0;
   #freeAtMs = 0;
+  #isHung = false;
   readonly #commitWatches = new Set<() => void>();
 
   constructor(name: string, scheduler: Scheduler, random: Random, trace: Trace, options: DiskOptions) {
@@ -122,12 +124,19 @@ export class SimDisk {
   write(bytes: number, done: () => void): Timer {
     const { scheduler } = this;
     const next = (left: number): Event => {
+      if (this.#isHung) return scheduler.after(hungRetryMs, null, () => (event = next(left)));
       if (left <= 0 || this.bytesPerMs.now === Infinity) return scheduler.after(this.durationMs(bytes), null, done);
       this.#freeAtMs = Math.max(this.#freeAtMs, scheduler.nowMs) + Math.min(left, pieceBytes) / this.bytesPerMs.now;
       return scheduler.at(this.#freeAtMs, null, () => (event = next(left - pieceBytes)));
     };
     let event = next(bytes);
     return { cancel: () => scheduler.cancel(event) };
+  }
+
+  /** No write that begins from now on ends until the returned function is called. */
+  hang(): () => void {
+    this.#isHung = true;
+    return () => (this.#isHung = false);
   }
 
   /** Whether a write that began during a fault is still delayed by it. */

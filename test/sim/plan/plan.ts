@@ -13,6 +13,7 @@ import { moments } from '../../../node/testing/faults/moments.ts';
 import { burst } from '../../../node/testing/faults/load.ts';
 import { losses } from '../../../node/testing/faults/losses.ts';
 import { rot } from '../../../node/testing/faults/rot.ts';
+import { grayFailures } from '../../../node/testing/faults/sickness.ts';
 import { Random } from '../../../node/testing/world/random.ts';
 import { keyWorkloads, layerWorkloads, rangeWorkloads, workloads } from '../workloads/registry.ts';
 import { withAudit } from './audit.ts';
@@ -80,8 +81,8 @@ const loadsChance = 0.03;
 
 /** A protocol that waits for its coordinator waits for ever if that has forgotten what it decided; these don't. */
 export const enduring: readonly CommitProtocolName[] = ['dtp', '3pc'];
-/** Faults by which a node forgets. */
-export const forgetful: ReadonlySet<string> = new Set([...rot, ...losses].map((fault) => fault.name));
+/** Faults by which a node forgets, or cannot tell the others what it has decided. */
+export const forgetful: ReadonlySet<string> = new Set([...rot, ...losses, ...grayFailures].map((fault) => fault.name));
 
 /** Why these don't go together; null: they do. */
 export function clashOf(protocols: readonly CommitProtocolName[], classes: Iterable<string>): string | null {

@@ -1,0 +1,14 @@
+/** A year's worth of failures without an operator. */
+import { expect, it } from 'vitest';
+import { journalSegmentBytes, runUnattended } from './unattended.ts';
+
+it('200 failures and returns lose no write, fail hardly a call, and leave nothing behind', async () => {
+  const { calls, errors, footprints } = await runUnattended(1, 200);
+  const [early, last] = footprints;
+  expect(errors.length / calls).toBeLessThanOrEqual(0.001);
+  expect(last.groups).toBe(9);
+  // Larger epochs take a few more bytes.
+  expect(last.viewBytes).toBeLessThanOrEqual(early.viewBytes + 8);
+  expect(last.journalBytes).toBeLessThanOrEqual(2 * journalSegmentBytes);
+  expect(last.heapBytes).toBeLessThanOrEqual(1.2 * early.heapBytes);
+}, 1_200_000);
