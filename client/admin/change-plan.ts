@@ -91,8 +91,9 @@ function machineRemarks(goal: Goal): string[] {
 /** Returns why a chain is impossible, or null. If every node stores every partition, both placements are the same. */
 function obstacleToChain({ placement, members, replicationFactor }: Shape, goal: Goal): string | null {
   if (goal.placement === placement || replicationFactor === members.length) return null;
+  const domains = `${hasRegions(members) ? 'regions and ' : ''}zones${sharesMachines(members) ? ' and machines' : ''}`;
   return hasEqualWeights(members)
-    ? `a chain can separate replicas only across ${hasRegions(members) ? 'regions and ' : ''}zones${sharesMachines(members) ? ' and machines' : ''} of similar size`
+    ? `a chain can separate replicas only across ${domains} of similar size`
     : 'a chain needs equal weights';
 }
 

@@ -68,10 +68,13 @@ export function survivalIn(nodes: readonly NodeReport[], groups: ReplicaGroups):
   return survivalOf(groups, dependableIn(nodes), cutsIn(nodes));
 }
 
-/** A node that is resyncing or unhealthy may vote now, but a majority that needs it would fail calls. */
+/**
+ * A node that is resyncing or unhealthy may vote now, but a majority that needs it would fail calls. One that
+ * does not answer may be either.
+ */
 function dependableIn(nodes: readonly NodeReport[]): (id: string) => boolean {
   const sick = sickMembers(nodes).map(({ node }) => node);
-  return votesIn(nodes, ({ id, doubtful }) => Boolean(doubtful) || sick.includes(id));
+  return votesIn(nodes, ({ id, reachable, doubtful }) => !reachable || Boolean(doubtful) || sick.includes(id));
 }
 
 /** A link counts as broken if one end has no session, or gets no timely votes over it. */

@@ -74,6 +74,8 @@ export class LastingFaults {
   readonly sick = new Map<string, Sickness>();
   /** Nodes in a crash loop that must not start now. */
   readonly heldDown = new Set<string>();
+  /** When the latest of them began. */
+  beganAtMs = Number.NEGATIVE_INFINITY;
   readonly #machines: Machines;
   readonly #cuts = new Set<string>();
   readonly #ends: (() => void)[] = [];
@@ -92,11 +94,13 @@ export class LastingFaults {
 
   sicken(id: string, sickness: Sickness): void {
     if (this.sick.has(id)) return;
+    this.beganAtMs = this.#machines.world.nowMs;
     this.sick.set(id, sickness);
     this.#ends.push(sicknesses[sickness](this.#machines, id));
   }
 
   cut(from: string, to: string, isOneWay: boolean): void {
+    this.beganAtMs = this.#machines.world.nowMs;
     this.#cuts.add(`${from} ${to}`).add(`${to} ${from}`);
     this.#ends.push(this.#machines.world.network.partition([from], [to], isOneWay ? 'one-way' : 'both').heal);
   }

@@ -60,10 +60,13 @@ class Replication {
     const receivers = view.members
       .filter(({ id, state }) => state !== 'leaving' && this.#live.has(id) && !this.#cluster.lastingFaults.sick.has(id))
       .map(({ id }) => id);
-    const mayWriteView = [...this.#live.keys()].some((id) => this.#reachesMajority(id, partitionOf(viewKey, view.partitions)));
+    const mayWriteView = [...this.#live.keys()].some((id) =>
+      this.#reachesMajority(id, partitionOf(viewKey, view.partitions)),
+    );
     if (!mayWriteView || receivers.length < view.replicationFactor) return null;
     const healable = lacking.filter((partition) => this.#canGrow(partition, receivers));
-    if (healable.length > 0) return `partitions ${healable.join(', ')} lack replicas in epoch ${view.epoch}: ${this.#reports}`;
+    if (healable.length > 0)
+      return `partitions ${healable.join(', ')} lack replicas in epoch ${view.epoch}: ${this.#reports}`;
     return lacking.length === 0 && this.#canFinish ? this.#leftover() : null;
   }
 
@@ -117,7 +120,10 @@ class Replication {
   #historyOf(partition: number): { group: Ids; isSource: boolean }[] {
     let group = this.#groups[partition] as Ids;
     const moves = this.#view.moves.filter((move) => move.partition === partition).reverse();
-    return [{ group, isSource: true }, ...moves.map((move) => ({ group: (group = groupBefore(group, move)), isSource: !move.isSettled }))];
+    return [
+      { group, isSource: true },
+      ...moves.map((move) => ({ group: (group = groupBefore(group, move)), isSource: !move.isSettled })),
+    ];
   }
 
   #reached(id: string, others: Ids): Ids {
@@ -126,10 +132,12 @@ class Replication {
 
   #leftover(): string | null {
     const [view, { timing, history }] = [this.#view, this.#cluster.config];
-    if (view.change !== null || view.moves.length > 0) return `epoch ${view.needed} is not cleaned up: ${this.#reports}`;
+    if (view.change !== null || view.moves.length > 0)
+      return `epoch ${view.needed} is not cleaned up: ${this.#reports}`;
     const isCollected = Math.max(timing.tombstoneCollectionIntervalMs, history.windowMs) <= collectionMsMax;
     for (const [id, status] of this.#live) {
-      if (status?.epoch !== view.epoch || status.doubtful !== null) return `${id} is not in sync in epoch ${view.epoch}`;
+      if (status?.epoch !== view.epoch || status.doubtful !== null)
+        return `${id} is not in sync in epoch ${view.epoch}`;
       if (status.transactions.undecided + status.transactions.unacknowledged > 0) return `${id} has open transactions`;
       if (isCollected && status.tombstones.kept > 0) return `${id} keeps ${status.tombstones.kept} tombstones`;
     }

@@ -8,6 +8,8 @@ import type { SimCluster } from '../../node/testing/cluster.ts';
 
 /** A status is settled if it, and the view, stay the same for this long. */
 const settledMs = 1_000;
+/** Health is a share of the last seconds, so no status can show a sickness at once. */
+const detectionMs = 8_000;
 const looksMax = 5;
 
 /** Resolves to the number of members that it has killed and started again. A broken promise is a failure of the cluster. */
@@ -17,13 +19,16 @@ export async function checkSurvival(cluster: SimCluster, client: Client): Promis
   if (promised < 1) return 0;
   const { placement, roster } = cluster;
   const keys = new Map<number, string>();
-  for (let i = 0; keys.size < roster.view.partitions; i++) keys.set(placement.partitionOf(encodeKey(`survivor ${i}`)), `survivor ${i}`);
+  for (let i = 0; keys.size < roster.view.partitions; i++)
+    keys.set(placement.partitionOf(encodeKey(`survivor ${i}`)), `survivor ${i}`);
   // The worst choice takes sound replicas of one group.
   const isSound = (id: string): boolean => !roster.switchedOff.has(id) && !cluster.lastingFaults.sick.has(id);
   const killed = random.shuffled(placement.groupOf(random.below(keys.size)).filter(isSound)).slice(0, promised);
   for (const id of killed) cluster.switchOff(id);
   const fail = (what: string): void =>
-    void cluster.failures.push(`not-survived: the status promised ${promised} failures, and without ${killed.join(', ')}, ${what}`);
+    void cluster.failures.push(
+      `not-survived: the status promised ${promised} failures, and without ${killed.join(', ')}, ${what}`,
+    );
   const use = async (key: string): Promise<void> => {
     const value = random.below(1e9);
     try {
@@ -41,10 +46,14 @@ export async function checkSurvival(cluster: SimCluster, client: Client): Promis
 
 /** 0 if the status does not settle. */
 async function settledPromise(cluster: SimCluster, { db, sleep }: Client): Promise<number> {
+  await sleep(Math.max(0, cluster.lastingFaults.beganAtMs + detectionMs - cluster.world.nowMs));
   let last = { epoch: 0, failures: 0 };
   for (let looks = 0; looks < looksMax; looks++, await sleep(settledMs)) {
     const nodes = await db.status({ timeoutMs: 2_000 });
-    const { placement, roster: { view } } = cluster;
+    const {
+      placement,
+      roster: { view },
+    } = cluster;
     const failures = failuresTolerated(nodes, new ReplicaGroups(view, (partition) => placement.groupOf(partition)));
     if (view.epoch === last.epoch && failures === last.failures) return failures;
     last = { epoch: view.epoch, failures };

@@ -22,7 +22,14 @@ const shape = {
   healing: { replaceAfterMs: 1_000, probationMsMax: 2_000 },
   history: { windowMs: 1_000, bytesMax: 2 ** 24 },
   timing: { tickIntervalMs: 150, heartbeatIntervalMs: 450, outcomeRetentionMs: 10_000 },
-  sizes: { digestDepth: 1, leavesPerQuestion: 64, rowsPerQuestion: 64, rowsPerAnswer: 64, keysPerQuestion: 64, partsPerBatch: 8 },
+  sizes: {
+    digestDepth: 1,
+    leavesPerQuestion: 64,
+    rowsPerQuestion: 64,
+    rowsPerAnswer: 64,
+    keysPerQuestion: 64,
+    partsPerBatch: 8,
+  },
   store: { journalSegmentBytes, journalBlockBytesMax: 16_384, headCacheEntries: 1_000, checkpointIntervalMs: 2_000 },
 };
 const counters = 50;
@@ -63,7 +70,9 @@ export async function runUnattended(seed: number, failures: number): Promise<Una
         for (let done = 0; done < count; done++) await failAndReturn(cluster, client);
       });
       await until(client, () => unhealed(cluster));
-      await until(client, () => (cluster.roster.view.members.some(({ healed }) => healed) ? 'evacuations are remembered' : null));
+      await until(client, () =>
+        cluster.roster.view.members.some(({ healed }) => healed) ? 'evacuations are remembered' : null,
+      );
       await load.check(client);
       footprints.push(footprintOf(cluster));
     }
@@ -92,8 +101,13 @@ async function failAndReturn(cluster: SimCluster, client: Client): Promise<void>
     // A link between its two partners in a group would leave that group without a majority, which nothing can heal.
     const groups = Array.from({ length: shape.partitions }, (_, partition) => cluster.placement.groupOf(partition));
     const from = random.pick(cluster.ids.filter((other) => other !== id));
-    const isPartner = (other: string): boolean => groups.some((group) => [id, from, other].every((each) => group.includes(each)));
-    lastingFaults.cut(from, random.pick(cluster.ids.filter((other) => other !== from && !isPartner(other))), random.chance(0.5));
+    const isPartner = (other: string): boolean =>
+      groups.some((group) => [id, from, other].every((each) => group.includes(each)));
+    lastingFaults.cut(
+      from,
+      random.pick(cluster.ids.filter((other) => other !== from && !isPartner(other))),
+      random.chance(0.5),
+    );
   }
   const isOut = (): boolean => roster.view.members.some(({ out }) => out !== undefined);
   await until(client, () => (isOut() && roster.view.change === null ? null : `${id} with ${failure} is not evacuated`));
@@ -119,7 +133,11 @@ function footprintOf({ roster: { view }, nodes }: SimCluster): Footprint {
 class Increments {
   calls = 0;
   readonly errors: string[] = [];
-  readonly #counters = Array.from({ length: counters }, (_, at) => ({ key: `counter ${at}`, acknowledged: 0, unknown: 0 }));
+  readonly #counters = Array.from({ length: counters }, (_, at) => ({
+    key: `counter ${at}`,
+    acknowledged: 0,
+    unknown: 0,
+  }));
 
   async during(client: Client, work: () => Promise<void>): Promise<void> {
     const open = new Set<Promise<unknown>>();
@@ -137,7 +155,10 @@ class Increments {
   async check({ db }: Client): Promise<void> {
     for (const { key, acknowledged, unknown } of this.#counters) {
       const value = Number((await db.get(key)) ?? 0);
-      assert(value >= acknowledged && value <= acknowledged + unknown, `${key} is ${value} after ${acknowledged} increments`);
+      assert(
+        value >= acknowledged && value <= acknowledged + unknown,
+        `${key} is ${value} after ${acknowledged} increments`,
+      );
     }
   }
 

@@ -47,6 +47,7 @@ export const grayFailures: readonly Fault[] = [
       const [from = '', to = ''] = injection.on;
       return lasting(site, injection, () => site.cluster.lastingFaults.cut(from, to, injection.moment === 'one-way'));
     },
-    words: (injection) => `the link ${injection.on.join(injection.moment === 'both' ? ' <-> ' : ' -> ')} is broken ${timeOf(injection)}`,
+    words: (injection) =>
+      `the link ${injection.on.join(injection.moment === 'both' ? ' <-> ' : ' -> ')} is broken ${timeOf(injection)}`,
   },
 ];

@@ -7,7 +7,9 @@ import type { Random } from '../../../node/testing/world/random.ts';
 /** The probability among runs whose faults, releases and size are chosen at random. */
 export const selfHealingChance = 0.25;
 
-export const absenceFaults: readonly string[] = [absentMachine, ...machineLosses, ...grayFailures].map(({ name }) => name);
+export const absenceFaults: readonly string[] = [absentMachine, ...machineLosses, ...grayFailures].map(
+  ({ name }) => name,
+);
 
 /** Two evacuations and a return fit. */
 export const durationWithHealingMs = { least: 3_000, most: 6_000 } as const;
@@ -20,7 +22,12 @@ export function withSelfHealing(random: Random, shape: ClusterShape, nodes: numb
     replicationFactor: Math.min(replicas, nodes ?? replicas),
     partitions: random.pick([2, 4, 4, 8]),
     // Shorter than a configuration allows, so that ordinary crashes and partitions cause evacuations too.
-    healing: { ...shape.healing, replaceAfterMs: random.pick([100, 300, 1_000]), replaceZoneAfterMs: 3_000, probationMsMax: 16_000 },
+    healing: {
+      ...shape.healing,
+      replaceAfterMs: random.pick([100, 300, 1_000]),
+      replaceZoneAfterMs: 3_000,
+      probationMsMax: 16_000,
+    },
     timing: {
       ...shape.timing,
       // Idle ticks would be most of the cost of these long runs.
