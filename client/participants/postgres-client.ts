@@ -87,9 +87,9 @@ class JoinedClient {
   }
 
   /** The transaction releases the real connection when it ends. */
-  release(): void {
+  release(isDiscarded?: unknown): void {
     const { savepoints, idle } = this.#shared;
-    if (this.#borrower !== savepoints.root && this.#borrower.open.length === 0) idle.add(this);
+    if (!isDiscarded && this.#borrower !== savepoints.root && this.#borrower.open.length === 0) idle.add(this);
   }
 
   asPool(): unknown {

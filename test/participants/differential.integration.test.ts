@@ -6,7 +6,7 @@ const setUp = useOrms();
 const fail = () => Promise.reject(new Error('on purpose'));
 const ignore = () => {};
 
-compareWithPools(setUp, [1, 2, 3, 4, 5, 6]);
+compareWithPools(setUp, [1, 2, 3, 4, 5, 6, 107]);
 
 describe.each(['postgres', 'mysql'])('on %s', (dialect) => {
   it.each(['Sequelize', 'TypeORM'])('the isolation level of %s applies or is refused', async (name) => {
