@@ -149,7 +149,7 @@ class JoinedConnection {
     // Kysely sets up each object that it has not seen, so they are lent again.
     const idle = new Set<object>();
     const getConnection = (done: Callback): void => {
-      const [lent = { destroy() {} }] = idle;
+      const [lent = {}] = idle;
       idle.delete(lent);
       done(null, Object.assign(lent, { query: queryOn(this[lending].borrow()), release: () => void idle.add(lent) }));
     };
