@@ -126,7 +126,7 @@ export class SqlServers {
 
   async #startMariadb(): Promise<void> {
     const cwd = this.#servers.makeDirectory('mariadb', true);
-    const common = ['--no-defaults', `--datadir=${path.join(cwd, 'data')}`, '--innodb-log-file-size=32M'];
+    const common = ['--no-defaults', `--datadir=${path.join(cwd, 'data')}`, '--loose-innodb-log-file-size=32M'];
     const setUp = ['--auth-root-authentication-method=normal', '--skip-test-db', '--skip-name-resolve'];
     if (mysqld === undefined)
       runOnce(program('mariadb-install-db'), [...common, ...setUp], { cwd, unprivileged: true });
