@@ -118,9 +118,9 @@ export const decidingBugs: readonly PlantedBug[] = [
       },
       {
         module: rule,
-        find: 'for (const $group of $groups) $count',
-        where: ['okVotesIn($group, $heard)'],
-        replace: 'for (const $group of $groups.slice(0, 1)) $count',
+        find: 'const $ok = okVotesIn($group, $heard);',
+        where: ['for (const $group of $groups) $count'],
+        replace: 'if ($group !== $groups[0]) break; const $ok = okVotesIn($group, $heard);',
       },
     ],
   },
