@@ -17,7 +17,7 @@ export interface Located {
 }
 
 /** A time this soon after a stream was stopped selects its end. So does one after the last file of 0.4.0. */
-const afterEndMsMax = 11_000;
+export const afterEndMsMax = 11_000;
 
 export const msOf = (at: At): number => (typeof at === 'number' ? wallMsOf(at) : at.getTime());
 /** Positive if `at` is after the point. */
@@ -69,9 +69,8 @@ export async function locate(catalog: Catalog, at: At | undefined, run?: number 
 function standsFor(branch: Branch, tail: Tail, at: At, next: Branch | undefined): boolean {
   const isSoon = msAfter(tail.end, at) <= afterEndMsMax;
   if (!branch.isRun) return tail.end.instant === branch.begin.instant || (isSoon && next?.line !== branch.line);
-  if (!tail.isFinal) return false;
-  if (next?.isRun !== true) return isSoon;
-  // No database was running between a stop and the restore that followed it.
+  if (!tail.isFinal || !isSoon || branch.start?.isHandover === true) return false;
+  if (next?.isRun !== true) return true;
   const parent = next.start?.parent;
   return parent?.loaded !== undefined && parent.branch === branch.id && parent.at >= tail.changed;
 }

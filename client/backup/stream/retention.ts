@@ -4,7 +4,7 @@ import { discard, timeMsOf } from '../series-names.ts';
 import { Catalog } from './catalog.ts';
 import { notYetRemoved, StreamFiles, streamName } from './files.ts';
 import { isComplete, plansFor } from './plan.ts';
-import { backupsBefore, isRemoved, runsIn } from './runs.ts';
+import { backupsBefore, isRemoved, readOldest, runsIn, writeOldest } from './runs.ts';
 
 export interface Retention {
   /** This many of the newest backups stay, with their bases. */
@@ -26,6 +26,7 @@ export async function prune(series: Folder, { keep, keepForMs }: Retention, nowM
     Math.max(0, backups.length - (keep ?? 1)),
     ageMs === 0 ? Infinity : nowMs - ageMs,
   );
+  if (first > 0 && runs.length > 0) await writeOldest(series, backups[first] as string);
   // The newest first, so that no backup outlives its base.
   const surplus = backups.slice(0, first).reverse();
   for (const name of surplus) await discard(series, name);
@@ -60,7 +61,9 @@ async function pruneChanges(catalog: Catalog, kept: readonly string[]): Promise<
   const { series, runs } = catalog;
   const oldest = await catalog.backup(kept[0] as string);
   if (oldest === null) return;
-  const earlier = runs.filter((each) => backupsBefore(each) < parseInt(oldest.name));
+  // If the backups before it were lost and have not expired, a verification must still find their runs.
+  const hasExpired = runs.length > 0 && (await readOldest(series)) === oldest.name;
+  const earlier = runs.filter((each) => hasExpired && backupsBefore(each) < parseInt(oldest.name));
   for (const run of await notYetRemoved(earlier, (each) => isRemoved(series, each))) {
     if (run === oldest.run) await new StreamFiles(runsIn(series).folder(run), run).removeBefore(oldest.instant);
     else await runsIn(series).remove(run);

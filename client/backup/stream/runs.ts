@@ -59,6 +59,7 @@ export interface Heartbeat extends Header {
 
 /** Its number, the number of the last backup before it, and its ID. */
 export const runPattern = /^\d{8}-(\d{6,})-[\da-f]{28}$/;
+const oldestName = 'oldest-backup';
 const heartbeatName = 'heartbeat.json';
 
 export const runsIn = (series: Folder): Folder => series.folder(streamName).folder('runs');
@@ -119,6 +120,14 @@ export function writeHeartbeat(series: Folder, heartbeat: Heartbeat): Promise<vo
 /** Keeps the heartbeat in the lease of a dead writer, which proves how long its database was idle. */
 export async function keepHeartbeat(series: Folder, lease: Buffer): Promise<void> {
   const heartbeat = parseHeartbeat(lease);
-  if (heartbeat !== null && (await readHeartbeat(series, heartbeat.run)) === null)
-    await writeHeartbeat(series, heartbeat);
+  if (heartbeat !== null && heartbeat.to > ((await readHeartbeat(series, heartbeat.run))?.to ?? 0)) await writeHeartbeat(series, heartbeat);
+}
+
+/** The oldest backup that retention has kept, which tells an expired backup from a lost one. */
+export async function readOldest(series: Folder): Promise<string | undefined> {
+  return (await runsIn(series.stored ?? series).read(oldestName))?.toString();
+}
+
+export function writeOldest(series: Folder, backup: string): Promise<void> {
+  return runsIn(series.stored ?? series).write(oldestName, Buffer.from(backup));
 }

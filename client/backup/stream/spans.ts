@@ -4,7 +4,9 @@ import type { Folder } from '../folder.ts';
 import { namesInSeries } from '../series-names.ts';
 import { Catalog, endOf, pointOf, type Branch, type Point } from './catalog.ts';
 import { streamName, type Segment } from './files.ts';
+import { afterEndMsMax, msAfter } from './locate.ts';
 import { missingAfter } from './plan.ts';
+import { backupsBefore, readOldest } from './runs.ts';
 
 /** The ends of a gap are not part of it, unless it ends the stream. */
 export interface Span {
@@ -24,6 +26,8 @@ export async function spansOf(series: Folder, verifies = false): Promise<Span[]>
   const spans: Span[] = [];
   /** By the folder of their files, which the backups of a stream of 0.4.0 share. */
   const found = new Map<string, Span[]>();
+  const oldest = (await readOldest(series)) ?? '';
+  const expiredBefore = catalog.backups.includes(oldest) ? parseInt(oldest) : 0;
   let previous: Branch | undefined;
   for (const branch of await streamsIn(catalog)) {
     const link = branch.start?.parent ?? null;
@@ -35,14 +39,14 @@ export async function spansOf(series: Folder, verifies = false): Promise<Span[]>
         ({ kind, from, to }) => kind === 'restorable' && from.instant <= link.at && link.changed <= to.instant,
       ) ??
         parent?.isRun === false);
-    const own = await spansOfBranch(catalog, branch, { isReached, isOldest: spans.length === 0, verifies });
+    const own = await spansOfBranch(catalog, branch, { isReached, isExpired: backupsBefore(branch.id) < expiredBefore, verifies });
     found.set(branch.files.folder.path, own);
     const [first, last] = [own[0], spans.at(-1)];
     const isNext = isReached && previous !== undefined && parent?.files.folder.path === previous.files.folder.path;
     const tail = previous && (await catalog.tail(previous));
     // A killed writer may have left writes that no restore has.
     const isSeamless =
-      isNext && tail !== undefined && link.at >= tail.changed && (link.loaded === undefined || tail.isFinal);
+      isNext && tail !== undefined && link.at >= tail.changed && (link.loaded === undefined || (tail.isFinal && msAfter(tail.end, new Date(branch.begin.time)) <= afterEndMsMax));
     const copies = own.map((span) => ({ ...span, ...(branch.isRun && { run: parseInt(branch.id) }) }));
     if (first?.kind === 'restorable' && last?.kind === 'restorable') {
       const isSameLine = link === null && branch.line === previous?.line;
@@ -72,7 +76,7 @@ async function streamsIn(catalog: Catalog): Promise<Branch[]> {
 async function spansOfBranch(
   catalog: Catalog,
   branch: Branch,
-  { isReached, isOldest, verifies }: Record<'isReached' | 'isOldest' | 'verifies', boolean>,
+  { isReached, isExpired, verifies }: Record<'isReached' | 'isExpired' | 'verifies', boolean>,
 ): Promise<Span[]> {
   const { files, isRun, start, begin } = branch;
   const tail = await catalog.tail(branch);
@@ -80,8 +84,6 @@ async function spansOfBranch(
   for await (const base of catalog.bases(branch)) bases.unshift(pointOf(base));
   const first = isReached ? begin : bases[0];
   const spans: Span[] = [];
-  // Retention removes the beginning of the oldest run, but never all bases of the newest.
-  const isExpired = isOldest && (first !== undefined || branch.id !== catalog.runs.at(-1));
   if (isExpired && first === undefined) return spans;
   if (isRun && (start === null || (first?.instant !== begin.instant && !isExpired))) {
     const what =
@@ -121,6 +123,7 @@ async function spansOfBranch(
   }
   if (isRun && tail.stored > reached) breakOff(missingAfter(files.folder.path, reached));
   if (isRun && tail.idleUntil.instant > reached) cover(tail.stored, tail.idleUntil);
+  for (const base of isRun ? bases : []) if (base.instant > reached) spans.push({ kind: 'restorable', from: base, to: base });
   return spans.slice(beforeStream);
 }
 

@@ -4,6 +4,7 @@ import { BackupFault, TargetFault } from '../../../client/backup/fault.ts';
 import { restoreFrom } from '../../../client/backup/restore-cluster.ts';
 import { backUp } from '../../../client/backup/run.ts';
 import { takeOver } from '../../../client/backup/stream/handover.ts';
+import { pickMoment } from '../../../client/backup/stream/pick.ts';
 import { entriesOf } from '../../unit/backup/scene.ts';
 import { Machine, newSite, type Site } from './machine.ts';
 import { includes, Truth, type State } from './truth.ts';
@@ -327,7 +328,7 @@ export class Life {
 
   async #checkMoments(): Promise<void> {
     const { store, world } = this.#site;
-    if (!this.#hasLostFile) assert.equal(await this.#truth.damage(), null);
+    if (!this.#hasLostFile) assert.ifError(await this.#truth.damage());
     for (const { state, atMs, version, run } of this.#moments) {
       const found = await this.#truth.restore(version, run);
       if (atMs > store.nowMs - keepForMs) await this.#expect(found, state, 'retention has removed a promised moment');
@@ -337,8 +338,11 @@ export class Life {
       const atMs = store.nowMs - world.random.below(Math.floor(world.nowMs));
       const found = await this.#truth.restore(new Date(atMs));
       if (found instanceof BackupFault || this.#faults.clocks || found.number === 0) continue;
+      // Shortly after a stop, a restore returns the end of the stream, and says so.
+      const endMs = Date.parse((await pickMoment(store.series, new Date(atMs))).manifest.time);
+      assert.ok(endMs <= atMs && atMs - endMs <= 11_000, `a restore is ${atMs - endMs} ms older than requested`);
       const wasHeld = found.held.some(
-        ({ fromMs, toMs }) => fromMs - clockSlackMs <= atMs && atMs <= toMs + clockSlackMs,
+        ({ fromMs, toMs }) => fromMs - clockSlackMs <= endMs && endMs <= toMs + clockSlackMs,
       );
       assert.ok(wasHeld, `no database had state ${found.number} at ${world.nowMs - store.nowMs + atMs}`);
     }
