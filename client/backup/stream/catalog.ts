@@ -37,6 +37,8 @@ export interface Branch {
   /** The name of the run, or the name and ID of the backup. */
   readonly id: string;
   readonly isRun: boolean;
+  /** It is the backup of a run that is lost or was never created. */
+  readonly isOrphan?: boolean;
   /** Null unless it is a run whose first file is intact. */
   readonly start: RunStart | null;
   /** Empty if all files that name it are lost. */
@@ -221,6 +223,7 @@ export class Catalog {
     return {
       id: `${name}/${backup.id}`,
       isRun: false,
+      isOrphan: backup.run !== undefined,
       start: null,
       line,
       cluster,

@@ -289,7 +289,8 @@ export class Continuous {
     });
     [monitor.stream, this.hasSucceeded] = [stream, true];
     try {
-      if (run.taken === null) await cluster.recordBackup(run.start.timeMs);
+      // A restored database has no time of a backup yet. The stream must not wait for that, as on a full disk.
+      if (run.taken === null) cluster.recordBackup(run.start.timeMs).catch(() => {});
       else options.onBackup(run.taken);
       await monitor.report();
       await stream.run(end);

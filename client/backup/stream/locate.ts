@@ -68,6 +68,7 @@ export async function locate(catalog: Catalog, at: At | undefined, run?: number 
 /** Whether the end of the branch is the answer for a later moment, which is before the `next` branch. */
 function standsFor(branch: Branch, tail: Tail, at: At, next: Branch | undefined): boolean {
   const isSoon = msAfter(tail.end, at) <= afterEndMsMax;
+  if (branch.isOrphan === true) return false;
   if (!branch.isRun) return tail.end.instant === branch.begin.instant || (isSoon && next?.line !== branch.line);
   if (!tail.isFinal || !isSoon || branch.start?.isHandover === true) return false;
   if (next?.isRun !== true) return true;
