@@ -181,16 +181,17 @@ it('a full disk, a damaged file, an invalid file and a different cluster each gi
   rmSync(cluster.dataDirectory, { recursive: true });
   await cluster.start();
 
+  expect(await cluster.dtp('restore-keys', 'b', '--prefix', 'k')).toMatchObject(oneLine(5, 'another cluster'));
+  appendFileSync(at('all.jsonl'), '{"key":["k",3],"value":1}\n');
+  expect(await cluster.dtp('import', 'all.jsonl')).toMatchObject(oneLine(65, 'line 501.*line 4'));
+  expect(await db.count([])).toBe(0);
   const sound = readFileSync(at('b/000001.blocks'));
   writeFileSync(at('b/000001.blocks'), sound.with(999, sound[999]! ^ 4));
   expect(await cluster.dtp('restore-cluster', 'b')).toMatchObject(oneLine(74, '000001.blocks is damaged'));
   rmSync(at('b/000001.blocks'));
   expect(await cluster.dtp('backup', '--verify', 'b')).toMatchObject(oneLine(74, '000001.blocks is missing'));
   writeFileSync(at('b/000001.blocks'), sound);
-  expect(await cluster.dtp('restore-keys', 'b', '--prefix', 'k')).toMatchObject(oneLine(5, 'another cluster'));
-  appendFileSync(at('all.jsonl'), '{"key":["k",3],"value":1}\n');
-  expect(await cluster.dtp('import', 'all.jsonl')).toMatchObject(oneLine(65, 'line 501.*line 4'));
-  expect(await db.count([])).toBe(0);
+  await expect(db.get('k', { timeoutMs: 3_000 })).rejects.toThrow('the cluster is closed');
   expect(await cluster.dtp('restore-cluster', 'b')).toMatchObject(done('500 keys'));
 
   writeFileSync(at('few.csv'), 'id;x\n3;a\n499;b\n777;c\n');

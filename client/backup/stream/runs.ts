@@ -120,7 +120,8 @@ export function writeHeartbeat(series: Folder, heartbeat: Heartbeat): Promise<vo
 /** Keeps the heartbeat in the lease of a dead writer, which proves how long its database was idle. */
 export async function keepHeartbeat(series: Folder, lease: Buffer): Promise<void> {
   const heartbeat = parseHeartbeat(lease);
-  if (heartbeat !== null && heartbeat.to > ((await readHeartbeat(series, heartbeat.run))?.to ?? 0)) await writeHeartbeat(series, heartbeat);
+  if (heartbeat !== null && heartbeat.to > ((await readHeartbeat(series, heartbeat.run))?.to ?? 0))
+    await writeHeartbeat(series, heartbeat);
 }
 
 /** The oldest backup that retention has kept, which tells an expired backup from a lost one. */

@@ -39,14 +39,21 @@ export async function spansOf(series: Folder, verifies = false): Promise<Span[]>
         ({ kind, from, to }) => kind === 'restorable' && from.instant <= link.at && link.changed <= to.instant,
       ) ??
         parent?.isRun === false);
-    const own = await spansOfBranch(catalog, branch, { isReached, isExpired: backupsBefore(branch.id) < expiredBefore, verifies });
+    const own = await spansOfBranch(catalog, branch, {
+      isReached,
+      isExpired: backupsBefore(branch.id) < expiredBefore,
+      verifies,
+    });
     found.set(branch.files.folder.path, own);
     const [first, last] = [own[0], spans.at(-1)];
     const isNext = isReached && previous !== undefined && parent?.files.folder.path === previous.files.folder.path;
     const tail = previous && (await catalog.tail(previous));
     // A killed writer may have left writes that no restore has.
     const isSeamless =
-      isNext && tail !== undefined && link.at >= tail.changed && (link.loaded === undefined || (tail.isFinal && msAfter(tail.end, new Date(branch.begin.time)) <= afterEndMsMax));
+      isNext &&
+      tail !== undefined &&
+      link.at >= tail.changed &&
+      (link.loaded === undefined || (tail.isFinal && msAfter(tail.end, new Date(branch.begin.time)) <= afterEndMsMax));
     const copies = own.map((span) => ({ ...span, ...(branch.isRun && { run: parseInt(branch.id) }) }));
     if (first?.kind === 'restorable' && last?.kind === 'restorable') {
       const isSameLine = link === null && branch.line === previous?.line;
@@ -123,7 +130,8 @@ async function spansOfBranch(
   }
   if (isRun && tail.stored > reached) breakOff(missingAfter(files.folder.path, reached));
   if (isRun && tail.idleUntil.instant > reached) cover(tail.stored, tail.idleUntil);
-  for (const base of isRun ? bases : []) if (base.instant > reached) spans.push({ kind: 'restorable', from: base, to: base });
+  for (const base of isRun ? bases : [])
+    if (base.instant > reached) spans.push({ kind: 'restorable', from: base, to: base });
   return spans.slice(beforeStream);
 }
 

@@ -99,10 +99,10 @@ export class Stream {
     // A backup and the changes after it then have the same key, and are pruned together.
     this.writer.endChunk();
     const beforePruning = async (): Promise<void> => {
-// The stream then reaches the backup, so an earlier one can stand in for it.
-await this.writer.catchUp();
-await this.#beat();
-};
+      // The stream then reaches the backup, so an earlier one can stand in for it.
+      await this.writer.catchUp();
+      await this.#beat();
+    };
     const taken = await addToSeries(this.#job, { ...this.#options, run: this.writer.run.name, beforePruning });
     this.#options.onBackup(taken);
   }

@@ -125,49 +125,56 @@ export function registerBackup(program: Command, terminal: Terminal): void {
       )
       .addOption(endpointOption())
       .addHelpText('after', help),
-  ).action((directory: string | undefined, options: BackupOptions, command: Command) => runBackup(directory, options, command, terminal));
+  ).action((directory: string | undefined, options: BackupOptions, command: Command) =>
+    runBackup(directory, options, command, terminal),
+  );
 }
 
-async function runBackup(directory: string | undefined, options: BackupOptions, command: Command, terminal: Terminal): Promise<void> {
-    if (options.retire === true) {
-      await withCluster(options, terminal, retireContinuous);
-      return terminal.out(options.json === true ? '{"retired":true}' : 'The cluster expects no continuous backup.');
-    }
-    if (directory === undefined)
-      command.error("error: missing required argument 'directory'", { code: 'commander.missingArgument' });
-    if (options.continuous !== true && (options.interval ?? options.lagMax) !== undefined)
-      throw new InputError('--interval and --lag-max need --continuous', 'usage');
-    const stop = new AbortController();
-    const target = await targetAt(directory, options, stop.signal);
-    if (options.verify === true || options.list === true) return inspectBackups(target.folder(), options, terminal);
-    if (options.owner === true) return showOwner(target, options, terminal);
-    const job: Job = {
-      target,
-      connect: (signal, work) => withCluster({ ...options, signal }, terminal, work),
-      onNote: (note) => terminal.note(options.json === true ? JSON.stringify({ note }) : note),
-      keyAdvice:
-        'Name a key file in DTP_ENCRYPTION_KEY_FILE, pass a configuration with "encryption", or use --unencrypted.',
-    };
-    const continuous = options.continuous === true ? continuousOf(job, options, terminal) : undefined;
-    const { every } = options;
-    if ((every ?? continuous) === undefined) {
-      await checkKey(target);
-      if (options.takeOver === true) return takeOver(job).then(() => showOwner(target, options, terminal));
-      return report(await backUp(job, { ...options, keepForMs: options.keepFor }), options, terminal);
-    }
-    await checkKey(target).catch((error: unknown) => job.onNote(transient(error).message));
-    let flushed: Promise<void> | undefined;
-    const end = (): void => {
-      flushed ??= continuous?.flush();
-      void Promise.allSettled([flushed]).then(() => stop.abort());
-    };
-    for (const name of ['SIGINT', 'SIGTERM'] as const) process.on(name, end);
-    onEndOfShell(end);
-    if (continuous) return continuous.keep().then(() => flushed);
-    const run = (held = target): Promise<void> =>
-      keepTaking({ ...job, target: held }, every as number, options, terminal);
-    // A directory stays locked between backups. On S3, that would cost a request every few seconds.
-    return target.remote === null ? target.hold(run, job) : run();
+async function runBackup(
+  directory: string | undefined,
+  options: BackupOptions,
+  command: Command,
+  terminal: Terminal,
+): Promise<void> {
+  if (options.retire === true) {
+    await withCluster(options, terminal, retireContinuous);
+    return terminal.out(options.json === true ? '{"retired":true}' : 'The cluster expects no continuous backup.');
+  }
+  if (directory === undefined)
+    command.error("error: missing required argument 'directory'", { code: 'commander.missingArgument' });
+  if (options.continuous !== true && (options.interval ?? options.lagMax) !== undefined)
+    throw new InputError('--interval and --lag-max need --continuous', 'usage');
+  const stop = new AbortController();
+  const target = await targetAt(directory, options, stop.signal);
+  if (options.verify === true || options.list === true) return inspectBackups(target.folder(), options, terminal);
+  if (options.owner === true) return showOwner(target, options, terminal);
+  const job: Job = {
+    target,
+    connect: (signal, work) => withCluster({ ...options, signal }, terminal, work),
+    onNote: (note) => terminal.note(options.json === true ? JSON.stringify({ note }) : note),
+    keyAdvice:
+      'Name a key file in DTP_ENCRYPTION_KEY_FILE, pass a configuration with "encryption", or use --unencrypted.',
+  };
+  const continuous = options.continuous === true ? continuousOf(job, options, terminal) : undefined;
+  const { every } = options;
+  if ((every ?? continuous) === undefined) {
+    await checkKey(target);
+    if (options.takeOver === true) return takeOver(job).then(() => showOwner(target, options, terminal));
+    return report(await backUp(job, { ...options, keepForMs: options.keepFor }), options, terminal);
+  }
+  await checkKey(target).catch((error: unknown) => job.onNote(transient(error).message));
+  let flushed: Promise<void> | undefined;
+  const end = (): void => {
+    flushed ??= continuous?.flush();
+    void Promise.allSettled([flushed]).then(() => stop.abort());
+  };
+  for (const name of ['SIGINT', 'SIGTERM'] as const) process.on(name, end);
+  onEndOfShell(end);
+  if (continuous) return continuous.keep().then(() => flushed);
+  const run = (held = target): Promise<void> =>
+    keepTaking({ ...job, target: held }, every as number, options, terminal);
+  // A directory stays locked between backups. On S3, that would cost a request every few seconds.
+  return target.remote === null ? target.hold(run, job) : run();
 }
 
 function formatIn(text: string): BackupFormat {
