@@ -62,6 +62,9 @@ it('a file that the disk can’t read counts as damage', async () => {
 
 it('an interrupted restore explains how to resume, and does not claim that nothing was written', () => {
   expect(() =>
-    partlyDone(new DtpError('unavailable', 'Nothing was written: no majority.'), 'resume with --at 7'),
+    partlyDone(
+      new DtpError('unavailable', 'Nothing was written: no majority.', { interruption: 'no majority.' }),
+      'resume with --at 7',
+    ),
   ).toThrow('some keys may have been written; resume with --at 7. Cause: no majority.');
 });
