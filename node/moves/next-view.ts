@@ -122,10 +122,15 @@ function withSwitches(
   // Self-healing drops a new replica from the goal if its move makes no progress.
   const isAbandoned = (move: Move): boolean =>
     view.home !== undefined && isSyncing(move, view, reports) && !goal[move.partition]?.includes(move.added as string);
-  // A new replica that is down is missing from its groups like any other node that is down. Its moves wait for it; the others need not.
-  const mayFinish = (move: Move): boolean =>
-    isUp(move.added as string) &&
-    reachesSources(move, move.partition, groupBefore(groups[move.partition] as Ids, move));
+  // A new replica that is down, or cannot resync, is missing from its groups like a node that is down. Its moves wait
+  // for it; the others need not.
+  const mayFinish = (move: Move): boolean => {
+    const former = groupBefore(groups[move.partition] as Ids, move);
+    const sources = former.filter((id) => isUp(id) && reports.get(id)?.blocked.has(move.partition) !== true);
+    return (
+      isUp(move.added as string) && sources.length >= majorityOf(former) && reachesSources(move, move.partition, former)
+    );
+  };
   const syncing = [...unsettled.values()].filter(
     (move) => isSyncing(move, view, reports) && !isAbandoned(move) && mayFinish(move),
   );

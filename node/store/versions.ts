@@ -170,7 +170,11 @@ export class Versions {
   /** Takes away so many rows of a partition that is kept elsewhere now, and gives their keys. That a key is absent proves nothing then. */
   discard(partition: number, after: Key | null, rowsMax: number): Key[] {
     const rows: [Key, Row][] = [];
-    for (const row of this.#rows(partition, null, after)) if (rows.push(row) >= rowsMax) break;
+    for (const row of this.#rows(partition, null, after)) {
+      // A row's checksum does not cover its partition. Removing a stray row by its key would remove the true one.
+      if (this.#partitionOf(row[0]) !== partition) this.#damaged(partition, new Error('a row is stored in another partition'));
+      else if (rows.push(row) >= rowsMax) break;
+    }
     this.snapshots.end(partition);
     this.overlay.forgetCollected(partition);
     this.tombstones.forgetCollected(partition);

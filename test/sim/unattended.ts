@@ -21,7 +21,7 @@ const shape = {
   partitions: 16,
   healing: { replaceAfterMs: 1_000, probationMsMax: 2_000 },
   history: { windowMs: 1_000, bytesMax: 2 ** 24 },
-  timing: { tickIntervalMs: 150, heartbeatIntervalMs: 450, outcomeRetentionMs: 10_000 },
+  timing: { tickIntervalMs: 150, heartbeatIntervalMs: 330, outcomeRetentionMs: 10_000 },
   sizes: {
     digestDepth: 1,
     leavesPerQuestion: 64,

@@ -101,6 +101,16 @@ describe('an evacuation', () => {
     expect(gainsOf(next, next.change!.to).has('n5')).toBe(false);
   });
 
+  it('goes on elsewhere if a new replica loses a source during its resync', () => {
+    const begun = step(cluster(9), ['n1', 'n6']).next!;
+    const switched = nextView(begun, reports(begun, ['n1', 'n6']), 1)!;
+    const [{ partition, added }] = switched.moves;
+    const source = groupsIn(switched)[partition].find((id) => id !== added)!;
+    const all = reports(switched, ['n1', 'n6', source]);
+    all.set(added!, { ...all.get(added!)!, outOfSync: new Set([partition]), unsettled: new Set([partition]) });
+    expect(nextView(switched, all, 1)?.moves).toHaveLength(2);
+  });
+
   it('never makes room in the view at the cost of votes that a lost majority needs', () => {
     const moves = Array(16_384).fill({ epoch: 2, partition: 0, added: null, removed: null, isSettled: true });
     const crowded = (lost: string[]) => ({ ...step(cluster(9), lost).next!, moves });

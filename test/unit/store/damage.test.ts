@@ -174,3 +174,14 @@ describe('deleted keys', () => {
     expect(last.store.versions.tombstones.kept(partition)).toBe(0);
   });
 });
+
+it('discarding a partition reports a row of another one, and keeps the true row', () => {
+  const disk = damaged().runtime.crash(0);
+  const key = keys[0] as Key;
+  const name = [...disk.table.keys()].find((each) => each.startsWith('d') && each.slice(5) === key) as string;
+  disk.table.set(`d\0\x03${name.slice(3)}`, disk.table.get(name) as Buffer);
+  const { store } = openStore(disk);
+  expect(store.versions.discard(3, null, 10)).toEqual([]);
+  expect(store.syncState.damaged).toContain(3);
+  expect(store.head(key)?.version).toBe(5);
+});
