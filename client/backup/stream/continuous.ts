@@ -288,6 +288,8 @@ export class Continuous {
       onError: (error, ms) => this.#onError(error, ms),
     });
     [monitor.stream, this.hasSucceeded] = [stream, true];
+    // `open` waits for the run's first success, also if the end of an alert was announced just before.
+    this.#isHealthy = false;
     try {
       // A restored database has no time of a backup yet. The stream must not wait for that, as on a full disk.
       if (run.taken === null) cluster.recordBackup(run.start.timeMs).catch(() => {});

@@ -153,3 +153,14 @@ it('a longer interval makes fewer uploads, and a healthy stream does not hide an
   }
   expect(store.requests.filter(({ machine }) => machine === 'owner').length).toBeLessThanOrEqual(3);
 });
+
+it('a moved directory opens without an alert as soon as the lease of its dead writer has ended', async () => {
+  const site = await production();
+  const moved = new Machine(site, 'moved');
+  site.owner.host.crash();
+  moved.host.disk.restore(site.owner.host.disk.image());
+  const beganMs = site.world.nowMs;
+  await site.settle((await moved.boot()).open());
+  expect(site.world.nowMs - beganMs).toBeLessThan(65_000);
+  expect(moved.messages).toEqual([expect.stringContaining('takes over')]);
+});
