@@ -48,7 +48,7 @@ await db.transaction((tx) => {
 });
 const end = await db.workflowResult(checked, 'r');
 const count: number = end.status === 'compensated' ? 0 : end.result;
-if (end.status === 'terminated') end.owedUndos.join();
+const status: 'completed' | 'compensated' = end.status;
 const text: string = end.status === 'completed' ? end.result.toFixed() : end.error;
 `;
 

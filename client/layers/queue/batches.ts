@@ -106,7 +106,10 @@ async function runBatch<Message>(
   };
   let common: Member<Message>['failure'];
   try {
-    await handler(batch);
+    await JobRun.withOrigins(
+      all.map(({ run }) => run),
+      () => handler(batch),
+    );
     await completion;
     // A handler that returns because of the signal has not done the work.
     if (completion === undefined) controller.signal.throwIfAborted();
@@ -114,6 +117,8 @@ async function runBatch<Message>(
     // The handler may have wrapped the error of `done` in its own.
     const tooLarge = [error, doneError].find((each) => codeOf(each) === 'transaction-too-large');
     const isSplit = tooLarge !== undefined && split(openRuns(), batching, tooLarge);
+    // Only the handler's own `RetryLater` begins a round in which an id stands for a new run.
+    if (isSplit || isCancellation(error)) for (const run of openRuns()) delete run.forRetry.round;
     // The other jobs are not at fault if one of them was cancelled.
     common = { error: isSplit || isCancellation(error) ? new RetryLater({ delayMs: 0 }) : error };
   }

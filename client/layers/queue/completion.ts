@@ -8,7 +8,7 @@ import type { Transaction } from '../transaction.ts';
 import type { Claim } from './claims.ts';
 import { isTransient, type Consumer } from './consumer.ts';
 import { jobCancelled, leaseLost } from './lease.ts';
-import { identityOf, setOrigin } from './origin.ts';
+import { causeOfJobs, setOrigin } from './origin.ts';
 import { codeOf, metHeldKey } from './outage.ts';
 import { advanceChain, retireId } from './remove.ts';
 import type { Envelope } from './rows.ts';
@@ -74,6 +74,7 @@ export class Completions {
   ): Promise<R> {
     const { db, keys, router } = this.#consumer;
     const keyOf = (claim: Claim): Key => keys.message(claim, claim.position);
+    const envelopes = claims.map(({ envelope }) => envelope);
     const isCurrent = (): boolean => claims.every(this.#isCurrent);
     // A batch may have removed the message, and that would pass for the commit of the effects.
     assert(!wasSent || (effects as Effects<unknown>) === noEffects, 'a job with writes was completed in a batch');
@@ -105,7 +106,7 @@ export class Completions {
         entries.map((entry) => entry?.value),
       );
       hasReachedEffects = (effects as Effects<unknown>) !== noEffects;
-      if (hasReachedEffects) setOrigin(tx, identityOf(keys.name, ...claims.map(({ envelope }) => envelope)));
+      if (hasReachedEffects) setOrigin(tx, causeOfJobs(this.#consumer, envelopes));
       const returned = await effects(tx);
       // A repetition that fails must not replace the result of a commit whose outcome is unknown.
       tx.attempt().afterOutcome(({ kind }) => void (kind === 'unknown' && (result = returned)));

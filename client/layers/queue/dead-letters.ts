@@ -4,6 +4,7 @@ import { decodeValue } from '../../wire/values/values.ts';
 import type { Transaction } from '../transaction.ts';
 import { isTransient, type Consumer } from './consumer.ts';
 import { errorText } from './error-text.ts';
+import { identityOf, withOrigin } from './origin.ts';
 import { isOutage } from './outage.ts';
 import { attemptsOf, idOf, timeOf, type AttemptError, type Envelope } from './rows.ts';
 
@@ -62,7 +63,9 @@ export class DeadLetterHook {
     if (errors.length >= roundsMax) return new Error('onDeadLetter did not commit', { cause: errors.at(-1) });
     isRunning = true;
     try {
-      await this.#consumer.inOwnContext(() => listener(tx, deadLetterOf(envelope)));
+      // Not `setOrigin`: a dead letter that is retried can come here again.
+      const cause = `${identityOf(this.#consumer.keys.name, envelope)} dead`;
+      await this.#consumer.inOwnContext(() => withOrigin(cause, () => listener(tx, deadLetterOf(envelope))));
     } finally {
       isRunning = false;
     }

@@ -8,7 +8,7 @@ import { noEffects, type Completions, type Effects } from './completion.ts';
 import type { Consumer } from './consumer.ts';
 import type { Failures, Fault } from './failures.ts';
 import { isCancellation, jobCancelled, leaseLost } from './lease.ts';
-import { identityOf, withOrigin } from './origin.ts';
+import { causeOfJobs, identityOf, withOrigin } from './origin.ts';
 import { clusterAnswers, codeOf, isA, isOutage, isTimeout } from './outage.ts';
 import { Progress } from './progress.ts';
 import { decodeMessage, RetryLater, type Queue } from './queue.ts';
@@ -146,6 +146,20 @@ export class JobRun<Message> {
   withOrigin<R>(cause: string, fn: () => R): R {
     const { round = 0 } = this.claim.envelope;
     return withOrigin(`${cause} ${round}`, fn, () => void (this.forRetry.round = round + 1));
+  }
+
+  /** `withOrigin` for the handler of a batch. */
+  static withOrigins<M, R>(runs: readonly JobRun<M>[], fn: () => R): R {
+    const { consumer } = runs[0] as JobRun<M>;
+    const envelopes = runs.map(({ claim }) => claim.envelope);
+    const cause = causeOfJobs(
+      consumer,
+      envelopes,
+      (each) => `${identityOf(consumer.keys.name, each)} ${each.round ?? 0}`,
+    );
+    return withOrigin(cause, fn, () => {
+      for (const { forRetry, claim } of runs) forRetry.round = (claim.envelope.round ?? 0) + 1;
+    });
   }
 
   cancel(): void {

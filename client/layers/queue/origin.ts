@@ -4,24 +4,67 @@
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { hash } from 'node:crypto';
+import type { Router } from '../../connection/routing.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
-import { idOf, type Envelope } from './rows.ts';
+import { idOf, type Envelope, type QueueKeys } from './rows.ts';
+
+/** A saga or run that is being started. */
+export interface Start {
+  readonly feature: 'saga' | 'workflow';
+  readonly name: string;
+  /** Undefined unless it was chosen. */
+  readonly id: string | undefined;
+  readonly input: Uint8Array;
+}
+
+/** In a batch, it depends on what is started. */
+type Cause = string | ((start?: Start) => string);
+
+const textOf = (cause: Cause, start?: Start): string => (typeof cause === 'string' ? cause : cause(start));
 
 /** By attempt. `uses` counts the calls of `originOf` for each subject. */
-const causes = new WeakMap<object, { readonly cause: string; readonly uses: Map<string, number> }>();
+const causes = new WeakMap<object, { readonly cause: Cause; readonly uses: Map<string, number> }>();
 
 const digest = (...parts: readonly (string | number)[]): string => hash('sha256', JSON.stringify(parts)).slice(0, 32);
 
-/** Unique to a message or batch. Unlike a serial, it is the same if a job or schedule enqueues the message again after a restore. */
-export function identityOf(queue: string, ...envelopes: readonly Envelope[]): string {
-  const identities = envelopes.map((each) =>
-    each.scheduledFor === undefined ? (each.origin ?? each.serial) : digest(queue, idOf(each)),
-  );
-  return identities.length === 1 ? (identities[0] as string) : digest(...identities.sort());
+/** Unique to a message. Unlike a serial, it is the same if a job or schedule enqueues the message again after a restore. */
+export function identityOf(queue: string, envelope: Envelope): string {
+  return envelope.scheduledFor === undefined ? (envelope.origin ?? envelope.serial) : digest(queue, idOf(envelope));
+}
+
+const warned = new WeakSet<object>();
+
+/** A batch can have other members after a restore, so a start counts as caused by the one job whose id or message it has. */
+export function causeOfJobs(
+  consumer: { readonly keys: QueueKeys; readonly router: Router },
+  envelopes: readonly Envelope[],
+  causeOf = (envelope: Envelope): string => identityOf(consumer.keys.name, envelope),
+): Cause {
+  if (envelopes.length === 1) return causeOf(envelopes[0] as Envelope);
+  let common: string | undefined;
+  return (start) => {
+    const owner = start && ownerOf(start, envelopes);
+    if (owner !== undefined) return causeOf(owner);
+    if (start !== undefined && !warned.has(consumer)) {
+      warned.add(consumer);
+      consumer.router.environment.warn?.(
+        `A batch of queue ${consumer.keys.name} starts the ${start.feature} ${start.name}, which can get other idempotency keys ` +
+          "after a restore. Start it with { id: job.id }, or in the job's own done.",
+      );
+    }
+    return (common ??= digest(...envelopes.map(causeOf).sort()));
+  };
+}
+
+function ownerOf({ id, input }: Start, envelopes: readonly Envelope[]): Envelope | undefined {
+  const named = envelopes.find((each) => idOf(each) === id);
+  if (named !== undefined) return named;
+  const equal = envelopes.filter(({ body }) => Buffer.compare(body, input) === 0);
+  return equal.length === 1 ? equal[0] : undefined;
 }
 
 /** `cause` must come from stored data, and at most one transaction with it may commit. */
-export function setOrigin(tx: Transaction, cause: string): void {
+export function setOrigin(tx: Transaction, cause: Cause): void {
   causes.set(tx.attempt(), { cause, uses: new Map() });
 }
 
@@ -31,38 +74,36 @@ export const hasOrigin = (tx: Transaction): boolean => causes.has(tx.attempt());
  * 32 hexadecimal digits, or undefined if the transaction is not that of a job. `subject` names what is started. Only calls with the
  * same subject depend on their order, so without a chosen id the subject should include `contentOf` the input.
  */
-export function originOf(tx: Transaction, subject: string): string | undefined {
+export function originOf(tx: Transaction, subject: string, start?: Start): string | undefined {
   const found = causes.get(tx.attempt());
   if (found === undefined) return undefined;
   const use = found.uses.get(subject) ?? 0;
   found.uses.set(subject, use + 1);
-  return digest(found.cause, subject, use);
+  return digest(textOf(found.cause, start), subject, use);
 }
 
 export const contentOf = (encoded: Uint8Array): string => hash('sha256', encoded);
 
 /** The running handler or step. `uses` counts the transactions that have committed a start, by subject. */
 const scopes = new AsyncLocalStorage<{
-  readonly cause: string;
+  readonly cause: Cause;
   readonly onUse: (() => void) | undefined;
   uses?: Map<string, number>;
 }>();
-let isTracking = false;
-
-/** Enables `withOrigin`. Async contexts slow down all promises on older Node.js, so programs with plain queues go without. */
-export function trackOrigins(): void {
-  isTracking = true;
-}
 
 /** Gives an origin to the transactions that a handler makes by itself. `onUse` is called when one has committed a start. */
-export function withOrigin<R>(cause: string, fn: () => R, onUse?: () => void): R {
-  return isTracking ? scopes.run({ cause, onUse }, fn) : fn();
+export function withOrigin<R>(cause: Cause, fn: () => R, onUse?: () => void): R {
+  return scopes.run({ cause, onUse }, fn);
 }
 
 /** Also works outside `done`. Such a transaction commits again with each attempt, so only a chosen id makes it the same start. */
-export function originOfChosenId(tx: Transaction, subject: string): string | undefined {
+export function originOfStart(tx: Transaction, start: Start): string | undefined {
+  const { feature, name, id, input } = start;
+  if (id === undefined)
+    return hasOrigin(tx) ? originOf(tx, `${feature}\0${name}\0\0${contentOf(input)}`, start) : undefined;
+  const subject = `${feature}\0${name}\0${id}`;
   const scope = scopes.getStore();
-  if (hasOrigin(tx) || scope === undefined) return originOf(tx, subject);
+  if (hasOrigin(tx) || scope === undefined) return originOf(tx, subject, start);
   const uses = (scope.uses ??= new Map<string, number>());
   const use = uses.get(subject) ?? 0;
   tx.attempt().afterOutcome(({ kind }) => {
@@ -70,5 +111,5 @@ export function originOfChosenId(tx: Transaction, subject: string): string | und
     uses.set(subject, use + 1);
     scope.onUse?.();
   });
-  return digest('handler', scope.cause, subject, use);
+  return digest('handler', textOf(scope.cause, start), subject, use);
 }

@@ -69,11 +69,12 @@ export class Scheduler {
     await this.#wakeup.wait(this.#earliestMs - clock.calendarMs);
   }
 
-  /** The occurrences during a pause are missed, like those without a worker. */
+  /** If a schedule asks for it, its occurrences during a pause are missed, like those without a worker. */
   get #active(): [string, StoredSchedule][] {
     const isPaused = this.#isPaused();
     return [...this.#schedules].filter(
-      ([name, { missed }]) => !this.#apart.has(name) && (!isPaused || missed === 'all'),
+      ([name, { missed, isOnceChosen }]) =>
+        !this.#apart.has(name) && !(isPaused && (missed === 'skip' || isOnceChosen)),
     );
   }
 

@@ -33,6 +33,8 @@ export interface StoredSchedule {
   readonly timeZone: string;
   readonly body: Uint8Array;
   readonly missed: (typeof missedPolicies)[number];
+  /** `once` was given. As the default, it does not apply to a pause, which would drop jobs that nobody has agreed to lose. */
+  readonly isOnceChosen?: true;
   readonly priority: number;
   readonly overlap?: 'skip' | 'wait';
   readonly nextAt: number;
@@ -100,7 +102,15 @@ function checked(queue: Queue<unknown, unknown>, name: string, given: Schedule):
   if (!missedPolicies.includes(missed)) throw invalid('missed', `one of ${missedPolicies.join(', ')}`, missed);
   if (!overlapPolicies.includes(overlap)) throw invalid('overlap', `one of ${overlapPolicies.join(', ')}`, overlap);
   const body = encodeMessage(queue, given.message);
-  return { cron, timeZone, missed, priority: checkPriority(priority), body, ...(overlap !== 'allow' && { overlap }) };
+  return {
+    cron,
+    timeZone,
+    missed,
+    priority: checkPriority(priority),
+    body,
+    ...(overlap !== 'allow' && { overlap }),
+    ...(given.missed === 'once' && { isOnceChosen: true }),
+  };
 }
 
 async function store(tx: Transaction, keys: QueueKeys, name: string, schedule: Checked, nowMs: number): Promise<Date> {

@@ -17,6 +17,7 @@ import { attemptsOf } from '../queue/rows.ts';
 import { workOptionNames, type SchemaWorkOptions, type Worker } from '../queue/work-options.ts';
 import { QueueWorker } from '../queue/worker.ts';
 import type { Transaction } from '../transaction.ts';
+import { completedInput } from './input.ts';
 import type { Saga, SagaStep, StepContext } from './saga.ts';
 import { abortOf, checkSaga, queueOf, resultKey, stateKey, type SagaResult, type SagaState } from './state.ts';
 
@@ -112,12 +113,20 @@ async function runStep(saga: AnySaga, job: Job<string>, run: JobRun<string>, uns
   // An interrupted action may have taken effect. It runs again, so that its outcome is known.
   if (cause !== undefined && lostLeases === undefined && wasInterrupted !== true)
     return job.done((tx) => store(tx, saga, sagaId, { ...state, step: firstToCompensate(step, state), cause }));
+  const input = run.decode(saga, sagaId, state.input);
+  const completed = completedInput(saga, state.input, input);
+  if (completed !== undefined) {
+    await run.consumer.db.transaction(async (tx) => {
+      if ((await tx.entry(key))?.version === version) tx.set(key, { ...state, input: completed });
+    });
+    return runStep(saga, job, run, unstored);
+  }
   const context: StepContext<unknown> = {
     sagaId,
     id,
     uniqueId: state.serial === undefined ? id : `${id}/${state.serial}`,
     idempotencyKey,
-    input: run.decode(saga, sagaId, state.input),
+    input,
     results: decodeValue(encodeValue(state.results)) as SagaState['results'],
     attempt: job.attempt,
     signal: job.signal,

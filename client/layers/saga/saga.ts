@@ -1,7 +1,6 @@
 /** The description of a saga: its name and its steps. It needs no connection. */
 import { Validator, type Schema } from '../../keys/schema.ts';
 import { flagOf, invalid, refuseUnknown, type TransactionOptions } from '../../options.ts';
-import { trackOrigins } from '../queue/origin.ts';
 import { checkName, checkRange, limitOf, yearMs } from '../queue/queue.ts';
 import type { Transaction } from '../transaction.ts';
 import type { SagaOutline } from './state.ts';
@@ -77,7 +76,6 @@ export function saga<Output, Input = Output>(
       throw invalid(`the compensation of ${step.name}`, 'a function', step.compensate);
     if (step.maxAttempts !== undefined) limitOf('maxAttempts', step.maxAttempts);
   }
-  trackOrigins();
   return {
     feature: 'saga',
     name,

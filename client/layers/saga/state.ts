@@ -6,7 +6,7 @@ import type { Transaction } from '../../transaction/transaction.ts';
 import type { Handle } from '../handle.ts';
 import { editsOf } from '../queue/edits.ts';
 import { enqueue } from '../queue/enqueue.ts';
-import { contentOf, originOf, originOfChosenId } from '../queue/origin.ts';
+import { originOfStart } from '../queue/origin.ts';
 import { checkName, encodeMessage, type Queue } from '../queue/queue.ts';
 import { nextSerial, QueueKeys, shardOf } from '../queue/rows.ts';
 
@@ -92,10 +92,7 @@ export function startSaga(
   const router = routerOf(db);
   const chosenId = options.id === undefined ? undefined : checkName('id', options.id);
   const encoded = encodeMessage(saga, input);
-  const origin =
-    chosenId === undefined
-      ? originOf(tx, `saga\0${name}\0${contentOf(encoded)}`)
-      : originOfChosenId(tx, `saga\0${name}\0${chosenId}`);
+  const origin = originOfStart(tx, { feature: 'saga', name, id: chosenId, input: encoded });
   const id = chosenId ?? origin?.slice(0, generatedIdLength) ?? nextSerial(router);
   const state: Omit<SagaState, 'job'> = {
     serial: origin ?? nextSerial(router),

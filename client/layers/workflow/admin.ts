@@ -2,6 +2,7 @@
 import type { Key, KeyPart } from '../../keys/keys.ts';
 import type { OperationOptions, TransactionOptions } from '../../options.ts';
 import { routerOf } from '../../router-of.ts';
+import { DtpError } from '../../wire/errors.ts';
 import { decodeValue } from '../../wire/values/values.ts';
 import { awaitResult, type ResultOptions } from '../calls/await-result.ts';
 import type { Handle } from '../handle.ts';
@@ -17,7 +18,17 @@ import { withOpen } from './log.ts';
 import { Replay } from './replay.ts';
 import { outlineOf, rowsOf, unknownRun, type Named } from './requests.ts';
 import { labelOf, RunRows, whyStuck, workflowKeys } from './rows.ts';
-import type { LogRow, OpenStep, Reader, Run, RunName, StepKind, Termination, WorkflowResult } from './rows.ts';
+import type {
+  LogRow,
+  OpenStep,
+  Reader,
+  Run,
+  RunName,
+  StepKind,
+  StoredResult,
+  Termination,
+  WorkflowResult,
+} from './rows.ts';
 import { checkWorkflow, type Workflow } from './workflow.ts';
 
 export interface RunSummary extends RunName {
@@ -126,7 +137,7 @@ export async function workflowResult<R>(
 ): Promise<WorkflowResult<R>> {
   const rows = rowsOf(routerOf(db), workflow, id);
   const subject = `Run ${id} of workflow ${rows.workflow}`;
-  return awaitResult(
+  const result: StoredResult<R> = await awaitResult(
     db,
     {
       method: 'workflowResult',
@@ -138,6 +149,11 @@ export async function workflowResult<R>(
     },
     options,
   );
+  if (result.status !== 'terminated') return result;
+  const { error: reason, owedUndos, possibleUndos, children } = result;
+  const advice = 'Its undos were not run. dtp workflow show lists those that are owed.';
+  const details = { id, run: 'terminated', reason, owedUndos, possibleUndos, children, advice };
+  throw new DtpError('invalid-argument', `${subject} was terminated, and has no result. Reason: ${reason}`, details);
 }
 
 export class Workflows {
@@ -276,7 +292,7 @@ interface Loaded {
   readonly input: Uint8Array | undefined;
   readonly log: readonly LogRow[];
   /** Null while the run is unfinished, and undefined once the result has expired. */
-  readonly result: WorkflowResult | null | undefined;
+  readonly result: StoredResult | null | undefined;
 }
 
 async function load(db: Handle, rows: RunRows): Promise<Loaded | undefined> {
@@ -287,7 +303,7 @@ async function load(db: Handle, rows: RunRows): Promise<Loaded | undefined> {
   const [input, log, result] = await Promise.all([
     readInput(reader, rows, run),
     rows.readLog(reader, run),
-    run.endMs === undefined ? null : db.get<WorkflowResult | undefined>(rows.listed('result')),
+    run.endMs === undefined ? null : db.get<StoredResult | undefined>(rows.listed('result')),
   ]);
   return { run, input, log, result };
 }

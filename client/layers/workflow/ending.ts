@@ -8,8 +8,8 @@ import { clockOf } from '../queue/clock.ts';
 import { applyEdits } from '../queue/edits.ts';
 import { shortened } from '../queue/error-text.ts';
 import { addSignal, cancelChild, finishedRun, unknownRun } from './requests.ts';
-import { defaultKeepResultMs, labelOf, RunRows } from './rows.ts';
-import type { LogRow, OpenStep, Run, RunName, Termination, WorkflowResult } from './rows.ts';
+import { childChannelOf, defaultKeepResultMs, labelOf, RunRows } from './rows.ts';
+import type { LogRow, OpenStep, Run, RunName, SignalRow, StoredResult, Termination } from './rows.ts';
 import { dueAfter } from './time.ts';
 
 export interface TerminateOptions {
@@ -27,7 +27,7 @@ export async function endRun(
   tx: Transaction,
   rows: RunRows,
   run: Run,
-  result: WorkflowResult,
+  result: StoredResult,
   code?: string,
 ): Promise<Run> {
   assert(run.endMs === undefined, 'a run ends twice');
@@ -81,7 +81,7 @@ async function inspect(
   if (run === undefined) throw unknownRun(rows);
   if (run.endMs !== undefined) {
     // A caller may repeat a termination whose outcome was unknown.
-    const result = await tx.get<WorkflowResult | undefined>(rows.listed('result'));
+    const result = await tx.get<StoredResult | undefined>(rows.listed('result'));
     if (result?.status !== 'terminated') throw finishedRun(rows);
     const { owedUndos, possibleUndos, children } = result;
     return { run, report: { owedUndos, possibleUndos, children } };
@@ -90,10 +90,25 @@ async function inspect(
   const log = await rows.readLog(db, run);
   // A step that terminates its own run has its row in this transaction.
   const own = log.length < run.length && (await tx.get<LogRow | undefined>(rows.log(run, run.length - 1)));
-  return { run, report: reportOf(own ? [...log, own] : log, Object.values(run.open)) };
+  const calls = await endedCalls(db, rows, run);
+  const ended = new Set(calls.map(labelOf));
+  const open = Object.values(run.open).filter((step) => !ended.has(labelOf(step)));
+  return { run, report: reportOf([...log, ...(own ? [own] : []), ...calls], open) };
 }
 
-function reportOf(log: readonly LogRow[], open: readonly OpenStep[]): Termination {
+/** The calls whose children have ended while no worker could continue the run. Those children undo nothing more. */
+async function endedCalls(db: Handle<unknown>, rows: RunRows, run: Run): Promise<OpenStep[]> {
+  const byChannel = new Map(Object.entries(run.open).map(([label, step]) => [childChannelOf(label), step]));
+  const calls = run.unread.map(async ([number, channel]): Promise<OpenStep[]> => {
+    const step = byChannel.get(channel);
+    const ending = step && (await db.get<SignalRow | undefined>(rows.signal(run, number)));
+    if (step === undefined || ending === undefined) return [];
+    return [ending.error === undefined ? step : { ...step, hasUndo: false }];
+  });
+  return (await Promise.all(calls)).flat();
+}
+
+function reportOf(log: readonly OpenStep[], open: readonly OpenStep[]): Termination {
   const undosOf = (steps: readonly OpenStep[]): Set<string> =>
     new Set(steps.filter(({ isUndo }) => isUndo).map(labelOf));
   const [finished, failing] = [undosOf(log), undosOf(open)];
@@ -118,7 +133,7 @@ async function terminate(tx: Transaction, rows: RunRows, run: Run, report: Termi
   );
   await cancelChildren(tx, rows, children.splice(0, cancellationsPerCommit));
   while (children.length > 0) rows.enqueue(tx, { id: rows.id, cancel: children.splice(0, cancellationsPerCommit) });
-  const result: Omit<Extract<WorkflowResult, Termination>, 'result'> = {
+  const result: StoredResult = {
     status: 'terminated',
     error,
     owedUndos: report.owedUndos.slice(0, storedNamesMax),
@@ -128,7 +143,7 @@ async function terminate(tx: Transaction, rows: RunRows, run: Run, report: Termi
   rows.deleteTimer(tx, run);
   // A running step may have used its id.
   rows.rememberId(tx, run);
-  rows.write(tx, run, await endRun(tx, rows, run, result as WorkflowResult, 'terminated'));
+  rows.write(tx, run, await endRun(tx, rows, run, result, 'terminated'));
 }
 
 export async function cancelChildren(tx: Transaction, parent: RunRows, children: readonly RunName[]): Promise<void> {

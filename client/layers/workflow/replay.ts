@@ -140,7 +140,9 @@ export class Replay implements Requests {
     };
     const onUnhandled = (reason: unknown): void => (isFailure(reason) ? undefined : this.#listener.onError(reason));
     this.#turn = { isOpen: true, isCancel: false, step: undefined };
-    inRun(onUnhandled, call).catch((thrown: unknown) => this.#threw(thrown));
+    inRun({ onUnhandled, isIsolated: definition.isolateRejections }, call).catch((thrown: unknown) =>
+      this.#threw(thrown),
+    );
     await this.#endTurn();
     let pausedAtMs = router.nowMs();
     for (const row of log) {

@@ -7,7 +7,7 @@ import type { Transaction } from '../../transaction/transaction.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
 import { editsOf } from '../queue/edits.ts';
-import { contentOf, hasOrigin, originOf, originOfChosenId } from '../queue/origin.ts';
+import { originOfStart } from '../queue/origin.ts';
 import { checkName } from '../queue/queue.ts';
 import { nextSerial } from '../queue/rows.ts';
 import { captureTrace } from '../queue/tracing.ts';
@@ -76,17 +76,6 @@ export function finishedRun({ workflow, id }: RunName, state = 'has already fini
   return new DtpError('invalid-argument', `Run ${id} of workflow ${workflow} ${state}.`, details);
 }
 
-/** The keys of a run's steps derive from its serial. So a job that repeats the start after a restore must give it the same one. */
-function stableSerial(
-  tx: Transaction,
-  workflow: string,
-  id: string | undefined,
-  input: Uint8Array,
-): string | undefined {
-  if (id !== undefined) return originOfChosenId(tx, `workflow\0${workflow}\0${id}`);
-  return hasOrigin(tx) ? originOf(tx, `workflow\0${workflow}\0\0${contentOf(input)}`) : undefined;
-}
-
 export function startWorkflow(
   tx: Transaction,
   db: Handle,
@@ -100,7 +89,9 @@ export function startWorkflow(
   const chosenId = options.id === undefined ? undefined : checkName('id', options.id);
   const bytes = encodeInput(workflow, input);
   const fresh = nextSerial(router);
-  const serial = stableSerial(tx, name, chosenId, bytes)?.slice(0, fresh.length) ?? fresh;
+  // The keys of a run's steps derive from its serial. So a job that repeats the start after a restore must give it the same one.
+  const origin = originOfStart(tx, { feature: 'workflow', name, id: chosenId, input: bytes });
+  const serial = origin?.slice(0, fresh.length) ?? fresh;
   const id = chosenId ?? serial;
   const rows = rowsOf(router, workflow, id);
   const fields = { serial, version, keepResultMs };

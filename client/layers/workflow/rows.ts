@@ -1,5 +1,6 @@
 /** The stored form of runs. An unfinished run has one current message in its workflow's queue, unless it waits without a deadline. */
 import assert from 'node:assert';
+import { hash } from 'node:crypto';
 import type { Router } from '../../connection/routing.ts';
 import type { Key, KeyPart } from '../../keys/keys.ts';
 import type { Validator } from '../../keys/schema.ts';
@@ -50,6 +51,8 @@ export interface StepName {
 }
 
 export const labelOf = ({ kind, name, isUndo }: StepName): string => `${isUndo ? 'undo of ' : ''}${kind} "${name}"`;
+/** A child's result is a signal on this channel, which users cannot name. */
+export const childChannelOf = (label: string): string => `\0${label}`;
 export const nameFields = ({ kind, name, isUndo }: StepName): StepName => ({ kind, name, ...(isUndo && { isUndo }) });
 
 export interface RunName {
@@ -175,15 +178,11 @@ export type WorkflowResult<Result = unknown> =
       /** Set if the run was cancelled, and its function caught that and continued. */
       readonly cancelled?: true;
     }
-  | { readonly status: 'compensated'; readonly error: string }
-  | TerminatedResult;
+  | { readonly status: 'compensated'; readonly error: string };
 
-interface TerminatedResult extends Termination {
-  readonly status: 'terminated';
-  readonly error: string;
-  /** Absent. It is declared so that programs which know only the other two statuses still compile. */
-  readonly result: never;
-}
+/** `workflowResult` rejects for a termination. A caller that tells two statuses apart would take it for a success, or for undone. */
+export type StoredResult<Result = unknown> =
+  WorkflowResult<Result> | (Termination & { readonly status: 'terminated'; readonly error: string });
 
 /** The labels of the steps that may have begun and not ended, or undefined if a worker may have begun any. */
 export function begunSteps({ handover, turn, length, waiting, parked }: Run): readonly string[] | undefined {
@@ -246,8 +245,8 @@ export class RunRows implements RunName {
     return [this.queue.family('run', this.id), ...parts];
   }
 
-  /** The run's row in the list of unfinished runs, stuck runs, results, or ids that steps have used. */
-  listed(list: 'state' | 'parked' | 'result' | 'used'): Parts {
+  /** The run's row in the list of unfinished runs, stuck runs or results. */
+  listed(list: 'state' | 'parked' | 'result'): Parts {
     return [this.queue.family(list, shardOf(this.id)), this.id];
   }
 
@@ -260,9 +259,14 @@ export class RunRows implements RunName {
     return !this.id.endsWith(serial);
   }
 
+  /** Names the run whose steps have used the plain step ids. It outlasts the run, so it holds only a hash of the id. */
+  get idUse(): Parts {
+    return [this.queue.family('used', shardOf(this.id)), hash('sha256', this.id).slice(0, 24)];
+  }
+
   /** Other services may remember the ids of this run's steps for ever, so this row is never deleted. */
   rememberId(tx: Transaction, run: Run): void {
-    if (this.hasChosenId(run)) tx.set(this.listed('used'), run.serial);
+    if (this.hasChosenId(run)) tx.set(this.idUse, run.serial);
   }
 
   log({ serial, round }: Run, ...position: [number] | []): Parts {

@@ -141,7 +141,7 @@ async function activate(host: Host, log: Log, { claim, signal }: JobRun<Message>
     Promise.all([
       readInput(db, rows, run),
       rows.readLog(db, run),
-      isUntouched && rows.hasChosenId(run) ? db.get<string | undefined>(rows.listed('used')) : undefined,
+      isUntouched && rows.hasChosenId(run) ? db.get<string | undefined>(rows.idUse) : undefined,
       host.registration,
     ]),
   );

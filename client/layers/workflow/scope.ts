@@ -4,21 +4,25 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 export interface Scope {
   readonly part: 'function' | 'cleanup' | 'step';
   readonly onUnhandled: (reason: unknown) => void;
+  /** The application's listeners do not get the run's rejections. */
+  readonly isIsolated?: boolean | undefined;
 }
 
-type Emit = (event: string, ...values: unknown[]) => boolean;
+type Emit = (event: string | symbol, ...values: unknown[]) => boolean;
 
-const scopes = new AsyncLocalStorage<Scope>();
-const intercepted = new WeakSet<object>();
+const scopes = new AsyncLocalStorage<Scope | undefined>();
+const intercepted = new WeakMap<object, Scope>();
 /** Captured at load time, because the fake timers of an application's tests can replace it. */
 const nextTick = process.nextTick.bind(process);
-let installedEmit: Emit | undefined;
+/** An event that only this module's wrapper handles. */
+const probe = Symbol('dtp-cluster');
+let needsListener = 'bun' in process.versions;
 
 export const currentPart = (): Scope['part'] | undefined => scopes.getStore()?.part;
 
-export function inRun<R>(onUnhandled: Scope['onUnhandled'], fn: () => R): R {
+export function inRun<R>(scope: Omit<Scope, 'part'>, fn: () => R): R {
   interceptRejections();
-  return scopes.run({ part: 'function', onUnhandled }, fn);
+  return scopes.run({ ...scope, part: 'function' }, fn);
 }
 
 export function inPart<R>(part: Scope['part'], fn: () => R): R {
@@ -32,33 +36,40 @@ export async function afterMicrotasks(): Promise<void> {
   await new Promise((resolve) => nextTick(resolve));
 }
 
-/** Returns whether the rejection is a run's. The runtime reports a rejection in the context of its promise. */
-function intercept(reason: unknown, promise: unknown): boolean {
+/** Returns the scope if the rejection is a run's. The runtime reports a rejection in the context of its promise. */
+function intercept(reason: unknown, promise: unknown): Scope | undefined {
   const scope = scopes.getStore();
-  if (scope === undefined) return false;
-  intercepted.add(promise as object);
-  scope.onUnhandled(reason);
-  return true;
+  if (scope === undefined) return undefined;
+  intercepted.set(promise as object, scope);
+  // If `onError` rejects, that is no rejection of the run. It would be passed to `onError` without end.
+  scopes.run(undefined, scope.onUnhandled, reason);
+  return scope;
+}
+
+function scopeOfEvent(event: string | symbol, [first, second]: unknown[]): Scope | undefined {
+  if (event === 'unhandledRejection') return intercept(first, second);
+  return event === 'rejectionHandled' ? intercepted.get(first as object) : undefined;
 }
 
 /**
  * An `async` helper can reject days before the function awaits it, and its promise is out of reach. Node.js would end this process,
- * and then that of each worker that replays the run. A listener is not enough: it would change how Node.js treats all other
- * rejections, and the application's own listener, which often exits, would still be called.
+ * and then that of each worker that replays the run. A listener is not enough: it would change how Node.js treats all other rejections.
  */
 function interceptRejections(): void {
   const emit = Reflect.get(process, 'emit') as Emit;
-  // Another library may have put back the function that it found.
-  if (emit === installedEmit) return;
+  // Another library, or another copy of this one, may have wrapped the wrapper or removed it.
+  if (emit.call(process, probe)) return;
   // Bun calls the listeners directly.
-  if (installedEmit === undefined && 'bun' in process.versions) {
+  if (needsListener) {
+    needsListener = false;
     process.on('unhandledRejection', (reason, promise) => {
       if (!intercept(reason, promise) && process.listenerCount('unhandledRejection') === 1) throw reason;
     });
   }
-  installedEmit = (event, ...values) =>
-    (event === 'unhandledRejection' && intercept(values[0], values[1])) ||
-    (event === 'rejectionHandled' && intercepted.has(values[0] as object)) ||
-    emit.call(process, event, ...values);
-  Reflect.set(process, 'emit', installedEmit);
+  const wrapper: Emit = (event, ...values) => {
+    const scope = scopeOfEvent(event, values);
+    if (event === probe || scope?.isIsolated === true) return true;
+    return emit.call(process, event, ...values) || scope !== undefined;
+  };
+  Reflect.set(process, 'emit', wrapper);
 }

@@ -7,6 +7,7 @@ import type { Change, Log } from './log.ts';
 import type { Pending, Replay } from './replay.ts';
 import { cancelChild, createIfFree, createRun, encodeSignal } from './requests.ts';
 import {
+  childChannelOf,
   labelOf,
   nameFields,
   runLimits,
@@ -28,7 +29,7 @@ export interface Action {
 }
 
 export const channelsOf = ({ child, channels = [], label }: Pending): readonly string[] =>
-  child === undefined ? channels : [`\0${label}`];
+  child === undefined ? channels : [childChannelOf(label)];
 
 interface Arrival {
   readonly step: Pending;

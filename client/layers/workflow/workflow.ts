@@ -1,9 +1,8 @@
 /** The definition of a workflow, and what its function can call. It needs no connection. */
 import { Validator, type Schema } from '../../keys/schema.ts';
-import { invalid, refuseUnknown } from '../../options.ts';
+import { flagOf, invalid, refuseUnknown } from '../../options.ts';
 import { sameInAllCopies } from '../../wire/same-class.ts';
 import { shortened } from '../queue/error-text.ts';
-import { trackOrigins } from '../queue/origin.ts';
 import { isA } from '../queue/outage.ts';
 import { yearMs, checkName, checkRange, PermanentError } from '../queue/queue.ts';
 import type { Transaction } from '../transaction.ts';
@@ -124,6 +123,8 @@ export interface WorkflowOptions<Input = unknown, Output = Input, Signals = AnyS
    * a cancellation is one rejection, and a function that catches it continues.
    */
   cancellation?: 'lasting' | 'once' | undefined;
+  /** Keeps the rejections of runs from your `unhandledRejection` listener. Set it if that listener ends the process. */
+  isolateRejections?: boolean | undefined;
 }
 
 export interface Workflow<Input = unknown, Result = unknown, Signals = unknown> extends WorkflowOutline<
@@ -134,6 +135,7 @@ export interface Workflow<Input = unknown, Result = unknown, Signals = unknown> 
   readonly fn: (wf: never, input: never) => unknown;
   readonly keepResultMs: number;
   readonly cancellation?: 'lasting' | 'once';
+  readonly isolateRejections?: boolean;
 }
 
 /** A step has failed for good. It has the message and `code` of the last error. Uncaught, it makes the run compensate. */
@@ -191,13 +193,12 @@ export function workflow<Output, Result, Signals = AnySignals, Input = Output>(
   if (typeof fn !== 'function') throw invalid('fn', 'a function', fn);
   refuseUnknown(
     options,
-    { version: true, schema: true, signals: true, keepResultMs: true, cancellation: true },
+    { version: true, schema: true, signals: true, keepResultMs: true, cancellation: true, isolateRejections: true },
     'the options of workflow',
   );
   const { schema, signals, cancellation = 'once' } = options;
   if (cancellation !== 'lasting' && cancellation !== 'once')
     throw invalid('cancellation', 'lasting or once', cancellation);
-  trackOrigins();
   const channels = Object.entries<Schema>(signals ?? {}).map(
     ([channel, each]) => [channel, new Validator(channel, each)] as const,
   );
@@ -205,6 +206,7 @@ export function workflow<Output, Result, Signals = AnySignals, Input = Output>(
     name,
     fn,
     cancellation,
+    isolateRejections: flagOf('isolateRejections', options.isolateRejections),
     version: checkRange('version', options.version ?? 1, 1, Number.MAX_SAFE_INTEGER),
     schemas: {
       ...(schema !== undefined && { input: new Validator(name, schema) }),

@@ -144,7 +144,10 @@ class Endings {
   async #check(fate: string): Promise<void> {
     const { db } = this.#sim;
     const { begun, undone, cleaned, atEnding } = this.#runs.get(fate) as Required<Observed>;
-    const result = await db.workflowResult('trip', fate, { timeoutMs: 60_000 });
+    const result = await db.workflowResult('trip', fate, { timeoutMs: 60_000 }).catch((error: unknown) => {
+      if (!(error instanceof DtpError) || error.details['run'] !== 'terminated') throw error;
+      return { ...(error.details as { owedUndos: string[]; possibleUndos: string[] }), status: 'terminated' } as const;
+    });
     const isTerminated = result.status === 'terminated';
     assert.ok(
       fate.includes(result.status === 'compensated' ? 'cancelled' : result.status),

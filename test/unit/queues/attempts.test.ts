@@ -115,6 +115,7 @@ it.each([
   { missed: 'skip', runs: 1 },
   { missed: 'once', runs: 2 },
   { missed: 'all', runs: 3 },
+  { missed: undefined, runs: 3 },
 ])('missed: $missed applies to the occurrences during a pause', ({ missed, runs }) =>
   scenario(async ({ db, sleep }) => {
     let count = 0;
@@ -140,4 +141,29 @@ it('an interrupted purge says how many jobs it has cancelled', () =>
     expect(error.details.purged).toBeGreaterThan(0);
     expect(error.message).toContain(`cancelled ${error.details.purged} jobs`);
     expect(await isEmpty(db, jobs)).toBe(false);
+  }));
+
+it('a default that a deployment adds to the schema of a saga is the same in all attempts and steps', () =>
+  scenario(async ({ db }) => {
+    const seen = [];
+    let draws = 0;
+    const action = ({ input }) => (seen.push(input) === 1 ? Promise.reject(new Error('down')) : undefined);
+    const steps = ['charge', 'book'].map((name) => ({ name, action }));
+    const id = await db.transaction((tx) => tx.startSaga(saga('pay', steps), { cents: 5 }));
+    const pay = saga('pay', steps, {
+      schema: z.object({ cents: z.number(), reference: z.number().default(() => ++draws) }),
+    });
+    db.runSaga(pay, { ...quiet, backoffMs: 10 });
+    await db.sagaResult(pay, id);
+    expect(seen).toEqual(upTo(3).map(() => ({ cents: 5, reference: 1 })));
+  }));
+
+it('a batch warns of a start that belongs to none of its jobs', () =>
+  scenario(async ({ db }) => {
+    const warnings = warningsOf(db);
+    await db.transaction((tx) => upTo(4).forEach((i) => tx.enqueue(jobs, i)));
+    await db
+      .workBatches(jobs, (batch) => batch.done((tx) => tx.startWorkflow('w', batch.messages)), { size: 2, waitMs: 100 })
+      .idle();
+    expect(warnings).toEqual([expect.stringContaining('id: job.id')]);
   }));

@@ -2,11 +2,11 @@ import { expect, it } from 'vitest';
 import { restoreByTransactions } from '../../../client/backup/restore-by-transactions.ts';
 import { restoreCluster } from '../../../client/backup/restore-cluster.ts';
 import { takeBackup } from '../../../client/backup/take.ts';
-import { queue, RetryLater, saga } from '../../../client/index.ts';
+import { queue, RetryLater, saga, workflow } from '../../../client/index.ts';
 import { routerOf } from '../../../client/router-of.ts';
 import { MemoryDisk } from '../../sim/memory-folder.ts';
 import { inCluster } from '../backup/scene.ts';
-import { isEmpty, skewClock, upTo } from './helpers.ts';
+import { isEmpty, quiet, skewClock, upTo } from './helpers.ts';
 
 const events = queue('events');
 
@@ -88,3 +88,33 @@ it('a saga that reuses an expired id has new keys, whether the same job starts i
     await sleep(7_000);
     expect(new Set(keys).size).toBe(6);
   }));
+
+it('runs that batches and onDeadLetter start keep their keys after a restore, although the batches differ', async () => {
+  const work = async ({ db }, size: number) => {
+    const keys = {};
+    const handler = async (batch) => {
+      for (const { id, message } of batch.jobs)
+        await db.transaction((tx) => tx.startWorkflow('pay', `outside ${message}`, { id }));
+      for (const job of batch.jobs) if (job.message === 0) batch.fail(job, new Error('no'));
+      const good = batch.messages.filter((message) => message !== 0);
+      if (good.length > 0) await batch.done((tx) => good.forEach((message) => tx.startWorkflow('pay', message)));
+    };
+    const onDeadLetter = (tx) => tx.startWorkflow('pay', 'refund', { id: 'refund' });
+    await db.workBatches(events, handler, { ...quiet, size, waitMs: 100, maxAttempts: 1, onDeadLetter }).idle();
+    await db
+      .runWorkflow(workflow('pay', (wf, name) => wf.step('s', (step) => (keys[name] = step.idempotencyKey))))
+      .idle();
+    return keys;
+  };
+  let backup;
+  const before = await inCluster(async (scene) => {
+    await scene.db.transaction((tx) => upTo(5).forEach((i) => tx.enqueue(events, i)));
+    backup = await takeBackup(scene.raw, new MemoryDisk().folder('b'));
+    return work(scene, 5);
+  });
+  const after = await inCluster((scene) => restoreCluster(scene.raw, backup, {}).then(() => work(scene, 2)), {
+    seed: 2,
+  });
+  expect(after).toEqual(before);
+  expect(new Set(Object.values(before)).size).toBe(10);
+});

@@ -247,7 +247,7 @@ it.each([
     await cancel();
     await reaches('stuck');
     await db.workflows.terminate('w', 'r');
-    expect(await result()).toMatchObject({ status: 'terminated', error: 'The run was terminated.' });
+    await expect(result()).rejects.toThrow('was terminated');
     expect(await collect(db.workflows.list())).toEqual([]);
   }),
 );
@@ -269,7 +269,7 @@ it('terminates a failing undo, and names the undos that are owed', () =>
     const report = { owedUndos: ['charge', 'reserve'], possibleUndos: [], children: [] };
     for (const reason of ['first', 'repeated'])
       expect(await db.workflows.terminate('w', 'r', { reason })).toEqual(report);
-    expect(await result()).toEqual({ status: 'terminated', error: 'first', ...report });
+    await expect(result()).rejects.toMatchObject({ details: { run: 'terminated', reason: 'first', ...report } });
     await expect(send('a', 1)).rejects.toThrow('already finished');
     await expect(db.workflows.terminate('w', 'other')).rejects.toThrow('no run');
   }));
@@ -295,6 +295,23 @@ it('aborts the running step of a terminated run, and cancels more children than 
     expect(await collect(db.workflows.list())).toEqual([]);
   }));
 
+it('owes the undo of a child that completed while its parent had no worker', () =>
+  withRun(async ({ db, launch, work, reaches }) => {
+    const call = (wf, id: string) => wf.call(id, 'child', null, { id, undo() {} });
+    const worker = await launch(
+      workflow('w', (wf) => Promise.all(['paid', 'declined', 'open'].map((id) => call(wf, id)))),
+    );
+    await reaches('waiting');
+    await worker.stop();
+    const ends = { paid: () => 1, declined: raise(new PermanentError('no')), open: (wf) => wf.receive('never') };
+    await work(workflow('child', (wf) => ends[wf.id](wf))).idle();
+    expect(await db.workflows.terminate('w', 'r')).toEqual({
+      owedUndos: ['paid'],
+      possibleUndos: ['open'],
+      children: [{ workflow: 'child', id: 'open' }],
+    });
+  }));
+
 it('fails the call of a child that terminates itself', () =>
   withRun(async ({ db, launch, work, result }) => {
     const { calls, note } = recorder();
@@ -306,7 +323,7 @@ it('fails the call of a child that terminates itself', () =>
     );
     await launch(workflow('w', (wf) => wf.call('c', 'child', null, { id: 'c' }).catch(({ code }) => code)));
     expect(await result()).toEqual(completed('terminated'));
-    expect(await db.workflowResult('child', 'c')).toMatchObject({ owedUndos: ['end'] });
+    expect(await db.workflows.get('child', 'c')).toMatchObject({ owedUndos: ['end'] });
     expect(calls).toEqual([]);
   }));
 

@@ -12,17 +12,22 @@ it('survives the rejections of a run, but hides no other rejection', () => {
     import { open, workflow, PermanentError } from 'dtp-cluster';
     const db = await open(':memory:');
     const errors = new Set();
-    process.on('unhandledRejection', () => process.exit(2));
-    db.runWorkflow(workflow('w', async (wf) => {
+    const fn = async (wf) => {
       void Promise.reject(new Error('early'));
       void sleep(1).then(() => Promise.reject(new Error('late')));
       const helper = wf.step('a', () => void Promise.reject(new Error('floating'))).then(() => { throw new PermanentError('no'); });
       await wf.step('b', () => sleep(50));
       await wf.sleep('replay', 50);
       await helper;
-    }), { onError: (error) => errors.add(error.message) });
-    const { status } = await db.workflowResult('w', await db.transaction((tx) => tx.startWorkflow('w', null)));
-    console.log(status, ...[...errors].sort());
+    };
+    for (const name of ['unheard', 'heard', 'isolated']) {
+      const heard = new Set();
+      if (name !== 'unheard') process.on('unhandledRejection', (error) => heard.add(error.message));
+      db.runWorkflow(workflow(name, fn, { isolateRejections: name === 'isolated' }), { onError: (error) => errors.add(error.message) });
+      const { status } = await db.workflowResult(name, await db.transaction((tx) => tx.startWorkflow(name, null)));
+      console.log(status, ...[...errors].sort(), heard.has('no'));
+      errors.clear();
+    }
     process.removeAllListeners('unhandledRejection');
     void Promise.reject(new Error('foreign'));`;
   const ended = spawnSync(process.execPath, ['--input-type=module', '-e', program], {
@@ -31,11 +36,21 @@ it('survives the rejections of a run, but hides no other rejection', () => {
   });
   expect(ended).toMatchObject({
     status: 1,
-    stdout: 'compensated early floating late\n',
+    stdout: [false, true, false].map((isHeard) => `compensated early floating late ${isHeard}\n`).join(''),
     stderr: expect.stringContaining('Error: foreign'),
   });
   expect(ended.stderr).not.toContain('Warning');
 });
+
+it('does not wrap process.emit again when another copy of the package has wrapped it', () =>
+  withRun(async ({ launch, start, result }) => {
+    await launch(workflow('w', () => 1));
+    await result();
+    const foreign = vi.spyOn(process, 'emit');
+    await result(await start('w', null, 'next'));
+    expect(Reflect.get(process, 'emit')).toBe(foreign);
+    foreign.mockRestore();
+  }));
 
 it.each([true, false])('executes and lists other runs while one waits for its database (prepare: %s)', (prepare) =>
   withRun(async ({ db, cluster, start, work, result, sleep }) => {
