@@ -45,6 +45,7 @@ export function componentsOf(
     exchange: parts.exchange,
     peers,
     health: parts.health,
+    stepAside: parts.stepAside,
     core: parts.core,
     admission: parts.admission,
     loadReport: parts.loadReport,

@@ -119,7 +119,7 @@ const ofRanges = ({
   [Tag.recalled]: (from, message) => historyTransfer.onRecalled(from, message),
 });
 
-const ofAntiEntropy = ({ exchange, collection }: Parts): PeerHandlers => ({
+const ofAntiEntropy = ({ exchange, collection, flow }: Parts): PeerHandlers => ({
   [Tag.blocks]: (from, message) => exchange.onQuestion(from, message),
   [Tag.roots]: (from, message) => exchange.onAnswer(from, message),
   [Tag.compare]: (from, message) => exchange.onQuestion(from, message),
@@ -132,7 +132,10 @@ const ofAntiEntropy = ({ exchange, collection }: Parts): PeerHandlers => ({
   [Tag.pulled]: (from, message) => exchange.onAnswer(from, message),
   [Tag.fetch]: (from, message) => exchange.onFetch(from, message),
   [Tag.fetched]: (from, message) => exchange.onFetched(from, message),
-  [Tag.missed]: () => exchange.onMissed(),
+  [Tag.missed]: (from) => {
+    flow.onMissed(from);
+    exchange.onMissed();
+  },
   [Tag.repair]: (_from, message) => exchange.readRepair.onRepair(message),
   [Tag.cut]: (from, message) => collection.onCut(from, message),
   [Tag.bar]: (from, message) => collection.onBar(from, message),

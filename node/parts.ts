@@ -24,6 +24,7 @@ import type { ViewAdoption } from './moves/views.ts';
 import type { Loopback } from './membership/outbox.ts';
 import { ClockReadings } from './commit/clock-readings.ts';
 import { MemberHealth } from './membership/health.ts';
+import { recentBusyShare } from './membership/recent-busy-share.ts';
 import { Levels } from './membership/levels.ts';
 import { Peers } from './membership/peers.ts';
 import { PlacementAgreement, type PlacementAgreementOptions } from './membership/placement-agreement.ts';
@@ -212,7 +213,6 @@ export function assemble(given: Surroundings): Parts {
   });
   const paths = new CommitPaths(peers, given.alwaysEndorses);
   const flowParts = flowPartsOf({ ...common, ...timing, peers, levels });
-  health.inputs.isLagging = (id) => flowParts.flow.isLagging(id);
   const core = new CommitCore({
     ...common, ...timing, ...flowParts, levels, gate, pacer, piggyback, paths, randomUint32: () => runtime.randomUint32(),
     wallMs: () => runtime.clock.wallMs(), fatal: (reason, details) => runtime.fatal(reason, details),
@@ -268,6 +268,7 @@ function commonOf({ runtime, topology, store, ledger, clock, trace, loopback, he
     topology, store, ledger, clock, trace, health, during, incarnation: store.incarnation, log: runtime.log, outbox: trace.listenTo(peers),
     nowMs: () => runtime.clock.monotonicMs(),
     diskRoom: new DiskRoom({ ...healing, topology, disk: runtime.disk, nowMs: () => runtime.clock.monotonicMs() }),
+    busyShare: recentBusyShare(runtime),
     queueMs: (peer: string) => peers.sessions.get(peer)?.queueMs ?? 0,
     defer: (action: () => void) => runtime.defer(action),
     recorder: new Recorder({ topology, store, clock, incarnation: store.incarnation }),
@@ -345,7 +346,6 @@ function servantsOf(
   });
   const singleCoordinator = new SingleCoordinatorMode({
     ...common, commits, affinity, clients, isStaying, crowdMin, windowMs: timing.gatherWindowMs,
-    busyShare: () => runtime.busyShare?.() ?? 0,
   });
   const clientReads = new ClientReads({
     ...common, reads, blocked, expiry,

@@ -21,6 +21,8 @@ export interface NodeReport extends NodeStatus {
   readonly slow?: readonly SlowPart[];
   /** The connected peers from which this node gets no timely, durable votes. */
   readonly untimely?: readonly string[];
+  /** The recent share of time in which its process did not run, if that keeps calls away. */
+  readonly stalledShare?: number;
   readonly clients?: number;
   readonly clientsMax?: number;
   readonly audit?: { readonly error: string | null; readonly tamperedFiles?: number };

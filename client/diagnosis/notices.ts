@@ -172,6 +172,17 @@ const notices: readonly Notice[] = [
     manual: 'runbook.md#a-node-is-overloaded',
   },
   {
+    id: 'node-stalls',
+    find: atEach(
+      ({ stalledShare = 0 }) =>
+        stalledShare > 0 &&
+        `stalls: its process does not run for at least ${Math.round(100 * stalledShare)}% of the time`,
+    ),
+    title: 'A node stalls',
+    meaning: 'Calls avoid it. Look for a processor quota, swapping or other programs on its machine.',
+    manual: 'regions.md#stalling-and-weak-nodes',
+  },
+  {
     id: 'client-limit',
     find: atEach(
       ({ clients = 0, clientsMax = Infinity }) =>

@@ -49,6 +49,7 @@ export interface StatusOptions extends ChangeStatusSources, ActivityOptions {
   readonly placement: PlacementAgreement;
   readonly timeline: ClusterTimeline;
   readonly loading: { readonly status: object | null };
+  readonly stepAside: { readonly stalledShare: number };
   readonly peers: Peers;
   readonly health: MemberHealth;
   readonly core: CommitCore;
@@ -173,6 +174,7 @@ export class Status {
       peers: peers.status,
       untimely: [...peers.sessions.keys()].filter((id) => this.#options.health.observedFaultOf(id) !== null),
       slow: peers.slowParts.status,
+      stalledShare: this.#options.stepAside.stalledShare,
       ...peers.counters,
       lag: { ...exchange.lag, ...exchange.counters, peers: exchange.agreements },
       tombstones: {

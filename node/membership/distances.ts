@@ -1,6 +1,6 @@
 /** This node's distances from the others: for its own choice of replicas, and as a report to clients and nodes. */
 import type { Delay } from '../../client/wire/transport/delay-estimate.ts';
-import { noDelays, type DelayReport } from '../../client/wire/transport/delay-report.ts';
+import { noDelays, noStrain, type DelayReport } from '../../client/wire/transport/delay-report.ts';
 import { Routes, slowFlushMs, type Measured } from '../../client/wire/transport/routes.ts';
 import type { Distances } from './outbox.ts';
 
@@ -11,7 +11,9 @@ const unreported: Delay = [-1, -1];
 export class MeasuredDistances implements Distances, Measured {
   readonly distance: Delay = [0, 0];
   delays: DelayReport = noDelays;
-  isUnhealthy = false;
+  strain = noStrain;
+  #isHealthy = true;
+  #isAside = false;
   measurements = 0;
   readonly #self: string;
   readonly #sessions: ReadonlyMap<string, Measured>;
@@ -46,9 +48,23 @@ export class MeasuredDistances implements Distances, Measured {
     for (const [node, { distance }] of this.#sessions) this.#report(node, distance);
   }
 
+  /** For routing, a node that steps aside counts as unhealthy. */
+  get isUnhealthy(): boolean {
+    return !this.#isHealthy || this.#isAside;
+  }
+
+  isAvoided(node: string): boolean {
+    return this.#sessions.get(node)?.isUnhealthy === true;
+  }
+
   reportHealth(isHealthy: boolean): void {
-    if (this.isUnhealthy === isHealthy) this.measurements++;
-    this.isUnhealthy = !isHealthy;
+    if (this.#isHealthy !== isHealthy) this.measurements++;
+    this.#isHealthy = isHealthy;
+  }
+
+  reportAside(isAside: boolean): void {
+    if (this.#isAside !== isAside) this.measurements++;
+    this.#isAside = isAside;
   }
 
   #report(node: string, delay: Delay): void {

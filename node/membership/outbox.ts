@@ -21,10 +21,20 @@ export interface Distances {
   msTo(node: string): number;
   /** How much longer than this node's the other's flushes clearly take. */
   extraFlushMs(node: string): number;
+  /** Whether another node is unhealthy or has stepped aside. */
+  isAvoided(node: string): boolean;
   /** The members of a group, the nearest first. Equally near ones are in the order of `preferred`. */
   nearestFirst(members: readonly string[], preferred: readonly string[]): readonly string[];
   /** The order in which these coordinators take contended keys. */
   leadersOf(coordinators: readonly string[]): readonly string[];
+}
+
+/** Under load most reads are hedged, which would flood a replica that is slow already. */
+const hedgeToAvoidedMs = 250;
+
+/** Whether a read that has waited this long for a majority should ask the member too. */
+export function isWorthHedging({ distances }: Outbox, member: string, waitedMs: number): boolean {
+  return waitedMs >= hedgeToAvoidedMs || distances?.isAvoided(member) !== true;
 }
 
 export class Loopback {

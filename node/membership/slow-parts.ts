@@ -1,4 +1,4 @@
-/** Finds the slow links and the slow disk of this node, for `dtp status`. Routing does not depend on it. */
+/** Finds the slow links and the slow disk of this node, for `dtp status`. */
 import type { SlowPart } from '../../client/wire/transport/delay-report.ts';
 import { isMuchSlower } from '../../client/wire/transport/delay-estimate.ts';
 import type { Measured } from '../../client/wire/transport/routes.ts';

@@ -22,7 +22,7 @@ import type { Key, Version } from '../../client/wire/messages/transaction.ts';
 import { TransientMap } from '../../client/wire/transient.ts';
 import type { HybridClock } from '../commit/clock.ts';
 import { invariant } from '../invariant.ts';
-import type { Outbox } from '../membership/outbox.ts';
+import { isWorthHedging, type Outbox } from '../membership/outbox.ts';
 import { membersOf, type Group, type Topology } from '../membership/topology.ts';
 import type { Page, PageWanted } from '../store/history/page.ts';
 import { cover, groupsIn } from './cover.ts';
@@ -194,7 +194,7 @@ export class Scans {
     for (const round of [...this.#rounds.values()]) {
       const why = round.rejection === tooFew ? 'no majority of replicas answered in time' : round.rejection[1];
       if (nowMs() >= round.wanted.deadlineAtMs) this.#fail(round, 'deadline-exceeded', why);
-      else if (nowMs() - round.askedAtMs >= hedgeMs) this.#advance(round, true);
+      else if (nowMs() - round.askedAtMs >= hedgeMs && !this.#sparesAvoided(round)) this.#advance(round, true);
     }
   }
 
@@ -265,6 +265,13 @@ export class Scans {
     const names = tombstonesOf ? { tombstonesOf } : wanted.ownPartitions;
     const isSent = outbox.send(member, names ? addNames(scan, names) : scan);
     if (isSent) answers.set(member, 'awaited');
+  }
+
+  /** Whether the only replicas left to ask are slow ones, for which it is too early. */
+  #sparesAvoided({ groups, answers, askedAtMs }: Round): boolean {
+    const { outbox, nowMs } = this.#options;
+    const unasked = membersOf(groups).filter((member) => !answers.has(member));
+    return unasked.length !== 0 && !unasked.some((member) => isWorthHedging(outbox, member, nowMs() - askedAtMs));
   }
 
   #advance(round: Round, asksAll: boolean): void {

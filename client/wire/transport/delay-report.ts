@@ -13,6 +13,23 @@ export interface SlowPart {
   readonly usualMs: number;
 }
 
+/** How close a node is to its limits (node/membership/step-aside.ts). */
+export interface Strain {
+  readonly busyPercent: number;
+  /** Messages queue on several of its links. */
+  readonly isCongested: boolean;
+}
+
+export const noStrain: Strain = { busyPercent: 0, isCongested: false };
+
+export function decodeStrain(fields: unknown): Strain {
+  if (!Array.isArray(fields)) return noStrain;
+  const [busyPercent, isCongested] = fields as unknown[];
+  return Number.isFinite(busyPercent)
+    ? { busyPercent: busyPercent as number, isCongested: isCongested === true }
+    : noStrain;
+}
+
 type Row = [node: string, lowMs: number, highMs: number];
 
 export function encodeDelays(report: DelayReport): Row[] {

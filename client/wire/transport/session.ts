@@ -20,7 +20,7 @@ import type { Connection, Environment, Timer } from '../environment.ts';
 import { DtpError, isErrorCode } from '../errors.ts';
 import type { ErrorCode } from '../errors.ts';
 import type { Delay } from './delay-estimate.ts';
-import { decodeDelays, encodeDelays, noDelays, type DelayReport } from './delay-report.ts';
+import { decodeDelays, decodeStrain, encodeDelays, noDelays, noStrain, type DelayReport, type Strain } from './delay-report.ts';
 import { Heartbeat } from './heartbeat.ts';
 import type { HeartbeatOptions } from './heartbeat.ts';
 import { limits } from '../limits.ts';
@@ -39,7 +39,7 @@ export { refusal };
 
 export interface SessionOptions extends HeartbeatOptions {
   /** Of a node: what it reports in its answers to heartbeats. */
-  readonly own?: { readonly delays: DelayReport; readonly isUnhealthy?: boolean };
+  readonly own?: { readonly delays: DelayReport; readonly isUnhealthy?: boolean; readonly strain?: Strain };
   /** Of a client that dials. */
   readonly login?: Login | undefined;
   /** From dialing, or accepting, to the end of the greeting. */
@@ -101,6 +101,7 @@ export class Session {
   /** The peer's latest report. */
   delays = noDelays;
   isUnhealthy = false;
+  strain = noStrain;
   /** The number of answered heartbeats. */
   measurements = 0;
   /** Each pong says how many requests of the client wait on this side. */
@@ -371,7 +372,8 @@ export class Session {
   }
 
   #measure(pong: Pong, nowMs: number): void {
-    const { delays, lagMs, unhealthy } = namesOf(pong);
+    const { delays, lagMs, unhealthy, strain } = namesOf(pong);
+    this.strain = decodeStrain(strain);
     this.isUnhealthy = unhealthy === true;
     if (this.peer.role === 'node') this.delays = decodeDelays(delays) ?? this.delays;
     const { queued } = namesOf(pong);
@@ -388,6 +390,8 @@ export class Session {
     const lagMs = this.#heartbeat?.lagMs ?? 0;
     if (lagMs > 0 && this.#options.own !== undefined) pong = addNames(pong, { lagMs });
     if (this.#options.own?.isUnhealthy === true) pong = addNames(pong, { unhealthy: true });
+    const { busyPercent, isCongested } = this.#options.own?.strain ?? noStrain;
+    if ((busyPercent > 0 || isCongested) && this.peer.role === 'node') pong = addNames(pong, { strain: [busyPercent, isCongested] });
     const delays = this.#options.own?.delays ?? noDelays;
     this.send(delays === this.#sentDelays ? pong : addNames(pong, { delays: encodeDelays(delays) }));
     this.#sentDelays = delays;

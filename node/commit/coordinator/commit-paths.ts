@@ -33,6 +33,8 @@ export class CommitPaths {
     let firstMs = Number.POSITIVE_INFINITY;
     for (const member of members) {
       lastMs = Math.max(lastMs, this.#expectedMs(member, this.#timesOf(member)?.leastMs(nowMs)));
+      // Its quickest votes say nothing about its next stall.
+      if (this.#outbox.distances?.isAvoided(member) === true) lastMs = Number.POSITIVE_INFINITY;
       if (member !== id.node && !spared.includes(member)) firstMs = Math.min(firstMs, this.#usualMs(member, nowMs));
     }
     const limitMs = Math.min(lastMs - gainMin.ms, lastMs * (1 - gainMin.share));
@@ -89,6 +91,7 @@ export class CommitPaths {
   }
 
   #usualMs(replica: string, nowMs: number): number {
+    if (this.#outbox.distances?.isAvoided(replica) === true) return Number.POSITIVE_INFINITY;
     return this.#expectedMs(replica, this.#timesOf(replica)?.usualMs(nowMs));
   }
 

@@ -22,15 +22,16 @@ export interface ReplicaFlowOptions {
   readonly nowMs: () => number;
   readonly tickIntervalMs: number;
   readonly recoveryDelayMs: number;
-  /** Ends the session with the replica if messages wait in it. */
-  readonly dropBacklog: (replica: string) => void;
+  readonly isSlowItself?: (coordinator: string) => boolean;
+  /** Ends the session with the replica if messages have waited this long in it, and says whether it did. */
+  readonly dropBacklog: (replica: string, olderThanMs: number) => boolean;
 }
 
 /** The outcomes that a replica has not acknowledged. */
 interface Backlog {
   lagMs: number;
   bytes: number;
-  /** Of those whose prepare it has not answered. */
+  /** Of those whose writes may still be on their way. */
   unvotedBytes: number;
 }
 
@@ -38,6 +39,8 @@ interface Lagging {
   backlog: Backlog;
   windowBytes: number;
   adjustedAtMs: number;
+  /** Since the window was adjusted. */
+  peakLagMs: number;
   /** It has missed a commit since the window was adjusted, and since it was told. */
   isWindowFull: boolean;
   isNoticeDue: boolean;
@@ -54,8 +57,8 @@ const distanceMsMax = 400;
 /** Makes the window bound the number of small outcomes too. */
 const bytesPerOutcome = 200;
 const windowBytesLimits = { min: 1_024, max: 16 * 2 ** 20 } as const;
-/** Prepares that were queued before the lag showed could fill a narrow link for minutes. */
-const stuck = { lagFactor: 5, bytes: 64 * 1_024 } as const;
+/** Writes that were queued before the lag showed could fill a narrow link for minutes. */
+const stuck = { lagFactor: 5, bytes: 16 * 1_024 } as const;
 const noticeIntervalMs = 1_000;
 /** How long a replica must keep up before it votes again. The time doubles with each relapse. */
 const probation = { firstMs: 1_000, mostMs: 16_000, forgottenAfterMs: 30_000 } as const;
@@ -73,6 +76,7 @@ export class ReplicaFlow {
   /** All times in this file are on this clock. It stops while the process is paused, when acknowledgements wait unread. */
   #runningMs = 0;
   #measuredAtMs: number;
+  #missedAtMs = -Infinity;
 
   constructor(options: ReplicaFlowOptions) {
     this.#options = options;
@@ -81,6 +85,16 @@ export class ReplicaFlow {
 
   isLagging(replica: string): boolean {
     return this.#lagging.has(replica);
+  }
+
+  /** Coordinators have lately left this node out of commits. There may be only one, so this node reports that to the others. */
+  get isMissingCommits(): boolean {
+    return this.#runningMs - this.#missedAtMs < 3 * noticeIntervalMs;
+  }
+
+  /** A coordinator that is slow itself proves nothing about this node. */
+  onMissed(coordinator: string): void {
+    if (this.#options.isSlowItself?.(coordinator) !== true) this.#missedAtMs = this.#runningMs;
   }
 
   /** The lagging replicas that a new transaction does not need. */
@@ -151,7 +165,7 @@ export class ReplicaFlow {
         const sessionSinceMs = this.#sessionsSinceMs.get(replica) ?? 0;
         backlog.lagMs = Math.max(backlog.lagMs, this.#runningMs - Math.max(settledAtMs, sessionSinceMs));
         backlog.bytes += costOf(coordination);
-        if (settledAtMs > sessionSinceMs && votes[members.indexOf(replica)] === Vote.none)
+        if (settledAtMs > sessionSinceMs && votes[members.indexOf(replica)] !== Vote.ok)
           backlog.unvotedBytes += costOf(coordination);
       }
     }
@@ -159,30 +173,38 @@ export class ReplicaFlow {
   }
 
   #steer(replica: string, state: Lagging): void {
-    const { outbox, levels, dropBacklog, log } = this.#options;
-    const { lagMs, unvotedBytes } = state.backlog;
+    const { outbox, levels, log } = this.#options;
+    const { lagMs } = state.backlog;
     const [nowMs, limitMs] = [this.#runningMs, this.#limitMs(replica)];
     state.connectedAtMs = nowMs;
+    state.peakLagMs = Math.max(state.peakLagMs, lagMs);
     if (nowMs - state.adjustedAtMs >= limitMs) this.#adjustWindow(state, limitMs);
     if (state.isNoticeDue && nowMs >= state.noticeAtMs) {
       state.isNoticeDue = false;
       state.noticeAtMs = nowMs + noticeIntervalMs;
       if (hasFlowMessages(levels)) outbox.send(replica, [Tag.missed]);
     }
-    // At lower levels, the next session would carry the same writes again, with their outcomes.
-    if (lagMs > stuck.lagFactor * limitMs && unvotedBytes > stuck.bytes && hasFlowMessages(levels))
-      dropBacklog(replica);
+    this.#dropIfStuck(replica, state, limitMs);
     if (lagMs > 0.75 * limitMs) state.calmSinceMs = nowMs;
     if (state.isNoticeDue || nowMs - state.calmSinceMs < (this.#probations.get(replica)?.ms ?? 0)) return;
     log.info({ peer: replica }, 'replica keeps up');
     this.#endSparing(replica);
   }
 
+  #dropIfStuck(replica: string, state: Lagging, limitMs: number): void {
+    const { levels, dropBacklog } = this.#options;
+    const { lagMs, unvotedBytes } = state.backlog;
+    // At lower levels, the next session would carry the same writes again, with their outcomes.
+    if (lagMs <= stuck.lagFactor * limitMs || unvotedBytes <= stuck.bytes || !hasFlowMessages(levels)) return;
+    if (dropBacklog(replica, lagMs / 2)) state.windowBytes = windowBytesLimits.min;
+  }
+
   #adjustWindow(state: Lagging, limitMs: number): void {
-    const { lagMs } = state.backlog;
+    const lagMs = state.peakLagMs;
     const factor = lagMs > 2 * limitMs ? 0.5 : state.isWindowFull && lagMs < limitMs / 2 ? 2 : 1;
     state.windowBytes = Math.min(windowBytesLimits.max, Math.max(windowBytesLimits.min, factor * state.windowBytes));
     state.isWindowFull = false;
+    state.peakLagMs = 0;
     state.adjustedAtMs = this.#runningMs;
   }
 
@@ -198,6 +220,7 @@ export class ReplicaFlow {
       backlog,
       windowBytes: Math.min(backlog.bytes, stuck.bytes),
       adjustedAtMs: nowMs,
+      peakLagMs: 0,
       isWindowFull: false,
       isNoticeDue: false,
       noticeAtMs: nowMs,

@@ -18,7 +18,7 @@ import {
 import type { ConfirmAt } from '../../../client/wire/messages/range-messages.ts';
 import type { Key, Value, Version } from '../../../client/wire/messages/transaction.ts';
 import { TransientMap, TransientSet } from '../../../client/wire/transient.ts';
-import type { Outbox } from '../../membership/outbox.ts';
+import { isWorthHedging, type Outbox } from '../../membership/outbox.ts';
 import type { Topology } from '../../membership/topology.ts';
 import type { Store } from '../../store/store.ts';
 import { countAnswer, isComplete, isContradictory, newKeyState, takeAnswer, type KeyState } from './key-state.ts';
@@ -224,9 +224,13 @@ export class Reads {
     const now = this.#options.nowMs();
     for (const round of [...this.#rounds]) {
       if (now >= round.deadlineAtMs) this.#fail(round, 'timeout');
-      else if (now - round.askedAtMs >= this.#options.hedgeMs) this.#ask(round, everybody);
+      else if (now - round.askedAtMs >= this.#options.hedgeMs) this.#hedge(round, now - round.askedAtMs);
     }
     for (const [request, { round }] of this.#requests) if (!this.#rounds.has(round)) this.#requests.delete(request);
+  }
+
+  #hedge(round: GetRound | ConfirmRound, waitedMs: number): void {
+    this.#ask(round, ({ group }) => group.members.filter((member) => isWorthHedging(this.#options.outbox, member, waitedMs)));
   }
 
   /** Answers of two groups make no majority. */

@@ -74,6 +74,11 @@ export class Link {
     });
   }
 
+  /** A connection has ended, so the rest of its frame does not occupy the link. */
+  release(ms: number): void {
+    this.#freeAtMs -= ms;
+  }
+
   /** Takes so many bytes up, behind those already on their way; returns how long until the last of them has left. */
   transmitMs(bytes: number): number {
     if (this.bytesPerMs.now === Infinity) return 0;

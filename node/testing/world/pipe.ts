@@ -30,7 +30,7 @@ export class Pipe {
   #queue: Item[] = [];
   #queuedBytes = 0;
   #transmitting = false;
-  #transmission = { sinceMs: 0, bytesPerMs: 0 };
+  #transmission = { sinceMs: 0, untilMs: 0, ownMs: 0, bytesPerMs: 0 };
   #departedBytes = 0;
   #passedBytes = 0;
   #flight: Item[] = [];
@@ -68,6 +68,9 @@ export class Pipe {
 
   /** Drops what has not left the sender. */
   dropQueue(): void {
+    const { untilMs, ownMs } = this.#transmission;
+    if (this.#transmitting) this.#options.link.release(Math.min(ownMs, untilMs - this.#scheduler.nowMs));
+    this.#transmission.ownMs = 0;
     this.#queue = [];
     this.#queuedBytes = 0;
   }
@@ -87,7 +90,8 @@ export class Pipe {
       if (durationMs === 0) this.#depart();
       else {
         this.#transmitting = true;
-        this.#transmission = { sinceMs: this.#scheduler.nowMs, bytesPerMs: size / durationMs };
+        const [sinceMs, ownMs] = [this.#scheduler.nowMs, size / this.#options.link.bytesPerMs.now];
+        this.#transmission = { sinceMs, untilMs: sinceMs + durationMs, ownMs, bytesPerMs: size / durationMs };
         this.#scheduler.after(durationMs, null, () => {
           this.#transmitting = false;
           this.#depart();

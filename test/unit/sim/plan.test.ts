@@ -21,7 +21,7 @@ describe('a plan', () => {
       const hosts = new Set([...machineIds(shape), ...clients.map(({ number }) => `c${number}`)]);
       expect(injections.map(({ atMs }) => atMs)).toEqual(injections.map(({ atMs }) => atMs).sort((a, b) => a - b));
       const good = injections.filter(({ atMs, fault, on, against }) =>
-        atMs <= durationMs && faults.has(fault) && (on.length > 0 || fault === 'membership' || fault === 'access') && [...on, ...against].every((host) => hosts.has(host)) && !on.some((host) => against.includes(host)));
+        atMs <= durationMs && faults.has(fault) && (on.length > 0 || ['membership', 'access', 'burst'].includes(fault)) && [...on, ...against].every((host) => hosts.has(host)) && !on.some((host) => against.includes(host)));
       expect(good).toEqual(injections);
     }
   });
@@ -65,7 +65,7 @@ describe('a plan', () => {
   it('can be told in words, each fault with the hosts it is about', () => {
     const lines = plans.flatMap((plan: Plan) => planInWords(plan).filter((line) => line.startsWith('at ')).map((line, i) => ({ line, injection: plan.injections[i]! })));
     expect(lines.length).toBeGreaterThan(1_000);
-    const odd = lines.filter(({ line, injection: { fault, on } }) => /undefined|NaN|\[object/.test(line) || !(fault === 'crash-all' || line.includes(on[0] ?? 'an operator')));
+    const odd = lines.filter(({ line, injection: { fault, on } }) => /undefined|NaN|\[object/.test(line) || !(fault === 'crash-all' || line.includes(on[0] ?? (fault === 'burst' ? 'a new client' : 'an operator'))));
     expect(odd).toEqual([]);
   });
 });

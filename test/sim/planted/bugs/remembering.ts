@@ -80,6 +80,21 @@ export const rememberingBugs: readonly PlantedBug[] = [
     }],
   },
   {
+    name: 'finished-without-lagging-replica',
+    faults: needs.recovery,
+    wrong: 'A coordinator finishes a transaction without a replica that was sent its prepare but has not voted yet.',
+    patches: [{
+      module: 'node/commit/coordinator/coordinator.ts', find: '$running.isAnswerDue = true;',
+      replace: '$running.isAnswerDue = true; $running.members.forEach((id, i) => $running.votes[i] || $running.unacknowledged.delete(id));',
+    }],
+  },
+  {
+    name: 'late-prepare-after-data-loss',
+    faults: needs.lostDisks,
+    wrong: 'A spared replica is sent a prepare after the news of a data loss, so the vote gate lets it pass.',
+    patches: [{ module: 'node/commit/coordinator/coordinator.ts', find: '$losses === ($known?.dataLossCount ?? 0)', replace: '$losses >= 0' }],
+  },
+  {
     name: 'watermark-passes-undecided',
     faults: needs.recovery,
     wrong: 'A coordinator’s watermark says that all below is decided, and some of it is not.',

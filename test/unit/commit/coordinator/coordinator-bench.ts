@@ -34,12 +34,13 @@ export class Bench {
 
   readonly #protocol: number;
 
-  constructor(topology = three, protocol: CommitProtocolName = 'dtp', choosesPaths = false) {
+  constructor(topology = three, protocol: CommitProtocolName = 'dtp', choosesPaths = false, more?: (bench: Bench) => object) {
     this.topology = topology;
     this.#protocol = protocolNumber(protocol);
     this.coordinator = new Coordinator({
       ...timing, topology, outbox: this.outbox, nowMs: () => this.nowMs, incarnation, after: (delayMs) => this.wakes.push(delayMs),
       ...(choosesPaths && { paths: new CommitPaths(this.outbox) }),
+      ...more?.(this),
       recovery: {
         start: ({ id, partitions }, _why, onOutcome = () => {}) => {
           this.handedOver.push({ number: id.number, partitions });

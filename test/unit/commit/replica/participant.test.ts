@@ -170,6 +170,15 @@ describe('a store that is full', () => {
     expect(replica.ledger.find({ node: 'n2', incarnation: 1, number: 5 })).toMatchObject({ timestamp: 100, accepted: { decision: ABORT } });
   });
 
+  it('applies a commit without a body that overtakes its prepare', () => {
+    const replica = fullReplica();
+    replica.enter((participant) => participant.onPrepare('n2', prepare()));
+    replica.enter((participant) => participant.onDecide('n2', decide(120)));
+    replica.settle();
+    expect(replica.text(a)).toBe('x');
+    expect(replica.ledger.locks.size).toBe(0);
+  });
+
   it('votes no more on what was decided, recovered or finished meanwhile', () => {
     const replica = fullReplica();
     const names: Name[] = [1, 2, 3].map((number): Name => ['n2', 1, number]);

@@ -1,0 +1,133 @@
+/** Slow replicas, stalling nodes and recoveries under load. Each simulation also checks the protocol, and that replicas converge. */
+import { describe, expect, it } from 'vitest';
+import { diagnose } from '../../client/diagnosis/diagnose.ts';
+import { routerOf } from '../../client/router-of.ts';
+import { simulate, type Simulation, type TestCluster } from '../../node/testing/index.ts';
+
+const value = 'x'.repeat(2_000);
+
+/** Starts 50 writes a second, which is 100 kB. Resolves to the share that took less than 50 ms. */
+async function write({ db, now, sleep }: Simulation, forMs: number) {
+  const calls: Promise<boolean>[] = [];
+  for (const endMs = now() + forMs; now() < endMs; await sleep(20)) {
+    const beganMs = now();
+    calls.push(db.set(['k', calls.length % 100], value).then(() => now() - beganMs < 50));
+  }
+  return (await Promise.all(calls)).filter(Boolean).length / calls.length;
+}
+
+const coordinatorOf = ({ db }: Simulation) => routerOf(db).coordinatorFor(0, null)?.id;
+const problemsOf = async ({ db }: Simulation) => diagnose({ nodes: await db.status() }).map(({ id }) => id);
+const transactionsOf = async ({ db }: Simulation) =>
+  (await db.status()).map((node) => (node as unknown as { transactions: Record<string, number> }).transactions);
+
+describe('a replica that cannot keep up', () => {
+  it.each([{ linkBytesPerSecond: 20_000 }, { diskBytesPerSecond: 30_000 }, { processorSpeed: 0.002 }])(
+    'delays no commit, holds back few records, is reported, and still forms a majority: %o',
+    async (limits) => {
+      await simulate({ seed: 1 }, async (simulation) => {
+        const { db, cluster } = simulation;
+        cluster.limit(['n3'], limits);
+        await write(simulation, 4_000);
+        expect(await write(simulation, 4_000)).toBeGreaterThan(0.95);
+        const [first] = await transactionsOf(simulation);
+        expect(first?.['unacknowledged']).toBeLessThan(60);
+        expect(await problemsOf(simulation)).toContain('node-unhealthy');
+        cluster.crash('n2');
+        await db.set('small', 1);
+      });
+    },
+  );
+
+  it.each([
+    ['dies', (cluster: TestCluster) => cluster.crash('n2')],
+    ['has a hanging disk', (cluster: TestCluster) => cluster.slowDisk('n2', 20_000)],
+  ])('stands in under every protocol when the other replica %s', async (_how, fail) => {
+    await simulate({ seed: 2 }, async (simulation) => {
+      const { db, cluster } = simulation;
+      cluster.limit(['n3'], { linkBytesPerSecond: 40_000 });
+      await write(simulation, 3_000);
+      const protocols = ['dtp', '2pc', 'o2pc', '3pc'] as const;
+      const writes = protocols.map((protocol) => db.set(protocol, 1, { protocol, timeoutMs: 4_000 }));
+      fail(cluster);
+      await Promise.all(writes);
+      expect(db.stats.retries).toBe(0);
+    });
+  });
+
+  it('is not blocked by megabytes that were sent before it lagged', async () => {
+    await simulate({ seed: 3 }, async ({ db, cluster, sleep }) => {
+      cluster.limit(['n3'], { linkBytesPerSecond: 20_000 });
+      await Promise.all(Array.from({ length: 200 }, (_, i) => db.set(['k', i], 'x'.repeat(10_000))));
+      await sleep(200);
+      cluster.crash('n2');
+      await db.set('small', 1);
+      expect(await db.get(['k', 199])).toHaveLength(10_000);
+    });
+  });
+
+  it('catches up and votes again when its limit ends', async () => {
+    await simulate({ seed: 4 }, async (simulation) => {
+      const { db, cluster } = simulation;
+      cluster.limit(['n3'], { linkBytesPerSecond: 20_000 });
+      await write(simulation, 2_000);
+      cluster.heal();
+      await simulation.sleep(12_000);
+      expect((await db.verify()).identical).toBe(true);
+      await write(simulation, 1_000);
+      const [before] = await transactionsOf(simulation);
+      await write(simulation, 200);
+      const [after] = await transactionsOf(simulation);
+      expect(after?.['fastCommits']).toBeGreaterThan(before?.['fastCommits'] ?? Infinity);
+    });
+  });
+});
+
+it('commits a transaction that takes longer than all timeouts to arrive, in one attempt', async () => {
+  await simulate({ seed: 5 }, async ({ db, cluster }) => {
+    cluster.limit(cluster.nodes, { linkBytesPerSecond: 50_000 });
+    await Promise.all([db.set('small', 1), db.set('large', 'x'.repeat(250_000))]);
+    expect(db.stats.retries).toBe(0);
+  });
+});
+
+it.each([
+  [600, 700],
+  [100, 150],
+  [300, 1_000],
+])('calls leave a node that pauses for %i ms of every %i, and return once', async (pauseMs, everyMs) => {
+  await simulate({ seed: 6 }, async (simulation) => {
+    const route = ['n1'];
+    const follow = async (forMs: number) => {
+      for (let ms = 0; ms < forMs; ms += 100) {
+        await simulation.sleep(100);
+        if (coordinatorOf(simulation) !== route.at(-1)) route.push(coordinatorOf(simulation)!);
+      }
+    };
+    simulation.cluster.stutter('n1', pauseMs, everyMs);
+    await follow(12_000);
+    expect(await write(simulation, 1_000)).toBe(1);
+    expect(await problemsOf(simulation)).toContain('node-stalls');
+    simulation.cluster.heal();
+    await follow(15_000);
+    expect(route).toEqual(['n1', 'n2', 'n1']);
+  });
+});
+
+it.each([
+  ['leave a node with a weak processor', ['n1'], { processorSpeed: 0.005 }, ['n1', 'n2']],
+  ['leave a node with narrow links', ['n1'], { linkBytesPerSecond: 60_000 }, ['n1', 'n2']],
+  ['stay if all processors are weak', ['n1', 'n2', 'n3'], { processorSpeed: 0.005 }, ['n1']],
+])('calls %s', async (_what, nodes, limits, expected) => {
+  await simulate({ seed: 7 }, async (simulation) => {
+    const { db, cluster, now, sleep } = simulation;
+    const route = ['n1'];
+    await sleep(1_000);
+    cluster.limit(nodes, limits);
+    for (const endMs = now() + 15_000; now() < endMs;) {
+      await Promise.all([db.set('a', value), db.set('b', value), sleep(50)]);
+      if (coordinatorOf(simulation) !== route.at(-1)) route.push(coordinatorOf(simulation)!);
+    }
+    expect(route).toEqual(expected);
+  });
+});

@@ -1,0 +1,34 @@
+import { expect, it } from 'vitest';
+import { Tag } from '../../../../client/wire/messages/messages.ts';
+import { ABORT } from '../../../../client/wire/messages/transaction.ts';
+import { ballotsMax } from '../../../../node/commit/recovery/ballot-slots.ts';
+import { Timeouts } from '../../../../node/commit/recovery/timeouts.ts';
+import { all, Bench, id } from './recovery-bench.ts';
+
+it('bounds the ballots in flight, and starts another when one ends or pauses', () => {
+  const bench = new Bench();
+  const newBallots = () => bench.asked().recover.length / all.length;
+  for (let number = 0; number < ballotsMax + 5; number++)
+    bench.recovery.start({ id: { ...id, number }, epoch: 7, protocolNumber: 0, partitions: [0] }, 'a test');
+  expect(newBallots()).toBe(ballotsMax);
+  expect(bench.recovery.roomBesideCoordinators).toBeLessThan(1);
+  bench.recovery.onDecide([Tag.decide, id.node, id.incarnation, 0, ABORT, null]);
+  expect(newBallots()).toBe(1);
+  bench.pass(1_000);
+  expect(newBallots()).toBe(4);
+});
+
+it('stretches timeouts for a slow majority or coordinator, and only while they are slow', () => {
+  let nowMs = 0;
+  const queues: Record<string, number> = { n1: 0, n2: 0, n3: 2_000 };
+  const timeouts = new Timeouts({ nowMs: () => nowMs, queueMs: (node) => queues[node] });
+  const groups = [{ members: all, majority: 2 }];
+  expect(timeouts.forMajorities(groups)).toBe(0);
+  expect(timeouts.forCoordinator('n3', groups)).toBe(8_000);
+  timeouts.answered(-1_000);
+  expect(timeouts.forMajorities(groups)).toBe(4_000);
+  nowMs = 3_000;
+  expect(timeouts.forMajorities(groups)).toBeLessThan(1_000);
+  delete queues['n2'];
+  expect(timeouts.forMajorities(groups)).toBe(8_000);
+});
