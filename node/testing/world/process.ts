@@ -64,7 +64,7 @@ export class SimProcess implements Actor {
     this.host = host;
     this.generation = generation;
     this.usesPromises = usesPromises;
-    this.processor = new Processor(scheduler, this, processorSpeed);
+    this.processor = new Processor(scheduler, processorSpeed);
   }
 
   get condition(): 'running' | 'paused' | 'dead' {

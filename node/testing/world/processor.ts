@@ -1,27 +1,23 @@
 /**
- * The one thread of a simulated process. An event runs in an instant, and then occupies the thread for the price of its work.
- * Later events wait in order, so timers run late and messages share frames and flushes, as they do on a busy machine.
+ * The event loop of a simulated process. An iteration runs all events that are due in one instant, as the protocol monitor assumes,
+ * and then occupies the processor for the price of their work. Later events wait for the next iteration. So timers run late and
+ * messages share frames and flushes, as they do on a busy machine.
  */
 import type { Setting } from '../setting.ts';
 import { priceOfFrame } from './prices.ts';
-import type { Actor, Event, Scheduler } from './scheduler.ts';
+import type { Event, Scheduler } from './scheduler.ts';
 
 export class Processor {
   readonly #scheduler: Scheduler;
-  readonly #actor: Actor;
   readonly #speed: Setting<number>;
-  /** Waiting events move from `#arrived` to `#due`, where the oldest is last. */
-  #arrived: Event[] = [];
-  #due: Event[] = [];
-  /** Runs the oldest waiting event. Null if none waits. */
-  #next: Event | null = null;
+  readonly #waiting: Event[] = [];
+  #iterationAtMs = 0;
   #freeAtMs = 0;
   #chargedMs = 0;
   #lastReading: { readonly atMs: number; readonly busyMs: number };
 
-  constructor(scheduler: Scheduler, actor: Actor, speed: Setting<number>) {
+  constructor(scheduler: Scheduler, speed: Setting<number>) {
     this.#scheduler = scheduler;
-    this.#actor = actor;
     this.#speed = speed;
     this.#lastReading = { atMs: scheduler.nowMs, busyMs: 0 };
   }
@@ -50,24 +46,18 @@ export class Processor {
     if (this.#speed.now < Infinity) this.charge(priceOfFrame(frame, direction));
   }
 
-  /** True if the event has to wait. The processor then runs it in its turn. */
+  /** True if the event has to wait for the next iteration. */
   queues(event: Event): boolean {
-    if (event === this.#next || (this.#next === null && this.#freeAtMs <= this.#scheduler.nowMs)) return false;
-    this.#arrived.push(event);
-    if (this.#next === null) this.#scheduleNext();
+    const { nowMs } = this.#scheduler;
+    if (this.#waiting.length === 0 && this.#freeAtMs <= nowMs) this.#iterationAtMs = nowMs;
+    // The second case is the rest of an iteration that a pause has interrupted.
+    if (this.#iterationAtMs === nowMs || this.#iterationAtMs === event.atMs) return false;
+    if (this.#waiting.push(event) === 1) this.#scheduler.at(this.#freeAtMs, null, () => this.#beginIteration());
     return true;
   }
 
-  #scheduleNext(): void {
-    const atMs = Math.max(this.#freeAtMs, this.#scheduler.nowMs);
-    const isIdle = this.#due.length + this.#arrived.length === 0;
-    this.#next = isIdle ? null : this.#scheduler.at(atMs, this.#actor, () => this.#runNext());
-  }
-
-  #runNext(): void {
-    if (this.#due.length === 0) [this.#due, this.#arrived] = [this.#arrived.reverse(), this.#due];
-    const event = this.#due.pop() as Event;
-    if (!event.cancelled) event.action();
-    this.#scheduleNext();
+  #beginIteration(): void {
+    this.#iterationAtMs = this.#scheduler.nowMs;
+    this.#scheduler.release(this.#waiting.splice(0));
   }
 }
