@@ -12,6 +12,8 @@ export class MeasuredDistances implements Distances, Measured {
   readonly distance: Delay = [0, 0];
   delays: DelayReport = noDelays;
   strain = noStrain;
+  /** How late a busy process may read the answer to a heartbeat that it sent on time. */
+  busyLagMs = 0;
   #isHealthy = true;
   #isAside = false;
   measurements = 0;
@@ -67,8 +69,10 @@ export class MeasuredDistances implements Distances, Measured {
     this.#isAside = isAside;
   }
 
-  #report(node: string, delay: Delay): void {
+  #report(node: string, [measuredLowMs, measuredHighMs]: Delay): void {
     const [lowMs, highMs] = this.delays.get(node) ?? unreported;
+    // Calls must not leave because of a delay that they cause.
+    const delay: Delay = [Math.max(0, Math.min(lowMs, measuredLowMs), measuredLowMs - this.busyLagMs), measuredHighMs];
     if (!Number.isFinite(delay[1]) || !(differs(delay[0], lowMs) || differs(delay[1], highMs))) return;
     this.delays = new Map(this.delays).set(node, delay);
     this.measurements++;

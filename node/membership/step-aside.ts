@@ -49,7 +49,7 @@ export class StepAside {
   readonly #options: StepAsideOptions;
   #state: State = { kind: 'serving' };
   #tickedAtMs: number;
-  #window = { ms: 0, lateMs: 0 };
+  #window = { ms: 0, lateMs: 0, longestGapMs: 0 };
   #stalledShares: number[] = [];
   /** When this node was last not the only overloaded one. */
   #sharedAtMs: number;
@@ -155,15 +155,17 @@ export class StepAside {
     const gapMs = nowMs - this.#tickedAtMs;
     this.#tickedAtMs = nowMs;
     this.#window.ms += gapMs;
+    this.#window.longestGapMs = Math.max(this.#window.longestGapMs, gapMs);
     this.#window.lateMs += Math.max(0, gapMs - tickIntervalMs - timerSlackMs);
     if (this.#window.ms < windowMs) return;
     const [late, busy] = [this.#window.lateMs / this.#window.ms, busyShare()];
+    this.#options.peers.distances.busyLagMs = busy < 0.5 ? 0 : 2 * Math.max(0, this.#window.longestGapMs - tickIntervalMs);
     // If this process is late itself, all its links look slow.
     const isCongested = late < stalls.shareMin / 4 && busy < 0.5 && this.#hasCongestedLinks;
     this.#options.peers.distances.strain = { busyPercent: Math.round(100 * busy), isCongested };
     // Its own work may have delayed the timers, or have used up its quota.
     const mayBeLoad = busy > Math.min(late, 1 - late) / 2;
     this.#stalledShares = [...this.#stalledShares, mayBeLoad ? 0 : late].slice(-stalls.ofWindows);
-    this.#window = { ms: 0, lateMs: 0 };
+    this.#window = { ms: 0, lateMs: 0, longestGapMs: 0 };
   }
 }
