@@ -91,6 +91,9 @@ export class StepAside {
     this.#measure(nowMs);
     const isStrained = health.inputs.isOverloaded() || isLopsided(peers.distances.strain, this.#strainOfOthers);
     if (!isStrained || isOverloadedElsewhere || !this.#hasSuccessors()) this.#sharedAtMs = nowMs;
+    // The strain has come with the calls of another node, so a trial of this one would only pass it on.
+    if (isStrained && [...peers.sessions.values()].some(({ isUnhealthy }) => isUnhealthy))
+      this.#nextTrialAtMs = nowMs + trial.pauseMs;
     if (state.kind !== 'stalling' && this.#isStalling) return this.#leave('stalling', nowMs);
     if (state.kind === 'serving') return this.#isTrialDue(nowMs) ? this.#leave('overloaded', nowMs) : undefined;
     if (state.kind === 'overloaded') this.#judgeTrial(state, nowMs, isOverloadedElsewhere);
@@ -159,7 +162,8 @@ export class StepAside {
     this.#window.lateMs += Math.max(0, gapMs - tickIntervalMs - timerSlackMs);
     if (this.#window.ms < windowMs) return;
     const [late, busy] = [this.#window.lateMs / this.#window.ms, busyShare()];
-    this.#options.peers.distances.busyLagMs = busy < 0.5 ? 0 : 2 * Math.max(0, this.#window.longestGapMs - tickIntervalMs);
+    this.#options.peers.distances.busyLagMs =
+      busy < 0.5 ? 0 : 2 * Math.max(0, this.#window.longestGapMs - tickIntervalMs);
     // If this process is late itself, all its links look slow.
     const isCongested = late < stalls.shareMin / 4 && busy < 0.5 && this.#hasCongestedLinks;
     this.#options.peers.distances.strain = { busyPercent: Math.round(100 * busy), isCongested };

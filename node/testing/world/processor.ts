@@ -1,17 +1,23 @@
 /**
- * The event loop of a simulated process. An iteration runs all events that are due in one instant, as the protocol monitor assumes,
- * and then occupies the processor for the price of their work. Later events wait for the next iteration. So timers run late and
- * messages share frames and flushes, as they do on a busy machine.
+ * The event loop of a simulated process. As in Node.js, the poll phase runs all events that are due, and the check phase what they
+ * have deferred. Each phase runs in one instant, and then occupies the processor for the price of its work. So timers run late and
+ * messages share frames and flushes, as on a busy machine. The frames of one iteration leave together, as the protocol monitor assumes.
  */
 import type { Setting } from '../setting.ts';
 import { priceOfFrame } from './prices.ts';
 import type { Event, Scheduler } from './scheduler.ts';
 
+type Phase = 'poll' | 'check';
+
 export class Processor {
   readonly #scheduler: Scheduler;
   readonly #speed: Setting<number>;
-  readonly #waiting: Event[] = [];
-  #iterationAtMs = 0;
+  readonly #waiting: Record<Phase, Event[]> = { poll: [], check: [] };
+  /** Their phase has begun. */
+  readonly #released = new Set<Event>();
+  #phase: Phase = 'poll';
+  #phaseAtMs = -1;
+  #isPhaseDue = false;
   #freeAtMs = 0;
   #chargedMs = 0;
   #lastReading: { readonly atMs: number; readonly busyMs: number };
@@ -46,18 +52,36 @@ export class Processor {
     if (this.#speed.now < Infinity) this.charge(priceOfFrame(frame, direction));
   }
 
-  /** True if the event has to wait for the next iteration. */
+  /** True if the event has to wait for a later phase. */
   queues(event: Event): boolean {
+    if (this.#released.size > 0 && this.#released.delete(event)) return false;
     const { nowMs } = this.#scheduler;
-    if (this.#waiting.length === 0 && this.#freeAtMs <= nowMs) this.#iterationAtMs = nowMs;
-    // The second case is the rest of an iteration that a pause has interrupted.
-    if (this.#iterationAtMs === nowMs || this.#iterationAtMs === event.atMs) return false;
-    if (this.#waiting.push(event) === 1) this.#scheduler.at(this.#freeAtMs, null, () => this.#beginIteration());
+    const isOfThisPhase = event.atMs === this.#phaseAtMs;
+    if (isOfThisPhase && this.#phase === 'check') return false;
+    if (!this.#isPhaseDue && this.#freeAtMs <= nowMs) {
+      this.#phase = isOfThisPhase ? 'check' : 'poll';
+      this.#phaseAtMs = nowMs;
+      return false;
+    }
+    this.#waiting[isOfThisPhase ? 'check' : 'poll'].push(event);
+    if (!this.#isPhaseDue) this.#schedulePhase();
     return true;
   }
 
-  #beginIteration(): void {
-    this.#iterationAtMs = this.#scheduler.nowMs;
-    this.#scheduler.release(this.#waiting.splice(0));
+  #schedulePhase(): void {
+    this.#isPhaseDue = true;
+    this.#scheduler.at(Math.max(this.#freeAtMs, this.#scheduler.nowMs), null, () => this.#beginPhase());
+  }
+
+  #beginPhase(): void {
+    if (this.#freeAtMs > this.#scheduler.nowMs) return this.#schedulePhase();
+    this.#phase = this.#waiting.check.length > 0 ? 'check' : 'poll';
+    this.#phaseAtMs = this.#scheduler.nowMs;
+    this.#isPhaseDue = false;
+    const events = this.#waiting[this.#phase].splice(0);
+    for (const event of this.#released) if (event.cancelled) this.#released.delete(event);
+    for (const event of events) this.#released.add(event);
+    this.#scheduler.release(events);
+    if (this.#waiting.poll.length > 0) this.#schedulePhase();
   }
 }
