@@ -8,6 +8,8 @@ import type { Distances } from './outbox.ts';
 const change = { ms: 0.5, share: 0.05 } as const;
 const unreported: Delay = [-1, -1];
 
+type Sessions = ReadonlyMap<string, Measured & { readonly queueMs: number }>;
+
 export class MeasuredDistances implements Distances, Measured {
   readonly distance: Delay = [0, 0];
   delays: DelayReport = noDelays;
@@ -18,11 +20,13 @@ export class MeasuredDistances implements Distances, Measured {
   #isAside = false;
   measurements = 0;
   readonly #self: string;
-  readonly #sessions: ReadonlyMap<string, Measured>;
+  readonly #sessions: Sessions;
+  readonly #usualMsTo: (node: string) => number;
   readonly #others = new Routes((node) => this.#sessions.get(node) ?? null);
   readonly #all = new Routes((node) => (node === this.#self ? this : (this.#sessions.get(node) ?? null)));
 
-  constructor(self: string, sessions: ReadonlyMap<string, Measured>) {
+  constructor(self: string, sessions: Sessions, usualMsTo: (node: string) => number) {
+    this.#usualMsTo = usualMsTo;
     this.#self = self;
     this.#sessions = sessions;
   }
@@ -53,6 +57,10 @@ export class MeasuredDistances implements Distances, Measured {
   /** For routing, a node that steps aside counts as unhealthy. */
   get isUnhealthy(): boolean {
     return !this.#isHealthy || this.#isAside;
+  }
+
+  queueingMs(node: string): number {
+    return Math.max(0, (this.#sessions.get(node)?.queueMs ?? 0) - this.#usualMsTo(node));
   }
 
   isAvoided(node: string): boolean {

@@ -21,6 +21,8 @@ export interface Distances {
   msTo(node: string): number;
   /** How much longer than this node's the other's flushes clearly take. */
   extraFlushMs(node: string): number;
+  /** How much longer than usual a round trip takes now. */
+  queueingMs(node: string): number;
   /** Whether another node is unhealthy or has stepped aside. */
   isAvoided(node: string): boolean;
   /** The members of a group, the nearest first. Equally near ones are in the order of `preferred`. */
@@ -29,12 +31,13 @@ export interface Distances {
   leadersOf(coordinators: readonly string[]): readonly string[];
 }
 
-/** Under load most reads are hedged, which would flood a replica that is slow already. */
-const hedgeToAvoidedMs = 250;
+/** Under load every read would be hedged, which would double the load or flood a replica that is slow already. */
+const hedge = { queueFactor: 4, toAvoidedMs: 250 } as const;
 
 /** Whether a read that has waited this long for a majority should ask the member too. */
 export function isWorthHedging({ distances }: Outbox, member: string, waitedMs: number): boolean {
-  return waitedMs >= hedgeToAvoidedMs || distances?.isAvoided(member) !== true;
+  if (distances === undefined) return true;
+  return waitedMs >= hedge.queueFactor * distances.queueingMs(member) + (distances.isAvoided(member) ? hedge.toAvoidedMs : 0);
 }
 
 export class Loopback {

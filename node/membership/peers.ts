@@ -75,7 +75,7 @@ export class Peers implements Outbox, LevelListener {
   constructor(options: PeersOptions) {
     this.#options = options;
     this.contacts = new Contacts({ ...options, nowMs: () => options.runtime.clock.monotonicMs() });
-    this.distances = new MeasuredDistances(options.topology.self, this.#sessions);
+    this.distances = new MeasuredDistances(options.topology.self, this.#sessions, (node) => this.slowParts.usualMsTo(node));
     this.#introductions = new Handshakes(options, (node) => this.isUp(node));
     const { runtime, topology, configured = [], heartbeatIntervalMs, loopback } = options;
     this.#dialer = new Dialer({

@@ -194,7 +194,7 @@ export class Scans {
     for (const round of [...this.#rounds.values()]) {
       const why = round.rejection === tooFew ? 'no majority of replicas answered in time' : round.rejection[1];
       if (nowMs() >= round.wanted.deadlineAtMs) this.#fail(round, 'deadline-exceeded', why);
-      else if (nowMs() - round.askedAtMs >= hedgeMs && !this.#sparesAvoided(round)) this.#advance(round, true);
+      else if (nowMs() - round.askedAtMs >= hedgeMs && !this.#isEarlyToHedge(round)) this.#advance(round, true);
     }
   }
 
@@ -268,7 +268,7 @@ export class Scans {
   }
 
   /** Whether the only replicas left to ask are slow ones, for which it is too early. */
-  #sparesAvoided({ groups, answers, askedAtMs }: Round): boolean {
+  #isEarlyToHedge({ groups, answers, askedAtMs }: Round): boolean {
     const { outbox, nowMs } = this.#options;
     const unasked = membersOf(groups).filter((member) => !answers.has(member));
     return unasked.length !== 0 && !unasked.some((member) => isWorthHedging(outbox, member, nowMs() - askedAtMs));
