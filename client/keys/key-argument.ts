@@ -1,11 +1,15 @@
 /**
- * Decides whether an index function gets the row's key. Programs for 0.3.0 may pass a helper whose optional second parameter means
- * something else. Programs for 0.4.0 may take the key through a default or rest parameter. Both have a `length` below 2.
+ * Passes the row's key to an index function, as 0.4.0 does. A program for 0.3.0 may have an optional second parameter that means
+ * something else. The entries of the two releases differ then, and only the application knows which are stored.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { KeyPart } from './keys.ts';
 
 type Parts = readonly KeyPart[];
+
+/** Of a source text whose only parameter is a name or a pattern without calls. */
+const oneParameter = /^(?:[\w$]+\s*=>|[\w$\s]*\(\s*(?:[\w$]*|\{[^()=]*\}|\[[^()=]*\])[\s,]*\))/;
+const secondHasDefault = /^[\w$\s]*\(\s*(?:[\w$]+|\{[^()=]*\})\s*,\s*[\w$]+\s*=/;
 
 /** `label` names the index in the warning. */
 export function withKeyArgument<R>(
@@ -15,23 +19,36 @@ export function withKeyArgument<R>(
   warn: (message: string) => void,
 ): (value: unknown, key: Parts) => R {
   if (passKey === false) return (value) => fn(value);
-  if (passKey === true || fn.length >= 2) return fn;
+  const source = Function.prototype.toString.call(fn);
+  const ignoresKey = oneParameter.test(source) && !/\barguments\b|\[native code\]/.test(source);
+  if (passKey === true || fn.length >= 2 || ignoresKey) return fn;
   let hasWarned = false;
-  return (value, key) => {
-    const plain = attempt(() => fn(value));
-    if (plain === undefined) return fn(value, key);
-    const keyed = attempt(() => fn(value, key));
-    if (keyed !== undefined && isDeepStrictEqual(keyed.result, plain.result)) return plain.result;
-    // A function that reads no part of the key cannot have asked for it.
-    const getsKey = keyed !== undefined && readsParts(key, (seen) => isDeepStrictEqual(fn(value, seen), keyed.result));
+  const warnOnce = (): void => {
     if (!hasWarned)
       warn(
-        `The function of the ${label} has an optional second parameter that changes its result. It is called ` +
-          `${getsKey ? 'with' : 'without'} the key of the row. Set the space's option passKey to true (as in 0.4.0) or ` +
-          'false (as in 0.3.0), and call db.reindex(space) if rows were written the other way.',
+        `The function of the ${label} gets the key of the row in an optional second parameter. If that is meant for ` +
+          "something else, set the space's option passKey to false (as in 0.3.0), and otherwise to true (as in 0.4.0). " +
+          'Lookups can miss rows that were written the other way until you call db.reindex(space).',
       );
     hasWarned = true;
-    return getsKey ? keyed.result : plain.result;
+  };
+  // The rows for which the parameter matters may be the very ones that lookups miss.
+  const isSuspect = secondHasDefault.test(source);
+  return (value, key) => {
+    if (isSuspect) warnOnce();
+    let result: R;
+    try {
+      result = fn(value, key);
+    } catch (error) {
+      // 0.4.0 could not store such a row, so there is no contradiction.
+      const plain = attempt(() => fn(value));
+      if (plain === undefined) throw error;
+      warnOnce();
+      return plain.result;
+    }
+    const plain = hasWarned ? undefined : attempt(() => fn(value));
+    if (plain !== undefined && !isDeepStrictEqual(plain.result, result)) warnOnce();
+    return result;
   };
 }
 
@@ -41,13 +58,4 @@ function attempt<R>(call: () => R): { result: R } | undefined {
   } catch {
     return undefined;
   }
-}
-
-function readsParts(key: Parts, use: (key: Parts) => unknown): boolean {
-  let isRead = false;
-  const get = (target: Parts, name: string | symbol): unknown => {
-    isRead ||= Object.hasOwn(target, name);
-    return Reflect.get(target, name);
-  };
-  return attempt(() => use(new Proxy(key, { get }))) === undefined || isRead;
 }

@@ -114,7 +114,7 @@ export interface SpaceOptions<Value, Name extends string = string> {
   by?: Readonly<Record<Name, IndexFunction<Value>>> | undefined;
   /** The indexes in which no two rows may have the same value. */
   unique?: readonly Name[] | undefined;
-  /** Whether index functions get the row's key as their second argument. By default, those that use it do. */
+  /** Whether index functions get the row's key as their second argument. By default they do. */
   passKey?: boolean | undefined;
 }
 

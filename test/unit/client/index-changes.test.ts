@@ -54,10 +54,25 @@ it('names the row for which an index function throws, and what reindex has done 
     });
   }));
 
+it('calls a function of one parameter no more often than one of two', () =>
+  scenario(async ({ db }) => {
+    const calls = { name: 0, pattern: 0, two: 0 };
+    const by = {
+      name: (u) => (calls.name++, u.mail),
+      pattern: ({ mail }) => (calls.pattern++, mail),
+      two: (u, _key) => (calls.two++, u.mail),
+    };
+    await db.set(space('user', { by })(1), { mail: 'a' });
+    expect(calls).toMatchObject({ name: calls.two, pattern: calls.two });
+  }));
+
 const withFlag = (u, keepCase = false) => (keepCase ? u.mail : u.mail.toLowerCase());
 const withSuffix = (u, suffix = '') => u.mail + suffix;
 it.each([
-  { fn: withFlag, value: 'ann', warnings: 1 },
+  { fn: withFlag, value: 'Ann', warnings: 1 },
+  { fn: withFlag.bind(null), value: 'Ann', warnings: 1 },
+  { fn: withFlag, passKey: false, value: 'ann', warnings: 0 },
+  { fn: (u, form = 'NFC') => u.mail.normalize(form), value: 'Ann', warnings: 1 },
   { fn: withFlag, passKey: true, value: 'Ann', warnings: 0 },
   { fn: withSuffix, value: 'Annuser,7', warnings: 1 },
   { fn: withSuffix, passKey: false, value: 'Ann', warnings: 0 },
