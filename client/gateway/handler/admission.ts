@@ -10,14 +10,14 @@ import type { Clock } from '../../wire/environment.ts';
 import { throttled } from '../errors.ts';
 import type { Demand } from './demand.ts';
 
-/** Beyond `shared`, only a group that has fewer than `ofGroup` gets places. */
-const places = { shared: 256, ofGroup: 32, ofTable: 512, total: 768 };
+/** Beyond `shared`, only a group that has fewer than `ofGroup` gets places. Beyond `ofTable`, large requests must be newcomers. */
+const places = { shared: 256, ofGroup: 32, ofSmall: 4, ofTable: 512, total: 768 };
 /** These leave a part of the server's limits to other tables. */
 const ofTable = { requests: 768, bodyBytes: 32 * 1_024 * 1_024 };
 const smallBodyBytes = 16 * 1_024;
 const waitMsMax = { forPlaces: 5_000, forTurn: 20_000 };
 
-/** Of a group, a table, or requests that take turns. */
+/** Of a login, a group, a table, or requests that take turns. */
 interface Usage {
   readonly name: string;
   /** Of running requests. */
@@ -30,6 +30,7 @@ interface Usage {
 interface Ticket {
   readonly demand: Demand;
   readonly turns: readonly { readonly usage: Usage; readonly atOnce: number }[];
+  readonly login: Usage;
   readonly group: Usage;
   readonly tables: readonly Usage[];
   readonly usages: readonly Usage[];
@@ -81,7 +82,7 @@ export class Admission {
     const scope = `${login}\n${demand.tables.join()}\n`;
     const group = use(scope + demand.operation);
     const turns = demand.turns.map(({ subject, atOnce }) => ({ usage: use(scope + subject), atOnce }));
-    return { demand, turns, group, tables: demand.tables.map(use), usages };
+    return { demand, turns, login: use(`${login}\n`), group, tables: demand.tables.map(use), usages };
   }
 
   #unregister({ demand, usages }: Ticket): void {
@@ -111,6 +112,10 @@ export class Admission {
     const { items } = ticket.demand;
     if (this.#places + items <= places.shared) return true;
     if (ticket.group.places >= places.ofGroup || this.#places + items > places.total) return false;
+    if (ticket.login.places + 2 * items > places.total) return false;
+    const isNewcomer =
+      ticket.login.places < places.ofGroup || ticket.tables.every((table) => table.places < places.ofGroup);
+    if (items > places.ofSmall && this.#places + items > places.ofTable && !isNewcomer) return false;
     // A request leaves as much of its table's room as it takes, so that large ones cannot keep small ones out.
     return ticket.tables.every((table) => table.places + 2 * items <= places.ofTable);
   }

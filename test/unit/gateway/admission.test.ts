@@ -64,6 +64,27 @@ it.each([
   }),
 );
 
+it.each([2, 8])('batches that wait for held keys in %i tables leave room for another user', (count) =>
+  withGateway({ users: {} }, async ({ db, call, userOf, sleep, now }) => {
+    const ann = await userOf('ann', 'account');
+    const tables = upTo(count).map((i) => `held${i}`);
+    for (const table of tables) await call('CreateTable', tableNamed(table));
+    for (const table of tables) await hold(db, [table, '17']);
+    for (const table of tables) {
+      const items = upTo(100).map((i) => get(`${i}`, table));
+      for (let i = 0; i < 3; i++) void call('BatchGetItem', batch(0, table));
+      void call('TransactGetItems', { TransactItems: items.map((Get) => ({ Get })) });
+      void call('TransactWriteItems', { TransactItems: items.map((Delete) => ({ Delete })) });
+    }
+    await sleep(300);
+    const startMs = now();
+    expect(await call('BatchGetItem', batch(0), ann)).toMatchObject({ result: 'ok' });
+    expect(await call('GetItem', get('free'))).toMatchObject({ result: 'ok' });
+    if (count === 2) await call('BatchGetItem', batch(0));
+    expect(now() - startMs).toBeLessThan(500);
+  }),
+);
+
 it('serves 200 callers of one item through two gateways, although their turn comes after the timeout', () =>
   withGateway(
     {
