@@ -8,13 +8,20 @@ import { isKeptSql, keepingSql, type KeepCommits } from './kept-commits.ts';
 import { identityPrefix, literal, markerLockTimeoutMs, reserveIdleMs } from './sql-driver.ts';
 import type { BranchGuard, SqlConnection, SqlDriver } from './sql-driver.ts';
 import { SqlParticipant, unpreparedSettingsOf, type SqlOptions, type SqlSettings } from './sql-participant.ts';
-import { JoinedSqlite, pathOf, refuseIfRolledBack, valueOf, type SqliteDatabase } from './sqlite-client.ts';
+import {
+  isInTransaction,
+  JoinedSqlite,
+  pathOf,
+  refuseIfRolledBack,
+  valueOf,
+  type SqliteDatabase,
+} from './sqlite-client.ts';
 import { SqliteSource } from './sqlite-source.ts';
 import { preventWaits, watchDriverOf } from './sqlite-waits.ts';
 import { UnpreparedConnection } from './unprepared.ts';
 
 export type { SqliteDatabase };
-export type SqliteOptions = Omit<SqlOptions, 'isolation'>;
+export type SqliteOptions = Omit<SqlOptions, 'isolation' | 'sharedSnapshot'>;
 
 /**
  * Joined transactions run one at a time on a second connection to the file, so that the application's other statements never become
@@ -46,7 +53,7 @@ function isBusy(error: unknown): boolean {
 
 interface Opened<Database> {
   readonly database: Database;
-  readonly source: { copySettings(to: Database): void };
+  readonly source: { readonly model: Database | undefined; copySettings(to: Database): void };
   readonly file: string;
   /** The file's inode, which a copy does not share. The path and the device number can differ between containers. */
   readonly instance: string;
@@ -100,11 +107,7 @@ class SqliteDriver<Database extends SqliteDatabase> implements SqlDriver<Databas
     clearTimeout(this.#idleTimer);
     try {
       const opened = (this.#opened ??= this.#open());
-      const allowWaits = preventWaits(opened.file, this.#source.model);
-      return new SqliteConnection(opened, this.#settings, (isReusable) => {
-        allowWaits();
-        this.#takeBack(isReusable);
-      });
+      return new SqliteConnection(opened, this.#settings, (isReusable) => this.#takeBack(isReusable));
     } catch (error) {
       this.#takeBack(false);
       throw error;
@@ -147,17 +150,20 @@ class SqliteConnection<Database extends SqliteDatabase>
   readonly #source: Opened<Database>['source'];
   readonly #name: string;
   readonly #table: string;
+  readonly #file: string;
+  #restoreWaits: (() => void) | undefined;
   #giveBack: ((isReusable: boolean) => void) | null;
   #joined: JoinedSqlite<Database> | undefined;
   #lockTimeoutMs = markerLockTimeoutMs;
 
   constructor(
-    { database, source, instance }: Opened<Database>,
+    { database, source, file, instance }: Opened<Database>,
     { name, table }: SqlSettings,
     giveBack: (isReusable: boolean) => void,
   ) {
     super();
     this.instance = instance;
+    this.#file = file;
     this.#source = source;
     this.#database = database;
     this.#name = name;
@@ -226,12 +232,14 @@ class SqliteConnection<Database extends SqliteDatabase>
   }
 
   release(): void {
+    this.#allowWaits();
     this.#giveBack?.(true);
     this.#giveBack = null;
   }
 
   destroy(): void {
     this.#joined?.closeIterators();
+    this.#allowWaits();
     this.#giveBack?.(false);
     this.#giveBack = null;
   }
@@ -256,12 +264,21 @@ class SqliteConnection<Database extends SqliteDatabase>
     this.#database.exec(`PRAGMA synchronous = ${level}; PRAGMA fullfsync = ON; BEGIN IMMEDIATE; ${statement}`);
   }
 
+  #allowWaits(): void {
+    this.#restoreWaits?.();
+    this.#restoreWaits = undefined;
+  }
+
   async #whenUnlocked<T>(work: () => T): Promise<T> {
     for (let waitedMs = 0; ; waitedMs += pollMs) {
+      this.#restoreWaits ??= preventWaits(this.#file, this.#source.model);
       try {
         return work();
       } catch (error) {
         if (!isBusy(error) || waitedMs >= this.#lockTimeoutMs) throw error;
+      } finally {
+        // While another process has the lock, the application's connections can wait for it as usual.
+        if (this.#giveBack === null || isInTransaction(this.#database) !== true) this.#allowWaits();
       }
       await sleep(pollMs);
     }

@@ -199,6 +199,20 @@ describe.each(['better-sqlite3', ...(isBuiltin('node:sqlite') ? ['node:sqlite'] 
     },
   );
 
+  it('lets the application wait for a lock that no branch holds', async () => {
+    const file = newFile();
+    const [own, foreign] = [openSqlite(driver, file), openSqlite(driver, file)];
+    const shop = sqlite(own, { name: 'shop' });
+    await shop.identity();
+    own.exec('PRAGMA busy_timeout = 20000');
+    foreign.exec('BEGIN IMMEDIATE');
+    const forgetting = shop.forget(['gone']);
+    await new Promise(setImmediate);
+    expect(own.prepare('PRAGMA busy_timeout').get().timeout).toBe(20_000);
+    foreign.exec('COMMIT');
+    await forgetting;
+  });
+
   it('two participants on one file never wait for each other synchronously', async () => {
     const file = newFile();
     const shops = [1, 2].map(() => sqlite(openSqlite(driver, file), { name: 'shop' }));
