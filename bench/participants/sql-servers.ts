@@ -44,12 +44,12 @@ export class SqlServers {
   readonly ports: SqlPorts;
   readonly #servers = new Servers('sql');
 
-  static async start(): Promise<SqlServers> {
+  static async start(mariadbOptions: readonly string[] = []): Promise<SqlServers> {
     const [postgres = 0, mariadb = 0] = await freePorts(2);
     const servers = new SqlServers({ postgres, mariadb });
     try {
       await servers.#startPostgres();
-      await servers.#startMariadb();
+      await servers.#startMariadb(mariadbOptions);
       return servers;
     } catch (error) {
       await servers.stop();
@@ -124,7 +124,7 @@ export class SqlServers {
     return port;
   }
 
-  async #startMariadb(): Promise<void> {
+  async #startMariadb(options: readonly string[]): Promise<void> {
     const cwd = this.#servers.makeDirectory('mariadb', true);
     const common = ['--no-defaults', `--datadir=${path.join(cwd, 'data')}`, '--loose-innodb-log-file-size=32M'];
     const setUp = ['--auth-root-authentication-method=normal', '--skip-test-db', '--skip-name-resolve'];
@@ -133,7 +133,7 @@ export class SqlServers {
     else runOnce(mysqld, [...common, '--initialize-insecure'], { cwd, unprivileged: true });
     const port = this.ports.mariadb;
     const socket = `--socket=${path.join(cwd, 'socket')}`;
-    const args = [...common, `--port=${port}`, `--bind-address=${host}`, socket];
+    const args = [...common, `--port=${port}`, `--bind-address=${host}`, socket, ...options];
     // MySQL creates only root@localhost, which needs name resolution.
     args.push(mysqld === undefined ? '--skip-name-resolve' : '--mysqlx=OFF');
     await this.#servers.start([

@@ -42,7 +42,7 @@ export async function withNestedTransactions<C extends Client, T>(
       (refusal ??= new DtpError('invalid-argument', `A handler of tccService: ${problem} ${advice}`, { advice })),
     refuseEnding: (command) => guard.refuse(`it cannot run this ${command}.`, endingAdvice),
   };
-  const joined = joinedPostgres(client as unknown as pg.PoolClient, guard, 'read committed');
+  const joined = joinedPostgres(client as unknown as pg.PoolClient, guard, { isolation: 'read committed' });
   const query = (given: string | { text?: string }, ...rest: unknown[]): unknown => {
     // Cursors, streams and statements that were prepared by name go to the driver.
     const isDirect = typeof given === 'object' && ('submit' in given || given.text === undefined);

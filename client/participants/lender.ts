@@ -3,6 +3,9 @@ import type { CommitHooks } from '../layers/join/participant.ts';
 
 export const lending = Symbol.for('dtp-cluster.lending');
 
+/** Ends an adapter's own query that reads no table and changes nothing, so that it does not count as work of the branch. */
+export const probeMark = ' /* dtp-cluster probe */';
+
 export interface Lender<Connection> {
   readonly hooks: CommitHooks | undefined;
   /** The same connection for another borrower. See savepoints.ts. */

@@ -4,7 +4,8 @@ import type { Pool as CallbackPool } from 'mysql2';
 import type { PoolConnection, QueryOptions } from 'mysql2/promise';
 import { DtpError } from '../wire/errors.ts';
 import { lending, type Lender } from './lender.ts';
-import { Savepoints, type Borrower, type SavepointHost } from './savepoints.ts';
+import { selectDefinitions, withSharedLocks } from './mysql-reads.ts';
+import { Savepoints, type Borrower, type Isolation, type SavepointHost } from './savepoints.ts';
 import type { Guard } from './sql-driver.ts';
 
 /** It has the type of a pool's connection, for libraries. It supports `query` and `execute`, also with callbacks, and escaping. */
@@ -35,18 +36,27 @@ function commandIn(text: unknown): string {
     .toLowerCase();
 }
 
-function hostOn(connection: PoolConnection, isolation: string | undefined): SavepointHost<unknown[]> {
+function hostOn(
+  connection: PoolConnection,
+  { isolation, sharedSnapshot = false }: Isolation,
+): SavepointHost<unknown[]> {
+  const rowsOf = async <Row>(sql: string): Promise<Row[]> => {
+    const [rows] = await connection.query({
+      sql,
+      rowsAsArray: true,
+      nestTables: false,
+      typeCast: (field) => field.string('utf8'),
+    });
+    return rows as Row[];
+  };
   return {
+    sharedSnapshot,
+    asCurrentRead: withSharedLocks,
+    definitions: (names, purpose) => rowsOf(selectDefinitions(connection.escape(names), purpose === 'overlap')),
     async isolation() {
       if (isolation !== undefined) return isolation;
       const sql = "SHOW SESSION VARIABLES WHERE Variable_name IN ('transaction_isolation', 'tx_isolation')";
-      const [rows] = await connection.query({
-        sql,
-        rowsAsArray: true,
-        nestTables: false,
-        typeCast: (field) => field.string('utf8'),
-      });
-      return String((rows as unknown as string[][])[0]?.[1])
+      return String((await rowsOf<string[]>(sql))[0]?.[1])
         .toLowerCase()
         .replace('-', ' ');
     },
@@ -61,13 +71,6 @@ function hostOn(connection: PoolConnection, isolation: string | undefined): Save
       { fieldCount: 0, affectedRows: 0, insertId: 0, info: '', serverStatus: 3, warningStatus: 0, changedRows: 0 },
       undefined,
     ],
-    // The clause does not reach subqueries.
-    asCurrentRead(text, { words }) {
-      const bare = text.trimEnd().replace(/;$/, '');
-      const isSimple =
-        /^select\b/.test(words) && !/.\bselect\b/s.test(words) && (!words.includes(';') || bare !== text.trimEnd());
-      return isSimple ? `${bare}\nLOCK IN SHARE MODE` : undefined;
-    },
   };
 }
 
@@ -187,7 +190,7 @@ class JoinedConnection {
   }
 }
 
-export function joinedMysql(connection: PoolConnection, guard: Guard, isolation: string | undefined): JoinedMysql {
+export function joinedMysql(connection: PoolConnection, guard: Guard, isolation: Isolation): JoinedMysql {
   const savepoints = new Savepoints(hostOn(connection, isolation), guard);
   return new JoinedConnection(connection, guard, savepoints, savepoints.root) as unknown as JoinedMysql;
 }

@@ -6,7 +6,9 @@ import { PoolWatch } from '../transaction/pool-use.ts';
 import { DtpError } from '../wire/errors.ts';
 import { messageOf } from '../wire/message-of.ts';
 import { isMarkedForRollback, joinedMysql, type JoinedMysql } from './mysql-client.ts';
+import { Semisync } from './mysql-durability.ts';
 import { ReservePool } from './mysql-pool.ts';
+import { inertText } from './mysql-reads.ts';
 import {
   identityPrefix,
   literal,
@@ -54,12 +56,11 @@ const transientErrors = [errors.deadlock, 1020, 1613, 1614];
 
 const errnoOf = (error: unknown): number => (error as { errno?: number } | null)?.errno ?? 0;
 
-/** Strings, quoted names, and the comments that the server does not execute. */
-const inertText = /'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"|`[^`]*`|\/\*(?!M?!).*?\*\/|(?:#|--\s)[^\n]*/gs;
 const lockWithoutWaiting = /\b(?:for\s+update|for\s+share|in\s+share\s+mode)\W+(?:nowait|wait\s+0)\b/i;
 
 class MysqlDriver implements SqlDriver<JoinedMysql> {
   readonly settings: SqlSettings;
+  readonly semisync: Semisync;
   /** With its database once it is known, so that a later USE does not matter. */
   table: string;
   readonly #pool: Pool;
@@ -71,6 +72,7 @@ class MysqlDriver implements SqlDriver<JoinedMysql> {
     this.#reserve = new ReservePool(pool);
     this.#watch = PoolWatch.of(pool.pool ?? pool, 'getConnection', `participant "${settings.name}"`);
     this.settings = settings;
+    this.semisync = new Semisync(settings.name);
     this.table = settings.table;
   }
 
@@ -132,6 +134,7 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
     if (database && !this.#driver.table.includes('.'))
       this.#driver.table = `${this.#connection.escapeId(database)}.${this.#driver.table}`;
     await this.#useMarkerSettings();
+    await this.#driver.semisync.readSettings((sql) => this.#rows(sql));
     // A branch must not be prepared by a user who could never recover it.
     await this.prepared();
     return this.#onMarkers(async () => {
@@ -168,12 +171,12 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
   }
 
   handle(guard: Guard): JoinedMysql {
-    return joinedMysql(this.#connection, guard, this.#driver.settings.isolation);
+    return joinedMysql(this.#connection, guard, this.#driver.settings);
   }
 
   async prepare(branch: string): Promise<void> {
     await this.#send(`XA END ${literal(branch)}`);
-    await this.#send(`XA PREPARE ${literal(branch)}`);
+    await this.#sendReplicated(`XA PREPARE ${literal(branch)}`);
   }
 
   async abort(branch: string): Promise<void> {
@@ -184,12 +187,27 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
 
   async finish(branch: string, decision: Decision): Promise<boolean> {
     try {
-      await this.#reportLeftovers(branch, await this.#send(`XA ${decision.toUpperCase()} ${literal(branch)}`));
+      if (decision === 'commit') await this.#sendReplicated(`XA COMMIT ${literal(branch)}`);
+      else await this.#reportLeftovers(branch, await this.#send(`XA ROLLBACK ${literal(branch)}`));
       return true;
     } catch (error) {
       if (errnoOf(error) === errors.unknownXid || errnoOf(error) === errors.xaRolledBack) return false;
       throw error;
     }
+  }
+
+  /** A replica confirms the binary log in order, so any later write will do. */
+  async flush(): Promise<void> {
+    const { semisync, table } = this.#driver;
+    if (!semisync.isEnabled) return;
+    const row = `'flush:${this.#connection.threadId}'`;
+    for (const sql of [
+      'START TRANSACTION',
+      `INSERT INTO ${table} VALUES (${row})`,
+      `DELETE FROM ${table} WHERE branch = ${row}`,
+    ])
+      await this.#send(sql);
+    await this.#sendReplicated('COMMIT');
   }
 
   /** The server frees a branch a moment after the named lock. If the user may not end the connection, `wait_timeout` does. */
@@ -307,6 +325,13 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
       await this.#connection.query(`INSERT INTO ${this.#driver.table} VALUES (${identity})`);
     await this.#connection.query("DO RELEASE_LOCK('dtp-cluster set-up')");
     return (await this.#readIdentity()) as string;
+  }
+
+  #sendReplicated(statement: string): Promise<unknown> {
+    return this.#driver.semisync.replicated(
+      (sql) => this.#rows(sql),
+      () => this.#send(statement),
+    );
   }
 
   /** For the statements of every branch. The promise interface of mysql2 would capture a stack trace for each. */

@@ -4,7 +4,7 @@
  */
 import { PoolWatch } from '../transaction/pool-use.ts';
 import { DtpError } from '../wire/errors.ts';
-import { lenderOf } from './lender.ts';
+import { lenderOf, probeMark } from './lender.ts';
 
 /** What `tx.join` returns for PostgreSQL or MySQL. */
 export interface JoinedSql {
@@ -118,7 +118,7 @@ export function outcomeNotKnown(what: string): DtpError {
 
 function describe(connection: OrmConnection, select: string): Promise<string> {
   return new Promise((resolve, reject) => {
-    connection.query(select, (error: Error | null, result: object[] & { rows?: object[] }) =>
+    connection.query(select + probeMark, (error: Error | null, result: object[] & { rows?: object[] }) =>
       error ? reject(error) : resolve(Object.values((result.rows ?? result)[0] ?? {}).join()),
     );
   });

@@ -4,7 +4,7 @@ import { DtpError } from '../wire/errors.ts';
 import { lending, type Lender } from './lender.ts';
 import { PostgresScopes } from './postgres-scopes.ts';
 import { loneCommandIn, transactionCommandIn } from './postgres-statements.ts';
-import { Savepoints, type Borrower } from './savepoints.ts';
+import { Savepoints, type Borrower, type Isolation } from './savepoints.ts';
 import type { Guard } from './sql-driver.ts';
 
 /** It has the type of a pool's client so that libraries accept it. It supports `query` and the two escape methods. */
@@ -102,7 +102,7 @@ class JoinedClient {
 export const poolLike = { constructor: { name: 'JoinedPool' } };
 Object.defineProperty(JoinedClient, 'name', { value: poolLike.constructor.name });
 
-export function joinedPostgres(client: pg.PoolClient, guard: Guard, isolation: string | undefined): JoinedPostgres {
+export function joinedPostgres(client: pg.PoolClient, guard: Guard, isolation: Isolation): JoinedPostgres {
   const savepoints = new Savepoints(new PostgresScopes(client, guard, isolation), guard);
   return new JoinedClient({ client, guard, savepoints, idle: new Set() }, savepoints.root) as unknown as JoinedPostgres;
 }

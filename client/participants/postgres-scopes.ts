@@ -1,7 +1,8 @@
 /** What a COMMIT does in PostgreSQL and the release of a savepoint does not: it checks deferred constraints, and ends local settings. */
 import type pg from 'pg';
+import type { Definition } from './indirect-use.ts';
 import { settingsOfCode, settingsOfStatement } from './postgres-settings.ts';
-import type { SavepointHost, Scope, Statement } from './savepoints.ts';
+import { transactionFailed, type Isolation, type SavepointHost, type Scope, type Statement } from './savepoints.ts';
 import type { Guard } from './sql-driver.ts';
 import { traitsOf } from './statement-traits.ts';
 
@@ -14,7 +15,6 @@ interface Catalog {
   readonly checkConstraints: string | null;
 }
 
-const transactionFailed = '25P02';
 /** Lower object IDs are the server's own. */
 const isUsers = (alias: string): string => `${alias}.oid >= 16384`;
 const selectCatalog = String.raw`
@@ -26,9 +26,28 @@ const selectCatalog = String.raw`
       has_schema_privilege(connamespace, 'USAGE') AND NOT EXISTS (SELECT FROM pg_catalog.pg_constraint twin
         WHERE twin.conname = c.conname AND twin.connamespace = c.connamespace AND NOT twin.condeferred)))
       FROM pg_catalog.pg_constraint c WHERE condeferrable AND NOT pg_is_other_temp_schema(connamespace)))::text AS catalog`;
+/** A partition and its parent count as views of each other. */
+const selectDefinitions = `
+  WITH named AS (SELECT oid, relname, relkind FROM pg_catalog.pg_class c WHERE ${isUsers('c')} AND lower(relname) = ANY($1))
+  SELECT coalesce(json_agg(json_build_array(name, type, sql)), '[]')::text AS definitions FROM (
+    SELECT relname, 'view', pg_get_viewdef(oid) FROM named WHERE relkind = 'v'
+    UNION ALL SELECT relname, 'view', format('select from %s, %s', inhrelid::regclass, inhparent::regclass)
+      FROM named JOIN pg_catalog.pg_inherits ON named.oid IN (inhrelid, inhparent)
+    UNION ALL SELECT relname, 'code', concat('select ', pg_get_expr(polqual, polrelid), ', ', pg_get_expr(polwithcheck, polrelid))
+      FROM named JOIN pg_catalog.pg_policy ON named.oid = polrelid
+    UNION ALL SELECT relname, 'trigger', tgfoid::regprocedure::text
+      FROM named JOIN pg_catalog.pg_trigger ON named.oid = tgrelid AND NOT tgisinternal
+    UNION ALL SELECT relname, 'trigger', pg_get_ruledef(r.oid)
+      FROM named JOIN pg_catalog.pg_rewrite r ON named.oid = ev_class AND ev_type <> '1'
+    UNION ALL SELECT relname, 'cascade', format('update %s', conrelid::regclass)
+      FROM named JOIN pg_catalog.pg_constraint ON named.oid = confrelid AND concat(confupdtype, confdeltype) ~ '[cnd]'
+    UNION ALL SELECT proname, 'code', CASE WHEN prosrc = '' THEN pg_get_functiondef(p.oid) ELSE prosrc END
+      FROM pg_catalog.pg_proc p WHERE ${isUsers('p')} AND lower(proname) = ANY($1)) AS found (name, type, sql)`;
 const temporaryTable = /\btable\s+(?:if\s+not\s+exists\s+)?(?:\w+\.)?(\w+)[^;]*\bon\s+commit\s+(drop|delete)/g;
 
 export class PostgresScopes implements SavepointHost<pg.QueryResult> {
+  readonly sharedSnapshot: boolean;
+  readonly restart: Isolation['restart'];
   readonly #client: pg.PoolClient;
   readonly #guard: Guard;
   readonly #isolation: string | undefined;
@@ -37,7 +56,9 @@ export class PostgresScopes implements SavepointHost<pg.QueryResult> {
   #hasOwnModes = false;
   #hasUnknownSetting = false;
 
-  constructor(client: pg.PoolClient, guard: Guard, isolation: string | undefined) {
+  constructor(client: pg.PoolClient, guard: Guard, { isolation, sharedSnapshot = false, restart }: Isolation) {
+    this.sharedSnapshot = sharedSnapshot;
+    this.restart = restart;
     this.#client = client;
     this.#guard = guard;
     this.#isolation = isolation;
@@ -48,6 +69,11 @@ export class PostgresScopes implements SavepointHost<pg.QueryResult> {
       this.#isolation ??
       ((await this.#client.query('SHOW transaction_isolation')).rows[0].transaction_isolation as string)
     );
+  }
+
+  async definitions(names: readonly string[]): Promise<Definition[]> {
+    const { rows } = await this.#client.query(selectDefinitions, [names]);
+    return JSON.parse(rows[0].definitions as string) as Definition[];
   }
 
   resultOf(command: string): pg.QueryResult {

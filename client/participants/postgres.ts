@@ -126,6 +126,8 @@ class PostgresConnection implements SqlConnection<JoinedPostgres> {
   readonly #driver: PostgresDriver;
   readonly #name: string;
   readonly #markers: Markers;
+  /** Begins the branch again, with a new snapshot. The connection is never outside a transaction meanwhile. */
+  #restart: (() => Promise<void>) | undefined;
   /** The session's role when the branch began. */
   #role = 'none';
   #isReturned = false;
@@ -172,12 +174,14 @@ class PostgresConnection implements SqlConnection<JoinedPostgres> {
       unknown,
       pg.QueryResult,
     ];
+    this.#restart = async () => void (await this.#markers.insert(`ROLLBACK AND CHAIN; ${settings}`, branch));
     this.#role = rows[0].role as string;
     this.instance = await instances.ofBranch(this.#client, table, rows[0].moment as string);
   }
 
   handle(guard: Guard): JoinedPostgres {
-    return joinedPostgres(this.#client, guard, this.#driver.settings.isolation);
+    const { isolation, sharedSnapshot } = this.#driver.settings;
+    return joinedPostgres(this.#client, guard, { isolation, sharedSnapshot, restart: this.#restart });
   }
 
   /** The current role becomes the owner, who alone may finish the branch. Deferred triggers still run under the function's role. */

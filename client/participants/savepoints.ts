@@ -6,8 +6,10 @@
  * its borrower.
  */
 import assert from 'node:assert';
+import { FreshReads, hasSnapshot, type SnapshotHost } from './fresh-reads.ts';
+import { IndirectUse, shapeOf } from './indirect-use.ts';
 import type { Guard } from './sql-driver.ts';
-import { TableUse, takesLock, traitsOf, type Traits } from './statement-traits.ts';
+import { conflicts, traitsOf, type Traits } from './statement-traits.ts';
 import { StatementTurns, type Access } from './statement-turns.ts';
 
 const levels = ['read uncommitted', 'read committed', 'repeatable read', 'serializable'];
@@ -15,7 +17,16 @@ const modes = `(?: read (?:write|only),?)?(?: isolation level (${levels.join('|'
 const commandPattern = new RegExp(
   `^(begin|start|set(?= transaction)|commit|end|rollback|abort)(?: work| transaction)?${modes}$`,
 );
-const hasSnapshot = (level: string | undefined): boolean => level === 'repeatable read' || level === 'serializable';
+/** PostgreSQL's error for every statement after a failed one. */
+export const transactionFailed = '25P02';
+const sessionUnlock = /\b(?:pg_advisory_unlock\w*|release_lock|release_all_locks)\s*\(/i;
+const sessionLock = /\b(?:pg_(?:try_)?advisory_lock\w*|get_lock)\s*\(/i;
+const writing = /^(?:insert|update|delete|replace|merge|call)\b/;
+
+export interface Isolation extends Partial<Pick<SnapshotHost, 'sharedSnapshot' | 'restart'>> {
+  /** Undefined for the connection's level. */
+  readonly isolation: string | undefined;
+}
 
 export interface Statement<Result> {
   readonly text: string;
@@ -36,7 +47,7 @@ export interface Scope {
   rollBack(): Promise<unknown>;
 }
 
-export interface SavepointHost<Result> {
+export interface SavepointHost<Result> extends SnapshotHost {
   /** Of the branch. */
   isolation(): Promise<string>;
   open(savepoint: string, isReadOnly: boolean): Promise<Scope>;
@@ -44,8 +55,6 @@ export interface SavepointHost<Result> {
   resultOf(command: string): Result;
   /** It sees each statement first, and may refuse it. */
   check?(text: string, isNested: boolean): void;
-  /** For a server whose locking reads ignore the snapshot: the query as such a read, if it can be one. */
-  asCurrentRead?(text: string, traits: Traits): string | undefined;
 }
 
 interface Modes {
@@ -65,15 +74,15 @@ export interface Borrower {
 }
 
 interface Nested extends Modes {
-  readonly tables: TableUse;
+  /** One of each shape. */
+  readonly statements: Map<string, Traits>;
   /** From its first statement on. */
   scope?: Scope;
   isOpen: boolean;
   /** A rollback would undo the work of others. */
   isMixed: boolean;
-  /** The branch had read before this transaction began. */
+  /** The branch's snapshot is older than this transaction. */
   hasOldSnapshot?: boolean;
-  hasLocked?: boolean;
 }
 
 const overlapAdvice =
@@ -90,13 +99,16 @@ export class Savepoints<Result> {
   #openCount = 0;
   #savepoints = 0;
   #level: string | undefined;
-  /** The queries that `#tablesRead` does not include yet. Most branches never need that. */
-  readonly #queries = new Set<string>();
-  readonly #tablesRead = new Set<string>();
+  readonly #indirect: IndirectUse;
+  readonly #reads: FreshReads;
+  /** `guards`: a write has followed it. */
+  #sessionLock: 'none' | 'taken' | 'guards' = 'none';
 
   constructor(host: SavepointHost<Result>, guard: Guard) {
     this.#host = host;
     this.#guard = guard;
+    this.#indirect = new IndirectUse(guard, (names) => host.definitions(names, 'overlap'));
+    this.#reads = new FreshReads(host, guard);
     const problem =
       'a statement overlaps with a nested transaction that stays open, and one connection cannot isolate them.';
     this.#turns = new StatementTurns(guard, () => guard.refuse(problem, overlapAdvice));
@@ -125,7 +137,8 @@ export class Savepoints<Result> {
     let known: Traits | undefined;
     const traits = (): Traits => (known ??= traitsOf(statement.text));
     const access = (): Access => (verb === undefined ? this.#accessOf(borrower, traits) : 'free');
-    return this.#turns.run(borrower, access, async () => {
+    const inspect = async (): Promise<unknown> => access() === 'conflicting' && this.#inspect(traits());
+    return this.#turns.run(borrower, { access, inspect }, async () => {
       // The branch may have ended while the statement waited.
       this.#guard.check();
       if (verb === undefined) return this.#send(borrower, statement, traits);
@@ -146,9 +159,25 @@ export class Savepoints<Result> {
   #accessOf(borrower: Borrower, traits: () => Traits): Access {
     const others = this.#othersOf(borrower);
     if (others.length === 0) return 'free';
-    const conflicts = ({ scope, isReadOnly, tables, level = this.#level }: Nested): boolean =>
-      scope?.hasSettings === true || isReadOnly === true || tables.conflictsWith(traits(), hasSnapshot(level));
-    return others.some(conflicts) ? 'conflicting' : 'independent';
+    const wanted = this.#indirect.known([traits()]);
+    if (wanted === undefined) return 'conflicting';
+    const isInTheWay = ({ scope, isReadOnly, statements, level = this.#level }: Nested): boolean => {
+      const done = this.#indirect.known(statements.values());
+      if (scope?.hasSettings === true || isReadOnly === true || done === undefined) return true;
+      return done.some((own) => wanted.some((other) => conflicts(own, other, hasSnapshot(level))));
+    };
+    return others.some(isInTheWay) ? 'conflicting' : 'independent';
+  }
+
+  /** After a failure the statement counts as conflicting. */
+  async #inspect(waiting: Traits): Promise<void> {
+    try {
+      await this.#indirect.load([waiting, ...this.#started.flatMap(({ statements }) => [...statements.values()])]);
+    } catch (error) {
+      // In PostgreSQL, the failure has aborted the savepoints, unless they were aborted already.
+      if ((error as { code?: unknown }).code === transactionFailed) return;
+      for (const nested of this.#started) nested.isMixed = true;
+    }
   }
 
   async #requireLevel(level: string): Promise<void> {
@@ -160,7 +189,7 @@ export class Savepoints<Result> {
 
   /** `isConcurrent`: a statement of the same borrower was running, so this transaction is beside its others and not inside them. */
   #begin(borrower: Borrower, wanted: Modes, isConcurrent: boolean): void {
-    borrower.open.push({ ...borrower.modes, ...wanted, tables: new TableUse(), isOpen: true, isMixed: false });
+    borrower.open.push({ ...borrower.modes, ...wanted, statements: new Map(), isOpen: true, isMixed: false });
     if (isConcurrent && borrower.open.length > 1) for (const nested of borrower.open) nested.isMixed = true;
     borrower.modes = {};
     borrower.hasFailedCommit = false;
@@ -172,19 +201,22 @@ export class Savepoints<Result> {
     const [innermost, others] = [own.at(-1), this.#othersOf(borrower)];
     borrower.hasFailedCommit = false;
     this.#host.check?.(statement.text, innermost !== undefined);
-    for (const other of others) other.isMixed ||= traits().kind !== 'read';
+    for (const other of others)
+      other.isMixed ||=
+        this.#indirect.known([traits()])?.every(({ kind, tables }) => kind === 'read' || tables?.length === 0) !== true;
     try {
       for (const nested of own) await this.#enter(nested, traits());
       const wanted = innermost ?? borrower.modes;
-      if (wanted.isReadOnly === true && /^(?:insert|update|delete|replace|merge|call)\b/.test(traits().words))
+      if (wanted.isReadOnly === true && writing.test(traits().words))
         throw this.#guard.refuse('a read-only transaction tried to write.', 'Remove the write, or the option.');
-      const text =
-        innermost === undefined && wanted.level === undefined
-          ? statement.text
-          : this.#asFreshRead(statement.text, traits(), wanted);
+      const { level, hasOldSnapshot }: Partial<Nested> = own[0] ?? borrower.modes;
+      const isStale = level === undefined || hasSnapshot(level) ? hasOldSnapshot : this.#reads.isOld(this.#level);
+      const text = isStale === true ? await this.#reads.withoutSnapshot(statement.text, traits()) : statement.text;
       await innermost?.scope?.prepareFor?.(statement);
-      if (/\bselect\b/i.test(text)) this.#queries.add(statement.text);
-      return await statement.send(text);
+      this.#reads.note(text);
+      const result = await statement.send(text);
+      this.#followSessionLock(text, traits);
+      return result;
     } catch (error) {
       // In PostgreSQL, it has aborted their savepoints too.
       for (const other of others) other.isMixed = true;
@@ -195,35 +227,27 @@ export class Savepoints<Result> {
   async #enter(nested: Nested, traits: Traits): Promise<void> {
     if (nested.scope === undefined) {
       this.#level ??= await this.#host.isolation();
-      nested.hasOldSnapshot = hasSnapshot(this.#level) && this.#readTables().size > 0;
+      if (this.#savepoints === 0) await this.#reads.renew(this.#level);
+      nested.hasOldSnapshot = this.#reads.isOld(this.#level);
       nested.scope = await this.#host.open(`dtp_nested_${++this.#savepoints}`, nested.isReadOnly === true);
       this.#started.push(nested);
     }
     if (nested.isMixed && /\brollback\b/.test(traits.words)) throw this.#refuseRollback();
-    nested.tables.add(traits);
-    nested.hasLocked ||= takesLock(traits);
+    nested.statements.set(shapeOf(traits), traits);
   }
 
-  #readTables(): ReadonlySet<string> {
-    for (const query of this.#queries) for (const table of traitsOf(query).tables ?? []) this.#tablesRead.add(table);
-    this.#queries.clear();
-    return this.#tablesRead;
-  }
-
-  /** Above read committed, the branch has one snapshot. On a pool, each transaction or even each statement would get a new one. */
-  #asFreshRead(text: string, traits: Traits, { level, hasOldSnapshot, hasLocked }: Partial<Nested>): string {
-    const host = this.#host;
-    if (!hasSnapshot(this.#level) || traits.kind !== 'read' || traits.tables?.length === 0) return text;
-    const wantsLatest = level !== undefined && !hasSnapshot(level);
-    const read = this.#readTables();
-    if (host.asCurrentRead !== undefined) {
-      if (this.#level === 'serializable' || !(wantsLatest ? read.size > 0 : hasOldSnapshot)) return text;
-      const current = host.asCurrentRead(text, traits);
-      if (current !== undefined) return current;
-    } else if (!wantsLatest) return text;
-    if (hasLocked !== true && !(wantsLatest && traits.tables?.some((table) => read.has(table)))) return text;
-    const problem = `a query expects current rows, but would read the older snapshot of the joined transaction (${this.#level}).`;
-    throw this.#guard.refuse(problem, "Create the participant with isolation: 'read committed'.");
+  /** The next holder of such a lock would not see the writes. The unlock has run, or the lock would stay on a pooled connection. */
+  #followSessionLock(text: string, traits: () => Traits): void {
+    const calls = (pattern: RegExp): boolean => pattern.test(text) && pattern.test(traits().words);
+    if (this.#sessionLock === 'none' && calls(sessionLock)) this.#sessionLock = 'taken';
+    if (this.#sessionLock === 'none') return;
+    if (['insert', 'write'].includes(traits().kind) && (traits().tables !== null || writing.test(traits().words)))
+      this.#sessionLock = 'guards';
+    if (this.#sessionLock === 'taken' || !calls(sessionUnlock)) return;
+    throw this.#guard.refuse(
+      'a session lock was released before the commit of the writes that it guards.',
+      'Use a lock that ends with the transaction: SELECT … FOR UPDATE, or pg_advisory_xact_lock.',
+    );
   }
 
   async #end(borrower: Borrower, commits: boolean, statement: Statement<Result>): Promise<Result> {

@@ -12,7 +12,7 @@ import {
   type RecoveryOptions,
 } from '../layers/join/participant.ts';
 import type { Branch, BranchContext, BranchOrigin, Decision, Ending, Participant } from '../layers/join/participant.ts';
-import { boundedInteger, invalid, refuseUnknown } from '../options.ts';
+import { boundedInteger, flagOf, invalid, refuseUnknown } from '../options.ts';
 import { DtpError } from '../wire/errors.ts';
 import { limits } from '../wire/limits.ts';
 import { messageOf } from '../wire/message-of.ts';
@@ -30,6 +30,8 @@ export interface SqlOptions extends RecoveryOptions {
   name: string;
   /** By default the connection's. */
   isolation?: (typeof isolationLevels)[number] | undefined;
+  /** Above read committed, lets nested transactions read the snapshot of the joined one. By default they see current rows or fail. */
+  sharedSnapshot?: boolean | undefined;
   /** A statement waits between half of this time and all of it for a lock. Then the transaction runs again. By default 2,000. */
   lockTimeoutMs?: number | undefined;
   /** The table of marker rows, optionally with its schema. It is created if it is missing. */
@@ -39,6 +41,7 @@ export interface SqlOptions extends RecoveryOptions {
 export interface SqlSettings extends RecoveryOptions {
   readonly name: string;
   readonly isolation: SqlOptions['isolation'];
+  readonly sharedSnapshot: boolean;
   readonly lockTimeoutMs: number;
   readonly table: string;
   readonly isDefaultTable: boolean;
@@ -48,6 +51,7 @@ export interface SqlSettings extends RecoveryOptions {
 const optionNames: Record<keyof SqlOptions, true> = {
   name: true,
   isolation: true,
+  sharedSnapshot: true,
   lockTimeoutMs: true,
   table: true,
   ...recoveryOptionNames,
@@ -64,6 +68,7 @@ export function sqlSettingsOf(options: SqlOptions): SqlSettings {
   return {
     name: checkName(name),
     isolation,
+    sharedSnapshot: flagOf('sharedSnapshot', options.sharedSnapshot),
     lockTimeoutMs,
     table,
     isDefaultTable: options.table === undefined,

@@ -1,4 +1,4 @@
-/** What the text of a statement shows about its effects. Views, triggers and functions can do more than that. */
+/** What the text of a statement shows about its effects. indirect-use.ts adds those of views, triggers and functions. */
 
 export interface Traits {
   /** `read`: a query without locks. `lock`: one with. `insert`: a plain insert of values. `write`: anything else. */
@@ -12,7 +12,7 @@ export interface Traits {
 const inert = /'[^']*'|\/\*.*?\*\/|--[^\n]*/gs;
 const name = String.raw`(?:[\p{L}\w$]+\.)*([\p{L}\w$]+)`;
 const tableList =
-  /\b(?:from|join|into|(?<!for |key |do )update|table|using)\s+(?:only\s+)?((?:[\p{L}\w$.]+(?:\s+(?:as\s+)?\w+)?\s*,\s*)*[\p{L}\w$.]+)/gu;
+  /\b(?:(?:from|join)[\s(]+(?!select\b)|(?:into|(?<!for |key |do )update|table|using)\s+)(?:only\s+)?((?:[\p{L}\w$.]+(?:\s+(?:as\s+)?\w+)?\s*,\s*)*[\p{L}\w$.]+)/gu;
 const firstName = new RegExp(name, 'u');
 const locking = /\bfor\s+(?:no\s+key\s+|key\s+)?(?:update|share)\b|\block\s+in\s+share\b/g;
 const namedLock = /\b(?:pg_(?:try_)?advisory\w+|get_lock)\s*\(/;
@@ -39,19 +39,11 @@ export function takesLock({ kind, tables, words }: Traits): boolean {
   return kind === 'lock' && (tables !== null || namedLock.test(words));
 }
 
-/** The tables that an open transaction has used. */
-export class TableUse {
-  readonly #kinds = new Map<string | null, Set<Traits['kind']>>();
-
-  add({ kind, tables }: Traits): void {
-    for (const table of tables ?? [null]) this.#kinds.set(table, (this.#kinds.get(table) ?? new Set()).add(kind));
-  }
-
-  /** Whether another connection might be blocked by the transaction, or be isolated from it. */
-  conflictsWith({ kind, tables }: Traits, hasSnapshot: boolean): boolean {
-    if (tables === null || this.#kinds.has(null)) return true;
-    const isCompatible = (own: Traits['kind']): boolean =>
-      own === 'read' ? kind === 'read' || !hasSnapshot : own === 'insert' && kind === 'insert';
-    return tables.some((table) => ![...(this.#kinds.get(table) ?? [])].every(isCompatible));
-  }
+/** Whether another connection that runs `other` might be blocked by a transaction that has run `own`, or be isolated from it. */
+export function conflicts(own: Traits, other: Traits, hasSnapshot: boolean): boolean {
+  const { tables } = other;
+  if (tables === null || own.tables === null) return true;
+  const isCompatible =
+    own.kind === 'read' ? other.kind === 'read' || !hasSnapshot : own.kind === 'insert' && other.kind === 'insert';
+  return !isCompatible && own.tables.some((table) => tables.includes(table));
 }

@@ -11,6 +11,7 @@ export type Access = 'free' | 'independent' | 'conflicting';
 
 interface Turn {
   readonly access: () => Access;
+  readonly inspect: () => Promise<unknown>;
   readonly start: () => Promise<void>;
   readonly reject: (error: Error) => void;
 }
@@ -29,6 +30,7 @@ export class StatementTurns<Borrower> {
   #timer: { cancel(): void } | undefined;
   /** It stays set, so that a loop does not wait in each round. */
   #isShared = false;
+  #isInspecting = false;
 
   constructor(clock: Pick<Guard, 'after'>, refuse: () => Error) {
     this.#clock = clock;
@@ -39,7 +41,12 @@ export class StatementTurns<Borrower> {
     return this.#waiting.has(borrower);
   }
 
-  run<T>(borrower: Borrower, access: () => Access, work: () => Promise<T>): Promise<T> {
+  /** `inspect` may use the idle connection to find out whether a waiting statement is independent. */
+  run<T>(
+    borrower: Borrower,
+    { access, inspect }: Pick<Turn, 'access' | 'inspect'>,
+    work: () => Promise<T>,
+  ): Promise<T> {
     return new Promise((resolve, reject) => {
       const start = async (): Promise<void> => {
         try {
@@ -51,19 +58,26 @@ export class StatementTurns<Borrower> {
         this.#next();
       };
       const turns = this.#waiting.get(borrower) ?? [];
-      turns.push({ access, start, reject });
+      turns.push({ access, inspect, start, reject });
       this.#waiting.set(borrower, turns);
       this.#next();
     });
   }
 
   #next(): void {
-    if (this.current !== undefined) return;
+    if (this.current !== undefined || this.#isInspecting) return;
     this.#timer?.cancel();
     this.#timer = undefined;
     if (this.#waiting.size === 0 || (this.#last !== undefined && this.#tryStart(this.#last))) return;
     for (const borrower of this.#waiting.keys()) if (this.#tryStart(borrower)) return;
-    this.#timer = this.#clock.after(shareAfterMs, () => this.#stalled(false));
+    this.#timer = this.#clock.after(shareAfterMs, () => void this.#inspect());
+  }
+
+  async #inspect(): Promise<void> {
+    this.#isInspecting = true;
+    for (const [turn] of this.#waiting.values()) await turn?.inspect();
+    this.#isInspecting = false;
+    if (this.#last === undefined || !this.#tryStart(this.#last)) this.#stalled(false);
   }
 
   #tryStart(borrower: Borrower, isShared = this.#isShared): boolean {

@@ -1,6 +1,6 @@
 /** An ORM's own transactions behave on a joined connection as on a pool, or are refused. */
 import { describe, expect, it } from 'vitest';
-import { compareWithPools, useOrms } from './differential.ts';
+import { compareWithPools, steps, useOrms } from './differential.ts';
 
 const setUp = useOrms();
 const fail = () => Promise.reject(new Error('on purpose'));
@@ -31,11 +31,36 @@ describe.each(['postgres', 'mysql'])('on %s', (dialect) => {
 
   it('a query after a lock does not read an older snapshot', async () => {
     const orm = await setUp('Kysely', dialect, { isolation: 'repeatable read' });
-    const read = (on) => orm.query(on, 'SELECT (SELECT count(*) FROM authors) FROM counter');
+    const read = (on) => orm.query(on, 'SELECT census() FROM counter');
     const lockAndRead = (inner) => orm.query(inner, 'SELECT n FROM counter FOR UPDATE').then(() => read(inner));
     await expect(orm.joined((on) => read(on).then(() => orm.nest(on, lockAndRead, 'read committed')))).rejects.toThrow(
       'older snapshot',
     );
+  });
+
+  it.each(['viewBeside', 'functionBeside', 'triggerBeside'])('%s sees no uncommitted row', async (step) => {
+    const orm = await setUp('Drizzle', dialect);
+    expect(await orm.joined((on) => steps[step](orm, on, 'a'))).toBe(0);
+  });
+
+  it('a nested transaction sees earlier commits of others, unless it may share the snapshot', async () => {
+    const orm = await setUp('Kysely', dialect, { isolation: 'repeatable read' });
+    const sharing = await setUp('Kysely', dialect, { isolation: 'repeatable read', sharedSnapshot: true });
+    const second = (by, step) =>
+      by
+        .joined((on) => steps.readNews(by, on).then(() => steps[step](by, on)))
+        .catch(({ message }) => (message.includes('sharedSnapshot') ? 'refused' : message));
+    expect(await orm.joined((on) => steps.readNews(orm, on))).toBe(1);
+    for (const step of ['readNews', 'readNewsInView', 'readNewsInSubquery'])
+      expect(await second(orm, step), step).toBe(dialect === 'mysql' ? 1 : 'refused');
+    for (const step of ['readNewsInGroups', 'readNewsInUnion']) expect(await second(orm, step), step).toBe('refused');
+    expect(await second(sharing, 'readNews')).toBe(0);
+  });
+
+  it('a session lock cannot end before the commit of its writes', async () => {
+    const orm = await setUp('Kysely', dialect);
+    await expect(orm.joined((on) => steps.insertUnderLock(orm, on, 'a').catch(ignore))).rejects.toThrow('session lock');
+    expect(await orm.ids()).toEqual([]);
   });
 
   it('Knex cancels at its timeout, keeps readOnly, and settles executionPromise with the transaction', async () => {
