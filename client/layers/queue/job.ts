@@ -148,7 +148,7 @@ export class JobRun<Message> {
     return withOrigin(`${cause} ${round}`, fn, () => void (this.forRetry.round = round + 1));
   }
 
-  /** `withOrigin` for the handler of a batch. */
+  /** `withOrigin` for the handler of a job or batch. */
   static withOrigins<M, R>(runs: readonly JobRun<M>[], fn: () => R): R {
     const { consumer } = runs[0] as JobRun<M>;
     const envelopes = runs.map(({ claim }) => claim.envelope);
@@ -254,7 +254,7 @@ export class JobRun<Message> {
     try {
       const { envelope } = this.claim;
       const job = new DeliveredJob(this, this.decode(queue, idOf(envelope), envelope.body));
-      const call = (): unknown => this.withOrigin(identityOf(queue.name, envelope), () => handler(job, this));
+      const call = (): unknown => JobRun.withOrigins([this], () => handler(job, this));
       if (!jobChannel.hasSubscribers) await call();
       else await traceJob({ queue: queue.name, id: job.id, attempt: job.attempt, traceContext: envelope.trace }, call);
     } catch (error) {

@@ -17,10 +17,11 @@ export interface Start {
   readonly input: Uint8Array;
 }
 
-/** In a batch, it depends on what is started. */
-type Cause = string | ((start?: Start) => string);
+/** A function gives the text that stands for the cause and the subject together. */
+type Cause = string | ((subject: string, start?: Start) => string);
 
-const textOf = (cause: Cause, start?: Start): string => (typeof cause === 'string' ? cause : cause(start));
+const textOf = (cause: Cause, subject: string, start?: Start): string =>
+  typeof cause === 'string' ? `${cause}\0${subject}` : cause(subject, start);
 
 /** By attempt. `uses` counts the calls of `originOf` for each subject. */
 const causes = new WeakMap<object, { readonly cause: Cause; readonly uses: Map<string, number> }>();
@@ -32,32 +33,44 @@ export function identityOf(queue: string, envelope: Envelope): string {
   return envelope.scheduledFor === undefined ? (envelope.origin ?? envelope.serial) : digest(queue, idOf(envelope));
 }
 
-const warned = new WeakSet<object>();
+interface Worker {
+  readonly keys: QueueKeys;
+  readonly router: Router;
+}
+
+const warned = new WeakSet<Worker>();
+
+function warn(worker: Worker, { feature, name }: Start, remedy: string): void {
+  if (warned.has(worker)) return;
+  warned.add(worker);
+  worker.router.environment.warn?.(
+    `Queue ${worker.keys.name} starts the ${feature} ${name}, which can get other idempotency keys after a restore. ${remedy}`,
+  );
+}
 
 /** A batch can have other members after a restore, so a start counts as caused by the one job whose id or message it has. */
 export function causeOfJobs(
-  consumer: { readonly keys: QueueKeys; readonly router: Router },
+  consumer: Worker,
   envelopes: readonly Envelope[],
   causeOf = (envelope: Envelope): string => identityOf(consumer.keys.name, envelope),
 ): Cause {
-  if (envelopes.length === 1) return causeOf(envelopes[0] as Envelope);
   let common: string | undefined;
-  return (start) => {
-    const owner = start && ownerOf(start, envelopes);
-    if (owner !== undefined) return causeOf(owner);
-    if (start !== undefined && !warned.has(consumer)) {
-      warned.add(consumer);
-      consumer.router.environment.warn?.(
-        `A batch of queue ${consumer.keys.name} starts the ${start.feature} ${start.name}, which can get other idempotency keys ` +
-          "after a restore. Start it with { id: job.id }, or in the job's own done.",
-      );
+  return (subject, start) => {
+    const owner = envelopes.length === 1 ? envelopes[0] : start && ownerOf(start, envelopes);
+    if (owner === undefined) {
+      if (start !== undefined)
+        warn(consumer, start, "In a batch, start it with { id: job.id }, or in the job's own done.");
+      return textOf((common ??= digest(...envelopes.map(causeOf).sort())), subject);
     }
-    return (common ??= digest(...envelopes.map(causeOf).sort()));
+    // A job that another job has enqueued again has a new generated id. A saga's keys depend on its id, unlike those of a run.
+    if (start?.feature === 'saga' && owner.origin !== undefined && subject.includes(owner.serial))
+      warn(consumer, start, 'Its id contains the generated id of the job. Enqueue that job with an id.');
+    return textOf(causeOf(owner), subject.replaceAll(owner.serial, '\0job'));
   };
 }
 
 function ownerOf({ id, input }: Start, envelopes: readonly Envelope[]): Envelope | undefined {
-  const named = envelopes.find((each) => idOf(each) === id);
+  const named = envelopes.find((each) => idOf(each) === id || id?.includes(each.serial));
   if (named !== undefined) return named;
   const equal = envelopes.filter(({ body }) => Buffer.compare(body, input) === 0);
   return equal.length === 1 ? equal[0] : undefined;
@@ -79,7 +92,7 @@ export function originOf(tx: Transaction, subject: string, start?: Start): strin
   if (found === undefined) return undefined;
   const use = found.uses.get(subject) ?? 0;
   found.uses.set(subject, use + 1);
-  return digest(textOf(found.cause, start), subject, use);
+  return digest(textOf(found.cause, subject, start), use);
 }
 
 export const contentOf = (encoded: Uint8Array): string => hash('sha256', encoded);
@@ -111,5 +124,5 @@ export function originOfStart(tx: Transaction, start: Start): string | undefined
     uses.set(subject, use + 1);
     scope.onUse?.();
   });
-  return digest('handler', textOf(scope.cause, start), subject, use);
+  return digest('handler', textOf(scope.cause, subject, start), use);
 }

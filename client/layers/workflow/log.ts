@@ -217,7 +217,8 @@ export class Log {
     const added: LogRow[] = isCancelled ? [{ ...this.cancelEvent, ...times, begun: [...(this.begun ?? [])] }] : [];
     // Each cancellation is passed on to the children, which may have caught the last one.
     for (const [label, each] of isCancelled ? Object.entries(open) : [])
-      if (each.isChildCancelled === true) open[label] = { ...each, isChildCancelled: false };
+      if (each.isChildCancelled === true)
+        open[label] = { ...each, isChildCancelled: each.directCancel === 'done', directCancel: undefined };
     for (const [ended, end] of step && change.end ? [[step, change.end] as const] : (change.ends ?? [])) {
       added.push({ ...nameFields(ended), ...times, ...keptOf(open[labelOf(ended)]), ...end });
       delete open[labelOf(ended)];

@@ -195,15 +195,38 @@ export function cancelWorkflow(tx: Transaction, rows: RunRows): void {
     if (run === undefined) throw unknownRun(rows);
     // A caller may repeat a cancellation whose outcome was unknown.
     if (run.endMs !== undefined && run.cancel === undefined) throw finishedRun(rows);
-    requestCancel(hookTx, rows, run);
+    await cancelWithChildren(hookTx, rows, run);
   });
 }
 
-export async function cancelChild(tx: Transaction, parent: RunRows, child: RunName): Promise<void> {
+/** Each needs up to three keys. The parents' workers cancel the other children. */
+const directCancelsMax = 100;
+/** By attempt. */
+const directCancels = new WeakMap<object, number>();
+
+/** The parent's worker may be busy or absent, and its children would begin further steps meanwhile. */
+async function cancelWithChildren(tx: Transaction, rows: RunRows, run: Run): Promise<void> {
+  const used = directCancels.get(tx.attempt()) ?? 0;
+  const calls = Object.entries(run.open)
+    .filter(([, { directCancel, isChildCancelled }]) => directCancel === 'wanted' && isChildCancelled !== true)
+    .slice(0, directCancelsMax - used);
+  directCancels.set(tx.attempt(), used + calls.length);
+  const open = { ...run.open };
+  for (const [label, call] of calls) open[label] = { ...call, isChildCancelled: true, directCancel: 'done' };
+  requestCancel(tx, rows, { ...run, open });
+  await Promise.all(calls.map(([, { child }]) => cancelChild(tx, rows, child as RunName, cancelWithChildren)));
+}
+
+export async function cancelChild(
+  tx: Transaction,
+  parent: RunRows,
+  child: RunName,
+  cancel: (tx: Transaction, rows: RunRows, run: Run) => void | Promise<void> = requestCancel,
+): Promise<void> {
   const rows = new RunRows(parent.router, child);
   const run = await rows.read(tx);
   // Another run may have taken a chosen id since the child ended.
-  if (run?.parent?.id === parent.id && run.parent.workflow === parent.workflow) requestCancel(tx, rows, run);
+  if (run?.parent?.id === parent.id && run.parent.workflow === parent.workflow) await cancel(tx, rows, run);
 }
 
 function requestCancel(tx: Transaction, rows: RunRows, run: Run): void {

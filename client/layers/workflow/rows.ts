@@ -105,6 +105,8 @@ export interface OpenStep extends StepRecord {
   /** How often the step has thrown `RetryLater`. */
   readonly deferrals?: number;
   readonly isChildCancelled?: boolean;
+  /** Whoever cancels the run cancels this child in the same commit. That needs its permission, so only lasting runs ask for it. */
+  readonly directCancel?: 'wanted' | 'done' | undefined;
 }
 
 export interface Run {

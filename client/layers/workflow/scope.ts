@@ -10,7 +10,7 @@ export interface Scope {
 
 type Emit = (event: string | symbol, ...values: unknown[]) => boolean;
 
-const scopes = new AsyncLocalStorage<Scope | undefined>();
+const scopes = new AsyncLocalStorage<Scope>();
 const intercepted = new WeakMap<object, Scope>();
 /** Captured at load time, because the fake timers of an application's tests can replace it. */
 const nextTick = process.nextTick.bind(process);
@@ -41,8 +41,7 @@ function intercept(reason: unknown, promise: unknown): Scope | undefined {
   const scope = scopes.getStore();
   if (scope === undefined) return undefined;
   intercepted.set(promise as object, scope);
-  // If `onError` rejects, that is no rejection of the run. It would be passed to `onError` without end.
-  scopes.run(undefined, scope.onUnhandled, reason);
+  scope.onUnhandled(reason);
   return scope;
 }
 

@@ -165,7 +165,14 @@ export class Waits {
           ends.push([step, { error, code: 'duplicate-run' }]);
           continue;
         }
-        open.push({ ...nameFields(step), startMs: this.#log.nowMs, child, hasUndo: step.undo !== undefined });
+        const isDirect = this.#definition.cancellation === 'lasting' && step.isProtected !== true;
+        open.push({
+          ...nameFields(step),
+          startMs: this.#log.nowMs,
+          child,
+          hasUndo: step.undo !== undefined,
+          ...(isDirect && { directCancel: 'wanted' }),
+        });
       }
       return { open, ends };
     });

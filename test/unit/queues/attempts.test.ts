@@ -167,3 +167,14 @@ it('a batch warns of a start that belongs to none of its jobs', () =>
       .idle();
     expect(warnings).toEqual([expect.stringContaining('id: job.id')]);
   }));
+
+it('a job warns if it names a saga after an id that a restore would change', () =>
+  scenario(async ({ db }) => {
+    const warnings = warningsOf(db);
+    const pay = saga('pay', [{ name: 'charge', action() {} }]);
+    await db.enqueue(jobs, 'first');
+    const next = (tx, { id, message }) =>
+      message === 'first' ? tx.enqueue(jobs, 'second') : tx.startSaga(pay, null, { id });
+    await db.work(jobs, (job) => job.done((tx) => next(tx, job))).idle();
+    expect(warnings).toEqual([expect.stringContaining('Enqueue that job with an id')]);
+  }));

@@ -99,6 +99,7 @@ it('runs that batches and onDeadLetter start keep their keys after a restore, al
       const good = batch.messages.filter((message) => message !== 0);
       if (good.length > 0) await batch.done((tx) => good.forEach((message) => tx.startWorkflow('pay', message)));
     };
+    await db.work(queue('first'), (job) => job.done((tx) => tx.enqueue(events, 4))).idle();
     const onDeadLetter = (tx) => tx.startWorkflow('pay', 'refund', { id: 'refund' });
     await db.workBatches(events, handler, { ...quiet, size, waitMs: 100, maxAttempts: 1, onDeadLetter }).idle();
     await db
@@ -108,7 +109,8 @@ it('runs that batches and onDeadLetter start keep their keys after a restore, al
   };
   let backup;
   const before = await inCluster(async (scene) => {
-    await scene.db.transaction((tx) => upTo(5).forEach((i) => tx.enqueue(events, i)));
+    await scene.db.transaction((tx) => upTo(4).forEach((i) => tx.enqueue(events, i)));
+    await scene.db.enqueue(queue('first'), null);
     backup = await takeBackup(scene.raw, new MemoryDisk().folder('b'));
     return work(scene, 5);
   });

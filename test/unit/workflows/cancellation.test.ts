@@ -295,6 +295,36 @@ it('aborts the running step of a terminated run, and cancels more children than 
     expect(await collect(db.workflows.list())).toEqual([]);
   }));
 
+it('cancels children and their children without their parents, but only once and not in cleanup', () =>
+  withRun(async ({ db, launch, work, cancel, result, sleep }) => {
+    const { calls, note } = recorder();
+    const ship = async (wf, name: string) => {
+      try {
+        await wf.sleep('pack', 1_000);
+        await wf.step('ship', note(`ship ${name}`));
+      } finally {
+        await wf.sleep('slow', 3_000);
+        await wf.step('tidy', note(`tidy ${name}`));
+      }
+    };
+    const middle = workflow('middle', (wf) => wf.call('c', 'leaf', 'order'), lasting);
+    const top = workflow(
+      'w',
+      (wf) => Promise.all([wf.call('a', middle, null), wf.cleanup(() => wf.call('b', 'leaf', 'notice'))]),
+      lasting,
+    );
+    work(workflow('leaf', ship));
+    work(middle);
+    await launch(top);
+    await sleep(500);
+    for (const each of [top, middle]) await db.workflows.pause(each);
+    await cancel();
+    await sleep(1_500);
+    for (const each of [top, middle]) await db.workflows.resume(each);
+    expect(await result()).toEqual(compensated());
+    expect(calls).toEqual(['ship notice', 'tidy order', 'tidy notice']);
+  }));
+
 it('owes the undo of a child that completed while its parent had no worker', () =>
   withRun(async ({ db, launch, work, reaches }) => {
     const call = (wf, id: string) => wf.call(id, 'child', null, { id, undo() {} });
