@@ -34,11 +34,11 @@ export class RateProbe {
   }
 
   /** Writes at a fixed rate, without waiting for answers, until that rate is kept. Returns a failure if it is not kept in time. */
-  async awaitReturn(client: Client): Promise<string | null> {
+  async awaitReturn(client: Client, faultsLeftMs: number): Promise<string | null> {
     const hasOnlyLoad = this.#plan.injections.every(({ fault }) => load.some(({ name }) => name === fault));
     const withinMs = (hasOnlyLoad ? returnAfterLoadMs : returnAfterFailuresMs) + writesPerWindow * this.usualMs;
     const timelyMs = slack * this.usualMs;
-    const untilMs = this.#nowMs() + withinMs;
+    const untilMs = this.#nowMs() + faultsLeftMs + withinMs;
     let timely = 0;
     for (let window = 0; this.#nowMs() < untilMs; window++) {
       const writes: Promise<number>[] = [];

@@ -239,7 +239,7 @@ class Run {
 
   #demandRate(): void {
     this.#cluster.addClient('rate-probe', { random: this.#random.fork('rate probe'), hasty: false, outlastsFaults: true }, async (client) => {
-      const failure = await this.#rate.awaitReturn(client);
+      const failure = await this.#rate.awaitReturn(client, this.#world.network.transmissionsLeftMs);
       if (failure !== null) this.#failures.push(failure);
     });
   }

@@ -43,6 +43,10 @@ export class Link {
     this.#random = random;
   }
 
+  get freeAtMs(): number {
+    return this.#freeAtMs;
+  }
+
   get blocked(): boolean {
     return this.#blocked;
   }

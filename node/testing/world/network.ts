@@ -191,6 +191,11 @@ export class Network {
     this.#halfOpenChance = chance;
   }
 
+  /** How long until the frames in transmission have left. A frame keeps the bandwidth that it began with, so it can outlast a fault. */
+  get transmissionsLeftMs(): number {
+    return Math.max(0, ...Array.from(this.#links.values(), ({ freeAtMs }) => freeAtMs - this.#scheduler.nowMs));
+  }
+
   /** Connections that their owner has not seen closed. */
   get connectionCount(): number {
     return this.#connections.size;
