@@ -19,7 +19,7 @@ export function withKeyArgument<R>(
   warn: (message: string) => void,
 ): (value: unknown, key: Parts) => R {
   if (passKey === false) return (value) => fn(value);
-  const source = Function.prototype.toString.call(fn);
+  const source = String(fn);
   const ignoresKey = oneParameter.test(source) && !/\barguments\b|\[native code\]/.test(source);
   if (passKey === true || fn.length >= 2 || ignoresKey) return fn;
   let hasWarned = false;

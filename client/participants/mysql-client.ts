@@ -15,7 +15,7 @@ export type JoinedMysql = PoolConnection & {
 };
 
 /** XAER_RMFAIL. Inside an XA transaction, the server refuses every statement that would commit or roll back. */
-const notInThisState = 1399;
+export const notInThisState = 1399;
 
 /** MariaDB's state after a deadlock. A stored procedure may have caught the deadlock's own error. The state is never translated. */
 export function isMarkedForRollback(error: unknown): boolean {

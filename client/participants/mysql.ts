@@ -5,7 +5,7 @@ import { participantError, type Decision, type Participant } from '../layers/joi
 import { PoolWatch } from '../transaction/pool-use.ts';
 import { DtpError } from '../wire/errors.ts';
 import { messageOf } from '../wire/message-of.ts';
-import { isMarkedForRollback, joinedMysql, type JoinedMysql } from './mysql-client.ts';
+import { isMarkedForRollback, joinedMysql, notInThisState, type JoinedMysql } from './mysql-client.ts';
 import { Semisync } from './mysql-durability.ts';
 import { ReservePool } from './mysql-pool.ts';
 import { inertText } from './mysql-reads.ts';
@@ -328,10 +328,14 @@ class MysqlConnection implements SqlConnection<JoinedMysql> {
   }
 
   #sendReplicated(statement: string): Promise<unknown> {
-    return this.#driver.semisync.replicated(
-      (sql) => this.#rows(sql),
-      () => this.#send(statement),
-    );
+    // MySQL answers no query on a connection whose branch has ended its work.
+    const rows = (sql: string): Promise<(string | undefined)[][]> =>
+      this.#rows(sql).catch(async (error: unknown) => {
+        if (errnoOf(error) !== notInThisState) throw error;
+        const other = await this.#driver.connectForRecovery();
+        return other.#rows(sql).finally(() => other.release());
+      });
+    return this.#driver.semisync.replicated(rows, () => this.#send(statement));
   }
 
   /** For the statements of every branch. The promise interface of mysql2 would capture a stack trace for each. */

@@ -60,7 +60,7 @@ it('calls a function of one parameter no more often than one of two', () =>
     const by = {
       name: (u) => (calls.name++, u.mail),
       pattern: ({ mail }) => (calls.pattern++, mail),
-      two: (u, _key) => (calls.two++, u.mail),
+      two: (_u, key) => (calls.two++, key[1]),
     };
     await db.set(space('user', { by })(1), { mail: 'a' });
     expect(calls).toMatchObject({ name: calls.two, pattern: calls.two });
