@@ -58,6 +58,12 @@ export class AdmittedReads {
     else if (ticket.state === 'ended') refuse();
   }
 
+  /** The read waits for a held key. That must neither keep other reads out nor be taken for overload. */
+  releaseCapacity(request: number): void {
+    const ticket = this.#unanswered.get(request)?.ticket;
+    ticket?.gate.release(ticket);
+  }
+
   /** `bytes` is null for an error. */
   answered(request: number, bytes: number | null): void {
     const entry = this.#unanswered.get(request);

@@ -8,6 +8,7 @@ export interface Client {
   flush?(): void;
   /** Absent for the node's own commits, which need no admission. */
   readonly account?: Account;
+  readonly reads?: { releaseCapacity(request: number): void };
   readonly open: boolean;
   /** Whether it may release a hold that changes this key. */
   mayRelease?(key: string): boolean;

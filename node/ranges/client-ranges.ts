@@ -25,6 +25,7 @@ import type { Page } from '../store/history/page.ts';
 import type { Horizon } from './horizon.ts';
 import { staleMsIn, type LocalReads } from './local/local-reads.ts';
 import { mergePacked } from './merge.ts';
+import type { ScanAnswers } from './scan-answers.ts';
 import { goneInWords, type ScanFailed, type Scans, type ScanWanted } from './scans.ts';
 import { readFilled } from './sparse-pages.ts';
 import type { Watches } from './watches.ts';
@@ -36,6 +37,7 @@ export interface ClientRangesOptions {
   readonly topology: Topology;
   readonly clock: Pick<HybridClock, 'wall' | 'wallMs' | 'lead'>;
   readonly scans: Pick<Scans, 'read' | 'verify' | 'pendingCount'>;
+  readonly scanAnswers: Pick<ScanAnswers, 'holdsIn'>;
   readonly watches: Pick<Watches, 'add' | 'count'>;
   readonly horizon: Pick<Horizon, 'hold' | 'holdMs' | 'windowMs'>;
   readonly localReads: Pick<LocalReads, 'read'>;
@@ -81,6 +83,7 @@ export class ClientRanges {
     if (rejection !== null) return failed(...rejection);
     const has = (flag: number): boolean => (flags & flag) !== 0;
     const range = { from, to, first, end };
+    if (at === NEWEST && this.#options.scanAnswers.holdsIn(range).length > 0) client.reads?.releaseCapacity(request);
     const beganMs = nowMs();
     const deadlineAtMs = beganMs + Math.min(deadlineMs, limits.deadlineMsMax);
     const givesWay = has(RangeFlag.bulk) && pacer.hasForegroundWork;

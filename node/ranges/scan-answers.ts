@@ -120,16 +120,22 @@ export class ScanAnswers {
     this.#whenReleased(question, () => this.#readNewest(question));
   }
 
+  /** The holds on this replica that a list of the current state waits for. */
+  holdsIn(range: KeyRange): Hold[] {
+    const { ledger, topology } = this.#options;
+    const isAwaited = (key: string, partition: number): boolean =>
+      topology.isMine(partition) && (!isFeatureKey(key) || key.startsWith(indexRows));
+    return ledger.heldKeys.writersIn(range, isAwaited).map(([hold]) => hold);
+  }
+
   /**
    * A list of the current state waits for held keys, because their database may have committed. Snapshots, watches and queues do
    * not: they get the whole transaction at the timestamp of its release, and one database that is down must not stop them.
    */
   #whenReleased(question: Question, then: () => void): void {
     if (question.since !== null || question.limit === 0) return then();
-    const { ledger, topology, during } = this.#options;
-    const isAwaited = (key: string, partition: number): boolean =>
-      topology.isMine(partition) && (!isFeatureKey(key) || key.startsWith(indexRows));
-    const holds = ledger.heldKeys.writersIn(question.range, isAwaited).map(([hold]) => hold);
+    const { ledger, during } = this.#options;
+    const holds = this.holdsIn(question.range);
     if (holds[0] === undefined) return then();
     question.waitsFor = holds[0];
     ledger.heldKeys.whenEnded(

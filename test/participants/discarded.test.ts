@@ -190,3 +190,19 @@ it('the right service clears the damage that a copy of it has reported', () =>
     expect(statesOf(await db.participants.recover(serviceAt('copy')))).toEqual(['damaged']);
     expect(statesOf(await db.participants.recover(serviceAt('original')))).toEqual([]);
   }));
+
+it.each([
+  ['get', (db) => db.get(['n', 1])],
+  ['list', (db) => db.list(['n']).toArray()],
+  ['transaction', (db) => db.transaction((tx) => Promise.all([0, 1].map((i) => tx.get(['n', i]))))],
+])('calls of %s that wait for a held key take no capacity from another client', (_, call) =>
+  simulate({ nodes: 1 }, async ({ db, cluster, sleep, now }) => {
+    await strand(db, (tx) => tx.set(['n', 1], 1));
+    const clients = await Promise.all(Array.from({ length: 20 }, () => cluster.connect()));
+    for (const client of clients) for (let i = 0; i < 30; i++) call(client).catch(() => {});
+    await sleep(50);
+    const startMs = now();
+    await Promise.all(Array.from({ length: 30 }, (_each, i) => db.count(['free', i])));
+    expect(now() - startMs).toBeLessThan(200);
+  }),
+);

@@ -88,6 +88,10 @@ export class HeldCommits {
     return true;
   }
 
+  isInTheWayOf(commit: PendingCommit): boolean {
+    return !this.#options.ledger.heldKeys.seemsEmpty && this.#inTheWayOf(commit) !== undefined;
+  }
+
   tick(): void {
     const { ledger, nowMs } = this.#options;
     ledger.heldKeys.tick();

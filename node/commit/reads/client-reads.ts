@@ -9,11 +9,12 @@
 import type { ErrorCode } from '../../../client/wire/errors.ts';
 import { hasExpiry } from '../../../client/wire/values/expiry.ts';
 import { limits } from '../../../client/wire/limits.ts';
-import { Tag, type Get, type Message, type Read } from '../../../client/wire/messages/messages.ts';
+import { Tag, type Get, type Read } from '../../../client/wire/messages/messages.ts';
 import type { Key, Value, Version } from '../../../client/wire/messages/transaction.ts';
 import { objectionToEpoch } from '../../membership/client-view.ts';
 import type { Topology } from '../../membership/topology.ts';
 import type { Store } from '../../store/store.ts';
+import type { Client as Session } from '../client.ts';
 import type { BlockedView } from '../recovery/blocked.ts';
 import { firstThatFit } from './answer-values.ts';
 import { duesOf, type Expirer } from './expirer.ts';
@@ -33,7 +34,7 @@ export interface ClientReadsOptions {
   readonly askedMajority: (wasBehind: boolean) => void;
 }
 
-type Client = { send(message: Message): void };
+type Client = Pick<Session, 'send' | 'reads'>;
 
 /** As clients are told. */
 const failures = {
@@ -62,10 +63,12 @@ export class ClientReads {
     const { reads, blocked } = this.#options;
     const own = reads.getAlone(keys);
     if (own !== null && !own.some(runsOut)) return client.send([Tag.values, request, firstThatFit(own)]);
+    const isHeld = blocked.isHeld(keys);
+    if (isHeld) client.reads?.releaseCapacity(request);
     reads.get(
       keys,
       // The client must learn the cause before its own deadline. It then asks again.
-      blocked.isHeld(keys) ? (this.#options.nowMs() + deadlineAtMs) / 2 : deadlineAtMs,
+      isHeld ? (this.#options.nowMs() + deadlineAtMs) / 2 : deadlineAtMs,
       (found) => {
         const entries = isRepeated ? this.#notOlderThanOwn(keys, found) : found;
         if (deletesDue && this.#deletesFirst(client, request, keys, entries, deadlineAtMs)) return;

@@ -58,7 +58,10 @@ it('a node that only copies a partition forwards reads of it to the replicas', (
   const { topology, replica, reads, ...bench } = new Bench(new Topology(copying, 'n4'));
   const sent = [];
   const options = { topology, reads, store: replica.store, nowMs: () => bench.nowMs, isBehind: () => false };
-  new ClientReads(options).onRead({ send: (message) => sent.push(message) }, [Tag.read, 1, 500, topology.epoch, [key]]);
+  new ClientReads({ ...options, blocked: { inTheWayOf: () => null, isHeld: () => false } }).onRead(
+    { send: (message) => sent.push(message) },
+    [Tag.read, 1, 500, topology.epoch, [key]],
+  );
   expect([topology.takesIn(moved), sent, reads.pendingCount]).toEqual([true, [], 1]);
 });
 

@@ -17,7 +17,8 @@ class Stage extends Bench {
   isBehind = true;
   readonly wasBehind: boolean[] = [];
   readonly #clientReads = new ClientReads({
-    topology: three, store: this.replica.store, reads: this.reads, blocked: { inTheWayOf: () => null }, nowMs: () => this.nowMs,
+    topology: three, store: this.replica.store, reads: this.reads, blocked: { inTheWayOf: () => null, isHeld: () => false },
+    nowMs: () => this.nowMs,
     isBehind: (its) => its === partition && this.isBehind, askedMajority: (wasBehind) => void this.wasBehind.push(wasBehind),
     expiry: { deletes: (_dues, _deadlineAtMs, again) => (again(false), true) },
   });
