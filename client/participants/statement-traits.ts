@@ -12,7 +12,10 @@ export interface Traits {
 const inert = /'[^']*'|\/\*.*?\*\/|--[^\n]*/gs;
 const name = String.raw`(?:[\p{L}\w$]+\.)*([\p{L}\w$]+)`;
 const beforeTables = String.raw`\b(?:(?:from|join)[\s(]+(?!select\b)|(?:into|(?<!for |key |do )update|table|using)\s+)(?:only\s+)?`;
-const tableList = new RegExp(String.raw`${beforeTables}((?:[\p{L}\w$.]+(?:\s+(?:as\s+)?\w+)?\s*,\s*)*[\p{L}\w$.]+)`, 'gu');
+const tableList = new RegExp(
+  String.raw`${beforeTables}((?:[\p{L}\w$.]+(?:\s+(?:as\s+)?\w+)?\s*,\s*)*[\p{L}\w$.]+)`,
+  'gu',
+);
 const firstName = new RegExp(name, 'u');
 const locking = /\bfor\s+(?:no\s+key\s+|key\s+)?(?:update|share)\b|\block\s+in\s+share\b/g;
 const namedLock = /\b(?:pg_(?:try_)?advisory\w+|get_lock)\s*\(/;

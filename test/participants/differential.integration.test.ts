@@ -53,7 +53,8 @@ describe.each(['postgres', 'mysql'])('on %s', (dialect) => {
     expect(await orm.joined((on) => steps.readNews(orm, on))).toBe(1);
     for (const step of ['readNews', 'readNewsInView', 'readNewsInSubquery'])
       expect(await second(orm, step), `${step}`).toBe(dialect === 'mysql' ? 1 : 'refused');
-    for (const step of ['readNewsInGroups', 'readNewsInUnion']) expect(await second(orm, step), `${step}`).toBe('refused');
+    for (const step of ['readNewsInGroups', 'readNewsInUnion'])
+      expect(await second(orm, step), `${step}`).toBe('refused');
     expect(await second(sharing, 'readNews')).toBe(0);
   });
 
