@@ -22,6 +22,18 @@ export function placeHere(error: unknown, below: (...args: never[]) => unknown =
   Error.captureStackTrace(error, below);
 }
 
+/** For an error that goes to `rejectBy`. Capturing a stack is the largest cost of a failed call, so it is done only there. */
+export function withoutStack<E>(create: () => E): E {
+  const { stackTraceLimit } = Error;
+  // An assignment would throw if the built-in objects are frozen.
+  Reflect.set(Error, 'stackTraceLimit', 0);
+  try {
+    return create();
+  } finally {
+    Reflect.set(Error, 'stackTraceLimit', stackTraceLimit);
+  }
+}
+
 const nextMicrotask = Promise.resolve();
 
 /** Rejects the promise that `resolve` settles. `before` runs just before the rejection, once the stack is captured. */

@@ -365,7 +365,7 @@ export class Node {
         audited = this.#part.auditLog.opened(session, greeting, identity, this.#handle);
         const handle = (client: Caller, message: SessionMessage): void => this.#answer(client, message, audited);
         const { admission, authorizer } = this.#part;
-        const account = admission.open(identity?.name ?? null, session.channel.address);
+        const account = admission.open(identity?.name ?? null, session.channel.address, () => session.queuedAtPeer > 0);
         const nowMs = (): number => this.#nowMs();
         const caller = authorizer.opened({ session: audited ?? session, handle, after, nowMs, admission, account }, identity);
         session.requests = caller;

@@ -329,8 +329,8 @@ function servantsOf(
     ownCommits: { commit: (...request) => new OwnCommits({ topology, commits }).commit(...request) },
   });
   const admission: Admission = new Admission({
-    ...common, wallMs: () => runtime.clock.wallMs(), distanceMs: () => peers.slowParts.farthestMs,
-    holdsUpClients: () => clients.hasBacklog && loadReport.isSaturated,
+    ...common, ...timing, wallMs: () => runtime.clock.wallMs(), distanceMs: () => peers.slowParts.farthestMs,
+    isSaturated: () => loadReport.isSaturated,
   });
   const loadReport = new LoadReport({
     ...common, ...timing, admission, flushes: store.diskHealth.latency.journal,

@@ -9,6 +9,8 @@ import { TransientSet } from '../wire/transient.ts';
 const sweepIntervalMs = 25;
 /** A check visits every call, so a backlog is checked less often. */
 const callsPerMs = 1_000;
+/** Many calls expire over several iterations of the event loop, so that responses are read and requests sent meanwhile. */
+const expiries = { perTurnMin: 256, turnsMax: 6 } as const;
 /** While calls only wait, as watches do, and no deadline is near. A call that is locked out notices that this late. */
 const restingIntervalMs = 1_000;
 
@@ -81,14 +83,21 @@ export class CallTimers {
     const nowMs = this.#environment.clock.monotonicMs();
     this.#resting = null;
     let restMs = restingIntervalMs;
+    const due: Watched[] = [];
     for (const call of this.#calls) {
-      if (call.deadlineAtMs <= nowMs) call.expire();
+      if (call.deadlineAtMs <= nowMs) due.push(call);
       else call.failIfLockedOut?.();
       restMs = Math.min(restMs, call.isHeldOpen === true ? call.deadlineAtMs - nowMs : 0);
     }
+    this.#expire(due, Math.max(expiries.perTurnMin, Math.ceil(due.length / expiries.turnsMax)), restMs);
+  };
+
+  #expire(due: Watched[], perTurn: number, restMs: number): void {
+    for (const call of due.splice(0, perTurn)) if (this.#calls.has(call)) call.expire();
+    if (due.length > 0) return this.#environment.defer(() => this.#expire(due, perTurn, restMs));
     this.#sweeping = this.#calls.size > 0;
     if (!this.#sweeping) return;
     const timer = this.later(Math.max(sweepIntervalMs, restMs, this.#calls.size / callsPerMs), this.#sweep);
     if (restMs > sweepIntervalMs) this.#resting = timer;
-  };
+  }
 }

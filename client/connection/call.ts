@@ -5,7 +5,7 @@
  * its deadline, its signal, the closing of the database - the caller is told the same way how far it had come: whether
  * certainly nothing was written, or nobody knows.
  */
-import { rejectBy } from '../failure.ts';
+import { rejectBy, withoutStack } from '../failure.ts';
 import { checkOperationOptions, invalid, timeoutMsOf, type OperationOptions } from '../options.ts';
 import { callChannel, CallTrace, type CallSubject } from './call-trace.ts';
 import { errorOf, isForOverload } from './retry.ts';
@@ -130,7 +130,7 @@ export abstract class Call<R> implements Abortable {
   }
 
   #end(why: Stop, cause: unknown): void {
-    if (!this.#settled) this.stopped(this.#errorFor(why, cause));
+    if (!this.#settled) this.stopped(withoutStack(() => this.#errorFor(why, cause)));
   }
 
   /** The call has to end now, for this reason. */

@@ -181,7 +181,8 @@ export class Peer {
   }
 
   up(session: Session, clock: Environment['clock']): void {
-    this.#window = new SendWindow(Object.values(this.#lanes), { session, clock, timers: this.#timers });
+    const sent = (): Iterable<Request> => this.#sent.values();
+    this.#window = new SendWindow(Object.values(this.#lanes), { session, clock, sent, timers: this.#timers });
     session.requests = this;
     this.#isLeaving = false;
     this.gathers = Gathered.nothing;

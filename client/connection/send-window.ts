@@ -9,7 +9,6 @@
  * Each kind of request also has a lane, which bounds the memory that unanswered requests and their responses take.
  */
 import type { Environment } from '../wire/environment.ts';
-import { TransientSet } from '../wire/transient.ts';
 import { DeadlineQueue, type Queued } from '../wire/transport/deadline-queue.ts';
 import { DelayWindow, windowBounds, type Slot } from '../wire/transport/delay-window.ts';
 import type { Session } from '../wire/transport/session.ts';
@@ -34,6 +33,7 @@ export abstract class Paced implements Queued {
   isSent = false;
   queuedAtMs = 0;
   passedAtMs = 0;
+  passedAtRunningMs = 0;
   slot: Slot | null = null;
 
   constructor(lane: Lane, size: number, cost: number, call: PacedCall | undefined) {
@@ -89,6 +89,8 @@ export class Lane {
 
 export interface SendWindowOptions {
   readonly session: Pick<Session, 'open' | 'whenHeard' | 'queuedAtPeer' | 'pausedMs' | 'distance'>;
+  /** The unanswered requests, the oldest first. */
+  readonly sent: () => Iterable<Paced>;
   readonly clock: Environment['clock'];
   readonly timers: Pick<CallTimers, 'later'>;
 }
@@ -105,8 +107,6 @@ export class SendWindow {
   /** The lane that was served longest ago is the first. */
   readonly #lanes: Lane[];
   readonly #window = new DelayWindow(queueing.msMax);
-  /** The requests that have a slot, the oldest first. */
-  readonly #covered = new TransientSet<Paced>();
   #usualRoundTripMs = Number.POSITIVE_INFINITY;
   /** The part of the window that commits occupy. */
   #commitCost = 0;
@@ -148,7 +148,7 @@ export class SendWindow {
     request.state = 'ended';
     this.#readClock();
     if (request.isSent && request.call !== undefined)
-      lane.took(this.#runningMs - request.passedAtMs);
+      lane.took(this.#nowMs - request.passedAtMs);
     if (state === 'waiting') lane.waitingSize -= size;
     if (state === 'passed') {
       lane.inFlight -= size;
@@ -178,8 +178,8 @@ export class SendWindow {
     lane.inFlight += request.size;
     if (call !== undefined) {
       request.slot = this.#window.enter(request.cost);
-      request.passedAtMs = this.#runningMs;
-      this.#covered.add(request);
+      request.passedAtMs = this.#nowMs;
+      request.passedAtRunningMs = this.#runningMs;
       if (lane.isOfCommits) this.#commitCost += request.cost;
       if (Array.isArray(call.pacing))
         for (const other of call.pacing) if (other.isWaiting) other.lane.queue.add(other, true);
@@ -194,9 +194,8 @@ export class SendWindow {
     if (isOfCommits) this.#commitCost -= request.cost;
     // The quick reads of transactions would widen the window for their commits, which are the scarce part.
     const counts = request.isSent && (isOfCommits || this.#commitCost < this.#window.limit / 4);
-    this.#window.leave(request.slot, counts ? Math.max(0, this.#runningMs - request.passedAtMs) : null);
+    this.#window.leave(request.slot, counts ? Math.max(0, this.#runningMs - request.passedAtRunningMs) : null);
     request.slot = null;
-    this.#covered.delete(request);
   }
 
   #serve(): void {
@@ -231,8 +230,8 @@ export class SendWindow {
   }
 
   #poll(): void {
-    const { session, timers } = this.#options;
-    const earlier = [...this.#covered].filter(({ isSent }) => isSent);
+    const { session, timers, sent } = this.#options;
+    const earlier = [...sent()].filter(({ slot }) => slot !== null);
     const resume = (): void => {
       this.#isPolling = false;
       this.#readClock();

@@ -13,8 +13,11 @@ export class Account {
   commits = 0;
   /** The cost of its recent requests. It decays, see load-report.ts. */
   demand = 0;
+  /** Whether the client reports that it holds requests back. */
+  readonly isHoldingBack: () => boolean;
 
-  constructor(user: string | null, address: string) {
+  constructor(user: string | null, address: string, isHoldingBack: () => boolean) {
+    this.isHoldingBack = isHoldingBack;
     this.user = user;
     this.address = address;
   }

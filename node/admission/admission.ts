@@ -12,15 +12,18 @@ import { Gate, type GateOptions } from './gate.ts';
 
 export interface AdmissionOptions extends Omit<GateOptions, 'stuckAfterMs'> {
   readonly topology: { readonly self: string };
+  readonly tickIntervalMs: number;
   readonly wallMs: () => number;
   /** The round trip to the farthest node, without queueing. */
   readonly distanceMs: () => number;
-  /** Clients hold requests back, and this node's processor or links are saturated. Its own queue may be empty then. */
-  readonly holdsUpClients?: () => boolean;
+  /** Whether the processor, the disk or a link has no capacity left. */
+  readonly isSaturated: () => boolean;
 }
 
 /** A shorter queue is a burst. The state also outlasts the queue by twice this long, so that it does not flap. */
 const overloadedAfterMs = 1_000;
+/** The intake halves with each tick that is later than this, and grows again with each that is not. */
+const intake = { lagMsMax: 75, shareMin: 1 / 32, growth: 1.05 } as const;
 
 export class Admission {
   readonly reads: Gate;
@@ -30,6 +33,7 @@ export class Admission {
   #tickedAtMs: number;
   /** Rises while requests wait, and falls while none does. */
   #pressureMs = 0;
+  #intakeShare = 1;
   #overloadedSinceMs: number | null = null;
 
   constructor(options: AdmissionOptions) {
@@ -57,8 +61,17 @@ export class Admission {
     return { name: 'send-window', value: Math.round(limit), ...windowBounds, observed: delayMs === 0 ? null : delayMs };
   }
 
-  open(user: string | null, address: string): Account {
-    const account = new Account(user, address);
+  /**
+   * The share of the usual transaction numbers that a client is granted. A client before 0.5.0 sends a commit for every number
+   * that it has, and merely receiving them can take all of a slow processor.
+   */
+  intakeShareOf(account: Account | undefined): number {
+    if (account === undefined || (account.waiting === 0 && !this.isOverloaded)) return 1;
+    return account.isHoldingBack() ? 1 : this.#intakeShare;
+  }
+
+  open(user: string | null, address: string, isHoldingBack: () => boolean): Account {
+    const account = new Account(user, address, isHoldingBack);
     this.accounts.add(account);
     return account;
   }
@@ -79,16 +92,24 @@ export class Admission {
     return addNames<Failed>([Tag.failed, request, 'deadline-exceeded', text], { overloaded: true });
   }
 
+  /** The surplus may wait only in the clients. But a client can also be held up by its own processor or link. */
+  get #holdsUpClients(): boolean {
+    for (const account of this.accounts) if (account.isHoldingBack()) return this.#options.isSaturated();
+    return false;
+  }
+
   tick(): void {
     const { nowMs, wallMs, distanceMs } = this.#options;
     for (const gate of [this.reads, this.writes]) {
       gate.window.distanceMs = distanceMs();
       gate.tick(wallMs());
     }
+    const isLate = nowMs() - this.#tickedAtMs > this.#options.tickIntervalMs + intake.lagMsMax;
+    this.#intakeShare = Math.min(1, Math.max(intake.shareMin, this.#intakeShare * (isLate ? 0.5 : intake.growth)));
     // One stall of the process is no overload.
     const elapsedMs = Math.min(overloadedAfterMs / 4, nowMs() - this.#tickedAtMs);
     this.#tickedAtMs = nowMs();
-    const hasSurplus = this.waitingCount > 0 || this.#options.holdsUpClients?.() === true;
+    const hasSurplus = this.waitingCount > 0 || this.#holdsUpClients;
     const pressureMs = this.#pressureMs + (hasSurplus ? elapsedMs : -elapsedMs / 2);
     this.#pressureMs = Math.min(overloadedAfterMs, Math.max(0, pressureMs));
     if (this.#pressureMs === overloadedAfterMs) this.#overloadedSinceMs ??= nowMs() - overloadedAfterMs;

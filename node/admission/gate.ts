@@ -1,5 +1,4 @@
 /** Admits one kind of work: as much as its window allows, and the rest in a fair order while it can meet its deadline. */
-import { TransientSet } from '../../client/wire/transient.ts';
 import { costPerKey, DelayWindow, type Slot } from '../../client/wire/transport/delay-window.ts';
 import { invariant } from '../invariant.ts';
 import type { Account } from './account.ts';
@@ -36,6 +35,7 @@ export class Ticket implements Share {
   startedAtMs = 0;
   slot: Slot | null = null;
   usesReserve = false;
+  runningIndex = 0;
 
   constructor(gate: Gate, work: Work, nowMs: number) {
     this.gate = gate;
@@ -86,7 +86,8 @@ export class Gate {
   readonly #queue = new FairQueue<Ticket>((ticket) => (ticket.state = 'hopeless'));
   /** Waiting and hopeless tickets, the oldest first. */
   readonly #waiting = new Set<Ticket>();
-  readonly #running = new TransientSet<Ticket>();
+  /** In no order. A set would cost each request noticeably more. */
+  readonly #running: Ticket[] = [];
   #finishedLocally: Ticket[] = [];
   #waitingBytes = 0;
   #reserveLeft = reserve;
@@ -100,7 +101,7 @@ export class Gate {
     return this.#waiting.size;
   }
 
-  /** A request that has waited is started only with this much time left. */
+  /** Under load, a request is started only with this much time left. */
   get neededMs(): number {
     return 1.5 * Math.min(this.window.delayMs, this.window.targetMs);
   }
@@ -115,7 +116,8 @@ export class Gate {
     const { account, cost } = work;
     const ticket = new Ticket(this, work, this.#options.nowMs());
     account.demand += cost;
-    if (this.#queue.isEmpty && this.window.hasRoomFor(cost)) this.#run(ticket, ticket.queuedAtMs);
+    const isDoubtful = this.window.isHalfFull && work.deadlineAtMs - ticket.queuedAtMs < this.neededMs;
+    if (this.#queue.isEmpty && !isDoubtful && this.window.hasRoomFor(cost)) this.#run(ticket, ticket.queuedAtMs);
     else if (account.running + account.waiting === 0 && cost <= this.#reserveLeft) {
       ticket.usesReserve = true;
       this.#reserveLeft -= cost;
@@ -161,8 +163,8 @@ export class Gate {
   tick(wallMs: number): void {
     const nowMs = this.#options.nowMs();
     this.window.advance(nowMs, wallMs, !this.#queue.isEmpty);
-    for (const ticket of this.#running) {
-      if (nowMs - ticket.startedAtMs < this.window.targetMs + this.#options.stuckAfterMs) break;
+    const stuckBeforeMs = nowMs - this.window.targetMs - this.#options.stuckAfterMs;
+    for (const ticket of this.#running.filter(({ startedAtMs }) => startedAtMs <= stuckBeforeMs)) {
       this.#end(ticket, nowMs - ticket.startedAtMs, true);
     }
     this.refuseWaiting(({ deadlineAtMs }) => nowMs >= deadlineAtMs);
@@ -175,7 +177,7 @@ export class Gate {
     ticket.startedAtMs = nowMs;
     if (!ticket.usesReserve) ticket.slot = this.window.enter(ticket.cost);
     ticket.account.running++;
-    this.#running.add(ticket);
+    ticket.runningIndex = this.#running.push(ticket) - 1;
   }
 
   #end(ticket: Ticket, delayMs: number | null, isAtypical = false): void {
@@ -183,7 +185,9 @@ export class Gate {
     if (state === 'ended') return;
     ticket.state = 'ended';
     if (state !== 'running') return this.#countWaiting(ticket, -1);
-    this.#running.delete(ticket);
+    const last = this.#running.pop() as Ticket;
+    last.runningIndex = ticket.runningIndex;
+    if (last !== ticket) this.#running[last.runningIndex] = last;
     ticket.account.running--;
     if (slot === null) this.#reserveLeft += ticket.cost;
     else this.window.leave(slot, delayMs, isAtypical);

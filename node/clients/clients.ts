@@ -50,12 +50,6 @@ export class Clients {
     return [...this.#callers.keys()].some(({ open, queuedBytes }) => open && queuedBytes > 0);
   }
 
-  /** Whether any client has reported requests that it has yet to send. */
-  get hasBacklog(): boolean {
-    for (const { queuedAtPeer } of this.#callers.keys()) if (queuedAtPeer > 0) return true;
-    return false;
-  }
-
   /** Null if there is room for the sender of this hello. */
   objectionTo(hello: Hello): Refuse | null {
     if (fieldsOf(hello).nodeId !== null || this.size < this.max) return null;

@@ -14,11 +14,11 @@
 /** Work is measured in bytes. Each key counts this much more, for the processor time that it takes. */
 export const costPerKey = 256;
 export const windowBounds = {
-  min: 16 * 1_024,
+  min: 8 * 1_024,
   /** An eighth of the send backlog at which a session is closed. */
   max: 8 * 1_024 * 1_024,
 } as const;
-const initialLimit = 4 * windowBounds.min;
+const initialLimit = 64 * 1_024;
 /** A request up to this cost may fill the last gap of a window. Adding it in each round trip evens out competing windows. */
 const smallCost = 2 * 1_024;
 const periodMs = 4_000;
@@ -73,6 +73,10 @@ export class DelayWindow {
     return this.queueMs + baseMs + Math.max(this.#slackMs, Math.min(batching.msMax, batching.factor * baseMs));
   }
 
+  get isHalfFull(): boolean {
+    return 2 * this.#inFlight > this.limit;
+  }
+
   hasRoomFor(cost: number): boolean {
     if (this.#probeUntilMs !== null) return this.#inFlight === 0;
     return this.#fits(cost) || (cost > smallCost && this.#oversize === null);
@@ -110,7 +114,8 @@ export class DelayWindow {
   #adjust({ cost, load }: Slot, delayMs: number): void {
     const { targetMs } = this;
     // A limit that is not used is not tested either.
-    if (delayMs <= targetMs && this.#limit > Math.max(initialLimit, 3 * load)) return;
+    const tested = Math.max(3 * load, Math.min(initialLimit, (load * targetMs) / delayMs));
+    if (delayMs <= targetMs && this.#limit > tested) return;
     const share = Math.min(1, cost / this.#limit);
     const limit = this.#limit + (cost * (targetMs - delayMs)) / Math.max(targetMs, delayMs) + share * smallCost;
     if (limit < windowBounds.min) this.#slackMs = Math.min(slack.msMax, this.#slackMs + share * (delayMs - targetMs));

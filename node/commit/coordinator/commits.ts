@@ -164,8 +164,13 @@ export class Commits {
     for (const client of this.#numbers.olderThan(0, this.#options.nowMs())) this.clientOpened(client);
   }
 
-  clientOpened(client: Client): void {
-    const { first, count } = this.#numbers.grant(client, this.#options.nowMs());
+  #replenishNumbers(client: Client): void {
+    const share = this.#options.admission.intakeShareOf(client.account);
+    if (this.#numbers.wants(client, share)) this.clientOpened(client, share);
+  }
+
+  clientOpened(client: Client, share = 1): void {
+    const { first, count } = this.#numbers.grant(client, this.#options.nowMs(), share);
     client.send([Tag.grant, first, count]);
   }
 
@@ -200,7 +205,7 @@ export class Commits {
     const returned = this.#reservations.end(client, lease);
     const held = returned?.held ?? null;
     const isGranted = this.#numbers.take(client, number);
-    if (this.#numbers.wants(client)) this.clientOpened(client);
+    this.#replenishNumbers(client);
     const admitted = this.#isFullFor(client) ? full : this.#validation.validate(message, isGranted);
     if ('refusal' in admitted) {
       if (held !== null) this.#leave(held);
@@ -283,7 +288,8 @@ export class Commits {
     }
     for (const commit of this.#reservations.tick()) this.#leave(commit);
     const outOfNumbers = [...this.#numbers.revokeLagging(), ...this.#numbers.aged(now, this.#options.outcomeRetentionMs)];
-    for (const client of outOfNumbers) this.clientOpened(client);
+    for (const client of outOfNumbers) this.clientOpened(client, this.#options.admission.intakeShareOf(client.account));
+    for (const client of this.#numbers.holders) this.#replenishNumbers(client);
   }
 
   #begin(commit: PendingCommit, held: PendingCommit | null): void {

@@ -36,14 +36,15 @@ export class Numbers<Holder> {
     return this.#next;
   }
 
-  /** A further range for this holder. */
-  grant(holder: Holder, nowMs = 0): { first: number; count: number } {
-    const range = { next: this.#next, end: this.#next + rangeSize, takenBefore: this.#taken, grantedAtMs: nowMs };
+  /** A further range for this holder, of this share of the usual size. */
+  grant(holder: Holder, nowMs = 0, share = 1): { first: number; count: number } {
+    const count = Math.ceil(share * rangeSize);
+    const range = { next: this.#next, end: this.#next + count, takenBefore: this.#taken, grantedAtMs: nowMs };
     this.#next = range.end;
     const ranges = this.#ranges.get(holder);
     if (ranges === undefined) this.#ranges.set(holder, [range]);
     else ranges.push(range);
-    return { first: range.next, count: rangeSize };
+    return { first: range.next, count };
   }
 
   /** Uses a number above all that were granted, for a transaction of no session. */
@@ -65,9 +66,13 @@ export class Numbers<Holder> {
   }
 
   /** Should this holder get a further range now, because it has few numbers left? */
-  wants(holder: Holder): boolean {
+  wants(holder: Holder, share = 1): boolean {
     const ranges = this.#ranges.get(holder);
-    return ranges !== undefined && ranges.reduce((left, { next, end }) => left + end - next, 0) < rangeSize / 2;
+    return ranges !== undefined && ranges.reduce((left, { next, end }) => left + end - next, 0) < (share * rangeSize) / 2;
+  }
+
+  get holders(): Iterable<Holder> {
+    return this.#ranges.keys();
   }
 
   /** Takes their numbers from those that hold the watermark back, and says who they are: they should get new ones. */

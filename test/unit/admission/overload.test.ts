@@ -4,6 +4,12 @@ import { inSimulation } from '../../../bench/overload/simulated.ts';
 import { measureCapacity, measureLoad, missedGoals } from '../../../bench/overload/traffic.ts';
 import { diagnose } from '../../../client/diagnosis/diagnose.ts';
 import { simulate } from '../../../node/testing/index.ts';
+import { RawCluster } from '../../../client/backup/cluster.ts';
+import { SnapshotBlocks } from '../../../client/backup/format2/snapshot-blocks.ts';
+import { writeAll } from '../../../client/backup/writer.ts';
+import { encodeKey } from '../../../client/keys/keys.ts';
+import { encodeFor } from '../../../client/keys/stored.ts';
+import { routerOf } from '../../../client/router-of.ts';
 
 const setup = { nodes: 3, clients: 1, timeoutMs: 3_000 };
 const many = (count, call) => Array.from({ length: count }, (_, i) => call(i));
@@ -81,5 +87,41 @@ it('retries during an outage stay within the budget, and all calls succeed soon 
     await cluster.restart('n2');
     await calls;
     expect(now() - endedMs).toBeLessThan(3_000);
+  });
+}, 120_000);
+
+it('an import, a repair and a backup over narrow links leave room for a light client', async () => {
+  await simulate({}, async ({ db, cluster, sleep, now }) => {
+    const bulk = new RawCluster(routerOf(await cluster.connect()));
+    const slowestBeside = async (work) => {
+      let [isOver, slowestMs] = [false, 0];
+      const done = work.finally(() => (isOver = true));
+      while (!isOver) {
+        const beganMs = now();
+        await db.set('light', beganMs);
+        slowestMs = Math.max(slowestMs, now() - beganMs);
+        await sleep(100);
+      }
+      await done;
+      return slowestMs;
+    };
+    cluster.limit(cluster.nodes, { linkBytesPerSecond: 250_000 });
+    cluster.crash('n3');
+    const puts = many(1_500, (i) => ({ key: encodeKey(['row', i]), value: encodeFor('row', 'x'.repeat(2_000)), seen: 0 }));
+    expect(await slowestBeside(writeAll(bulk, [puts])), 'import').toBeLessThan(1_000);
+    await cluster.restart('n3');
+    cluster.crash('n2');
+    await sleep(500);
+    expect(await slowestBeside(sleep(20_000)), 'repair').toBeLessThan(1_000);
+    const backup = bulk.during({ isBackup: true }, async (snapshot) => {
+      const blocks = new SnapshotBlocks(bulk.calls, snapshot);
+      const layout = await blocks.layout();
+      const known = Buffer.alloc(16 * layout.partitions * layout.leavesPerPartition);
+      const leaves = [];
+      for await (const changed of blocks.changedLeaves(layout, known, 0, 0)) leaves.push(...changed);
+      expect(leaves.length).toBeGreaterThan(50);
+    });
+    expect(await slowestBeside(backup), 'backup').toBeLessThan(1_000);
+    cluster.heal();
   });
 }, 120_000);
