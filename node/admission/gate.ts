@@ -216,7 +216,7 @@ export class Gate {
       this.#end(ticket, iterationsPerTarget * (nowMs - ticket.startedAtMs), true);
     this.#finishedLocally = [];
     this.#isServingDue = false;
-    this.#queue.serve(nowMs, 2 * this.window.delayMs, (ticket) => {
+    this.#queue.serve(nowMs, 3 * this.window.delayMs, (ticket) => {
       if (ticket.deadlineAtMs - nowMs < this.neededMs) ticket.state = 'hopeless';
       else if (this.window.hasRoomFor(ticket.cost)) {
         this.#countWaiting(ticket, -1);

@@ -18,7 +18,9 @@ export const windowBounds = {
   /** An eighth of the send backlog at which a session is closed. */
   max: 8 * 1_024 * 1_024,
 } as const;
-const initialLimit = 64 * 1_024;
+const firstLimit = 3 * windowBounds.min;
+/** The most that a window takes at once after a pause. */
+const idleLimitMax = 64 * 1_024;
 /** A request up to this cost may fill the last gap of a window. Adding it in each round trip evens out competing windows. */
 const smallCost = 2 * 1_024;
 const periodMs = 4_000;
@@ -39,7 +41,7 @@ export class DelayWindow {
   queueMs: number;
   /** A delay that some requests are known to have without load, although the quickest do not. */
   distanceMs = 0;
-  #limit = initialLimit;
+  #limit = firstLimit;
   #inFlight = 0;
   /** One large request may be in flight beside the window, so that it neither starves nor blocks small ones. */
   #oversize: Slot | null = null;
@@ -60,7 +62,7 @@ export class DelayWindow {
   }
 
   get limit(): number {
-    return Math.min(this.#limit, initialLimit + this.#completed);
+    return Math.min(this.#limit, idleLimitMax + this.#completed);
   }
 
   /** The mean delay of recent requests. */
@@ -114,10 +116,12 @@ export class DelayWindow {
   #adjust({ cost, load }: Slot, delayMs: number): void {
     const { targetMs } = this;
     // A limit that is not used is not tested either.
-    const tested = Math.max(3 * load, Math.min(initialLimit, (load * targetMs) / delayMs));
+    const tested = Math.max(3 * load, Math.min(idleLimitMax, (load * targetMs) / Math.max(0, delayMs - this.distanceMs)));
     if (delayMs <= targetMs && this.#limit > tested) return;
     const share = Math.min(1, cost / this.#limit);
-    const limit = this.#limit + (cost * (targetMs - delayMs)) / Math.max(targetMs, delayMs) + share * smallCost;
+    // Very slow requests weigh more, or quick ones on other links would outweigh them.
+    const change = Math.max(-2, (targetMs - delayMs) / Math.min(2 * targetMs, Math.max(targetMs, delayMs)));
+    const limit = this.#limit + change * cost + share * smallCost;
     if (limit < windowBounds.min) this.#slackMs = Math.min(slack.msMax, this.#slackMs + share * (delayMs - targetMs));
     this.#limit = Math.min(windowBounds.max, Math.max(windowBounds.min, limit));
   }
