@@ -330,7 +330,7 @@ function servantsOf(
   });
   const admission: Admission = new Admission({
     ...common, ...timing, wallMs: () => runtime.clock.wallMs(), distanceMs: () => peers.slowParts.farthestMs,
-    isSaturated: () => loadReport.isSaturated,
+    linkQueueMs: () => Math.max(0, ...topology.active.map(common.queueMs)), isSaturated: () => loadReport.isSaturated,
   });
   const loadReport = new LoadReport({
     ...common, ...timing, admission, flushes: store.diskHealth.latency.journal,

@@ -147,8 +147,7 @@ export class SendWindow {
     const { state, lane, size } = request;
     request.state = 'ended';
     this.#readClock();
-    if (request.isSent && request.call !== undefined)
-      lane.took(this.#nowMs - request.passedAtMs);
+    if (request.isSent && request.call !== undefined) lane.took(this.#nowMs - request.passedAtMs);
     if (state === 'waiting') lane.waitingSize -= size;
     if (state === 'passed') {
       lane.inFlight -= size;
@@ -216,7 +215,7 @@ export class SendWindow {
     let isReserved = false;
     this.#isFull = false;
     for (const lane of this.#lanes) {
-      const request = lane.queue.next(this.#nowMs, refusalMs + 1.5 * Math.max(lane.responseMs, this.#window.targetMs));
+      const request = lane.queue.next(this.#nowMs, refusalMs + 2 * Math.max(lane.responseMs, this.#window.targetMs));
       if (request === undefined || !lane.hasRoomFor(request)) continue;
       if (request.call === undefined) return request;
       const isStarted = request.call.pacing === 'started';

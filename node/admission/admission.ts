@@ -16,6 +16,7 @@ export interface AdmissionOptions extends Omit<GateOptions, 'stuckAfterMs'> {
   readonly wallMs: () => number;
   /** The round trip to the farthest node, without queueing. */
   readonly distanceMs: () => number;
+  readonly linkQueueMs: () => number;
   /** Whether the processor, the disk or a link has no capacity left. */
   readonly isSaturated: () => boolean;
 }
@@ -102,7 +103,7 @@ export class Admission {
     const { nowMs, wallMs, distanceMs } = this.#options;
     for (const gate of [this.reads, this.writes]) {
       gate.window.distanceMs = distanceMs();
-      gate.tick(wallMs());
+      gate.tick(wallMs(), this.#options.linkQueueMs());
     }
     const isLate = nowMs() - this.#tickedAtMs > this.#options.tickIntervalMs + intake.lagMsMax;
     this.#intakeShare = Math.min(1, Math.max(intake.shareMin, this.#intakeShare * (isLate ? 0.5 : intake.growth)));

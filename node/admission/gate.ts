@@ -89,6 +89,8 @@ export class Gate {
   /** In no order. A set would cost each request noticeably more. */
   readonly #running: Ticket[] = [];
   #finishedLocally: Ticket[] = [];
+  /** The delay of the slower ones of recent requests. */
+  #slowMs = 0;
   #waitingBytes = 0;
   #reserveLeft = reserve;
   #isServingDue = false;
@@ -103,7 +105,7 @@ export class Gate {
 
   /** Under load, a request is started only with this much time left. */
   get neededMs(): number {
-    return 1.5 * Math.min(this.window.delayMs, this.window.targetMs);
+    return 1.5 * Math.min(this.#slowMs, 2 * this.window.targetMs);
   }
 
   get longestWaitMs(): number {
@@ -160,10 +162,13 @@ export class Gate {
     }
   }
 
-  tick(wallMs: number): void {
+  /** `linkQueueMs`: the longest queue on a link. Work that waits there is not stuck. */
+  tick(wallMs: number, linkQueueMs = 0): void {
     const nowMs = this.#options.nowMs();
     this.window.advance(nowMs, wallMs, !this.#queue.isEmpty);
-    const stuckBeforeMs = nowMs - this.window.targetMs - this.#options.stuckAfterMs;
+    // Otherwise one slow request could keep all with short deadlines from starting.
+    if (this.#running.length === 0) this.#slowMs /= 2;
+    const stuckBeforeMs = nowMs - this.window.targetMs - this.#options.stuckAfterMs - 2 * linkQueueMs;
     for (const ticket of this.#running.filter(({ startedAtMs }) => startedAtMs <= stuckBeforeMs)) {
       this.#end(ticket, nowMs - ticket.startedAtMs, true);
     }
@@ -189,6 +194,7 @@ export class Gate {
     last.runningIndex = ticket.runningIndex;
     if (last !== ticket) this.#running[last.runningIndex] = last;
     ticket.account.running--;
+    if (delayMs !== null) this.#slowMs += (delayMs - this.#slowMs) / (delayMs > this.#slowMs ? 2 : 32);
     if (slot === null) this.#reserveLeft += ticket.cost;
     else this.window.leave(slot, delayMs, isAtypical);
     if (!this.#queue.isEmpty) this.#serveSoon();

@@ -116,7 +116,10 @@ export class DelayWindow {
   #adjust({ cost, load }: Slot, delayMs: number): void {
     const { targetMs } = this;
     // A limit that is not used is not tested either.
-    const tested = Math.max(3 * load, Math.min(idleLimitMax, (load * targetMs) / Math.max(0, delayMs - this.distanceMs)));
+    const tested = Math.max(
+      3 * load,
+      Math.min(idleLimitMax, (load * targetMs) / Math.max(0, delayMs - this.distanceMs)),
+    );
     if (delayMs <= targetMs && this.#limit > tested) return;
     const share = Math.min(1, cost / this.#limit);
     // Very slow requests weigh more, or quick ones on other links would outweigh them.

@@ -107,7 +107,11 @@ it('an import, a repair and a backup over narrow links leave room for a light cl
     };
     cluster.limit(cluster.nodes, { linkBytesPerSecond: 250_000 });
     cluster.crash('n3');
-    const puts = many(1_500, (i) => ({ key: encodeKey(['row', i]), value: encodeFor('row', 'x'.repeat(2_000)), seen: 0 }));
+    const puts = many(1_500, (i) => ({
+      key: encodeKey(['row', i]),
+      value: encodeFor('row', 'x'.repeat(2_000)),
+      seen: 0,
+    }));
     expect(await slowestBeside(writeAll(bulk, [puts])), 'import').toBeLessThan(1_000);
     await cluster.restart('n3');
     cluster.crash('n2');
