@@ -16,7 +16,7 @@ export interface LoadReportOptions {
   readonly topology: { readonly self: string };
   readonly admission: Admission;
   readonly nowMs: () => number;
-  readonly busyShare?: () => number;
+  readonly busyShare: () => number;
   readonly tickIntervalMs: number;
   readonly flushes: { readonly sumMs: number; readonly count: number };
   readonly peerDelays: () => readonly PeerDelays[];
@@ -59,7 +59,7 @@ export class LoadReport {
   }
 
   get isSaturated(): boolean {
-    return (this.#options.busyShare?.() ?? 0) > saturated.busyShare || this.#bottleneck.ms > saturated.ms;
+    return this.#options.busyShare() > saturated.busyShare || this.#bottleneck.ms > saturated.ms;
   }
 
   tick(): void {

@@ -115,7 +115,7 @@ it('an import, a repair and a backup over narrow links leave room for a light cl
     expect(await slowestBeside(writeAll(bulk, [puts])), 'import').toBeLessThan(1_000);
     await cluster.restart('n3');
     cluster.crash('n2');
-    await sleep(500);
+    await db.set('has a majority again', true);
     expect(await slowestBeside(sleep(20_000)), 'repair').toBeLessThan(1_000);
     const backup = bulk.during({ isBackup: true }, async (snapshot) => {
       const blocks = new SnapshotBlocks(bulk.calls, snapshot);
