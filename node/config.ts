@@ -270,6 +270,8 @@ export interface Sizes {
   readonly unindexedBytesMax?: number;
   /** Transactions that travel together. */
   readonly partsPerBatch: number;
+  /** The ring buffer of transaction traces. */
+  readonly trace?: { readonly pagesMax: number; readonly eventsPerPage: number };
 }
 
 export interface ClusterConfig {

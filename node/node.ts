@@ -91,7 +91,7 @@ export class Node {
     const owner = { cluster, node: id, partitions, placement: placementInWords(config.view) };
     const options = { ...config.store, digestDepth: config.sizes?.digestDepth, unindexedBytesMax: config.sizes?.unindexedBytesMax };
     this.#store = new Store(runtime, options, owner, (key) => partitionOf(key, partitions));
-    this.#trace = new TraceRecorder(id, runtime.clock);
+    this.#trace = new TraceRecorder(id, runtime.clock, config.sizes?.trace);
     const { connectionsMax = Number.POSITIVE_INFINITY, log } = runtime;
     this.#clients = new Clients({ connectionsMax, peers: config.view.members.length - 1, log });
     this.#loopback = new Loopback((message) => (this.#dispatch as Dispatch).ofPeer(id, message, this.#store.incarnation));

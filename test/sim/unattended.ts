@@ -29,6 +29,8 @@ const shape = {
     rowsPerAnswer: 64,
     keysPerQuestion: 64,
     partsPerBatch: 8,
+    // The usual ring buffer would take the whole run to fill, and look like a leak.
+    trace: { pagesMax: 2, eventsPerPage: 256 },
   },
   store: { journalSegmentBytes, journalBlockBytesMax: 16_384, headCacheEntries: 1_000, checkpointIntervalMs: 2_000 },
 };

@@ -279,7 +279,12 @@ export class Batches {
 
   #streamOf(group: Group, protocol: number): BatchStream {
     let streams = this.#streams.get(group);
-    if (streams === undefined) this.#streams.set(group, (streams = new Map()));
+    if (streams === undefined) {
+      // Every move creates groups, and no key leads to those that the view has dropped.
+      const known = new Set(this.#options.topology.allGroups);
+      for (const each of this.#streams.keys()) if (!known.has(each)) this.#streams.delete(each);
+      this.#streams.set(group, (streams = new Map()));
+    }
     let stream = streams.get(protocol);
     if (stream === undefined) {
       stream = { group, open: emptyBatch(), departed: new Set(), membersMax: this.#partsMax };
