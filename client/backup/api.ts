@@ -36,7 +36,8 @@ interface Call<T> {
   readonly router: Router | null;
   readonly result: Promise<T>;
   /** Runs before the call is stopped. */
-  flush?: () => Promise<void>;
+  flush?: (endWrites: () => void) => Promise<void>;
+  ignoreSignal(): void;
   /** Rejects only if `flush` does. */
   stop(reason?: DtpError): Promise<void>;
 }
@@ -111,9 +112,9 @@ function reporterFor(router: Router, options: Partial<BackupScheduleOptions>, st
   };
 }
 
-function flusher(continuous: Continuous, { onAlert }: Reporter, rejects: boolean): () => Promise<void> {
-  return () =>
-    continuous.flush().catch((error: Error) => {
+function flusher(continuous: Continuous, { onAlert }: Reporter, rejects: boolean): Required<Call<void>>['flush'] {
+  return (endWrites) =>
+    continuous.flush(endWrites).catch((error: Error) => {
       onAlert(error.message, true);
       if (rejects) throw publicError(error, { reason: 'not-stored' });
     });
@@ -183,6 +184,8 @@ export function startUp(router: Router, options: OpenBackupOptions): Promise<voi
       await checkKey(target);
       const starting: StartUp = new StartUp(jobOf(router, target, options), { ...options, ...reporter }, () => {
         call.flush = flusher(starting.continuous, reporter, options.rejectOnClose !== false);
+        // A time limit for the start must not end the protection of a database that is in use.
+        call.ignoreSignal();
         resolve();
       });
       await starting.run();
@@ -280,13 +283,14 @@ function start<T>(
   };
   const cancel = (): void =>
     ended.abort(new DtpError('cancelled', 'The call was cancelled.', {}, { cause: options.signal?.reason }));
+  const ignoreSignal = (): void => options.signal?.removeEventListener('abort', cancel);
   options.signal?.addEventListener('abort', cancel);
   if (options.signal?.aborted === true) cancel();
   const run = async (): Promise<T> => work(await Target.open(locationOf(location), settings));
   const result = run()
     .catch((error: unknown) => Promise.reject(publicError(ended.signal.aborted ? ended.signal.reason : error)))
     .finally(async () => {
-      options.signal?.removeEventListener('abort', cancel);
+      ignoreSignal();
       // This ends the downloads of files that were read ahead.
       ended.abort();
       await Promise.allSettled(scratches.map((each) => rm(each, { recursive: true, force: true })));
@@ -294,14 +298,17 @@ function start<T>(
     });
   let flushed: Promise<void> | undefined;
   const stop = async (reason?: DtpError): Promise<void> => {
+    const endWrites = (): void => {
+      if (router !== null && reason?.code === 'closed') router.holdsCommits = true;
+    };
     try {
-      if (call.flush && !ended.signal.aborted) await (flushed ??= call.flush());
+      if (call.flush && !ended.signal.aborted) await (flushed ??= call.flush(endWrites));
     } finally {
       ended.abort(reason);
       await result.then(ignore, ignore);
     }
   };
-  const call: Call<T> = { router, result, stop };
+  const call: Call<T> = { router, result, stop, ignoreSignal };
   running.add(call);
   return call;
 }

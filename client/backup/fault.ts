@@ -9,7 +9,7 @@ export class BackupFault extends Error {
    */
   readonly kind: 'absent' | 'damaged' | 'refused';
   /** Tells the refusals apart that a program may want to handle. */
-  readonly reason: 'not-empty' | 'not-owner' | 'owner-running' | 'drill' | undefined;
+  readonly reason: 'not-empty' | 'not-owner' | 'owner-running' | 'drill' | 'no-such-moment' | undefined;
   /** The message with the names of options in place of flags. */
   readonly forProgram: string;
 

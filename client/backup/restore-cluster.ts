@@ -52,7 +52,7 @@ export async function restoreFrom(
 
 /** A program that finds no backup at its first start goes on with the empty database. Never rejects. */
 export async function afterFailure(cluster: RawCluster, error: unknown): Promise<void> {
-  const isAbsent = error instanceof BackupFault && error.kind === 'absent';
+  const isAbsent = error instanceof BackupFault && error.kind === 'absent' && error.reason !== 'no-such-moment';
   // The caller's signal may be what has ended the restore, and its error says more than one from here.
   await (isAbsent ? reopen : closeIfEmpty)(cluster.until(new AbortController().signal)).catch(() => {});
 }

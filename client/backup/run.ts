@@ -13,9 +13,10 @@ import type { Folder } from './folder.ts';
 import { draftName, type BackupFormat, type OnProgress } from './manifest.ts';
 import { extendSeries, intactManifest, namesInSeries, openBase, unfinishedName, type SeriesOptions } from './series.ts';
 import { stopOlderReleases } from './stream/files.ts';
-import { checkOwner, readStanding, type Standing } from './stream/ownership.ts';
+import { checkAfterOldStream, checkOwner, readStanding, type Standing } from './stream/ownership.ts';
+import { hasPruningGuard } from './stream/pruning-guard.ts';
 import { readRecords } from './stream/records.ts';
-import { takeBackup } from './take.ts';
+import { notEmpty, takeBackup } from './take.ts';
 import { Target, type HoldOptions } from './target.ts';
 
 export interface Job {
@@ -73,6 +74,7 @@ export function backUp(job: Job, options: RunOptions): Promise<Taken> {
 async function backUpAlone(job: Job, { at, format, since: location }: RunOptions): Promise<Taken> {
   const { target, onNote } = job;
   const folder = target.folder();
+  if (await hasPruningGuard(folder)) throw notEmpty(folder);
   if (at !== undefined) await checkInstant(folder, at);
   const base = location === undefined ? undefined : await baseAt(location, target);
   const since = base !== undefined && mayBuildOn(job, base) ? base : undefined;
@@ -100,7 +102,10 @@ function backUpInSeries(outer: Job, { keep, keepForMs, fullEvery, format }: RunO
     const standing = await readStanding(cluster, job.target.folder());
     await checkOwner(cluster, standing);
     const options = { keep, keepForMs, fullEvery, format };
-    if (standing.catalog.runs.length === 0) return addToSeries(job, options);
+    if (standing.catalog.runs.length === 0) {
+      await checkAfterOldStream(cluster, standing);
+      return addToSeries(job, options);
+    }
     const run = await liveRun(job, cluster, standing);
     // Retention is left to the stream's settings.
     if (run !== undefined) return addToSeries(job, { fullEvery, format, run });

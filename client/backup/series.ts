@@ -58,6 +58,7 @@ export function nothingThatOld(folder: Folder, oldest: Manifest | null, at: Vers
   return new BackupFault(
     'absent',
     `${folder.path} has no backup that old. Its oldest is ${oldest ? `of ${oldest.time}` : 'damaged'}.${hint}`,
+    'no-such-moment',
   );
 }
 

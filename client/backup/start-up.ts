@@ -11,6 +11,7 @@ import { NotOwner } from './stream/ownership.ts';
 import { pickMoment } from './stream/pick.ts';
 import { readRecords, recordRestore, restoreRecord, type Records } from './stream/records.ts';
 import { runPattern } from './stream/runs.ts';
+import { checkUnreserved, Reserved } from './stream/standbys.ts';
 import type { Target } from './target.ts';
 
 export interface StartUpOptions extends ContinuousOptions {
@@ -122,7 +123,7 @@ export class StartUp {
         if (this.#isReady) return;
         if (error instanceof TargetBusy && attempt === 0) onNote(`Waiting for the owner of ${target.path} to stop.`);
         if (error instanceof TargetBusy && target.nowMs < this.#untilMs) {
-          await target.sleep(pollMs);
+          await target.sleep(error instanceof Reserved ? error.waitMs : pollMs);
           continue;
         }
         if ((await this.#stateOf(cluster)).isEmpty) await closeIfEmpty(cluster);
@@ -135,12 +136,13 @@ export class StartUp {
   async #restore(job: Job): Promise<void> {
     const { target, onNote } = job;
     const catalog = await Catalog.of(target.folder());
+    await checkUnreserved(target, catalog, []);
     // A writer of 0.4.0 knows only the lock for backups.
     if (catalog.runs.length === 0 && !target.holds('backup'))
       return withLock(job, (held) => this.#restore(held), { waits: false });
     return job.connect(target.signal, async (cluster, onProgress) => {
       if (!(await this.#stateOf(cluster)).isEmpty) return;
-      if (catalog.isEmpty) return reopen(cluster).then(() => checkRights(job, cluster));
+      if (await catalog.isEmpty()) return reopen(cluster).then(() => checkRights(job, cluster));
       await closeIfEmpty(cluster);
       const { phase, line } = await loadStateOf(cluster);
       const records = await readRecords(cluster, line);

@@ -49,17 +49,19 @@ export interface TakeOptions extends CopyOptions {
 const snapshotGone = 'its snapshot is no longer in the cluster’s history';
 const isHistoryGone = (error: unknown): boolean => error instanceof DtpError && error.code === 'history-gone';
 
+export function notEmpty({ path }: Folder, what = 'is not empty'): BackupFault {
+  return new BackupFault(
+    'refused',
+    (option) =>
+      `${path} ${what}, and nothing is overwritten. Specify a new directory, or use ${option('keep')} for a series.`,
+    'not-empty',
+  );
+}
+
 export async function takeBackup(cluster: RawCluster, folder: Folder, options: TakeOptions = {}): Promise<Backup> {
   const names = await contentOf(folder);
-  if (names.includes(manifestName) || (names.length > 0 && !names.includes(draftName))) {
-    const what = names.includes(manifestName) ? 'already holds a backup' : 'is not empty';
-    throw new BackupFault(
-      'refused',
-      (option) =>
-        `${folder.path} ${what}, and nothing is overwritten. Specify a new directory, or use ${option('keep')} for a series.`,
-      'not-empty',
-    );
-  }
+  if (names.includes(manifestName)) throw notEmpty(folder, 'already holds a backup');
+  if (names.length > 0 && !names.includes(draftName)) throw notEmpty(folder);
   const resumed = names.length > 0 ? await resume(cluster, folder, options) : null;
   if (resumed !== null) {
     try {

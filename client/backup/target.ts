@@ -52,6 +52,7 @@ export interface Remote {
   /** Tells equally named buckets of different stores apart. */
   readonly endpoint?: string;
   readonly fence?: () => Promise<void>;
+  readonly occupancy?: Map<string, boolean>;
 }
 
 export class Target {
@@ -176,7 +177,11 @@ export class Target {
         const lease = (lock = inner.#newLease(remote, kind, () => end(new TargetBusy(this.path))));
         if (!(await lease.take(waits))) throw new TargetBusy(this.path);
         const outer = remote.fence;
-        remote = { ...remote, fence: () => lease.fence().then(outer) };
+        remote = {
+          ...remote,
+          fence: () => lease.fence().then(outer),
+          ...(kind === 'backup' && { occupancy: new Map() }),
+        };
       }
       if (lock.warning !== undefined) onNote?.(lock.warning);
       return work(this.#with(remote, inner.signal, { ...this.#locks, [kind]: lock }));

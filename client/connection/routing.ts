@@ -40,6 +40,8 @@ export class Router {
   readonly stats = { attempts: 0, retries: 0, lost: 0, resolved: 0 } satisfies ClientStats;
   /** Why the cluster refuses the login; null if it does not. */
   lockout: string | null = null;
+  /** Set while `close` stores the last changes in a backup. Commits are neither begun nor acknowledged, and end with the handle. */
+  holdsCommits = false;
   /** From the latest page of a list or watch; null unless versions are ahead of the nodes' clocks. */
   versionLead: VersionLead | null = null;
   readonly #timers: CallTimers;

@@ -29,7 +29,7 @@ export interface OpenOptions extends Omit<ConnectOptions, 'nodes'> {
   autoCompact?: boolean | undefined;
   /** Turns the audit log of a directory or of `':memory:'` on or off. A directory keeps the setting. */
   audit?: AuditOption | boolean | undefined;
-  /** Encrypts the directory, also an existing one. Every process that opens it needs the key. No effect with addresses. */
+  /** Encrypts the directory, also an existing one. Every process that opens it needs the key. With addresses, it encrypts only backups. */
   encryption?: EncryptionOptions | undefined;
   /** How long and how many old versions are kept. A directory keeps the setting. */
   history?: HistoryOption | undefined;

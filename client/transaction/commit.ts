@@ -92,7 +92,7 @@ export class Commit implements Exchange {
   }
 
   start(): void {
-    this.#route(null);
+    if (!this.#router.holdsCommits) this.#route(null);
   }
 
   get obstacle(): Obstacle | null {
@@ -202,6 +202,7 @@ export class Commit implements Exchange {
     if (this.#stage === 'resolving' && (answer[0] === Tag.committed || answer[0] === Tag.aborted)) this.#router.stats.resolved++;
     switch (answer[0]) {
       case Tag.committed: {
+        if (this.#router.holdsCommits) return;
         const { version, isLast } = fieldsOf(answer);
         return this.#committer.committed(version, isLast, resultsIn(answer));
       }

@@ -43,7 +43,7 @@ it('an upgraded directory continues its stream without a gap, and 0.4.0 then ref
 });
 
 it('a new machine waits for a writer of 0.4.0, which cannot disturb the series when it returns', async () => {
-  const [target, onNote, onError] = [at('moved-series'), vi.fn(), vi.fn()];
+  const [target, onNote] = [at('moved-series'), vi.fn()];
   const old = await opened(former, at('old'));
   await new Promise((onBackup) => void old.backup(target, { ...quietly, onBackup }));
   const opening = opened(present, ':memory:', { backup: { target, ...quietly, onNote } });
@@ -56,9 +56,8 @@ it('a new machine waits for a writer of 0.4.0, which cannot disturb the series w
 
   const returned = await opened(former, at('old'));
   await returned.set('a', 'stale');
-  await returned.backup(target, { keep: 9 });
-  await returned.backup(target, { continuous: true, onError });
-  await eventually('it is refused', () => onError.mock.calls.join().includes('later release'));
+  for (const options of [{ keep: 1 }, quietly, {}])
+    await expect(returned.backup(target, options)).rejects.toMatchObject({ code: 'backup-refused' });
   await fresh.add('a', 1);
   await fresh.close();
   expect(await restored(target)).toBe(3);
@@ -76,8 +75,44 @@ it('a new process takes over from a writer of 0.4.0 whose process runs the node'
   await db.set('a', 2);
   await standby.stop();
   expect(await restored(target)).toBe(2);
+  const onError = vi.fn();
+  await old.backup(target, { continuous: true, onError });
+  await eventually('0.4.0 starts, but stores nothing', () => onError.mock.calls.join().includes('later release'));
   await old.close();
   await db.set('a', 3);
   await (await db.backup(target, quietly)).stop();
   expect(await restored(target)).toBe(3);
+});
+
+it('a schedule of 0.4.0 cannot prune the backups that a new stream needs', async () => {
+  const [data, target] = [at('scheduled'), at('scheduled-series')];
+  const old = await opened(former, data);
+  await old.set('a', 1);
+  await old.backup(target, { keep: 1 });
+  const fresh = await opened(present, ':memory:', { backup: { target } });
+  await fresh.set('a', 2);
+  await expect(fresh.backup(target)).rejects.toMatchObject({ details: { reason: 'not-empty' } });
+  await fresh.close();
+  const refusal = await old.backup(target, { keep: 1 }).catch((error) => error);
+  expect(await restored(target)).toBe(2);
+  expect(refusal).toMatchObject({ code: 'backup-refused' });
+});
+
+it('a copy whose clock is behind adds no backup below a stream of 0.4.0', async () => {
+  const [data, copy, target] = [at('ahead'), at('behind'), at('ahead-series')];
+  const first = await opened(former, data);
+  await first.set('a', 1);
+  await first.backup(target, quietly);
+  await first.close();
+  fs.cpSync(data, copy, { recursive: true });
+  const { now } = Date;
+  const clock = vi.spyOn(Date, 'now').mockImplementation(() => now() + 200_000);
+  onTestFinished(() => clock.mockRestore());
+  const original = await opened(former, data);
+  await original.backup(target, quietly);
+  await original.set('a', 2);
+  await original.close();
+  clock.mockRestore();
+  const adding = (await opened(present, copy)).backup(target, { keep: 9 });
+  await expect(adding).rejects.toMatchObject({ details: { reason: 'not-owner' } });
 });

@@ -13,7 +13,7 @@ const unusedMsMax = 35 * 86_400_000;
 /** Null if the cache is turned off, or this user has no place for one. */
 export async function cacheFolderOf(seriesUrl: string): Promise<Folder | null> {
   const chosen = variable('DTP_BACKUP_CACHE');
-  if (chosen?.toLowerCase() === 'off') return null;
+  if (/^(off|false|no|0)$/i.test(chosen ?? '')) return null;
   let root: string;
   try {
     root = chosen ?? path.join(variable('XDG_CACHE_HOME') ?? path.join(homedir(), '.cache'), 'dtp-cluster');

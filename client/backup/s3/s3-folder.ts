@@ -10,6 +10,8 @@ import { cacheFolderOf } from './cache-folder.ts';
 interface Context extends Pick<Request, 'signal' | 'fence'> {
   readonly bucket: Bucket;
   readonly scratch: () => Folder;
+  /** Whether each folder has a file. Set only while a lock keeps others from adding and removing backups. */
+  readonly occupancy?: Map<string, boolean>;
 }
 
 export class S3Folder implements Folder {
@@ -43,12 +45,14 @@ export class S3Folder implements Folder {
 
   /** One listing covers all names with the same first character. */
   async occupied(names: readonly string[]): Promise<string[]> {
-    const { bucket, signal } = this.#context;
+    const { bucket, signal, occupancy = new Map<string, boolean>() } = this.#context;
+    const unknown = names.filter((name) => !occupancy.has(this.#prefix + name));
     const found = new Set<string | undefined>();
-    for (const first of new Set(names.map(([character]) => character as string)))
-      for (const { name } of await bucket.list(this.#prefix + first, signal, { isRecursive: true }))
-        if (!name.endsWith('/')) found.add((first + name).split('/')[0]);
-    return names.filter((name) => found.has(name));
+    for (const start of new Set(unknown.map((name) => (unknown.length === 1 ? `${name}/` : name.charAt(0)))))
+      for (const { name } of await bucket.list(this.#prefix + start, signal, { isRecursive: true }))
+        if (!name.endsWith('/')) found.add((start + name).split('/')[0]);
+    for (const name of unknown) occupancy.set(this.#prefix + name, found.has(name));
+    return names.filter((name) => occupancy.get(this.#prefix + name));
   }
 
   async sizes(): Promise<Map<string, number>> {
@@ -84,6 +88,7 @@ export class S3Folder implements Folder {
     const { bucket, signal, fence } = this.#context;
     const remove = (rest: string): Promise<unknown> =>
       bucket.send('DELETE', this.#prefix + name + rest, { signal, fence });
+    this.#context.occupancy?.delete(this.#prefix + name);
     const below = await bucket.list(`${this.#prefix}${name}/`, signal, { isRecursive: true });
     await inParallel(below, (each) => remove(`/${each.name}`));
     // Some stores and sync tools keep an entry for the folder itself.

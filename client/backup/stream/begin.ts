@@ -8,6 +8,7 @@ import { stopOlderReleases } from './files.ts';
 import { cutOf } from './locate.ts';
 import { isBlank, type Standing } from './ownership.ts';
 import { planFor } from './plan.ts';
+import { guardAgainstPruning } from './pruning-guard.ts';
 import { restoreRecord, tryRecord, type Facts, type Position } from './records.ts';
 import { runName, writeStart, type Link, type RunStart } from './runs.ts';
 
@@ -76,6 +77,7 @@ export async function beginRun(job: Job, cluster: RawCluster, standing: Standing
       isHandover,
       keepForMs,
     };
+    await guardAgainstPruning(target.stored, line);
     await writeStart(target.folder(), name, start);
     // The series has moved, so nothing will report under its former name again.
     for (const [other, known] of records.facts)

@@ -86,8 +86,10 @@ export class Catalog {
     this.#places = new Map(runs.map((run, place) => [run, place]));
   }
 
-  get isEmpty(): boolean {
-    return this.backups.length + this.runs.length === 0;
+  /** A versioned bucket may still list the runs of a series that was deleted. */
+  async isEmpty(): Promise<boolean> {
+    const { series, backups, runs } = this;
+    return backups.length === 0 && ((await runsIn(series.stored ?? series).occupied?.(runs)) ?? runs).length === 0;
   }
 
   /** The next backup has a higher number, even if the last ones were deleted. */

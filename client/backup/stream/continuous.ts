@@ -15,6 +15,7 @@ import { Monitor, repeatMs, tickMs, type MonitorOptions } from './monitor.ts';
 import { checkOwner, drillRefusal, NotOwner, readStanding } from './ownership.ts';
 import { readRecords } from './records.ts';
 import { keepHeartbeat } from './runs.ts';
+import { checkUnreserved, Reserved } from './standbys.ts';
 import { RunEnded, StillBlank, Stream, type StreamOptions } from './stream.ts';
 
 export interface ContinuousOptions
@@ -102,15 +103,19 @@ export class Continuous {
       );
   }
 
-  /** Stores the last changes, or rejects. Call it before the target's signal aborts. */
-  async flush(): Promise<void> {
+  /**
+   * Stores the last changes, or rejects. Call it before the target's signal aborts. `endWrites` is called before the
+   * changes are read for the last time, and after the commits that were under way have had time to finish.
+   */
+  async flush(endWrites?: () => void): Promise<void> {
     const { target } = this.#job;
     const beganMs = target.nowMs;
     const progress = { why: `they were not stored within ${flushMsMax / 1_000} s.`, isStored: false };
     this.#isStopping = true;
     await target.within(async (limited, end) => {
       const store = async (): Promise<void> => {
-        while (!limited.signal.aborted && !(await this.#finish(beganMs, progress))) await limited.sleep(tickMs / 5);
+        while (!limited.signal.aborted && !(await this.#finish(beganMs, progress, endWrites)))
+          await limited.sleep(tickMs / 5);
       };
       await Promise.race([store(), limited.sleep(flushMsMax)]);
       end(undefined);
@@ -120,7 +125,11 @@ export class Continuous {
   }
 
   /** Resolves to false if it is worth another attempt. */
-  async #finish(beganMs: number, progress: { why: string; isStored: boolean }): Promise<boolean> {
+  async #finish(
+    beganMs: number,
+    progress: { why: string; isStored: boolean },
+    endWrites?: () => void,
+  ): Promise<boolean> {
     const [monitor, stream, last] = [this.#monitor, this.stream, this.#last];
     if (last?.error instanceof Error && last.error.message !== '') progress.why = last.error.message;
     if (monitor === undefined) return false;
@@ -130,10 +139,20 @@ export class Continuous {
         monitor.isWriting = false;
         await monitor.report();
         await stream.writer.catchUp();
+        endWrites?.();
+        // A standby that has left by now has made its last write.
+        await monitor.look();
+        await stream.writer.catchUp();
         progress.isStored = !stream.hasGap;
         await stream.finish();
-        return (progress.isStored = true);
+        progress.isStored = true;
+        // Without a volume or a standby, this is the last chance to replace a lost file. The next attempt does that.
+        if (this.#options.isStartUp === true && !monitor.hasStandby) await stream.checkFiles();
+        return (progress.isStored = !stream.hasGap);
       }
+      if (!monitor.isLeaving) await monitor.look();
+      endWrites?.();
+      monitor.isLeaving = true;
       const { isDrill } = await monitor.look();
       progress.isStored = this.stream === undefined && monitor.isWriting && !monitor.hasUnstored;
       if (monitor.isWriting || this.stream !== undefined) return false;
@@ -182,6 +201,10 @@ export class Continuous {
       const atMs = target.nowMs;
       const error = await this.#attempt(job, cluster, monitor).catch((cause: unknown) => cause);
       if (target.signal.aborted) return;
+      if (error instanceof Reserved) {
+        await target.sleep(error.waitMs);
+        continue;
+      }
       const isSame = Object(error).constructor === Object(this.#last?.error).constructor;
       this.#last = { error, atMs, sinceMs: isSame ? (this.#last?.sinceMs ?? atMs) : target.nowMs };
       await monitor.look();
@@ -269,6 +292,7 @@ export class Continuous {
       if (standing.catalog.runs.length === 0 && !each.target.holds('backup'))
         return withLock(each, begin, { waits: false });
       await checkOwner(cluster, standing, options.isStartUp);
+      await checkUnreserved(each.target, standing.catalog, standing.records.positions);
       [monitor.isWriting, monitor.isReporting, monitor.problem, this.#last] = [true, true, undefined, undefined];
       await monitor.look();
       await monitor.report();
@@ -283,6 +307,7 @@ export class Continuous {
       skipsIdle: this.#skipsIdle,
       yieldsIfBlank: options.isStartUp !== true,
       record: () => monitor.report(),
+      hasStandby: () => monitor.hasStandby,
       onGap,
       onStored: () => this.#onStored(),
       onError: (error, ms) => this.#onError(error, ms),
@@ -303,6 +328,7 @@ export class Continuous {
   }
 
   #onStored(): void {
+    if (this.stream?.delaysStart === true) return;
     if (!this.#isHealthy && this.stream?.isSound === true && this.stream.lagMs <= this.#options.lagMsMax)
       this.#onHealthy();
   }

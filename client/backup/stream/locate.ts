@@ -80,7 +80,11 @@ async function* ancestry(catalog: Catalog, run: number | string): AsyncGenerator
   const id = catalog.runs.findLast((name) => name === run || parseInt(name) === run);
   let branch = id === undefined ? null : await catalog.branch(id);
   if (branch === null)
-    throw new BackupFault('absent', `${catalog.series.path} has no run ${run}. dtp backup --list shows its runs.`);
+    throw new BackupFault(
+      'absent',
+      `${catalog.series.path} has no run ${run}. dtp backup --list shows its runs.`,
+      'no-such-moment',
+    );
   while (branch !== null) {
     yield branch;
     branch = branch.start?.parent ? await catalog.branch(branch.start.parent.branch) : null;

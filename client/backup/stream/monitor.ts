@@ -7,6 +7,7 @@ import type { Target } from '../target.ts';
 import { inTurns } from '../timing.ts';
 import { hasCode, readChanges, reportLag } from './feed.ts';
 import { readRecords, restoreRecord, tryRecord, type Records } from './records.ts';
+import { registerStandby } from './standbys.ts';
 import type { Stream } from './stream.ts';
 
 export interface MonitorOptions {
@@ -34,8 +35,11 @@ export class Monitor {
   isReporting = false;
   /** Why no run is going, if that will not pass by itself in a moment. */
   problem: string | undefined;
-  /** As of the last `look`. */
+  /** This process is stopping, and acknowledges no more writes. */
+  isLeaving = false;
+  /** Both as of the last `look`. */
   records: Records | undefined;
+  hasStandby = false;
   readonly #cluster: RawCluster;
   readonly #target: Target;
   readonly #options: MonitorOptions;
@@ -48,6 +52,7 @@ export class Monitor {
   #reported = { atMs: -Infinity, state: '' };
   #alerted = { atMs: -Infinity, state: '' };
   #heldAtMs = -Infinity;
+  #lookedAtMs = -Infinity;
 
   constructor(cluster: RawCluster, target: Target, options: MonitorOptions) {
     this.#cluster = cluster;
@@ -104,6 +109,13 @@ export class Monitor {
       const [cluster, { nowMs, name }] = [this.#cluster, this.#target];
       const { line, at } = await cluster.origin();
       const records = await this.#reports(async () => (this.records = await readRecords(cluster, line)));
+      this.#lookedAtMs = nowMs;
+      this.hasStandby = await registerStandby(cluster, records, {
+        target: this.#target,
+        sender: this.#options.sender,
+        isStandby: this.isWriting || this.isLeaving ? false : this.isStandby || undefined,
+        now: at,
+      });
       if (this.#stream !== undefined || this.isStandby) {
         this.#unstored = undefined;
         return records;
@@ -151,6 +163,11 @@ export class Monitor {
 
   async #tick(): Promise<void> {
     if (this.#stream === undefined) await this.look();
+    else if (this.#target.remote === null && this.#target.nowMs - this.#lookedAtMs >= streamReportMs) {
+      // A crash frees a file lock at once, so each heartbeat on a disk must know of the standbys.
+      this.#lookedAtMs = this.#target.nowMs;
+      this.look().catch(() => {});
+    }
     if (this.isStandby) return this.#target.sleep(tickMs);
     const { nowMs } = this.#target;
     const isBehind = this.lagMs > this.#options.lagMsMax;

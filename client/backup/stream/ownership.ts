@@ -5,6 +5,8 @@ import { BackupFault } from '../fault.ts';
 import type { Folder } from '../folder.ts';
 import { draftName, manifestName } from '../manifest.ts';
 import { Catalog, type Branch } from './catalog.ts';
+import { streamName } from './files.ts';
+import { hasPruningGuard } from './pruning-guard.ts';
 import { readRecords, restoreRecord, type Records } from './records.ts';
 
 /** The series belongs to another database. */
@@ -26,12 +28,27 @@ export interface Standing {
 
 /** The store is read first, because a writer records its position before it uploads. */
 export async function readStanding(cluster: RawCluster, series: Folder): Promise<Standing> {
-  if ((await series.names()).some((name) => name === manifestName || name === draftName))
+  const names = await series.names();
+  if (
+    names.includes(manifestName) ||
+    (names.includes(draftName) && !names.includes(streamName) && !(await hasPruningGuard(series)))
+  )
     throw new BackupFault('refused', `${series.path} holds a single backup. Specify another directory for a series.`);
   const catalog = await Catalog.of(series);
   const head = await catalog.head();
   if (head?.isRun === true) await catalog.tail(head);
   return { catalog, head, records: await readRecords(cluster, (await cluster.origin()).line) };
+}
+
+/**
+ * A stream of 0.4.0 applies to every backup of its timeline. A copy whose clock is behind must not put a backup before
+ * that stream's end, because a restore would add the original's changes to it.
+ */
+export async function checkAfterOldStream(cluster: RawCluster, { catalog, head, records }: Standing): Promise<void> {
+  const tail = head?.line === records.line ? await catalog.tail(head) : null;
+  if (tail?.hasStream !== true || tail.stored <= (await cluster.origin()).at) return;
+  const { path } = catalog.series;
+  throw new NotOwner('copy', `${path} has changes that this copy of its database lacks. ${handOver(path)}`);
 }
 
 export const drillRefusal = (path: string): NotOwner =>

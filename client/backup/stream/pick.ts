@@ -32,7 +32,7 @@ const pollMs = 1_000;
 /** Without `at`, the newest moment. */
 export async function pickMoment(series: Folder, at?: At, options: PickOptions = {}): Promise<Picked> {
   let catalog = await Catalog.of(series);
-  if (catalog.isEmpty && options.run === undefined) return checked(await pickBackup(series, at), options);
+  if ((await catalog.isEmpty()) && options.run === undefined) return checked(await pickBackup(series, at), options);
   let located = await locate(catalog, at, options.run);
   if (located === null && at !== undefined && options.target !== undefined) {
     catalog = await afterHeartbeat(catalog, at, options.target, options);

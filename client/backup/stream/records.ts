@@ -27,6 +27,8 @@ export interface Facts extends NonNullable<BackupRecord['facts']> {
   readonly isBlank?: boolean;
   /** The IDs of the last backups that were begun. */
   readonly drafts?: readonly string[];
+  /** The version at which each standby process has last registered. */
+  readonly standbys?: Readonly<Record<string, Version>>;
   /** What a restore has loaded. */
   readonly link?: Link | undefined;
   /** What `open` has begun to restore. */

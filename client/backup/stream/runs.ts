@@ -55,6 +55,8 @@ export interface Heartbeat extends Header {
   readonly timeMs: number;
   /** The writer has stopped after storing all changes. */
   readonly isFinal: boolean;
+  /** Until this time of the store, the lock is left to the other processes of the writer's database. */
+  readonly reservedUntilMs?: number;
 }
 
 /** Its number, the number of the last backup before it, and its ID. */

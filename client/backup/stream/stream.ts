@@ -12,6 +12,7 @@ import { Catalog } from './catalog.ts';
 import { hasCode } from './feed.ts';
 import { planFor, type Plan } from './plan.ts';
 import { hasCurrentKey, writeHeartbeat } from './runs.ts';
+import { reservedMs } from './standbys.ts';
 import { diskHeartbeatMs, StreamWriter, type WriterOptions } from './writer.ts';
 
 export interface StreamOptions extends ScheduleOptions, Omit<WriterOptions, 'series' | 'onNote'> {
@@ -20,6 +21,7 @@ export interface StreamOptions extends ScheduleOptions, Omit<WriterOptions, 'ser
   readonly skipsIdle: boolean;
   /** Ends the run if the database stays without a key. */
   readonly yieldsIfBlank: boolean;
+  readonly hasStandby: () => boolean;
   readonly onGap: (why: string) => void;
   /** All changes have just been stored. */
   readonly onStored: () => void;
@@ -32,10 +34,14 @@ const checkMs = 600_000;
 const idleBackupMs = 86_400_000;
 /** Each link since the last backup costs a restore several requests in a row. */
 const linksMax = 32;
+const shorteningMs = 8_000;
 const blankMs = 3_000;
 
 export class Stream {
   readonly writer: StreamWriter;
+  /** The call that has started the stream should not resolve yet. */
+  delaysStart: boolean;
+  #isChainLong: boolean;
   readonly #job: Job;
   readonly #cluster: RawCluster;
   readonly #options: StreamOptions;
@@ -50,6 +56,7 @@ export class Stream {
     this.#job = job;
     this.#cluster = cluster;
     this.#options = options;
+    this.delaysStart = this.#isChainLong = run.links > linksMax;
     this.writer = new StreamWriter(cluster, run, lagMs, {
       ...options,
       series: () => job.target.folder(),
@@ -88,11 +95,21 @@ export class Stream {
   /** Resolves when every write that was acknowledged before the call can be restored, and marks the run as ended. */
   async finish(): Promise<void> {
     if (this.hasGap) await this.backUp();
+    this.#gapSinceMs = Infinity;
     await this.writer.catchUp();
     this.#isFinishing = true;
     await this.#options.record();
     // The changes are safe without it.
     await this.#beat().catch(() => {});
+  }
+
+  /** Sets `hasGap` if a file that the newest moment needs is missing. */
+  async checkFiles(): Promise<void> {
+    const { target } = this.#job;
+    const { run, stored, to } = this.writer.heartbeat;
+    if ((await planFor(await Catalog.of(target.folder()), { branch: run, at: to, changed: stored })) !== null) return;
+    this.#gapSinceMs = Math.min(this.#gapSinceMs, target.nowMs);
+    this.#options.onGap('one of its files is missing or damaged');
   }
 
   async backUp(): Promise<void> {
@@ -108,9 +125,28 @@ export class Stream {
   }
 
   #beat(): Promise<void> {
-    return this.#heartbeats(() =>
-      writeHeartbeat(this.#job.target.stored, { ...this.writer.heartbeat, isFinal: this.#isFinishing }),
+    return this.#heartbeats(() => {
+      const [{ stored, storeMs }, isFinal] = [this.#job.target, this.#isFinishing];
+      const reservedUntilMs = Math.round(storeMs) + reservedMs + (isFinal ? 0 : diskHeartbeatMs);
+      return writeHeartbeat(stored, {
+        ...this.writer.heartbeat,
+        isFinal,
+        ...(this.#options.hasStandby() && { reservedUntilMs }),
+      });
+    });
+  }
+
+  /** A program that always closes before a backup is complete would add links for ever, so its start waits for one. */
+  async #shortenChain(): Promise<void> {
+    const backingUp = this.backUp().then(
+      () => (this.#isChainLong = false),
+      // The schedule tries again, and reports the error.
+      () => {},
     );
+    await Promise.race([backingUp, this.#job.target.sleep(shorteningMs)]);
+    this.delaysStart = false;
+    if (!this.#job.target.signal.aborted) this.#options.onStored();
+    await backingUp;
   }
 
   async #yieldIfBlank(end: (reason: unknown) => void): Promise<void> {
@@ -139,7 +175,8 @@ export class Stream {
     );
   }
 
-  #keepBackingUp(): Promise<void> {
+  async #keepBackingUp(): Promise<void> {
+    if (this.#isChainLong) await this.#shortenChain();
     const { target } = this.#job;
     const { everyMs, skipsIdle } = this.#options;
     let dueAtMs = this.writer.run.taken === null ? undefined : target.nowMs + everyMs;
@@ -147,7 +184,7 @@ export class Stream {
     return this.#repeat(
       0,
       async () => {
-        dueAtMs ??= target.nowMs + (this.writer.run.links > linksMax ? 0 : await dueInMs(target, everyMs));
+        dueAtMs ??= target.nowMs + (this.#isChainLong ? 0 : await dueInMs(target, everyMs));
         if (!this.hasGap) await target.sleep(Math.min(checkMs, dueAtMs - target.nowMs));
         target.signal.throwIfAborted();
         const [atMs, { stored, timeMs }] = [target.nowMs, this.writer.heartbeat];

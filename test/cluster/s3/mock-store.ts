@@ -47,7 +47,7 @@ export async function startMockStore() {
     const [status, content] = refusal
       ? [403, `<Error><Code>${refusal}</Code></Error>`]
       : answer(request, searchParams, body);
-    requests.push({ ...request, downloaded: content.length });
+    requests.push({ ...request, prefix: searchParams.get('prefix'), downloaded: content.length });
     response.writeHead(status).end(content);
   };
   const handle = (incoming, response) => void serve(incoming, response).catch(() => response.destroy());
