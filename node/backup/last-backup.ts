@@ -45,7 +45,9 @@ export interface LastBackupOptions {
 export class LastBackup {
   readonly #options: LastBackupOptions;
   /** When each name was last reported to this process, by the monotonic clock. */
-  readonly #heardAtMs = new Map<string, number>();
+  readonly #heard = new Map<string, { atMs: number; delayMs: number }>();
+  /** Since when reports have been waiting for a commit. */
+  #waitingSinceMs: number | undefined;
 
   constructor(options: LastBackupOptions) {
     this.#options = options;
@@ -79,13 +81,15 @@ export class LastBackup {
     const { status } = this;
     if (status === undefined)
       return client.send([Tag.failed, request, 'not-supported', `This needs feature level ${levelOfBackupRecord}.`]);
-    const commit = (body: Body, name?: string): void =>
+    const commit = (body: Body, name?: string): void => {
+      if (name !== undefined) this.#waitingSinceMs ??= this.#options.nowMs();
       ownCommits.commit(body, commitMs, ([tag]) => {
         if (tag !== Tag.committed)
           return client.send([Tag.failed, request, 'unavailable', 'The write was not confirmed.']);
         if (name !== undefined) this.#noteHeard(name);
         client.send([Tag.statusIs, request, text === undefined ? {} : { isRecorded: true }]);
       });
+    };
     const write = (key: Key, value: string, name?: string): void => commit([[], [key, Buffer.from(value)]], name);
     const wallMs = Math.round(clock.wallMs);
     if (text !== undefined) {
@@ -114,8 +118,11 @@ export class LastBackup {
 
   #noteHeard(name: string): void {
     const names = new Set(['', ...this.#stored().map((each) => each.name)]);
-    for (const known of this.#heardAtMs.keys()) if (!names.has(known)) this.#heardAtMs.delete(known);
-    this.#heardAtMs.set(name, this.#options.nowMs());
+    for (const known of this.#heard.keys()) if (!names.has(known)) this.#heard.delete(known);
+    const atMs = this.#options.nowMs();
+    const delayMs = Math.round(Math.min(commitMs, atMs - (this.#waitingSinceMs ?? atMs)));
+    this.#heard.set(name, { atMs, delayMs: delayMs > streamLagMsMax / 2 ? delayMs : 0 });
+    this.#waitingSinceMs = undefined;
   }
 
   /** Nodes of 0.4.0 get the report that reaches furthest back. */
@@ -147,7 +154,10 @@ export class LastBackup {
       });
     return stored.map(({ atMs: reportedAtMs, ...record }) => {
       const silentMs = this.#silentMs(record.name, reportedAtMs);
-      if (!record.report || silentMs === null) return record;
+      if (!record.report) return record;
+      // A report whose commit was held up is that much out of date.
+      const delayMs = this.#heard.get(record.name)?.delayMs ?? 0;
+      if (silentMs === null) return { ...record, report: { ...record.report, lagMs: record.report.lagMs + delayMs } };
       // A writer or a node of 0.4.0 has taken over the reporting.
       if (record.name !== '' && kind === undefined) return { ...record, report: null };
       // A writer that has missed a report may be dead, so nothing counts as stored since its last one.
@@ -159,7 +169,7 @@ export class LastBackup {
   /** Null if the report is current. A sole node gets every report, so one that it has only on disk may be a copy's. */
   #silentMs(name: string, reportedAtMs: number): number | null {
     const { clock, nowMs, topology, startedAtMs } = this.#options;
-    const [isAlone, heardAtMs] = [topology.view.members.length === 1, this.#heardAtMs.get(name)];
+    const [isAlone, heardAtMs] = [topology.view.members.length === 1, this.#heard.get(name)?.atMs];
     const ms = Math.round(
       isAlone && heardAtMs !== undefined ? nowMs() - heardAtMs : Math.abs(clock.wallMs - reportedAtMs),
     );
