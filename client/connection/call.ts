@@ -102,9 +102,7 @@ export abstract class Call<R> implements Abortable {
   }
 
   protected succeed(value: R): void {
-    if (!this.#settle()) return;
-    this.router.retries.succeeded();
-    this.#resolve(value);
+    if (this.#settle()) this.#resolve(value);
   }
 
   protected fail(error: unknown): void {

@@ -49,6 +49,8 @@ export interface Question {
   readonly size: number;
   /** The keys that a commit writes. */
   readonly writes?: number;
+  /** See `Queued`. */
+  readonly orderKey?: string | undefined;
   /** The call of the application that the request belongs to. Administrative requests have none, and do not wait for these. */
   readonly call?: PacedCall | undefined;
   /** Others are held up until it has arrived. */
@@ -92,6 +94,10 @@ export class Request extends Paced {
     this.#peer = peer;
     this.exchange = exchange;
     this.question = question;
+  }
+
+  get orderKey(): string | undefined {
+    return this.question.orderKey;
   }
 
   /** Null unless it waits because the node cannot take it. */
@@ -319,8 +325,10 @@ export class Peer {
     for (const exchange of exchanges) exchange?.lost();
   }
 
-  #laneOf({ kind, size, call }: Question): Lane {
+  #laneOf({ kind, size, call, orderKey }: Question): Lane {
     const { small, large, reads, pages, questions, others } = this.#lanes;
+    if (small.queue.hasWriteOf(orderKey)) return small;
+    if (large.queue.hasWriteOf(orderKey)) return large;
     if (kind === 'commit') return size > smallBytesMax ? large : small;
     if (kind === 'question') return call === undefined ? questions : pages;
     return kind === 'read' ? reads : others;

@@ -33,7 +33,7 @@ export class RetryBudget {
     this.#filledAtMs = environment.clock.monotonicMs();
   }
 
-  /** Each successful call pays for two retries, so the backlog of an outage is released exponentially once it has ended. */
+  /** Each served request pays for two retries, so the backlog of an outage is released exponentially once it has ended. */
   succeeded(): void {
     this.#tokens += 2;
   }

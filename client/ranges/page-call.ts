@@ -135,6 +135,7 @@ export class PageCall extends Call<Page> implements Exchange {
   answered(answer: Answer): void {
     this.trace?.answered(this, answer);
     if (answer[0] === Tag.ranged) {
+      this.router.retries.succeeded();
       const { lead, hints } = namesOf(answer);
       this.router.versionLead = isVersionLead(lead) ? lead : null;
       const page = fieldsOf(answer);

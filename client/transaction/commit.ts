@@ -13,7 +13,7 @@ import { readOnlyError } from '../connection/read-only.ts';
 import type { Obstacle } from '../connection/call.ts';
 import type { CallTrace } from '../connection/call-trace.ts';
 import { isOfFirstRelease, notSupported, refuseNewFeatures } from '../connection/first-release.ts';
-import { bodyOf, keysOf, type Order } from './footprint.ts';
+import { bodyOf, keysOf, onlyKeyWritten, type Order } from './footprint.ts';
 import type { Answer, Exchange, Peer, Request } from '../connection/peer.ts';
 import { Reservation } from './reservation.ts';
 import { backoffMs, errorOf, isForOverload, remedyFor } from '../connection/retry.ts';
@@ -141,7 +141,8 @@ export class Commit implements Exchange {
       const isScattered = members.length > replicationFactor && peer.gathers !== Gathered.everything;
       const isUrgent = reservation !== null;
       const [call, writes] = [this.#committer, this.#order.writes.length / 2];
-      this.#request = peer.ask(this, { kind: 'commit', call, size, writes, isUrgent, mayWait: isScattered && !isUrgent, compose });
+      const orderKey = onlyKeyWritten(this.#order);
+      this.#request = peer.ask(this, { kind: 'commit', call, size, writes, orderKey, isUrgent, mayWait: isScattered && !isUrgent, compose });
     } catch (error) {
       if (!(error instanceof DtpError)) throw error;
       this.#committer.commitFails(error);
@@ -200,6 +201,7 @@ export class Commit implements Exchange {
     this.#timer?.cancel();
     this.#peer = null;
     if (this.#stage === 'resolving' && (answer[0] === Tag.committed || answer[0] === Tag.aborted)) this.#router.stats.resolved++;
+    if (answer[0] !== Tag.failed) this.#router.retries.succeeded();
     switch (answer[0]) {
       case Tag.committed: {
         if (this.#router.holdsCommits) return;

@@ -302,6 +302,12 @@ export function* keysOf({ reads, writes, operations }: Order): Generator<Encoded
   for (let i = 1; operations !== null && i < operations.length; i += operationStride) yield operations[i] as EncodedKey;
 }
 
+/** The key of a transaction that changes one key and has read nothing. */
+export function onlyKeyWritten({ reads, writes, operations }: Order): EncodedKey | undefined {
+  if (reads.length > 0 || writes.length / 2 + (operations?.length ?? 0) / operationStride !== 1) return undefined;
+  return (writes[0] ?? operations?.[1]) as EncodedKey;
+}
+
 /** The order of a lone write, as a whole transaction. */
 export function orderOfWrite(key: EncodedKey, partition: number, value: Value): Order {
   return { reads: [], writes: [key, value], operations: null, ranges: noRanges, partitions: [partition] };

@@ -82,6 +82,7 @@ export class Reading<L extends Located> implements Exchange {
     this.#reader.trace?.answered(this, answer);
     this.#peer = null;
     if (answer[0] === Tag.values) {
+      this.#router.retries.succeeded();
       const [, , versionsAndValues] = answer;
       if (versionsAndValues.length > 0 && versionsAndValues.length <= 2 * this.#items.length) return this.#arrived(versionsAndValues);
     }

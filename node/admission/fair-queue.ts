@@ -39,7 +39,7 @@ export class FairQueue<T extends Share> {
 
   add(request: T, isStarted: boolean): void {
     const { account, cost } = request;
-    const index = cost > windowBounds.min ? this.#large : this.#small;
+    const index = this.#indexFor(request);
     let flow = index.get(account);
     if (flow === undefined) {
       flow = { account, index, queue: new DeadlineQueue(this.#giveUp), turn: 0 };
@@ -64,6 +64,11 @@ export class FairQueue<T extends Share> {
         this.#countFlows(flow.account, -1);
       } else this.#schedule(flow, next.cost);
     }
+  }
+
+  #indexFor({ account, cost, orderKey }: T): Map<Account, Flow<T>> {
+    const [usual, other] = cost > windowBounds.min ? [this.#large, this.#small] : [this.#small, this.#large];
+    return other.get(account)?.queue.hasWriteOf(orderKey) === true ? other : usual;
   }
 
   #schedule(flow: Flow<T>, cost: number): void {

@@ -12,6 +12,8 @@ export interface Work {
   readonly deadlineAtMs: number;
   /** Other work waits for it, so it goes before the other requests of its client. */
   readonly isStarted: boolean;
+  /** See `Queued`. */
+  readonly orderKey?: string | undefined;
   /** One of these is called if the ticket had to wait, unless it is released first. */
   start(): void;
   refuse(): void;
@@ -53,6 +55,10 @@ export class Ticket implements Share {
 
   get deadlineAtMs(): number {
     return this.work.deadlineAtMs;
+  }
+
+  get orderKey(): string | undefined {
+    return this.work.orderKey;
   }
 
   get isWaiting(): boolean {

@@ -162,6 +162,7 @@ export class CommitWaiting {
       bytes,
       deadlineAtMs,
       isStarted: wait === 'capacity' || commit.joined === 'locking' || isReleasing(commit),
+      orderKey: place.keys.length === 1 && body.readKeys.length === 0 ? place.keys[0] : undefined,
       start: () => this.resume(commit, wait, next),
       refuse,
     });

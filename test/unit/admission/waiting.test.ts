@@ -1,0 +1,70 @@
+/** Waiting for capacity, for a retry or for a held key must not harm other calls. */
+import { expect, it } from 'vitest';
+import { simulate } from '../../../node/testing/index.ts';
+
+const many = (count, call) => Array.from({ length: count }, (_, i) => call(i));
+
+it('a write that has waited long does not overwrite a later one', async () => {
+  await simulate({}, async ({ db, cluster, sleep }) => {
+    cluster.limit(cluster.nodes, { linkBytesPerSecond: 200_000 });
+    const writes = [];
+    for (let i = 0; i < 300; i++) {
+      const value = { round: Math.floor(i / 100), padding: 'x'.repeat(5_000) };
+      writes.push(db.set(['k', i % 100], value, { timeoutMs: 9_000 }));
+      await sleep(8);
+    }
+    await Promise.all(writes);
+    cluster.heal();
+    const values = await Promise.all(many(100, (i) => db.get(['k', i])));
+    expect(values.filter(({ round }) => round !== 2)).toHaveLength(0);
+  });
+}, 120_000);
+
+it.each([12_000, 100_000])('a deletion does not pass a waiting write of %i bytes', async (bytes) => {
+  await simulate({}, async ({ db }) => {
+    await Promise.all(many(30, (i) => [db.set(['k', i], 'x'.repeat(bytes)), db.delete(['k', i])]).flat());
+    expect(await db.count({ prefix: ['k'] })).toBe(0);
+  });
+}, 120_000);
+
+it('the backlog of an outage is released quickly, even if the application rejects each call', async () => {
+  await simulate({}, async ({ db, cluster, sleep, now }) => {
+    for (const node of cluster.nodes) cluster.crash(node);
+    await sleep(100);
+    const withdraw = async (tx) => {
+      if ((await tx.get('balance')) === undefined) throw new Error('no funds');
+    };
+    const calls = Promise.all(many(800, () => db.transaction(withdraw).catch(({ message }) => message)));
+    await sleep(500);
+    await Promise.all(cluster.nodes.map((node) => cluster.restart(node)));
+    const endedMs = now();
+    expect(new Set(await calls)).toEqual(new Set(['no funds']));
+    expect(now() - endedMs).toBeLessThan(1_000);
+  });
+}, 120_000);
+
+it.each([
+  ['reads', (db) => db.get(['held', 1])],
+  ['lists', (db) => db.count({ prefix: ['held'] })],
+])('%s of a held key do not delay the reads of other clients', async (_kind, read) => {
+  await simulate({}, async ({ db, cluster, sleep, now }) => {
+    const billing = cluster.database('billing');
+    db.participants.add(billing.participant(db, { prepare: false }));
+    const [holder, ...readers] = await Promise.all(many(25, () => cluster.connect()));
+    const participant = billing.participant(holder, { prepare: false });
+    billing.once('after', 'commit', () => billing.crash());
+    billing.once('after', 'commit', () => cluster.crashClient(holder));
+    void holder.transaction(async (tx) => {
+      await (await tx.join(participant)).add('paid', 1);
+      tx.set(['held', 1], 1);
+    });
+    await sleep(200);
+    const waiting = Promise.allSettled(readers.flatMap((reader) => many(16, () => read(reader))));
+    await sleep(100);
+    const beganMs = now();
+    await Promise.all(many(10, (i) => db.get(['other', i])));
+    expect(now() - beganMs).toBeLessThan(50);
+    billing.restart();
+    await waiting;
+  });
+}, 120_000);
