@@ -58,7 +58,7 @@ export class AdmittedReads {
     else if (ticket.state === 'ended') refuse();
   }
 
-  /** The read waits for a held key. That must neither keep other reads out nor be taken for overload. */
+  /** The read waits for a held or blocked key. That must neither keep other reads out nor be taken for overload. */
   releaseCapacity(request: number): void {
     const ticket = this.#unanswered.get(request)?.ticket;
     ticket?.gate.release(ticket);

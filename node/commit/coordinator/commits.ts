@@ -88,7 +88,9 @@ export class Commits {
     this.#reservations = new Reservations(options);
     this.#rangeTurns = new RangeReservations(options);
     this.#operations = new ServerSideOperations({ ...options, batches, answers, steps });
-    this.#readOnly = new ReadOnlyCommits({ ...options, trace, answers, steps, isHeld: (commit) => this.#holds.isInTheWayOf(commit) });
+    const isBlocked = (commit: PendingCommit): boolean =>
+      this.#holds.isInTheWayOf(commit) || options.blocked.inTheWayOf(commit.place.keys) !== null;
+    this.#readOnly = new ReadOnlyCommits({ ...options, trace, answers, steps, isBlocked });
     const isPending = (commit: PendingCommit): boolean => this.#pending.has(commit);
     this.#holds = new HeldCommits({ ...options, answers, steps, isPending, run: (commit) => this.#waiting.resume(commit, 'hold') });
     this.#waiting = new CommitWaiting({

@@ -21,7 +21,7 @@ export interface ReadOnlyCommitsOptions {
       failed: (why: ReadFailure) => void,
     ): void;
   };
-  readonly isHeld: (commit: PendingCommit) => boolean;
+  readonly isBlocked: (commit: PendingCommit) => boolean;
   readonly trace: CommitTrace;
   readonly answers: CommitAnswers;
   readonly steps: CommitSteps;
@@ -39,8 +39,8 @@ export class ReadOnlyCommits {
     const { confirmations, trace, answers, steps } = this.#options;
     commit.state = 'running';
     trace.note(EventKind.confirming, commit);
-    // Waiting for a held key must neither keep other reads out nor be taken for overload.
-    if (this.#options.isHeld(commit)) commit.ticket?.gate.release(commit.ticket);
+    // Waiting for a held or blocked key must neither keep other reads out nor be taken for overload.
+    if (this.#options.isBlocked(commit)) commit.ticket?.gate.release(commit.ticket);
     confirmations.confirm(
       commit.body,
       commit.deadlineAtMs,

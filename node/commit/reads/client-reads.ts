@@ -63,12 +63,12 @@ export class ClientReads {
     const { reads, blocked } = this.#options;
     const own = reads.getAlone(keys);
     if (own !== null && !own.some(runsOut)) return client.send([Tag.values, request, firstThatFit(own)]);
-    const isHeld = blocked.isHeld(keys);
-    if (isHeld) client.reads?.releaseCapacity(request);
+    const isBlocked = blocked.inTheWayOf(keys) !== null;
+    if (isBlocked) client.reads?.releaseCapacity(request);
     reads.get(
       keys,
       // The client must learn the cause before its own deadline. It then asks again.
-      isHeld ? (this.#options.nowMs() + deadlineAtMs) / 2 : deadlineAtMs,
+      isBlocked && blocked.isHeld(keys) ? (this.#options.nowMs() + deadlineAtMs) / 2 : deadlineAtMs,
       (found) => {
         const entries = isRepeated ? this.#notOlderThanOwn(keys, found) : found;
         if (deletesDue && this.#deletesFirst(client, request, keys, entries, deadlineAtMs)) return;

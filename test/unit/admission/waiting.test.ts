@@ -1,4 +1,4 @@
-/** Waiting for capacity, for a retry or for a held key must not harm other calls. */
+/** Waiting for capacity, for a retry or for a blocked key must not harm other calls. */
 import { expect, it } from 'vitest';
 import { simulate } from '../../../node/testing/index.ts';
 
@@ -43,28 +43,22 @@ it('the backlog of an outage is released quickly, even if the application reject
   });
 }, 120_000);
 
-it.each([
-  ['reads', (db) => db.get(['held', 1])],
-  ['lists', (db) => db.count({ prefix: ['held'] })],
-])('%s of a held key do not delay the reads of other clients', async (_kind, read) => {
+it('reads that wait for a blocked transaction do not delay the reads of other clients', async () => {
   await simulate({}, async ({ db, cluster, sleep, now }) => {
-    const billing = cluster.database('billing');
-    db.participants.add(billing.participant(db, { prepare: false }));
-    const [holder, ...readers] = await Promise.all(many(25, () => cluster.connect()));
-    const participant = billing.participant(holder, { prepare: false });
-    billing.once('after', 'commit', () => billing.crash());
-    billing.once('after', 'commit', () => cluster.crashClient(holder));
-    void holder.transaction(async (tx) => {
-      await (await tx.join(participant)).add('paid', 1);
-      tx.set(['held', 1], 1);
-    });
-    await sleep(200);
-    const waiting = Promise.allSettled(readers.flatMap((reader) => many(16, () => read(reader))));
+    const readers = await Promise.all(many(24, () => cluster.connect()));
+    const [coordinator] = cluster.replicasOf('blocked');
+    const crashed = cluster.crashAt(coordinator, 'send decide');
+    const writing = db.set('blocked', 1, { protocol: '2pc', timeoutMs: 30_000 });
+    await crashed;
+    await sleep(3_000);
+    let answered = 0;
+    const reads = readers.flatMap((reader) => many(16, () => reader.get('blocked').then(() => answered++)));
     await sleep(100);
     const beganMs = now();
-    await Promise.all(many(10, (i) => db.get(['other', i])));
+    await Promise.all(many(100, (i) => db.get(['other', i])));
     expect(now() - beganMs).toBeLessThan(50);
-    billing.restart();
-    await waiting;
+    expect(answered).toBe(0);
+    await cluster.restart(coordinator);
+    await Promise.all([writing, ...reads]);
   });
 }, 120_000);
