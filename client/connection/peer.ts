@@ -173,6 +173,11 @@ export class Peer {
     return this.#unsent.size;
   }
 
+  /** Whether a write of this key waits to be sent. */
+  hasWriteOf(orderKey: string): boolean {
+    return this.#lanes.small.queue.hasWriteOf(orderKey) || this.#lanes.large.queue.hasWriteOf(orderKey);
+  }
+
   /** The session, if messages can be sent. */
   get session(): Session | null {
     return this.#session?.open === true ? this.#session : null;

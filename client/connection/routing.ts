@@ -131,6 +131,13 @@ export class Router {
     return this.#firstLive(this.#routes.quickestFirst('commit', this.coordinatorsOf(partition)), avoid);
   }
 
+  /** The node for which a write of this key waits. A later write would pass it by going to another node. */
+  peerWithWriteOf(orderKey: string | undefined): Peer | null {
+    if (orderKey === undefined) return null;
+    for (const peer of this.#connections.peers.values()) if (peer.hasWriteOf(orderKey) && peer.takesWork) return peer;
+    return null;
+  }
+
   /** The replica that answers soonest by itself. Of equally near ones it is the coordinator, which learns outcomes first. */
   nearestFor(partition: number, avoid: Peer | null): Peer | null {
     return this.#firstLive(this.#routes.quickestFirst('answer', this.coordinatorsOf(partition)), avoid);

@@ -119,7 +119,9 @@ export class Commit implements Exchange {
     this.#timer = null;
     const reservation = this.#reservation?.serves(this.#order) === true ? this.#reservation : null;
     const home = this.#order.partitions[0] as number;
-    const peer = reservation?.peer ?? this.#advisedCoordinator ?? this.#router.coordinatorFor(home, avoid);
+    const orderKey = onlyKeyWritten(this.#order);
+    const ofEarlierWrite = this.#failures === 0 && !this.#wasRedirected ? this.#router.peerWithWriteOf(orderKey) : null;
+    const peer = reservation?.peer ?? ofEarlierWrite ?? this.#advisedCoordinator ?? this.#router.coordinatorFor(home, avoid);
     if (peer === null) {
       this.#obstacle = 'unreachable';
       return this.#later(() => this.#route(null));
@@ -141,7 +143,6 @@ export class Commit implements Exchange {
       const isScattered = members.length > replicationFactor && peer.gathers !== Gathered.everything;
       const isUrgent = reservation !== null;
       const [call, writes] = [this.#committer, this.#order.writes.length / 2];
-      const orderKey = onlyKeyWritten(this.#order);
       this.#request = peer.ask(this, { kind: 'commit', call, size, writes, orderKey, isUrgent, mayWait: isScattered && !isUrgent, compose });
     } catch (error) {
       if (!(error instanceof DtpError)) throw error;
