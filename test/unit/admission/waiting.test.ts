@@ -1,5 +1,6 @@
 /** Waiting for capacity, for a retry or for a blocked key must not harm other calls. */
 import { expect, it } from 'vitest';
+import { FairQueue } from '../../../node/admission/fair-queue.ts';
 import { simulate } from '../../../node/testing/index.ts';
 
 const many = (count, call) => Array.from({ length: count }, (_, i) => call(i));
@@ -20,9 +21,24 @@ it('a write that has waited long does not overwrite a later one', async () => {
   });
 }, 120_000);
 
-it.each([12_000, 100_000])('a deletion does not pass a waiting write of %i bytes', async (bytes) => {
+it("in a node's queue, a small write passes a large one only if their keys differ", () => {
+  const queue = new FairQueue(() => expect.unreachable());
+  const common = { account: { user: null }, queuedAtMs: 0, deadlineAtMs: 1_000, isWaiting: true };
+  queue.add({ ...common, name: 'large', orderKey: 'a', cost: 50_000 }, false);
+  queue.add({ ...common, name: 'same key', orderKey: 'a', cost: 300 }, false);
+  queue.add({ ...common, name: 'other key', orderKey: 'b', cost: 300 }, false);
+  const started = [];
+  queue.serve(0, 0, (request) => {
+    request.isWaiting = false;
+    started.push(request.name);
+    return true;
+  });
+  expect(started).toEqual(['other key', 'large', 'same key']);
+});
+
+it('a deletion does not pass a large write that waits', async () => {
   await simulate({}, async ({ db }) => {
-    await Promise.all(many(30, (i) => [db.set(['k', i], 'x'.repeat(bytes)), db.delete(['k', i])]).flat());
+    await Promise.all(many(30, (i) => [db.set(['k', i], 'x'.repeat(100_000)), db.delete(['k', i])]).flat());
     expect(await db.count({ prefix: ['k'] })).toBe(0);
   });
 }, 120_000);
