@@ -32,6 +32,8 @@ const graceMs = {
   stopping: 30_000,
   restarting: 600_000,
 } as const;
+/** A member whose restarts have taken this much longer than it has run in between is in a loop, and gets no grace. */
+const restartDebtMsMax = 120_000;
 
 /**
  * How long a member must stay healthy to get its share back. Each evacuation multiplies that, which ends flapping. A
@@ -53,6 +55,7 @@ interface History {
   /** As it was when the last session ended. A member that is back within its grace period continues from there. */
   badBeforeAbsence: BadPeriod;
   provenMs: number;
+  restartDebtMs: number;
   grace: { readonly ms: number; usedMs: number };
 }
 
@@ -69,6 +72,8 @@ export class Absences {
   peerUp(node: string): void {
     const history = this.#historyOf(node);
     if (this.#excusedMs(node) > 0) history.bad = history.badBeforeAbsence;
+    if (history.grace.ms === graceMs.stopping && this.#options.maintenance.remainingMs(node) === 0)
+      history.restartDebtMs += Math.min(history.grace.ms, history.grace.usedMs);
     history.grace = { ms: 0, usedMs: 0 };
   }
 
@@ -80,6 +85,8 @@ export class Absences {
 
   announced(node: string, what: 'stopping' | 'restarting'): void {
     const history = this.#historyOf(node);
+    // A supervisor that keeps restarting a node stops it cleanly each time.
+    if (what === 'stopping' && history.restartDebtMs >= restartDebtMsMax) return;
     history.grace = { ms: Math.max(history.grace.ms, graceMs[what]), usedMs: 0 };
   }
 
@@ -124,6 +131,11 @@ export class Absences {
     return Math.ceil(Math.max(this.#excusedMs(node), replaceAfterMs - this.#historyOf(node).bad.lengthMs));
   }
 
+  /** For how long the member has been useless most of the time. */
+  uselessForMs(node: string): number {
+    return this.#historyOf(node).bad.lengthMs;
+  }
+
   /** The time until a healthy member that is out counts as back. */
   backInMs({ id, healed }: FullMember): number {
     const { maintenance, replaceAfterMs, probationMsMax = probation.msMax } = this.#options;
@@ -149,6 +161,8 @@ export class Absences {
     const excessMs = Math.min(replaceAfterMs / 2, history.bad.excessMs + (isUseless ? ms : -ms));
     history.bad = excessMs > 0 ? { lengthMs: history.bad.lengthMs + ms, excessMs } : none;
     history.grace.usedMs += ms;
+    // The debt stays while the member is mostly useless, or every other stop would be excused again.
+    if (fault === null && history.bad === none) history.restartDebtMs = Math.max(0, history.restartDebtMs - ms);
     if (fault === null) history.provenMs += ms;
     else if (health.observedFaultOf(node) !== null) history.provenMs = 0;
     else history.provenMs = Math.max(0, history.provenMs - probation.delayCost * ms);
@@ -162,7 +176,13 @@ export class Absences {
   #historyOf(node: string): History {
     let history = this.#histories.get(node);
     if (history === undefined) {
-      history = { bad: none, badBeforeAbsence: none, provenMs: 0, grace: { ms: graceMs.unmet, usedMs: 0 } };
+      history = {
+        bad: none,
+        badBeforeAbsence: none,
+        provenMs: 0,
+        restartDebtMs: 0,
+        grace: { ms: graceMs.unmet, usedMs: 0 },
+      };
       this.#histories.set(node, history);
     }
     return history;

@@ -22,7 +22,7 @@ import { CopyProgress, type CopyProgressOptions } from './copy-progress.ts';
 import type { DiskRoom } from './disk-room.ts';
 import { MemberActions, type MemberActionsOptions } from './member-actions.ts';
 import { decodeState, encodeState, type HealthMessage, type MemberState, type Verdicts } from './member-state.ts';
-import { nextStep, replanned, type Step } from './next-step.ts';
+import { nextStep, replanned, withoutReturns, type Step } from './next-step.ts';
 import { Situation } from './situation.ts';
 
 export interface HealerOptions
@@ -60,6 +60,7 @@ export class Healer {
    */
   readonly #avoided = new Set<string>();
   #stuckSinceMs: number | null = null;
+  #returnFailedAtMs: number | null = null;
   #view: FullView | null = null;
   #step = noStep;
   #lookedAtMs = Number.NEGATIVE_INFINITY;
@@ -175,9 +176,9 @@ export class Healer {
     else this.#step = situation === null ? { ...this.#step, next: null } : this.#stepIn(situation);
     if (view.change === null) {
       this.#avoided.clear();
-      this.#stuckSinceMs = null;
+      this.#stuckSinceMs = this.#returnFailedAtMs = null;
     } else if (situation !== null && this.#step.next === null) {
-      this.#step = { ...this.#step, next: this.#replan(situation) };
+      this.#step = { ...this.#step, next: this.#undoReturns(situation) ?? this.#replan(situation) };
     }
     this.healingActions = this.#actions.update(view, situation, this.#step.obstacles);
   }
@@ -202,6 +203,15 @@ export class Healer {
     for (const id of failed) this.#avoided.add(id);
     const isDue = failed.length > 0 || nowMs() - this.#stuckSinceMs >= Math.min(stuckMsMax, replaceAfterMs || Infinity);
     return isDue ? replanned(situation, this.#avoided) : null;
+  }
+
+  /** A return that cannot finish leaves groups short of a replica, and would block later evacuations in them. */
+  #undoReturns(situation: Situation): FullView | null {
+    const { replaceAfterMs, nowMs, wallMs } = this.#options;
+    const failed = replaceAfterMs === 0 ? [] : situation.failedReturns;
+    this.#returnFailedAtMs = failed.length === 0 ? null : (this.#returnFailedAtMs ?? nowMs());
+    const isDue = nowMs() - (this.#returnFailedAtMs ?? Infinity) >= replaceAfterMs;
+    return isDue ? withoutReturns(situation, failed, wallMs()) : null;
   }
 
   #withoutOldEvacuations(view: FullView): FullView | null {

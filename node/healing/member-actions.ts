@@ -26,6 +26,8 @@ const doneShownMs = 3_600_000;
 const changeMsMin = 3_000;
 /** A shorter stall comes from a restart, or from reports that are a moment old. */
 const stallMsMax = 5_000;
+/** Unhealthy replicas slow a change down. It counts as blocked when it has taken no step for this long. */
+const stepMsMax = 60_000;
 
 const blocked = (obstacle: string): State => ({ state: 'blocked', obstacle });
 const cutOff: State = { state: 'waiting', obstacle: 'the members that are up are no majority' };
@@ -36,6 +38,7 @@ export class MemberActions {
   /** When this node first saw the current goal, and the moves that were left then. */
   #start: { readonly moves: number; readonly left: number; readonly atMs: number } | null = null;
   readonly #stalledAtMs = new Map<string, number>();
+  #lastStep = { epoch: 0, atMs: 0 };
 
   constructor(options: MemberActionsOptions) {
     this.#options = options;
@@ -43,7 +46,8 @@ export class MemberActions {
 
   /** `situation` is null while the states of some members are missing. */
   update(view: FullView, situation: Situation | null, obstacles: ReadonlyMap<string, string>): HealingAction[] {
-    const { health, wallMs } = this.#options;
+    const { health, wallMs, nowMs } = this.#options;
+    if (view.epoch !== this.#lastStep.epoch) this.#lastStep = { epoch: view.epoch, atMs: nowMs() };
     const before = this.#actions;
     this.#actions = new Map();
     if (view.change === null) {
@@ -77,7 +81,7 @@ export class MemberActions {
     const { id, state, out } = member;
     if (state === 'dead' || state === 'joining') return null;
     if (!health.isHealthy(id)) {
-      if (out === undefined || out === 'paused') return this.#pendingEvacuation(id, view, obstacle);
+      if (out === undefined || out === 'paused') return this.#pendingEvacuation(id, view, situation, obstacle);
       const isNamed =
         groupsIn(view).some((group) => group.includes(id)) ||
         view.moves.some(({ removed, isSettled }) => removed === id && !isSettled);
@@ -92,7 +96,7 @@ export class MemberActions {
     return wasReturning || isRecent ? { kind: 'return', state: 'done' } : null;
   }
 
-  #pendingEvacuation(id: string, view: FullView, obstacle: string | undefined): Described {
+  #pendingEvacuation(id: string, view: FullView, situation: Situation | null, obstacle: string | undefined): Described {
     const { topology, health, absences, maintenance, replaceAfterMs } = this.#options;
     const kind = 'evacuate';
     const remainingMs = absences.lostInMs(id);
@@ -107,6 +111,9 @@ export class MemberActions {
     if (!health.isOwnFault(id, health.faultOf(id)))
       return { kind, state: 'waiting', obstacle: 'the load on the cluster may be the cause' };
     if (remainingMs > 0) return { kind, state: 'waiting', remainingMs };
+    const lack = situation?.lackOfHealthyMajority([]) ?? null;
+    const isOverdue = absences.uselessForMs(id) >= replaceAfterMs + stepMsMax;
+    if (lack !== null) return { kind, state: isOverdue ? 'blocked' : 'waiting', obstacle: lack };
     return { kind, state: 'waiting', obstacle: 'no majority has missed it for that long' };
   }
 
@@ -156,7 +163,8 @@ export class MemberActions {
     const goal = groupsIn(to);
     const movable = partitions.filter((partition) => situation.hasMajority(partition));
     const obstacles = new Set(movable.map((partition) => situation.obstacleTo(goal[partition] ?? [], partition)));
-    return obstacles.size === 0 || obstacles.has(null) ? null : [...obstacles].sort().slice(0, 3).join(', and ');
+    if (obstacles.size > 0 && !obstacles.has(null)) return [...obstacles].sort().slice(0, 3).join(', and ');
+    return this.#options.nowMs() - this.#lastStep.atMs < stepMsMax ? null : situation.lackOfHealthyMajority(movable);
   }
 }
 

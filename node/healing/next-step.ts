@@ -29,7 +29,15 @@ export function nextStep(situation: Situation, wallMs: number): Step {
 
 /** The next view in which other members than `avoided` take over from stuck receivers; null if none can. */
 export function replanned(situation: Situation, avoided: ReadonlySet<string>): FullView | null {
-  const next = new Planner(situation, 0, avoided).replan();
+  return ifLessStuck(situation, new Planner(situation, 0, avoided).replan([]));
+}
+
+/** The next view in which these returning members are out again; null if the others cannot do without them. */
+export function withoutReturns(situation: Situation, ids: readonly string[], wallMs: number): FullView | null {
+  return ifLessStuck(situation, new Planner(situation, wallMs).replan(ids));
+}
+
+function ifLessStuck(situation: Situation, next: FullView | null): FullView | null {
   const stuckIn = (view: FullView): number => situation.stuckReceivers(view).length;
   return next !== null && stuckIn(next) < stuckIn(situation.view) ? next : null;
 }
@@ -69,8 +77,9 @@ class Planner {
     return { next, obstacles: this.#obstacles };
   }
 
-  replan(): FullView | null {
-    const next = this.#viewWith([]);
+  replan(evacuated: readonly string[]): FullView | null {
+    const members = this.#view.members.filter(({ id }) => evacuated.includes(id));
+    const next = this.#viewWith(members.map((member) => this.#evacuated(member)));
     return typeof next === 'string' ? null : next;
   }
 

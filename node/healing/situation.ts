@@ -62,9 +62,30 @@ export class Situation {
   lackOfMajority(partitions: readonly number[]): string | null {
     const ofView = partitionOf(viewKey, this.view.partitions);
     if (!this.hasMajority(ofView))
-      return `the replicas that store the membership (${this.#groupOf(ofView).join(', ')}) have no majority that is in sync`;
+      return `the replicas that store the membership (${this.#groupOf(ofView).join(', ')}) have no majority that is in sync${this.#sicknessIn([ofView])}`;
     if (partitions.length === 0 || partitions.some((partition) => this.hasMajority(partition))) return null;
-    return `${partitions.length} of ${this.view.partitions} partitions have no majority that is in sync`;
+    return `${partitions.length} of ${this.view.partitions} partitions have no majority that is in sync${this.#sicknessIn(partitions)}`;
+  }
+
+  /** Null unless the view, or each of these partitions, has a majority only with unhealthy members. */
+  lackOfHealthyMajority(partitions: readonly number[]): string | null {
+    const needsSick = (partition: number): boolean => {
+      const group = this.#groupOf(partition);
+      return 2 * group.filter((id) => this.fitness.faultOf(id) === null).length <= group.length;
+    };
+    const slowed = [[partitionOf(viewKey, this.view.partitions)], partitions].find((each) => each.every(needsSick));
+    const sickness = this.#sicknessIn(slowed ?? []);
+    return sickness === '' ? null : `its moves need unhealthy replicas${sickness}`;
+  }
+
+  /** The returning members that are up and have room, but cannot copy some of their partitions. */
+  get failedReturns(): Ids {
+    const returning = this.view.change?.healing?.returning ?? [];
+    const stuck = returning.length === 0 ? [] : this.stuckReceivers(this.view);
+    return returning.filter((id) => {
+      const state = this.states.get(id);
+      return state?.isWritable === true && state.roomBytes > 0 && stuck.includes(id);
+    });
   }
 
   /** Why the member cannot become a replica of the partition now; null if it can, or is one. */
@@ -104,6 +125,16 @@ export class Situation {
     // A move settles only when all replicas have reported.
     const silent = to.filter((id) => isOutage(this.fitness.faultOf(id)));
     return silent.length > 0 ? `it waits for ${silent.join(', ')} to be up` : null;
+  }
+
+  /** Names the replicas that are connected but unhealthy, in parentheses; empty if there is none. */
+  #sicknessIn(partitions: readonly number[]): string {
+    const ids = new Set(partitions.flatMap((partition) => this.#groupOf(partition)));
+    const faults = [...ids].sort().flatMap((id) => {
+      const fault = this.fitness.faultOf(id);
+      return fault === null || fault === 'unreachable' ? [] : [`${id}: ${healthFaults[fault]}`];
+    });
+    return faults.length === 0 ? '' : ` (${faults.join('; ')})`;
   }
 
   /** A member that only this node does not hear is assumed to be in sync. */

@@ -9,6 +9,7 @@ import { each } from '../../client/wire/messages/flat.ts';
 import { levelOfHealth } from '../../client/wire/messages/healing-messages.ts';
 import { isOutage, type HealthFault, type UnhealthyMember } from '../../client/wire/messages/health.ts';
 import { Tag, type MessageOf } from '../../client/wire/messages/messages.ts';
+import type { Session } from '../../client/wire/transport/session.ts';
 import type { Store } from '../store/store.ts';
 import { HealthRecord } from './health-record.ts';
 import type { Peers } from './peers.ts';
@@ -140,9 +141,10 @@ export class MemberHealth {
   mayBeLoad(id: string): boolean {
     // Nodes of lower levels do not report their load.
     if (this.#options.levels.current < levelOfHealth) return true;
-    for (const [other, { isOverloaded, ownFault }] of this.#conditions)
-      if (other !== id && isOverloaded && !isOutage(ownFault)) return true;
-    return false;
+    return this.#options.topology.serving.some((other) => {
+      const { isOverloaded, ownFault } = this.#conditions.get(other) ?? sound;
+      return other !== id && isOverloaded && !isOutage(ownFault);
+    });
   }
 
   onCondition(from: string, [, ownFault, isOverloaded, rows]: ConditionMessage): void {
@@ -186,11 +188,19 @@ export class MemberHealth {
     return Math.max(leastMs, late.factor * typicalMs);
   }
 
+  /** The median over the peers. Those that are out would make their own sickness the norm. */
+  #typicalMs(msOf: (session: Session, id: string) => number): number {
+    const { topology, peers } = this.#options;
+    const values: number[] = [];
+    for (const [id, session] of peers.sessions) if (!topology.out.includes(id)) values.push(msOf(session, id));
+    return medianOf(values);
+  }
+
   #ownFault(): HealthFault | null {
-    const { topology, peers, store } = this.#options;
+    const { topology, store } = this.#options;
     const { isRejecting, journalMs, tableMs, lastFlushMs } = store.diskHealth.writes;
-    const flushes = Array.from(peers.sessions, ([id, { delays }]) => delays.get(id)?.[1] ?? 0);
-    const limitMs = this.#lateAfterMs(topology.self, medianOf(flushes));
+    const typicalMs = this.#typicalMs(({ delays }, id) => delays.get(id)?.[1] ?? 0);
+    const limitMs = this.#lateAfterMs(topology.self, typicalMs);
     if (isRejecting || journalMs > hangFactors.journal * limitMs || tableMs > hangFactors.table * limitMs)
       return 'failed-disk';
     if (this.inputs.isResyncStalled()) return 'stalled-resync';
@@ -211,11 +221,9 @@ export class MemberHealth {
     const { topology, peers, tickIntervalMs } = this.#options;
     // After a pause of this process, answers that came in time are still unread.
     const wasPaused = gapMs > lookIntervalMs + tickIntervalMs + late.msMin / 2;
-    const queueing = Array.from(
-      peers.sessions.values(),
-      ({ roundTripMs, distance }) => roundTripMs - wayMs(distance[0]),
-    );
-    const typicalMs = wasPaused ? Infinity : medianOf(queueing);
+    const typicalMs = wasPaused
+      ? Infinity
+      : this.#typicalMs(({ roundTripMs, distance }) => roundTripMs - wayMs(distance[0]));
     const complaints = new Map<string, UnhealthyMember>();
     for (const node of topology.active) {
       const observed = this.#observed.get(node) ?? { record: new HealthRecord(), openMs: 0 };

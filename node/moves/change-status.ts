@@ -1,11 +1,20 @@
 /** The progress of a membership change and what it waits for, as shown to operators. */
 import type { ChangeStatus } from '../../client/wire/messages/change-status.ts';
-import { movesTo, shapeOf, type Change, type FullView } from '../../client/wire/placement/full-view.ts';
+import { healthFaults } from '../../client/wire/messages/health.ts';
+import {
+  groupBefore,
+  groupsIn,
+  movesTo,
+  shapeOf,
+  type Change,
+  type FullView,
+} from '../../client/wire/placement/full-view.ts';
 import type { View } from '../../client/wire/placement/view.ts';
+import type { Fitness } from '../membership/health.ts';
 import { placementInWords, type Topology } from '../membership/topology.ts';
 import type { Learner } from './learner.ts';
 import type { Leftovers } from './leftovers.ts';
-import type { Reports } from './next-view.ts';
+import { cutSources, type Reports } from './next-view.ts';
 import type { RebalanceCoordinator } from './rebalance-coordinator.ts';
 
 export interface ChangeStatusSources {
@@ -14,6 +23,7 @@ export interface ChangeStatusSources {
   readonly rebalancer: Pick<RebalanceCoordinator, 'isThisNode' | 'reports'>;
   readonly learner: Pick<Learner, 'toCopy'>;
   readonly leftovers: Pick<Leftovers, 'partitionCount'>;
+  readonly health: Fitness;
   readonly outbox: { isUp(node: string): boolean };
 }
 
@@ -23,6 +33,7 @@ export function changeStatusOf({
   rebalancer,
   learner,
   leftovers,
+  health,
   outbox,
 }: ChangeStatusSources): ChangeStatus {
   if (full === null)
@@ -37,7 +48,9 @@ export function changeStatusOf({
     members: Object.fromEntries(others.map(({ id, state }) => [id, state])),
     ...(evacuated.length > 0 && { evacuated }),
     ...(change?.healing !== undefined && { isHealing: true }),
-    waitsFor: isSteward ? waitsOf(full, rebalancer.reports, outbox) : [],
+    waitsFor: isSteward
+      ? [...waitsOf(full, rebalancer.reports, outbox, health), ...neededLinks(full, rebalancer.reports, health)]
+      : [],
     toCopy: learner.toCopy.length,
     toDelete: leftovers.partitionCount,
     differences: differencesOf(writtenView, full),
@@ -53,11 +66,18 @@ function movesLeft({ to }: Change, view: FullView): number {
   return left;
 }
 
-function waitsOf({ members, change }: FullView, reports: Reports, outbox: ChangeStatusSources['outbox']): string[] {
+function waitsOf(
+  { members, change }: FullView,
+  reports: Reports,
+  outbox: ChangeStatusSources['outbox'],
+  health: Fitness,
+): string[] {
   const waits = members.flatMap(({ id, url, state, out }) => {
     const report = reports.get(id);
     if (state === 'dead' || out !== undefined) return [];
-    if (report === undefined && outbox.isUp(id)) return [`a report of ${id}`];
+    const fault = health.faultOf(id);
+    if (report === undefined && outbox.isUp(id))
+      return [`a report of ${id}${fault === null || fault === 'unreachable' ? '' : ` (${healthFaults[fault]})`}`];
     if (report === undefined && state === 'joining') return [`${id} to be started at ${url} (or dtp abort-change)`];
     if (report === undefined) return [`${id}, which is down (start it, dtp replace it, or dtp drain ${id} --dead)`];
     if (report.blocked.size > 0) return [`blocked transactions at ${id} (dtp resolve)`];
@@ -66,6 +86,26 @@ function waitsOf({ members, change }: FullView, reports: Reports, outbox: Change
   return waits.length === 0 && change === null
     ? ['the end of the time in which clients may ask the former replicas for outcomes']
     : waits;
+}
+
+/** The broken links without which a new replica has too few sources. */
+function neededLinks(view: FullView, reports: Reports, health: Fitness): string[] {
+  if (view.change === null) return [];
+  const groups = groupsIn(view);
+  const links = new Set<string>();
+  const check = (receiver: string, group: readonly string[]): void => {
+    if (!reports.has(receiver)) return;
+    const sources = group.filter((id) => reports.has(id));
+    for (const source of cutSources(receiver, sources, group, health))
+      links.add([receiver, source].sort().join(' and '));
+  };
+  for (const [partition, goal] of groupsIn(view.change.to).entries()) {
+    const group = groups[partition] ?? [];
+    for (const id of goal) if (!group.includes(id)) check(id, group);
+  }
+  for (const move of view.moves)
+    if (!move.isSettled && move.added !== null) check(move.added, groupBefore(groups[move.partition] ?? [], move));
+  return [...links].sort().map((ends) => `the link between ${ends}, which is broken`);
 }
 
 /** Where the configuration differs from the view, on which it no longer has any effect. */

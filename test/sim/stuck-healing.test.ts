@@ -1,0 +1,82 @@
+/** Faults under which self-healing could wait for ever, in simulated clusters. */
+import assert from 'node:assert/strict';
+import { expect, it } from 'vitest';
+import { progressIn } from '../../client/admin/change-wait.ts';
+import { groupsIn, viewKey } from '../../client/wire/placement/full-view.ts';
+import { partitionOf } from '../../client/wire/placement/placement.ts';
+import { tryScripts } from './planted/blocks/scripted.ts';
+import { script, type Stage } from './planted/self-healing.ts';
+
+const failuresOf = (...given: Parameters<typeof script>) => tryScripts(1, [script(...given)]);
+
+it('a few clean restarts move nothing, but a loop of them does', async () => {
+  const run = async ({ cluster, sleep, view, inPhase }: Stage) => {
+    for (let restarts = 0; restarts < 5; restarts++) {
+      assert(cluster.stopNode('n2', 27_000));
+      await sleep(28_500);
+    }
+    assert.equal(view().epoch, 1);
+    cluster.stopNode('n2', 27_000);
+    await inPhase('n2', 'released');
+  };
+  expect(await failuresOf(run, { nodes: 4 })).toEqual([]);
+});
+
+it('a return that loses a link is undone, and repeated after the repair', async () => {
+  const run = async ({ cluster, sleep, shareOf, inPhase, healed }: Stage) => {
+    cluster.switchOff('n2');
+    await inPhase('n2', 'released');
+    cluster.switchOn('n2');
+    while (shareOf('n2') === 0) await sleep(0.5);
+    const cut = cluster.world.network.partition(['n2'], ['n3', 'n4']);
+    await inPhase('n2', 'released');
+    cut.heal();
+    await healed();
+  };
+  expect(await failuresOf(run)).toEqual([]);
+});
+
+it('an evacuation that needs a hung disk names it', async () => {
+  const run = async ({ cluster, view, blocked }: Stage) => {
+    const [dead, hung, healthy] = groupsIn(view())[partitionOf(viewKey, view().partitions)];
+    cluster.switchOff(dead);
+    cluster.world.host(hung).disk.hang();
+    await blocked(dead, new RegExp(`${hung}: its disk hangs`), healthy);
+  };
+  expect(await failuresOf(run)).toEqual([]);
+});
+
+it('an evacuation that a very slow disk holds up names it', async () => {
+  const run = async ({ cluster, view, sleep, blocked }: Stage) => {
+    const [dead, slow, healthy] = groupsIn(view())[partitionOf(viewKey, view().partitions)];
+    cluster.switchOff(dead);
+    cluster.world.host(slow).disk.faults.delayMs = 4_800;
+    await sleep(60_000);
+    await blocked(dead, new RegExp(`${slow}: its disk is too slow`), healthy);
+  };
+  expect(await failuresOf(run)).toEqual([]);
+});
+
+it('a drain that needs a broken link names it', async () => {
+  const run = async ({ db, cluster, sleep }: Stage) => {
+    cluster.world.network.partition(['n3'], ['n1', 'n2']);
+    await sleep(3_000);
+    await db.changeMembers({ drain: ['n1'] });
+    await sleep(4_000);
+    expect(progressIn(await db.status())?.waitsFor).toContain('the link between n2 and n3, which is broken');
+  };
+  expect(await failuresOf(run, { partitions: 16 })).toEqual([]);
+});
+
+it('the slow disks of evacuated members do not hide another one', async () => {
+  const run = async ({ cluster, sleep, inPhase, actionFor }: Stage) => {
+    for (const id of ['n2', 'n4', 'n6']) {
+      cluster.world.host(id).disk.faults.delayMs = 600;
+      await inPhase(id, 'released');
+    }
+    cluster.world.host('n3').disk.faults.delayMs = 600;
+    await sleep(12_000);
+    assert.equal(actionFor('n3')?.reason, 'its disk is too slow');
+  };
+  expect(await failuresOf(run, { nodes: 6 })).toEqual([]);
+});
