@@ -61,8 +61,9 @@ export class Situation {
   /** Why none of these partitions can move; null if one of them has a majority, and the view has one too. */
   lackOfMajority(partitions: readonly number[]): string | null {
     const ofView = partitionOf(viewKey, this.view.partitions);
+    const replicas = this.#groupOf(ofView).join(', ');
     if (!this.hasMajority(ofView))
-      return `the replicas that store the membership (${this.#groupOf(ofView).join(', ')}) have no majority that is in sync${this.#sicknessIn([ofView])}`;
+      return `the replicas that store the membership (${replicas}) have no majority that is in sync${this.#sicknessIn([ofView])}`;
     if (partitions.length === 0 || partitions.some((partition) => this.hasMajority(partition))) return null;
     return `${partitions.length} of ${this.view.partitions} partitions have no majority that is in sync${this.#sicknessIn(partitions)}`;
   }
