@@ -214,8 +214,9 @@ export class Catalog {
     let oldest: Base | undefined;
     for await (const base of this.bases(run)) oldest = base;
     if (oldest !== undefined) return { ...run, line: oldest.line, cluster: oldest.cluster, begin: pointOf(oldest) };
-    const { value: first } = await files.after(0).next();
-    return first === undefined ? null : { ...run, begin: endOf(first) };
+    // A run without changes may have been a handover, so the run before it must not pass for the newest.
+    const first = (await files.after(0).next()).value ?? (await this.#heartbeat(id));
+    return first === null ? null : { ...run, begin: endOf(first) };
   }
 
   #outsideRuns(backup: Base): Branch {

@@ -164,3 +164,16 @@ it('a moved directory opens without an alert as soon as the lease of its dead wr
   expect(site.world.nowMs - beganMs).toBeLessThan(65_000);
   expect(moved.messages).toEqual([expect.stringContaining('takes over')]);
 });
+
+it('the loss of a handover’s first file does not bring back the displaced database', async () => {
+  const { store, owner, boot, settle, values } = await production();
+  await owner.close();
+  const fresh = await boot('fresh');
+  await settle(fresh.open());
+  await settle(fresh.db.set('a', 2));
+  await fresh.close();
+  await settle(takeOver((await owner.boot()).job));
+  expect(await values()).toEqual([1]);
+  store.disk.files.delete([...store.disk.files.keys()].findLast((path) => path.endsWith('start/run')));
+  await expect(values()).rejects.toMatchObject({ kind: 'damaged' });
+});

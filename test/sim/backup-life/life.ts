@@ -285,7 +285,9 @@ export class Life {
         files.has(`${run}/heartbeat.json`) || paths.some((each) => each.startsWith(run) && each.includes(`/${end}-0`))
       );
     };
-    const path = this.#site.world.random.pick(paths.filter((each) => !each.endsWith('.changes') || isNamed(each)));
+    const candidates = paths.filter((each) => !each.endsWith('.changes') || isNamed(each));
+    if (candidates.length === 0) return;
+    const path = this.#site.world.random.pick(candidates);
     this.#note(`lost: ${path}`);
     this.#hasLostFile = files.delete(path) || this.#hasLostFile;
   }
