@@ -162,7 +162,7 @@ describe('dtp upgrade', () => {
     );
     const [open] = lines((await cluster.dtp('upgrade', '--json')).stdout);
     const nodes = config.nodes.map(({ id }) => ({ id, version: '0.5.0', level: 5 }));
-    expect(open).toEqual({ nodes, level: 1, levelMax: 4, heldBackBy: [], risesInMs: expect.any(Number) as number });
+    expect(open).toEqual({ nodes, level: 1, levelMax: 5, heldBackBy: [], risesInMs: expect.any(Number) as number });
 
     const finished = await cluster.dtp('upgrade', '--finish');
     expect(finished).toMatchObject({ code: 0, stderr: '' });
@@ -172,7 +172,7 @@ describe('dtp upgrade', () => {
       async () => !(await cluster.dtp('status')).stdout.includes('level 1'),
     );
     const [closed] = lines((await cluster.dtp('upgrade', '--json')).stdout);
-    expect(closed).toEqual({ nodes, level: 5, levelMax: 4, heldBackBy: [], risesInMs: null });
+    expect(closed).toEqual({ nodes, level: 5, levelMax: 5, heldBackBy: [], risesInMs: null });
   });
 
   it('names a node that is missing', async () => {

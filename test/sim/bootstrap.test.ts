@@ -210,5 +210,5 @@ it('a new cluster on the ring takes no write before it keeps history', async () 
   for (const id of cluster.ids) cluster.start(id);
   await cluster.world.until(() => statuses().some(({ founded }) => founded === true), 10_000);
   const first = statuses().find(({ founded }) => founded === true);
-  expect(first).toMatchObject({ placement: { kind: 'ring' }, level: { cluster: 4 } });
+  expect(first).toMatchObject({ placement: { kind: 'ring' }, level: { cluster: 5 } });
 });
