@@ -43,6 +43,8 @@ const freshMs = 3 * healthIntervalMs;
 const turnMs = 1_000;
 /** A receiver keeps its copies through a restart, or a short outage of a link. */
 const stuckMsMax = 30_000;
+/** By then all members have dialled one that has just started. */
+const stuckMsMin = 4_000;
 
 const noStep: Step = { next: null, obstacles: new Map() };
 const hasVerdict = ({ lost, suspended, back }: Verdicts): boolean => lost.length + suspended.length + back.length > 0;
@@ -201,7 +203,8 @@ export class Healer {
     if (this.#stuckSinceMs === null) return null;
     const failed = [...stuck].filter((id) => states.get(id)?.roomBytes === 0 || states.get(id)?.isStalled);
     for (const id of failed) this.#avoided.add(id);
-    const isDue = failed.length > 0 || nowMs() - this.#stuckSinceMs >= Math.min(stuckMsMax, replaceAfterMs || Infinity);
+    const waitMs = Math.max(stuckMsMin, Math.min(stuckMsMax, replaceAfterMs || Infinity));
+    const isDue = failed.length > 0 || nowMs() - this.#stuckSinceMs >= waitMs;
     return isDue ? replanned(situation, this.#avoided) : null;
   }
 

@@ -79,7 +79,10 @@ class Planner {
 
   replan(evacuated: readonly string[]): FullView | null {
     const members = this.#view.members.filter(({ id }) => evacuated.includes(id));
-    const next = this.#viewWith(members.map((member) => this.#evacuated(member)));
+    const next = this.#viewWith(
+      members.map((member) => this.#evacuated(member)),
+      true,
+    );
     return typeof next === 'string' ? null : next;
   }
 
@@ -152,13 +155,13 @@ class Planner {
   }
 
   /** The next view with these members changed, or why there is none. */
-  #viewWith(changed: readonly FullMember[]): FullView | string {
+  #viewWith(changed: readonly FullMember[], isReplan = false): FullView | string {
     const view = this.#view;
     const members = view.members.map((member) => changed.find(({ id }) => id === member.id) ?? member);
     const home = homeOf(view);
     const marked = { ...view, members };
     const isStuck = (id: string, partition: number): boolean => this.#situation.receiverFault(id, partition) !== null;
-    const to = withStandIns(marked, home, (id) => this.#roomOf(id), isStuck);
+    const to = withStandIns(marked, home, (id) => this.#roomOf(id), isStuck, isReplan);
     if (to === null) return this.#whyUnplaced(marked, home);
     const before = view.change?.healing?.returning ?? [];
     const returning = members

@@ -23,13 +23,15 @@ export function withHome(view: FullView, home: Goal): FullView {
 
 /**
  * Returns null if some partition finds no stand-in. `roomOf`: how many partitions a member can take that it does not have
- * yet. `isStuck`: whether its copy of a partition could not finish now.
+ * yet. `isStuck`: whether its copy of a partition could not finish now. `isLasting`: that has gone on for so long that it
+ * outweighs the failure domains. A member that has just started is stuck until all its links are up.
  */
 export function withStandIns(
   view: FullView,
   home: Goal,
   roomOf: (id: string) => number = () => Infinity,
   isStuck: (id: string, partition: number) => boolean = () => false,
+  isLasting = true,
 ): Goal | null {
   const out = new Map(view.members.flatMap(({ id, out: phase }) => (phase === undefined ? [] : [[id, phase]])));
   if (out.size === 0) return home;
@@ -53,7 +55,11 @@ export function withStandIns(
     const work = ({ id }: Member): number => (holds(id, partition) ? 0 : planned[partition]?.includes(id) ? 1 : 2);
     const load = ({ id, weight }: Member): number => countsOf(id).load / weight;
     const compare = (a: Member, b: Member): number =>
-      stuck(a) - stuck(b) || overlap(a) - overlap(b) || work(a) - work(b) || load(a) - load(b);
+      (isLasting ? stuck(a) - stuck(b) : 0) ||
+      overlap(a) - overlap(b) ||
+      stuck(a) - stuck(b) ||
+      work(a) - work(b) ||
+      load(a) - load(b);
     let best: Member | undefined;
     for (const each of home.members) {
       const { id } = each;

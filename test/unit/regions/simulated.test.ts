@@ -1,5 +1,7 @@
 /** Simulated clusters that lose regions, or get them while they run. */
 import { expect, it } from 'vitest';
+import { RawCluster } from '../../../client/backup/cluster.ts';
+import { Tag } from '../../../client/wire/messages/messages.ts';
 import { survivalIn } from '../../../client/diagnosis/diagnose.ts';
 import { healingIn } from '../../../client/diagnosis/healing.ts';
 import { ReplicaGroups } from '../../../client/diagnosis/replicas.ts';
@@ -84,8 +86,9 @@ it('the command, the client and the node each refuse regions below feature level
     await expect(run(request, { dryRun: true })).rejects.toThrow('level 4, and the cluster is at level 3');
     await expect(db.changeMembers(request)).rejects.toThrow('level 4, and the cluster is at level 3');
     const plan = await db.planChange(request);
-    const unchecked = { ...plan, proposal: { ...plan.proposal, knowsRegions: true } };
-    await expect(db.changeMembers(unchecked)).rejects.toThrow('level 4: upgrade all nodes');
+    const { calls } = new RawCluster(routerOf(db), { timeoutMs: 5_000 });
+    const unchecked = calls.askAny(0, (number) => [Tag.propose, number, plan.proposal], Tag.statusIs);
+    await expect(unchecked).rejects.toThrow('level 4: upgrade all nodes');
   }));
 
 it('a new cluster with regions refuses a node of level 3', () =>
