@@ -16,6 +16,8 @@ export interface AdmissionOptions extends Omit<GateOptions, 'stuckAfterMs'> {
   readonly wallMs: () => number;
   /** The round trip to the farthest node, without queueing. */
   readonly distanceMs: () => number;
+  /** The least that a flush of this node has recently taken. */
+  readonly flushMs: () => number;
   readonly linkQueueMs: () => number;
   /** Whether the processor, the disk or a link has no capacity left. */
   readonly isSaturated: () => boolean;
@@ -101,6 +103,10 @@ export class Admission {
 
   tick(): void {
     const { nowMs, wallMs, distanceMs } = this.#options;
+    const { window } = this.writes;
+    // Under load, flushes are long because they are large.
+    const isLoaded = window.isHalfFull || this.#pressureMs > 0;
+    window.flushMs = Math.min(this.#options.flushMs(), isLoaded ? window.flushMs : Number.POSITIVE_INFINITY);
     for (const gate of [this.reads, this.writes]) {
       gate.window.distanceMs = distanceMs();
       gate.tick(wallMs(), this.#options.linkQueueMs());

@@ -23,6 +23,7 @@ const firstLimit = 3 * windowBounds.min;
 const idleLimitMax = 64 * 1_024;
 /** A request up to this cost may fill the last gap of a window. Adding it in each round trip evens out competing windows. */
 const smallCost = 2 * 1_024;
+const gainMax = 4;
 const periodMs = 4_000;
 /** With group commit, a request waits for up to two earlier flushes although capacity is left. */
 const batching = { factor: 2, msMax: 200 } as const;
@@ -41,6 +42,8 @@ export class DelayWindow {
   queueMs: number;
   /** A delay that some requests are known to have without load, although the quickest do not. */
   distanceMs = 0;
+  /** The duration of a flush without load, if the requests need one. */
+  flushMs = 0;
   #limit = firstLimit;
   #inFlight = 0;
   /** One large request may be in flight beside the window, so that it neither starves nor blocks small ones. */
@@ -62,7 +65,7 @@ export class DelayWindow {
   }
 
   get limit(): number {
-    return Math.min(this.#limit, idleLimitMax + this.#completed);
+    return Math.min(this.#limit, idleLimitMax + this.#gain * this.#completed);
   }
 
   /** The mean delay of recent requests. */
@@ -72,7 +75,13 @@ export class DelayWindow {
 
   get targetMs(): number {
     const baseMs = Math.max(this.distanceMs, Math.min(this.#leastMs, this.#earlierLeastMs));
-    return this.queueMs + baseMs + Math.max(this.#slackMs, Math.min(batching.msMax, batching.factor * baseMs));
+    const extraMs = Math.max(this.#slackMs, Math.min(batching.msMax, batching.factor * baseMs));
+    return this.queueMs + Math.max(baseMs + extraMs, (1 + batching.factor) * this.flushMs);
+  }
+
+  /** Slow flushes allow few rounds a second, so each has to widen the window more. */
+  get #gain(): number {
+    return Math.min(gainMax, Math.max(1, (2 * this.flushMs) / this.queueMs));
   }
 
   get isHalfFull(): boolean {
@@ -117,14 +126,15 @@ export class DelayWindow {
     const { targetMs } = this;
     // A limit that is not used is not tested either.
     const tested = Math.max(
-      3 * load,
+      3 * this.#gain * load,
       Math.min(idleLimitMax, (load * targetMs) / Math.max(0, delayMs - this.distanceMs)),
     );
     if (delayMs <= targetMs && this.#limit > tested) return;
     const share = Math.min(1, cost / this.#limit);
     // Very slow requests weigh more, or quick ones on other links would outweigh them.
     const change = Math.max(-2, (targetMs - delayMs) / Math.min(2 * targetMs, Math.max(targetMs, delayMs)));
-    const limit = this.#limit + change * cost + share * smallCost;
+    const gain = change > 0 ? this.#gain : 1;
+    const limit = this.#limit + gain * change * cost + share * smallCost;
     if (limit < windowBounds.min) this.#slackMs = Math.min(slack.msMax, this.#slackMs + share * (delayMs - targetMs));
     this.#limit = Math.min(windowBounds.max, Math.max(windowBounds.min, limit));
   }

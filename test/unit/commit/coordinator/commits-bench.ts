@@ -84,7 +84,7 @@ export class Bench {
       ...shared, coordinator: this.coordinator, reads: this.reads, affinity: this.affinity, blocked: { inTheWayOf: () => this.blocker },
       defaultProtocol: 2, outcomeRetentionMs: 150_000, isStaying: (node) => outbox.isUp(node),
       confirmations: new Confirmations({ ...shared, reads: this.reads, scans: new Scans(shared) }),
-      admission: new Admission({ ...shared, linkQueueMs: () => 0, isSaturated: () => false, tickIntervalMs: 50, wallMs: shared.nowMs, distanceMs: () => 0 }),
+      admission: new Admission({ ...shared, flushMs: () => 0, linkQueueMs: () => 0, isSaturated: () => false, tickIntervalMs: 50, wallMs: shared.nowMs, distanceMs: () => 0 }),
     });
   }
 
