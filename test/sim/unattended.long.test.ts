@@ -10,5 +10,6 @@ it('200 failures and returns lose no write, fail hardly a call, and leave nothin
   // Larger epochs take a few more bytes.
   expect(last.viewBytes).toBeLessThanOrEqual(early.viewBytes + 8);
   expect(last.journalBytes).toBeLessThanOrEqual(2 * journalSegmentBytes);
-  expect(last.heapBytes).toBeLessThanOrEqual(1.2 * early.heapBytes);
+  // The heap has nine members with their simulated disks, whose bounded buffers are not all full at first.
+  expect(last.heapBytes - early.heapBytes).toBeLessThanOrEqual(3_000_000);
 }, 1_200_000);

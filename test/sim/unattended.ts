@@ -1,7 +1,9 @@
 /** Nine members under light load meet one lasting failure after another, with shortened waits and no operator. */
 import assert from 'node:assert/strict';
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import path from 'node:path';
+import { writeHeapSnapshot } from 'node:v8';
 import { DtpError } from '../../client/wire/errors.ts';
 import { encodeView } from '../../client/wire/placement/full-view-codec.ts';
 import type { Client } from '../../node/testing/client.ts';
@@ -120,15 +122,31 @@ async function failAndReturn(cluster: SimCluster, client: Client): Promise<void>
 }
 
 function footprintOf({ roster: { view }, nodes }: SimCluster): Footprint {
-  setFlagsFromString('--expose-gc');
-  (runInNewContext('gc') as () => void)();
   const journals = [...nodes.values()].map(({ status }) => (status['store'] as { journalBytes: number }).journalBytes);
   return {
     viewBytes: encodeView(view).length,
     groups: view.replicas.groups.length,
     journalBytes: Math.max(...journals),
-    heapBytes: process.memoryUsage().heapUsed,
+    heapBytes: reachableBytes(),
   };
+}
+
+interface HeapSnapshot {
+  readonly snapshot: { readonly meta: { readonly node_fields: string[]; readonly node_types: [string[]] } };
+  readonly nodes: number[];
+}
+
+/** Leaves out compiled code. `heapUsed` includes that, and can be far above what is reachable even after a collection. */
+function reachableBytes(): number {
+  const folder = mkdtempSync(path.join(tmpdir(), 'dtp-heap-'));
+  const file = writeHeapSnapshot(path.join(folder, 'heap'));
+  const { snapshot, nodes } = JSON.parse(readFileSync(file, 'utf8')) as HeapSnapshot;
+  rmSync(folder, { recursive: true });
+  const { node_fields: fields, node_types: types } = snapshot.meta;
+  const [size, code] = [fields.indexOf('self_size'), types[0].indexOf('code')];
+  let bytes = 0;
+  for (let at = 0; at < nodes.length; at += fields.length) if (nodes[at] !== code) bytes += nodes[at + size] ?? 0;
+  return bytes;
 }
 
 /** Transactions that start at a fixed rate, and each add 1 to two counters. */
