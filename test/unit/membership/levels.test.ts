@@ -1,4 +1,5 @@
 import { beforeEach, describe, expect, it } from 'vitest';
+import { fullViewOf } from '../../../client/wire/placement/full-view.ts';
 import { Levels } from '../../../node/membership/levels.ts';
 import { Topology } from '../../../node/membership/topology.ts';
 import { viewOf } from '../commit/topologies.ts';
@@ -165,4 +166,20 @@ describe('the feature level of a cluster', () => {
       /^the cluster is at feature level 2, and the program of node n2 supports level 1\./,
     );
   });
+});
+
+it('a released member does not hold the level back, and is told to upgrade', () => {
+  const view = fullViewOf(viewOf(4));
+  const withLast = (out: string) => ({ ...view, members: view.members.with(3, { ...view.members[3], out }) });
+  const topology = new Topology(withLast('evacuating'), 'n1');
+  const format = { level: 4, raise: (level: number) => (format.level = level) };
+  const levels = new Levels({ topology, known: 5, format, settleMs: 0, nowMs: () => 0 });
+  for (const id of ['n2', 'n3']) levels.met(id, 5);
+  levels.tick();
+  expect(levels.status).toMatchObject({ cluster: 4, heldBackBy: ['n4'] });
+  topology.adopt(withLast('released'));
+  levels.viewChanged();
+  levels.tick();
+  expect(levels.status).toMatchObject({ cluster: 5, heldBackBy: [] });
+  expect(levels.objectionTo('n4', 4)?.[2]).toContain('Install the version');
 });
