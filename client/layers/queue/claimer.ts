@@ -109,6 +109,7 @@ export class Claimer {
     lane.failures = failure === undefined ? 0 : (lane.failures ?? 0) + 1;
     if (failure === undefined) return;
     if (!consumer.hasEnded && !router.closed) consumer.report(failure.error);
+    void this.lanes.suspend(lane);
     onChange();
     // After an unknown outcome, the lease may own the attempted messages.
     if (isTimeout(failure.error))

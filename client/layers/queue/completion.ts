@@ -9,7 +9,7 @@ import type { Claim } from './claims.ts';
 import { isTransient, type Consumer } from './consumer.ts';
 import { jobCancelled, leaseLost } from './lease.ts';
 import { causeOfJobs, setOrigin } from './origin.ts';
-import { codeOf, metHeldKey } from './outage.ts';
+import { clusterAnswers, codeOf, metHeldKey } from './outage.ts';
 import { advanceChain, retireId } from './remove.ts';
 import type { Envelope } from './rows.ts';
 import { claimedVersion, isSuccessor, startSuccessor } from './successors.ts';
@@ -45,7 +45,7 @@ export class Completions {
   readonly #flushAsWorker = AsyncResource.bind(() => this.#flush());
   #batchesInFlight = 0;
 
-  /** `onBlocked` is called if a completion waits for a held key. */
+  /** `onBlocked` is called if a completion waits for a held key or an unavailable lane. */
   constructor(consumer: Consumer, isCurrent: (claim: Claim) => boolean, onBlocked: (claim: Claim) => void) {
     this.#onBlocked = onBlocked;
     this.#consumer = consumer;
@@ -119,9 +119,10 @@ export class Completions {
         mayBeCommitted ||= isUnknown(error);
         if (hasReachedEffects && !metHeldKey(error)) roundsLeft--;
         if (isCallersLimit(error, options)) roundsLeft = 0;
+        const mayBeLane = !hasReachedEffects && codeOf(error) !== 'conflict';
         hasReachedEffects = false;
         const goesOn = isTransient(error) && isCurrent() && options?.signal?.aborted !== true;
-        if (goesOn && roundsLeft > 0 && metHeldKey(error)) for (const claim of claims) this.#onBlocked(claim);
+        if (goesOn && roundsLeft > 0) await this.#reportIfBlocked(claims, error, mayBeLane);
         if (goesOn && (mayBeCommitted || roundsLeft > 0)) await this.#consumer.backOff(round);
         else if (mayBeCommitted && !isUnknown(error) && (isTransient(error) || router.closed))
           throw new TransactionOutcomeUnknown('The job may have been completed.', {}, { cause: error });
@@ -129,6 +130,11 @@ export class Completions {
         else throw error;
       }
     }
+  }
+
+  async #reportIfBlocked(claims: readonly Claim[], error: unknown, mayBeLane: boolean): Promise<void> {
+    if (metHeldKey(error) || (mayBeLane && (await clusterAnswers(this.#consumer))))
+      for (const claim of claims) this.#onBlocked(claim);
   }
 
   /** A notice is written together with the deletion of its message, so it needs no validation. */

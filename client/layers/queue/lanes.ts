@@ -2,12 +2,14 @@
  * A worker's knowledge of where free messages are. It is only a hint: a claim checks it.
  *
  * A watch reports new messages. It also reports every deletion, which is costly for a worker that has a backlog anyway. Such a worker
- * closes the watch and probes the lanes instead, until it runs out of work.
+ * closes the watch and probes the lanes instead, until it runs out of work. One unavailable lane stalls the watch of all, so the worker then
+ * probes as well.
  */
 import { wallMsOf } from '../../wire/instants.ts';
 import { Wakeup, type Consumer } from './consumer.ts';
-import { emptyHead, kindOf, laneNumbers, lowest, placeOf, positionAt, readHeads, timeOf } from './rows.ts';
-import type { LaneName, Place, Settings } from './rows.ts';
+import { LaneSearch, readHead } from './lane-search.ts';
+import { kindOf, lanesOf, lowest, placeOf, positionAt, timeOf } from './rows.ts';
+import type { LaneHead, LaneName, Place, Settings } from './rows.ts';
 
 export interface Lane extends LaneName {
   /** The first free message, as last seen. */
@@ -26,6 +28,8 @@ export interface Lane extends LaneName {
   isBlocked?: boolean;
   /** The claims that have failed since the last success. */
   failures?: number;
+  /** A claim has failed, and the lane has not answered a read since. */
+  isSuspended?: boolean;
 }
 
 const watchedChangesPerSecondMax = 500;
@@ -33,6 +37,9 @@ const reportedMax = 8;
 const probeIntervalMs = 250;
 /** A probe looks back this far, below the floors, for messages whose commits overtook each other. */
 const probeOverlapMs = 2_000;
+/** Nodes answer an idle watch every second. One that has not advanced for this long has stalled. */
+const stalledMs = 2_000;
+const pollIntervalMs = 500;
 const sweepIntervalMs = 500;
 /** The pause after a sweep is at least this many times its duration, because nodes of 0.3.0 visit every tombstone. */
 const sweepRestFactor = 10;
@@ -44,6 +51,9 @@ export class Lanes {
   readonly #ranDry: Wakeup;
   readonly #sweepWanted: Wakeup;
   readonly #maySweep: Wakeup;
+  readonly #searches: Record<'floor' | 'start', LaneSearch>;
+  /** Undefined while the worker has closed it because of a backlog. */
+  #currentWatch: { readonly cursor: string | undefined } | undefined;
   #isWatching = true;
   /** The cluster's time up to which the watch or a probe has seen new messages. */
   #coveredUntilMs = Infinity;
@@ -56,7 +66,13 @@ export class Lanes {
     this.#ranDry = new Wakeup(consumer);
     this.#sweepWanted = new Wakeup(consumer);
     this.#maySweep = new Wakeup(consumer);
+    const noteAll = (places: readonly Place[]): void => {
+      for (const place of places) this.note(place);
+      if (places.length > 0) onFound();
+    };
+    this.#searches = { floor: new LaneSearch(consumer, noteAll), start: new LaneSearch(consumer, noteAll) };
     void consumer.loop(() => this.#watch());
+    void consumer.loop(() => this.#pollIfStalled());
     void consumer.loop(() => this.#sweep());
   }
 
@@ -71,6 +87,20 @@ export class Lanes {
     const { router, clock } = this.#consumer;
     if (kindOf(lane.lane) === 'delayed')
       lane.checkAtMs = Math.min(lane.checkAtMs ?? Infinity, router.nowMs() + timeOf(place.position) - clock.nowMs);
+  }
+
+  /** Keeps claims out of the lane until it can be read. Its messages soon are the oldest, so it would be chosen every time. */
+  async suspend(lane: Lane): Promise<void> {
+    if (lane.isSuspended === true) return;
+    const { db, keys } = this.#consumer;
+    lane.isSuspended = true;
+    await this.#consumer.persist(async () => {
+      const { floor } = await readHead(this.#consumer, lane);
+      const start = keys.message(lane, lowest(lane.from, floor));
+      await db.list({ prefix: keys.lane(lane), start }, { keysOnly: true, limit: 1_000 }).toArray();
+    });
+    lane.isSuspended = false;
+    this.#onFound();
   }
 
   revisitSkipped(): void {
@@ -114,7 +144,7 @@ export class Lanes {
   }
 
   #available(priorityMin: number): Lane[] {
-    return [...this.#lanes.values()].filter(({ priority, task }) => priority >= priorityMin && task === undefined);
+    return [...this.#lanes.values()].filter(({ priority, task, isSuspended }) => priority >= priorityMin && task === undefined && isSuspended !== true);
   }
 
   #msUntilDue({ lane, next, checkAtMs = Infinity }: Lane): number {
@@ -134,6 +164,7 @@ export class Lanes {
   async #watch(): Promise<void> {
     const { db, keys, router, signal } = this.#consumer;
     const watch = db.watch(keys.messages('lanes'), { keysOnly: true, signal });
+    this.#currentWatch = watch;
     await watch.ready;
     this.#isWatching = true;
     await this.#probe('floor');
@@ -161,11 +192,22 @@ export class Lanes {
       if (busy.changes > watchedChangesPerSecondMax) break;
     }
     this.#isWatching = false;
+    this.#currentWatch = undefined;
     this.#coveredUntilMs = Math.min(this.#consumer.clock.nowMs, wallMsOf(watchedUntil));
     this.#sweepWanted.notify();
     this.#onFound();
     const closedAtMs = router.nowMs();
     while (this.#dryAtMs < closedAtMs && !this.#consumer.hasEnded) await this.#ranDry.wait();
+  }
+
+  async #pollIfStalled(): Promise<void> {
+    const cursor = this.#currentWatch?.cursor;
+    await this.#consumer.sleep(stalledMs);
+    while (this.#currentWatch !== undefined && this.#currentWatch.cursor === cursor && !this.#consumer.hasEnded) {
+      await this.#probe('floor');
+      this.#sweepWanted.notify();
+      await this.#consumer.sleep(pollIntervalMs);
+    }
   }
 
   /** Finds the messages below the floors that neither the watch nor a probe has seen. */
@@ -182,13 +224,7 @@ export class Lanes {
     const { db, keys, router, signal } = this.#consumer;
     const clusterMs = this.#consumer.clock.nowMs;
     const recent = positionAt(Math.min(this.#coveredUntilMs, clusterMs) - probeOverlapMs);
-    const [settings, heads] = await Promise.all([
-      db.get<Settings | undefined>(keys.control('settings')),
-      readHeads(db, keys),
-    ]);
-    const probeLane = async (name: LaneName): Promise<Place[]> => {
-      const { floor, claims } =
-        heads.find((head) => head.priority === name.priority && head.lane === name.lane) ?? emptyHead;
+    const probeLane = async (name: LaneName, { floor, claims }: LaneHead): Promise<Place[]> => {
       // A claim in this lane is still to come, and will pass all recent messages.
       if (from === 'floor' && floor < recent && this.laneOf(name).next !== undefined) return [];
       if (from === 'start' && floor === '') return [];
@@ -200,11 +236,7 @@ export class Lanes {
       for await (const { key } of list) if (!claimed.has(key[1] as string)) return [placeOf(key)];
       return [];
     };
-    const names = [0, ...(settings?.priorities ?? [])].flatMap((priority) =>
-      laneNumbers.map((lane) => ({ priority, lane })),
-    );
-    // All lanes at once, or the worker would start with whichever answers first, regardless of priority and age.
-    for (const place of (await Promise.all(names.map(probeLane))).flat()) this.note(place);
+    await this.#searches[from].run(db.get<Settings | undefined>(keys.control('settings')).then(lanesOf), probeLane);
     this.#probedAtMs = router.nowMs();
     this.#coveredUntilMs = clusterMs;
     this.#onFound();
