@@ -10,7 +10,7 @@ import type { Router } from '../connection/routing.ts';
 import { DtpError } from '../wire/errors.ts';
 import { dueMsOf, ExpiryKind, withExpiry, withoutExpiry } from '../wire/values/expiry.ts';
 import { keyBehind, keyRange } from '../wire/placement/key-range.ts';
-import { prefixesKey } from '../formats/ledger/rows.ts';
+import { prefixesKey, restoreKey } from '../formats/ledger/rows.ts';
 import { addNames } from '../wire/messages/fields.ts';
 import { Tag } from '../wire/messages/messages.ts';
 import { limits } from '../wire/limits.ts';
@@ -66,9 +66,9 @@ export class RawCluster {
     return this.#router.view.cluster;
   }
 
-  /** The same cluster, whose transactions also read this key, which must not exist. */
-  alsoReading(key: Key): RawCluster {
-    return new RawCluster(this.#router, this.options, [key]);
+  /** The same cluster, whose reads and transactions the nodes recognize as those of a restore. */
+  forRestore(): RawCluster {
+    return new RawCluster(this.#router, this.options, [restoreKey]);
   }
 
   /** The same cluster, whose calls end with this signal. */
@@ -249,7 +249,7 @@ export class RawCluster {
     return new Pager(this.#router, asking(this.#router, this.options), {
       range,
       moment,
-      flags,
+      flags: flags | (this.#absentKeys.includes(restoreKey) ? RangeFlag.restore : 0),
       isUrgent: (flags & RangeFlag.bulk) === 0,
     });
   }

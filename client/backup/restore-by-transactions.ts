@@ -2,16 +2,16 @@
  * Restores a backup with ordinary transactions that write only absent keys. Unlike a bulk load, this needs only a
  * majority of each replica group, and no feature level.
  *
- * The only restore state is a marker key in the cluster, which identifies the backup. Each pass compares a snapshot of
+ * A marker key in the cluster identifies the backup. Each pass compares a snapshot of
  * the cluster with the backup and writes the missing keys. A pass that finds nothing to write verifies the restore. It
- * can therefore be resumed from any machine.
+ * can therefore be resumed from any machine. The loading mark keeps applications out for as long as the marker exists.
  */
 import { discardCauseIn } from '../formats/holds.ts';
 import { holdRange } from '../wire/placement/hold-range.ts';
 import { isDeepStrictEqual } from 'node:util';
 import { inspect } from '../inspect.ts';
 import { decodeKey, encodeKey } from '../keys/keys.ts';
-import { restoreKey } from '../formats/ledger/rows.ts';
+import { levelOfClosedRestores } from '../formats/blocks/loading-mark.ts';
 import { familyOf } from '../wire/placement/families.ts';
 import { keyBehind } from '../wire/placement/key-range.ts';
 import type { Version } from '../wire/messages/transaction.ts';
@@ -20,7 +20,7 @@ import { xxh32 } from '../wire/placement/xxh32.ts';
 import type { Backup } from './backup.ts';
 import type { RawSnapshot, RawCluster } from './cluster.ts';
 import { BackupFault } from './fault.ts';
-import { setAwaitsLedger } from './load/await-ledger.ts';
+import { setRestoreGate } from './load/restore-gate.ts';
 import { partlyLoaded } from './load/bulk-load.ts';
 import type { OnProgress } from './manifest.ts';
 import { reconcile, type Comparison, type Tally } from './reconcile.ts';
@@ -74,8 +74,11 @@ export async function restoreByTransactions(
   options: TransactionsOptions,
 ): Promise<Restored> {
   const { hasLedger = false, keepsDiscarded = true } = options;
-  const cluster = hasLedger ? target.alsoReading(restoreKey) : target;
-  const mark = await claim(cluster, backup, hasLedger);
+  const closes = await target.hasLevel(levelOfClosedRestores);
+  const cluster = hasLedger || closes ? target.forRestore() : target;
+  const mark = await claim(cluster, backup, { hasLedger, closes });
+  // Keys without a marker are those of a finished restore, or of an application that wrote before the cluster closed.
+  if (closes && mark === null) await setRestoreGate(cluster.calls, { restoring: undefined });
   const isFresh = mark !== null && (await cluster.during({}, hasOnlyMark));
   let written = isFresh ? await writeStripes(cluster, backup, options) : 0;
   for (let pass = 0; pass < passesMax; pass++) {
@@ -94,6 +97,7 @@ export async function restoreByTransactions(
     if (missing > 0) continue;
     if (mark !== null) await finish(cluster, mark);
     options.onLoaded?.({ at, version: at, expiredMs });
+    if (closes && mark !== null) await setRestoreGate(cluster.calls, { restoring: undefined });
     return { keys: same, written, expired, ...(malformed !== undefined && { malformed }) };
   }
   throw new BackupFault(
@@ -106,11 +110,11 @@ export async function restoreByTransactions(
  * Writes or finds the marker. Returns null if the cluster has data but no marker: its restore may just have finished,
  * so it is only compared.
  */
-async function claim(cluster: RawCluster, backup: Backup, hasLedger: boolean): Promise<Mark | null> {
+async function claim(cluster: RawCluster, backup: Backup, { hasLedger, closes }: { hasLedger: boolean; closes: boolean }): Promise<Mark | null> {
   const { id, time } = backup.manifest;
   if ((await cluster.emptyAt()) !== null) {
     await cluster.drawLine();
-    if (await cluster.hasBlocks()) await setAwaitsLedger(cluster.calls, hasLedger);
+    if (await cluster.hasBlocks()) await setRestoreGate(cluster.calls, { hasLedger, restoring: closes ? time : undefined });
     await cluster.commit([{ key: markKey, value: encodeValue({ id, time }), seen: 0 }]);
   }
   const mark = await cluster.during({}, unfinishedRestore);
@@ -181,7 +185,7 @@ async function fill(
       'refused',
       isOurs
         ? `another client wrote the key ${inspect(decodeKey(keyOf(pair)))} during the restore. ` +
-            'Stop that program, delete what it wrote, and restore again.'
+            'Stop that program, delete what it wrote, and restore again. If the cluster is closed, restore into a new one.'
         : `cluster "${cluster.name}" is not empty, and nothing was written. Start a new cluster, or restore keys with dtp restore-keys.`,
       'not-empty',
     );

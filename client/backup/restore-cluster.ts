@@ -1,4 +1,5 @@
 /** Restores a backup into an empty cluster: by a bulk load if every node can take part, or else by transactions. */
+import { levelOfClosedRestores } from '../formats/blocks/loading-mark.ts';
 import { levelOfDiscardedWrites } from '../wire/placement/hold-range.ts';
 import type { Backup } from './backup.ts';
 import type { RawCluster } from './cluster.ts';
@@ -92,8 +93,10 @@ async function restoreRows(
   const { onProgress, onNote, blockBytes, hasLedger, onLoaded } = options;
   const total = backup.manifest.sums.keys;
   const keepsDiscarded = await cluster.hasLevel(levelOfDiscardedWrites);
-  const loaded = await bulkLoad(cluster, contentOfBackup(backup, onProgress, keepsDiscarded), {
+  const closes = await cluster.hasLevel(levelOfClosedRestores);
+  const loaded = await bulkLoad(cluster.forRestore(), contentOfBackup(backup, onProgress, keepsDiscarded), {
     what: 'restoring',
+    restoring: closes ? backup.manifest.time : undefined,
     total,
     onProgress,
     blockBytes,

@@ -12,8 +12,12 @@ import {
   neverLoaded,
   type LoadingMark,
 } from '../../client/formats/blocks/loading-mark.ts';
+import { restoreKey } from '../../client/formats/ledger/rows.ts';
+import { fieldsOf } from '../../client/wire/messages/fields.ts';
+import { RangeFlag } from '../../client/wire/messages/range-messages.ts';
 import { Tag, type Message } from '../../client/wire/messages/messages.ts';
 import type { Value, Version } from '../../client/wire/messages/transaction.ts';
+import { parseBody } from '../commit/body.ts';
 import { invariant } from '../invariant.ts';
 import type { Topology } from '../membership/topology.ts';
 import type { ClosedTimestamps } from '../ranges/closed-timestamps.ts';
@@ -21,7 +25,7 @@ import type { Notices } from '../reserved/notices.ts';
 import type { Store } from '../store/store.ts';
 
 export interface LoadingOptions {
-  readonly topology: Pick<Topology, 'view'>;
+  readonly topology: Pick<Topology, 'view' | 'partitionOf'>;
   readonly store: Pick<Store, 'syncState' | 'past'>;
   readonly notices: Pick<Notices, 'follow'>;
   readonly closedTimestamps: Pick<ClosedTimestamps, 'raise'>;
@@ -52,16 +56,24 @@ export class Loading {
   /** For `dtp status`; null while the cluster is open. */
   get status(): { readonly phase: string; readonly backup: string | null } | null {
     const { mark } = this;
-    return mark.phase === 'open' ? null : { phase: mark.phase, backup: mark.phase === 'loading' ? mark.time : null };
+    if (mark.phase === 'open') return mark.restoring === undefined ? null : { phase: 'loading', backup: mark.restoring };
+    return { phase: mark.phase, backup: mark.phase === 'loading' ? mark.time : null };
   }
 
-  /** The replicas would refuse the request too, but the client would not learn why. */
+  /** During a bulk load the replicas would refuse the request too, but the client would not learn why. */
   refusalOf(message: Message): Message | null {
-    if (this.mark.phase === 'open' || !usesData.has(message[0])) return null;
+    if (this.mark.phase === 'open' && (this.mark.restoring === undefined || this.#isOfRestore(message))) return null;
+    if (!usesData.has(message[0])) return null;
     const why =
       'the cluster is closed while dtp restore-cluster or dtp import --bulk loads it. ' +
       'If that command was interrupted, run it again. After a failed restore by db.restore or open, repeat that call';
     return [Tag.failed, message[1] as number, 'unavailable', why];
+  }
+
+  #isOfRestore(message: Message): boolean {
+    if (message[0] === Tag.range) return (fieldsOf(message).flags & RangeFlag.restore) !== 0;
+    if (message[0] !== Tag.commit) return false;
+    return parseBody(fieldsOf(message).body, this.#options.topology.partitionOf).readKeys.includes(restoreKey);
   }
 
   #adopt(version: Version, value: Value): void {

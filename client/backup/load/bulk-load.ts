@@ -3,7 +3,7 @@
  *
  * The loading mark goes from `open` to `closing`, `loading` and `open`. It is the only state, so any machine can resume.
  */
-import type { LoadingMark } from '../../formats/blocks/loading-mark.ts';
+import { openMark, type LoadingMark } from '../../formats/blocks/loading-mark.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
 import type { RawCluster } from '../cluster.ts';
@@ -24,6 +24,11 @@ export interface LoadContent {
   prepare(partitions: number): Promise<() => Rows>;
 }
 
+interface LoadOptions extends FillOptions {
+  /** The time of the backup, if a cluster that cannot be loaded must stay closed for a restore by transactions. */
+  readonly restoring?: string | undefined;
+}
+
 /** Why no load was started. `node-down` includes nodes that are out of sync or have an undecided transaction. */
 export type NotLoaded = 'not-empty' | 'node-down' | 'low-level';
 
@@ -39,7 +44,7 @@ const closingsMax = 3;
 export async function bulkLoad(
   cluster: RawCluster,
   content: LoadContent,
-  options: FillOptions,
+  options: LoadOptions,
 ): Promise<RowCounts | NotLoaded> {
   if (!(await cluster.hasBlocks())) return 'low-level';
   const { calls } = cluster;
@@ -65,7 +70,7 @@ export async function bulkLoad(
       const version = await versionOnceClosed(calls, markVersion, mark.emptyAt);
       next =
         version === null
-          ? { phase: 'open', version: 0 }
+          ? openMark(0, false, options.restoring)
           : { phase: 'loading', version, id: content.id, time: content.time };
       isFresh = true;
     } else {

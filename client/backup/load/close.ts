@@ -19,7 +19,7 @@ async function markOf(cluster: RawCluster): Promise<KnownMark | undefined> {
 /** Does nothing to a cluster that has keys. A bulk load goes on from here. */
 export async function closeIfEmpty(cluster: RawCluster): Promise<void> {
   const known = await markOf(cluster);
-  if (known?.mark.phase !== 'open') return;
+  if (known?.mark.phase !== 'open' || known.mark.restoring !== undefined) return;
   const emptyAt = await cluster.emptyAt();
   if (emptyAt === null) return;
   await cluster.drawLine();

@@ -4,12 +4,16 @@ import { reservedKey } from '../../wire/placement/reserved-keys.ts';
 
 export const loadingMarkKey = reservedKey('loading');
 
+/** Older nodes ignore `restoring`. */
+export const levelOfClosedRestores = 5;
+
 export type LoadingMark =
   /**
    * `version`: where history begins after the last load, or 0. `awaitsLedger`: a backup with a ledger is being restored, and only that
-   * restore may write until the ledger's prefixes are in force.
+   * restore may write until the ledger's prefixes are in force. `restoring`: the time of a backup that is being restored by transactions.
+   * The replicas work as usual, but the nodes admit only the requests of a restore.
    */
-  | { readonly phase: 'open'; readonly version: Version; readonly awaitsLedger?: true }
+  | { readonly phase: 'open'; readonly version: Version; readonly awaitsLedger?: true; readonly restoring?: string }
   /** The cluster had no keys at `emptyAt`. No row has been sent, so any command may proceed or reopen it. */
   | { readonly phase: 'closing'; readonly emptyAt: Version }
   /** All rows get this version. `id` identifies them, and `time` is that of their backup, or null for an import. */
@@ -17,8 +21,8 @@ export type LoadingMark =
 
 export const neverLoaded: LoadingMark = { phase: 'open', version: 0 };
 
-export function openMark(version: Version, awaitsLedger: boolean): LoadingMark {
-  return { phase: 'open', version, ...(awaitsLedger && { awaitsLedger }) };
+export function openMark(version: Version, awaitsLedger: boolean, restoring?: string): LoadingMark {
+  return { phase: 'open', version, ...(awaitsLedger && { awaitsLedger }), ...(restoring !== undefined && { restoring }) };
 }
 
 export function awaitsLedger(mark: LoadingMark): boolean {

@@ -24,6 +24,8 @@ export const RangeFlag = {
   backup: 32,
   date: 64,
   hints: 128,
+  /** The read is part of the restore for which the cluster is closed. */
+  restore: 256,
 } as const;
 
 /** A `KeyRange`. */

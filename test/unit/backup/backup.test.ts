@@ -2,6 +2,7 @@ import { beforeAll, describe, expect, it, vi } from 'vitest';
 import { Backup } from '../../../client/backup/backup.ts';
 import { writeManifest } from '../../../client/backup/manifest.ts';
 import { reconcile } from '../../../client/backup/reconcile.ts';
+import { setRestoreGate } from '../../../client/backup/load/restore-gate.ts';
 import { restoreByTransactions } from '../../../client/backup/restore-by-transactions.ts';
 import { allKeys, join } from '../../../client/backup/rows.ts';
 import { extendSeries, namesInSeries, openBase, pickBackup } from '../../../client/backup/series.ts';
@@ -234,13 +235,15 @@ describe('a restore by transactions', () => {
           if (what === 'restoring') throw new Error('broken off');
         };
         await expect(restoreByTransactions(raw, backup, { onProgress })).rejects.toThrow('broken off');
-        expect(await heard).toMatchObject({ code: 'history-gone' });
         await expect(restoreByTransactions(raw, other, {})).rejects.toThrow('partly restored from another backup');
+        // As below feature level 5, where the cluster stays open.
+        await setRestoreGate(raw.calls, { restoring: undefined });
+        expect(await heard).toMatchObject({ code: 'history-gone' });
         await expect(takeBackup(raw, disk.folder('b/half'))).rejects.toThrow('only partly restored');
         await db.set(['k', 7], 'mine');
         await expect(restoreByTransactions(raw, backup, {})).rejects.toThrow(/another client wrote the key.*7/);
         await db.delete(['k', 7]);
-        expect(await restoreByTransactions(raw, backup, {})).toEqual({ keys: 1_200, written: 201, expired: 0 });
+        expect(await restoreByTransactions(raw, backup, {})).toEqual({ keys: 1_200, written: 202, expired: 0 });
         expect(await restoreByTransactions(raw, backup, {})).toEqual({ keys: 1_200, written: 0, expired: 0 });
         expect(await entriesOf(db)).toEqual(await entriesIn(backup.rows()));
       },
