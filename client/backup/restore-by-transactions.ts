@@ -110,11 +110,16 @@ export async function restoreByTransactions(
  * Writes or finds the marker. Returns null if the cluster has data but no marker: its restore may just have finished,
  * so it is only compared.
  */
-async function claim(cluster: RawCluster, backup: Backup, { hasLedger, closes }: { hasLedger: boolean; closes: boolean }): Promise<Mark | null> {
+async function claim(
+  cluster: RawCluster,
+  backup: Backup,
+  { hasLedger, closes }: { hasLedger: boolean; closes: boolean },
+): Promise<Mark | null> {
   const { id, time } = backup.manifest;
   if ((await cluster.emptyAt()) !== null) {
     await cluster.drawLine();
-    if (await cluster.hasBlocks()) await setRestoreGate(cluster.calls, { hasLedger, restoring: closes ? time : undefined });
+    if (await cluster.hasBlocks())
+      await setRestoreGate(cluster.calls, { hasLedger, restoring: closes ? time : undefined });
     await cluster.commit([{ key: markKey, value: encodeValue({ id, time }), seen: 0 }]);
   }
   const mark = await cluster.during({}, unfinishedRestore);

@@ -56,7 +56,8 @@ export class Loading {
   /** For `dtp status`; null while the cluster is open. */
   get status(): { readonly phase: string; readonly backup: string | null } | null {
     const { mark } = this;
-    if (mark.phase === 'open') return mark.restoring === undefined ? null : { phase: 'loading', backup: mark.restoring };
+    if (mark.phase === 'open')
+      return mark.restoring === undefined ? null : { phase: 'loading', backup: mark.restoring };
     return { phase: mark.phase, backup: mark.phase === 'loading' ? mark.time : null };
   }
 

@@ -22,7 +22,12 @@ export type LoadingMark =
 export const neverLoaded: LoadingMark = { phase: 'open', version: 0 };
 
 export function openMark(version: Version, awaitsLedger: boolean, restoring?: string): LoadingMark {
-  return { phase: 'open', version, ...(awaitsLedger && { awaitsLedger }), ...(restoring !== undefined && { restoring }) };
+  return {
+    phase: 'open',
+    version,
+    ...(awaitsLedger && { awaitsLedger }),
+    ...(restoring !== undefined && { restoring }),
+  };
 }
 
 export function awaitsLedger(mark: LoadingMark): boolean {

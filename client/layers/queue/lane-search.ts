@@ -37,7 +37,11 @@ export class LaneSearch {
     const found: Place[] = [];
     let report = (places: readonly Place[]): void => void found.push(...places);
     const searches = lanes.map((lane) =>
-      this.#request(lane, async () => search(lane, await heads.of(lane)), (places) => report(places)),
+      this.#request(
+        lane,
+        async () => search(lane, await heads.of(lane)),
+        (places) => report(places),
+      ),
     );
     await consumer.waitFor(Promise.all(searches), waitMs);
     report = this.#onFound;

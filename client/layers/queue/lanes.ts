@@ -2,8 +2,8 @@
  * A worker's knowledge of where free messages are. It is only a hint: a claim checks it.
  *
  * A watch reports new messages. It also reports every deletion, which is costly for a worker that has a backlog anyway. Such a worker
- * closes the watch and probes the lanes instead, until it runs out of work. One unavailable lane stalls the watch of all, so the worker then
- * probes as well.
+ * closes the watch and probes the lanes instead, until it runs out of work. One unavailable lane stalls the watch of all,
+ * so the worker then probes as well.
  */
 import { wallMsOf } from '../../wire/instants.ts';
 import { Wakeup, type Consumer } from './consumer.ts';
@@ -144,7 +144,9 @@ export class Lanes {
   }
 
   #available(priorityMin: number): Lane[] {
-    return [...this.#lanes.values()].filter(({ priority, task, isSuspended }) => priority >= priorityMin && task === undefined && isSuspended !== true);
+    return [...this.#lanes.values()].filter(
+      ({ priority, task, isSuspended }) => priority >= priorityMin && task === undefined && isSuspended !== true,
+    );
   }
 
   #msUntilDue({ lane, next, checkAtMs = Infinity }: Lane): number {

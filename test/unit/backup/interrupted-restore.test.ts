@@ -13,8 +13,10 @@ const interrupt = () => {
   throw new Error('interrupted');
 };
 const interruptions = {
-  'before the first row': (raw, backup) => closeIfEmpty(raw).then(() => restoreCluster(raw, backup, { onNote: interrupt })),
-  'between rows': (raw, backup) => restoreCluster(raw, backup, { onProgress: ({ what }) => what === 'restoring' && interrupt() }),
+  'before the first row': (raw, backup) =>
+    closeIfEmpty(raw).then(() => restoreCluster(raw, backup, { onNote: interrupt })),
+  'between rows': (raw, backup) =>
+    restoreCluster(raw, backup, { onProgress: ({ what }) => what === 'restoring' && interrupt() }),
   'after the last row': (raw, backup) => restoreByTransactions(raw, backup, { onLoaded: interrupt }),
 };
 
@@ -54,7 +56,9 @@ it.each(Object.keys(interruptions))('a restore that ends %s leaves the cluster c
 });
 
 it.each([1, 2])('a node that was cut off during the closing serves no call when it returns, seed %i', async (seed) => {
-  const backup = await inCluster(({ db, raw }) => fill(db, 30).then(() => takeBackup(raw, new MemoryDisk().folder('b'))));
+  const backup = await inCluster(({ db, raw }) =>
+    fill(db, 30).then(() => takeBackup(raw, new MemoryDisk().folder('b'))),
+  );
   await inCluster(
     async ({ raw, cluster, sleep }) => {
       const application = await cluster.connect();
@@ -63,7 +67,11 @@ it.each([1, 2])('a node that was cut off during the closing serves no call when 
       await sleep(3_000);
       await expect(interruptions['between rows'](raw, backup)).rejects.toThrow('interrupted');
       const soon = { timeoutMs: 5_000 };
-      const calls = Promise.allSettled([application.get(['k', 0], soon), application.count([], soon), application.set('a', 1, soon)]);
+      const calls = Promise.allSettled([
+        application.get(['k', 0], soon),
+        application.count([], soon),
+        application.set('a', 1, soon),
+      ]);
       await sleep(100);
       cluster.heal();
       expect((await calls).filter(({ status }) => status === 'fulfilled')).toEqual([]);
