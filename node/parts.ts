@@ -330,6 +330,7 @@ function servantsOf(
   });
   const admission: Admission = new Admission({
     ...common, ...timing, wallMs: () => runtime.clock.wallMs(), distanceMs: () => peers.slowParts.farthestMs,
+    roundTripMs: () => peers.slowParts.majorityMs, trafficBytes: () => peers.sentBytesPerLink + store.stats.journalBytesWritten,
     flushMs: () => store.diskHealth.flush.bounds[0],
     linkQueueMs: () => Math.max(0, ...topology.active.map(common.queueMs)), isSaturated: () => loadReport.isSaturated,
   });

@@ -88,7 +88,7 @@ export class Lane {
 }
 
 export interface SendWindowOptions {
-  readonly session: Pick<Session, 'open' | 'whenHeard' | 'queuedAtPeer' | 'pausedMs' | 'distance'>;
+  readonly session: Pick<Session, 'open' | 'whenHeard' | 'queuedAtPeer' | 'pausedMs' | 'distance' | 'lastRoundTripMs'>;
   /** The unanswered requests, the oldest first. */
   readonly sent: () => Iterable<Paced>;
   readonly clock: Environment['clock'];
@@ -161,7 +161,11 @@ export class SendWindow {
     this.#nowMs = clock.monotonicMs();
     if (this.#nowMs - this.#advancedAtMs < pollMs) return;
     this.#advancedAtMs = this.#nowMs;
-    this.#usualRoundTripMs = Math.min(this.#usualRoundTripMs, session.distance[1]);
+    const [lowMs, highMs] = session.distance;
+    // The first heartbeat of a session is answered just before the estimate includes it.
+    const latestMs = session.lastRoundTripMs > 0 ? session.lastRoundTripMs : highMs;
+    const isQuiet = !this.#window.isCongested && !this.#window.isHalfFull;
+    this.#usualRoundTripMs = Math.max(isQuiet ? lowMs : 0, Math.min(this.#usualRoundTripMs, highMs, latestMs));
     if (Number.isFinite(this.#usualRoundTripMs)) this.#window.distanceMs = this.#usualRoundTripMs;
     this.#window.advance(this.#runningMs, clock.wallMs(), this.#isFull);
   }

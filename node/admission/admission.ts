@@ -16,6 +16,10 @@ export interface AdmissionOptions extends Omit<GateOptions, 'stuckAfterMs'> {
   readonly wallMs: () => number;
   /** The round trip to the farthest node, without queueing. */
   readonly distanceMs: () => number;
+  /** The present round trip to a majority, which queues can lengthen. */
+  readonly roundTripMs: () => number;
+  /** The total that this node has sent per link or written to its journal. */
+  readonly trafficBytes: () => number;
   /** The least that a flush of this node has recently taken. */
   readonly flushMs: () => number;
   readonly linkQueueMs: () => number;
@@ -27,6 +31,8 @@ export interface AdmissionOptions extends Omit<GateOptions, 'stuckAfterMs'> {
 const overloadedAfterMs = 1_000;
 /** The intake halves with each tick that is later than this, and grows again with each that is not. */
 const intake = { lagMsMax: 75, shareMin: 1 / 32, growth: 1.05 } as const;
+/** So little traffic causes no queue, so a long round trip means that the links have become longer. */
+const quiet = { periodMs: 1_000, bytesMax: 4_096 } as const;
 
 export class Admission {
   readonly reads: Gate;
@@ -37,6 +43,8 @@ export class Admission {
   /** Rises while requests wait, and falls while none does. */
   #pressureMs = 0;
   #intakeShare = 1;
+  #traffic = { atMs: 0, bytes: 0 };
+  #quietRoundTripMs = 0;
   #overloadedSinceMs: number | null = null;
 
   constructor(options: AdmissionOptions) {
@@ -101,14 +109,27 @@ export class Admission {
     return false;
   }
 
+  #measureDistanceMs(): number {
+    const { nowMs, distanceMs, roundTripMs, trafficBytes } = this.#options;
+    this.#quietRoundTripMs = Math.min(this.#quietRoundTripMs, roundTripMs());
+    if (nowMs() - this.#traffic.atMs >= quiet.periodMs) {
+      const bytes = trafficBytes();
+      const isCongested = this.reads.window.isCongested || this.writes.window.isCongested;
+      if (!isCongested && Math.abs(bytes - this.#traffic.bytes) <= quiet.bytesMax) this.#quietRoundTripMs = roundTripMs();
+      this.#traffic = { atMs: nowMs(), bytes };
+    }
+    return Math.max(distanceMs(), this.#quietRoundTripMs);
+  }
+
   tick(): void {
-    const { nowMs, wallMs, distanceMs } = this.#options;
+    const { nowMs, wallMs } = this.#options;
+    const distanceMs = this.#measureDistanceMs();
     const { window } = this.writes;
     // Under load, flushes are long because they are large.
     const isLoaded = window.isHalfFull || this.#pressureMs > 0;
     window.flushMs = Math.min(this.#options.flushMs(), isLoaded ? window.flushMs : Number.POSITIVE_INFINITY);
     for (const gate of [this.reads, this.writes]) {
-      gate.window.distanceMs = distanceMs();
+      gate.window.distanceMs = distanceMs;
       gate.tick(wallMs(), this.#options.linkQueueMs());
     }
     const isLate = nowMs() - this.#tickedAtMs > this.#options.tickIntervalMs + intake.lagMsMax;

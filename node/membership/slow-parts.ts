@@ -13,6 +13,8 @@ export class SlowParts {
   /** By the node at the other end of the link, or null for the disk. */
   readonly #slow = new Map<string | null, SlowPart & { readonly sinceMs: number }>();
   #nowMs = 0;
+  /** The present round trip within which half of the other nodes answer. It can include a standing queue. */
+  majorityMs = 0;
 
   get status(): SlowPart[] {
     return [...this.#slow.values()]
@@ -51,6 +53,8 @@ export class SlowParts {
       this.#compare(peer, lowMs, bestMs);
       bestFlushMs = Math.min(bestFlushMs, delays.get(peer)?.[1] ?? bestFlushMs);
     }
+    const roundTrips = [...sessions.values()].map(({ distance }) => distance[0]).sort((a, b) => a - b);
+    this.majorityMs = roundTrips[(roundTrips.length - 1) >> 1] ?? 0;
     this.#compare(null, flushMs, bestFlushMs);
   }
 

@@ -9,6 +9,9 @@
  * The target includes the delay without load, because distance and slow flushes are not overload. A standing queue would
  * hide that delay. So a full window periodically drains and times one request alone, as BBR does. The periods follow the
  * wall clock, so that windows which share a bottleneck drain together.
+ *
+ * Growth takes round trips, which a burst cannot afford on long links or slow disks. So until a window meets congestion, it
+ * starts at what an ordinary link carries during the known latency, and grows faster.
  */
 
 /** Work is measured in bytes. Each key counts this much more, for the processor time that it takes. */
@@ -19,11 +22,15 @@ export const windowBounds = {
   max: 8 * 1_024 * 1_024,
 } as const;
 const firstLimit = 3 * windowBounds.min;
-/** The most that a window takes at once after a pause. */
+/** The most that a window takes at once after a pause, if the latency is short. */
 const idleLimitMax = 64 * 1_024;
 /** A request up to this cost may fill the last gap of a window. Adding it in each round trip evens out competing windows. */
 const smallCost = 2 * 1_024;
 const gainMax = 4;
+/** The rate that is assumed until congestion shows otherwise. The bound limits the queue if the assumption is wrong. */
+const assumed = { bytesPerMs: 8_000, bytesMax: 1_024 * 1_024, latencyMsMin: 8 } as const;
+const provenShare = 0.8;
+const congestionMemoryMs = 60_000;
 const periodMs = 4_000;
 /** With group commit, a request waits for up to two earlier flushes although capacity is left. */
 const batching = { factor: 2, msMax: 200 } as const;
@@ -51,6 +58,11 @@ export class DelayWindow {
   /** The completed work, which decays with the target as its time constant. */
   #completed = 0;
   #slackMs = 0;
+  #congestedAtMs = Number.NEGATIVE_INFINITY;
+  #idleLimit = idleLimitMax;
+  /** A long latency allows few rounds a second, so each has to widen the window more. */
+  #gain = 1;
+  #hadRoomAtMs = Number.NEGATIVE_INFINITY;
   #decayedAtMs = 0;
   #delayMs = 0;
   #period = 0;
@@ -65,7 +77,7 @@ export class DelayWindow {
   }
 
   get limit(): number {
-    return Math.min(this.#limit, idleLimitMax + this.#gain * this.#completed);
+    return Math.min(this.#limit, this.#idleLimit + this.#gain * this.#completed);
   }
 
   /** The mean delay of recent requests. */
@@ -79,9 +91,9 @@ export class DelayWindow {
     return this.queueMs + Math.max(baseMs + extraMs, (1 + batching.factor) * this.flushMs);
   }
 
-  /** Slow flushes allow few rounds a second, so each has to widen the window more. */
-  get #gain(): number {
-    return Math.min(gainMax, Math.max(1, (2 * this.flushMs) / this.queueMs));
+  /** Whether the load has recently caused more than the target delay. */
+  get isCongested(): boolean {
+    return this.#decayedAtMs - this.#congestedAtMs < congestionMemoryMs;
   }
 
   get isHalfFull(): boolean {
@@ -124,6 +136,7 @@ export class DelayWindow {
 
   #adjust({ cost, load }: Slot, delayMs: number): void {
     const { targetMs } = this;
+    if (delayMs > targetMs && load > windowBounds.min) this.#congestedAtMs = this.#decayedAtMs;
     // A limit that is not used is not tested either.
     const tested = Math.max(
       3 * this.#gain * load,
@@ -134,7 +147,9 @@ export class DelayWindow {
     // Very slow requests weigh more, or quick ones on other links would outweigh them.
     const change = Math.max(-2, (targetMs - delayMs) / Math.min(2 * targetMs, Math.max(targetMs, delayMs)));
     const gain = change > 0 ? this.#gain : 1;
-    const limit = this.#limit + gain * change * cost + share * smallCost;
+    // After a wide start, the many slow requests of one round would close the window, although they show what it can hold.
+    const proven = this.#idleLimit > idleLimitMax && change < 0 ? (provenShare * load * targetMs) / delayMs : 0;
+    const limit = Math.max(this.#limit + gain * change * cost + share * smallCost, Math.min(this.#limit, proven));
     if (limit < windowBounds.min) this.#slackMs = Math.min(slack.msMax, this.#slackMs + share * (delayMs - targetMs));
     this.#limit = Math.min(windowBounds.max, Math.max(windowBounds.min, limit));
   }
@@ -145,13 +160,26 @@ export class DelayWindow {
     this.#decayedAtMs = nowMs;
     if (this.#probeUntilMs === null) this.#completed *= Math.exp(-elapsedMs / this.targetMs);
     this.#slackMs *= Math.exp(-elapsedMs / slack.decayMs);
+    const { isCongested } = this;
+    this.#allowForLatency(isCongested);
+    if (!isFull) this.#hadRoomAtMs = nowMs;
     if (this.#inFlight === 0 && !isFull) this.#limit = this.limit;
     if (this.#probeUntilMs !== null && nowMs >= this.#probeUntilMs) this.#probeUntilMs = null;
     const period = Math.floor(wallMs / periodMs);
     if (period === this.#period) return;
     this.#period = period;
-    if (isFull && this.#delayMs > this.targetMs / 2) this.#probeUntilMs = nowMs + 2 * this.targetMs;
+    const mayHideDelay = isFull && (isCongested || nowMs - this.#hadRoomAtMs > periodMs);
+    if (mayHideDelay && this.#delayMs > this.targetMs / 2) this.#probeUntilMs = nowMs + 2 * this.targetMs;
     if (Number.isFinite(this.#leastMs)) this.#earlierLeastMs = this.#leastMs;
     this.#leastMs = Number.POSITIVE_INFINITY;
+  }
+
+  #allowForLatency(isCongested: boolean): void {
+    const latencyMs = this.distanceMs + this.flushMs;
+    const bytes = latencyMs < assumed.latencyMsMin ? 0 : Math.min(assumed.bytesMax, assumed.bytesPerMs * latencyMs);
+    this.#idleLimit = Math.max(idleLimitMax, bytes);
+    if (!isCongested) this.#limit = Math.max(this.#limit, bytes);
+    const gain = isCongested ? (2 * this.flushMs) / this.queueMs : bytes / idleLimitMax;
+    this.#gain = Math.min(gainMax, Math.max(1, gain));
   }
 }

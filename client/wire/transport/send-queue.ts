@@ -27,6 +27,8 @@ export interface SendQueueOptions {
 }
 
 export class SendQueue {
+  /** The estimated size of all messages that have left the queue. */
+  sentBytes = 0;
   readonly #options: SendQueueOptions;
   #messages: Message[] = [];
   #isFlushDue = false;
@@ -67,6 +69,7 @@ export class SendQueue {
   clear(): void {
     this.#messages = [];
     this.#isFlushDue = false;
+    this.sentBytes += this.bytes;
     this.bytes = 0;
   }
 

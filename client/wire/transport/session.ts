@@ -258,6 +258,10 @@ export class Session {
     return this.#heartbeat?.tuning;
   }
 
+  get sentBytes(): number {
+    return this.#queue.sentBytes;
+  }
+
   /** Bytes that wait for the peer, about. */
   get queuedBytes(): number {
     return this.#queue.bytes + this.#connection.bufferedBytes;
