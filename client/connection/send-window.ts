@@ -10,6 +10,7 @@
  */
 import type { Environment } from '../wire/environment.ts';
 import { DeadlineQueue, type Queued } from '../wire/transport/deadline-queue.ts';
+import { isMuchSlower } from '../wire/transport/delay-estimate.ts';
 import { DelayWindow, windowBounds, type Slot } from '../wire/transport/delay-window.ts';
 import type { Session } from '../wire/transport/session.ts';
 import type { CallTimers } from './call-timers.ts';
@@ -163,9 +164,10 @@ export class SendWindow {
     this.#advancedAtMs = this.#nowMs;
     const [lowMs, highMs] = session.distance;
     // The first heartbeat of a session is answered just before the estimate includes it.
-    const latestMs = session.lastRoundTripMs > 0 ? session.lastRoundTripMs : highMs;
+    const latestMs = Number.isFinite(highMs) || session.lastRoundTripMs === 0 ? highMs : session.lastRoundTripMs;
     const isQuiet = !this.#window.isCongested && !this.#window.isHalfFull;
-    this.#usualRoundTripMs = Math.max(isQuiet ? lowMs : 0, Math.min(this.#usualRoundTripMs, highMs, latestMs));
+    const hasMoved = isQuiet && isMuchSlower(lowMs, this.#usualRoundTripMs);
+    this.#usualRoundTripMs = hasMoved ? lowMs : Math.min(this.#usualRoundTripMs, latestMs);
     if (Number.isFinite(this.#usualRoundTripMs)) this.#window.distanceMs = this.#usualRoundTripMs;
     this.#window.advance(this.#runningMs, clock.wallMs(), this.#isFull);
   }
@@ -223,7 +225,8 @@ export class SendWindow {
       if (request === undefined || !lane.hasRoomFor(request)) continue;
       if (request.call === undefined) return request;
       const isStarted = request.call.pacing === 'started';
-      if (!this.#window.hasRoomFor(request.cost)) {
+      const { cost, deadlineAtMs } = request;
+      if (!this.#window.hasRoomFor(cost) && !this.#window.widenFor(cost, deadlineAtMs - this.#nowMs)) {
         this.#isFull = true;
         isReserved ||= isStarted && request.cost <= windowBounds.min;
       } else if (isStarted) return request;

@@ -6,6 +6,7 @@
 import { addNames } from '../../client/wire/messages/fields.ts';
 import { Tag, type Failed } from '../../client/wire/messages/messages.ts';
 import type { TunedValue } from '../../client/wire/messages/tuning.ts';
+import { isMuchSlower } from '../../client/wire/transport/delay-estimate.ts';
 import { windowBounds } from '../../client/wire/transport/delay-window.ts';
 import { Account } from './account.ts';
 import { Gate, type GateOptions } from './gate.ts';
@@ -118,7 +119,7 @@ export class Admission {
       if (!isCongested && Math.abs(bytes - this.#traffic.bytes) <= quiet.bytesMax) this.#quietRoundTripMs = roundTripMs();
       this.#traffic = { atMs: nowMs(), bytes };
     }
-    return Math.max(distanceMs(), this.#quietRoundTripMs);
+    return isMuchSlower(this.#quietRoundTripMs, distanceMs()) ? this.#quietRoundTripMs : distanceMs();
   }
 
   tick(): void {

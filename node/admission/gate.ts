@@ -124,8 +124,9 @@ export class Gate {
     const { account, cost } = work;
     const ticket = new Ticket(this, work, this.#options.nowMs());
     account.demand += cost;
+    const hasRoom = this.window.hasRoomFor(cost) || this.window.widenFor(cost, work.deadlineAtMs - ticket.queuedAtMs);
     const isDoubtful = this.window.isHalfFull && work.deadlineAtMs - ticket.queuedAtMs < this.neededMs;
-    if (this.#queue.isEmpty && !isDoubtful && this.window.hasRoomFor(cost)) this.#run(ticket, ticket.queuedAtMs);
+    if (this.#queue.isEmpty && !isDoubtful && hasRoom) this.#run(ticket, ticket.queuedAtMs);
     else if (account.running + account.waiting === 0 && cost <= this.#reserveLeft) {
       ticket.usesReserve = true;
       this.#reserveLeft -= cost;
@@ -138,7 +139,7 @@ export class Gate {
       this.counters.delayed++;
       this.#countWaiting(ticket, 1);
       this.#queue.add(ticket, work.isStarted);
-      if (this.window.hasRoomFor(cost)) this.#serveSoon();
+      if (hasRoom) this.#serveSoon();
     }
     return ticket;
   }

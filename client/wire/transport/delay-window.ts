@@ -27,8 +27,10 @@ const idleLimitMax = 64 * 1_024;
 /** A request up to this cost may fill the last gap of a window. Adding it in each round trip evens out competing windows. */
 const smallCost = 2 * 1_024;
 const gainMax = 4;
-/** The rate that is assumed until congestion shows otherwise. The bound limits the queue if the assumption is wrong. */
-const assumed = { bytesPerMs: 8_000, bytesMax: 1_024 * 1_024, latencyMsMin: 8 } as const;
+/** The bytes of a wide start, per millisecond of latency. Shorter latencies allow enough rounds without it. */
+const wideStart = { perDistanceMs: 8_000, perFlushMs: 2_000, bytesMax: 1_024 * 1_024, latencyMsMin: 20 } as const;
+/** A wide start is a guess. Even at this rate, it must complete before the deadline. */
+const worstBytesPerMs = 50;
 const provenShare = 0.8;
 const congestionMemoryMs = 60_000;
 const periodMs = 4_000;
@@ -59,7 +61,8 @@ export class DelayWindow {
   #completed = 0;
   #slackMs = 0;
   #congestedAtMs = Number.NEGATIVE_INFINITY;
-  #idleLimit = idleLimitMax;
+  /** 0 if the latency is short. */
+  #wideLimit = 0;
   /** A long latency allows few rounds a second, so each has to widen the window more. */
   #gain = 1;
   #hadRoomAtMs = Number.NEGATIVE_INFINITY;
@@ -77,7 +80,7 @@ export class DelayWindow {
   }
 
   get limit(): number {
-    return Math.min(this.#limit, this.#idleLimit + this.#gain * this.#completed);
+    return Math.min(this.#limit, Math.max(idleLimitMax, this.#wideLimit) + this.#gain * this.#completed);
   }
 
   /** The mean delay of recent requests. */
@@ -148,7 +151,7 @@ export class DelayWindow {
     const change = Math.max(-2, (targetMs - delayMs) / Math.min(2 * targetMs, Math.max(targetMs, delayMs)));
     const gain = change > 0 ? this.#gain : 1;
     // After a wide start, the many slow requests of one round would close the window, although they show what it can hold.
-    const proven = this.#idleLimit > idleLimitMax && change < 0 ? (provenShare * load * targetMs) / delayMs : 0;
+    const proven = this.#wideLimit > idleLimitMax && change < 0 ? (provenShare * load * targetMs) / delayMs : 0;
     const limit = Math.max(this.#limit + gain * change * cost + share * smallCost, Math.min(this.#limit, proven));
     if (limit < windowBounds.min) this.#slackMs = Math.min(slack.msMax, this.#slackMs + share * (delayMs - targetMs));
     this.#limit = Math.min(windowBounds.max, Math.max(windowBounds.min, limit));
@@ -160,26 +163,31 @@ export class DelayWindow {
     this.#decayedAtMs = nowMs;
     if (this.#probeUntilMs === null) this.#completed *= Math.exp(-elapsedMs / this.targetMs);
     this.#slackMs *= Math.exp(-elapsedMs / slack.decayMs);
-    const { isCongested } = this;
-    this.#allowForLatency(isCongested);
+    this.#allowForLatency();
     if (!isFull) this.#hadRoomAtMs = nowMs;
     if (this.#inFlight === 0 && !isFull) this.#limit = this.limit;
     if (this.#probeUntilMs !== null && nowMs >= this.#probeUntilMs) this.#probeUntilMs = null;
     const period = Math.floor(wallMs / periodMs);
     if (period === this.#period) return;
     this.#period = period;
-    const mayHideDelay = isFull && (isCongested || nowMs - this.#hadRoomAtMs > periodMs);
-    if (mayHideDelay && this.#delayMs > this.targetMs / 2) this.#probeUntilMs = nowMs + 2 * this.targetMs;
+    const isStarting = this.#wideLimit > 0 && !this.isCongested && nowMs - this.#hadRoomAtMs < periodMs;
+    if (isFull && !isStarting && this.#delayMs > this.targetMs / 2) this.#probeUntilMs = nowMs + 2 * this.targetMs;
     if (Number.isFinite(this.#leastMs)) this.#earlierLeastMs = this.#leastMs;
     this.#leastMs = Number.POSITIVE_INFINITY;
   }
 
-  #allowForLatency(isCongested: boolean): void {
-    const latencyMs = this.distanceMs + this.flushMs;
-    const bytes = latencyMs < assumed.latencyMsMin ? 0 : Math.min(assumed.bytesMax, assumed.bytesPerMs * latencyMs);
-    this.#idleLimit = Math.max(idleLimitMax, bytes);
-    if (!isCongested) this.#limit = Math.max(this.#limit, bytes);
-    const gain = isCongested ? (2 * this.flushMs) / this.queueMs : bytes / idleLimitMax;
-    this.#gain = Math.min(gainMax, Math.max(1, gain));
+  /** Call it for a request that finds no room, with the time until its deadline. Returns whether there is room now. */
+  widenFor(cost: number, leftMs: number): boolean {
+    if (this.isCongested) return false;
+    this.#limit = Math.max(this.#limit, Math.min(this.#wideLimit, worstBytesPerMs * leftMs));
+    return this.hasRoomFor(cost);
+  }
+
+  #allowForLatency(): void {
+    const { distanceMs, flushMs, isCongested } = this;
+    const bytes = wideStart.perDistanceMs * distanceMs + wideStart.perFlushMs * flushMs;
+    this.#wideLimit = distanceMs + flushMs < wideStart.latencyMsMin ? 0 : Math.min(wideStart.bytesMax, bytes);
+    const startGain = isCongested ? 1 : this.#wideLimit / idleLimitMax;
+    this.#gain = Math.min(gainMax, Math.max(1, startGain, (2 * flushMs) / this.queueMs));
   }
 }
