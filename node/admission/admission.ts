@@ -116,7 +116,8 @@ export class Admission {
     if (nowMs() - this.#traffic.atMs >= quiet.periodMs) {
       const bytes = trafficBytes();
       const isCongested = this.reads.window.isCongested || this.writes.window.isCongested;
-      if (!isCongested && Math.abs(bytes - this.#traffic.bytes) <= quiet.bytesMax) this.#quietRoundTripMs = roundTripMs();
+      if (!isCongested && Math.abs(bytes - this.#traffic.bytes) <= quiet.bytesMax)
+        this.#quietRoundTripMs = roundTripMs();
       this.#traffic = { atMs: nowMs(), bytes };
     }
     return isMuchSlower(this.#quietRoundTripMs, distanceMs()) ? this.#quietRoundTripMs : distanceMs();

@@ -20,16 +20,20 @@ it.each([
   { kind: 'puts', count: 200, flushMs: 0, linkMs: 75, msMax: 500 },
   { kind: 'gets', count: 1_000, flushMs: 0, linkMs: 75, msMax: 1_000 },
   { kind: 'transfers', count: 400, flushMs: 0, linkMs: 75, msMax: 1_300 },
-])('a burst takes few round trips: %o', async ({ kind, count, flushMs, linkMs, msMax }) => {
-  await simulate({ seed: 1 }, async ({ db, cluster, sleep, now }) => {
-    cluster.slow(cluster.nodes, linkMs);
-    for (const node of cluster.nodes) cluster.slowDisk(node, flushMs);
-    for (let i = 0; i < 10; i++) await db.set('light', i).then(() => sleep(900));
-    const beganMs = now();
-    await Promise.all(many(count, (i) => calls[kind](db, i)));
-    expect(now() - beganMs).toBeLessThan(msMax);
-  });
-}, 120_000);
+])(
+  'a burst takes few round trips: %o',
+  async ({ kind, count, flushMs, linkMs, msMax }) => {
+    await simulate({ seed: 1 }, async ({ db, cluster, sleep, now }) => {
+      cluster.slow(cluster.nodes, linkMs);
+      for (const node of cluster.nodes) cluster.slowDisk(node, flushMs);
+      for (let i = 0; i < 10; i++) await db.set('light', i).then(() => sleep(900));
+      const beganMs = now();
+      await Promise.all(many(count, (i) => calls[kind](db, i)));
+      expect(now() - beganMs).toBeLessThan(msMax);
+    });
+  },
+  120_000,
+);
 
 it('a flood on links that are long and narrow leaves no outcome unknown', async () => {
   await simulate({ seed: 1 }, async ({ db, cluster, sleep }) => {
