@@ -27,9 +27,9 @@ export class RateProbe {
     this.usualMs = longLatencyMs(plan.conditions) + (plan.shape.timing.tickIntervalMs ?? 0);
   }
 
+  /** The writes are spaced as in the check. Started together, they would share their messages and give only one sample. */
   async measure(client: Client): Promise<void> {
-    const times = await Promise.all(Array.from({ length: writesPerWindow }, (_, i) => this.#write(client, i)));
-    const committed = times.filter(Number.isFinite).sort((a, b) => a - b);
+    const committed = (await this.#writeWindow(client, Infinity)).filter(Number.isFinite).sort((a, b) => a - b);
     this.usualMs = Math.max(this.usualMs, ...committed.slice(0, timelyMin));
   }
 
@@ -41,12 +41,7 @@ export class RateProbe {
     const untilMs = this.#nowMs() + faultsLeftMs + withinMs;
     let timely = 0;
     for (let window = 0; this.#nowMs() < untilMs; window++) {
-      const writes: Promise<number>[] = [];
-      for (let i = 0; i < writesPerWindow; i++) {
-        writes.push(this.#write(client, i, Math.ceil(timelyMs)));
-        await client.sleep(this.usualMs / slack);
-      }
-      timely = (await Promise.all(writes)).filter((ms) => ms <= timelyMs).length;
+      timely = (await this.#writeWindow(client, Math.ceil(timelyMs))).filter((ms) => ms <= timelyMs).length;
       if (timely >= timelyMin) return null;
       // Keeps a long outage cheap to simulate.
       await client.sleep(Math.min(1_000, 50 * window));
@@ -55,8 +50,17 @@ export class RateProbe {
     return `rate-lost: ${Math.round(withinMs)} ms after the faults, ${result}`;
   }
 
+  async #writeWindow(client: Client, timeoutMs: number): Promise<number[]> {
+    const writes: Promise<number>[] = [];
+    for (let i = 0; i < writesPerWindow; i++) {
+      writes.push(this.#write(client, i, timeoutMs));
+      await client.sleep(this.usualMs / slack);
+    }
+    return Promise.all(writes);
+  }
+
   /** How long the write took; infinite if it failed. */
-  async #write({ db }: Client, key: number, timeoutMs = Infinity): Promise<number> {
+  async #write({ db }: Client, key: number, timeoutMs: number): Promise<number> {
     const beganMs = this.#nowMs();
     try {
       await db.set(`rate ${key}`, 1, { timeoutMs: Math.min(timeoutMs, undisturbedMs) });
