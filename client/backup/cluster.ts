@@ -1,6 +1,7 @@
 /** Reads and writes a cluster's rows in encoded form. A backup stores the exact bytes and never decodes them. */
 import { ask } from '../admin/ledger-request.ts';
 import { Access } from '../admin/access.ts';
+import { retryRequest } from '../admin/retry-request.ts';
 import { backupInquiry, statusOfMembers, type NodeStatus } from '../admin/status.ts';
 import type { OperationOptions } from '../options.ts';
 import { momentOf, present, type Moment } from '../ranges/instant.ts';
@@ -148,10 +149,13 @@ export class RawCluster {
 
   /** A recent timestamp at which the cluster had no keys; null if it has some. */
   emptyAt(): Promise<Version | null> {
-    return this.during({}, async (now) => {
-      for await (const batch of now.rows(allKeys, { keysOnly: true })) if (batch.length > 0) return null;
-      return now.at;
-    });
+    const read = (): Promise<Version | null> =>
+      this.during({}, async (now) => {
+        for await (const batch of now.rows(allKeys, { keysOnly: true })) if (batch.length > 0) return null;
+        return now.at;
+      });
+    // A node with restored data may start a new timeline at any moment, which ends the snapshot.
+    return retryRequest(this.#router, this.options, read, ({ code }) => code === 'history-gone');
   }
 
   async drawLine(): Promise<void> {
