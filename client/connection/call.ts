@@ -41,6 +41,7 @@ export abstract class Call<R> implements Abortable {
   /** Null unless the diagnostics channel had subscribers when the call began. */
   trace: CallTrace | null = null;
   pacing: PacedCall['pacing'];
+  heldBackMs: PacedCall['heldBackMs'];
   #resolve!: (value: R | PromiseLike<R>) => void;
   readonly #signal: AbortSignal | undefined;
   #settled = false;

@@ -20,6 +20,8 @@ export interface PacedCall {
   readonly deadlineAtMs: number;
   /** `started` once one of its requests was sent. Until then, the requests that wait. */
   pacing?: 'started' | Paced[] | undefined;
+  /** The longest that one of its requests has waited here. */
+  heldBackMs?: number | undefined;
 }
 
 export abstract class Paced implements Queued {
@@ -102,6 +104,8 @@ const queueing = { share: 0.1, msMin: 50, msMax: 200 } as const;
 const pollMs = 20;
 /** A node needs this long to refuse a request at its deadline. */
 const refusalMs = 100;
+/** With less time than this, an overloaded node may neither decide nor refuse a commit before the deadline. */
+const commitMsMin = refusalMs + 2 * queueing.msMax;
 
 export class SendWindow {
   readonly #options: SendWindowOptions;
@@ -122,10 +126,14 @@ export class SendWindow {
     this.#options = options;
   }
 
-  /** Passes the request now or later. An urgent request never waits. */
+  /** Passes the request now or later, unless it is hopeless. An urgent request never waits. */
   enter(request: Paced, isUrgent: boolean): void {
     const { lane, call } = request;
     this.#readClock();
+    if (this.#isTooLate(request)) {
+      request.state = 'hopeless';
+      return;
+    }
     const hasRoom = call === undefined || (!this.#isFull && this.#window.hasRoomFor(request.cost));
     if (isUrgent || (hasRoom && lane.waitingSize === 0 && lane.hasRoomFor(request))) return this.#pass(request);
     const isFirst = lane.waitingSize === 0;
@@ -155,6 +163,12 @@ export class SendWindow {
       this.#uncover(request);
     }
     if (this.#isFull ? state === 'passed' : lane.waitingSize > 0) this.#serve();
+  }
+
+  /** The commit of a transaction whose reads have used up its time by waiting. A short timeout alone does not count. */
+  #isTooLate({ lane, call }: Paced): boolean {
+    if (!lane.isOfCommits || call?.heldBackMs === undefined) return false;
+    return call.deadlineAtMs - this.#nowMs < Math.min(commitMsMin, call.heldBackMs);
   }
 
   #readClock(): void {
@@ -207,6 +221,8 @@ export class SendWindow {
     if (this.#isServing || !this.#options.session.open) return;
     this.#isServing = true;
     for (let request = this.#next(); request !== undefined; request = this.#next()) {
+      const { call, queuedAtMs } = request;
+      if (call !== undefined) call.heldBackMs = Math.max(call.heldBackMs ?? 0, this.#nowMs - queuedAtMs);
       request.lane.waitingSize -= request.size;
       this.#lanes.push(...this.#lanes.splice(this.#lanes.indexOf(request.lane), 1));
       this.#pass(request);
