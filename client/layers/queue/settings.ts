@@ -3,6 +3,7 @@ import type { Transaction } from '../../transaction/transaction.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
 import type { QueueKeys, Settings } from './rows.ts';
+import { limits } from '../../wire/limits.ts';
 
 /** A priority, or cancelling and replacing. */
 type Use = number | 'edits';
@@ -37,7 +38,8 @@ export async function registerUse(tx: Transaction, keys: QueueKeys, use: Use | u
   const { db, registered } = found;
   const writeSeparately = async (): Promise<void> => {
     // The attempt's own deadline comes first, so that its caller never gets this transaction's unknown outcome.
-    const options = { signal: attempt.signal, timeoutMs: Math.ceil(attempt.remainingMs) + 1_000 };
+    const timeoutMs = Math.min(limits.deadlineMsMax, Math.ceil(attempt.remainingMs) + 1_000);
+    const options = { signal: attempt.signal, timeoutMs };
     try {
       if (withUse(await db.get<Settings | undefined>(key, options), use)) await db.transaction(write, options);
     } catch (error) {
