@@ -128,9 +128,9 @@ export class StepAside {
   /** One slow link may be the fault of its other end. A round trip that is steadily longer is a distance, which routing measures. */
   get #hasCongestedLinks(): boolean {
     const { sessions, slowParts } = this.#options.peers;
-    const congested = [...sessions].filter(([peer, { roundTripMs, distance, isUnhealthy, strain }]) => {
+    const congested = [...sessions].filter(([peer, { standingRoundTripMs, distance, isUnhealthy, strain }]) => {
       const isQueueing = isMuchSlower(
-        roundTripMs - Math.max(0, distance[0] - slowParts.usualMsTo(peer)),
+        standingRoundTripMs - Math.max(0, distance[0] - slowParts.usualMsTo(peer)),
         slowParts.usualMsTo(peer),
       );
       return isQueueing && !isUnhealthy && strain.busyPercent < processor.saturated;

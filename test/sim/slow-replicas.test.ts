@@ -131,3 +131,18 @@ it.each([
     expect(route).toEqual(expected);
   });
 });
+
+it('a node of an idle cluster does not take a past outage for congestion', () =>
+  simulate({ seed: 3 }, async (simulation) => {
+    const { cluster, sleep } = simulation;
+    const before = coordinatorOf(simulation);
+    await sleep(100);
+    const cut = cluster.partition(
+      [before],
+      cluster.nodes.filter((node) => node !== before),
+    );
+    await sleep(1_000);
+    cut.heal();
+    await sleep(20_000);
+    expect(coordinatorOf(simulation)).toBe(before);
+  }));

@@ -233,6 +233,10 @@ export class Session {
     return this.#heartbeat?.roundTripMs ?? 0;
   }
 
+  get standingRoundTripMs(): number {
+    return this.#heartbeat?.standingRoundTripMs ?? 0;
+  }
+
   get lastRoundTripMs(): number {
     return this.#heartbeat?.lastRoundTripMs ?? 0;
   }

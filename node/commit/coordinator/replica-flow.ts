@@ -141,6 +141,8 @@ export class ReplicaFlow {
     this.#runningMs += Math.min(gapMs, 2 * tickIntervalMs);
     const backlogs = this.#backlogsIn(coordinations);
     for (const [replica, backlog] of backlogs) {
+      // A backlog that fits the smallest window costs nothing. A short outage of a quiet cluster leaves such a one.
+      if (backlog.bytes <= windowBytesLimits.min) continue;
       if (!this.isLagging(replica) && backlog.lagMs > this.#limitMs(replica)) this.#beginSparing(replica, backlog);
     }
     for (const [replica, state] of this.#lagging) {

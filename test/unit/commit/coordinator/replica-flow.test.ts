@@ -4,13 +4,14 @@ import { Tag, Vote } from '../../../../client/wire/messages/messages.ts';
 import { ReplicaFlow } from '../../../../node/commit/coordinator/replica-flow.ts';
 import { only } from '../scripted-outbox.ts';
 import { Bench, incarnation, three } from './coordinator-bench.ts';
+import { keysIn } from '../topologies.ts';
 
 const idOf = (number: number) => ({ node: 'n1', incarnation, number });
 const asked = (bench: Bench) => only(bench.outbox.take(), Tag.prepare).map(([to]) => to);
 const unfinished = (bench: Bench) => fieldsOf(bench.coordinator.marks(10_000)).exceptions;
 
-function commit(bench: Bench, number: number) {
-  bench.start(number);
+function commit(bench: Bench, number: number, keys = 1) {
+  bench.start(number, keysIn(bench.topology, 0, keys));
   for (const node of ['n1', 'n2']) bench.vote(node, number, Vote.ok);
   bench.pass(50);
   for (const node of ['n1', 'n2']) bench.accepted(node, number);
@@ -18,7 +19,7 @@ function commit(bench: Bench, number: number) {
 }
 
 /** n3 has answered nothing about transaction 1 for these ticks. */
-function silentFor(ticks: number, tickMs = 50) {
+function silentFor(ticks: number, tickMs = 50, keys = 150) {
   const identities = { dataLosses: new Map(), dataLossCount: 0 };
   const options = { levels: { current: 5 }, log: { info() {}, warn() {} }, tickIntervalMs: 50, recoveryDelayMs: 1_000 };
   const bench = new Bench(three, 'dtp', false, (own) => ({
@@ -26,11 +27,17 @@ function silentFor(ticks: number, tickMs = 50) {
     identities,
     flow: new ReplicaFlow({ ...options, outbox: own.outbox, nowMs: () => own.nowMs, dropBacklog: () => false }),
   }));
-  commit(bench, 1);
+  commit(bench, 1, keys);
   for (let i = 0; i < ticks; i++) bench.pass(tickMs);
   bench.outbox.take();
   return { bench, identities };
 }
+
+it('a replica that has missed only one small commit still gets prepares', () => {
+  const { bench } = silentFor(12, 50, 1);
+  bench.start(2);
+  expect(asked(bench)).toContain('n3');
+});
 
 describe('a lagging replica', () => {
   it('holds back a bounded number of records', () => {
