@@ -119,7 +119,7 @@ room('anti-entropy', '^node/anti-entropy/', ...logic);
 room('admin', '^node/admin/(?!(status|activity)[.]ts$)', ...logic, 'anti-entropy');
 
 // The stages of a commit. Each may import the earlier ones.
-room('commit', '^node/commit/(?!core[.]ts$)[^/]+$', ...logic);
+room('commit', '^node/commit/(?!(core|flow-parts)[.]ts$)[^/]+$', ...logic);
 room('protocols', '^node/commit/protocols/', ...logic, 'commit');
 const replica = [...logic, 'commit', 'protocols', 'replica'];
 room('replica', '^node/commit/replica/', ...replica.slice(0, -1));
@@ -128,7 +128,7 @@ room('recovery', '^node/commit/recovery/', ...replica);
 room('reads', '^node/commit/reads/', ...replica, 'recovery');
 room('coordinator', '^node/commit/coordinator/', ...replica, 'recovery', 'reads');
 // The commit core drives these stages.
-room('commit/core', '^node/commit/core[.]ts$', ...replica, 'recovery', 'coordinator');
+room('commit/core', '^node/commit/(core|flow-parts)[.]ts$', ...replica, 'recovery', 'coordinator');
 const coordinator = [...replica, 'recovery', 'reads', 'coordinator', 'commit/core'];
 // These components inspect all stages of a commit.
 room('reserved', '^node/reserved/', ...coordinator);
@@ -252,8 +252,23 @@ room(
 const product = Object.keys(rooms).filter((name) => name !== 'scripts');
 room('simulator', '^node/testing/(?!index[.]ts$)', ...product);
 room('testing', '^node/testing/index[.]ts$', ...product, 'simulator');
-room('sim', '^test/sim/(?!planted/|workflows/|gateway/|.*[.]test[.]ts$)', ...product, 'simulator');
-room('planted', '^test/sim/(planted|workflows|gateway)/(?!.*[.]test[.]ts$)', ...product, 'simulator', 'sim', 'testing');
+room(
+  'sim',
+  '^test/sim/(?!planted/|workflows/|gateway/|restored/|backup-life/|.*[.]test[.]ts$)',
+  ...product,
+  'simulator',
+);
+// Unit tests and simulated workloads share the backup folder in memory.
+room('backup-scene', '^test/unit/backup/scene[.]ts$', ...product, 'simulator', 'sim', 'testing');
+room(
+  'planted',
+  '^test/sim/(planted|workflows|gateway|restored|backup-life)/(?!.*[.]test[.]ts$)',
+  ...product,
+  'simulator',
+  'sim',
+  'testing',
+  'backup-scene',
+);
 room('released', '^test/(compat/released|npm)[.]ts$');
 // Ten million finished jobs would take hours, so their rows are written into the tables of stopped nodes.
 room('bench/finished-jobs', '^bench/queues/finished-jobs[.]ts$', ...product);

@@ -148,7 +148,7 @@ describe('dtp up', () => {
     const { code, stdout, stderr } = await cluster.dtp('up');
     expect({ code, stdout }).toEqual({ code: 65, stdout: '' });
     expect(stderr.trimEnd().split('\n')).toEqual([
-      expect.stringMatching(/^cluster\.config\.json:\d+:7: nodes\[3\]\.prot: unknown key; known keys are id, url, listen, weight, zone, region$/),
+      expect.stringMatching(/^cluster\.config\.json:\d+:7: nodes\[3\]\.prot: unknown key; known keys are id, url, listen, weight, zone, region, machine$/),
       expect.stringMatching(/^cluster\.config\.json:\d+:3: replicas: unknown key; known keys are cluster, /),
     ]);
     expect(existsSync(cluster.dataDirectory)).toBe(false);

@@ -1,4 +1,5 @@
 /** Continuous backups of 0.4.0 are restored and continued, also while that release is running. */
+import { execFileSync } from 'node:child_process';
 import * as fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
@@ -105,14 +106,16 @@ it('a copy whose clock is behind adds no backup below a stream of 0.4.0', async 
   await first.backup(target, quietly);
   await first.close();
   fs.cpSync(data, copy, { recursive: true });
-  const { now } = Date;
-  const clock = vi.spyOn(Date, 'now').mockImplementation(() => now() + 200_000);
-  onTestFinished(() => clock.mockRestore());
-  const original = await opened(former, data);
-  await original.backup(target, quietly);
-  await original.set('a', 2);
-  await original.close();
-  clock.mockRestore();
+  // The package reads its clock function when it is loaded, so only another process can have a fast clock.
+  const program = `const { now } = Date;
+    Date.now = () => now() + 200_000;
+    const [entry, data, target] = process.argv.slice(1);
+    const db = await (await import(entry)).open(data, { timeoutMs: 60_000 });
+    await db.backup(target, { continuous: true, onError() {} });
+    await db.set('a', 2);
+    await db.close();`;
+  const entry = path.join((await released(fourthRelease)).directory, 'dist/client/index.js');
+  execFileSync(process.execPath, ['--input-type=module', '-e', program, entry, data, target]);
   const adding = (await opened(present, copy)).backup(target, { keep: 9 });
   await expect(adding).rejects.toMatchObject({ details: { reason: 'not-owner' } });
 });

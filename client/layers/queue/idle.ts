@@ -9,7 +9,11 @@ import { kindOf, lanesOf, timeOf, type Settings } from './rows.ts';
 const pollMsMin = 10;
 const pollMsMax = 250;
 
-export async function untilIdle(consumer: Consumer, isBusy: () => boolean, options: OperationOptions = {}): Promise<void> {
+export async function untilIdle(
+  consumer: Consumer,
+  isBusy: () => boolean,
+  options: OperationOptions = {},
+): Promise<void> {
   refuseUnknown(options, { timeoutMs: true, signal: true }, 'the options of idle');
   const { router, keys } = consumer;
   const timeoutMs = limitOf('timeoutMs', options.timeoutMs ?? Infinity);

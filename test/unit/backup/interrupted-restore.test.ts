@@ -41,8 +41,8 @@ it.each(Object.keys(interruptions))('a restore that ends %s leaves the cluster c
 
       // The node that was down has missed the closing.
       const reads = Array.from({ length: 12 }, (_, i) => db.get(['k', i], { timeoutMs: 4_000 }));
-      cluster.restart('n3');
-      for (const { status } of await Promise.allSettled(reads)) expect(status).toBe('rejected');
+      const [outcomes] = await Promise.all([Promise.allSettled(reads), cluster.restart('n3')]);
+      for (const { status } of outcomes) expect(status).toBe('rejected');
       cluster.crash('n1');
 
       const other = new RawCluster(routerOf(await cluster.connect()), raw.options);
