@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { expect, it, vi } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import type { Backup } from '../../../client/backup/backup.ts';
 import { restoreCluster } from '../../../client/backup/restore-cluster.ts';
 import { takeBackup } from '../../../client/backup/take.ts';
@@ -8,6 +8,7 @@ import { Tag } from '../../../client/wire/messages/messages.ts';
 import { MemoryDisk } from '../../sim/memory-folder.ts';
 import { tryScripts, type Scene } from '../../sim/planted/blocks/scripted.ts';
 import { fill, inCluster } from './scene.ts';
+import { NodeCalls } from '../../../client/backup/node-calls.ts';
 
 const keys = 400;
 const shape = { partitions: 16, sizes: undefined };
@@ -43,7 +44,8 @@ it('a small bulk load needs few round trips however many leaves are empty', asyn
     return takeBackup(raw, new MemoryDisk().folder('full'));
   });
   await inCluster(async ({ db, raw }) => {
-    const ask = vi.spyOn(raw.calls, 'ask');
+    const ask = vi.spyOn(NodeCalls.prototype, 'ask');
+    onTestFinished(() => ask.mockRestore());
     await restoreCluster(raw, backup, {});
     const comparisons = ask.mock.calls.filter(([, compose]) => {
       const message = compose(0);
