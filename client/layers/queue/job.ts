@@ -43,6 +43,13 @@ export interface Job<Message = unknown> {
 
 export type Handler<Message> = (job: Job<Message>) => unknown;
 
+/** A `failed` outcome counts towards `maxAttempts`, and a `postponed` one does not. */
+export interface Unsuccessful {
+  readonly kind: 'failed' | 'postponed';
+  readonly error: unknown;
+}
+export type Outcome = { readonly kind: 'succeeded'; readonly result: unknown } | Unsuccessful;
+
 export interface JobContext<Message> {
   readonly consumer: Consumer;
   readonly queue: Queue<Message, unknown>;
@@ -91,7 +98,7 @@ class DeliveredJob<Message> implements Job<Message> {
 export class JobRun<Message> {
   readonly claim: Claim;
   /** Whether a failure at this point is the job's own. Otherwise the job is postponed, however often that happens. */
-  isAtFault = true;
+  #isAtFault = true;
   /** The id that `onError` gets. */
   subject: string;
   /** Stored in the message if the attempt ends with `RetryLater`. */
@@ -143,6 +150,28 @@ export class JobRun<Message> {
     this.#context.leaveSlot(this.claim);
   }
 
+  /** From here on, an error or a timeout postpones the job. For handlers that belong to this library. */
+  postponeOnError(): void {
+    this.#isAtFault = false;
+  }
+
+  /** Runs the application's code within such a handler. A timeout meanwhile counts as a failure of the job. */
+  async outcomeOf(fn: () => unknown): Promise<Outcome> {
+    this.#isAtFault = true;
+    try {
+      return { kind: 'succeeded', result: await fn() };
+    } catch (error) {
+      return { kind: this.#isAtFault ? 'failed' : 'postponed', error };
+    } finally {
+      this.#isAtFault = false;
+    }
+  }
+
+  endWith({ kind, error }: Unsuccessful): never {
+    this.#isAtFault = kind === 'failed';
+    throw error;
+  }
+
   withOrigin<R>(cause: string, fn: () => R): R {
     const { round = 0 } = this.claim.envelope;
     return withOrigin(`${cause} ${round}`, fn, () => void (this.forRetry.round = round + 1));
@@ -179,7 +208,7 @@ export class JobRun<Message> {
   async run(): Promise<void> {
     const { consumer, failures } = this.#context;
     const failure = await new Promise<{ error: unknown; isAtFault: boolean } | undefined>((resolve) => {
-      const fail = (error: unknown): void => resolve({ error, isAtFault: this.isAtFault });
+      const fail = (error: unknown): void => resolve({ error, isAtFault: this.#isAtFault });
       this.#startTimer(fail);
       consumer.inOwnContext(() => this.#handle()).then(() => resolve(undefined), fail);
     });
@@ -211,7 +240,7 @@ export class JobRun<Message> {
     try {
       return decodeMessage(queue, id, body);
     } catch (error) {
-      if (codeOf(error) === 'value-invalid') this.isAtFault = this.#context.onInvalid();
+      if (codeOf(error) === 'value-invalid') this.#isAtFault = this.#context.onInvalid();
       throw error;
     }
   }

@@ -1,5 +1,6 @@
 /** Executes sagas. Each action or compensation is a job, whose completion stores the progress and enqueues the next one. */
 import { hash } from 'node:crypto';
+import type { Key } from '../../keys/keys.ts';
 import { refuseUnknown } from '../../options.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { decodeValue, encodeValue } from '../../wire/values/values.ts';
@@ -9,7 +10,7 @@ import { isTransient } from '../queue/consumer.ts';
 import { applyEdits } from '../queue/edits.ts';
 import { errorText } from '../queue/error-text.ts';
 import { isExhausted, type FailurePolicy } from '../queue/failures.ts';
-import type { Job, JobRun } from '../queue/job.ts';
+import type { Job, JobRun, Unsuccessful } from '../queue/job.ts';
 import { setOrigin } from '../queue/origin.ts';
 import { isA } from '../queue/outage.ts';
 import { RetryLater } from '../queue/queue.ts';
@@ -38,7 +39,7 @@ export function runSaga(db: Handle<Transaction>, saga: AnySaga, options: SchemaW
   return new QueueWorker(
     db,
     queueOf(saga.name),
-    (job, run) => runStep(saga, job, run, unstored).catch((error: unknown) => rethrow(saga, job, run, error)),
+    (job, run) => runStep(saga, job, run, unstored),
     settings,
     policyOf(saga),
     { invalidMessages },
@@ -46,13 +47,11 @@ export function runSaga(db: Handle<Transaction>, saga: AnySaga, options: SchemaW
 }
 
 /** A saga that was aborted during its action does not wait for the retry that the action asks for. */
-async function rethrow(saga: AnySaga, job: Job<string>, run: JobRun<string>, error: unknown): Promise<never> {
-  if (!isA(error, RetryLater)) throw error;
-  run.isAtFault = false;
-  const state = await run.consumer.db.get<SagaState | undefined>(stateKey(saga.name, job.message));
-  if (state?.aborted === undefined || state.cause !== undefined) throw error;
-  run.isAtFault = true;
-  throw new Error(state.aborted, { cause: error });
+async function checkedForAbort(run: JobRun<string>, key: Key, outcome: Unsuccessful): Promise<Unsuccessful> {
+  if (!isA(outcome.error, RetryLater)) return outcome;
+  const state = await run.consumer.db.get<SagaState | undefined>(key);
+  if (state?.aborted === undefined || state.cause !== undefined) return { ...outcome, kind: 'postponed' };
+  return { kind: 'failed', error: new Error(state.aborted, { cause: outcome.error }) };
 }
 
 /** The step whose compensation comes first if the current action has not succeeded. */
@@ -68,7 +67,7 @@ async function runStep(saga: AnySaga, job: Job<string>, run: JobRun<string>, uns
   const sagaId = job.message;
   const earlier = unstored.get(job.id);
   run.subject = sagaId;
-  run.isAtFault = false;
+  run.postponeOnError();
   const key = stateKey(saga.name, sagaId);
   const { value: state, version = 0 } = (await run.consumer.db.entry<SagaState>(key)) ?? {};
   // A worker that lost its claim during a pause must not run a later step.
@@ -100,7 +99,9 @@ async function runStep(saga: AnySaga, job: Job<string>, run: JobRun<string>, uns
     }, options);
     completion = committed;
     // The action may have had effects before this call, so it must not be given up because the cluster did not commit.
-    committed.catch((error: unknown) => void (run.isAtFault &&= !(isA(error, DtpError) && isTransient(error))));
+    committed.catch((error: unknown) => {
+      if (isA(error, DtpError) && isTransient(error)) run.postponeOnError();
+    });
     return committed;
   };
   const success = Object.hasOwn(state.results, name) ? { result: state.results[name] } : earlier;
@@ -133,10 +134,13 @@ async function runStep(saga: AnySaga, job: Job<string>, run: JobRun<string>, uns
     done,
   };
   job.signal.throwIfAborted();
-  run.isAtFault = true;
-  const result = await run.withOrigin(origin, () => (isAction ? step.action(context) : step.compensate?.(context)));
-  if (completion !== undefined) return void (await completion);
-  run.isAtFault = false;
+  const outcome = await run.outcomeOf(async () => {
+    const result = await run.withOrigin(origin, () => (isAction ? step.action(context) : step.compensate?.(context)));
+    return completion ?? result;
+  });
+  if (outcome.kind !== 'succeeded') return run.endWith(await checkedForAbort(run, key, outcome));
+  if (completion !== undefined) return;
+  const { result } = outcome;
   // An action that returns because of its signal has not done the work.
   if (!isAction || job.signal.aborted) return void (await done(() => result));
   unstored.set(job.id, { result });

@@ -71,7 +71,7 @@ async function handle(host: Host, job: Job<Message>, jobRun: JobRun<Message>): P
   const rows = new RunRows(router, { workflow: host.definition.name, id });
   const slot = new Slot(host.slots, jobRun);
   jobRun.subject = id;
-  jobRun.isAtFault = false;
+  jobRun.postponeOnError();
   await slot.take();
   try {
     if (serial !== undefined) await slot.lendDuring(purge(db, rows, job, serial));
