@@ -196,9 +196,13 @@ export function protocolOf(given: CommitProtocolName | undefined, otherwise: num
   return given === undefined ? otherwise : protocolNumber(given);
 }
 
+export function checkRange(name: string, value: unknown, min: number, max: number): number {
+  if (Number.isInteger(value) && (value as number) >= min && (value as number) <= max) return value as number;
+  throw invalid(name, `a whole number from ${min} to ${max}`, value);
+}
+
 export function boundedInteger(name: string, value: unknown, max: number): number {
-  if (Number.isSafeInteger(value) && (value as number) >= 1 && (value as number) <= max) return value as number;
-  throw invalid(name, `a whole number from 1 to ${max}`, value);
+  return checkRange(name, value, 1, Math.min(max, Number.MAX_SAFE_INTEGER));
 }
 
 export function flagOf(name: string, value: unknown): boolean {

@@ -1,5 +1,5 @@
 /** The options `history` and `addressSpaceBytes` of `open`. */
-import { invalid, refuseUnknown } from '../options.ts';
+import { checkRange, refuseUnknown } from '../options.ts';
 import { historyLimits, type HistorySettings } from '../wire/embedded.ts';
 
 export interface HistoryOption {
@@ -7,11 +7,6 @@ export interface HistoryOption {
   readonly windowMs?: number | undefined;
   /** The disk space for old versions; by default 1 GiB. */
   readonly bytesMax?: number | undefined;
-}
-
-function within(name: string, value: number, { least, most }: { least: number; most: number }): number {
-  if (Number.isSafeInteger(value) && value >= least && value <= most) return value;
-  throw invalid(name, `a whole number from ${least} to ${most}`, value);
 }
 
 /** Has only the fields that were given, because a directory keeps its other setting. `{}` resets both. */
@@ -24,7 +19,7 @@ export function historyOf(option: HistoryOption | undefined): Partial<HistorySet
   ][];
   if (given.length === 0) return { windowMs: historyLimits.windowMs.usual, bytesMax: historyLimits.bytesMax.usual };
   return Object.fromEntries(
-    given.map(([name, value]) => [name, within(`history.${name}`, value, historyLimits[name])]),
+    given.map(([name, value]) => [name, checkRange(`history.${name}`, value, historyLimits[name].least, historyLimits[name].most)]),
   );
 }
 
@@ -33,5 +28,5 @@ const MiB = 2 ** 20;
 /** Rounded up, because LMDB maps whole pages. */
 export function addressSpaceOf(bytes: number | undefined): number | undefined {
   if (bytes === undefined) return undefined;
-  return Math.ceil(within('addressSpaceBytes', bytes, { least: 16 * MiB, most: 2 ** 43 }) / MiB) * MiB;
+  return Math.ceil(checkRange('addressSpaceBytes', bytes, 16 * MiB, 2 ** 43) / MiB) * MiB;
 }

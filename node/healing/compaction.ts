@@ -8,6 +8,7 @@ import type { Topology } from '../membership/topology.ts';
 import { TableDamaged, type CopySlice, type Runtime, type TableFile } from '../runtime/runtime.ts';
 import type { Store } from '../store/store.ts';
 import type { CompactionLease } from './compaction-lease.ts';
+import { doubledMs } from '../../client/wire/backoff.ts';
 
 export interface CompactionOptions {
   readonly runtime: Pick<Runtime, 'disk' | 'clock' | 'log'>;
@@ -211,7 +212,7 @@ export class Compaction {
     const { lease, runtime, nowMs } = this.#options;
     lease.release();
     this.#failures = 'problem' in outcome ? this.#failures + 1 : 0;
-    if (reason !== requested) this.#restsUntilMs = nowMs() + Math.min(restMs.most, restMs.least * 2 ** this.#failures);
+    if (reason !== requested) this.#restsUntilMs = nowMs() + doubledMs(restMs.least, this.#failures, restMs.most);
     this.#run = this.#need = null;
     this.#isRequested = false;
     this.#last = outcome;

@@ -7,9 +7,9 @@
 import type { Environment } from '../../client/wire/environment.ts';
 import { fieldsOf } from '../../client/wire/messages/fields.ts';
 import type { VersionedView } from '../../client/wire/placement/full-view-codec.ts';
-import { Session, sessionDefaults } from '../../client/wire/transport/session.ts';
+import { sessionDefaults, type Session } from '../../client/wire/transport/session.ts';
 import { validateView } from '../../client/wire/placement/view-check.ts';
-import { askMember, helloIn, type MemberAnswer } from '../healing/ask-member.ts';
+import { askMember, dialMember, type MemberAnswer } from '../healing/ask-member.ts';
 
 /** The wait for the first response. Only unresponsive machines take this long; a closed port fails at once. */
 const firstAnswerMs = 1_000;
@@ -65,13 +65,8 @@ async function queryEpochs(
     [...new Set(urls)].map(
       (url) =>
         new Promise((closed) => {
-          const handlers = {
-            judge: () => null,
-            opened: (session: Session) => onWelcome(url, session),
-            received: () => {},
-            closed,
-          };
-          sessions.push(Session.dial(environment, url, helloIn(1), sessionDefaults, handlers));
+          const opened = (session: Session): void => onWelcome(url, session);
+          sessions.push(dialMember(environment, url, { version: 1, opened, closed }));
         }),
     ),
   );

@@ -3,10 +3,9 @@ import type { Environment } from '../../client/wire/environment.ts';
 import { fieldsOf } from '../../client/wire/messages/fields.ts';
 import { Tag } from '../../client/wire/messages/messages.ts';
 import { presentRelease } from '../../client/wire/release.ts';
-import { Session, sessionDefaults } from '../../client/wire/transport/session.ts';
 import { validateView } from '../../client/wire/placement/view-check.ts';
 import type { View } from '../../client/wire/placement/view.ts';
-import { helloIn } from '../healing/ask-member.ts';
+import { dialMember } from '../healing/ask-member.ts';
 
 export interface MemberStatus {
   readonly id: string;
@@ -23,22 +22,16 @@ export async function askStatus(environment: Environment, url: string): Promise<
 
 function askIn(version: number, environment: Environment, url: string): Promise<MemberStatus | null> {
   return new Promise((resolve) => {
-    const timer = environment.after(sessionDefaults.greetingTimeoutMs, () =>
-      session.abort('timed out waiting for the status'),
-    );
-    const session = Session.dial(environment, url, helloIn(version), sessionDefaults, {
-      judge: () => null,
-      opened: () => session.send([Tag.status, 1]),
-      received: (_session, message) => {
+    dialMember(environment, url, {
+      version,
+      opened: (session) => session.send([Tag.status, 1]),
+      received: (session, message) => {
         if (message[0] !== Tag.statusIs) return;
         const view = validateView(fieldsOf(session.welcome).view);
         if (typeof view !== 'string') resolve({ ...(fieldsOf(message).status as MemberStatus), view });
         session.close('the status was received');
       },
-      closed: () => {
-        timer.cancel();
-        resolve(null);
-      },
+      closed: () => resolve(null),
     });
   });
 }

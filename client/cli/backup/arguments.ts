@@ -6,6 +6,7 @@ import { InputError } from '../exit-codes.ts';
 import { selectorOf, type RangeOptions } from '../data/ranges.ts';
 import { instantHelp, parseInstant, spanMsOf } from '../data/times.ts';
 import { duration } from '../output/duration.ts';
+import { wholeNumber } from '../whole-number.ts';
 
 export function boundsOf(options: RangeOptions): Bounds | null {
   const selector = selectorOf(options);
@@ -26,13 +27,6 @@ export function atOption(meaning: string): Option {
   );
 }
 
-export function wholeNumber(flag: string): (text: string) => number {
-  return (text) => {
-    if (!/^[1-9]\d{0,14}$/.test(text)) throw new InputError(`${flag} takes a positive integer, not ${text}`, 'usage');
-    return Number(text);
-  };
-}
-
 export function spanMs(flag: string, mostMs = Number.MAX_SAFE_INTEGER): (text: string) => number {
   return (text) => {
     const ms = Math.round(spanMsOf(text) ?? 0);
@@ -44,5 +38,5 @@ export function spanMs(flag: string, mostMs = Number.MAX_SAFE_INTEGER): (text: s
 
 export const runOption = (): Option =>
   new Option('--run <number>', 'use this run of a continuous backup, also of a former owner').argParser(
-    wholeNumber('--run'),
+    wholeNumber,
   );

@@ -12,10 +12,11 @@ import { duration } from '../output/duration.ts';
 import { InputError } from '../exit-codes.ts';
 import { onEndOfShell } from '../parent.ts';
 import type { Terminal } from '../output/terminal.ts';
-import { atOption, intervalMs, spanMs, wholeNumber } from './arguments.ts';
+import { atOption, intervalMs, spanMs } from './arguments.ts';
 import { withBulkOptions, withCluster } from './bulk.ts';
 import { backupInWords, inspectBackups, showOwner } from './inspect.ts';
 import { endpointOption, targetAt } from './location.ts';
+import { wholeNumber } from '../whole-number.ts';
 
 interface BackupOptions extends ConnectionOptions {
   readonly since?: string;
@@ -71,7 +72,7 @@ export function registerBackup(program: Command, terminal: Terminal): void {
       .option(
         '--keep <number>',
         'keep this many backups of the series, and the backups they depend on',
-        wholeNumber('--keep'),
+        wholeNumber,
       )
       .option(
         '--keep-for <duration>',
@@ -91,7 +92,7 @@ export function registerBackup(program: Command, terminal: Terminal): void {
       .option(
         '--full-every <number>',
         'make every nth backup of the series a full one (default: --keep, at most 24)',
-        wholeNumber('--full-every'),
+        wholeNumber,
       )
       .option('--format <number>', '1 for a backup that dtp 0.2.0 can read (default: the newest possible)', formatIn)
       .option('--unencrypted', 'write plain text, although the cluster is encrypted or a key is given')

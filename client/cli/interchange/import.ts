@@ -1,6 +1,5 @@
 /** The command line of `dtp import`. */
 import { Option, type Command } from 'commander';
-import { wholeNumber } from '../backup/arguments.ts';
 import { withBulkOptions } from '../backup/bulk.ts';
 import { InputError } from '../exit-codes.ts';
 import { parseKey } from '../data/keys.ts';
@@ -9,6 +8,7 @@ import { dateOrders } from './cell-dates.ts';
 import { cellTypes, type CellType } from './cells.ts';
 import { quotings, withFormatOptions } from './format.ts';
 import type { ImportOptions } from './import-run.ts';
+import { wholeNumber } from '../whole-number.ts';
 
 const help = `
 The whole file is validated before the first key is written. A cell is converted only if nothing is lost. If the file is
@@ -61,8 +61,8 @@ export function registerImport(program: Command, terminal: Terminal): void {
       .option('--zone <zone>', 'CSV: the time zone of times without one: UTC, +01:00, Europe/Berlin')
       .option('--first-year <year>', 'CSV: the earliest year that two digits can mean', yearIn)
       .option('--columns <names>', 'CSV: column names for a file without a header', namesIn)
-      .option('--from-line <number>', 'CSV: skip the lines before this one', wholeNumber('--from-line'))
-      .option('--to-line <number>', 'CSV: skip the lines after this one, such as totals', wholeNumber('--to-line'))
+      .option('--from-line <number>', 'CSV: skip the lines before this one', wholeNumber)
+      .option('--to-line <number>', 'CSV: skip the lines after this one, such as totals', wholeNumber)
       .option('--short-rows', 'CSV: allow rows to omit trailing empty cells')
       .option(
         '--empty <text>',

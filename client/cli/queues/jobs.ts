@@ -1,5 +1,5 @@
 /** The subcommands of `dtp queue` that show, remove and limit jobs. */
-import { InvalidArgumentError, Option, type Command } from 'commander';
+import { Option, type Command } from 'commander';
 import { plural } from '../../diagnosis/problem.ts';
 import { queue, type Database, type DeadLetter, type JobInfo, type JobState, type QueueLimit } from '../../index.ts';
 import { jobStates } from '../../layers/queue/job-info.ts';
@@ -10,6 +10,7 @@ import { limitText, remarkOn } from '../output/job-text.ts';
 import { isOutputTaken } from '../output/output.ts';
 import { machineReadable, readable, table, type Terminal } from '../output/terminal.ts';
 import { confirm, yesOption, type ConfirmOptions } from './confirm.ts';
+import { wholeNumber } from '../whole-number.ts';
 
 interface Call {
   readonly db: Database;
@@ -24,11 +25,6 @@ interface Call {
 /** Tables count no further, so that they appear soon whatever the depth. */
 export const countUpTo = 100_000;
 const rowsDefault = 100;
-
-export function wholeNumber(text: string): number {
-  if (/^[1-9]\d*$/.test(text)) return Number(text);
-  throw new InvalidArgumentError('Expected a whole number of at least 1.');
-}
 
 function print({ options, terminal, name }: Call, result: object, text: string): void {
   terminal.out(options.json === true ? machineReadable({ queue: name, ...result }) : escapeControls(text));

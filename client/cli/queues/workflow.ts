@@ -12,7 +12,7 @@ import { limitText } from '../output/job-text.ts';
 import { isOutputTaken } from '../output/output.ts';
 import { machineReadable, table, type Terminal } from '../output/terminal.ts';
 import { confirm, yesOption, type ConfirmOptions } from './confirm.ts';
-import { wholeNumber } from './jobs.ts';
+import { wholeNumber } from '../whole-number.ts';
 
 type Options = ConfirmOptions &
   QueueLimit &

@@ -3,7 +3,7 @@ import { existsSync, readdirSync, realpathSync } from 'node:fs';
 import path from 'node:path';
 import type { ClusterConfig } from '../../../node/config.ts';
 import { cipherIn, hasKeyring } from '../../../node/encryption/keyring-file.ts';
-import { helloIn } from '../../../node/healing/ask-member.ts';
+import { dialMember } from '../../../node/healing/ask-member.ts';
 import { DirectoryLocked, lockDirectory } from '../../../node/runtime/directory-lock.ts';
 import { RealDisk } from '../../../node/runtime/real-disk.ts';
 import { copyStore, isRecoveryPoint, scratchOf } from '../../../node/runtime/recovery-files.ts';
@@ -18,7 +18,6 @@ import type { Cipher } from '../../formats/encryption/cipher.ts';
 import { KeyError, type MasterKeys } from '../../formats/encryption/keyring.ts';
 import { fieldsOf } from '../../wire/messages/fields.ts';
 import { realEnvironment } from '../../wire/real-environment.ts';
-import { Session, sessionDefaults } from '../../wire/transport/session.ts';
 import { InputError } from '../exit-codes.ts';
 
 export interface Unusable {
@@ -130,14 +129,13 @@ const signsOfLife = new Set(['login-failed', 'tls-failed', 'wrong-version', 'not
 /** Whether a node of the cluster runs at this address. It needs no login, and no certificate. */
 export function isRunning(url: string, cluster: string): Promise<boolean> {
   return new Promise((resolve) => {
-    Session.dial(realEnvironment(), url, helloIn(1), sessionDefaults, {
-      judge: () => null,
+    dialMember(realEnvironment(), url, {
+      version: 1,
       opened: (session) => {
         resolve(fieldsOf(session.welcome).clusterId === cluster);
         session.close('only the handshake was needed');
       },
-      received: ignore,
-      closed: (_session, { code }) => resolve(signsOfLife.has(code ?? '')),
+      closed: (code) => resolve(signsOfLife.has(code ?? '')),
     });
   });
 }

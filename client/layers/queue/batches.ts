@@ -1,5 +1,5 @@
 /** `db.workBatches`: one call of the handler for many jobs. Each job keeps its own attempts, backoff and dead letter. */
-import { invalid, refuseUnknown, type TransactionOptions } from '../../options.ts';
+import { checkRange, invalid, refuseUnknown, type TransactionOptions } from '../../options.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
 import type { Transaction } from '../transaction.ts';
@@ -8,7 +8,7 @@ import { retryThenDeadLetter } from './failures.ts';
 import { JobRun, type Job } from './job.ts';
 import { isCancellation } from './lease.ts';
 import { codeOf } from './outage.ts';
-import { checkRange, RetryLater, type Queue } from './queue.ts';
+import { RetryLater, type Queue } from './queue.ts';
 import { queueWorkOptionNames, type QueueWorkOptions, type Worker } from './work-options.ts';
 import { QueueWorker } from './worker.ts';
 

@@ -1,6 +1,6 @@
 /** Adapters for `db.relay`. They use the application's own broker client, so this package depends on none. */
-import { flagOf, invalid, refuseUnknown } from '../../options.ts';
-import { checkName, checkRange, yearMs } from './queue.ts';
+import { checkRange, flagOf, invalid, refuseUnknown } from '../../options.ts';
+import { checkName, yearMs } from './queue.ts';
 import { blame, warnThrough, type Publish, type RelayedMessage } from './relay.ts';
 
 export interface EncodeOptions<Message> {

@@ -1,6 +1,6 @@
 /** Adds messages to a queue, as part of a transaction. */
 import type { Key } from '../../keys/keys.ts';
-import { invalid, operationOptionNames, refuseUnknown, type TransactionOptions } from '../../options.ts';
+import { checkRange, invalid, operationOptionNames, refuseUnknown, type TransactionOptions } from '../../options.ts';
 import { routerOf } from '../../router-of.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import type { Handle } from '../handle.ts';
@@ -16,7 +16,6 @@ import {
   checkDelay,
   checkName,
   checkQueue,
-  checkRange,
   encodeMessage,
   plainQueue,
   yearMs,

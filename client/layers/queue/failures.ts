@@ -12,6 +12,7 @@ import { release } from './release.ts';
 import { advanceChain, retireId, unmarkStuck } from './remove.ts';
 import { crashesOf, readHeads, type AttemptError, type Envelope, type Place } from './rows.ts';
 import { claimedVersion, isSuccessor, startSuccessor } from './successors.ts';
+import { doubledMs } from '../../wire/backoff.ts';
 
 export interface RetrySettings {
   readonly maxAttempts: number;
@@ -100,10 +101,10 @@ export class Failures {
       if (await this.#gaveUp(tx, claim, failure)) return;
       if (!isAtFault) tx.set(keys.stuck(claim.envelope.serial), true, { expireInMs: stuckMarkerMs });
       const { backoffMs, backoffMaxMs } = this.#settings;
-      const delayMs = Math.min(
-        backoffMaxMs,
-        isAtFault ? Infinity : postponeMsMax,
-        backoffMs * 2 ** Math.min(isAtFault ? failures : postponements, 50) * (1 + this.#consumer.random() / 4),
+      const delayMs = doubledMs(
+        backoffMs * (1 + this.#consumer.random() / 4),
+        isAtFault ? failures : postponements,
+        isAtFault ? backoffMaxMs : Math.min(backoffMaxMs, postponeMsMax),
       );
       await this.#retry(tx, claim, failure.envelope, delayMs);
     });

@@ -6,8 +6,8 @@
 import type { Timer } from '../../wire/environment.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { Wakeup, type Consumer } from './consumer.ts';
-import { checkRange } from './queue.ts';
 import { nextSerial } from './rows.ts';
+import { checkRange } from '../../options.ts';
 
 const renewalsPerLease = 3;
 /** A timer that is late by this part of the lease shows a blocked event loop, which a job may have caused. */

@@ -5,10 +5,10 @@
  * have happened. Each worker counts a record for `perMs` on its own timers, from when it first saw it. Neither a slow start nor a
  * difference between clocks can therefore shorten the window.
  */
-import { invalid, refuseUnknown } from '../../options.ts';
+import { checkRange, invalid, refuseUnknown } from '../../options.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import type { Consumer } from './consumer.ts';
-import { checkRange, yearMs } from './queue.ts';
+import { yearMs } from './queue.ts';
 import { nextSerial, readHeads, type LaneHead, type LaneName, type QueueLimit } from './rows.ts';
 
 interface Starts {

@@ -1,6 +1,6 @@
 /** The description of a queue: its name, and the type of its messages. It needs no connection. */
 import { Validator, type Schema } from '../../keys/schema.ts';
-import { invalid, refuseUnknown } from '../../options.ts';
+import { checkRange, invalid, refuseUnknown } from '../../options.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { sameInAllCopies } from '../../wire/same-class.ts';
 import { decodeValue, encodeValue } from '../../wire/values/values.ts';
@@ -99,11 +99,6 @@ export function checkName(argument: string, value: unknown, bytesMax = nameBytes
   if (value.includes('\0') || /\p{Surrogate}/u.test(value))
     throw invalid(argument, 'text without NUL characters or unpaired surrogates', value);
   return value;
-}
-
-export function checkRange(argument: string, value: unknown, min: number, max: number): number {
-  if (Number.isInteger(value) && (value as number) >= min && (value as number) <= max) return value as number;
-  throw invalid(argument, `a whole number from ${min} to ${max}`, value);
 }
 
 export function encodeMessage({ name, validator }: Queue<unknown, unknown>, message: unknown): Uint8Array {

@@ -3,7 +3,7 @@
  * after the broker has accepted it. One relay of a queue is active; the others wait for its lease to end.
  */
 import type { Key } from '../../keys/keys.ts';
-import { invalid, refuseUnknown, type OperationOptions } from '../../options.ts';
+import { checkRange, invalid, refuseUnknown, type OperationOptions } from '../../options.ts';
 import type { Row } from '../../ranges/rows.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
@@ -15,7 +15,7 @@ import { errorText } from './error-text.ts';
 import { Holds } from './holds.ts';
 import { untilIdle } from './idle.ts';
 import { Lease, leaseMsOf } from './lease.ts';
-import { checkName, checkRange, decodeMessage, limitOf, type Queue } from './queue.ts';
+import { checkName, decodeMessage, limitOf, type Queue } from './queue.ts';
 import { advanceChain, retireId } from './remove.ts';
 import { idOf, type Envelope, type Settings } from './rows.ts';
 import { cleanUpMs, graceMsOf, type StopOptions, type Worker } from './work-options.ts';

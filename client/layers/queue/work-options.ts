@@ -1,9 +1,9 @@
 /** The options and the interface that all kinds of workers share. */
-import { invalid, refuseUnknown, type OperationOptions } from '../../options.ts';
+import { checkRange, invalid, refuseUnknown, type OperationOptions } from '../../options.ts';
 import type { Consumer, ErrorListener } from './consumer.ts';
 import type { DeadLetterListener } from './dead-letters.ts';
 import type { RetrySettings } from './failures.ts';
-import { checkRange, limitOf, yearMs } from './queue.ts';
+import { limitOf, yearMs } from './queue.ts';
 
 export interface WorkOptions {
   /** How many jobs, batches, saga steps or workflow runs are handled at once. By default 1. */

@@ -1,6 +1,6 @@
 /** Claims messages and runs the handler for them, up to a number at a time. */
 import assert from 'node:assert';
-import { invalid, refuseUnknown, type OperationOptions } from '../../options.ts';
+import { checkRange, invalid, refuseUnknown, type OperationOptions } from '../../options.ts';
 import type { Handle } from '../handle.ts';
 import type { Transaction } from '../transaction.ts';
 import { Batching } from './batching.ts';
@@ -18,7 +18,7 @@ import type { Lane } from './lanes.ts';
 import { Lease, leaseMsOf } from './lease.ts';
 import { nextStep, type Step, type WorkerFacts } from './next-step.ts';
 import { Pace } from './pace.ts';
-import { checkRange, limitOf, type Queue } from './queue.ts';
+import { limitOf, type Queue } from './queue.ts';
 import type { Envelope } from './rows.ts';
 import { cleanUpMs, graceMsOf, invalidMessageRule, retrySettingsOf } from './work-options.ts';
 import { queueWorkOptionNames, workOptionNames } from './work-options.ts';

@@ -1,7 +1,7 @@
 /** The description of a saga: its name and its steps. It needs no connection. */
 import { Validator, type Schema } from '../../keys/schema.ts';
-import { flagOf, invalid, refuseUnknown, type TransactionOptions } from '../../options.ts';
-import { checkName, checkRange, limitOf, yearMs } from '../queue/queue.ts';
+import { checkRange, flagOf, invalid, refuseUnknown, type TransactionOptions } from '../../options.ts';
+import { checkName, limitOf, yearMs } from '../queue/queue.ts';
 import type { Transaction } from '../transaction.ts';
 import type { SagaOutline } from './state.ts';
 

@@ -15,6 +15,7 @@ import { encodeLimited, nameFields, type Ending, type LogRow, type OpenStep, typ
 import { inPart } from './scope.ts';
 import { dueAfter } from './time.ts';
 import { cancelledText, codeField, type WorkflowStep } from './workflow.ts';
+import { doubledMs } from '../../wire/backoff.ts';
 
 export interface StepSettings {
   readonly maxAttempts: number;
@@ -74,7 +75,7 @@ export const isCancelled = (step: Pending, stored: Run): boolean =>
   !step.isProtected && (step.cancelled !== undefined || stored.cancel === 'requested');
 
 export const backoffOf = (consumer: Consumer, { backoffMs, backoffMaxMs }: StepSettings, attempts: number): number =>
-  Math.min(backoffMaxMs, backoffMs * 2 ** Math.min(attempts - 1, 50) * (1 + consumer.random() / 4));
+  doubledMs(backoffMs * (1 + consumer.random() / 4), attempts - 1, backoffMaxMs);
 
 function kindOf(error: unknown, step: Pending): FailureKind {
   if (isA(error, PermanentError)) return 'final';

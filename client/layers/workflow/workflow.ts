@@ -1,10 +1,10 @@
 /** The definition of a workflow, and what its function can call. It needs no connection. */
 import { Validator, type Schema } from '../../keys/schema.ts';
-import { flagOf, invalid, refuseUnknown } from '../../options.ts';
+import { checkRange, flagOf, invalid, refuseUnknown } from '../../options.ts';
 import { sameInAllCopies } from '../../wire/same-class.ts';
 import { shortened } from '../queue/error-text.ts';
 import { isA } from '../queue/outage.ts';
-import { yearMs, checkName, checkRange, PermanentError } from '../queue/queue.ts';
+import { yearMs, checkName, PermanentError } from '../queue/queue.ts';
 import type { Transaction } from '../transaction.ts';
 import type { AnySignals, WorkflowOutline } from './requests.ts';
 import { defaultKeepResultMs } from './rows.ts';
