@@ -1,41 +1,27 @@
 /**
- * Appends entries to one hash chain, makes them durable in groups, and removes the oldest files.
- *
- * The next file is always allocated in advance, so a full disk does not lock out the operator who wants to make room.
+ * Appends entries to one hash chain, and makes them durable in groups.
  * After a failed write, the same bytes are written to the same place again.
  */
-import {
-  beforeFirst,
-  fingerprintDigits,
-  fingerprintsMax,
-  lineAfter,
-  retainAction,
-  rotateAction,
-} from '../../client/formats/audit/format.ts';
+import { beforeFirst, fingerprintDigits, fingerprintsMax, lineAfter, retainAction } from '../../client/formats/audit/format.ts';
 import type { AuditEvent, ChainName, Link } from '../../client/formats/audit/format.ts';
 import type { Cipher } from '../../client/formats/encryption/cipher.ts';
-import type { LogFile, LogFolder, Runtime } from '../runtime/runtime.ts';
+import type { LogFile, Runtime } from '../runtime/runtime.ts';
 import { invariant } from '../invariant.ts';
 import { ChainFiles, type Position } from './chain-files.ts';
-import { UserShares, type Usage } from './user-shares.ts';
+import { ChainSpace, type SpaceOptions } from './chain-space.ts';
+import type { Usage } from './user-shares.ts';
 
-export interface ChainOptions {
+export interface ChainOptions extends SpaceOptions {
   readonly runtime: Pick<Runtime, 'clock' | 'defer' | 'log' | 'randomUint32'>;
-  readonly folder: LogFolder;
   /** The names in the folder at the start. */
   readonly present: readonly string[];
   readonly cipher: Cipher | undefined;
-  readonly bytesMax: number;
-  /** Runs the end of a write as an external event of the node. */
-  readonly during: (work: () => void) => void;
 }
 
 type Done = (error?: Error) => void;
 type Line = Link & { readonly bytes: Buffer; readonly usage: Usage };
 
 const MiB = 1_024 * 1_024;
-const fileBytesMax = MiB;
-const filesMin = 8;
 /** With so much unwritten, requests that need an entry are refused. */
 const backlogBytes = 4 * MiB;
 /** Beyond this, entries are only counted. The entries of an admitted request always fit. */
@@ -54,11 +40,8 @@ export class Chain {
   /** The files that another program has changed or deleted since the start. */
   readonly tamperedFiles = new Set<number>();
   readonly #options: ChainOptions;
-  readonly #shares: UserShares;
-  /** The files up to this one have no more entries that must be kept. */
-  #lastReleased = 0;
+  readonly #space: ChainSpace;
   readonly #files: ChainFiles;
-  readonly #fileBytes: number;
   #last: Link;
   /** Where the first line of the queue belongs. */
   #end: Position;
@@ -67,25 +50,28 @@ export class Chain {
   #queuedBytes = 0;
   #dropped = 0;
   #waiting: { readonly number: number; readonly done: Done }[] = [];
-  #spare = 0;
   #retryAtMs = 0;
-  #isWriting = false;
-  #isAllocating = false;
-  #isRotating = false;
+  #state: 'idle' | 'writing' | 'closed' = 'idle';
   #isFlushDue = false;
-  #isClosed = false;
   #onClosed: (() => void) | null = null;
 
   /** Throws what the file system throws. */
   constructor(name: ChainName, options: ChainOptions) {
     this.name = name;
     this.#options = options;
-    this.#fileBytes = Math.min(fileBytesMax, Math.floor(options.bytesMax / filesMin));
     this.#files = new ChainFiles(options.folder, options.present, name, options.cipher);
     const { isTorn, ...end } = this.#files.findEnd();
     this.wasTorn = isTorn;
     this.#end = end;
-    this.#shares = new UserShares(options.bytesMax, this.#files.sequences.at(-1) ?? 0);
+    this.#space = new ChainSpace(options, this.#files, {
+      append: (event) => this.append(event),
+      retain: (copy) => void this.#enqueue(copy),
+      whenDurable: (done) => this.whenDurable(done),
+      failed: (error) => this.#failed(error),
+      allocated: () => {
+        if (this.#waiting.length > 0 || this.#onClosed !== null) this.#flush();
+      },
+    });
     this.durable = this.#last = this.#files.lastEntry(this.#files.sequences) ?? beforeFirst;
   }
 
@@ -137,7 +123,7 @@ export class Chain {
     // The user of a failed login is only a claim.
     const user = this.name === 'anonymous' ? '' : (event.user ?? '');
     const usage = { user, bytes: bytes.length, isCopy: event.action === retainAction };
-    this.#shares.appended(usage);
+    this.#space.shares.appended(usage);
     this.#queue.push({ ...link, bytes, usage });
     this.#queuedBytes += bytes.length;
     return bytes.length;
@@ -165,13 +151,13 @@ export class Chain {
     const from = file === 0 ? { file: this.#files.fileAt(sinceMs), offset: 0 } : { file, offset };
     if (file === this.#end.file && offset === this.#end.offset)
       return { lines: Buffer.alloc(0), next: from, hasMore: false };
-    return this.#files.page(from, this.#isWriting || this.error !== null ? this.#end : null);
+    return this.#files.page(from, this.#state === 'writing' || this.error !== null ? this.#end : null);
   }
 
   /** Calls back when all entries so far are durable in files that are not written again. */
   endFile(done: Done): void {
     this.whenDurable((error) => {
-      if (error === undefined && this.#isWriting) return this.endFile(done);
+      if (error === undefined && this.#state === 'writing') return this.endFile(done);
       if (error === undefined && this.#end.offset > 0) this.#leaveFile();
       done(error);
     });
@@ -184,14 +170,14 @@ export class Chain {
   }
 
   #flush(): void {
-    if (this.#isWriting || this.#isClosed) return;
+    if (this.#state !== 'idle') return;
     const [first] = this.#queue;
     if (first === undefined) return this.#finishClosing();
-    if (this.#end.offset > 0 && this.#end.offset + first.bytes.length > this.#fileBytes) this.#leaveFile();
-    if (this.#isAllocating && this.#handle === null) return;
+    if (this.#end.offset > 0 && this.#end.offset + first.bytes.length > this.#space.fileBytes) this.#leaveFile();
+    if (this.#space.isAllocating && this.#handle === null) return;
     let [count, bytes] = [0, 0];
     for (const line of this.#queue) {
-      if (count > 0 && this.#end.offset + bytes + line.bytes.length > this.#fileBytes) break;
+      if (count > 0 && this.#end.offset + bytes + line.bytes.length > this.#space.fileBytes) break;
       [count, bytes] = [count + 1, bytes + line.bytes.length];
     }
     const chunk = Buffer.concat(this.#queue.slice(0, count).map((line) => line.bytes));
@@ -200,10 +186,10 @@ export class Chain {
     } catch (error) {
       return this.#failed(error as Error);
     }
-    this.#isWriting = true;
+    this.#state = 'writing';
     this.#handle.write(this.#end.offset, [chunk], (error) =>
       this.#options.during(() => {
-        this.#isWriting = false;
+        this.#state = 'idle';
         if (error === undefined) this.#written(count, bytes);
         else this.#failed(error);
       }),
@@ -218,11 +204,11 @@ export class Chain {
     // If the file was truncated, new entries would follow zeros, at which readers stop.
     if (this.#end.offset > 0 && files.contentOf(this.#end.file).length < this.#end.offset) this.#leaveFile();
     if (files.sequences.at(-1) !== this.#end.file) files.sequences.push(this.#end.file);
-    return folder.openLog(files.nameOf(this.#end.file), this.#fileBytes);
+    return folder.openLog(files.nameOf(this.#end.file), this.#space.fileBytes);
   }
 
   #leaveFile(): void {
-    invariant(!this.#isWriting, 'the audit log leaves a file during a write', this.#end.file);
+    invariant(this.#state !== 'writing', 'the audit log leaves a file during a write', this.#end.file);
     this.#closeFile();
     this.#end = { file: this.#end.file + 1, offset: 0 };
   }
@@ -238,7 +224,7 @@ export class Chain {
     // A forged last entry can have a number from which counting is not exact. Verification reports that.
     const isNext = number === this.durable.number + count || !Number.isSafeInteger(number);
     invariant(isNext, 'the audit log has skipped an entry', number);
-    for (const { usage } of lines) this.#shares.written(this.#end.file, usage);
+    for (const { usage } of lines) this.#space.shares.written(this.#end.file, usage);
     const added = lines.slice(-fingerprintsMax - 1).map((line) => line.hash.slice(0, fingerprintDigits));
     this.fingerprints = (this.fingerprints + added.join('')).slice(-fingerprintDigits * (fingerprintsMax + 1));
     this.durable = { number, hash };
@@ -253,8 +239,8 @@ export class Chain {
     }
     const later = this.#waiting.findIndex((each) => each.number > number);
     for (const { done } of this.#waiting.splice(0, later < 0 ? Infinity : later)) done();
-    if (this.#onClosed === null) this.#makeRoom();
-    if (this.#waiting.length > 0 || this.#onClosed !== null || this.#queuedBytes > this.#fileBytes) this.#flush();
+    if (this.#onClosed === null) this.#space.makeRoomFor(this.#end.file + 1);
+    if (this.#waiting.length > 0 || this.#onClosed !== null || this.#queuedBytes > this.#space.fileBytes) this.#flush();
   }
 
   #failed(error: NodeJS.ErrnoException): void {
@@ -272,67 +258,9 @@ export class Chain {
     this.#finishClosing();
   }
 
-  /** Files are removed only after the chain says so. That tells a rotation from a deletion. */
-  #makeRoom(): void {
-    const files = this.#files;
-    const excess = files.sequences.length + 1 - Math.floor(this.#options.bytesMax / this.#fileBytes);
-    if (excess <= 0) return this.#allocateSpare();
-    let released: number[];
-    let last: Link | null;
-    try {
-      released = this.#release(files.sequences.slice(0, excess));
-      if (this.#isRotating) return;
-      last = files.lastEntry(released);
-    } catch (error) {
-      return this.#failed(error as Error);
-    }
-    if (last !== null) {
-      const details = { number: last.number, hash: last.hash };
-      if (this.append({ action: rotateAction, outcome: 'done', details }) === 0) return;
-    }
-    this.#isRotating = true;
-    this.whenDurable((error) => {
-      this.#isRotating = false;
-      if (error === undefined) files.removeOldest(released.length);
-    });
-  }
-
-  /** Reads at most one of the files. That keeps up with the writes, because each write fills at most one. */
-  #release(excess: readonly number[]): number[] {
-    const append = (copy: AuditEvent): void => void this.#enqueue(copy);
-    for (const file of excess.filter((each) => each > this.#lastReleased)) {
-      const wasRead = this.#shares.release(file, () => this.#files.linesOf(file), append);
-      this.#lastReleased = file;
-      if (wasRead) break;
-    }
-    return excess.filter((file) => file <= this.#lastReleased);
-  }
-
-  #allocateSpare(): void {
-    const file = this.#end.file + 1;
-    if (this.#spare === file || this.#isAllocating) return;
-    let handle: LogFile;
-    try {
-      handle = this.#options.folder.openLog(this.#files.nameOf(file), this.#fileBytes);
-    } catch {
-      // The next write tries again.
-      return;
-    }
-    this.#isAllocating = true;
-    // A write ends only after the file is filled.
-    handle.write(0, [Buffer.alloc(1)], (error) =>
-      this.#options.during(() => {
-        handle.close();
-        this.#isAllocating = false;
-        if (error === undefined) this.#spare = file;
-        if (this.#waiting.length > 0 || this.#onClosed !== null) this.#flush();
-      }),
-    );
-  }
-
   #finishClosing(): void {
-    if (this.#onClosed === null || this.#isAllocating) return;
-    this.#isClosed = true;
+    if (this.#onClosed === null || this.#space.isAllocating) return;
+    this.#state = 'closed';
     this.#closeFile();
     this.#onClosed();
   }
