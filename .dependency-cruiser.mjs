@@ -77,11 +77,20 @@ room('adapters/deleting', '^client/adapters/deleting[.]ts$', 'client');
 room('client/adapters', '^client/adapters/(?!deleting[.]ts$)', 'client/index', 'adapters/deleting');
 
 // A node's port needs only the dashboard's HTTP side and its types, which import nothing of the client.
-room('dashboard/site', '^client/dashboard/(site|model|worker-messages)[.]ts$');
+room('attention', '^client/diagnosis/attention[.]ts$');
+room('dashboard/site', '^client/dashboard/(site|model|worker-messages)[.]ts$', 'attention');
 
-// Nodes and commands share one diagnosis, so it uses only those text formats of the commands that import nothing.
-room('text', '^client/cli/(output/(duration|escape-controls|size)|data/dates)[.]ts$');
-room('diagnosis', '^client/diagnosis/', 'client/wire', 'client', 'client/admin', 'dashboard/site', 'text');
+// Nodes and commands share the diagnosis and its text formats.
+room('text', '^client/text/');
+room(
+  'diagnosis',
+  '^client/diagnosis/(?!attention[.]ts$)',
+  'client/wire',
+  'client',
+  'client/admin',
+  'attention',
+  'text',
+);
 
 // Commands rewrite the keyrings of backups too.
 room('keyrings', '^node/encryption/(keyring-file|find-data)[.]ts$', 'client/wire', 'claims');
@@ -89,8 +98,8 @@ room('invariant', '^node/invariant[.]ts$', 'client/wire');
 room('standstill', '^node/standstill[.]ts$');
 const ground = ['client/wire', 'invariant'];
 room('runtime', `^node/runtime/(?!${claims})`, ...ground, 'claims', 'client/config', 'dashboard/site');
-// The counters that components update. The rest of node/metrics reads the components.
-room('counters', '^node/metrics/(histogram|requests|series)[.]ts$', ...ground, 'runtime');
+// The counters that components update. node/metrics reads the components.
+room('counters', '^node/counters/', ...ground, 'runtime');
 room(
   'store/ground',
   '^node/store/(records|store-error|disk-health|flush-delay|scratch)[.]ts$',
@@ -116,7 +125,7 @@ room('clients', '^node/clients/', ...ground, 'runtime', 'counters', 'admission')
 room('membership', '^node/membership/', ...storage);
 const logic = [...storage, 'membership', 'admission'];
 room('anti-entropy', '^node/anti-entropy/', ...logic);
-room('admin', '^node/admin/(?!(status|activity)[.]ts$)', ...logic, 'anti-entropy');
+room('admin', '^node/admin/', ...logic, 'anti-entropy');
 
 // The stages of a commit. Each may import the earlier ones.
 room('commit', '^node/commit/(?!(core|flow-parts)[.]ts$)[^/]+$', ...logic);
@@ -141,26 +150,10 @@ room('moves', '^node/moves/', ...coordinator, 'reserved', 'rejoin', 'anti-entrop
 room('healing', '^node/healing/', ...rooms.moves.imports, 'moves', 'client/admin', 'text', 'standstill');
 room('access', '^node/access/', ...coordinator, 'clients', 'reserved', 'moves');
 room('audit', '^node/audit/', ...coordinator, 'clients', 'access');
-room(
-  'status',
-  '^node/admin/(status|activity)[.]ts$',
-  ...coordinator,
-  'anti-entropy',
-  'access',
-  'clients',
-  'reserved',
-  'moves',
-);
+room('status', '^node/status/', ...coordinator, 'anti-entropy', 'access', 'clients', 'reserved', 'moves');
 // The survey reads the rows of the layers with their own key layouts.
 room('survey', '^node/survey/', ...logic, 'ranges', 'ledger', 'access', 'client', 'client/layers');
-room(
-  'metrics',
-  '^node/metrics/(?!(histogram|requests|series)[.]ts$)',
-  ...rooms.status.imports,
-  'status',
-  'survey',
-  'diagnosis',
-);
+room('metrics', '^node/metrics/', ...rooms.status.imports, 'status', 'survey', 'diagnosis');
 const all = [
   'metrics',
   'survey',
@@ -195,8 +188,7 @@ room('output', '^client/cli/output/output[.]ts$');
 // it.
 room(
   'client/cli',
-  '^client/cli/(?!(output/(output|duration|escape-controls|size)|data/dates)[.]ts$|' +
-    '(main|commands)[.]ts$|backup/|interchange/|recovery/|security/rekey)',
+  '^client/cli/(?!(output/output|main|commands)[.]ts$|backup/|interchange/|recovery/|security/rekey)',
   'client/layers',
   'client/index',
   'client/config',

@@ -1,7 +1,7 @@
 /** The rows of a backup as a restore writes them. */
 import { discardedRow } from '../formats/holds.ts';
 import { recordToRestore } from '../layers/join/restored.ts';
-import { valueToRestore } from '../layers/queue/restored.ts';
+import { valueToRestore } from '../layers/queue/rows/restored.ts';
 import { isHoldKey, isInHoldRange } from '../wire/placement/hold-range.ts';
 import type { Row, Rows } from './rows.ts';
 

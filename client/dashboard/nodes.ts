@@ -1,5 +1,5 @@
 /** The table of nodes, and the changes of their states that the charts mark. */
-import { duration } from '../cli/output/duration.ts';
+import { duration } from '../text/duration.ts';
 import { stateOf } from '../cli/output/status-text.ts';
 import type { NodeRow, Overview } from './model.ts';
 import { isRunning, type NodeReport } from '../diagnosis/node-report.ts';

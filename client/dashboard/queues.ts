@@ -1,9 +1,9 @@
 /** Reads queues, their jobs, and sagas. No read grows with their number of rows, and a message is sent only on request. */
-import { escapeControls, escapeControlsInLines } from '../cli/output/escape-controls.ts';
+import { escapeControls, escapeControlsInLines } from '../text/escape-controls.ts';
 import { lacksWorker, limitText, notesOn, remarkOn } from '../cli/output/job-text.ts';
 import { commandWith } from '../diagnosis/problem.ts';
 import type { Database, JobInfo, JobState, QueueStatus, UnfinishedSaga } from '../index.ts';
-import { namesOf } from '../layers/queue/rows.ts';
+import { namesOf } from '../layers/queue/rows/rows.ts';
 import { sagaKeys } from '../layers/saga/state.ts';
 import type { JobDetails, JobRow, Problem, QueueDetails, QueueRow, SagaDetails, SagaRow } from './model.ts';
 import { clip, valueLine, valueText } from './text.ts';

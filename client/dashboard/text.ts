@@ -1,7 +1,7 @@
 /** Turns stored keys, values and errors into text of bounded length. The page never interprets that text. */
 import { inspect } from 'node:util';
 import { formatKey } from '../cli/data/keys.ts';
-import { escapeControls, escapeControlsInLines } from '../cli/output/escape-controls.ts';
+import { escapeControls, escapeControlsInLines } from '../text/escape-controls.ts';
 import { describeKey } from '../cli/output/key-meaning.ts';
 import { decodeKey, type Key } from '../keys/keys.ts';
 import { messageOf } from '../wire/message-of.ts';

@@ -1,5 +1,5 @@
 /** Reads the unfinished runs of workflows, and the timeline of one run. */
-import { escapeControls } from '../cli/output/escape-controls.ts';
+import { escapeControls } from '../text/escape-controls.ts';
 import { commandWith } from '../diagnosis/problem.ts';
 import type { Database, RunSummary } from '../index.ts';
 import type { RunList, RunRow, RunTimeline } from './model.ts';

@@ -3,8 +3,8 @@
  * manual. `dtp status`, the dashboard and the metrics all report this one list.
  */
 import { sickMembers, withoutAbsentEvacuated } from '../admin/status.ts';
-import { size } from '../cli/output/size.ts';
-import type { AttentionItem, Availability } from '../dashboard/model.ts';
+import { size } from '../text/size.ts';
+import type { AttentionItem, Availability } from './attention.ts';
 import type { Key } from '../keys/keys.ts';
 import type { Survey } from '../wire/messages/survey.ts';
 import { healingIn, healingProblems, unevenShares } from './healing.ts';

@@ -1,7 +1,7 @@
 /** Merges and describes what the nodes report about self-healing. */
 import { absentEvacuated, bestInformedFirst, newestOf, sickMembers } from '../admin/status.ts';
-import { formatDate } from '../cli/data/dates.ts';
-import { duration } from '../cli/output/duration.ts';
+import { formatDate } from '../text/dates.ts';
+import { duration } from '../text/duration.ts';
 import { levelOfHealing } from '../wire/messages/healing-messages.ts';
 import { movesPartitions, type HealingAction, type MaintenanceWindow } from '../wire/messages/healing.ts';
 import { healthFaults } from '../wire/messages/health.ts';

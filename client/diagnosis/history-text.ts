@@ -4,10 +4,10 @@ import type { NodeStatus } from '../admin/status.ts';
 import { wallMsOf } from '../wire/instants.ts';
 import { isLedgerKey } from '../formats/ledger/rows.ts';
 import { isFeatureKey } from '../wire/placement/feature-range.ts';
-import { formatDate } from '../cli/data/dates.ts';
-import { duration } from '../cli/output/duration.ts';
+import { formatDate } from '../text/dates.ts';
+import { duration } from '../text/duration.ts';
 import type { Key } from '../keys/keys.ts';
-import { size } from '../cli/output/size.ts';
+import { size } from '../text/size.ts';
 
 const clockLeadMsMax = 1_000;
 

@@ -1,5 +1,5 @@
 /** Describes an overloaded node: what limits it, and who causes the load. */
-import { duration } from '../cli/output/duration.ts';
+import { duration } from '../text/duration.ts';
 import type { Bottleneck, LoadSource } from '../wire/messages/load.ts';
 import type { NodeReport } from './node-report.ts';
 import { plural } from './problem.ts';

@@ -1,6 +1,6 @@
 /** Formats the warnings about logins. */
 import type { NodeStatus } from '../admin/status.ts';
-import { duration } from '../cli/output/duration.ts';
+import { duration } from '../text/duration.ts';
 
 export function describeLogins(nodes: readonly NodeStatus[]): string[] {
   const answering = nodes.filter(({ reachable }) => reachable);

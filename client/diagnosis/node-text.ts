@@ -1,7 +1,7 @@
 /** Formats the warnings about nodes, their disks and their transactions. */
 import type { NodeStatus } from '../admin/status.ts';
-import { formatDate } from '../cli/data/dates.ts';
-import { duration } from '../cli/output/duration.ts';
+import { formatDate } from '../text/dates.ts';
+import { duration } from '../text/duration.ts';
 
 /** Why a node's disk rejects writes; null if it accepts them, or the node does not say. */
 export function diskFaultOf(node: NodeStatus): string | null {

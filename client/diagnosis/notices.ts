@@ -1,7 +1,7 @@
 /** The problems that need nothing but the nodes' status, and whose effect is always the same. */
 import { upgradeIn } from '../admin/upgrade.ts';
-import { formatDate } from '../cli/data/dates.ts';
-import { duration } from '../cli/output/duration.ts';
+import { formatDate } from '../text/dates.ts';
+import { duration } from '../text/duration.ts';
 import type { Key } from '../keys/keys.ts';
 import { isBehind, streamLagMsMax, type BackupStatus, type StreamReport } from '../wire/messages/survey.ts';
 import { describeChange, describeDifferences } from './change-text.ts';

@@ -1,5 +1,5 @@
 /** A problem of a cluster, as `dtp status`, the dashboard and the metrics report it. */
-import type { AttentionItem } from '../dashboard/model.ts';
+import type { AttentionItem } from './attention.ts';
 
 export interface ClusterProblem extends AttentionItem {
   /** Never changes. It is the label of the metric `dtp_problem`. */

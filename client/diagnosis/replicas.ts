@@ -1,6 +1,6 @@
 /** Which partitions are available, given the state of their replicas. */
 import type { View } from '../wire/placement/view.ts';
-import type { Availability } from '../dashboard/model.ts';
+import type { Availability } from './attention.ts';
 
 export type IsCut = (one: string, other: string) => boolean;
 

@@ -1,6 +1,6 @@
 /** The problems of queues, sagas, branches in other databases and the ledger. */
-import { duration } from '../cli/output/duration.ts';
-import { escapeControls } from '../cli/output/escape-controls.ts';
+import { duration } from '../text/duration.ts';
+import { escapeControls } from '../text/escape-controls.ts';
 import { surveyCountMax, type Survey } from '../wire/messages/survey.ts';
 import { commandWith, plural, run, type ClusterProblem } from './problem.ts';
 

@@ -1,6 +1,6 @@
 /** Formats the state of an upgrade. */
 import type { Upgrade } from '../admin/upgrade.ts';
-import { duration } from '../cli/output/duration.ts';
+import { duration } from '../text/duration.ts';
 
 /** Returns no lines if no upgrade is in progress. */
 export function describeUpgrade(upgrade: Upgrade): string[] {

@@ -19,7 +19,10 @@ export function historyOf(option: HistoryOption | undefined): Partial<HistorySet
   ][];
   if (given.length === 0) return { windowMs: historyLimits.windowMs.usual, bytesMax: historyLimits.bytesMax.usual };
   return Object.fromEntries(
-    given.map(([name, value]) => [name, checkRange(`history.${name}`, value, historyLimits[name].least, historyLimits[name].most)]),
+    given.map(([name, value]) => [
+      name,
+      checkRange(`history.${name}`, value, historyLimits[name].least, historyLimits[name].most),
+    ]),
   );
 }
 

@@ -2,8 +2,8 @@
 import { routerOf } from '../router-of.ts';
 import { Transaction as CoreTransaction, type TransactionParts } from '../transaction/transaction.ts';
 import type { Handle } from './handle.ts';
-import { cancel } from './queue/cancel.ts';
-import { enqueue, tryEnqueue, type Enqueued, type EnqueueOptions } from './queue/enqueue.ts';
+import { cancel } from './queue/producer/cancel.ts';
+import { enqueue, tryEnqueue, type Enqueued, type EnqueueOptions } from './queue/producer/enqueue.ts';
 import type { Queue } from './queue/queue.ts';
 import { abortSaga, skipSagaStep, type AbortSagaOptions, type SkipStepOptions } from './saga/operate.ts';
 import { startSaga, type SagaOutline, type StartSagaOptions } from './saga/state.ts';

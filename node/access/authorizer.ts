@@ -13,7 +13,7 @@ import type { Clients } from '../clients/clients.ts';
 import { TracedCommits, type WaitReporter } from '../clients/traced-commits.ts';
 import type { Commits } from '../commit/coordinator/commits.ts';
 import type { Topology } from '../membership/topology.ts';
-import { RequestMeter, type RequestCounters } from '../metrics/requests.ts';
+import { RequestMeter, type RequestCounters } from '../counters/requests.ts';
 import type { ViewAdoption } from '../moves/views.ts';
 import type { Notices } from '../reserved/notices.ts';
 import type { Runtime } from '../runtime/runtime.ts';

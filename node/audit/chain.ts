@@ -2,7 +2,13 @@
  * Appends entries to one hash chain, and makes them durable in groups.
  * After a failed write, the same bytes are written to the same place again.
  */
-import { beforeFirst, fingerprintDigits, fingerprintsMax, lineAfter, retainAction } from '../../client/formats/audit/format.ts';
+import {
+  beforeFirst,
+  fingerprintDigits,
+  fingerprintsMax,
+  lineAfter,
+  retainAction,
+} from '../../client/formats/audit/format.ts';
 import type { AuditEvent, ChainName, Link } from '../../client/formats/audit/format.ts';
 import type { Cipher } from '../../client/formats/encryption/cipher.ts';
 import type { LogFile, Runtime } from '../runtime/runtime.ts';

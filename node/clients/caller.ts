@@ -11,7 +11,7 @@ import { limits } from '../../client/wire/limits.ts';
 import { Tag, type Message } from '../../client/wire/messages/messages.ts';
 import type { Session, SessionMessage } from '../../client/wire/transport/session.ts';
 import { TransientMap } from '../../client/wire/transient.ts';
-import type { RequestMeter } from '../metrics/requests.ts';
+import type { RequestMeter } from '../counters/requests.ts';
 import { withPlainValues } from './first-protocol.ts';
 import type { TracedCommits } from './traced-commits.ts';
 import type { Account } from '../admission/account.ts';

@@ -1,6 +1,6 @@
 /** Writes metrics in the Prometheus text format, version 0.0.4. */
 import { latencyBoundsMs } from '../../client/wire/messages/samples.ts';
-import type { Histogram } from './histogram.ts';
+import type { Histogram } from '../counters/histogram.ts';
 
 export const expositionType = 'text/plain; version=0.0.4; charset=utf-8';
 

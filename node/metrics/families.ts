@@ -10,12 +10,12 @@ import { domainKinds, machineField, regionField } from '../../client/wire/placem
 import { ticksPerMs } from '../../client/wire/instants.ts';
 import { AbortReason } from '../../client/wire/messages/messages.ts';
 import { presentRelease } from '../../client/wire/release.ts';
-import { freeBytesOf, type StatusOptions } from '../admin/status.ts';
+import { freeBytesOf, type StatusOptions } from '../status/status.ts';
 import type { Topology } from '../membership/topology.ts';
 import { changeStatusOf } from '../moves/change-status.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import { by, counter, gauge, histogram, type Family } from './exposition.ts';
-import type { RequestCounters } from './requests.ts';
+import type { RequestCounters } from '../counters/requests.ts';
 
 export interface MetricSources extends Omit<StatusOptions, 'runtime'> {
   readonly runtime: Pick<Runtime, 'clock' | 'disk' | 'portStatus' | 'processUsage'>;

@@ -7,7 +7,7 @@ import type { Authorizer } from '../access/authorizer.ts';
 import { httpDenial } from '../access/http-denial.ts';
 import type { Logins } from '../access/logins.ts';
 import { allRights, noRights, type Rights } from '../access/rights.ts';
-import type { Status } from '../admin/status.ts';
+import type { Status } from '../status/status.ts';
 import type { TransportPolicy } from '../clients/transport-policy.ts';
 import type { WebAnswer, WebRequest } from '../runtime/runtime.ts';
 import type { Surveyor } from '../survey/surveyor.ts';

@@ -6,7 +6,7 @@
 import { doubledMs } from '../../client/wire/backoff.ts';
 import type { Clock } from '../../client/wire/environment.ts';
 import { messageOf } from '../../client/wire/message-of.ts';
-import { Histogram } from '../metrics/histogram.ts';
+import { Histogram } from '../counters/histogram.ts';
 import type { Log } from '../runtime/runtime.ts';
 import { FlushDelay } from './flush-delay.ts';
 

@@ -4,7 +4,7 @@ import { decodeFrame, encodeBody, encodeFrame } from '../../client/wire/messages
 import { Tag, type Message } from '../../client/wire/messages/messages.ts';
 import { Placement } from '../../client/wire/placement/placement.ts';
 import type { View } from '../../client/wire/placement/view.ts';
-import { RequestCounters, RequestMeter } from '../../node/metrics/requests.ts';
+import { RequestCounters, RequestMeter } from '../../node/counters/requests.ts';
 import { Digests } from '../../node/store/digests.ts';
 import { checksumOf, itemOf, slotOf } from '../../node/store/hash.ts';
 import { LockTable } from '../../node/commit/replica/locks.ts';

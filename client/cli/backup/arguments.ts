@@ -5,7 +5,7 @@ import { select } from '../../ranges/selector.ts';
 import { InputError } from '../exit-codes.ts';
 import { selectorOf, type RangeOptions } from '../data/ranges.ts';
 import { instantHelp, parseInstant, spanMsOf } from '../data/times.ts';
-import { duration } from '../output/duration.ts';
+import { duration } from '../../text/duration.ts';
 import { wholeNumber } from '../whole-number.ts';
 
 export function boundsOf(options: RangeOptions): Bounds | null {
@@ -37,6 +37,4 @@ export function spanMs(flag: string, mostMs = Number.MAX_SAFE_INTEGER): (text: s
 }
 
 export const runOption = (): Option =>
-  new Option('--run <number>', 'use this run of a continuous backup, also of a former owner').argParser(
-    wholeNumber,
-  );
+  new Option('--run <number>', 'use this run of a continuous backup, also of a former owner').argParser(wholeNumber);

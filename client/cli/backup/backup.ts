@@ -8,7 +8,7 @@ import { checkSchedule, dueInMs, isTransient, keepSeries } from '../../backup/sc
 import { Continuous, retireContinuous } from '../../backup/stream/continuous.ts';
 import { takeOver } from '../../backup/stream/handover.ts';
 import type { ConnectionOptions } from '../connection.ts';
-import { duration } from '../output/duration.ts';
+import { duration } from '../../text/duration.ts';
 import { InputError } from '../exit-codes.ts';
 import { onEndOfShell } from '../parent.ts';
 import type { Terminal } from '../output/terminal.ts';
@@ -69,11 +69,7 @@ export function registerBackup(program: Command, terminal: Terminal): void {
         intervalMs,
       )
       .option('--continuous', 'keep running and also store every change within a second (default --every: 1h)')
-      .option(
-        '--keep <number>',
-        'keep this many backups of the series, and the backups they depend on',
-        wholeNumber,
-      )
+      .option('--keep <number>', 'keep this many backups of the series, and the backups they depend on', wholeNumber)
       .option(
         '--keep-for <duration>',
         'keep all that is needed to restore this far back: 36h, 7d',

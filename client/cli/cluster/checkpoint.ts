@@ -5,7 +5,7 @@ import { DtpError } from '../../index.ts';
 import type { Database, NodeRecoveryPoints, RecoveryPoint } from '../../index.ts';
 import { untilComplete, withConnectionOptions, withDatabase } from '../connection.ts';
 import type { ConnectionOptions } from '../connection.ts';
-import { formatDate } from '../data/dates.ts';
+import { formatDate } from '../../text/dates.ts';
 import { endingOf, exitCodes, InputError } from '../exit-codes.ts';
 import { showWork } from './nodes-work.ts';
 import { nameInSeries, nameOfNow, seriesDefault, surplusOf } from './point-series.ts';

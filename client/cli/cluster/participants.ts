@@ -11,7 +11,7 @@ import { formatKey } from '../data/keys.ts';
 import { formatTypedJson } from '../data/typed-json.ts';
 import { exitCodes, InputError } from '../exit-codes.ts';
 import { exportsOf } from '../exports.ts';
-import { duration } from '../output/duration.ts';
+import { duration } from '../../text/duration.ts';
 import { table, wrap, type Terminal } from '../output/terminal.ts';
 import { needsAttention } from '../../layers/join/survey.ts';
 

@@ -11,7 +11,7 @@ import type { Database, NodeStatus } from '../../index.ts';
 import { routerOf } from '../../router-of.ts';
 import { untilComplete, withConnectionOptions, withDatabase } from '../connection.ts';
 import type { ConnectionOptions } from '../connection.ts';
-import { parseDate, ZoneMissing } from '../data/dates.ts';
+import { parseDate, ZoneMissing } from '../../text/dates.ts';
 import { exitCodes, InputError } from '../exit-codes.ts';
 import { noteSkipped } from './serving.ts';
 import { shellCode } from '../local/node-process.ts';

@@ -1,6 +1,6 @@
 /** Index functions exist only in the application, so a command cannot update indexes. It can find them, and says so. */
 import { featurePrefix, type Database, type Key } from '../../index.ts';
-import { escapeControls } from '../output/escape-controls.ts';
+import { escapeControls } from '../../text/escape-controls.ts';
 import type { Terminal } from '../output/terminal.ts';
 
 /** Each costs one request. Keys with more first parts than this are not organized in spaces. */

@@ -4,7 +4,7 @@ import type { Command } from 'commander';
 import type { ReadTimestamp, Key, VersionedValue } from '../../index.ts';
 import { withConnectionOptions, withDatabase } from '../connection.ts';
 import type { ConnectionOptions } from '../connection.ts';
-import { formatDate } from './dates.ts';
+import { formatDate } from '../../text/dates.ts';
 import { exitCodes, InputError } from '../exit-codes.ts';
 import { formatKey, parseKey } from './keys.ts';
 import { machineReadable, readable, size } from '../output/terminal.ts';

@@ -1,7 +1,7 @@
 /** Keys on a command line: a plain word is a string; JSON of an array is a tuple, JSON of a string a string. */
 import type { Key } from '../../index.ts';
 import { InputError } from '../exit-codes.ts';
-import { isFreeOfControls } from '../output/escape-controls.ts';
+import { isFreeOfControls } from '../../text/escape-controls.ts';
 import { formatTypedJson, parseTypedJson } from './typed-json.ts';
 
 /** Only these beginnings are JSON: all other words stand for themselves. */

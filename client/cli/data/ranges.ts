@@ -2,7 +2,7 @@
 import { inspect } from 'node:util';
 import type { Command } from 'commander';
 import type { Database, Key, Row, Selector } from '../../index.ts';
-import { formatDate } from './dates.ts';
+import { formatDate } from '../../text/dates.ts';
 import { InputError } from '../exit-codes.ts';
 import { formatKey, parseKey } from './keys.ts';
 import type { Terminal } from '../output/terminal.ts';

@@ -1,7 +1,7 @@
 /** Parses durations, read timestamps and expiry times on the command line. */
 import { Option } from 'commander';
 import type { Expiry, ReadTimestamp } from '../../index.ts';
-import { parseDate, ZoneMissing } from './dates.ts';
+import { parseDate, ZoneMissing } from '../../text/dates.ts';
 import { InputError } from '../exit-codes.ts';
 
 const unitsMs: Readonly<Record<string, number>> = {

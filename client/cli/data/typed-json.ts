@@ -7,8 +7,8 @@
  *
  * What `toTypedJson` gives, `fromTypedJson` takes back to an equal value.
  */
-import { parseDate, ZoneMissing } from './dates.ts';
-import { escapeControls } from '../output/escape-controls.ts';
+import { parseDate, ZoneMissing } from '../../text/dates.ts';
+import { escapeControls } from '../../text/escape-controls.ts';
 
 /** The text stands for no value; the message says what is wrong and what is allowed. */
 export class TypedJsonError extends Error {}

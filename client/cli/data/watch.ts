@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import type { ChangeBatch, ReadTimestamp, Share, Watch } from '../../index.ts';
 import { wallMsOf } from '../../wire/instants.ts';
 import { withConnectionOptions, withDatabase, type ConnectionOptions } from '../connection.ts';
-import { formatDate } from './dates.ts';
+import { formatDate } from '../../text/dates.ts';
 import { InputError } from '../exit-codes.ts';
 import { isOutputTaken } from '../output/output.ts';
 import {

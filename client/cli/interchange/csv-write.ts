@@ -5,7 +5,7 @@
 import { stringify } from 'csv-stringify/sync';
 import type { Key } from '../../index.ts';
 import { InputError } from '../exit-codes.ts';
-import { isFreeOfControls } from '../output/escape-controls.ts';
+import { isFreeOfControls } from '../../text/escape-controls.ts';
 import { formatKey } from '../data/keys.ts';
 import { formatTypedJson } from '../data/typed-json.ts';
 import { fieldPrefix, ownColumns, typedHeading, type CellOptions, type CellType } from './cells.ts';

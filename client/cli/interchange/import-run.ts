@@ -11,7 +11,7 @@ import { DiskFolder, fileFault } from '../../backup/disk-folder.ts';
 import { makeScratch, writeAtomically } from '../backup/files.ts';
 import type { ConnectionOptions } from '../connection.ts';
 import { InputError } from '../exit-codes.ts';
-import { escapeControls } from '../output/escape-controls.ts';
+import { escapeControls } from '../../text/escape-controls.ts';
 import { BypassedIndexes } from '../data/bypassed-indexes.ts';
 import { formatKey } from '../data/keys.ts';
 import type { Show } from '../output/progress.ts';

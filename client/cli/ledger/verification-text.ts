@@ -1,7 +1,7 @@
 /** The report of `dtp ledger verify`. */
 import type { LedgerVerification } from '../../index.ts';
 import { formatKey } from '../data/keys.ts';
-import { escapeControls } from '../output/escape-controls.ts';
+import { escapeControls } from '../../text/escape-controls.ts';
 import { machineReadable } from '../output/terminal.ts';
 
 const counted = (count: number, one: string, many: string): string => `${count} ${count === 1 ? one : many}`;

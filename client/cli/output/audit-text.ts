@@ -1,6 +1,6 @@
 /** The audit log for people. Every text in an entry may come from an attacker, so none is printed as it is. */
 import type { AuditedNode, AuditEntry, AuditVerification, FormerAuditLog } from '../../index.ts';
-import { escapeControls } from './escape-controls.ts';
+import { escapeControls } from '../../text/escape-controls.ts';
 import { machineReadable, type Terminal } from './terminal.ts';
 
 const colors = { refused: 'red', failed: 'yellow', unknown: 'yellow', requested: 'dim', done: 'green' } as const;

@@ -2,7 +2,7 @@
 import type { Key } from '../../index.ts';
 import { featureMark } from '../../wire/placement/feature-range.ts';
 import { formatKey } from '../data/keys.ts';
-import { escapeControls } from './escape-controls.ts';
+import { escapeControls } from '../../text/escape-controls.ts';
 
 /** By the kind of row. The rest of the key follows the words. */
 const meanings = new Map([

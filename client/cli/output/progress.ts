@@ -5,7 +5,7 @@
  */
 import { stripVTControlCharacters } from 'node:util';
 import type { Work } from '../../index.ts';
-import { duration } from './duration.ts';
+import { duration } from '../../text/duration.ts';
 import { size, type Terminal } from './terminal.ts';
 
 export interface ShownWork extends Work {

@@ -12,7 +12,7 @@ import { describeSurvival } from '../../diagnosis/survival.ts';
 import { hasRegions, membersBy, sharesMachines } from '../../wire/placement/domains.ts';
 import type { Member } from '../../wire/placement/view.ts';
 import { formatKey } from '../data/keys.ts';
-import { duration } from './duration.ts';
+import { duration } from '../../text/duration.ts';
 import { table, widthOf, wrap, type Look } from './terminal.ts';
 
 export const columnsHelp = `

@@ -1,7 +1,7 @@
 /** A transaction's story as people read it: who did what, when, with whom, in sections as a commit has them. */
 import type { Story, TraceEvent, TransactionSummary } from '../../index.ts';
 import { clockNoiseMs } from '../../admin/trace-order.ts';
-import { formatDate } from '../data/dates.ts';
+import { formatDate } from '../../text/dates.ts';
 import { describeKey } from './key-meaning.ts';
 import { table } from './terminal.ts';
 import type { Look } from './terminal.ts';

@@ -1,11 +1,11 @@
 /** Where a command writes: results on standard output, what went wrong and what is going on beside it. */
 import { inspect, stripVTControlCharacters, styleText } from 'node:util';
 import { Help } from 'commander';
-import { escapeControlsInLines } from './escape-controls.ts';
+import { escapeControlsInLines } from '../../text/escape-controls.ts';
 import { TransientLine } from './transient-line.ts';
 import { formatTypedJson } from '../data/typed-json.ts';
 
-export { size } from './size.ts';
+export { size } from '../../text/size.ts';
 
 type Style = 'bold' | 'dim' | 'red' | 'yellow' | 'green' | 'cyan';
 

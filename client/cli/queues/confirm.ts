@@ -1,7 +1,7 @@
 /** The question before a command removes jobs or changes the course of a saga. */
 import type { ConnectionOptions } from '../connection.ts';
 import { InputError } from '../exit-codes.ts';
-import { escapeControls } from '../output/escape-controls.ts';
+import { escapeControls } from '../../text/escape-controls.ts';
 import { promptUser } from '../output/question.ts';
 import { machineReadable, type Terminal } from '../output/terminal.ts';
 

@@ -2,10 +2,10 @@
 import { Option, type Command } from 'commander';
 import { plural } from '../../diagnosis/problem.ts';
 import { queue, type Database, type DeadLetter, type JobInfo, type JobState, type QueueLimit } from '../../index.ts';
-import { jobStates } from '../../layers/queue/job-info.ts';
+import { jobStates } from '../../layers/queue/admin/job-info.ts';
 import { withConnectionOptions, withDatabase, type ConnectionOptions } from '../connection.ts';
 import { exitCodes, InputError } from '../exit-codes.ts';
-import { escapeControls } from '../output/escape-controls.ts';
+import { escapeControls } from '../../text/escape-controls.ts';
 import { limitText, remarkOn } from '../output/job-text.ts';
 import { isOutputTaken } from '../output/output.ts';
 import { machineReadable, readable, table, type Terminal } from '../output/terminal.ts';

@@ -5,7 +5,7 @@ import { checkName } from '../../layers/queue/queue.ts';
 import { stateKey, type SagaState } from '../../layers/saga/state.ts';
 import { withConnectionOptions, withDatabase } from '../connection.ts';
 import { exitCodes, InputError } from '../exit-codes.ts';
-import { escapeControls } from '../output/escape-controls.ts';
+import { escapeControls } from '../../text/escape-controls.ts';
 import { machineReadable, table, type Terminal } from '../output/terminal.ts';
 import { confirm, yesOption, type ConfirmOptions } from './confirm.ts';
 

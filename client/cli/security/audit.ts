@@ -10,7 +10,7 @@ import { parseKey } from '../data/keys.ts';
 import { instantHelp, parseInstant } from '../data/times.ts';
 import { exitCodes, InputError } from '../exit-codes.ts';
 import { entryInWords, verificationInWords } from '../output/audit-text.ts';
-import { escapeControls } from '../output/escape-controls.ts';
+import { escapeControls } from '../../text/escape-controls.ts';
 import { isOutputTaken } from '../output/output.ts';
 import { machineReadable, type Terminal } from '../output/terminal.ts';
 

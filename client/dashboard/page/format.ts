@@ -1,5 +1,5 @@
 /** Formats numbers and times for the page. */
-export { duration } from '../../cli/output/duration.ts';
+export { duration } from '../../text/duration.ts';
 
 export const unknown = '–';
 

@@ -1,6 +1,6 @@
 /** The gateway's metrics, and the log of its requests. Headers and bodies are never logged. */
 import { by, counter, exposition, gauge, histogram } from '../../../node/metrics/exposition.ts';
-import { Histogram } from '../../../node/metrics/histogram.ts';
+import { Histogram } from '../../../node/counters/histogram.ts';
 import type { Log } from '../../../node/runtime/runtime.ts';
 import { DtpError } from '../../wire/errors.ts';
 import { ApiError } from '../api-error.ts';

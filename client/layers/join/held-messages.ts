@@ -1,12 +1,12 @@
 /**
  * The cluster commits before the branches do, so a job could run before the rows of its own transaction are visible. Therefore the
  * commit names the branches in each message, and writes a hold row for each branch into the message's queue. The hold row is deleted
- * when the branch has committed. It is a row of the queue, so a consumer needs no rights to participants. See queue/holds.ts.
+ * when the branch has committed. It is a row of the queue, so a consumer needs no rights to participants. See queue/worker/holds.ts.
  */
 import type { Key } from '../../keys/keys.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import type { QueueName } from '../queue/queue.ts';
-import { QueueKeys, queueOfMessage, type Envelope } from '../queue/rows.ts';
+import { QueueKeys, queueOfMessage, type Envelope } from '../queue/rows/rows.ts';
 import { queueOfRun } from '../workflow/rows.ts';
 
 export class HeldMessages {

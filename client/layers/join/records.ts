@@ -28,7 +28,7 @@ import { limits } from '../../wire/limits.ts';
 import { RangeFlag } from '../../wire/messages/range-messages.ts';
 import type { Handle } from '../handle.ts';
 import type { QueueName } from '../queue/queue.ts';
-import { namesOf } from '../queue/rows.ts';
+import { namesOf } from '../queue/rows/rows.ts';
 import { parseBranchName, shortTimeline } from './branch-name.ts';
 import { holdKeys } from './held-messages.ts';
 import { isKeptCommit, keepCommits, type Keeping } from './kept-decisions.ts';

@@ -9,7 +9,7 @@ import type { OperationOptions } from '../../options.ts';
 import { Listing } from '../../ranges/list.ts';
 import { wallMsOf } from '../../wire/instants.ts';
 import type { Handle } from '../handle.ts';
-import { nextSerial, type QueueKeys } from './rows.ts';
+import { nextSerial, type QueueKeys } from './rows/rows.ts';
 
 /** While timestamps stand still, local timers count at this rate. It is so low that their drift never starts anything early. */
 export const fallbackRate = 1 / 2;

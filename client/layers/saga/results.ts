@@ -5,7 +5,7 @@ import { awaitResult, type ResultOptions } from '../calls/await-result.ts';
 import type { Handle } from '../handle.ts';
 import { limited } from '../queue/limited.ts';
 import { checkName } from '../queue/queue.ts';
-import { namesOf } from '../queue/rows.ts';
+import { namesOf } from '../queue/rows/rows.ts';
 import { abortOf, isStuck, resultKey, sagaKeys, stateKey } from './state.ts';
 import type { SagaOutline, SagaResult, SagaState } from './state.ts';
 

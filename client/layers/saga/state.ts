@@ -4,11 +4,11 @@ import { invalid, refuseUnknown } from '../../options.ts';
 import { routerOf } from '../../router-of.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import type { Handle } from '../handle.ts';
-import { editsOf } from '../queue/edits.ts';
-import { enqueue } from '../queue/enqueue.ts';
-import { originOfStart } from '../queue/origin.ts';
+import { editsOf } from '../queue/producer/edits.ts';
+import { enqueue } from '../queue/producer/enqueue.ts';
+import { originOfStart } from '../queue/rows/origin.ts';
 import { checkName, encodeMessage, type Queue } from '../queue/queue.ts';
-import { nextSerial, QueueKeys, shardOf } from '../queue/rows.ts';
+import { nextSerial, QueueKeys, shardOf } from '../queue/rows/rows.ts';
 
 /** The part of a saga's description that starting it needs. */
 export interface SagaOutline<Input = unknown> extends Queue<unknown, Input> {

@@ -2,8 +2,8 @@
 import assert from 'node:assert';
 import type { Timer } from '../../wire/environment.ts';
 import { decodeValue } from '../../wire/values/values.ts';
-import { Wakeup } from '../queue/consumer.ts';
-import { leaseLost } from '../queue/lease.ts';
+import { Wakeup } from '../queue/worker/consumer.ts';
+import { leaseLost } from '../queue/worker/lease.ts';
 import type { Transaction } from '../transaction.ts';
 import { endRun } from './ending.ts';
 import { Superseded, withOpen, type Log } from './log.ts';

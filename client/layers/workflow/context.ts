@@ -1,7 +1,7 @@
 /** The `wf` object. It checks the arguments of each call, and turns it into a request. */
 import { AsyncResource } from 'node:async_hooks';
 import { flagOf, invalid, refuseUnknown, timeoutMsOf } from '../../options.ts';
-import { timeMax } from '../queue/rows.ts';
+import { timeMax } from '../queue/rows/rows.ts';
 import { yearMs, checkName, limitOf } from '../queue/queue.ts';
 import { checkChannel, encodeInput, outlineOf, type Named } from './requests.ts';
 import { runLimits, type StepName } from './rows.ts';

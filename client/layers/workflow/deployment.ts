@@ -1,6 +1,6 @@
 /** Workers of several versions on one queue: older definitions of the workflow, and release 0.4.0 of this package. */
 import { decodeValue } from '../../wire/values/values.ts';
-import { timeOf, type Envelope } from '../queue/rows.ts';
+import { timeOf, type Envelope } from '../queue/rows/rows.ts';
 import { begunSteps, type Message, type Run } from './rows.ts';
 import type { Workflow } from './workflow.ts';
 

@@ -5,7 +5,7 @@ import type { Transaction } from '../../transaction/transaction.ts';
 import { encodeValue } from '../../wire/values/values.ts';
 import type { Handle } from '../handle.ts';
 import { clockOf } from '../queue/clock.ts';
-import { applyEdits } from '../queue/edits.ts';
+import { applyEdits } from '../queue/producer/edits.ts';
 import { shortened } from '../queue/error-text.ts';
 import { addSignal, cancelChild, finishedRun, unknownRun } from './requests.ts';
 import { childChannelOf, defaultKeepResultMs, labelOf, RunRows } from './rows.ts';

@@ -2,9 +2,9 @@
 import assert from 'node:assert';
 import { without } from '../../wire/without.ts';
 import { joinedAttempts } from '../../transaction/turn.ts';
-import { isTransient, type Consumer } from '../queue/consumer.ts';
-import { codeOf } from '../queue/outage.ts';
-import { nextSerial } from '../queue/rows.ts';
+import { isTransient, type Consumer } from '../queue/worker/consumer.ts';
+import { codeOf } from '../queue/worker/outage.ts';
+import { nextSerial } from '../queue/rows/rows.ts';
 import type { Transaction } from '../transaction.ts';
 import type { Argument } from './input.ts';
 import { handedOver, labelOf, nameFields } from './rows.ts';

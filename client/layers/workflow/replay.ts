@@ -7,7 +7,7 @@ import { DtpError } from '../../wire/errors.ts';
 import { decodeValue } from '../../wire/values/values.ts';
 import { clockOf } from '../queue/clock.ts';
 import { errorText } from '../queue/error-text.ts';
-import { isA } from '../queue/outage.ts';
+import { isA } from '../queue/worker/outage.ts';
 import { contextOf, type Request, type Requests } from './context.ts';
 import { missingRows } from './input.ts';
 import { StepNames } from './names.ts';

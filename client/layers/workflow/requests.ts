@@ -6,10 +6,10 @@ import { routerOf } from '../../router-of.ts';
 import type { Transaction } from '../../transaction/transaction.ts';
 import { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
-import { editsOf } from '../queue/edits.ts';
-import { originOfStart } from '../queue/origin.ts';
+import { editsOf } from '../queue/producer/edits.ts';
+import { originOfStart } from '../queue/rows/origin.ts';
 import { checkName } from '../queue/queue.ts';
-import { nextSerial } from '../queue/rows.ts';
+import { nextSerial } from '../queue/rows/rows.ts';
 import { captureTrace } from '../queue/tracing.ts';
 import { encodeLimited, handedOver, runLimits, RunRows, type Run, type RunName, type SignalRow } from './rows.ts';
 

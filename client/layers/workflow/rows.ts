@@ -9,9 +9,9 @@ import { DtpError } from '../../wire/errors.ts';
 import { featureMark } from '../../wire/placement/feature-range.ts';
 import { encodeValue } from '../../wire/values/values.ts';
 import type { Handle } from '../handle.ts';
-import { putInLane } from '../queue/place.ts';
+import { putInLane } from '../queue/rows/place.ts';
 import type { QueueName } from '../queue/queue.ts';
-import { nextSerial, placeOf, QueueKeys, shardOf, timeOf, type Envelope, type Place } from '../queue/rows.ts';
+import { nextSerial, placeOf, QueueKeys, shardOf, timeOf, type Envelope, type Place } from '../queue/rows/rows.ts';
 import type { TraceContext } from '../queue/tracing.ts';
 
 type Parts = readonly KeyPart[];

@@ -3,7 +3,7 @@
  * lends its place to other runs. The queue's worker cannot take a place back, so the places are counted here too.
  */
 import assert from 'node:assert';
-import type { JobRun } from '../queue/job.ts';
+import type { JobRun } from '../queue/worker/job.ts';
 import type { Message } from './rows.ts';
 
 const lendAfterMs = 1_000;

@@ -1,6 +1,6 @@
 /** The deadlines of waits and retries. */
 import type { ClusterClock } from '../queue/clock.ts';
-import type { QueueKeys } from '../queue/rows.ts';
+import type { QueueKeys } from '../queue/rows/rows.ts';
 import type { Due } from './rows.ts';
 
 export async function dueAfter(

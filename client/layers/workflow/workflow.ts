@@ -3,7 +3,7 @@ import { Validator, type Schema } from '../../keys/schema.ts';
 import { checkRange, flagOf, invalid, refuseUnknown } from '../../options.ts';
 import { sameInAllCopies } from '../../wire/same-class.ts';
 import { shortened } from '../queue/error-text.ts';
-import { isA } from '../queue/outage.ts';
+import { isA } from '../queue/worker/outage.ts';
 import { yearMs, checkName, PermanentError } from '../queue/queue.ts';
 import type { Transaction } from '../transaction.ts';
 import type { AnySignals, WorkflowOutline } from './requests.ts';

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { afterEach, describe, expect, it } from 'vitest';
-import { formatDate, parseDate, ZoneMissing } from '../../../client/cli/data/dates.ts';
+import { formatDate, parseDate, ZoneMissing } from '../../../client/text/dates.ts';
 import { inputsFor } from '../../effort.ts';
 
 const zone = process.env['TZ'];

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { EventKind } from '../../../client/wire/messages/events.ts';
 import { AbortReason, Tag } from '../../../client/wire/messages/messages.ts';
-import { activityOf } from '../../../node/admin/activity.ts';
+import { activityOf } from '../../../node/status/activity.ts';
 import { TraceRecorder } from '../../../node/commit/trace-recorder.ts';
 
 function setUp(size?: { pagesMax: number; eventsPerPage: number }) {

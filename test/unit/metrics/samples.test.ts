@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
 import { quantileMs, sumOfCounts } from '../../../client/wire/messages/samples.ts';
 import { exposition, histogram } from '../../../node/metrics/exposition.ts';
-import { Histogram } from '../../../node/metrics/histogram.ts';
-import { RequestCounters } from '../../../node/metrics/requests.ts';
-import { Series } from '../../../node/metrics/series.ts';
+import { Histogram } from '../../../node/counters/histogram.ts';
+import { RequestCounters } from '../../../node/counters/requests.ts';
+import { Series } from '../../../node/counters/series.ts';
 import { seriesOf } from './series.ts';
 
 it('a histogram has inclusive, cumulative buckets in seconds, and label values are escaped', () => {

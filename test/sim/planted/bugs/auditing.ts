@@ -46,7 +46,9 @@ export const auditBugs: readonly PlantedBug[] = [
     name: 'audit-rotation-unrecorded',
     trial: 'auditedCrashes',
     wrong: 'Old files are removed without an entry, so a rotation looks like a deletion.',
-    patches: [{ module: 'node/audit/chain-space.ts', find: 'action: rotateAction', replace: 'action: `not-${rotateAction}`' }],
+    patches: [
+      { module: 'node/audit/chain-space.ts', find: 'action: rotateAction', replace: 'action: `not-${rotateAction}`' },
+    ],
   },
   {
     name: 'audit-operations-unrecorded',

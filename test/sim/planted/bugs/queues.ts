@@ -14,7 +14,7 @@ export const queueBugs: readonly PlantedBug[] = [
     wrong: 'job.done checks that the message exists, but not that the claim is still this worker’s.',
     patches: [
       {
-        module: `${folder}/completion.ts`,
+        module: `${folder}/worker/completion.ts`,
         in: 'withEffects',
         find: '$version !== $claim.version',
         replace: '$version === undefined',
@@ -29,13 +29,13 @@ export const queueBugs: readonly PlantedBug[] = [
     wrong: 'job.done commits although the message is gone, so a repetition after an unknown outcome counts twice.',
     patches: [
       {
-        module: `${folder}/completion.ts`,
+        module: `${folder}/worker/completion.ts`,
         in: 'withEffects',
         find: '$gone.length === $claims.length && $mayBeCommitted',
         replace: '$gone.length === -1',
       },
       {
-        module: `${folder}/completion.ts`,
+        module: `${folder}/worker/completion.ts`,
         in: 'withEffects',
         find: '$version !== $claim.version',
         replace: '$version !== undefined && $version !== $claim.version',
@@ -49,7 +49,7 @@ export const queueBugs: readonly PlantedBug[] = [
     wrong: 'A claim reads the lane’s head outside its transaction, so two workers can claim one message.',
     patches: [
       {
-        module: `${folder}/claims.ts`,
+        module: `${folder}/worker/claims.ts`,
         in: 'claim',
         find: '$tx.get<LaneHead | undefined>($key)',
         replace: 'db.get<LaneHead | undefined>($key)',
@@ -62,7 +62,7 @@ export const queueBugs: readonly PlantedBug[] = [
     faults: workerFaults,
     needsHealing: true,
     wrong: 'Recovery frees a dead worker’s messages without rewriting them, so two workers hold the same claim.',
-    patches: [{ module: `${folder}/failures.ts`, find: '$tx.set($key, $failure.envelope);', replace: '' }],
+    patches: [{ module: `${folder}/worker/failures.ts`, find: '$tx.set($key, $failure.envelope);', replace: '' }],
   },
   {
     name: 'ordering-key-ignored',
@@ -71,7 +71,7 @@ export const queueBugs: readonly PlantedBug[] = [
     needsHealing: true,
     wrong: 'A message enters a lane although an earlier one of its ordering key is unfinished.',
     patches: [
-      { module: `${folder}/place.ts`, in: 'reserve', find: 'orderBy !== undefined', replace: "orderBy === ''" },
+      { module: `${folder}/rows/place.ts`, in: 'reserve', find: 'orderBy !== undefined', replace: "orderBy === ''" },
     ],
   },
   {
@@ -82,7 +82,7 @@ export const queueBugs: readonly PlantedBug[] = [
     wrong: 'Cancelling a running job tells its worker, but leaves the message, so its done can commit.',
     patches: [
       {
-        module: `${folder}/cancel.ts`,
+        module: `${folder}/producer/cancel.ts`,
         find: '$tx.delete($keys.at($address, $id));',
         replace: 'if (holder === undefined) $tx.delete($keys.at($address, $id));',
       },
@@ -96,7 +96,7 @@ export const queueBugs: readonly PlantedBug[] = [
     wrong: 'A job with a generated id leaves its home without a row for the id, so it cannot be cancelled.',
     patches: [
       {
-        module: `${folder}/place.ts`,
+        module: `${folder}/rows/place.ts`,
         find: 'isGeneratedId($serial) || isOldSerial($serial)',
         replace: 'isOldSerial($serial)',
       },
@@ -110,7 +110,7 @@ export const queueBugs: readonly PlantedBug[] = [
     wrong: 'A job that completes deletes its row, although that holds its successor.',
     patches: [
       {
-        module: `${folder}/completion.ts`,
+        module: `${folder}/worker/completion.ts`,
         find: '$row !== undefined && isSuccessor($row, $claim)',
         replace: '$row !== undefined && $claim.version < 0',
       },
@@ -122,7 +122,7 @@ export const queueBugs: readonly PlantedBug[] = [
     faults: [],
     needsHealing: true,
     wrong: 'A worker that records its starts drops the earlier records.',
-    patches: [{ module: `${folder}/limits.ts`, find: '[...$usage.starts, $record]', replace: '[$record]' }],
+    patches: [{ module: `${folder}/worker/limits.ts`, find: '[...$usage.starts, $record]', replace: '[$record]' }],
   },
   {
     name: 'running-per-worker',
@@ -132,7 +132,7 @@ export const queueBugs: readonly PlantedBug[] = [
     wrong: 'The limit on running jobs counts only those of the worker that claims.',
     patches: [
       {
-        module: `${folder}/limits.ts`,
+        module: `${folder}/worker/limits.ts`,
         find: '$holder === $lease ? [] : $places',
         replace: "$holder !== '' ? [] : $places",
       },
@@ -176,6 +176,6 @@ export const queueBugs: readonly PlantedBug[] = [
     faults: [],
     needsHealing: true,
     wrong: 'The relay forwards its backlog in the order of the keys instead of the commits.',
-    patches: [{ module: `${folder}/relay.ts`, in: 'add', find: '$entries.sort($order)', replace: '$entries' }],
+    patches: [{ module: `${folder}/relay/relay.ts`, in: 'add', find: '$entries.sort($order)', replace: '$entries' }],
   },
 ];

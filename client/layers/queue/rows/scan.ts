@@ -1,0 +1,50 @@
+/** Reads of a queue that can take longer than the nodes keep history. */
+import type { Key } from '../../../keys/keys.ts';
+import type { Row } from '../../../ranges/rows.ts';
+import type { Conditions } from '../../../ranges/selector.ts';
+import { routerOf } from '../../../router-of.ts';
+import { DtpError } from '../../../wire/errors.ts';
+import type { Handle } from '../../handle.ts';
+import type { Envelope } from './rows.ts';
+
+const pageRowsMax = 200;
+const pageBytesMax = 1_024 * 1_024;
+
+/** Each page is read at its own time. The pages grow, so that a caller that needs few messages reads few. */
+export async function* pagesOf(
+  db: Handle<unknown>,
+  selector: Conditions<Key>,
+  reverse = false,
+): AsyncGenerator<Row<Envelope>[]> {
+  // An embedded node answers within the caller's turn. A purge would apply a commit, read a page and prepare the next commit in one.
+  const nextTurn = (): Promise<void> => new Promise((resolve) => routerOf(db).environment.defer(resolve));
+  for (let rest = selector, limit = 25; ; limit = Math.min(pageRowsMax, 2 * limit)) {
+    const page: Row<Envelope>[] = [];
+    let bytes = 0;
+    for await (const row of db.list<Envelope>(rest, { limit, pageSize: limit, reverse })) {
+      page.push(row);
+      bytes += row.value?.body?.length ?? 0;
+      if (bytes >= pageBytesMax) break;
+    }
+    await nextTurn();
+    if (page.length > 0) yield page;
+    if (page.length < limit && bytes < pageBytesMax) return;
+    rest = { ...selector, [reverse ? 'end' : 'after']: page.at(-1)?.key };
+    await nextTurn();
+  }
+}
+
+/** Repeats the read at the timestamp of a snapshot if it outlasts the history. A snapshot has a cost to all writers. */
+export async function withHistory<R>(db: Handle<unknown>, read: (at?: number) => Promise<R>): Promise<R> {
+  try {
+    return await read();
+  } catch (error) {
+    if (!(error instanceof DtpError) || error.code !== 'history-gone') throw error;
+  }
+  const snapshot = await db.snapshot();
+  try {
+    return await read(snapshot.at);
+  } finally {
+    await snapshot.close();
+  }
+}

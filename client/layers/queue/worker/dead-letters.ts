@@ -1,0 +1,74 @@
+/** Dead letters as the application sees them, and its hook for new ones. */
+import { invalid } from '../../../options.ts';
+import { decodeValue } from '../../../wire/values/values.ts';
+import type { Transaction } from '../../transaction.ts';
+import { isTransient, type Consumer } from './consumer.ts';
+import { errorText } from '../error-text.ts';
+import { identityOf, withOrigin } from '../rows/origin.ts';
+import { isOutage } from './outage.ts';
+import { attemptsOf, idOf, timeOf, type AttemptError, type Envelope } from '../rows/rows.ts';
+
+export interface DeadLetter {
+  readonly id: string;
+  /** As stored, without validation. */
+  readonly message: unknown;
+  readonly enqueuedAt: Date;
+  readonly attempts: number;
+  /** The last ten errors, oldest first. */
+  readonly errors: readonly AttemptError[];
+}
+
+export type DeadLetterListener = (tx: Transaction, letter: DeadLetter) => unknown;
+
+export function deadLetterOf(envelope: Envelope): DeadLetter {
+  const { body, serial, errors = [] } = envelope;
+  const enqueuedAt = new Date(timeOf(serial));
+  const letter = { id: idOf(envelope), enqueuedAt, attempts: attemptsOf(envelope) };
+  try {
+    return { ...letter, message: decodeValue(body), errors };
+  } catch (error) {
+    // One damaged message must not hide the others.
+    const message = `The message cannot be decoded: ${errorText(error)}`;
+    return { ...letter, message: undefined, errors: [...errors, { at: enqueuedAt, message }] };
+  }
+}
+
+const roundsMax = 3;
+
+/** Writes that can never commit must not keep a job claimed, so after a few rounds its dead letter is stored without them. */
+export class DeadLetterHook {
+  readonly #consumer: Consumer;
+  readonly #listener: DeadLetterListener | undefined;
+  /** By serial. */
+  readonly #errors = new Map<string, unknown[]>();
+
+  constructor(consumer: Consumer, listener: DeadLetterListener | undefined) {
+    if (listener !== undefined && typeof listener !== 'function') throw invalid('onDeadLetter', 'a function', listener);
+    this.#consumer = consumer;
+    this.#listener = listener;
+  }
+
+  /** Resolves to the reason if the listener was given up. */
+  async run(tx: Transaction, envelope: Envelope): Promise<Error | undefined> {
+    const listener = this.#listener;
+    if (listener === undefined) return undefined;
+    const { serial } = envelope;
+    const errors = this.#errors.get(serial) ?? [];
+    let isRunning = false;
+    tx.attempt().afterOutcome((outcome) => {
+      if (outcome.kind === 'committed') this.#errors.delete(serial);
+      if (outcome.kind === 'failed' && !isOutage(outcome.error) && (isRunning || !isTransient(outcome.error)))
+        this.#errors.set(serial, [...errors.slice(-roundsMax), outcome.error]);
+    });
+    if (errors.length >= roundsMax) return new Error('onDeadLetter did not commit', { cause: errors.at(-1) });
+    isRunning = true;
+    try {
+      // Not `setOrigin`: a dead letter that is retried can come here again.
+      const cause = `${identityOf(this.#consumer.keys.name, envelope)} dead`;
+      await this.#consumer.inOwnContext(() => withOrigin(cause, () => listener(tx, deadLetterOf(envelope))));
+    } finally {
+      isRunning = false;
+    }
+    return undefined;
+  }
+}

@@ -1,0 +1,51 @@
+/** `worker.idle()`: waits until a queue has nothing left to do for now. */
+import { refuseUnknown, type OperationOptions } from '../../../options.ts';
+import { DtpError } from '../../../wire/errors.ts';
+import { wallMsOf } from '../../../wire/instants.ts';
+import { isTransient, type Consumer } from './consumer.ts';
+import { limitOf } from '../queue.ts';
+import { kindOf, lanesOf, timeOf, type Settings } from '../rows/rows.ts';
+
+const pollMsMin = 10;
+const pollMsMax = 250;
+
+export async function untilIdle(
+  consumer: Consumer,
+  isBusy: () => boolean,
+  options: OperationOptions = {},
+): Promise<void> {
+  refuseUnknown(options, { timeoutMs: true, signal: true }, 'the options of idle');
+  const { router, keys } = consumer;
+  const timeoutMs = limitOf('timeoutMs', options.timeoutMs ?? Infinity);
+  const { signal } = options;
+  const startMs = router.nowMs();
+  const leftMs = (): number => Math.ceil(startMs + timeoutMs - router.nowMs());
+  while (!consumer.hasEnded && signal?.aborted !== true) {
+    if (leftMs() <= 0)
+      throw new DtpError('deadline-exceeded', `Queue ${keys.name} was not idle within ${timeoutMs} ms.`);
+    try {
+      const limit = { signal, timeoutMs: Math.max(1, Math.min(leftMs(), 10_000)) };
+      if (!isBusy() && !(await hasWork(consumer, limit)) && !isBusy()) return;
+    } catch (error) {
+      if (!isTransient(error) && (error as DtpError).code !== 'history-gone' && !consumer.hasEnded) throw error;
+    }
+    await consumer.sleep(Math.min(pollMsMax, leftMs(), Math.max(pollMsMin, (router.nowMs() - startMs) / 10)));
+  }
+  const why = consumer.hasEnded ? 'The worker was stopped' : 'The wait was cancelled';
+  throw new DtpError('cancelled', `${why} before queue ${keys.name} was idle.`);
+}
+
+/** Reads all lanes at one timestamp, because a job can enqueue another as it ends. */
+async function hasWork(consumer: Consumer, limit: OperationOptions): Promise<boolean> {
+  const { db, keys, router } = consumer;
+  const list = db.list<Settings>(keys.control('settings'), limit);
+  const [settings] = await list.toArray();
+  const at = list.at as number;
+  const lanes = lanesOf(settings?.value);
+  const firsts = await Promise.all(
+    lanes.map((lane) => db.list(keys.lane(lane), { ...limit, at, limit: 1, keysOnly: true }).toArray()),
+  );
+  const delayed = Math.max(wallMsOf(at), Math.ceil(consumer.retryDueAt));
+  const dueBy = { immediate: Infinity, delayed, dated: router.wallMsAt(at) };
+  return lanes.some(({ lane }, i) => firsts[i]?.some(({ key }) => timeOf(key[1] as string) <= dueBy[kindOf(lane)]));
+}
