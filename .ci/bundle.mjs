@@ -45,9 +45,8 @@ function withPlainExports(code) {
 }
 
 /** Keeps the positions that stack traces need: every source line, and every call. That is a third of a full map. */
-function reducedMap({ code, map: { sources, mappings } }, published) {
+function reducedMap({ code, map: { sources, mappings } }) {
   const lines = code.split('\n');
-  const shifts = published.split('\n').map((text, line) => lines[line].length - text.length);
   const call = /new |await |#?[\w$]*\(/y;
   const reduced = decode(mappings).map((segments, line) =>
     segments
@@ -55,7 +54,7 @@ function reducedMap({ code, map: { sources, mappings } }, published) {
         call.lastIndex = column;
         return source !== segments[i - 1]?.[1] || sourceLine !== segments[i - 1]?.[2] || call.test(lines[line]);
       })
-      .map(([column, ...origin]) => [Math.max(0, column - shifts[line]), ...origin.slice(0, 3)]),
+      .map((segment) => segment.slice(0, 4)),
   );
   return JSON.stringify({ version: 3, sources, names: [], mappings: encode(reduced) });
 }
@@ -87,10 +86,9 @@ async function bundle(folder, entries, external) {
   await build.close();
   mkdirSync(dir, { recursive: true });
   for (const chunk of output.filter(({ type }) => type === 'chunk')) {
-    // Only the copy that users step through keeps its indentation. The sources have no tabs, so no string changes.
-    const code = folder === 'esm' ? chunk.code : withPlainExports(chunk.code).replaceAll(/^\t+/gm, '');
+    const code = folder === 'esm' ? chunk.code : withPlainExports(chunk.code);
     writeFileSync(path.join(dir, chunk.fileName), withTracingHint(code, chunk));
-    if (chunk.map) writeFileSync(path.join(dir, `${chunk.fileName}.map`), reducedMap(chunk, code));
+    if (chunk.map) writeFileSync(path.join(dir, `${chunk.fileName}.map`), reducedMap(chunk));
   }
 }
 

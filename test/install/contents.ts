@@ -19,8 +19,9 @@ export function filesOf(directory: string): Files {
 /** Relative references of a file to others. */
 function* referencesOf(file: string, text: string): Generator<string> {
   const all = (pattern: RegExp): string[] => [...text.matchAll(pattern)].map(([, found = '']) => found);
-  // Source maps, and links to source files, refer to the repository.
+  // Links to source files may refer to tests, which only the repository has.
   if (file.endsWith('.md')) yield* all(/\]\(([^)#\s:]+)(?<!\.ts)(?:#[^)]*)?\)/g);
+  else if (file.endsWith('.map')) yield* (JSON.parse(text) as { sources: string[] }).sources;
   else if (/\.(c?js|d\.ts)$/.test(file))
     yield* [
       ...all(/(?:\bfrom|\bimport|\brequire)\s*\(?\s*["'](\.[^"']+)["']/g),

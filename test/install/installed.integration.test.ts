@@ -38,10 +38,10 @@ it('contains every file that it references, and declares every package that it l
   );
 });
 
-it('has at most 1,500 files and 12 MB', () => {
+it('has at most 2,500 files and 20 MB', () => {
   const sizes = [...filesOf(installed).keys()].map((file) => statSync(path.join(installed, file)).size);
-  expect(sizes.length).toBeLessThanOrEqual(1_500);
-  expect(sizes.reduce((sum, size) => sum + size)).toBeLessThanOrEqual(12_000_000);
+  expect(sizes.length).toBeLessThanOrEqual(2_500);
+  expect(sizes.reduce((sum, size) => sum + size)).toBeLessThanOrEqual(20_000_000);
 });
 
 const printStack = 'console.log(new Error().stack)';
@@ -62,7 +62,7 @@ it.each([
   const frames = [...output.matchAll(/node_modules\/dtp-cluster\/(\S+)(?<!\/main\.js):(\d+):(\d+)/g)];
   expect(frames.map(([, file]) => file).filter((file) => !file.endsWith('.ts'))).toEqual([]);
   const calls = frames.map(([, file, line, column]) => {
-    const lines = readFileSync(path.join(root, file), 'utf8').split('\n');
+    const lines = readFileSync(path.join(installed, file), 'utf8').split('\n');
     return lines[Number(line) - 1].slice(Number(column) - 1).slice(0, call.length);
   });
   expect(calls).toContain(call);
