@@ -244,11 +244,14 @@ room(
 const product = Object.keys(rooms).filter((name) => name !== 'scripts');
 room('simulator', '^node/testing/(?!index[.]ts$)', ...product);
 room('testing', '^node/testing/index[.]ts$', ...product, 'simulator');
+// The benchmarks and the simulation run the same application.
+room('order-entry', '^bench/order-entry/(application|inputs|rows)[.]ts$', ...product);
 room(
   'sim',
   '^test/sim/(?!planted/|workflows/|gateway/|restored/|backup-life/|.*[.]test[.]ts$)',
   ...product,
   'simulator',
+  'order-entry',
 );
 // Unit tests and simulated workloads share the backup folder in memory.
 room('backup-scene', '^test/unit/backup/scene[.]ts$', ...product, 'simulator', 'sim', 'testing');
@@ -260,6 +263,7 @@ room(
   'sim',
   'testing',
   'backup-scene',
+  'order-entry',
 );
 room('released', '^test/(compat/released|npm)[.]ts$');
 // Ten million finished jobs would take hours, so their rows are written into the tables of stopped nodes.
@@ -270,13 +274,17 @@ room(
   '^bench/(networks/(simulated|layout)|overload/(simulated|traffic))[.]ts$',
   ...product,
   'simulator',
+  'order-entry',
 );
+// Instructions are counted in one thread, which constructs its nodes itself.
+room('bench/counted', '^bench/instructions/(?!command)', ...product, 'simulator', 'order-entry', 'released');
 // Events that need exact timing are measured in a simulated cluster, through the public testing API.
 room(
   'bench',
-  '^bench/(?!(queues/finished-jobs|networks/(simulated|layout)|overload/(simulated|traffic))[.]ts$)',
+  '^bench/(?!instructions/(?!command))(?!(queues/finished-jobs|networks/(simulated|layout)|overload/(simulated|traffic))[.]ts$)',
   'bench/simulated-sites',
   'bench/finished-jobs',
+  'bench/counted',
   'dashboard/site',
   'client/adapters',
   'client/participants',

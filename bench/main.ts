@@ -10,6 +10,7 @@ import { registerCompare } from './figures/compare.ts';
 import { registerFloor } from './floor/command.ts';
 import { registerGrowth } from './growth/command.ts';
 import { registerHealing } from './healing/command.ts';
+import { registerInstructions } from './instructions/command.ts';
 import { registerIndexes } from './layers/command.ts';
 import { registerCompaction } from './compaction.ts';
 import { registerGateway } from './gateway/command.ts';
@@ -19,6 +20,7 @@ import { registerLostNode } from './members/lost-node.ts';
 import { registerMicro } from './micro/command.ts';
 import { registerNetworks } from './networks/command.ts';
 import { runProgram } from './options.ts';
+import { registerOrderEntry } from './order-entry/command.ts';
 import { registerOverload } from './overload/command.ts';
 import { registerParticipants } from './participants/command.ts';
 import { registerProtocols } from './protocols.ts';
@@ -61,6 +63,8 @@ Without a command: figures. Each has options of its own:
   npm run bench -- dashboard --rounds 1
   npm run bench -- networks --part simulated
   npm run bench -- overload --part simulated --nodes 3
+  npm run bench -- order-entry --target plain,serializable
+  npm run bench -- instructions --workload put
   npm run bench -- micro
   npm run bench -- floor
   npm run bench -- protocols --out bench-results`);
@@ -91,6 +95,8 @@ registerOutage(program);
 registerDashboard(program);
 registerNetworks(program);
 registerOverload(program);
+registerOrderEntry(program);
+registerInstructions(program);
 registerMicro(program);
 registerFloor(program);
 registerProtocols(program);

@@ -12,11 +12,15 @@ export interface Postgres {
   readonly pids: readonly number[];
 }
 
-export async function startPostgres(stage: Stage, standbys: number): Promise<Postgres> {
+export async function startPostgres(
+  stage: Stage,
+  standbys: number,
+  { connections = 16, settings = [] }: { connections?: number; settings?: readonly string[] } = {},
+): Promise<Postgres> {
   const servers = stage.own(new Servers('workflows'));
   const ports = await freePorts(1 + standbys);
   const url = `postgres://postgres@127.0.0.1:${ports[0]}/postgres`;
-  const pool = new pg.Pool({ connectionString: url, max: 16, idleTimeoutMillis: 0 }).on('error', () => {});
+  const pool = new pg.Pool({ connectionString: url, max: connections, idleTimeoutMillis: 0 }).on('error', () => {});
   stage.atEnd(() => pool.end());
   for (const [i, port] of ports.entries()) {
     const id = `p${i}`;
@@ -39,6 +43,7 @@ export async function startPostgres(stage: Stage, standbys: number): Promise<Pos
       '127.0.0.1',
       '-c',
       'max_prepared_transactions=100',
+      ...settings.flatMap((setting) => ['-c', setting]),
     ];
     if (standbys > 0) args.push('-c', 'synchronous_standby_names=ANY 1 (*)');
     await servers.start([{ id, port, program: program('postgres'), args, unprivileged: true }]);

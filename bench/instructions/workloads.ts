@@ -1,0 +1,64 @@
+/** The calls whose instructions are counted. One caller makes them, one after another. */
+import type { Database } from '../../client/database.ts';
+import { OrderEntry } from '../order-entry/application.ts';
+import { perform, upTo, type Inputs, type Kind, type Sizes } from '../order-entry/inputs.ts';
+import type { Library } from '../order-entry/rows.ts';
+
+/** The number of counted calls. */
+export const callCounts = { newOrder: 150, payment: 300, list: 200, put: 1_000, transfer: 800, get: 1_000 } as const;
+export type WorkloadName = keyof typeof callCounts;
+export const workloadNames = Object.keys(callCounts) as WorkloadName[];
+
+export const sizes: Sizes = { warehouses: 1, items: 1_000, districts: 10, customers: 30, names: 10, orders: 10 };
+const keys = 200;
+
+/** Draws the input of a call, which is not counted, and returns the call. */
+export type Workload = (index: number) => () => Promise<unknown>;
+
+/** The handles take turns at the order-entry calls, as application servers would. */
+export async function loadWorkloads(
+  library: Library,
+  handles: readonly Database[],
+  inputs: Inputs,
+): Promise<Record<WorkloadName, Workload>> {
+  const applications = handles.map((handle) => new OrderEntry(library, handle, 'plain', inputs));
+  const [db, application] = [handles[0]!, applications[0]!];
+  const value = Buffer.from(inputs.text(100));
+  await application.load();
+  await db.setMany(upTo(keys).map((i) => [`value:${i}`, value]));
+  await db.setMany(upTo(keys).map((i) => [['account', i], 1_000]));
+  const ofKind =
+    (kind: Kind): Workload =>
+    (index) => {
+      const call = inputs.draw(kind);
+      return () => perform(applications[index % applications.length]!, call, () => {});
+    };
+  return {
+    newOrder: ofKind('newOrder'),
+    payment: ofKind('payment'),
+    // The lines of two orders, about 20 rows.
+    list() {
+      const first = inputs.between(1, sizes.orders - 1);
+      const lines = application.rows.linesOf(1, inputs.between(1, sizes.districts), first, first + 2);
+      return () => db.list(lines).toArray();
+    },
+    put() {
+      const key = `value:${inputs.between(1, keys)}`;
+      return () => db.set(key, value);
+    },
+    transfer() {
+      const from = ['account', inputs.between(1, keys / 2)];
+      const to = ['account', inputs.between(keys / 2 + 1, keys)];
+      return () =>
+        db.transaction(async (tx) => {
+          const [source, target] = await tx.getMany<number>([from, to]);
+          tx.set(from, source! - 1);
+          tx.set(to, target! + 1);
+        });
+    },
+    get() {
+      const key = `value:${inputs.between(1, keys)}`;
+      return () => db.get(key);
+    },
+  };
+}
