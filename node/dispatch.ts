@@ -197,6 +197,7 @@ function ofLedgerClients({ ledgerService, authorizer }: Parts): ClientHandlers {
 const ofClients = ({ clientReads, localReads, clientRanges, commits, resolver }: Parts): ClientHandlers => ({
   [Tag.get]: (client, message) => localReads.takesGet(client, message) || clientReads.onGet(client, message),
   [Tag.read]: (client, message) => clientReads.onRead(client, message),
+  [Tag.getAt]: (client, message) => clientRanges.onGetAt(client, message),
   [Tag.range]: (client, message) => clientRanges.onRange(client, message),
   [Tag.watch]: (client, message) => clientRanges.onWatch(client, message),
   [Tag.commit]: (client, message) => commits.onCommit(client, message),

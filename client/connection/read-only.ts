@@ -7,7 +7,7 @@ export const readOnlyMessage = `This handle is read-only. ${advice}`;
 
 /** A commit that writes is refused before it becomes a message. Nodes seal the ledger without being asked, too. */
 const allowed: ReadonlySet<Tag> = new Set([
-  ...[Tag.get, Tag.read, Tag.range, Tag.watch, Tag.commit, Tag.backupLeaves, Tag.backupRows],
+  ...[Tag.get, Tag.read, Tag.getAt, Tag.range, Tag.watch, Tag.commit, Tag.backupLeaves, Tag.backupRows],
   ...[Tag.ledgerSeal, Tag.ledgerConsistency, Tag.ledgerHistory, Tag.ledgerProve, Tag.ledgerInspect],
   ...[Tag.viewWanted, Tag.status, Tag.progressWanted, Tag.explain, Tag.recent, Tag.listPoints, Tag.inspectLoad],
   ...[Tag.audit, Tag.auditKeys, Tag.auditLogWanted, Tag.accessWanted],

@@ -14,7 +14,7 @@ import { DtpError } from '../wire/errors.ts';
 import { key as isKey } from '../wire/messages/field-types.ts';
 import { fieldsOf, namesOf, type Fields } from '../wire/messages/fields.ts';
 import { Tag, type Failed } from '../wire/messages/messages.ts';
-import type { Ranged, RangeMessage, Watch } from '../wire/messages/range-messages.ts';
+import type { GetAt, Ranged, RangeMessage, Watch } from '../wire/messages/range-messages.ts';
 import type { View } from '../wire/placement/view.ts';
 import { isVersionLead } from '../wire/version-lead.ts';
 import type { PacedCall } from '../connection/send-window.ts';
@@ -36,7 +36,9 @@ export interface PageRequest {
   readonly isWatch: boolean;
   /** The node may answer without a majority. */
   readonly isLocal?: boolean;
-  readonly compose: (request: number, deadlineMs: number, epoch: number) => RangeMessage | Watch;
+  /** The lowest feature level of a node that knows the message. */
+  readonly level?: number;
+  readonly compose: (request: number, deadlineMs: number, epoch: number) => RangeMessage | GetAt | Watch;
 }
 
 export type Ask = (question: PageRequest) => Promise<Page>;
@@ -98,7 +100,7 @@ export class PageCall extends Call<Page> implements Exchange {
   }
 
   protected start(): void {
-    const { route, isWatch, isLocal, compose } = this.#question;
+    const { route, isWatch, isLocal, level = 0, compose } = this.#question;
     const { router } = this;
     const best = isLocal === true ? router.nearestFor(route.partition, null) : router.replicaFor(route.partition, null);
     const peer = route.detour?.takesWork === true ? route.detour : best;
@@ -109,6 +111,7 @@ export class PageCall extends Call<Page> implements Exchange {
     }
     if (this.#obstacle === 'unreachable') this.#obstacle = null;
     if (isOfFirstRelease(peer)) return this.fail(notSupported(peer, 'lists, snapshots or watches'));
+    if ((peer.session?.peer.level ?? 0) < level) return this.fail(notSupported(peer, 'this read'));
     const replaced = replacementBy(peer, router.view);
     if (replaced !== null) return this.fail(replaced);
     const deadlineMs = (): number =>

@@ -7,7 +7,7 @@ import { RangeFlag } from '../wire/messages/range-messages.ts';
 import type { Value, Version } from '../wire/messages/transaction.ts';
 import { keyBehind, keyRange } from '../wire/placement/key-range.ts';
 import { present, type Moment } from './instant.ts';
-import { asking } from './page-call.ts';
+import { asking, type Ask } from './page-call.ts';
 import { Pager } from './pages.ts';
 
 /** An encoded value with its version. The value is null if the key is absent. */
@@ -23,8 +23,12 @@ export async function readAt(
   options: OperationOptions,
   flags = 0,
 ): Promise<Stored> {
+  return readOne(router, asking(router, options), key, moment, flags);
+}
+
+export async function readOne(router: Router, ask: Ask, key: EncodedKey, moment: Moment, flags = 0): Promise<Stored> {
   const range = keyRange(key, keyBehind(key), router.view.partitions);
-  const pager = new Pager(router, asking(router, options), { range, moment, flags });
+  const pager = new Pager(router, ask, { range, moment, flags });
   while (!pager.isDone) {
     const [, version, value] = unpackRows((await pager.next(1)).rows);
     if (version !== undefined) return { version: version as Version, value: value as Value };

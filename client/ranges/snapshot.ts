@@ -5,16 +5,15 @@
 import { encodeKey, type Key } from '../keys/keys.ts';
 import { checkOperationOptions, invalid, refuseUnknown, type OperationOptions } from '../options.ts';
 import type { Router } from '../connection/routing.ts';
+import { decodeOf } from '../keys/stored.ts';
 import type { Parts, TypedKey, ValuesOf } from '../keys/space.ts';
 import { entryOf, type VersionedValue } from '../transaction/transaction.ts';
-import type { Timer } from '../wire/environment.ts';
 import { DtpError } from '../wire/errors.ts';
-import { endOfKeys, keyRange } from '../wire/placement/key-range.ts';
-import { RangeFlag } from '../wire/messages/range-messages.ts';
+import { HistoryHold, requestHold } from './history-hold.ts';
 import { momentOf, type ReadTimestamp, type Moment } from './instant.ts';
 import { count, Listing, type CountOptions, type ListOptions } from './list.ts';
 import { asking, type Page } from './page-call.ts';
-import { Pager } from './pages.ts';
+import { readMany } from './read-many.ts';
 import type { Row } from './rows.ts';
 import type { Selector, TypedSelector } from './selector.ts';
 import { hasKey, readAt } from './point-read.ts';
@@ -27,18 +26,10 @@ export interface SnapshotOptions extends OperationOptions {
 type Timeless<Options> = Omit<Options, 'at' | 'staleMs'>;
 
 const optionNames: Record<keyof SnapshotOptions, true> = { at: true, timeoutMs: true, signal: true };
-/** Two renewals may fail before the hold expires. */
-const renewalsPerHold = 3;
-const renewalMsMin = 50;
 
 export async function openSnapshot(router: Router, options: SnapshotOptions = {}): Promise<Snapshot> {
   refuseUnknown(options, optionNames, 'the options of snapshot');
-  return new Snapshot(router, await hold(router, momentOf('at', options.at), options));
-}
-
-function hold(router: Router, moment: Moment, options: OperationOptions): Promise<Page> {
-  const range = keyRange('', endOfKeys, router.view.partitions);
-  return new Pager(router, asking(router, options), { range, moment, flags: RangeFlag.hold }).next(0);
+  return new Snapshot(router, await requestHold(router, asking(router, options), momentOf('at', options.at)));
 }
 
 /**
@@ -51,17 +42,14 @@ export class Snapshot {
   /** The read timestamp as a time on the nodes' clocks. */
   readonly time: Date;
   readonly #router: Router;
-  readonly #moment: Moment;
-  /** Null after `close`. */
-  #renewal: Timer | null;
+  readonly #hold: HistoryHold;
 
   /** Created by `db.snapshot`. */
-  constructor(router: Router, { at, line, holdMs }: Page) {
-    this.at = at;
-    this.time = new Date(router.wallMsAt(at));
+  constructor(router: Router, page: Page) {
+    this.at = page.at;
+    this.time = new Date(router.wallMsAt(page.at));
     this.#router = router;
-    this.#moment = { at, line };
-    this.#renewal = this.#renewEvery(Math.max(renewalMsMin, holdMs / renewalsPerHold));
+    this.#hold = new HistoryHold(router, page);
   }
 
   get<Value>(key: TypedKey<Value, unknown>, options?: OperationOptions): Promise<Value | undefined>;
@@ -75,9 +63,15 @@ export class Snapshot {
     options?: OperationOptions,
   ): Promise<ValuesOf<K>>;
   getMany<T = unknown>(keys: readonly Key[], options?: OperationOptions): Promise<T[]>;
-  async getMany(keys: readonly Key[], options?: OperationOptions): Promise<unknown[]> {
+  async getMany(keys: readonly Key[], options: OperationOptions = {}): Promise<unknown[]> {
     if (!Array.isArray(keys)) throw invalid('keys', 'an array', keys);
-    return Promise.all(keys.map((key: Key) => this.get(key, options)));
+    if (keys.length === 0) return [];
+    checkOperationOptions(options);
+    // The caller may change its array before the answer arrives.
+    const wanted = keys.map((key: Key) => ({ key, encoded: encodeKey(key) }));
+    const encodedKeys = wanted.map(({ encoded }) => encoded);
+    const found = await readMany(this.#router, asking(this.#router, options), encodedKeys, this.#momentFor(options));
+    return wanted.map(({ key, encoded }) => decodeOf(key, found.get(encoded)?.value ?? null));
   }
 
   entry<Value>(key: TypedKey<Value, unknown>, options?: OperationOptions): Promise<VersionedValue<Value> | undefined>;
@@ -112,8 +106,7 @@ export class Snapshot {
 
   /** Releases the snapshot. Safe to call more than once. */
   close(): Promise<void> {
-    this.#renewal?.cancel();
-    this.#renewal = null;
+    this.#hold.release();
     return Promise.resolve();
   }
 
@@ -123,19 +116,9 @@ export class Snapshot {
   }
 
   #momentFor(options: CountOptions | undefined): Moment {
-    if (this.#renewal === null)
+    if (this.#hold.isReleased)
       throw new DtpError('closed', 'The snapshot was closed.', { advice: 'Open another with db.snapshot.' });
     if (options?.at !== undefined) throw invalid('at', 'in a snapshot, which has its own timestamp, none', options.at);
-    return this.#moment;
-  }
-
-  /** Renewals do not keep the process alive. Their errors are ignored, because the next read reports them. */
-  #renewEvery(intervalMs: number): Timer {
-    const again = (error?: unknown): void => {
-      const isPermanent = this.#router.closed || (error instanceof DtpError && !error.retryable);
-      if (this.#renewal !== null && !isPermanent) this.#renewal = this.#renewEvery(intervalMs);
-    };
-    const renew = (): void => void hold(this.#router, this.#moment, {}).then(() => again(), again);
-    return this.#router.later(intervalMs, renew, this.#router.environment.background);
+    return this.#hold.moment;
   }
 }

@@ -19,7 +19,7 @@ import {
   type Read,
   type Resolve,
 } from '../../client/wire/messages/messages.ts';
-import { RangeFlag, type RangeMessage, type Watch } from '../../client/wire/messages/range-messages.ts';
+import { RangeFlag, type GetAt, type RangeMessage, type Watch } from '../../client/wire/messages/range-messages.ts';
 import type { Key } from '../../client/wire/messages/transaction.ts';
 import { parseBody } from '../commit/body.ts';
 import { operationKeys } from '../commit/coordinator/operations.ts';
@@ -60,6 +60,7 @@ const seeStatus = unless<unknown>((_message, { identity }) => identity.by === 'n
 export const permissions = {
   [Tag.get]: readEach,
   [Tag.read]: readEach,
+  [Tag.getAt]: readEach,
   [Tag.commit]: commit,
   [Tag.range]: range,
   [Tag.watch]: range,
@@ -111,7 +112,7 @@ export const permissions = {
 
 export type ClientTag = keyof typeof permissions;
 
-function readEach(message: Get | Read, { rights }: Principal): string | null {
+function readEach(message: Get | Read | GetAt, { rights }: Principal): string | null {
   return lackOf('read', rights.mayRead, fieldsOf(message).keys);
 }
 

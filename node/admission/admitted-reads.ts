@@ -35,7 +35,7 @@ export class AdmittedReads {
 
   enter(read: ReadRequest): void {
     const { tag, request, parts, deadlineAtMs } = read;
-    const fixedCost = tag === Tag.get || tag === Tag.read ? costPerKey : costPerPage;
+    const fixedCost = tag === Tag.get || tag === Tag.read || tag === Tag.getAt ? costPerKey : costPerPage;
     const cost = Math.min(limits.answerBytesTarget, Math.ceil(parts * (fixedCost + this.#expected(tag).each)));
     const start = (): void => {
       this.#starting = read;

@@ -64,6 +64,7 @@ const ranged = (name: string): Action<MessageOf<typeof Tag.range | typeof Tag.wa
 export const actions: { readonly [K in ClientTag]: Action<MessageOf<K>> } = {
   [Tag.get]: ordinary('read'),
   [Tag.read]: ordinary('read'),
+  [Tag.getAt]: ordinary('read'),
   [Tag.commit]: { name: 'write', describe: write },
   [Tag.range]: ranged('list'),
   [Tag.watch]: ranged('watch'),

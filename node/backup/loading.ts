@@ -35,6 +35,7 @@ export interface LoadingOptions {
 const usesData: ReadonlySet<Tag> = new Set([
   Tag.get,
   Tag.read,
+  Tag.getAt,
   Tag.range,
   Tag.watch,
   Tag.commit,

@@ -26,7 +26,7 @@ const answerBytesMax = 2 * 1_024 * 1_024;
 /** The expected size of a response before any has been measured. */
 const answerBytesAtFirst = answerBytesMax / 16;
 
-const readTags = [Tag.get, Tag.read, Tag.range, Tag.backupLeaves, Tag.backupRows] as const;
+const readTags = [Tag.get, Tag.read, Tag.getAt, Tag.range, Tag.backupLeaves, Tag.backupRows] as const;
 type Read = Extract<SessionMessage, readonly [(typeof readTags)[number], ...unknown[]]>;
 const reads: ReadonlySet<Tag> = new Set(readTags);
 /** Requests that get one prompt and possibly large response. */
@@ -143,7 +143,7 @@ export class Caller {
     this.reads.enter({
       tag: read[0],
       request: read[1],
-      parts: read[0] === Tag.get || read[0] === Tag.read ? Math.max(1, read[4].length) : 1,
+      parts: read[0] === Tag.get || read[0] === Tag.read || read[0] === Tag.getAt ? Math.max(1, read[4].length) : 1,
       deadlineAtMs: arrivedAtMs + Math.min(read[2], limits.deadlineMsMax),
       start: () => this.#options.handle(this, read),
       refuse: this.#refuse,

@@ -35,7 +35,7 @@ export class RequestMeter {
 
   received(message: Message): void {
     if (message[0] === Tag.commit) this.#commits.set(message[1], this.#counters.nowMs());
-    else if (message[0] === Tag.get || message[0] === Tag.read || message[0] === Tag.range)
+    else if (message[0] === Tag.get || message[0] === Tag.read || message[0] === Tag.getAt || message[0] === Tag.range)
       this.#reads.set(message[1], this.#counters.nowMs());
   }
 

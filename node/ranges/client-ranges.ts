@@ -8,12 +8,14 @@ import { noPackedRows, summaryOf, unpackRows } from '../../client/wire/messages/
 import {
   NEWEST,
   RangeFlag,
+  type GetAt,
   type PackedRows,
   type Ranged,
   type RangeMessage,
   type Watch,
 } from '../../client/wire/messages/range-messages.ts';
 import type { Key, Version } from '../../client/wire/messages/transaction.ts';
+import { rangeOfKeys } from '../../client/wire/placement/key-range.ts';
 import { versionAtTime } from '../../client/wire/version-lead.ts';
 import type { Client } from '../commit/client.ts';
 import type { HybridClock } from '../commit/clock.ts';
@@ -26,7 +28,7 @@ import type { Horizon } from './horizon.ts';
 import { staleMsIn, type LocalReads } from './local/local-reads.ts';
 import { mergePacked } from './merge.ts';
 import type { ScanAnswers } from './scan-answers.ts';
-import { goneInWords, type ScanFailed, type Scans, type ScanWanted } from './scans.ts';
+import { goneInWords, noRows, type ScanFailed, type Scans, type ScanWanted } from './scans.ts';
 import { readFilled } from './sparse-pages.ts';
 import type { Watches } from './watches.ts';
 import type { AdmittedReads } from '../admission/admitted-reads.ts';
@@ -124,6 +126,22 @@ export class ClientRanges {
     };
     const rowFlags = (flags & RangeFlag.reverse) | (withValues ? 0 : RangeFlag.keysOnly);
     this.#options.localReads.read({ staleMs, at, keys: [], range, limit, flags: rowFlags, deadlineMs, use, fallBack });
+  }
+
+  /** A scan that is limited to the keys. Like any read of the past, it neither deletes expired keys nor waits for held ones. */
+  onGetAt(client: Client, [, request, deadlineMs, epoch, keys, at, timeline]: GetAt): void {
+    const { topology, scans, nowMs, pageRowsMax: limit } = this.#options;
+    const failed: ScanFailed = (code, why) => client.send([Tag.failed, request, code, why]);
+    const rejection = this.#rejection(epoch, timeline, at);
+    if (rejection !== null) return failed(...rejection);
+    if (keys.length === 0) return failed('invalid-argument', 'the request has no keys');
+    const range = rangeOfKeys(keys, topology.partitionOf);
+    const deadlineAtMs = nowMs() + Math.min(deadlineMs, limits.deadlineMsMax);
+    const respond = this.#responder(client, request, false);
+    // One replica may have all of the keys, instead of its share.
+    const wanted = { ...noRows, range, at, limit, replicaRowsMin: limit, withValues: true, isNewest: false };
+    const read = (): void => scans.read({ ...wanted, deadlineAtMs, done: (page) => respond(page), failed });
+    scans.verify(at, range, deadlineAtMs, read, failed);
   }
 
   onWatch(client: Client & { readonly reads: AdmittedReads }, message: Watch): void {

@@ -6,7 +6,8 @@ import type { Group, Topology } from '../membership/topology.ts';
 /** By view, the groups of all partitions. */
 const allGroups = new WeakMap<object, readonly Group[]>();
 
-export function groupsIn(topology: Topology, { first, end }: KeyRange): readonly Group[] {
+export function groupsIn(topology: Topology, { first, end, only }: KeyRange): readonly Group[] {
+  if (only !== undefined) return topology.groupsOf([...only.values()]);
   const isAll = end - first === topology.view.partitions;
   const known = isAll ? allGroups.get(topology.view) : undefined;
   if (known !== undefined) return known;

@@ -5,6 +5,7 @@ import { familyOf } from '../../client/wire/placement/families.ts';
 import { fieldsOf } from '../../client/wire/messages/fields.ts';
 import { endOfKeys, type KeyRange } from '../../client/wire/placement/key-range.ts';
 import { Tag, type Message } from '../../client/wire/messages/messages.ts';
+import { levelOfGetAt } from '../../client/wire/messages/range-messages.ts';
 import { parseBody } from '../commit/body.ts';
 import type { Levels } from '../membership/levels.ts';
 import type { Outbox } from '../membership/outbox.ts';
@@ -44,6 +45,8 @@ export class RangeGuard {
       levels,
       store,
     } = this.#options;
+    if (message[0] === Tag.getAt && levels.current < levelOfGetAt)
+      return ['not-supported', `getAt needs feature level ${levelOfGetAt}, and the cluster is at ${levels.current}`];
     const ranges = this.#rangesIn(message);
     for (const { to, first, end } of ranges) {
       if (to > endOfKeys)

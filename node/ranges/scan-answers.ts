@@ -9,7 +9,7 @@ import { key as isKey, partitionList } from '../../client/wire/messages/field-ty
 import { addNames, namesOf } from '../../client/wire/messages/fields.ts';
 import { Tag, type Message } from '../../client/wire/messages/messages.ts';
 import { featureRange, isFeatureKey } from '../../client/wire/placement/feature-range.ts';
-import type { KeyRange } from '../../client/wire/placement/key-range.ts';
+import { rangeOfKeys, type KeyRange } from '../../client/wire/placement/key-range.ts';
 import { RangeFlag, type Scan, type Scanned } from '../../client/wire/messages/range-messages.ts';
 import { formatTxnId, type TxnId, type Version } from '../../client/wire/messages/transaction.ts';
 import { TransientSet } from '../../client/wire/transient.ts';
@@ -31,7 +31,7 @@ import type { MalformedKeys } from './malformed-keys.ts';
 import type { TurnBudget } from './turn-budget.ts';
 
 export interface ScanAnswersOptions {
-  readonly topology: Pick<Topology, 'self' | 'epoch' | 'isMine' | 'groupOf'>;
+  readonly topology: Pick<Topology, 'self' | 'epoch' | 'isMine' | 'groupOf' | 'partitionOf'>;
   readonly store: DigestSource & {
     readonly past: { readonly families: FamilyCache };
     readonly syncState: Pick<SyncState, 'isInSync' | 'count' | 'isLoading'>;
@@ -91,9 +91,10 @@ export class ScanAnswers {
 
   onScan(requester: string, message: Scan): void {
     const [, request, epoch, waitMs, from, to, first, end, at, isNewest, since, resume, limit, flags] = message;
-    const { tombstonesOf, digestsOf } = namesOf(message);
-    const { gate, nowMs } = this.#options;
-    const range = { from, to, first, end };
+    const { tombstonesOf, digestsOf, keys } = namesOf(message);
+    const { topology, gate, nowMs } = this.#options;
+    const hasKeys = Array.isArray(keys) && keys.length > 0 && keys.every(isKey);
+    const range = hasKeys ? rangeOfKeys(keys, topology.partitionOf) : { from, to, first, end };
     const question: Question = {
       requester,
       request,
@@ -294,8 +295,9 @@ export class ScanAnswers {
     );
   }
 
-  #ownIn({ first, end }: KeyRange, holds: (partition: number) => boolean): number[] {
+  #ownIn({ first, end, only }: KeyRange, holds: (partition: number) => boolean): number[] {
     const { topology } = this.#options;
+    if (only !== undefined) return [...new Set(only.values())].filter((each) => topology.isMine(each) && holds(each));
     const partitions: number[] = [];
     for (let each = first; each < end; each++) if (topology.isMine(each) && holds(each)) partitions.push(each);
     return partitions;

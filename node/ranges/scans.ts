@@ -114,7 +114,7 @@ export class Scans {
   read(wanted: ScanWanted): void {
     const { store, clock } = this.#options;
     const { at, isNewest, since, limit, range } = wanted;
-    const tombstonesOf = since === null && limit > 0 && !isSingleKey(range) ? [] : undefined;
+    const tombstonesOf = since === null && limit > 0 && !isSingleKey(range) && !range.only ? [] : undefined;
     this.#begin(
       { ...wanted, tombstonesOf },
       isNewest ? Math.max(at, store.past.history.latest, clock.now - lag) : at,
@@ -137,7 +137,7 @@ export class Scans {
     if (clock.isPlausible(instant)) return then();
     const done = (): void => {
       if (clock.isPlausible(instant)) then();
-      else if (range.end - range.first === partitions)
+      else if (range.end - range.first === partitions && !range.only)
         failed('invalid-argument', `the timestamp ${instant} is in the future`);
       else this.verify(instant, { from: '', to: '', first: 0, end: partitions }, deadlineAtMs, then, failed);
     };
@@ -231,7 +231,7 @@ export class Scans {
       nowMs,
     } = this.#options;
     const {
-      range: { from, to, first, end },
+      range: { from, to, first, end, only },
       since,
       resume,
       tombstonesOf,
@@ -262,9 +262,16 @@ export class Scans {
       limit,
       flags,
     ];
-    const names = tombstonesOf ? { tombstonesOf } : wanted.ownPartitions;
+    const names = only ? { keys: this.#keysOn(member, only) } : tombstonesOf ? { tombstonesOf } : wanted.ownPartitions;
     const isSent = outbox.send(member, names ? addNames(scan, names) : scan);
     if (isSent) answers.set(member, 'awaited');
+  }
+
+  #keysOn(member: string, partitions: ReadonlyMap<Key, number>): Key[] {
+    const { topology } = this.#options;
+    const keys: Key[] = [];
+    for (const [key, partition] of partitions) if (topology.groupOf(partition).members.includes(member)) keys.push(key);
+    return keys;
   }
 
   /** Whether the only replicas left to ask are slow ones, for which it is too early. */

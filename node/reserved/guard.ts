@@ -29,7 +29,8 @@ function malformedKeyIn(message: Message, partitionOf: (key: Key) => number): Ke
 }
 
 function namesReserved(message: Message, partitionOf: (key: Key) => number): boolean {
-  if (message[0] === Tag.get || message[0] === Tag.read) return fieldsOf(message).keys.some(isReserved);
+  if (message[0] === Tag.get || message[0] === Tag.read || message[0] === Tag.getAt)
+    return fieldsOf(message).keys.some(isReserved);
   if (message[0] !== Tag.commit) return false;
   const { body: bytes, operations } = fieldsOf(message);
   const { readKeys, writeKeys } = parseBody(bytes, partitionOf);

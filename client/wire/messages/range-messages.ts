@@ -10,6 +10,9 @@ const { atLeastMinusOne, bool, bound, check, flat, key, name, orNull, text, uint
 /** In place of a read timestamp: one that includes every write acknowledged before the request. */
 export const NEWEST = -1;
 
+/** From this level on, nodes serve `getAt`, and a `scan` may be limited to some keys. */
+export const levelOfGetAt = 5;
+
 /**
  * Bits. `bulk`: a page of a long read, which yields to commits. `hold`: all nodes keep the timestamp readable for `holdMs`.
  * `backup`: history may use half of the free disk space for that. `date`: the timestamp stands for a time of day.
@@ -49,6 +52,8 @@ export const rangeMessages = {
   /* Between client and node */
   /** Reads the range at a timestamp. A `limit` of 0 returns only the timestamp. `line`: the timeline ID of an earlier answer. */
   range: message(119, request, deadlineMs, epoch, ...bounds, ['at', atLeastMinusOne], limit, flags, line),
+  /** Reads the keys at a timestamp. `ranged` answers it with those that exist, and covers the keys below its `next`. */
+  getAt: message(264, request, deadlineMs, epoch, keys, at, line),
   /** Requests changes after `since`. Answered at a change, or after about a second. `resume`: `next` of the last answer. */
   watch: message(120, request, deadlineMs, epoch, ...bounds, ['since', uint], resume, flags, line),
   /**
@@ -124,6 +129,7 @@ export const rangeMessages = {
 
 type Named<N extends keyof typeof rangeMessages> = field.Declared<(typeof rangeMessages)[N]>;
 export type RangeMessage = Named<'range'>;
+export type GetAt = Named<'getAt'>;
 export type Watch = Named<'watch'>;
 export type Ranged = Named<'ranged'>;
 export type Scan = Named<'scan'>;

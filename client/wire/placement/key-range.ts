@@ -9,6 +9,8 @@ export interface KeyRange {
   readonly to: Key;
   readonly first: number;
   readonly end: number;
+  /** If set, the range has only these keys. They are in ascending order, each with its partition. */
+  readonly only?: ReadonlyMap<Key, number> | undefined;
 }
 
 /** Sorts after all client keys and before all system keys. */
@@ -35,6 +37,14 @@ export function keyRange(from: Key, to: Key, partitions: number): KeyRange {
   return { from, to, first, end: first + 1 };
 }
 
-export function contains({ from, to, first, end }: KeyRange, key: Key, partition: number): boolean {
-  return partition >= first && partition < end && key >= from && key < to;
+/** The range that has exactly these keys. Precondition: there is at least one. */
+export function rangeOfKeys(keys: readonly Key[], partitionOfKey: (key: Key) => number): KeyRange {
+  const sorted = keys.toSorted();
+  const only = new Map(sorted.map((key) => [key, partitionOfKey(key)]));
+  const [first, last] = [Math.min(...only.values()), Math.max(...only.values())];
+  return { from: sorted[0] as Key, to: keyBehind(sorted.at(-1) as Key), first, end: last + 1, only };
+}
+
+export function contains({ from, to, first, end, only }: KeyRange, key: Key, partition: number): boolean {
+  return partition >= first && partition < end && key >= from && key < to && (only === undefined || only.has(key));
 }

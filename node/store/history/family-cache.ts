@@ -50,7 +50,7 @@ export class FamilyCache {
     read: (wanted: PageWanted) => Page,
   ): Page<PackedRows> {
     const { range, since, limit, isReverse } = wanted;
-    const family = since === null && limit > 0 ? familyAround(range) : null;
+    const family = since === null && limit > 0 && range.only === undefined ? familyAround(range) : null;
     const isOfFamily =
       family !== null && this.#partitionOf(family) === range.first && range.first < range.end && isMine(range.first);
     const slot = isOfFamily ? this.#slot(nameOf(family, isReverse)) : null;

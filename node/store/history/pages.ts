@@ -34,7 +34,29 @@ export function bytesOfRow(key: Key, cell: Cell): number {
 export function readPage(source: Source, wanted: PageWanted, isMine: (partition: number) => boolean): Page {
   const { limit, since, at, range } = wanted;
   if (limit === 0 || (since !== null && latestBound(source, range) <= since)) return { rows: [], upTo: at, next: null };
-  return since === null ? rowsAt(source, wanted, isMine) : changesUpTo(source, wanted, since, isMine);
+  if (since !== null) return changesUpTo(source, wanted, since, isMine);
+  return range.only === undefined ? rowsAt(source, wanted, isMine) : keysAt(source, range.only, wanted, isMine);
+}
+
+/** The rows include tombstones, because another replica may have missed a deletion. */
+function keysAt(
+  { past, versions }: Source,
+  keys: ReadonlyMap<Key, number>,
+  { at, limit, withValues }: PageWanted,
+  isMine: (partition: number) => boolean,
+): Page {
+  const rows: Rows = [];
+  let bytes = 0;
+  for (const [key, partition] of keys) {
+    if (rows.length >= 3 * limit || bytes >= limits.pageBytesTarget) return { rows, upTo: at, next: key };
+    const head = isMine(partition) ? versions.entryFound(partition, key, undefined) : undefined;
+    const entry = head && past.history.entryAt(key, at, head);
+    past.rowsVisited += 1 + (entry?.value?.length ?? 0) / bytesCountedAsRow;
+    if (entry === undefined) continue;
+    rows.push(key, entry.version, cellOf(entry.value, entry.version, withValues));
+    bytes += bytesOfRow(key, entry.value);
+  }
+  return { rows, upTo: at, next: null };
 }
 
 function rowsAt(source: Source, wanted: PageWanted, isMine: (partition: number) => boolean): Page {

@@ -107,7 +107,7 @@ export class History {
   constructor(view: View) {
     this.placement = new Placement(view);
     this.views = new Views(() => this.placement);
-    this.scans = new Scans(this.views);
+    this.scans = new Scans(this.views, (key) => this.placement.partitionOf(key));
   }
 
   /** In the newest view, unless told. */

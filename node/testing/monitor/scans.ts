@@ -12,12 +12,17 @@ export type ScanAnswer = Fields<Scanned> & {
   /** The keys whose tombstones must not be omitted; undefined for all. */
   readonly tombstonesOf: readonly string[] | undefined;
   readonly omittedUpTo: number;
+  /** Whether the request includes the key. */
+  readonly asksFor: (key: string) => boolean;
   /** The partitions that the response covers. */
   readonly partitions: readonly number[];
 };
 
 export const partitionsIn = ({ first, end }: KeyRange): number[] =>
   Array.from({ length: end - first }, (_, i) => first + i);
+
+/** Undefined unless the scan is limited to some keys. */
+export const keysOfScan = (scan: Scan): readonly string[] | undefined => namesOf(scan)['keys'] as string[] | undefined;
 
 export const speaksFor = ({ unsure, gone }: Fields<Scanned>, partition: number): boolean =>
   !unsure.includes(partition) && !gone.includes(partition);
@@ -26,13 +31,15 @@ export class Scans {
   /** The current message, if it is a scan response. */
   answer: ScanAnswer | null = null;
   readonly #views: Views;
+  readonly #partitionOf: (key: string) => number;
   /** By process, connection and request. */
   readonly #questions = new Map<
     string,
-    Pick<ScanAnswer, 'scan' | 'askedMs' | 'tombstonesOf'> & { isOfShared: boolean }
+    Pick<ScanAnswer, 'scan' | 'askedMs' | 'tombstonesOf'> & { isOfShared: boolean; keys: readonly string[] | undefined }
   >();
 
-  constructor(views: Views) {
+  constructor(views: Views, partitionOf: (key: string) => number) {
+    this.#partitionOf = partitionOf;
     this.#views = views;
   }
 
@@ -41,7 +48,13 @@ export class Scans {
     const scan = fieldsOf(message);
     const tombstonesOf = namesOf(message)['tombstonesOf'] as string[] | undefined;
     const isOfShared = 'digestsOf' in namesOf(message);
-    this.#questions.set(`${process} ${connection} ${scan.request}`, { scan, askedMs: atMs, tombstonesOf, isOfShared });
+    this.#questions.set(`${process} ${connection} ${scan.request}`, {
+      scan,
+      askedMs: atMs,
+      tombstonesOf,
+      isOfShared,
+      keys: keysOfScan(message),
+    });
   }
 
   sent({ from, to, process, connection, message }: Observed): void {
@@ -50,13 +63,15 @@ export class Scans {
     const fields = fieldsOf(message);
     const question = this.#questions.get(`${process} ${connection} ${fields.request}`);
     if (question === undefined) return;
-    const own = partitionsIn(question.scan).filter((partition) =>
+    const { scan, keys } = question;
+    const own = (keys?.map(this.#partitionOf) ?? partitionsIn(scan)).filter((partition) =>
       (question.isOfShared ? [from, to] : [from]).every((node) =>
         this.#views.groupOf(partition, question.scan.epoch).includes(node),
       ),
     );
     this.answer = Object.assign(fields, question, {
       omittedUpTo: Number(namesOf(message)['omittedUpTo'] ?? 0),
+      asksFor: (key: string) => keys?.includes(key) ?? (key >= scan.from && key < scan.to),
       partitions: own.filter((partition) => speaksFor(fields, partition)),
     });
   }

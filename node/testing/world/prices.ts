@@ -12,6 +12,7 @@ const handlingPrices: Readonly<Record<number, number>> = {
   [Tag.read]: 10,
   [Tag.get]: 20,
   [Tag.range]: 40,
+  [Tag.getAt]: 40,
   [Tag.watch]: 40,
   [Tag.scan]: 30,
   [Tag.scanned]: 10,

@@ -10,7 +10,17 @@ import { Tag, tagNames, type Message } from '../../../client/wire/messages/messa
 import { RangeFlag } from '../../../client/wire/messages/range-messages.ts';
 import { encodeValue } from '../../../client/wire/values/values.ts';
 import type { Probe } from './probe.ts';
-import { committing, listing, reading, resolving, span, watching, type Request, type Span } from './requests.ts';
+import {
+  committing,
+  listing,
+  reading,
+  readingAt,
+  resolving,
+  span,
+  watching,
+  type Request,
+  type Span,
+} from './requests.ts';
 import { Stage } from './stage.ts';
 
 const prefixes: Prefix[] = [['shop'], ['stock'], [['order']]];
@@ -81,6 +91,7 @@ const proposing =
 export const matrix: { readonly [Name in keyof typeof Tag]?: readonly Case[] } = {
   get: ofKeys((...keys) => reading(Tag.get, ...keys), readers, readersOfAll),
   read: ofKeys((...keys) => reading(Tag.read, ...keys), readers, readersOfAll),
+  getAt: ofKeys((...keys) => readingAt(1, ...keys), readers, readersOfAll),
   commit: [
     ...ofKeys((...reads) => committing({ reads }), readers, readersOfAll, 'has read '),
     ...ofKeys((...writes) => committing({ writes }), writers, admins, 'writes '),

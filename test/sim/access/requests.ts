@@ -20,6 +20,10 @@ export const reading =
   (tag: typeof Tag.get | typeof Tag.read, ...keys: Key[]): Request =>
   ({ view }) => [tag, 0, deadlineMs, view.epoch, keys.map(encodeKey)];
 
+export const readingAt =
+  (at: number, ...keys: Key[]): Request =>
+  ({ view }) => [Tag.getAt, 0, deadlineMs, view.epoch, keys.map(encodeKey), at, null];
+
 export const listing =
   (range: Span, { limit = 10, flags = 0, first = 0 } = {}): Request =>
   ({ view }) => [Tag.range, 0, deadlineMs, view.epoch, ...range, first, view.partitions, NEWEST, limit, flags, null];

@@ -160,6 +160,7 @@ export class RightsAreKept implements Rule {
     switch (message[0]) {
       case Tag.get:
       case Tag.read:
+      case Tag.getAt:
         return may(roles, 'read', fieldsOf(message).keys);
       case Tag.range:
       case Tag.watch:

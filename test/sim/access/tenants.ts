@@ -14,7 +14,7 @@ import type { AccessOrder } from '../../../node/testing/faults/access.ts';
 import { Random } from '../../../node/testing/world/random.ts';
 import type { SimRuntime } from '../../../node/testing/world/runtime.ts';
 import { Probe } from './probe.ts';
-import { committing, listing, reading, resolving, span, watching, type Request } from './requests.ts';
+import { committing, listing, reading, readingAt, resolving, span, watching, type Request } from './requests.ts';
 import { RightsAreKept } from './rights-rule.ts';
 
 /** The first logs in with a token, the second with a certificate. */
@@ -43,7 +43,10 @@ function drawRequest(random: Random, at: number): Request {
   const first = random.below(areas.length);
   const range = span(areas[first] as KeyPart[], areas[random.chance(0.8) ? first : areas.length - 1]);
   return random.pick<() => Request>([
-    () => reading(random.pick([Tag.get, Tag.read]), ...keys()),
+    () => {
+      const tag = random.pick([Tag.get, Tag.read, Tag.getAt]);
+      return tag === Tag.getAt ? readingAt(at, ...keys()) : reading(tag, ...keys());
+    },
     () => committing({ writes: keys(), ...(random.chance(0.3) && { value: null }) }),
     () => committing({ reads: keys(), writes: keys() }),
     () => committing({ adds: keys() }),

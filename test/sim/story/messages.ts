@@ -144,6 +144,7 @@ const ranges: Says = {
     const { request, at, limit } = fields;
     return `#${request} ${range(fields)} ${at === NEWEST ? 'now' : `at ${version(at)}`}, ${limit} rows${flags(fields.flags)}`;
   },
+  [Tag.getAt]: (fields) => `#${fields.request} ${keys(fields.keys)} at ${version(fields.at)}`,
   [Tag.watch]: (fields) => `#${fields.request} ${range(fields)} since ${version(fields.since)}${onFrom(fields.resume)}`,
   [Tag.ranged]: (fields) => `#${fields.request} at ${version(fields.at)}: ${fields.count} ${page(fields.rows)}${onFrom(fields.next)}`,
   [Tag.scan]: (fields) => {

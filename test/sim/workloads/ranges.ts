@@ -127,25 +127,21 @@ export class RangeReader {
     return snapshot;
   }
 
-  async get(snapshot: Snapshot, key: Key): Promise<void> {
+  async get(snapshot: Snapshot, keys: readonly Key[]): Promise<void> {
     const { at } = snapshot;
-    await this.#call(
+    const { readings, commits } = this.#chronicle;
+    const names = keys.map(decodeKey);
+    const values = await this.#call(
       () => at,
-      async (terms) => {
-        const value = await snapshot.get(decodeKey(key), terms);
-        const range = { from: key, to: keyBehind(key), first: 0, end: this.#chronicle.commits.partitions };
-        const rows = value === undefined ? [] : [{ key, value }];
-        this.#chronicle.readings.push({
-          kind: 'list',
-          who: this.#client.name,
-          range,
-          at,
-          reverse: false,
-          rows,
-          isWhole: true,
-        });
-      },
+      (terms) =>
+        keys.length > 1 ? snapshot.getMany(names, terms) : Promise.all(names.map((key) => snapshot.get(key, terms))),
     );
+    values?.forEach((value, i) => {
+      const key = keys[i] as Key;
+      const range = { from: key, to: keyBehind(key), first: 0, end: commits.partitions };
+      const rows = value === undefined ? [] : [{ key, value }];
+      readings.push({ kind: 'list', who: this.#client.name, range, at, reverse: false, rows, isWhole: true });
+    });
   }
 
   /**

@@ -53,8 +53,8 @@ const holder: Reader = (client, chronicle) => async () => {
   const snapshot = await reader.snapshot(random.chance(0.5) ? drawInstant(random, chronicle) : undefined);
   if (snapshot === undefined) return;
   await client.sleep(random.exponential(chronicle.plan.durationMs / 10));
-  const key = drawKey(random, chronicle);
-  if (key !== undefined) await reader.get(snapshot, key);
+  const keys = Array.from({ length: random.pick([1, 3, 20]) }, () => drawKey(random, chronicle) ?? []).flat();
+  await reader.get(snapshot, keys);
   await reader.list(drawSelection(random, chronicle), snapshot);
   await snapshot.close();
 };

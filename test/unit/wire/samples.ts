@@ -101,6 +101,7 @@ export const samples: { readonly [K in Tag]: MessageOf<K> } = {
   [Tag.hold]: [Tag.hold, timestamp, false],
   [Tag.confirmAt]: [Tag.confirmAt, 1, 1, [key], [timestamp], timestamp],
   [Tag.recall]: [Tag.recall, 1, [5], 3, [key, timestamp]],
+  [Tag.getAt]: [Tag.getAt, 1, 500, 1, [key], 7, 'line'],
   [Tag.readLocal]: [Tag.readLocal, 1, 1, [5], 500, -1, [key], '', '', 0, 0, 0, 0],
   [Tag.localRows]: [Tag.localRows, 1, timestamp, 3, 7, packRows([key, 7, null]), null],
   [Tag.noLocalRows]: [Tag.noLocalRows, 1],

@@ -44,7 +44,7 @@ export class HistoryIsKept implements Rule {
         partitions,
         beforeMs: askedMs,
         upTo: scan.isNewest ? Infinity : Math.min(at, answer.upTo + Number(answer.next !== null)),
-        keysOf: ({ writes }) => writes.filter((key) => key >= scan.from && key < scan.to),
+        keysOf: ({ writes }) => writes.filter(answer.asksFor),
         what: `answers for a range at ${scan.isNewest ? 'the present' : at}`,
       });
     }
@@ -53,7 +53,7 @@ export class HistoryIsKept implements Rule {
 
   #check(node: string, answer: ScanAnswer): void {
     const {
-      scan: { from, to, since, resume, flags },
+      scan: { since, resume, flags },
       rows,
       upTo,
       next,
@@ -63,7 +63,7 @@ export class HistoryIsKept implements Rule {
       getOrAdd(reported, key, () => []).push(version);
     const isReverse = (flags & RangeFlag.reverse) !== 0;
     for (const key of this.#commits.keys()) {
-      if (key < from || key >= to || (since === null && next !== null && isReverse === key < next)) continue;
+      if (!answer.asksFor(key) || (since === null && next !== null && isReverse === key < next)) continue;
       if (answer.scan.isNewest) this.#checkPresent(node, key, answer);
       const versions = reported.get(key) ?? [];
       const above = since === null ? (versions[0] ?? 0) : since + Number(key < (resume ?? ''));

@@ -130,6 +130,7 @@ export class LevelsAreKept implements Rule {
     // These came with protocol version 2 and leave nothing on disk.
     if (message[0] === Tag.stopping || message[0] === Tag.farewell || message[0] === Tag.gather) return 1;
     if (message[0] >= firstTagOfLevel5 || 'onlyIn' in namesOf(message)) return 5;
+    if (message[0] === Tag.scan && 'keys' in namesOf(message)) return 5;
     if (message[0] >= firstTagOfLevel4) return 4;
     if (message[0] >= firstTagOfLevel3) return 3;
     if (this.#carriesOrderedBatch(message)) return orderedBatchesSince;
