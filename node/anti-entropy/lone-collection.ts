@@ -5,8 +5,8 @@
  * A sole replica needs no round: it has every committed version, and it votes for an absent key only above `collected`.
  */
 import { ticksPerMs } from '../../client/wire/instants.ts';
-import type { Key } from '../../client/wire/messages/transaction.ts';
 import type { Store } from '../store/store.ts';
+import type { SweepPosition } from '../store/tombstone-sweep.ts';
 
 export interface LoneCollectionOptions {
   readonly store: Pick<Store, 'versions' | 'syncState' | 'sweep' | 'full'>;
@@ -38,12 +38,12 @@ export function collectAlone(options: LoneCollectionOptions, partitions: readonl
     if (rows >= rowsMax || store.full) break;
     ledger.raiseReadWatermark(partition, at);
     store.versions.collect(partition, at);
-    let after: Key | null = null;
+    let after: SweepPosition | null = null;
     do {
       const step = store.sweep(partition, after, rowsPerStep);
       after = step.after;
       removed += step.removed;
-      rows += (after === null ? 0 : rowsPerStep - step.removed) + removedRowWeight * step.removed;
+      rows += (after === null ? 0 : step.rows - step.removed) + removedRowWeight * step.removed;
     } while (after !== null && rows < rowsMax && !store.full);
   }
   return removed;

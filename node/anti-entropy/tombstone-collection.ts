@@ -34,6 +34,7 @@ import type { Outbox } from '../membership/outbox.ts';
 import type { Topology } from '../membership/topology.ts';
 import type { Log } from '../runtime/runtime.ts';
 import type { Store } from '../store/store.ts';
+import { partitionsWithObsoleteLists, type SweepPosition } from '../store/tombstone-sweep.ts';
 import { collectAlone } from './lone-collection.ts';
 
 /** What the exchange finds out about a peer's copy of a partition goes here: see `vanished` and `passed`. */
@@ -77,10 +78,12 @@ const closeAfterMsMax = 1_000;
 const roundMsMax = 15_000;
 /** Partitions of one round; others have their turn in the next. */
 const roundPartitionsMax = 4_096;
-/** Rows looked at in one step of a sweep: about a millisecond. */
+/** Rows that sweeps read in one tick: a few milliseconds. */
 const sweepRows = 1_000;
-/** Steps in each tick while no client commits. */
-const idleSweepSteps = 8;
+/** The same while no client commits. */
+const idleSweepRows = 8_000;
+/** What it costs to begin a step, in rows. */
+const rowsPerSeek = 32;
 const digestBytes = 16;
 
 interface Round {
@@ -103,14 +106,15 @@ export class TombstoneCollection {
   #round: Round | null = null;
   #nextAtMs: number;
   #hasTicked = false;
+  #listsCheckedAtMs = Number.NEGATIVE_INFINITY;
   /** Where the last round ended, for what it had no room for. */
   #from = 0;
   /** By partition, the snapshot that was answered for since this node's start: only what was told to a leader may be collected. */
   readonly #answered = new Map<number, number>();
   /** Leaders whose `bar` waits for a checkpoint. A disk that takes none may do so for days, with a new round each minute. */
   readonly #answering = new Set<string>();
-  /** Partitions to be swept, each from behind a key on. */
-  readonly #sweeps = new Map<number, Key | null>();
+  /** Partitions to be swept, each with its position. */
+  readonly #sweeps = new Map<number, SweepPosition | null>();
   /** Partitions in which something is left that the peer with whom we compare them now knows to be deleted. */
   readonly #withLeftovers = new Set<number>();
   readonly counters = { rounds: 0, tombstonesCollected: 0, missed: 0 };
@@ -321,15 +325,19 @@ export class TombstoneCollection {
   }
 
   #sweep(): void {
-    const { store, pacer } = this.#options;
-    const steps = pacer?.hasForegroundWork === false ? idleSweepSteps : 1;
-    for (let step = 0; step < steps; step++) {
+    const { store, pacer, nowMs, intervalMs } = this.#options;
+    if (this.#sweeps.size === 0 && nowMs() - this.#listsCheckedAtMs >= intervalMs) {
+      this.#listsCheckedAtMs = nowMs();
+      for (const partition of partitionsWithObsoleteLists(store.versions)) this.sweep(partition);
+    }
+    for (let rowsLeft = pacer?.hasForegroundWork === false ? idleSweepRows : sweepRows; rowsLeft > 0;) {
       const [next] = this.#sweeps;
       if (next === undefined || store.full) return;
       const [partition, from] = next;
-      const { removed, after } = store.sweep(partition, from, sweepRows);
+      const { removed, rows, after } = store.sweep(partition, from, Math.min(rowsLeft, sweepRows));
+      rowsLeft -= rowsPerSeek + rows;
       this.counters.tombstonesCollected += removed;
-      if (after === null || store.versions.tombstones.kept(partition) === 0) this.#sweeps.delete(partition);
+      if (after === null) this.#sweeps.delete(partition);
       else this.#sweeps.set(partition, after);
     }
   }

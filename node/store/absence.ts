@@ -9,15 +9,18 @@
  * 3. The rows of the leaf add up to its digest. This is limited to so many rows per tick.
  * 4. The neighbouring rows are intact (guarded-range.ts).
  *
+ * In a family, checks 3 and 4 cover all keys up to the next rows, and are not repeated for those (family-gaps.ts).
+ *
  * A failed check proves nothing by itself. The whole leaf is then compared with its digest, and only that reports damage.
  */
 import type { Key } from '../../client/wire/messages/transaction.ts';
 import type { Table } from '../runtime/runtime.ts';
 import { fanout, type Digests } from './digests.ts';
+import { FamilyGaps, Gap } from './family-gaps.ts';
 import { guardedRange, type TableRow } from './guarded-range.ts';
 import { itemOf, slotOf } from './hash.ts';
 import type { Overlay } from './overlay.ts';
-import { dataBehind, dataFrom, dataKey, keyOfDataKey, soundRow, type Row } from './rows.ts';
+import { dataBehind, dataFrom, dataKey, isIntact, keyOfDataKey, soundRow, type Row } from './rows.ts';
 
 export interface AbsenceOptions {
   readonly table: Table;
@@ -62,6 +65,7 @@ export class AbsenceCheck {
   readonly #reported = new Set<number>();
   /** Leaves, counted over all partitions, on which most of a tick's rows were spent in vain. */
   readonly #largeLeaves = new Set<number>();
+  readonly #gaps = new FamilyGaps();
   #rowsLeft = rowsPerTickMax;
   #ticks = 0;
 
@@ -86,14 +90,35 @@ export class AbsenceCheck {
 
   /** A lookup of the key in the table found nothing. */
   confirmKey(partition: number, slot: number, key: Key): void {
-    const { table, tableDigests, partitionOf } = this.#options;
+    const { tableDigests } = this.#options;
     const leaf = tableDigests.leafOf(slot);
-    if (tableDigests.isLeafEmpty(partition, leaf) || this.isUnindexed(key) || this.checkLeaf(partition, leaf, key))
-      return;
-    const onSuspect = (): void => this.verify(partition, leaf, key);
-    const [from, to] = [dataKey(partition, slot, key), dataBehind(partition, slot, key)];
-    const [found] = guardedRange(table, partitionOf, { from, to, onSuspect });
-    if (found !== undefined) onSuspect();
+    if (tableDigests.isLeafEmpty(partition, leaf)) return;
+    const gap = this.#gaps.around(key);
+    if (gap?.proof === 'digest' || (gap === undefined && this.isUnindexed(key))) return;
+    if (!this.checkLeaf(partition, leaf, key) && gap === undefined) this.#checkNeighbours(partition, slot, key);
+  }
+
+  /** Call when the table has new rows that the overlay does not cover, or damage. */
+  forgetGaps(): void {
+    this.#gaps.clear();
+  }
+
+  #checkNeighbours(partition: number, slot: number, key: Key): void {
+    const { table, tableDigests, partitionOf } = this.#options;
+    const gap = Gap.of(key, 'neighbours');
+    let isSuspect = false;
+    const [next] = guardedRange(table, partitionOf, {
+      from: dataKey(partition, slot, key),
+      to: dataBehind(partition, slot, gap?.before ?? key),
+      onSuspect: () => (isSuspect = true),
+      onNear: (at) => gap?.exclude(keyOfDataKey(at)),
+    });
+    if (next !== undefined) {
+      isSuspect ||= keyOfDataKey(next.key) === key || !isIntact(next.key, next.value, partitionOf);
+      gap?.exclude(keyOfDataKey(next.key));
+    }
+    if (isSuspect) this.verify(partition, tableDigests.leafOf(slot), key);
+    else this.#gaps.keep(gap);
   }
 
   /** The table's rows of a family between two keys. The row is undefined if it is damaged. */
@@ -119,6 +144,7 @@ export class AbsenceCheck {
     if (this.#rowsLeft <= 0 || this.#largeLeaves.has(place)) return false;
     const hasMostOfTick = this.#rowsLeft > 0.75 * rowsPerTickMax;
     const sum = new RowSum();
+    const gap = missing === undefined ? null : Gap.of(missing, 'digest');
     for (const { key: at, value } of this.#tableRows(partition, leaf)) {
       this.#rowsLeft -= 1 + value.length / bytesCountedAsRow;
       if (this.#rowsLeft < 0 && hasMostOfTick) this.#largeLeaves.add(place);
@@ -126,8 +152,12 @@ export class AbsenceCheck {
       const key = keyOfDataKey(at);
       const row = key === missing ? undefined : soundRow(key, value);
       if (row !== undefined) sum.add(key, row);
+      gap?.exclude(key);
     }
-    if (sum.equals(tableDigests.leaf(partition, leaf))) return true;
+    if (sum.equals(tableDigests.leaf(partition, leaf))) {
+      this.#gaps.keep(gap);
+      return true;
+    }
     // The table's digests are ahead of its rows while a checkpoint writes them. With the overlay they always match.
     this.#rowsLeft -= overlay.keysOf(this.#branchOf(partition, leaf)).length;
     if (this.#rowsLeft < 0) return false;

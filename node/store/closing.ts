@@ -64,8 +64,9 @@ export class Closing {
   #shutWhenWritten(): void {
     const { journal } = this.#options;
     if (this.#isShut) return;
-    if (journal.backlogBytes > 0) journal.whenDurable(() => this.#shutWhenWritten());
-    else this.#shut();
+    if (journal.backlogBytes > 0) return journal.whenDurable(() => this.#shutWhenWritten());
+    journal.removeExtraSpares();
+    this.#shut();
   }
 
   #shut(): void {

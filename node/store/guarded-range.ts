@@ -23,6 +23,8 @@ export interface GuardedRange {
    * A caller that compares the rows with a digest needs none.
    */
   readonly onSuspect?: ((at: Buffer) => void) | undefined;
+  /** Called with the key of the row before the range, if there is one. It needs `onSuspect`. */
+  readonly onNear?: (at: Buffer) => void;
 }
 
 const tableStart = Buffer.from([0]);
@@ -32,7 +34,7 @@ const tableEnd = Buffer.from([0xff]);
 export function* guardedRange(
   table: Table,
   partitionOf: (key: Key) => number,
-  { from, to, isReverse = false, onSuspect }: GuardedRange,
+  { from, to, isReverse = false, onSuspect, onNear }: GuardedRange,
 ): Generator<TableRow> {
   const isSound = ({ key, value }: TableRow): boolean => isIntact(key, value, partitionOf);
   const isAhead = ({ key }: TableRow): boolean => (isReverse ? key.compare(to) < 0 : key.compare(from) >= 0);
@@ -40,6 +42,7 @@ export function* guardedRange(
 
   const near = onSuspect && rowBefore(table, from, to, isReverse);
   if (near !== undefined && !isSound(near)) onSuspect?.(near.key);
+  if (near !== undefined) onNear?.(near.key);
   let expected = near !== undefined && isAhead(near) ? near.key : null;
 
   for (const row of isReverse ? table.range(tableStart, to, true) : table.range(from, tableEnd)) {

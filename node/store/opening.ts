@@ -24,6 +24,7 @@ import { StoredPlacement } from './identity/stored-placement.ts';
 import { StoredView } from './identity/stored-view.ts';
 import { SyncState } from './sync-state.ts';
 import { TableWriter } from './checkpoint/table-writer.ts';
+import { levelOfTombstoneLists } from './tombstone-lists.ts';
 import type { StoreOptions } from './types.ts';
 import { Versions } from './versions.ts';
 
@@ -96,6 +97,7 @@ export function openParts(
     (partition, error) => damage.found(partition, error),
     options.digestDepth,
   );
+  versions.tombstoneLists.isEnabled = () => format.level >= levelOfTombstoneLists;
   for (const partition of syncState.damaged) versions.markIncomplete(partition);
   for (const partition of versions.tombstones.damaged)
     damage.markOutOfSync(partition, 'its record of what was deleted was damaged');

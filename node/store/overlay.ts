@@ -41,6 +41,8 @@ export class Generation {
   readonly keysOf = new Map<number, Key[]>();
   /** Partitions whose `collected` timestamp was set while this generation was active: it rests on the versions up to here. */
   readonly collected = new Map<number, number>();
+  /** The table keys of tombstone lists that are obsolete once this generation is in the table. */
+  readonly obsoleteLists = new Set<string>();
   bytes = 0;
 
   set(key: Key, entry: OverlayEntry): void {
@@ -80,6 +82,10 @@ export class Overlay {
     this.#active.collected.set(partition, timestamp);
   }
 
+  removeList(tableKey: Buffer): void {
+    this.#active.obsoleteLists.add(tableKey.toString('latin1'));
+  }
+
   forgetCollected(partition: number): void {
     this.#active.collected.delete(partition);
     this.#frozen?.collected.delete(partition);
@@ -103,6 +109,10 @@ export class Overlay {
     this.#frozen = null;
   }
 
+  get activeKeys(): number {
+    return this.#active.entries.size;
+  }
+
   get activeBytes(): number {
     return this.#active.bytes;
   }
@@ -116,7 +126,7 @@ export class Overlay {
   }
 
   get isActiveEmpty(): boolean {
-    return this.#active.entries.size === 0 && this.#active.collected.size === 0;
+    return this.#active.entries.size === 0 && this.#active.collected.size === 0 && this.#active.obsoleteLists.size === 0;
   }
 }
 

@@ -6,6 +6,7 @@
  *   't' partition (u16)                  its tombstones: up to when they were collected (float64), how many there are (u32)
  *   'h', 'k', 'e'                        the history, the index of keys, and the queue of what runs out (history/)
  *   'r' number (u32)                     temporary: sorted keys that wait for the index (blocks/stored-runs.ts)
+ *   'x' partition (u16) ...              a list of some of its tombstones (tombstone-lists.ts)
  *   'm' name                             the store's own few facts (meta.ts), and the account of all rows but the data (inventory.ts)
  *   'o' suffix (utf-8)                   the small state of whoever writes the journal
  *
@@ -26,6 +27,7 @@ import { CorruptValue, replaceNode, StoreError } from './store-error.ts';
 
 const prefix = {
   data: 0x64, due: 0x65, digest: 0x67, history: 0x68, index: 0x6b, meta: 0x6d, owner: 0x6f, run: 0x72, tombstone: 0x74,
+  tombstoneList: 0x78,
 } as const;
 
 const placeBytes = 5;
@@ -90,6 +92,11 @@ export function tombstoneKey(partition: number): Buffer {
   return placedKey(prefix.tombstone, partition, 0, 0).subarray(0, 3);
 }
 
+/** The first table key of a partition's tombstone lists. The partition may be the one after the last. */
+export function tombstoneListsFrom(partition: number): Buffer {
+  return partition > 0xffff ? Buffer.of(prefix.tombstoneList + 1) : placedKey(prefix.tombstoneList, partition, 0, 0).subarray(0, 3);
+}
+
 export function historyKey(run: number, row: number): Buffer {
   const bytes = Buffer.allocUnsafe(9);
   bytes.writeUInt32BE(row, bytes.writeUInt32BE(run, bytes.writeUInt8(prefix.history)));
@@ -113,7 +120,7 @@ export function dueKey(place: string): Buffer {
 }
 
 /** The first bytes of rows whose number grows with the data, in order. */
-export const bulkKinds: readonly number[] = [prefix.data, prefix.due, prefix.history, prefix.index, prefix.run];
+export const bulkKinds: readonly number[] = [prefix.data, prefix.due, prefix.history, prefix.index, prefix.run, prefix.tombstoneList];
 
 export function metaKey(name: string): Buffer {
   return Buffer.from(`m${name}`, 'latin1');

@@ -40,6 +40,7 @@ import { unwritten } from './store-error.ts';
 import type { StoredPlacement } from './identity/stored-placement.ts';
 import { viewIn, type StoredView } from './identity/stored-view.ts';
 import type { SyncState } from './sync-state.ts';
+import { sweep, type SweepPosition, type SweepStep } from './tombstone-sweep.ts';
 import type { Entry, Head, JournalOwner, Origin, Rest, StoreOptions, StoreStats } from './types.ts';
 import type { Finding, Versions } from './versions.ts';
 
@@ -226,8 +227,11 @@ export class Store {
     this.#versions.absence.tick();
     this.past.tick();
     this.#blocks.tick();
-    this.#checkpoints.look();
+    this.#checkpoints.tick();
+    this.#journal.releaseSpares(this.#runtime.clock.monotonicMs(), this.#lacksSpace);
   }
+
+  readonly #lacksSpace = (): boolean => this.admission.shortage !== undefined || this.diskHealth.status.state === 'failing';
 
   /** Keeps the measurement of the disk current while nothing is written. */
   probeDisk(): void {
@@ -258,25 +262,22 @@ export class Store {
   install(partition: number, key: Key, version: Version, value: Value, origin: Origin = 'copy'): boolean {
     const isNewer = this.#versions.install(partition, key, version, value, origin);
     if (isNewer && isReserved(key)) this.#opened.notices.met({ key, version, value });
-    if (isNewer && this.#state === 'open') this.#checkpoints.look();
+    if (isNewer && this.#state === 'open') this.#checkpoints.installed();
     return isNewer;
   }
 
   /** What else there is to ask about versions, and what is done with deleted ones. Once the store is open, or is being replayed. */
   get versions(): Pick<
     Versions, 'newerThan' | 'changedSince' | 'absentAt' | 'isNewer' | 'collect' | 'remove' | 'discard' | 'tombstones' | 'snapshots'
-    | 'entryFound' | 'newest' | 'absence' | 'holds'
+    | 'entryFound' | 'newest' | 'absence' | 'holds' | 'tombstoneLists'
   > {
     return this.#versions;
   }
 
-  /**
-   * Takes away collected tombstones, among so many rows of the partition from behind `after` on. Gives how many, and behind which key to go
-   * on; null at the end.
-   */
-  sweep(partition: number, after: Key | null, rowsMax: number): { removed: number; after: Key | null } {
+  /** One step of the removal of a partition's collected tombstones, which reads about so many rows. */
+  sweep(partition: number, after: SweepPosition | null, rowsMax: number): SweepStep {
     this.#checkpoints.look();
-    return this.#versions.sweep(partition, after, rowsMax);
+    return sweep(this.#versions, partition, after, rowsMax);
   }
 
   /** The overlay (with the journal's backlog) or the journal is at its bound: no new work may be taken in. */

@@ -21,9 +21,10 @@ import { absent, HeadCache, isTombstone } from './heads.ts';
 import { HoldIndex } from './hold-index.ts';
 import { Overlay, type OverlayEntry } from './overlay.ts';
 import {
-  bookkeepingPut, dataBehind, dataFrom, dataKey, dataTo, decodeRow, digestBounds, digestKey, keyOfDataKey, looksLikeTombstone,
+  bookkeepingPut, dataBehind, dataFrom, dataKey, decodeRow, digestBounds, digestKey, keyOfDataKey,
   dataKeyText, isInPlace, placeOfDigestKey, soundValue, type Row,
 } from './rows.ts';
+import { TombstoneLists } from './tombstone-lists.ts';
 import { Tombstones } from './tombstones.ts';
 import type { Entry, Head, Origin, VersionListener } from './types.ts';
 
@@ -53,6 +54,7 @@ export class Versions {
   readonly digests: Digests;
   readonly tableDigests: Digests;
   readonly tombstones: Tombstones;
+  readonly tombstoneLists: TombstoneLists;
   readonly snapshots: DigestSnapshots;
   readonly absence: AbsenceCheck;
   readonly newest: LeafVersions;
@@ -76,6 +78,7 @@ export class Versions {
     this.digests = new Digests(partitions, digestDepth);
     this.tableDigests = new Digests(partitions, digestDepth);
     this.tombstones = new Tombstones(table, partitions);
+    this.tombstoneLists = new TombstoneLists(table, partitions);
     this.snapshots = new DigestSnapshots(this.digests);
     this.#partitionOf = partitionOf;
     this.#damaged = damaged;
@@ -217,28 +220,22 @@ export class Versions {
     this.overlay.setCollected(partition, timestamp);
   }
 
-  /** Takes away tombstones that were collected, among so many rows of the table from behind `after` on. Gives how many, and where to go on: null at the end. */
-  sweep(partition: number, after: Key | null, rowsMax: number): { removed: number; after: Key | null } {
-    let rows = 0;
-    let removed = 0;
-    const from = after === null ? dataFrom(partition) : dataBehind(partition, slotOf(after), after);
-    for (const row of this.table.range(from, dataTo(partition))) {
-      const key = keyOfDataKey(row.key);
-      const head = looksLikeTombstone(row.value) ? this.head(key) : undefined;
-      // Asked anew each time: a row that was just read may have been damaged, and then nothing counts as collected any more.
-      if (head?.tombstone === true && head.version <= this.tombstones.collected(partition)) {
-        this.remove(partition, key);
-        removed++;
-      }
-      if (++rows >= rowsMax) return { removed, after: key };
-    }
-    return { removed, after: null };
+  /** Removes the key if its newest version is a collected tombstone. `stored` is its row in the table, which must be a tombstone too. */
+  removeIfCollected(partition: number, key: Key, stored: Buffer): boolean {
+    // A row's checksum does not cover its partition.
+    if (this.#partitionOf(key) !== partition) return false;
+    const covered = this.overlay.get(key);
+    const head = covered ?? this.#decode(partition, key, stored) ?? absent;
+    if (!isTombstone(head) || head.version > this.tombstones.collected(partition)) return false;
+    this.#replace(partition, key, covered, head, { ...absent, value: null });
+    return true;
   }
 
   /** Accounts for rows of new keys that a block adds to a leaf. `a` and `b` are the sums of their items. */
   addedToTable(partition: number, leaf: number, rows: { a: bigint; b: bigint; newest: Version; tombstones: number }): void {
     for (const digests of [this.digests, this.tableDigests]) digests.change(partition, leaf, rows.a, rows.b, 0n, 0n);
     this.newest.raise(partition, leaf, rows.newest);
+    this.absence.forgetGaps();
     if (leaf === this.digests.leafOf(slotOf(this.#holdFamily(partition)))) this.holds.reload(partition);
     this.tombstones.count(partition, rows.tombstones);
     this.tombstones.countInTable(partition, rows.tombstones);
@@ -301,6 +298,7 @@ export class Versions {
     this.tombstones.forgetCollected(partition);
     // Of a row that is missing altogether nobody knows the key.
     this.heads.clear();
+    this.absence.forgetGaps();
     this.listener?.damaged();
   }
 

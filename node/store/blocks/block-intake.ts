@@ -70,6 +70,7 @@ export function takeIn(parts: IntakeParts, { bytes, keys }: CheckedBlock): Intak
       continue;
     }
     sums.add(row);
+    if (tombstone) versions.tombstoneLists.add({ key, version });
     heads.update(key, { version, tombstone, checksum });
     past.families.changed(key);
     past.deleted.adding(key, tombstone);
@@ -113,7 +114,7 @@ class LeafSums {
   }
 
   #moveTo(nextPartition: number, nextLeaf: number): void {
-    const { tableDigests, tombstones } = this.#versions;
+    const { tableDigests, tombstones, tombstoneLists } = this.#versions;
     const [partition, leaf] = [this.#partition, this.#leaf];
     [this.#partition, this.#leaf] = [nextPartition, nextLeaf];
     if (partition < 0) return;
@@ -124,6 +125,6 @@ class LeafSums {
     const branch = Math.floor(leaf / fanout);
     if (nextPartition === partition && Math.floor(nextLeaf / fanout) === branch) return;
     const digests = bookkeepingPut(digestKey(partition, branch), tableDigests.branch(partition, branch));
-    this.#puts.push(digests, ...tombstones.puts(partition));
+    this.#puts.push(digests, ...tombstones.puts(partition), ...tombstoneLists.puts(partition));
   }
 }

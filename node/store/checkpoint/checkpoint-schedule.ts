@@ -4,6 +4,7 @@ import { invariant } from '../../invariant.ts';
 import type { Runtime } from '../../runtime/runtime.ts';
 import { takeCheckpoint, type CheckpointParts } from './checkpoint.ts';
 import { CheckpointPacing } from './checkpoint-pacing.ts';
+import { Postponement } from './postponement.ts';
 import { journalPut } from '../meta.ts';
 import { Scratch } from '../scratch.ts';
 import type { JournalOwner, Rest, StoreOptions, StoreStats } from '../types.ts';
@@ -28,6 +29,9 @@ type AtRest = (rest: Rest, resume: () => void) => void;
 export class CheckpointSchedule {
   readonly #environment: CheckpointsEnvironment;
   readonly #spread: CheckpointPacing;
+  readonly #postponement: Postponement;
+  /** One is due by the clock, and waits for more rows. */
+  #isPostponed = false;
   /** Made once: an object from a spread gets a new hidden class each time, and V8 would recompile the checkpoint for it. */
   readonly #parts: CheckpointParts;
   /** `new`, `held`: none may begin. */
@@ -62,6 +66,7 @@ export class CheckpointSchedule {
     this.#firstSegment = parts.journal.oldest;
     this.#notedSegment = parts.journal.segment - 1;
     this.#spread = new CheckpointPacing(runtime, checkpointIntervalMs, () => (environment.isFull() ? 1 : this.#filled));
+    this.#postponement = new Postponement(environment.options);
     const pause = (written: number, next: () => void): void => this.#spread.pause(written, next);
     this.#parts = { ...parts, sliceKeys: checkpointSliceKeys, scratch: new Scratch(), pause };
   }
@@ -69,12 +74,27 @@ export class CheckpointSchedule {
   /** Once the store is open. */
   begin(): void {
     this.#state = 'none';
+    this.#postponement.reset(this.#nowMs);
+    // Another crash would replay these rows again.
+    if (this.#environment.parts.versions.overlay.activeKeys > 0) this.#postponement.rows = Infinity;
     this.#rest();
   }
 
   /** The owner's state may have changed. */
   appended(): void {
     this.#appended = true;
+    this.#postponement.records++;
+  }
+
+  /** The overlay has a new version. */
+  installed(): void {
+    this.#postponement.rows++;
+    this.look();
+  }
+
+  tick(): void {
+    this.#postponement.observe(this.#nowMs, this.#environment.parts.versions.overlay.activeKeys);
+    this.look();
   }
 
   /**
@@ -91,7 +111,7 @@ export class CheckpointSchedule {
 
   /** To be called when something was taken in, and now and then. */
   look(): void {
-    if (this.#filled >= 1) this.#ask();
+    if (this.#filled >= 1 || (this.#isPostponed && !this.#mayWait)) this.#ask();
   }
 
   /** See `Store.atRest`. */
@@ -155,6 +175,11 @@ export class CheckpointSchedule {
     return Math.max((versions.overlay.activeBytes * 2) / overlayBytesMax, (journalBytes * 4) / journalBytesMax, past.filled);
   }
 
+  get #mayWait(): boolean {
+    const { journal, syncState } = this.#environment.parts;
+    return !syncState.changed && !this.#postponement.isReplayTooLong(journal.bytesWritten - Math.max(0, this.#carriedAtBytes));
+  }
+
   /** For the end of the turn: right now the owner may be in the middle of a record's effects. */
   #ask(): void {
     if (this.#state !== 'none' || this.#isEnding) return;
@@ -171,6 +196,8 @@ export class CheckpointSchedule {
     this.#state = 'running';
     this.#firstSegment = parts.journal.segment;
     this.#appended = false;
+    this.#isPostponed = false;
+    this.#postponement.reset(this.#beganAtMs);
     this.#timer?.cancel();
     const whenAtRest = this.#whenAtRest.splice(0);
     this.#spread.begin(this.#isEnding || this.#isHurried);
@@ -213,6 +240,17 @@ export class CheckpointSchedule {
     if (this.#filled >= 1 || this.#whenAtRest.length > 0) return this.#ask();
     const { runtime, options: { checkpointIntervalMs } } = this.#environment;
     const pauseMs = checkpointIntervalMs - Math.min(this.#lastCheckpointMs, checkpointIntervalMs / 2);
-    this.#timer = runtime.after(pauseMs, () => (this.#isDue ? this.#take() : this.#rest()));
+    this.#timer = runtime.after(pauseMs, () => this.#onTimer());
+  }
+
+  #onTimer(): void {
+    if (!this.#isDue) {
+      this.#postponement.reset(this.#nowMs);
+      return this.#rest();
+    }
+    const waitMs = this.#mayWait ? this.#postponement.remainingMs(this.#nowMs) : 0;
+    if (waitMs <= 0) return this.#take();
+    this.#isPostponed = true;
+    this.#timer = this.#environment.runtime.after(waitMs, () => this.#onTimer());
   }
 }

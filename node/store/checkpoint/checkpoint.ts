@@ -13,6 +13,7 @@
  * - Each slice carries the digests of its branches as they are with it, so rows and digests in the table match.
  * - Up to when a partition's tombstones were collected rests on its versions, and rows may go because of it: so it is
  *   written after the ones and not after the others.
+ * - A tombstone list is written with its tombstones, and removed after them.
  * - Segments go only after the last slice, which names the first that counts from then on, is durable.
  * - History and index come before the data rows; what is taken out of them, after.
  * - That a partition is in sync again comes with the last slice, behind the rows on which it rests.
@@ -95,6 +96,7 @@ export function takeCheckpoint(parts: CheckpointParts, owner: JournalOwner, done
     if (step.done === true) {
       invariant(written === total, 'a checkpoint ends before all of it is in the table');
       overlay.drop();
+      parts.versions.absence.forgetGaps();
       invariant(!overlay.isEmpty || tableDigests.equals(digests), 'the digests in the table are not those of what was written');
       journal.trim(first);
       writeSteps((side?.after ?? [])[Symbol.iterator](), () => done(frozen.entries.size));
@@ -131,6 +133,13 @@ function* slicesOf(parts: CheckpointParts, frozen: Generation, state: readonly [
     slice.puts.push(...tombstones.puts(partition));
   }
   for (const entries of removed) slice = yield* addBranch(parts, slice, entries);
+  for (const list of frozen.obsoleteLists) {
+    if (slice.puts.length >= 2 * sliceKeys) {
+      yield slice;
+      slice = emptySlice();
+    }
+    slice.puts.push([Buffer.from(list, 'latin1'), null]);
+  }
   for (const [suffix, value] of state) {
     if (slice.puts.length >= 2 * sliceKeys) {
       yield slice;
@@ -169,10 +178,12 @@ function* addBranch(parts: CheckpointParts, open: Slice, entries: readonly Overl
   return current;
 }
 
-function addRow({ versions: { tableDigests, tombstones }, scratch }: CheckpointParts, slice: Slice, entry: OverlayEntry): void {
+function addRow({ versions, scratch }: CheckpointParts, slice: Slice, entry: OverlayEntry): void {
+  const { tableDigests, tombstones, tombstoneLists } = versions;
   const { key, partition, slot, version, tombstone, checksum, value, itemA, itemB, baseA, baseB, baseIsTombstone } = entry;
   tableDigests.change(partition, tableDigests.leafOf(slot), itemA, itemB, baseA, baseB);
   tombstones.countInTable(partition, Number(tombstone && version > 0) - Number(baseIsTombstone));
+  if (tombstone && version > 0) tombstoneLists.add(entry);
   const row = version === 0 ? null : encodeRow(version, checksum, value, scratch.allocate);
   slice.puts.push([dataKey(partition, slot, key), row]);
   slice.rowBytes += row?.length ?? 0;
@@ -181,10 +192,11 @@ function addRow({ versions: { tableDigests, tombstones }, scratch }: CheckpointP
 }
 
 /** Those of the entry's branch, as they are with the rows added so far. */
-function addDigests({ versions: { tableDigests, tombstones } }: CheckpointParts, slice: Slice, entry: OverlayEntry): void {
+function addDigests({ versions: { tableDigests, tombstones, tombstoneLists } }: CheckpointParts, slice: Slice, entry: OverlayEntry): void {
   const { partition } = entry;
   const branch = entry.branch % tableDigests.branchesPerPartition;
   slice.puts.push(bookkeepingPut(digestKey(partition, branch), tableDigests.branch(partition, branch)), ...tombstones.puts(partition));
+  slice.puts.push(...tombstoneLists.puts(partition));
 }
 
 /** By slot, then by key. */

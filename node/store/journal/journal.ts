@@ -23,6 +23,8 @@ import type { Survey } from './survey.ts';
 import type { DiskHealth } from '../disk-health.ts';
 
 const packr = new Packr({ useRecords: false });
+/** A journal that stays in one segment for this long needs no extra spare files. */
+const idleAfterMs = 30_000;
 
 interface Batch {
   readonly records: JournalRecord[];
@@ -66,6 +68,7 @@ export class Journal {
   #scheduled = false;
   #closed = false;
   #retry: Timer | null = null;
+  #lastSeen = { segment: -1, sinceMs: 0 };
   flushes = 0;
   bytesWritten = 0;
   /** Bytes, as estimated, of the records that are not durable yet. */
@@ -154,6 +157,22 @@ export class Journal {
   trim(before: number): void {
     try {
       this.#segments.trim(before);
+    } catch (error) {
+      this.#environment.untrimmed(error);
+    }
+  }
+
+  /** Call periodically. An idle journal removes one file per call, because each removal waits for the disk. */
+  releaseSpares(nowMs: number, lacksSpace: () => boolean): void {
+    if (this.#lastSeen.segment !== this.segment) this.#lastSeen = { segment: this.segment, sinceMs: nowMs };
+    if (!this.#segments.hasExtraSpares) return;
+    if (lacksSpace()) this.removeExtraSpares();
+    else if (nowMs - this.#lastSeen.sinceMs >= idleAfterMs) this.removeExtraSpares(1);
+  }
+
+  removeExtraSpares(count = Infinity): void {
+    try {
+      if (this.#segments.hasExtraSpares) this.#segments.removeExtraSpares(count);
     } catch (error) {
       this.#environment.untrimmed(error);
     }

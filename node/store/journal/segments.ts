@@ -18,6 +18,10 @@ import { segmentName, type Survey } from './survey.ts';
  * segments of journal on default sizes, and those it trims are what the next one needs; one more for an uneven load.
  */
 const sparesMax = 4;
+/** Of smaller segments, a busy node keeps as many as a checkpoint can free, because a new file is written twice. */
+const busySpareBytes = 64 * 1_024 * 1_024;
+/** Segments are smaller than this only if the disk is nearly full. */
+const busySegmentBytesMin = 1_024 * 1_024;
 /**
  * Files that the disk would not let us remove; with more, no further ones are made, or a disk that takes no writes would be filled with
  * them.
@@ -32,6 +36,7 @@ interface File {
 export class Segments {
   readonly #disk: Disk;
   readonly #segmentBytes: number;
+  readonly #busySparesMax: number;
   /** Segments that are not written any more and whose records may still be needed, oldest first; blocks count up to `end`. */
   readonly #closed: (File & { readonly end: number })[] = [];
   readonly #spares: File[] = [];
@@ -51,6 +56,7 @@ export class Segments {
   constructor(disk: Disk, segmentBytes: number, survey: Survey) {
     this.#disk = disk;
     this.#segmentBytes = Math.ceil(segmentBytes / sectorBytes) * sectorBytes;
+    this.#busySparesMax = Math.max(sparesMax, segmentBytes < busySegmentBytesMin ? 0 : Math.floor(busySpareBytes / segmentBytes));
     this.#sequence = survey.next;
     this.#free = survey.free;
     this.#follows = survey.end;
@@ -58,7 +64,7 @@ export class Segments {
     for (const name of survey.leftovers) this.#doomed.add(name);
     // Files of another size are of no use: the setting was changed, or a crash cut them short.
     for (const spare of survey.spares) {
-      if (spare.fileBytes === this.#segmentBytes && this.#spares.length < sparesMax) this.#spares.push(spare);
+      if (spare.fileBytes === this.#segmentBytes && this.#spares.length < this.#busySparesMax) this.#spares.push(spare);
       else this.#doomed.add(segmentName(spare.sequence));
     }
   }
@@ -146,9 +152,20 @@ export class Segments {
     invariant(before <= this.#sequence, 'the journal is trimmed beyond the segment that is being written');
     while ((this.#closed[0]?.sequence ?? before) < before) {
       const { sequence, fileBytes } = this.#closed.shift() as File;
-      if (this.#spares.length < sparesMax && fileBytes === this.#segmentBytes) this.#recycle(sequence, fileBytes);
+      if (this.#spares.length < this.#busySparesMax && fileBytes === this.#segmentBytes) this.#recycle(sequence, fileBytes);
       else this.#doomed.add(segmentName(sequence));
     }
+    this.#sweep();
+  }
+
+  /** Whether there are more spare files than an idle node keeps. */
+  get hasExtraSpares(): boolean {
+    return this.#spares.length > sparesMax;
+  }
+
+  /** Removes up to so many of those. Throws what the disk throws. */
+  removeExtraSpares(count: number): void {
+    for (const { sequence } of this.#spares.splice(Math.max(sparesMax, this.#spares.length - count))) this.#doomed.add(segmentName(sequence));
     this.#sweep();
   }
 

@@ -9,6 +9,7 @@ import type { Key } from '../../../client/wire/messages/transaction.ts';
 import { Kind, type JournalRecord } from '../../../node/store/records.ts';
 import { Store, type JournalOwner, type StoreOptions } from '../../../node/store/store.ts';
 import { identity, partitionOf, partitions, rowsOf, toValue } from './helpers.ts';
+import type { SweepPosition } from '../../../node/store/tombstone-sweep.ts';
 import { MemoryDisk, MemoryRuntime, sectors } from './memory-runtime.ts';
 import { inputsFor } from '../../effort.ts';
 
@@ -194,7 +195,7 @@ function run(actions: readonly Action[]): { crashes: number; checkpoints: number
       store.atRest((_rest, resume) => {
         resume();
         store.versions.collect(each.partition, at);
-        for (let after: Key | null = null, more = true; more; more = after !== null) {
+        for (let after: SweepPosition | null = null, more = true; more; more = after !== null) {
           const swept = store.sweep(each.partition, after, each.rows);
           counts.collected += swept.removed;
           after = swept.after;

@@ -1,0 +1,56 @@
+/**
+ * Decides whether a checkpoint that is due by the clock waits for more rows.
+ *
+ * Rows share pages only within one checkpoint, so a larger one writes fewer bytes per row. The journal has every commit
+ * meanwhile. The price is a longer replay after a crash, so the wait ends when that replay reaches a bound.
+ */
+import type { StoreOptions } from '../types.ts';
+
+const waitMsMax = 60_000;
+const intervalsMax = 20;
+/** A trickle of writes would share no pages even in a minute. */
+const keysMin = 8;
+/** In units of one replayed row. `npm run bench -- replay` measures the time. */
+const replayCost = { record: 1, journalByte: 1 / 1_024, max: 32_768 } as const;
+/** A smaller overlay than the default lowers the bound in proportion. */
+const overlayBytesPerUnit = 2_048;
+
+export class Postponement {
+  /** Since the last checkpoint began. */
+  rows = 0;
+  records = 0;
+  readonly #quietMs: number;
+  readonly #waitMsMax: number;
+  readonly #costMax: number;
+  #sinceMs = 0;
+  #keys = 0;
+  #grewAtMs = Number.NEGATIVE_INFINITY;
+
+  constructor({ checkpointIntervalMs, overlayBytesMax }: StoreOptions) {
+    this.#quietMs = checkpointIntervalMs / 2;
+    this.#waitMsMax = Math.min(waitMsMax, intervalsMax * checkpointIntervalMs);
+    this.#costMax = Math.min(replayCost.max, overlayBytesMax / overlayBytesPerUnit);
+  }
+
+  /** Nothing waits for a checkpoint as of now. */
+  reset(nowMs: number): void {
+    this.rows = this.records = this.#keys = 0;
+    this.#sinceMs = nowMs;
+    this.#grewAtMs = Number.NEGATIVE_INFINITY;
+  }
+
+  /** Call periodically with the number of keys that wait for a checkpoint. */
+  observe(nowMs: number, keys: number): void {
+    if (keys > this.#keys && keys >= keysMin) this.#grewAtMs = nowMs;
+    this.#keys = keys;
+  }
+
+  isReplayTooLong(journalBytes: number): boolean {
+    return this.rows + replayCost.record * this.records + replayCost.journalByte * journalBytes >= this.#costMax;
+  }
+
+  /** How much longer to wait if no further key arrives. It is not positive if the wait is over. */
+  remainingMs(nowMs: number): number {
+    return Math.floor(Math.min(this.#grewAtMs + this.#quietMs, this.#sinceMs + this.#waitMsMax) - nowMs);
+  }
+}
