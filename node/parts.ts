@@ -235,7 +235,7 @@ export function assemble(given: Surroundings): Parts {
   const reading = { ...common, ...basis, timeline: reserved.timeline, pageRowsMax };
   const freshness = new Freshness({ ...reading, exchange: healers.exchange, machineClock: runtime.clock });
   const local = { freshness, localAnswers: new LocalAnswers({ ...reading, freshness }), localReads: new LocalReads(reading) };
-  const clientRanges = new ClientRanges({ ...reading, ...local, expiry: servants.expiry });
+  const clientRanges = new ClientRanges({ ...reading, ...local, expiry: servants.expiry, missedWrites: healers.exchange.missedWrites });
   const backups = backupPartsOf({
     ...common, ...basis, ...reserved, startedAtMs: given.startedAtMs, ownCommits: new OwnCommits({ ...common, ...servants }), pageRowsMax,
   });

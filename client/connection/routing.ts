@@ -126,6 +126,11 @@ export class Router {
     return this.#firstLive(this.#routes.quickestFirst('read', this.coordinatorsOf(partition), this.groupOf(partition)), avoid);
   }
 
+  /** For a transaction's lists. Of equally quick replicas it is the one that serves its other reads, so that they share frames. */
+  listerFor(partition: number): Peer | null {
+    return this.#firstLive(this.#routes.quickestFirst('read', this.coordinatorsOf(partition)), null);
+  }
+
   /** Of the same replicas the one that is to coordinate transactions, by the same rule. */
   coordinatorFor(partition: number, avoid: Peer | null): Peer | null {
     return this.#firstLive(this.#routes.quickestFirst('commit', this.coordinatorsOf(partition)), avoid);

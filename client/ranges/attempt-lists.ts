@@ -5,6 +5,7 @@
 import type { Obstacle } from '../connection/call.ts';
 import type { Footprint } from '../transaction/footprint.ts';
 import type { EncodedKey } from '../keys/keys.ts';
+import { lookupOf } from '../keys/space.ts';
 import { invalid, refuseUnknown } from '../options.ts';
 import type { Router } from '../connection/routing.ts';
 import type { DtpError } from '../wire/errors.ts';
@@ -70,17 +71,21 @@ export class AttemptLists {
     refuseUnknown(options, rowOptionNames, 'the options of tx.list');
     const selection = select(selector, router.view.partitions);
     const { range, gap, space } = selection;
-    const pager = new Pager(router, this.#ask, {
+    const flags =
+      flagsOf(options) |
+      (this.#holdsSnapshots ? RangeFlag.hold : 0) |
+      (lookupOf(selector) === undefined ? 0 : RangeFlag.indexRows);
+    const listed = this.#footprint.list(range, gap);
+    const pager = new Pager(router, this.#footprint.pages.asking(listed, this.#ask), {
       range,
       gap,
       moment: present,
-      flags: flagsOf(options) | (this.#holdsSnapshots ? RangeFlag.hold : 0),
+      flags,
       isUrgent: true,
       isValidated: true,
     });
     const entries = [...this.#footprint.entries].filter(({ key }) => !isInGap(key, gap));
     const own = new OwnChanges(entries, range, options);
-    const listed = this.#footprint.list(range, gap);
     const rowOf = warningOfOtherTypes(router, selection, rowDecoder(space));
     void warnOfFamilies(router, selection);
     const seen = (from: EncodedKey, to: EncodedKey): void => {
@@ -123,10 +128,16 @@ export class AttemptLists {
       this.#lister,
     );
     this.#calls = [...this.#calls.filter(({ settled }) => !settled), call];
-    return call.begin().catch((error: unknown) => {
-      this.hasLostInstant ||= isInstantLost(error);
-      throw error;
-    });
+    return call.begin().then(
+      (page) => {
+        if (page.indexRows !== undefined) this.#footprint.offer(page.indexRows);
+        return page;
+      },
+      (error: unknown) => {
+        this.hasLostInstant ||= isInstantLost(error);
+        throw error;
+      },
+    );
   };
 }
 

@@ -29,6 +29,8 @@ import { select } from './selector.ts';
 /** Of each page of keys. The newest rows show what the programs that run now do. */
 const sampleRows = 20;
 const intervalMsMax = 60_000;
+/** A sample takes about forty scans, so only one early sample follows the first. */
+const sampleIntervalAfter = (ageMs: number): number => (ageMs === 0 ? 1_000 : intervalMsMax);
 /** A row and its entries expire in separate commits, so a row that is about to expire proves nothing. */
 const expiryMarginMs = 10_000;
 /** A lookup that finds nothing waits for the checks. */
@@ -36,11 +38,17 @@ const calls = { timeoutMs: 1_000 };
 /** Bounds memory use if an application derives space names from its data. */
 const spacesMax = 1_000;
 
-/** A check that is repeated at intervals that double, until it has found something. */
+/** A check that is repeated at growing intervals, until it has found something. */
 class Check {
   #firstMs: number | undefined;
   #dueMs = -Infinity;
   #isOver = false;
+  readonly #intervalAfter: (ageMs: number) => number;
+
+  /** `intervalAfter` gets the time since the first check. By default, the intervals double. */
+  constructor(intervalAfter = (ageMs: number): number => ageMs) {
+    this.#intervalAfter = intervalAfter;
+  }
 
   /** Never rejects: the lookup reports failures of the cluster. */
   async runIfDue(router: Router, find: () => Promise<string | undefined>): Promise<void> {
@@ -54,7 +62,7 @@ class Check {
       // Each refusal is an entry in the audit log.
       this.#isOver ||= error instanceof DtpError && error.code === 'not-allowed';
     }
-    this.#dueMs = nowMs + Math.min(intervalMsMax, nowMs - this.#firstMs);
+    this.#dueMs = nowMs + Math.min(intervalMsMax, this.#intervalAfter(nowMs - this.#firstMs));
   }
 
   report(router: Router, warning: string | undefined): void {
@@ -82,7 +90,13 @@ export function noteUse(router: Router, { space, name, label }: Index): UsedInde
   if (!spaces.has(space) && spaces.size < spacesMax) spaces.set(space, new Map());
   const indexes = spaces.get(space);
   if (indexes?.has(name) === false)
-    indexes.set(name, { label, coverage: new Check(), boundType: new Check(), skipped: new Check(), scans: [] });
+    indexes.set(name, {
+      label,
+      coverage: new Check(sampleIntervalAfter),
+      boundType: new Check(),
+      skipped: new Check(),
+      scans: [],
+    });
   return indexes?.get(name);
 }
 

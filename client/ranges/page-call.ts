@@ -11,15 +11,22 @@ import { errorOf, remedyFor } from '../connection/retry.ts';
 import type { Router } from '../connection/routing.ts';
 import type { Timer } from '../wire/environment.ts';
 import { DtpError } from '../wire/errors.ts';
-import { key as isKey } from '../wire/messages/field-types.ts';
+import { flat, key as isKey, uint, value } from '../wire/messages/field-types.ts';
 import { fieldsOf, namesOf, type Fields } from '../wire/messages/fields.ts';
 import { Tag, type Failed } from '../wire/messages/messages.ts';
 import type { GetAt, Ranged, RangeMessage, Watch } from '../wire/messages/range-messages.ts';
+import type { Key, Value, Version } from '../wire/messages/transaction.ts';
 import type { View } from '../wire/placement/view.ts';
 import { isVersionLead } from '../wire/version-lead.ts';
 import type { PacedCall } from '../connection/send-window.ts';
 
-export type Page = Omit<Fields<Ranged>, 'request'> & { readonly hints?: readonly string[] };
+export type Page = Omit<Fields<Ranged>, 'request'> & {
+  readonly hints?: readonly string[];
+  /** Some of the rows that the page's index entries point to, from one replica. Flat: key, version, value. */
+  readonly indexRows?: readonly (Key | Version | Value)[];
+};
+
+const isFlatRows = flat(isKey, uint, value);
 
 /**
  * Where a list or watch sends its requests: to a replica of `partition` or, after a failure, to the fallback node
@@ -99,11 +106,18 @@ export class PageCall extends Call<Page> implements Exchange {
     this.#request?.drop();
   }
 
+  get #bestPeer(): Peer | null {
+    const { route, isLocal } = this.#question;
+    if (isLocal === true) return this.router.nearestFor(route.partition, null);
+    return this.#whole === this
+      ? this.router.replicaFor(route.partition, null)
+      : this.router.listerFor(route.partition);
+  }
+
   protected start(): void {
-    const { route, isWatch, isLocal, level = 0, compose } = this.#question;
+    const { route, isWatch, level = 0, compose } = this.#question;
     const { router } = this;
-    const best = isLocal === true ? router.nearestFor(route.partition, null) : router.replicaFor(route.partition, null);
-    const peer = route.detour?.takesWork === true ? route.detour : best;
+    const peer = route.detour?.takesWork === true ? route.detour : this.#bestPeer;
     this.#peer = peer;
     if (peer === null) {
       this.#obstacle = 'unreachable';
@@ -139,9 +153,10 @@ export class PageCall extends Call<Page> implements Exchange {
     this.trace?.answered(this, answer);
     if (answer[0] === Tag.ranged) {
       this.router.retries.succeeded();
-      const { lead, hints } = namesOf(answer);
+      const { lead, hints, indexRows } = namesOf(answer);
       this.router.versionLead = isVersionLead(lead) ? lead : null;
       const page = fieldsOf(answer);
+      if (isFlatRows(indexRows)) Object.assign(page, { indexRows });
       return this.succeed(Array.isArray(hints) && hints.every(isKey) ? Object.assign(page, { hints }) : page);
     }
     if (answer[0] === Tag.failed) return this.#failed(answer);

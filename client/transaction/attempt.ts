@@ -37,6 +37,7 @@ export interface Holding {
 export interface AttemptOwner {
   readonly router: Router;
   readonly deadlineAtMs: number;
+  readonly maxAttempts: number;
   retryAttempt(cause: unknown): void;
 }
 
@@ -66,6 +67,11 @@ export class Attempt<Tx> {
   /** The time until the deadline of the whole transaction, which includes time spent in hooks. */
   get remainingMs(): number {
     return Math.max(0, this.#owner.deadlineAtMs - this.#owner.router.nowMs());
+  }
+
+  /** How often the function may run after this attempt. */
+  get attemptsLeft(): number {
+    return this.#owner.maxAttempts - this.number;
   }
 
   /** Aborted when the attempt has an outcome. A hook that is still running then should stop. */

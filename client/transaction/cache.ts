@@ -7,15 +7,19 @@
  * commit down brings the present values along.)
  *
  * Of a key that others write, too, what is kept here is mostly out of date. So a key that has misled a transaction is doubted: it is
- * asked for until it was found unchanged several times.
+ * asked for until it was found unchanged several times. A large space would have to mislead with each of its keys, so the cache also
+ * estimates for each space how likely a row is to be stale.
  */
 import { LRUCache } from 'lru-cache';
 import type { EncodedKey } from '../keys/keys.ts';
 import { hasExpiry } from '../wire/values/expiry.ts';
 import type { Value, Version } from '../wire/messages/transaction.ts';
+import { StaleShares } from './stale-shares.ts';
 
 /** How often a key that has misled must be found unchanged before it is believed again. */
 const penaltyMax = 4;
+/** A key that was found unchanged this often in a row is trusted, whatever happens to the rest of its space. */
+const confirmationsToTrust = 16;
 /** Older than this, a value is rather asked for: functions had better not run on what was true long ago, even if they will run again. */
 const ageMsMax = 60_000;
 /** What an entry takes beside its key and value, about. */
@@ -26,6 +30,7 @@ const entriesBound = 16_000_000;
 export interface Cached {
   readonly version: Version;
   readonly value: Uint8Array;
+  readonly confirmations: number;
 }
 
 interface Entry {
@@ -35,6 +40,7 @@ interface Entry {
   isOver: boolean;
   learnedAtMs: number;
   penalty: number;
+  confirmations: number;
 }
 
 const nothing = new Uint8Array(0);
@@ -42,6 +48,7 @@ const nothing = new Uint8Array(0);
 export class Cache {
   readonly #entries: LRUCache<EncodedKey, Entry> | null;
   readonly #nowMs: () => number;
+  readonly #staleShares = new StaleShares();
 
   /** `bytesMax`: of keys and values, about; 0: nothing is kept. Times are monotonic. */
   constructor(bytesMax: number, nowMs: () => number) {
@@ -55,7 +62,30 @@ export class Cache {
   /** What is known of the key, if it can be counted on. */
   find(key: EncodedKey): Cached | undefined {
     const entry = this.#entries?.get(key);
-    return entry === undefined || entry.isOver || entry.penalty > 0 || this.#nowMs() - entry.learnedAtMs > ageMsMax ? undefined : entry;
+    return entry !== undefined && this.#isUsable(entry) ? entry : undefined;
+  }
+
+  #isUsable({ isOver, penalty, learnedAtMs }: Entry): boolean {
+    return !isOver && penalty === 0 && this.#nowMs() - learnedAtMs <= ageMsMax;
+  }
+
+  /** The estimated probability that a result of `find` is stale. */
+  riskOf(key: EncodedKey, { confirmations }: Cached): number {
+    return confirmations >= confirmationsToTrust ? 0 : this.#staleShares.of(key);
+  }
+
+  /** A transaction uses the cached row despite a risk. The row counts as current unless `misled` follows. */
+  risked(key: EncodedKey): void {
+    this.#staleShares.sample(key, false);
+  }
+
+  /** A transaction has read this version from a node, which shows whether the cache would have been right. Call it before `learn`. */
+  compare(key: EncodedKey, version: Version): void {
+    const known = this.#staleShares.size === 0 ? undefined : this.#entries?.peek(key);
+    if (known === undefined || !this.#isUsable(known)) return;
+    if (known.version < version) return this.misled(key, known.version);
+    known.confirmations++;
+    this.#staleShares.sample(key, false);
   }
 
   /** It has this value since that version, or had a moment ago. Nothing is kept of an absent key, nor of one that may run out. */
@@ -67,7 +97,9 @@ export class Cache {
     const penalty = known === undefined ? 0 : Math.max(0, known.penalty - Number(known.version === version));
     const learnedAtMs = this.#nowMs();
     const copy = known?.version === version && Buffer.compare(known.value, value) === 0 ? known.value : detached(value);
-    if (known?.value.length !== value.length) return void this.#entries.set(key, { version, value: copy, isOver: false, learnedAtMs, penalty });
+    if (known?.value.length !== value.length) {
+      return void this.#entries.set(key, { version, value: copy, isOver: false, learnedAtMs, penalty, confirmations: known?.confirmations ?? 0 });
+    }
     // Where the size is the same, `set` would change the order of use alone, which `find` keeps.
     known.version = version;
     known.value = copy;
@@ -82,10 +114,12 @@ export class Cache {
     if (entry !== undefined) entry.isOver = true;
   }
 
-  /** What was found here was out of date. */
-  misled(key: EncodedKey): void {
+  /** The cached version `found` was stale. */
+  misled(key: EncodedKey, found: Version): void {
     const version = this.#entries?.peek(key)?.version ?? 0;
-    this.#entries?.set(key, { version, value: nothing, isOver: true, learnedAtMs: 0, penalty: penaltyMax });
+    // If a newer version has arrived since, the transaction lost a race, and would have lost it without the cache too.
+    if (version <= found) this.#staleShares.sample(key, true);
+    this.#entries?.set(key, { version, value: nothing, isOver: true, learnedAtMs: 0, penalty: penaltyMax, confirmations: 0 });
   }
 
   clear(): void {

@@ -34,7 +34,7 @@ export interface Committer {
   /** `isLast`: what it wrote is what was left at that version, and not what another transaction with the same version wrote after it. */
   committed(version: Version, isLast: boolean, results?: Results): void;
   /** `reservation` is the one that came with the abort, if one did. */
-  aborted(answer: Aborted, reservation: Reservation | null): void;
+  aborted(answer: Aborted, reservation: Reservation | null, order: Order): void;
   /** Certainly not committed. */
   commitFails(error: DtpError): void;
 }
@@ -184,6 +184,7 @@ export class Commit implements Exchange {
     const waitsAfterMs = this.#committer.trace?.slowMs;
     if (waitsAfterMs !== undefined) message = addNames(message, { waitsAfterMs });
     if (this.#order.joinedRunMs !== undefined) message = addNames(message, { joinedRunMs: this.#order.joinedRunMs });
+    if (this.#order.wantsChanges === true) message = addNames(message, { changes: true });
     if (this.#order.hold !== undefined) message = addNames(message, this.#order.hold);
     return this.#order.wantsResults === true ? addNames(message, { results: true }) : message;
   }
@@ -212,7 +213,7 @@ export class Commit implements Exchange {
       case Tag.aborted: {
         const { lease } = fieldsOf(answer);
         const hasPlace = lease !== 0 || namesOf(answer)['yielded'] === true;
-        return this.#committer.aborted(answer, hasPlace ? new Reservation(lease, peer, this.#order) : null);
+        return this.#committer.aborted(answer, hasPlace ? new Reservation(lease, peer, this.#order) : null, this.#order);
       }
       case Tag.failed:
         if (this.#stage === 'resolving' && !this.#isAsGoodAsUnsent(answer)) return this.#later(() => this.#resolve());

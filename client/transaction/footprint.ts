@@ -8,10 +8,13 @@
 import { encodeKey, decodeKey, type EncodedKey, type Key } from '../keys/keys.ts';
 import { partsAround, type Span } from '../ranges/gap.ts';
 import { DtpError } from '../wire/errors.ts';
-import { hasExpiry } from '../wire/values/expiry.ts';
+import { ListPages } from '../ranges/list-pages.ts';
+import { fieldsOf, namesOf } from '../wire/messages/fields.ts';
+import type { Aborted } from '../wire/messages/messages.ts';
 import type { KeyRange } from '../wire/placement/key-range.ts';
 import { limits } from '../wire/limits.ts';
 import type { Cache } from './cache.ts';
+import { nothingCarried, offeredBy, type Carried, type FlatRows, type Offered } from './carried.ts';
 import {
   type Body, type Operations, type Value, type Version, levelOfExpiryOperations, operationKinds, operationStride, type OperationKind,
 } from '../wire/messages/transaction.ts';
@@ -43,11 +46,15 @@ export interface Entry {
   readonly key: EncodedKey;
   readonly partition: number;
   /**
-   * What is known of the stored value: nothing; what came with a reservation or from the cache, not looked at yet, so no read; it
-   * has been asked
-   * for; the function has seen it, so that the commit depends on it.
+   * What is known of the stored value:
+   *
+   *   unknown    nothing
+   *   offered    it came from the cache, a lost attempt or an index lookup, and the function has not read it
+   *   asked      a request is under way
+   *   seen       the function has read it, so the commit validates it
+   *   presumed   the changes assume that the key is absent, so the commit validates that
    */
-  read: 'unknown' | 'offered' | 'asked' | 'seen';
+  read: 'unknown' | 'offered' | 'asked' | 'seen' | 'presumed';
   /** What was offered is from the cache. */
   isCached: boolean;
   /** Of what was offered or seen. */
@@ -62,11 +69,6 @@ export interface Entry {
 export interface Waiter {
   give(version: Version, value: Value): void;
   reject(error: DtpError): void;
-}
-
-interface Offered {
-  readonly version: Version;
-  readonly value: Value;
 }
 
 /** As much of a range as the function has seen, and at which instant. It grows with each row. */
@@ -90,6 +92,8 @@ export interface Order {
   readonly partitions: number[];
   /** The answer is to include the results of the operations. */
   readonly wantsResults?: boolean;
+  /** After a loss, the coordinator is to report only what has changed. */
+  readonly wantsChanges?: boolean;
   /** Set for a transaction that locks rows in other systems: how long its function ran. Without changes, it asks for a turn. See turn.ts. */
   readonly joinedRunMs?: number;
   /** Extensions of the commit message, by which it takes or releases a hold, or makes the writes of a discarded one. */
@@ -104,23 +108,36 @@ export interface Order {
 /** What an entry has before anybody waits: shared, never written to. */
 export const noWaiters: Waiter[] = [];
 
+/** Stands for the value of a key that `deleteVersion` did not read. */
+export const unread = new Uint8Array(0);
+
+/** The highest probability of a rerun that an attempt accepts to save round trips. */
+const riskMax = 0.1;
+
 export class Footprint {
   wantsResults = false;
   readonly #partitionOf: (key: EncodedKey) => number;
   readonly #cache: Cache;
   readonly #entries = new Map<EncodedKey, Entry>();
-  /** What came with the reservation; null: what is cached is good enough. */
-  readonly #fresh: ReadonlyMap<EncodedKey, Offered> | null;
+  /** Null in the first attempt, which uses the cache instead. */
+  readonly #carried: Carried | null;
+  /** The rows that came with pages of index entries. */
+  #indexRows: Map<EncodedKey, Offered> | undefined;
+  #pages: ListPages | undefined;
+  #risk = 0;
   #bytes = 0;
   #operations = 0;
   #listed = noRanges;
   #rows = 0;
 
-  /** `fresh`: flat key, version, value. */
-  constructor(partitionOf: (key: EncodedKey) => number, cache: Cache, fresh: readonly (EncodedKey | Version | Value)[] | null) {
+  constructor(partitionOf: (key: EncodedKey) => number, cache: Cache, carried: Carried | null) {
     this.#partitionOf = partitionOf;
     this.#cache = cache;
-    this.#fresh = fresh === null ? null : offeredBy(fresh);
+    this.#carried = carried;
+  }
+
+  get pages(): ListPages {
+    return (this.#pages ??= new ListPages((this.#carried ?? nothingCarried).pages));
   }
 
   /** The entry of a key, from now on a part of the transaction. Throws what `encodeKey` throws, and `transaction-too-large`. */
@@ -134,15 +151,72 @@ export class Footprint {
       key: encoded, partition: this.#partitionOf(encoded), read: 'unknown', isCached: false, version: 0, value: null,
       waiters: noWaiters, change: null,
     };
-    const offered = this.#fresh === null ? this.#cache.find(encoded) : this.#fresh.get(encoded);
+    const received = this.#indexRows?.get(encoded) ?? this.#carried?.rows.get(encoded);
+    const offered = received ?? this.#trusted(encoded);
     if (offered !== undefined) {
       entry.read = 'offered';
-      entry.isCached = this.#fresh === null;
+      entry.isCached = received === undefined;
       entry.version = offered.version;
       entry.value = offered.value;
     }
     this.#entries.set(encoded, entry);
     return entry;
+  }
+
+  #trusted(key: EncodedKey): Offered | undefined {
+    const cached = this.#carried === null ? this.#cache.find(key) : undefined;
+    return cached !== undefined && this.#cache.riskOf(key, cached) === 0 ? cached : undefined;
+  }
+
+  /**
+   * Answers a whole read from the cache, as flat versions and values, or returns null. Rows that may be stale are worth their risk
+   * only if that saves the request.
+   */
+  riskCached(entries: readonly Entry[]): (Version | Value)[] | null {
+    if (this.#carried !== null) return null;
+    const found: (Version | Value)[] = [];
+    let risk = this.#risk;
+    for (const { key } of entries) {
+      const cached = this.#cache.find(key);
+      if (cached === undefined || (risk += this.#cache.riskOf(key, cached)) > riskMax) return null;
+      found.push(cached.version, cached.value);
+    }
+    this.#risk = risk;
+    for (const entry of entries) {
+      entry.isCached = true;
+      this.#cache.risked(entry.key);
+    }
+    return found;
+  }
+
+  /** Takes the rows that came with a page of index entries. They become reads when the lookup reaches them. */
+  offer(rows: FlatRows): void {
+    this.#indexRows = offeredBy(rows, this.#indexRows);
+    for (let i = 0; i < rows.length; i += 3) this.#cache.learn(rows[i] as EncodedKey, rows[i + 1] as Version, rows[i + 2] as Value);
+  }
+
+  /** Returns whether the key now counts as absent without a read. */
+  presumeAbsent(entry: Entry): boolean {
+    const mayExist = this.#carried?.presumed.has(entry.key) ?? this.#cache.find(entry.key) !== undefined;
+    if (entry.read === 'unknown' && !mayExist) entry.read = 'presumed';
+    return entry.read === 'presumed';
+  }
+
+  /** What the next attempt need not ask for. `ranges` are those of the commit that was aborted. */
+  carriedAfter(answer: Aborted, ranges: readonly Listed[]): Carried {
+    const { onlyChanged, unchangedRanges } = namesOf(answer);
+    const kept: (EncodedKey | Version | Value)[] = [];
+    let presumed: Set<EncodedKey> | undefined;
+    for (const { key, read, version, value } of this.#entries.values()) {
+      if (onlyChanged !== true && read === 'presumed') (presumed ??= new Set()).add(key);
+      if (onlyChanged === true && read === 'seen' && value !== unread) kept.push(key, version, value);
+    }
+    const changed = Array.isArray(unchangedRanges) ? ranges.filter((_, i) => !unchangedRanges.includes(i)) : null;
+    return {
+      rows: offeredBy(fieldsOf(answer).fresh ?? [], offeredBy(kept)),
+      pages: changed === null ? nothingCarried.pages : this.pages.outside(changed),
+      presumed: presumed ?? nothingCarried.presumed,
+    };
   }
 
   write(entry: Entry, value: Value): void {
@@ -222,9 +296,13 @@ export class Footprint {
     for (const { key, change } of this.#entries.values()) if (change?.kind === 'write') this.#cache.learn(key, version, change.value);
   }
 
-  /** It was found that another version of that key than the one read, or of some key if it is not told which, is current. */
-  unlearn(stale: EncodedKey | null): void {
-    for (const { key, isCached } of this.#entries.values()) if (isCached && (stale === null || key === stale)) this.#cache.misled(key);
+  /** Tells the cache which of its rows were stale. If the node named no key, any of them may have been. */
+  unlearn(stale: EncodedKey | null, current: Carried['rows']): void {
+    for (const { key, read, isCached, version } of this.#entries.values()) {
+      if (!isCached || read !== 'seen') continue;
+      const now = current.get(key);
+      if (key === stale || (now === undefined ? stale === null : now.version > version)) this.#cache.misled(key, version);
+    }
   }
 
   /** What to send. `what`: all of it, or only the reads, to learn whether they hold. */
@@ -233,6 +311,7 @@ export class Footprint {
     const changes: Entry[] = [];
     for (const entry of this.#entries.values()) {
       if (entry.read === 'seen') reads.push(entry);
+      if (entry.read === 'presumed' && what === 'all') reads.push(entry);
       if (entry.change !== null && what === 'all') changes.push(entry);
     }
     const plain = orderOf(reads.sort(byPartitionAndKey), changes.sort(byPartitionAndKey));
@@ -245,17 +324,6 @@ export class Footprint {
     if (grown > limits.transactionBytesMax) throw tooLarge('bytes of keys and values', grown, limits.transactionBytesMax);
     this.#bytes = grown;
   }
-}
-
-/** `fresh`: flat key, version, value. */
-function offeredBy(fresh: readonly (EncodedKey | Version | Value)[]): Map<EncodedKey, Offered> {
-  const offered = new Map<EncodedKey, Offered>();
-  for (let i = 0; i < fresh.length; i += 3) {
-    const value = fresh[i + 2] as Value;
-    // Whether it has run out by now is for a node to say.
-    if (!hasExpiry(value)) offered.set(fresh[i] as EncodedKey, { version: fresh[i + 1] as Version, value });
-  }
-  return offered;
 }
 
 /** Of entries sorted by partition and key. */

@@ -9,16 +9,17 @@
  */
 import { AsyncResource } from 'node:async_hooks';
 import { types } from 'node:util';
-import { ConflictStreak, isAnyWatched, runWatched, reportWrite, unwatch, type Watched } from './self-conflict.ts';
+import { isAnyWatched, runWatched, reportWrite, unwatch, type Watched } from './self-conflict.ts';
 import { Attempt, type AttemptOwner, type Outcome } from './attempt.ts';
 import { Call, type Obstacle } from '../connection/call.ts';
 import type { CallSubject } from '../connection/call-trace.ts';
 import { Commit, pauseMs, type Committer } from './commit.ts';
 import type { Reservation } from './reservation.ts';
 import { keepStack } from '../failure.ts';
-import { Footprint, type Entry } from './footprint.ts';
+import { nothingCarried, type Carried } from './carried.ts';
+import { Footprint, type Entry, type Order } from './footprint.ts';
+import { conflictsInHaste, Losses } from './losses.ts';
 import { lateWrite, warnOfUnusedRead, warnOfLateCall, whenIdle } from './missing-await.ts';
-import { inspect } from '../inspect.ts';
 import type { EncodedKey, Key } from '../keys/keys.ts';
 import { DrawnNumbers, type Numbers } from './numbers.ts';
 import { invalid, maxAttemptsOf, protocolOf, type TransactionOptions } from '../options.ts';
@@ -32,9 +33,8 @@ import type { Transaction, TransactionParts } from './transaction.ts';
 import { joinedAttempts, TurnRequest } from './turn.ts';
 import { attemptWasAbandoned, boundCrossed, functionHasEnded, selfConflict, tooManyConflicts, wrongOperand } from './run-errors.ts';
 import { DtpError } from '../wire/errors.ts';
-import { messageOf } from '../wire/message-of.ts';
 import { levelOfHolds } from '../wire/placement/hold-range.ts';
-import { fieldsOf, namesOf } from '../wire/messages/fields.ts';
+import { fieldsOf } from '../wire/messages/fields.ts';
 import { AbortReason, Tag, type Aborted } from '../wire/messages/messages.ts';
 import type { Value, Version } from '../wire/messages/transaction.ts';
 import type { Results } from '../wire/messages/results.ts';
@@ -45,8 +45,10 @@ const nextMicrotask = Promise.resolve();
 /** Only a function that leaves a read behind waits for it, so polling is good enough. */
 const drainPollMs = 2;
 
-/** With a reservation, so often in a row another attempt follows at once. */
-const conflictsInHaste = 3;
+/** After this many losses, a rerun keeps nothing of the previous attempt: what it kept may be why it loses. */
+const reusingLossesMax = 2;
+/** With so few keys, all their values cost less than asking for the changes in every commit. */
+const fewKeys = 3;
 
 /** What the transactions of one database handle share. */
 export interface TransactionSetup<Tx extends Transaction> {
@@ -62,7 +64,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
   readonly #create: TransactionSetup<Tx>['create'];
   /** The context (AsyncLocalStorage) of who called: what has the function run again is a message, and those arrive in another one. */
   #caller!: AsyncResource;
-  readonly #maxAttempts: number;
+  readonly maxAttempts: number;
   readonly #protocol: number | null;
   readonly #numbers: DrawnNumbers;
   #attempts = 0;
@@ -78,17 +80,8 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
   /** Null unless a layer has asked for the hooks of this attempt. */
   #hooks: Attempt<Tx> | null = null;
   #result: R | undefined;
-  /** In a row, up to the last attempt. */
-  #conflicts = 0;
   #reservation: Reservation | null = null;
-  /** What stood in the way the last time, if a node named it. */
-  #contendedKey: Key | undefined;
-  /** What a node said about the hold on that key. */
-  #held: unknown;
-  /** The error that ended the previous attempt, if the cluster did not. */
-  #retryCause: unknown;
-  /** Null until the first abort. */
-  #streak: ConflictStreak | null = null;
+  readonly #losses = new Losses();
   /** Whether the function, in its last run, has given a promise, and not its result at once. */
   #hasPromised = false;
   #readings: Reading<Entry>[] = [];
@@ -99,7 +92,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
     this.#create = setup.create;
     if (typeof run !== 'function') throw invalid('fn', 'a function', run);
     this.#run = run;
-    this.#maxAttempts = maxAttemptsOf(options?.maxAttempts, router.settings.maxAttempts);
+    this.maxAttempts = maxAttemptsOf(options?.maxAttempts, router.settings.maxAttempts);
     this.namedProtocol = options?.protocol;
     this.#protocol = protocolOf(options?.protocol, router.settings.protocol);
   }
@@ -129,7 +122,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
     // The ID of a hold would make dtp explain report a commit, whatever the deciding database did.
     const transaction = this.#attempts === 0 || this.#hooks?.holding?.decide !== undefined ? undefined : this.#transaction.name;
     return {
-      attempts: this.#attempts, ...(this.#contendedKey !== undefined && { key: this.#contendedKey }),
+      attempts: this.#attempts, ...(this.#losses.key !== undefined && { key: this.#losses.key }),
       ...(transaction !== undefined && { transaction }),
     };
   }
@@ -167,8 +160,8 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
   }
 
   #retryAfter(cause: unknown): void {
-    this.#retryCause = cause;
-    this.#tryAgain(AbortReason.conflict, null, { cause });
+    this.#losses.cause = cause;
+    this.#tryAgain(AbortReason.conflict, nothingCarried, { cause });
   }
 
   writing(key: Key): void {
@@ -202,10 +195,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
   }
 
   protected override get remark(): string {
-    if (typeof this.#held === 'string') return ` It waited because ${this.#held}.`;
-    if (this.#retryCause !== undefined) return ` It was tried ${this.#attempts} times, and the last failure was: ${messageOf(this.#retryCause)}`;
-    if (this.#contendedKey === undefined) return '';
-    return ` It was tried ${this.#attempts} times, and the last conflict was on ${inspect(this.#contendedKey)}.`;
+    return this.#losses.remark(this.#attempts);
   }
 
   protected release(): void {
@@ -217,14 +207,14 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
     this.#giveUpReservation();
   }
 
-  /** `fresh`: what came with the reservation; null at first, when what is cached will do. */
-  #attempt(fresh: readonly (string | Version | Value)[] | null): void {
+  /** `carried` is null in the first attempt, which uses the cache. */
+  #attempt(carried: Carried | null): void {
     this.#attempts++;
     this.#attemptAtMs = this.router.nowMs();
     this.router.countAttempt(this.#attempts);
     this.#phase = { at: 'running' };
-    this.#streak?.attemptStarts();
-    this.#footprint = new Footprint(this.router.partitionOf, this.router.cache, fresh);
+    this.#losses.streak?.attemptStarts();
+    this.#footprint = new Footprint(this.router.partitionOf, this.router.cache, carried);
     this.#draw = this.#numbers.forRun();
     const transaction = this.#open();
     this.#transaction = transaction;
@@ -263,7 +253,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
         return Promise.resolve(result);
       };
       const { environment } = this.router;
-      return this.#caller.runInAsyncScope(() => (this.#streak?.isSuspect === true ? runWatched(this, run) : trackPools(environment, run)));
+      return this.#caller.runInAsyncScope(() => (this.#losses.streak?.isSuspect === true ? runWatched(this, run) : trackPools(environment, run)));
     } catch (error) {
       return Promise.reject(error as Error); // A function that isn't async.
     }
@@ -327,7 +317,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
     if (thrown instanceof DtpError && thrown.retryable) return this.#reject(thrown);
     if (this.#lists?.hasLostInstant !== true) return this.#failIfTrue(thrown);
     this.#giveUpReservation();
-    this.#tryAgain(AbortReason.stale, null, { cause: thrown });
+    this.#tryAgain(AbortReason.stale, nothingCarried, { cause: thrown });
   }
 
   #failIfTrue(thrown: unknown): void {
@@ -340,7 +330,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
   #commit(what: 'all' | 'reads'): Commit {
     this.#hooks?.seal();
     // The last attempt waits in line, because it cannot run again.
-    const mayYield = this.#hooks !== null && joinedAttempts.has(this.#hooks) && this.#attempts < this.#maxAttempts;
+    const mayYield = this.#hooks !== null && joinedAttempts.has(this.#hooks) && this.#attempts < this.maxAttempts;
     let order = this.#footprint.order(what);
     if (mayYield && order.writes.length > 0) order = { ...order, joinedRunMs: this.#runMs };
     const holding = what === 'all' ? this.#hooks?.holding : undefined;
@@ -351,6 +341,9 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
     this.#reservation = null;
     // Nodes commit what has listed by DTP, whatever the default of the cluster or of this handle.
     const hasListed = order.ranges.length > 0;
+    if (this.#attempts <= reusingLossesMax && (hasListed || (order.reads.length > 0 && this.#footprint.keyCount > fewKeys))) {
+      order = { ...order, wantsChanges: true };
+    }
     const protocol = hasListed ? null : this.#protocol;
     const commit = new Commit(this.router, this, order, protocol, hasListed || order.reads.length > 0, reservation);
     if (this.#transaction.name === undefined) this.#transaction.sentBy(commit);
@@ -382,58 +375,54 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
   }
 
   wroteOutside(key: EncodedKey): void {
-    if (this.#phase.at === 'running' && this.#footprint.hasRead(key)) this.#streak?.wroteOutside(key);
+    if (this.#phase.at === 'running' && this.#footprint.hasRead(key)) this.#losses.streak?.wroteOutside(key);
   }
 
-  aborted(answer: Aborted, reservation: Reservation | null): void {
-    const { reason, key, value, fresh } = fieldsOf(answer);
+  aborted(answer: Aborted, reservation: Reservation | null, { ranges }: Order): void {
+    const { reason, key, value } = fieldsOf(answer);
     const phase = this.#phase;
     this.#reservation = reservation;
-    this.#contendedKey = this.#footprint.nameOf(key);
-    this.#retryCause = undefined;
-    this.#held = namesOf(answer)['held'];
-    if (this.#hooks !== null) this.#hooks.metHold = this.#held !== undefined;
-    (this.#streak ??= new ConflictStreak()).abortedAt(key);
-    if (this.#streak.isSelfInflicted) return this.#reject(selfConflict(this.#contendedKey, this.details()));
-    if (reason === AbortReason.stale) this.#footprint.unlearn(key);
+    this.#losses.aborted(answer, this.#footprint);
+    if (this.#hooks !== null) this.#hooks.metHold = this.#losses.held !== undefined;
+    if (this.#losses.streak?.isSelfInflicted === true) return this.#reject(selfConflict(this.#losses.key, this.details()));
+    const carried = this.#footprint.carriedAfter(answer, ranges);
+    if (reason === AbortReason.stale) this.#footprint.unlearn(key, carried.rows);
     if (reason === AbortReason.boundMin || reason === AbortReason.boundMax) {
       return this.#failOverValue(value, (found) => {
         this.#transaction.blameSchema(key, found);
         this.#active.blameSchema(key, found);
-        return boundCrossed(this.#contendedKey, found, reason === AbortReason.boundMin ? 'min' : 'max');
+        return boundCrossed(this.#losses.key, found, reason === AbortReason.boundMin ? 'min' : 'max');
       });
     }
-    if (reason === AbortReason.operand) return this.#failOverValue(value, (found) => wrongOperand(this.#contendedKey, found));
+    if (reason === AbortReason.operand) return this.#failOverValue(value, (found) => wrongOperand(this.#losses.key, found));
     // What the function threw, if it did, may be due to what it read, and that is not known to be true.
-    this.#tryAgain(reason, fresh, phase.at === 'checking' ? { cause: phase.thrown } : undefined);
+    this.#tryAgain(reason, carried, phase.at === 'checking' ? { cause: phase.thrown } : undefined);
   }
 
-  #tryAgain(reason: AbortReason, fresh: readonly (string | Version | Value)[] | null, options: ErrorOptions | undefined): void {
-    if (this.#attempts >= this.#maxAttempts) {
-      return this.#reject(tooManyConflicts(this.#attempts, this.#contendedKey, this.details(), options));
+  #tryAgain(reason: AbortReason, carried: Carried, options: ErrorOptions | undefined): void {
+    if (this.#attempts >= this.maxAttempts) {
+      return this.#reject(tooManyConflicts(this.#attempts, this.#losses.key, this.details(), options));
     }
-    if (this.#hooks === null) this.#startOver(reason, fresh);
-    else this.#conclude({ kind: 'retry' }, () => this.#startOver(reason, fresh));
+    if (this.#hooks === null) this.#startOver(reason, carried);
+    else this.#conclude({ kind: 'retry' }, () => this.#startOver(reason, carried));
   }
 
-  #startOver(reason: AbortReason, fresh: readonly (string | Version | Value)[] | null): void {
-    this.#conflicts = reason === AbortReason.conflict ? this.#conflicts + 1 : 0;
+  #startOver(reason: AbortReason, carried: Carried): void {
+    this.#losses.startsOver(reason);
     if (this.#reservation?.lease === 0 && this.#awaitsTurn(this.#reservation)) return;
-    // With a reservation it is first in line. But a key may be locked by one that nobody can end before its coordinator is found to
-    // be gone.
-    const failures = this.#reservation === null ? this.#attempts : this.#conflicts - conflictsInHaste;
-    if (failures <= 0) return this.#attempt(fresh ?? []);
-    this.#phase = { at: 'pausing', timer: this.router.later(pauseMs(this, reason, failures), () => this.#attempt(fresh ?? [])) };
+    const failures = this.#reservation === null ? this.#attempts : this.#losses.failuresInLine;
+    if (failures <= 0) return this.#attempt(carried);
+    this.#phase = { at: 'pausing', timer: this.router.later(pauseMs(this, reason, failures), () => this.#attempt(carried)) };
   }
 
   /** Blind writers of the key try without a reservation first, because reservations would make them run one at a time. */
   #awaitsTurn(refusal: Reservation): boolean {
-    const key = this.#streak?.key ?? null;
+    const key = this.#losses.streak?.key ?? null;
     this.#reservation = null;
     if (key === null || (!this.#footprint.hasRead(key) && this.#attempts < conflictsInHaste)) return false;
-    const request = new TurnRequest(this, refusal, { key, runMs: this.#runMs }, (reservation, fresh) => {
+    const request = new TurnRequest(this, refusal, { key, runMs: this.#runMs }, (reservation, carried) => {
       this.#reservation = reservation;
-      this.#attempt(fresh ?? []);
+      this.#attempt(carried);
     });
     this.#phase = { at: 'pausing', timer: request };
     request.start();
@@ -481,7 +470,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
   #failOverValue(value: Value, errorFor: (found: unknown) => DtpError): void {
     let error: unknown;
     try {
-      error = errorFor(decodeOf(this.#contendedKey ?? '', value));
+      error = errorFor(decodeOf(this.#losses.key ?? '', value));
     } catch (undecodable) {
       error = undecodable;
     }

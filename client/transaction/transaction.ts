@@ -6,7 +6,7 @@
  */
 import type { Attempt } from './attempt.ts';
 import { expiring, expiryNames, type Expiry } from '../keys/expiring.ts';
-import { noWaiters, type Entry, type Footprint, type Operate, type Waiter } from './footprint.ts';
+import { noWaiters, unread, type Entry, type Footprint, type Operate, type Waiter } from './footprint.ts';
 import { inspect } from '../inspect.ts';
 import { decodeKey, type Key } from '../keys/keys.ts';
 import { encodeOperation, type Bounds } from './operands.ts';
@@ -252,6 +252,19 @@ export class Transaction {
     return change === null ? stored : valueAfter(stored, change);
   }
 
+  /** For layers: whether the attempt has read the stored value of the key. @internal */
+  hasRead(key: Key): boolean {
+    return this.#reach(key).read === 'seen';
+  }
+
+  /**
+   * For hooks: takes a key that the attempt writes as absent, unless anything is known about it. The commit validates that.
+   * Never call it while the application's function can still read. @internal
+   */
+  presumeAbsent(key: Key): boolean {
+    return this.#footprint.presumeAbsent(this.#reach(key));
+  }
+
   /** For layers: `set` of an encoded value. @internal */
   writeValue(key: Key, value: Uint8Array): void {
     this.#write(key, value);
@@ -347,7 +360,7 @@ export class Transaction {
       entry = this.#reach(key);
       if (seesOwnChange && entry.change?.kind === 'write') return Promise.resolve(view(0, entry.change.value));
       if (seesOwnChange && entry.change !== null) throw pending(key);
-      if (entry.read === 'offered') entry.read = 'seen';
+      if (entry.read === 'offered' || entry.read === 'presumed') entry.read = 'seen';
       if (entry.read === 'seen') return Promise.resolve(view(entry.version, entry.value));
     } catch (error) {
       const failed = Promise.reject(error as Error);
@@ -371,7 +384,10 @@ export class Transaction {
   #fetchWanted(): void {
     const wanted = this.#wanted;
     this.#wanted = [];
-    if (wanted.length > 0) this.#fetch(wanted);
+    if (wanted.length === 0) return;
+    const cached = this.#footprint.riskCached(wanted);
+    if (cached === null) this.#fetch(wanted);
+    else this.arrived(wanted, cached);
   }
 
   #write(key: Key, value: Value): void {
@@ -426,9 +442,6 @@ export class Transaction {
 const nextMicrotask = Promise.resolve();
 
 function nothing(): void {}
-
-/** Stands for the value of a key that `deleteVersion` did not read. */
-const unread = new Uint8Array(0);
 
 function takeWaiters(entry: Entry): readonly Waiter[] {
   const { waiters } = entry;

@@ -7,7 +7,7 @@ import type { Router } from '../connection/routing.ts';
 import type { EncodedKey } from '../keys/keys.ts';
 import type { Timer } from '../wire/environment.ts';
 import { fieldsOf } from '../wire/messages/fields.ts';
-import type { Value, Version } from '../wire/messages/transaction.ts';
+import { nothingCarried, offeredBy, type Carried } from './carried.ts';
 import { Commit, type Committer } from './commit.ts';
 import type { Order } from './footprint.ts';
 import { Reservation } from './reservation.ts';
@@ -15,7 +15,7 @@ import { Reservation } from './reservation.ts';
 /** The attempts that take locks in other systems. */
 export const joinedAttempts = new WeakSet<object>();
 
-type OnTurn = (reservation: Reservation | null, fresh: readonly (string | Version | Value)[] | null) => void;
+type OnTurn = (reservation: Reservation | null, carried: Carried) => void;
 
 export class TurnRequest implements Committer, Timer {
   readonly deadlineAtMs: number;
@@ -45,15 +45,15 @@ export class TurnRequest implements Committer, Timer {
   }
 
   aborted(...[answer, reservation]: Parameters<Committer['aborted']>): void {
-    this.#onTurn(reservation, fieldsOf(answer).fresh);
+    this.#onTurn(reservation, { ...nothingCarried, rows: offeredBy(fieldsOf(answer).fresh ?? []) });
   }
 
   /** A node of 0.3.0 takes the request for a plain read. */
   committed(): void {
-    this.#onTurn(null, null);
+    this.#onTurn(null, nothingCarried);
   }
 
   commitFails(): void {
-    this.#onTurn(null, null);
+    this.#onTurn(null, nothingCarried);
   }
 }

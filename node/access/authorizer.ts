@@ -113,7 +113,12 @@ export class Authorizer {
     const client = new AuthenticatedClient(options.session, identity, this.#users, quota);
     const mayRelease = (key: string): boolean =>
       this.#options.recoveryNeedsKeyRights !== true || client.rights.mayWrite(key);
-    const caller = new Caller({ ...observed, session: client, mayRelease });
+    const caller = new Caller({
+      ...observed,
+      session: client,
+      mayRelease,
+      mayRead: (key) => client.rights.mayRead(key),
+    });
     this.#clients.set(caller, client);
     this.counters.logins++;
     return caller;

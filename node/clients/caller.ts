@@ -52,6 +52,7 @@ export interface CallerOptions {
   readonly account: Account;
   readonly meter?: RequestMeter;
   readonly traced?: TracedCommits;
+  readonly mayRead?: (key: string) => boolean;
   readonly mayRelease?: (key: string) => boolean;
 }
 
@@ -79,6 +80,10 @@ export class Caller {
   /** The client's protocol version. */
   get version(): number {
     return this.#options.session.version;
+  }
+
+  mayRead(key: string): boolean {
+    return this.#options.mayRead?.(key) ?? true;
   }
 
   mayRelease(key: string): boolean {

@@ -10,6 +10,8 @@ export interface Client {
   readonly account?: Account;
   readonly reads?: { releaseCapacity(request: number): void };
   readonly open: boolean;
+  /** For keys that an answer includes although the request did not name them. */
+  mayRead?(key: string): boolean;
   /** Whether it may release a hold that changes this key. */
   mayRelease?(key: string): boolean;
 }

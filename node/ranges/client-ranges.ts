@@ -21,10 +21,10 @@ import type { Client } from '../commit/client.ts';
 import type { HybridClock } from '../commit/clock.ts';
 import type { Expirer } from '../commit/reads/expirer.ts';
 import { objectionToEpoch } from '../membership/client-view.ts';
-import type { Topology } from '../membership/topology.ts';
 import type { Due } from '../store/history/due-queue.ts';
 import type { Page } from '../store/history/page.ts';
 import type { Horizon } from './horizon.ts';
+import { rowsBehind, type IndexRowsOptions } from './index-rows.ts';
 import { staleMsIn, type LocalReads } from './local/local-reads.ts';
 import { mergePacked } from './merge.ts';
 import type { ScanAnswers } from './scan-answers.ts';
@@ -35,8 +35,7 @@ import type { AdmittedReads } from '../admission/admitted-reads.ts';
 
 type Names = Readonly<Record<string, unknown>>;
 
-export interface ClientRangesOptions {
-  readonly topology: Topology;
+export interface ClientRangesOptions extends IndexRowsOptions {
   readonly clock: Pick<HybridClock, 'wall' | 'wallMs' | 'lead'>;
   readonly scans: Pick<Scans, 'read' | 'verify' | 'pendingCount'>;
   readonly scanAnswers: Pick<ScanAnswers, 'holdsIn'>;
@@ -112,7 +111,10 @@ export class ClientRanges {
         done: (page) => {
           fills = false;
           if (deletesDue && expiry.deletes(duesIn(page.rows, wallMs), deadlineAtMs, read, failed)) return;
-          finish(page);
+          finish(
+            page,
+            has(RangeFlag.indexRows) ? { indexRows: rowsBehind(page.rows, client, this.#options) } : undefined,
+          );
         },
         failed,
       });

@@ -4,6 +4,7 @@
  * contradict the transaction.
  */
 import { keyBehind, keyRange } from '../../client/wire/placement/key-range.ts';
+import { unpackRows } from '../../client/wire/messages/packed-rows.ts';
 import type { Key, Version } from '../../client/wire/messages/transaction.ts';
 import type { ListedRange, ParsedBody } from '../commit/body.ts';
 import type { HybridClock } from '../commit/clock.ts';
@@ -19,7 +20,7 @@ export interface ConfirmationsOptions {
   readonly scans: Pick<Scans, 'read' | 'verify'>;
 }
 
-/** Null if everything read is unchanged. The key is null if a range changed. */
+/** Null if everything read is unchanged. The key is null if the history of a range is gone. */
 type Done = (stale: { readonly key: Key | null } | null) => void;
 type Failed = (why: ReadFailure) => void;
 
@@ -91,8 +92,12 @@ export class Confirmations {
         limit: 1,
         isNewest,
         deadlineAtMs,
-        done: ({ rows: [heads], upTo }, at) =>
-          heads.length > 0 ? done({ key: null }) : upTo >= at ? done(null) : read(upTo, at, false),
+        done: ({ rows, upTo }, at) =>
+          rows[0].length > 0
+            ? done({ key: unpackRows(rows)[0] as Key })
+            : upTo >= at
+              ? done(null)
+              : read(upTo, at, false),
         failed: (code) =>
           code === 'history-gone' ? done({ key: null }) : failed(code === 'unavailable' ? code : 'timeout'),
       });

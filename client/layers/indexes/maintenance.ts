@@ -16,6 +16,7 @@ import type { DtpError } from '../../wire/errors.ts';
 import type { Handle } from '../handle.ts';
 import { entriesOf, entryValue, knownEntriesOf } from './entries.ts';
 import { markIfEmpty } from './first-write.ts';
+import { Inserts } from './inserts.ts';
 import { Claims, holderOf, requireFree } from './unique.ts';
 
 type ChangedRows = Map<EncodedKey, Key>;
@@ -50,6 +51,7 @@ export function rowsChangedBy(tx: Transaction): ReadonlyMap<EncodedKey, Key> {
 
 async function writeEntries(db: Handle<unknown>, tx: Transaction, rows: ChangedRows): Promise<void> {
   const claims = new Claims();
+  const inserts = new Inserts(routerOf(db), tx);
   const plans = await Promise.all(
     [...rows].map(async ([row, key]) => {
       const given = spaceOf(key) as SpaceDefinition;
@@ -60,10 +62,14 @@ async function writeEntries(db: Handle<unknown>, tx: Transaction, rows: ChangedR
       for (const index of space.indexes) warnOfFunction(routerOf(db), index);
       const unique = [...entries].filter(([, { index }]) => index.isUnique);
       for (const entry of unique) claims.add(row, entry);
+      // An error must not rest on a presumption, and that for an oversized value depends on the old row.
+      const mayBeNew = value !== null && oversized.length === 0 && !tx.hasRead(key);
+      const isNew = mayBeNew && inserts.presumesNew(space, key);
+      const mayBeTaken = mayBeNew ? unique.filter(([, entry]) => !inserts.presumesNew(space, entry.key)) : unique;
       const [before] = await Promise.all([
-        tx.committedValue(key),
+        isNew ? { value: null } : tx.committedValue(key),
         markIfEmpty(db, space),
-        ...unique.map((entry) => requireFree(tx, space, row, entry)),
+        ...mayBeTaken.map((entry) => requireFree(tx, space, row, entry)),
       ]);
       const oversizedBefore: DtpError[] = [];
       const obsolete = [...knownEntriesOf(space, row, before.value, oversizedBefore)].filter(

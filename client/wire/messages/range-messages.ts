@@ -29,6 +29,8 @@ export const RangeFlag = {
   hints: 128,
   /** The read is part of the restore for which the cluster is closed. */
   restore: 256,
+  /** The range holds index entries, and the answer may include the rows that they point to. */
+  indexRows: 512,
 } as const;
 
 /** A `KeyRange`. */

@@ -11,7 +11,7 @@
 import { EventKind } from '../../../client/wire/messages/events.ts';
 import { addNames, fieldsOf, namesOf } from '../../../client/wire/messages/fields.ts';
 import { limits } from '../../../client/wire/limits.ts';
-import { AbortReason, Tag, type Commit } from '../../../client/wire/messages/messages.ts';
+import { AbortReason, Tag, type Aborted, type Commit } from '../../../client/wire/messages/messages.ts';
 import { ABORT, type Key, type Version } from '../../../client/wire/messages/transaction.ts';
 import { TransientSet } from '../../../client/wire/transient.ts';
 import { groupDown } from '../../membership/reachable.ts';
@@ -37,6 +37,7 @@ import { bodyBytesMax, isReadOnly, tooLargeToRecord, type CommitSteps, type Pend
 import { RangeReservations } from './range-reservations.ts';
 import { ReadOnlyCommits } from './read-only-commits.ts';
 import { RecentWrites } from './recent-writes.ts';
+import { changedReads, unchangedRanges, type RerunValues } from './rerun-values.ts';
 import { Reservations } from './reservations.ts';
 import { ServerSideOperations } from './server-side-operations.ts';
 import type { TunedValue } from '../../../client/wire/messages/tuning.ts';
@@ -223,7 +224,7 @@ export class Commits {
       wantTurn, turns: returned?.turns ?? 0, runMs: Math.max(returned?.runMs ?? 0, isJoined ? joinedRunMs : 0),
       joined: isAsking ? 'asking' : isJoined ? 'locking' : null,
       operations: operations !== null && operations.length > 0 ? operations : null,
-      isNearby: namesOf(message)['nearby'] === true,
+      isNearby: namesOf(message)['nearby'] === true, wantsChanges: namesOf(message)['changes'] === true,
       wantsResults: operations !== null && namesOf(message)['results'] === true,
       bytes, body, place, mayFollow: body.readKeys.length + body.ranges.length === 0 && this.#batches.takes(place.keys),
       isAlone: false, state: 'waiting', waitsFor: null, ticket: null,
@@ -326,7 +327,7 @@ export class Commits {
     const { writeObstacle } = this.#validation;
     const staleKey = commit.joined === 'asking' ? (commit.place.keys[0] as Key) : this.#staleKeyOf(commit) ?? this.#changedKeyIn(commit);
     // This replica knows better, and nobody has a lock here: what it has itself is as good a guess as what a majority has.
-    if (staleKey !== null) this.#lost(commit, { reason: AbortReason.stale, key: staleKey }, this.#knownEntries(commit.place.keys));
+    if (staleKey !== null) this.#lost(commit, { reason: AbortReason.stale, key: staleKey }, this.#knownValues(commit));
     else if (isReadOnly(commit)) this.#readOnly.confirm(commit, true);
     else if (writeObstacle !== null) this.#answers.failed(commit, 'unavailable', writeObstacle);
     else return false;
@@ -360,10 +361,12 @@ export class Commits {
   }
 
   /** Null unless this node has something to say of each key. */
-  #knownEntries(keys: readonly Key[]): ReadEntry[] | null {
+  #knownValues({ wantsChanges, body, place: { keys } }: PendingCommit): RerunValues | null {
+    const changed = wantsChanges ? changedReads(body, this.#options) : null;
+    if (changed !== null) return changed;
     const recent = keys.map((key) => this.#recent?.entryOf(key));
     const own = localEntries(keys.filter((_key, i) => recent[i] === undefined), this.#options);
-    return own && recent.map((entry) => entry ?? (own.shift() as ReadEntry));
+    return own && { fresh: freshValues(keys, recent.map((entry) => entry ?? (own.shift() as ReadEntry))), onlyChanged: false };
   }
 
   /** A key of which this node knows a newer version than the transaction has read. */
@@ -421,7 +424,7 @@ export class Commits {
    * It lost to others. A client that wants to run again keeps the place as a reservation and gets fresh values: those that are
    * `known`, else a majority's, by which a stale replica of ours catches up.
    */
-  #lost(commit: PendingCommit, { reason, key, holder = null }: Refusal, known: ReadEntry[] | null = null): void {
+  #lost(commit: PendingCommit, { reason, key, holder = null }: Refusal, known: RerunValues | null = null): void {
     const { reads, affinity, nowMs, turnLeaseMs } = this.#options;
     if (reason === 'moved') return this.#answers.failed(commit, ...partitionMoved);
     if (typeof reason === 'string') {
@@ -441,16 +444,19 @@ export class Commits {
     if (!isWorthIt || !(mayReserve || reason === AbortReason.stale) || !commit.client.open || commit.answered) return abort();
     commit.state = 'offering';
     if (this.#pending.has(commit)) this.#rangeTurns.take(commit);
-    const offer = (entries: ReadEntry[]): void => {
+    const offer = ({ fresh, onlyChanged }: RerunValues): void => {
       if (!this.#pending.has(commit) || commit.answered) return;
       if (!mayReserve || !this.#reservations.mayHave(commit)) return abort();
       commit.state = 'leased';
       const lease = this.#reservations.give(commit);
-      this.#answers.tell(commit, [Tag.aborted, commit.request, reason, key, null, lease, freshValues(keys, entries)]);
+      const answer: Aborted = [Tag.aborted, commit.request, reason, key, null, lease, fresh];
+      const changes = commit.wantsChanges && key !== null && { onlyChanged, unchangedRanges: unchangedRanges(commit.body, key, this.#options) };
+      this.#answers.tell(commit, changes ? addNames(answer, changes) : answer);
       if (commit.joined !== null) for (const other of [...this.#pending]) this.#yieldToReservation(other);
     };
     if (known !== null) return offer(known);
-    reads.get(keys, Math.min(commit.deadlineAtMs, nowMs() + 4 * turnLeaseMs), offer, abort);
+    const offerAll = (entries: ReadEntry[]): void => offer({ fresh: freshValues(keys, entries), onlyChanged: false });
+    reads.get(keys, Math.min(commit.deadlineAtMs, nowMs() + 4 * turnLeaseMs), offerAll, abort);
   }
 
   #leave(commit: PendingCommit): void {

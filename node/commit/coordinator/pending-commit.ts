@@ -66,6 +66,8 @@ export interface PendingCommit {
   readonly operations: Operations | null;
   /** The client has asked for the results of the operations. */
   readonly wantsResults: boolean;
+  /** If it loses, its client keeps the reads and pages that have not changed. */
+  readonly wantsChanges: boolean;
   /** It writes a key of the ledger. */
   isRecorded: boolean;
   hold?: HoldStep;

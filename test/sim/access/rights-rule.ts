@@ -71,7 +71,10 @@ function mayList(roles: Roles, from: Key, to: Key): boolean {
 
 /** The keys that a reply names, and the keys whose value or existence it reveals. */
 function keysIn(answer: Message): { named: Key[]; shown: Key[] } {
-  if (answer[0] === Tag.ranged) return { named: [], shown: column(unpackRows(fieldsOf(answer).rows), 0, 3) };
+  if (answer[0] === Tag.ranged) {
+    const rows = [...unpackRows(fieldsOf(answer).rows), ...((namesOf(answer)['indexRows'] ?? []) as unknown[])];
+    return { named: [], shown: column(rows, 0, 3) };
+  }
   if (answer[0] !== Tag.aborted) return { named: [], shown: [] };
   const { key, value, fresh } = fieldsOf(answer);
   const named = key === null ? [] : [key];
