@@ -45,7 +45,7 @@ function withPlainExports(code) {
 }
 
 /** Keeps the positions that stack traces need: every source line, and every call. That is a third of a full map. */
-function reducedMap({ code, map: { sources, mappings } }) {
+function reducedMap({ code, map: { sources, sourcesContent, mappings } }) {
   const lines = code.split('\n');
   const call = /new |await |#?[\w$]*\(/y;
   const reduced = decode(mappings).map((segments, line) =>
@@ -56,7 +56,9 @@ function reducedMap({ code, map: { sources, mappings } }) {
       })
       .map((segment) => segment.slice(0, 4)),
   );
-  return JSON.stringify({ version: 3, sources, names: [], mappings: encode(reduced) });
+  // The package has its own sources as files, but not those of inlined packages.
+  const embedded = sources.map((source, i) => (source.includes('node_modules') ? sourcesContent[i] : null));
+  return JSON.stringify({ version: 3, sources, sourcesContent: embedded, names: [], mappings: encode(reduced) });
 }
 
 async function bundle(folder, entries, external) {
@@ -81,7 +83,6 @@ async function bundle(folder, entries, external) {
     comments: { jsdoc: false, annotation: folder === 'esm' },
     keepNames: true,
     sourcemap: true,
-    sourcemapExcludeSources: true,
   });
   await build.close();
   mkdirSync(dir, { recursive: true });

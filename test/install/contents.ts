@@ -21,7 +21,10 @@ function* referencesOf(file: string, text: string): Generator<string> {
   const all = (pattern: RegExp): string[] => [...text.matchAll(pattern)].map(([, found = '']) => found);
   // Links to source files may refer to tests, which only the repository has.
   if (file.endsWith('.md')) yield* all(/\]\(([^)#\s:]+)(?<!\.ts)(?:#[^)]*)?\)/g);
-  else if (file.endsWith('.map')) yield* (JSON.parse(text) as { sources: string[] }).sources;
+  else if (file.endsWith('.map')) {
+    const { sources, sourcesContent } = JSON.parse(text) as { sources: string[]; sourcesContent: (string | null)[] };
+    yield* sources.filter((_, i) => sourcesContent[i] === null);
+  }
   else if (/\.(c?js|d\.ts)$/.test(file))
     yield* [
       ...all(/(?:\bfrom|\bimport|\brequire)\s*\(?\s*["'](\.[^"']+)["']/g),
