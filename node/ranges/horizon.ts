@@ -2,8 +2,11 @@
  * How far back this node keeps history: to its clock reading one window ago, or to a timestamp that a reader holds.
  *
  * The window is measured in elapsed process time. So a clock jump discards nothing at once, and after a restart
- * consumers have a whole window to resume. Only what was already a window old before the restart is discarded at once.
- * That bounds the history of a program whose runs are all shorter than the window.
+ * consumers have a whole window to resume.
+ *
+ * A sole node may belong to a program whose runs are all shorter than the window, so it must consult its clock. It
+ * stores the timestamp of one window ago, and a start discards up to there once a second window has passed. A clock
+ * jump can cut short one of these two windows, but not both.
  */
 import { ticksPerMs } from '../../client/wire/instants.ts';
 import { Tag } from '../../client/wire/messages/messages.ts';
@@ -46,6 +49,7 @@ export class Horizon {
   readonly #samples: Timed[] = [];
   readonly #holds: Timed[] = [];
   readonly #standstill = new Standstill();
+  readonly #storedHorizon: Version;
   #windowBegin: Version;
   #backup = { untilMs: 0, bytesMax: 0 };
   #lastHold = { atMs: Number.NEGATIVE_INFINITY, timestamp: 0, isBackup: false };
@@ -55,7 +59,9 @@ export class Horizon {
     this.windowMs = options.windowMs;
     this.holdMs = Math.min(holdMsMax, Math.max(holdMsMin, options.windowMs));
     const { history } = options.store.past;
-    this.#windowBegin = history.horizon = Math.max(0, Math.min(history.horizonAtStart, this.#windowAgo));
+    const isDue = history.horizonAtStart <= this.#windowAgo - this.windowMs * ticksPerMs;
+    this.#storedHorizon = history.horizonAtStart;
+    this.#windowBegin = history.horizon = isDue && options.topology.active.length === 1 ? this.#storedHorizon : 0;
     // A backup may have raised the limit before the restart, and will renew its hold.
     this.#backup = { untilMs: options.nowMs() + this.holdMs, bytesMax: 2 * options.store.past.history.bytes };
   }
@@ -109,7 +115,9 @@ export class Horizon {
     while (isOlder(this.#holds[0], this.holdMs)) this.#holds.shift();
     const held = Math.min(...this.#holds.map(({ timestamp }) => timestamp));
     history.horizon = Math.min(this.#windowBegin, held, this.#options.closedTimestamps.servableUpTo);
-    history.horizonAtStart = Math.max(0, Math.min(this.#windowAgo, held));
+    // A stored horizon that moved with every run would never become due.
+    const pending = this.#storedHorizon > this.#windowBegin ? this.#storedHorizon : Infinity;
+    history.horizonAtStart = Math.max(0, Math.min(this.#windowAgo, held, pending));
     history.bytesMax = Math.max(bytesMax, atMs < this.#backup.untilMs ? this.#backup.bytesMax : 0);
   }
 

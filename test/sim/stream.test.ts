@@ -5,13 +5,11 @@ import { restoreCluster } from '../../client/backup/restore-cluster.ts';
 import { pickMoment } from '../../client/backup/stream/pick.ts';
 import { spansOf } from '../../client/backup/stream/spans.ts';
 import { DtpError, queue } from '../../client/index.ts';
-import { ticksPerMs } from '../../client/wire/instants.ts';
 import { seedsFor } from '../effort.ts';
 import { fill, inCluster, transfer } from '../unit/backup/scene.ts';
 import { linesOf, startStream, stateOf } from '../unit/backup/stream-scene.ts';
 import { MemoryDisk } from './memory-folder.ts';
 
-const historyWindow = 300_000 * ticksPerMs;
 const accounts = 12;
 const jobs = queue<number>('jobs');
 
@@ -66,16 +64,11 @@ it.each(seedsFor('streams under faults'))('every moment equals the snapshot of t
   );
   const spans = await spansOf(series, true);
   expect(spans.at(-1)).toMatchObject({ kind: 'restorable' });
-  // A node discards its history if it restarts after its clock has jumped by more than the window. No other gap is allowed.
-  const gaps = spans.filter(({ kind }) => kind === 'gap');
-  expect(gaps.filter(({ from, to, fault }) => fault || to.instant - from.instant < historyWindow)).toEqual([]);
-  const lost = states.filter(({ at }) => gaps.some(({ from, to }) => from.instant < at && at < to.instant));
-  for (const { at } of lost) await expect(pickMoment(series, at)).rejects.toThrow('nearest restorable moments');
-  const kept = states.filter((state) => !lost.includes(state));
-  for (const { at, lines } of kept) expect(await linesOf((await pickMoment(series, at)).rows())).toEqual(lines);
+  expect(spans.filter(({ kind }) => kind === 'gap')).toEqual([]);
+  for (const { at, lines } of states) expect(await linesOf((await pickMoment(series, at)).rows())).toEqual(lines);
   await inCluster(
     async ({ db, raw, random }) => {
-      const moment = await pickMoment(series, random.pick(kept).at);
+      const moment = await pickMoment(series, random.pick(states).at);
       if (seed % 2 === 1) await restoreByTransactions(raw, moment, await moment.verify());
       await restoreCluster(raw, moment);
       const balances = await db.list<number>(['k']).toArray();

@@ -45,7 +45,7 @@ const work = { change: 1 / 16, replaced: 1 / 2 } as const;
 export class History {
   /** The oldest timestamp that may be read, and the limit on the history's size in the table (ranges/horizon.ts). */
   horizon: Version = 0;
-  /** The horizon with which the next start begins. Checkpoints store it. */
+  /** The horizon that a later start may begin with. Checkpoints store it. */
   horizonAtStart: Version;
   bytesMax = Number.POSITIVE_INFINITY;
   /** An upper bound on the versions of all changes. */

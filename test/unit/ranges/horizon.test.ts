@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import { ticksPerMs } from '../../../client/wire/instants.ts';
 import { Horizon } from '../../../node/ranges/horizon.ts';
 
 it('keeps history beyond the window on all nodes for as long as a reader renews its hold', () => {
@@ -31,4 +32,39 @@ it('keeps history beyond the window on all nodes for as long as a reader renews 
   nowMs += 20_000;
   expect(pass(5_000, false)).toEqual([50, 50]);
   expect(pass(6_000, false)).toEqual([60_000, 60_000]);
+});
+
+/** Forty runs of a fifth of the window each. Returns the real ages of the oldest kept history, in windows. */
+function keptInShortRuns({ active, jumpsAtTicks }) {
+  const history = { horizon: 0, horizonAtStart: 0, bytes: 0 };
+  const clock = { now: 1e6 * ticksPerMs };
+  const [readings, ages] = [[], []];
+  const options = { windowMs: 1_000, bytesMax: 1, store: { past: { history } }, topology: { active }, clock };
+  let node;
+  for (let tick = 0; tick < 80; tick++) {
+    clock.now += (jumpsAtTicks.includes(tick) ? 3_600_000 : 100) * ticksPerMs;
+    readings.push(clock.now);
+    if (tick % 2 === 0)
+      node = new Horizon({
+        ...options,
+        closedTimestamps: { servableUpTo: Infinity },
+        nowMs: () => readings.length * 100,
+      });
+    node.tick();
+    if (history.horizon >= readings[0]) ages.push(readings.filter((each) => each >= history.horizon).length / 10);
+  }
+  return ages;
+}
+
+it('keeps a window of history through a clock jump and restarts, and still discards in short runs', () => {
+  for (let tick = 20; tick < 45; tick++) {
+    const ages = keptInShortRuns({ active: ['0'], jumpsAtTicks: [tick] });
+    expect(ages.length).toBeGreaterThan(3);
+    expect(Math.min(...ages)).toBeGreaterThanOrEqual(1);
+    expect(Math.max(...ages)).toBeLessThanOrEqual(4);
+  }
+});
+
+it('discards nothing at the start of a member of a cluster, however often its clock jumps', () => {
+  expect(keptInShortRuns({ active: ['0', '1', '2'], jumpsAtTicks: [20, 21, 22, 24] })).toEqual([]);
 });
