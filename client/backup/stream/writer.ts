@@ -2,6 +2,7 @@
  * Appends the cluster's changes to a run. It has one segment in memory: while the store is down, the cluster's history
  * is the buffer. Every method may be called again after it has failed.
  */
+import assert from 'node:assert';
 import { ticksPerMs } from '../../wire/instants.ts';
 import type { Version } from '../../wire/messages/transaction.ts';
 import type { RawCluster } from '../cluster.ts';
@@ -85,6 +86,7 @@ export class StreamWriter {
   /** Each result replaces the one before it in the database. */
   nextFacts(): Facts {
     const { to } = this.#fetched;
+    assert(this.#stored <= this.#attempted, 'a segment was stored without a recorded attempt');
     const position = { run: this.run.name, upTo: Math.max(to, this.#attempted), changed: this.#attempted };
     // The former position stays, in case the only file of this run is lost.
     const positions = [position, ...(this.run.facts.positions?.slice(1) ?? [])];
@@ -102,6 +104,7 @@ export class StreamWriter {
       while (this.#fetched.to < upTo) {
         const { line } = this.run.start;
         const { rows, to } = await readChanges(this.#cluster, { line, since: this.#fetched.to, upTo, bytesMax });
+        assert(to >= this.#fetched.to, 'the position of a stream has decreased');
         const end = { to, timeMs: this.#cluster.wallMsAt(to) };
         const isUsersDue = users !== null && users.version <= to && users.version !== this.#usersVersion;
         if (rows.length > 0 || isUsersDue) await this.#append(end, rows, isUsersDue ? [users] : []);
@@ -166,6 +169,10 @@ export class StreamWriter {
 
   async #append(end: { to: Version; timeMs: number }, rows: readonly Row[], users: readonly Row[]): Promise<void> {
     const [{ files }, from, newest] = [this, this.#stored, rows.at(-1)?.version];
+    assert(
+      rows.every(({ version }) => version > from && version <= end.to),
+      'a change is outside its segment',
+    );
     this.#attempted = Math.max(this.#attempted, end.to);
     // Before the upload, so that the database can always prove that it has what the store has.
     const isRecorded = await this.#options.record();

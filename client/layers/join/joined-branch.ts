@@ -76,6 +76,7 @@ export class JoinedBranch {
     const version = await opened;
     if ((await records.knownTimeline()) !== timeline) return this.#retry('the cluster was restored.');
     if (this.#attempt.signal.aborted) return undefined;
+    assert(this.#preparing === null, 'a branch is prepared twice');
     const key = records.keyOf(name);
     const preparing = branch.prepare();
     this.#preparing = preparing;
