@@ -24,8 +24,7 @@ function* referencesOf(file: string, text: string): Generator<string> {
   else if (file.endsWith('.map')) {
     const { sources, sourcesContent } = JSON.parse(text) as { sources: string[]; sourcesContent: (string | null)[] };
     yield* sources.filter((_, i) => sourcesContent[i] === null);
-  }
-  else if (/\.(c?js|d\.ts)$/.test(file))
+  } else if (/\.(c?js|d\.ts)$/.test(file))
     yield* [
       ...all(/(?:\bfrom|\bimport|\brequire)\s*\(?\s*["'](\.[^"']+)["']/g),
       ...all(/^\/\/# sourceMappingURL=(\S+)/gm),

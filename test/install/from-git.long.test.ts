@@ -1,17 +1,49 @@
-/** A new user's first steps: install the last commit from its git URL, start a cluster, run the README's first transaction. */
+/** A new user's first steps: install the last commit from its git URL, start a cluster, and run the README's programs. */
 import { pathToFileURL } from 'node:url';
-import { afterAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { freePorts } from '../../bench/free-ports.ts';
+import { Stage } from '../../bench/runner/stage.ts';
+import { startPostgres } from '../../bench/workflows/postgres.ts';
+import { npm } from '../npm.ts';
 import { root } from '../tidy/sources.ts';
-import { Project } from './project.ts';
+import { Project, readmeExample } from './project.ts';
 
 const project = new Project();
+const ports = await freePorts(3);
 afterAll(() => project.remove());
-
-it('a project that installs from a git URL runs the first example of the README', async () => {
+beforeAll(async () => {
   await project.installFrom(`git+${pathToFileURL(root).href.replace(/\/$/, '')}`);
-  expect(await project.runFirstExample()).toBe('10n\n');
-  const ports = await freePorts(3);
+  await npm(project.directory, 'install', 'pg');
   await project.up(ports);
-  expect(await project.runFirstExample(`ws://127.0.0.1:${ports[0]}`)).toBe('10n\n');
+}, 600_000);
+
+const withDatabase = (text, check) => `import { open } from 'dtp-cluster';
+  const db = await open(process.env.DATABASE ?? './data');
+  ${readmeExample(text)}
+  ${check}
+  await db.close();`;
+
+describe.each([
+  ['embedded', undefined],
+  ['on three nodes', `ws://127.0.0.1:${ports[0]}`],
+])('%s', (_where, DATABASE) => {
+  it('the first transaction moves the money', async () => {
+    expect(await project.runFirstExample(DATABASE)).toBe('10n\n');
+  });
+
+  it('the workflow books the seats', async () => {
+    const check = `console.log((await db.workflowResult(booking, id)).status, await db.get('taken'));`;
+    expect(await project.runTypeScript(withDatabase('runWorkflow', check), { DATABASE })).toBe('completed 2\n');
+  });
+
+  it('the joined transaction writes to both databases', async () => {
+    const stage = new Stage();
+    onTestFinished(() => stage[Symbol.asyncDispose]());
+    const { url, pool } = await startPostgres(stage, 0);
+    await pool.query('create table customers as select 42 as id, 0 as orders');
+    const program = `${withDatabase('tx.join', `console.log(await db.get(['order', 17]));`)} await pool.end();`;
+    const variables = { DATABASE, PGHOST: '127.0.0.1', PGPORT: new URL(url).port, PGUSER: 'postgres' };
+    expect(await project.runTypeScript(program, variables)).toBe('{ paid: true }\n');
+    expect((await pool.query('select orders from customers')).rows).toEqual([{ orders: 1 }]);
+  });
 });

@@ -19,6 +19,14 @@ function readJson(file: string): unknown {
   return JSON.parse(readFileSync(path.join(root, file), 'utf8'));
 }
 
+/** The README's example that contains this text. */
+export function readmeExample(text: string): string {
+  const examples = readFileSync(path.join(root, 'README.md'), 'utf8').match(/(?<=^```ts\n)[^]*?(?=^```)/gm) ?? [];
+  const example = examples.find((each) => each.includes(text));
+  if (example === undefined) throw new Error(`The README has no example with ${text}.`);
+  return example;
+}
+
 export class Project {
   readonly directory = realpathSync(mkdtempSync(path.join(os.tmpdir(), 'dtp-cluster-project-')));
   #cluster: ChildProcess | undefined;
@@ -57,11 +65,13 @@ export class Project {
   }
 
   /** Resolves to what the README's first example prints. `database` is its DATABASE variable. */
-  async runFirstExample(database?: string): Promise<string> {
-    const readme = readFileSync(path.join(root, 'README.md'), 'utf8');
-    const [, example = ''] = /^```ts\n(\/\/ first\.mts[^]*?)^```/m.exec(readme) ?? [];
-    this.write('first.mjs', transformSync('first.mts', example).code);
-    const env = { ...process.env, DATABASE: database };
+  runFirstExample(database?: string): Promise<string> {
+    return this.runTypeScript(readmeExample('// first.mts'), { DATABASE: database });
+  }
+
+  async runTypeScript(program: string, variables: NodeJS.ProcessEnv): Promise<string> {
+    this.write('first.mjs', transformSync('first.mts', program).code);
+    const env = { ...process.env, ...variables };
     return (await execute(process.execPath, ['first.mjs'], { cwd: this.directory, env })).stdout;
   }
 
