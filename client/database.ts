@@ -18,6 +18,7 @@ import { Router, type ClientStats } from './connection/routing.ts';
 import { Access } from './admin/access.ts';
 import { Administration } from './admin/administration.ts';
 import { decodeOf } from './keys/stored.ts';
+import { getDirectly } from './transaction/direct-get.ts';
 import { GetCall, setCall, WriteCall, type SetOptions, type Written } from './transaction/single.ts';
 import { lookupOf, type InputOf, type NumericKey, type Parts, type TypedKey, type ValuesOf } from './keys/space.ts';
 import { AuditLog } from './audit/audit-log.ts';
@@ -131,7 +132,8 @@ export class Database extends Administration {
   get<T = unknown>(key: Key, options?: ReadOptions): Promise<T>;
   get(key: Key, options?: ReadOptions): Promise<unknown> {
     if (hasStaleMs(options)) return getOneLocally(this.#router, key, options, (_key, _version, value) => decodeOf(key, value));
-    return begin(() => new GetCall(this.#router, key, options, (_version, value) => decodeOf(key, value)));
+    const view = (_version: number, value: Uint8Array | null): unknown => decodeOf(key, value);
+    return (options === undefined && getDirectly(this.#router, key, view)) || begin(() => new GetCall(this.#router, key, options, view));
   }
 
   /** The values of several keys, in the order asked, as they were together at one instant: a transaction that only reads. */
@@ -150,7 +152,8 @@ export class Database extends Administration {
   entry<T = unknown>(key: Key, options?: ReadOptions): Promise<VersionedValue<T> | undefined>;
   entry(key: Key, options?: ReadOptions): Promise<VersionedValue<unknown> | undefined> {
     if (hasStaleMs(options)) return getOneLocally(this.#router, key, options, entryOf);
-    return begin(() => new GetCall(this.#router, key, options, (version, value) => entryOf(key, version, value)));
+    const view = (version: number, value: Uint8Array | null): VersionedValue<unknown> | undefined => entryOf(key, version, value);
+    return (options === undefined && getDirectly(this.#router, key, view)) || begin(() => new GetCall(this.#router, key, options, view));
   }
 
   /**

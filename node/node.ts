@@ -16,7 +16,7 @@ import { protocolNumber } from '../client/wire/messages/protocols.ts';
 import { releaseOf } from '../client/wire/release.ts';
 import { viewOver } from '../client/wire/transport/scheme.ts';
 import { refusal, Session, sessionDefaults, type SessionEnd, type SessionMessage } from '../client/wire/transport/session.ts';
-import type { Timer } from '../client/wire/environment.ts';
+import type { DirectRead, Timer } from '../client/wire/environment.ts';
 import type { Replicas, View } from '../client/wire/placement/view.ts';
 import { httpDenial } from './access/http-denial.ts';
 import type { Identity } from './access/users.ts';
@@ -42,6 +42,7 @@ import { Kind, type ViewRecord } from './store/records.ts';
 import { Store, type JournalOwner } from './store/store.ts';
 import { levelOfLists } from './store/identity/stored-placement.ts';
 import { TraceRecorder } from './commit/trace-recorder.ts';
+import { readDirectly } from './commit/reads/direct-reads.ts';
 import { HybridClock } from './commit/clock.ts';
 import { lowerOverflowedLimits } from './commit/replica/overflowed-timestamps.ts';
 import { mayHaveChanged, type StaleCheck } from './commit/replica/range-locks.ts';
@@ -357,6 +358,8 @@ export class Node {
         this.#stopping ? refusal('not-ready', 'the node is stopping') : this.#clients.objectionTo(hello) ?? this.#part.peers.judge(hello));
       return this.#part.logins.judge({ hello, channel: accepted.channel, welcome, identified: (proven) => void (identity = proven) });
     };
+    // Permissions and the audit log work on messages.
+    if (connection.shortcut !== undefined) connection.onRead = this.#directRead(() => accepted.open && identity === null && audited === null);
     const accepted: Session = Session.accept(this.#runtime, connection, judge, options, {
       opened: (session) => this.#loopback.during(() => {
         this.#part.loginMonitor.opened(session, identity !== null);
@@ -383,6 +386,12 @@ export class Node {
         this.#closed(session, end);
       }),
     });
+  }
+
+  #directRead(isAllowed: () => boolean): DirectRead {
+    const { loading, requests: { readLatency: latency } } = this.#part;
+    const options = { topology: this.#topology, store: this.#store, ledger: this.#ledger, loading, latency, nowMs: this.#nowMs };
+    return (key) => (isAllowed() && !this.#stopping && this.#handover === null ? readDirectly(options, key) : null);
   }
 
   #closed(session: Session, end: SessionEnd): void {

@@ -10,7 +10,7 @@
  */
 import { readOnlyRefusal } from './read-only.ts';
 import type { CallTimers } from './call-timers.ts';
-import type { Environment, Timer } from '../wire/environment.ts';
+import type { DirectRead, Environment, Timer } from '../wire/environment.ts';
 import { DtpError } from '../wire/errors.ts';
 import { ExpectedBytes } from '../wire/transport/flow-window.ts';
 import { limits } from '../wire/limits.ts';
@@ -176,6 +176,13 @@ export class Peer {
   /** Whether a write of this key waits to be sent. */
   hasWriteOf(orderKey: string): boolean {
     return this.#lanes.small.queue.hasWriteOf(orderKey) || this.#lanes.large.queue.hasWriteOf(orderKey);
+  }
+
+  /** Defined if the node runs in this thread. A read must not overtake a write that its caller has not waited for. */
+  get directRead(): DirectRead | undefined {
+    const { small, large } = this.#lanes;
+    const hasCommits = small.inFlight + large.inFlight > 0 || this.#unsent.size > 0;
+    return hasCommits ? undefined : this.session?.shortcut?.read;
   }
 
   /** The session, if messages can be sent. */

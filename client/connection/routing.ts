@@ -5,7 +5,8 @@ import { Connections } from './connections.ts';
 import { Opening } from './opening.ts';
 import type { Settings } from '../options.ts';
 import type { Peer } from './peer.ts';
-import type { Environment, Timer } from '../wire/environment.ts';
+import { embeddedNodeId } from '../wire/embedded.ts';
+import type { DirectRead, Environment, Timer } from '../wire/environment.ts';
 import type { DtpError } from '../wire/errors.ts';
 import { fieldsOf } from '../wire/messages/fields.ts';
 import { KeyAffinity } from '../wire/placement/key-affinity.ts';
@@ -97,6 +98,10 @@ export class Router {
   get embeddedFailure(): DtpError | null {
     const failure = this.settings.embedded?.failure ?? null;
     return failure === null || this.#connections.peers.size > 1 || this.#connections.anybodyUp ? null : failure;
+  }
+
+  get directRead(): DirectRead | undefined {
+    return this.settings.embedded === undefined || this.closed ? undefined : this.#connections.peers.get(embeddedNodeId)?.directRead;
   }
 
   nowMs(): number {

@@ -108,6 +108,11 @@ export class Cache {
     known.penalty = penalty;
   }
 
+  /** As `learn`, but only for a key that is cached already. */
+  refresh(key: EncodedKey, version: Version, value: Value): void {
+    if (this.#entries?.has(key) === true) this.learn(key, version, value);
+  }
+
   /** It may have another value by now. */
   forget(key: EncodedKey): void {
     const entry = this.#entries?.peek(key);

@@ -3,6 +3,7 @@ import { reportWrite } from './self-conflict.ts';
 import { Call, type Obstacle } from '../connection/call.ts';
 import type { CallSubject } from '../connection/call-trace.ts';
 import { Commit, pauseMs, type Committer } from './commit.ts';
+import { readDirectly } from './direct-get.ts';
 import { expiring, valueExpiryNames, type ValueExpiry } from '../keys/expiring.ts';
 import { orderOfExpiry, orderOfWrite, type Order } from './footprint.ts';
 import { inspect } from '../inspect.ts';
@@ -23,6 +24,7 @@ export class GetCall<R> extends Call<R> implements Reader<Located> {
   readonly #key: Key;
   readonly #located: Located;
   readonly #view: (version: Version, value: Value) => R;
+  readonly #mayReadDirectly: boolean;
   #reading: Reading<Located> | null = null;
 
   constructor(router: Router, key: Key, options: OperationOptions | undefined, view: (version: Version, value: Value) => R) {
@@ -31,10 +33,14 @@ export class GetCall<R> extends Call<R> implements Reader<Located> {
     this.#key = key;
     this.#located = { key: encoded, partition: router.partitionOf(encoded) };
     this.#view = view;
+    // A call without options has tried that already. One with a signal can be aborted right after it has begun.
+    this.#mayReadDirectly = options !== undefined && options?.signal === undefined;
   }
 
   protected start(): void {
-    Reading.start(this.router, Tag.get, this, [this.#located]);
+    const entry = this.#mayReadDirectly ? readDirectly(this.router, this.#located.key) : null;
+    if (entry === null) Reading.start(this.router, Tag.get, this, [this.#located]);
+    else this.readingArrives(null, [entry.version, entry.value]);
   }
 
   protected get inFlight(): boolean {
@@ -65,7 +71,7 @@ export class GetCall<R> extends Call<R> implements Reader<Located> {
     this.#reading = reading;
   }
 
-  readingArrives(_reading: Reading<Located>, [version, value]: readonly (Version | Value)[]): void {
+  readingArrives(_reading: Reading<Located> | null, [version, value]: readonly (Version | Value)[]): void {
     try {
       this.succeed(this.#view(version as Version, value as Value));
     } catch (error) {

@@ -87,6 +87,8 @@ export interface Connection {
 
   /** Of a connection within one thread, from `onOpen` on: a path for messages that needs no frames. */
   readonly shortcut?: Shortcut | undefined;
+  /** Answers the other end's `shortcut.read`. */
+  onRead?: DirectRead | undefined;
   /** Receives what the other end has sent by its shortcut, in order with the frames. */
   onMessages?: ((messages: readonly Message[]) => void) | undefined;
 
@@ -103,7 +105,11 @@ export interface Connection {
   abort(reason: string): void;
 }
 
+/** A linearizable read of one key by a function call. Null if the key must be requested with a message. */
+export type DirectRead = (key: string) => { readonly version: number; readonly value: Uint8Array | null } | null;
+
 export interface Shortcut {
+  readonly read?: DirectRead;
   /** Both sides then share the messages, and must not change them. */
   send(messages: readonly Message[]): void;
   /** Used in place of the environment's `defer` to collect messages. */

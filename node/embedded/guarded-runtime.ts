@@ -4,7 +4,7 @@
  * Every callback into the node is guarded. After an exception the node's state cannot be trusted, so the node is cut off as if its
  * process had crashed: no callback runs, no message leaves and no write begins. The application goes on.
  */
-import type { Connection, Timer } from '../../client/wire/environment.ts';
+import type { Connection, DirectRead, Timer } from '../../client/wire/environment.ts';
 import { realEnvironment } from '../../client/wire/real-environment.ts';
 import { processUsage } from '../runtime/process-usage.ts';
 import type { Listener, Log, NodeEncryption, Runtime } from '../runtime/runtime.ts';
@@ -44,6 +44,8 @@ export class GuardedRuntime implements Runtime {
   #deferred: (() => void)[] = [];
   #isRunScheduled = false;
   #isStopped = false;
+  /** How many calls into the node are on the stack. */
+  #depth = 0;
 
   /** `onFailure` is called at most once, after the runtime has stopped. */
   constructor(disk: EmbeddedDisk, log: Log, onFailure: (error: unknown) => void, encryption?: NodeEncryption) {
@@ -156,7 +158,8 @@ export class GuardedRuntime implements Runtime {
     this.#connections.add(connection);
     this.enter(() => onConnection(connection));
     // The node has assigned its callbacks by now.
-    const { onOpen, onFrame, onMessages, onClose } = connection;
+    const { onOpen, onFrame, onMessages, onRead, onClose } = connection;
+    connection.onRead = onRead && ((key) => this.#read(onRead, key));
     connection.onOpen = () => enter(onOpen);
     connection.onFrame = (frame) => enter(() => onFrame(frame));
     connection.onMessages = (messages) => enter(() => onMessages?.(messages));
@@ -164,6 +167,14 @@ export class GuardedRuntime implements Runtime {
       this.#connections.delete(connection);
       enter(() => onClose(reason, code));
     };
+  }
+
+  #read(read: DirectRead, key: string): ReturnType<DirectRead> {
+    // The application's logger may read while the node is in the middle of a change.
+    if (this.#depth > 0) return null;
+    let entry: ReturnType<DirectRead> = null;
+    this.enter(() => (entry = read(key)));
+    return this.#isStopped ? null : entry;
   }
 
   #schedule(): void {
@@ -186,11 +197,14 @@ export class GuardedRuntime implements Runtime {
 
   #run(action: () => void): void {
     if (this.#isStopped) return;
+    this.#depth++;
     try {
       if (this.#unguardedDisk.isOutdated?.() === true) throw new Error('another process has changed the data');
       action();
     } catch (error) {
       this.#fail(error);
+    } finally {
+      this.#depth--;
     }
   }
 

@@ -2,7 +2,7 @@
 import type { Connection, Shortcut } from '../../client/wire/environment.ts';
 import { runLater } from '../../client/wire/real-clock.ts';
 import { localChannel, type Channel } from '../../client/wire/transport/channel.ts';
-import { runSoon } from './run-soon.ts';
+import { isWithinSlice, runSoon } from './run-soon.ts';
 
 const channel: Channel = { ...localChannel, needsNoHeartbeats: true };
 
@@ -14,6 +14,7 @@ class MemoryConnection implements Connection {
   onFrame: Connection['onFrame'] = () => {};
   onClose: Connection['onClose'] = () => {};
   onMessages: Connection['onMessages'];
+  onRead: Connection['onRead'];
   readonly shortcut: Shortcut;
   readonly channel = channel;
   readonly bufferedBytes = 0;
@@ -21,7 +22,11 @@ class MemoryConnection implements Connection {
   #state: 'opening' | 'open' | 'closing' | 'closed' = 'opening';
 
   constructor(defer?: Shortcut['defer']) {
-    this.shortcut = { defer, send: (messages) => this.#deliver(() => this.other.onMessages?.(messages)) };
+    this.shortcut = {
+      defer,
+      send: (messages) => this.#deliver(() => this.other.onMessages?.(messages)),
+      read: (key) => (this.other.#state === 'open' && isWithinSlice() ? (this.other.onRead?.(key) ?? null) : null),
+    };
   }
 
   open(): void {

@@ -15,13 +15,17 @@ let actions: (() => void)[] = [];
 let sliceEndsAtMs: number | null = null;
 
 export function runSoon(action: () => void): void {
-  if (actions.push(action) > 1) return;
+  if (actions.push(action) === 1 && isWithinSlice()) nextTick(runActions);
+}
+
+/** False once work has kept the event loop waiting for a whole slice. */
+export function isWithinSlice(): boolean {
   const nowMs = clock.monotonicMs();
   if (sliceEndsAtMs === null) {
     sliceEndsAtMs = nowMs + sliceMs;
     runLater(endSlice);
   }
-  if (nowMs < sliceEndsAtMs) nextTick(runActions);
+  return nowMs < sliceEndsAtMs;
 }
 
 function endSlice(): void {

@@ -291,6 +291,10 @@ export class Session {
     this.#queue.flushAtEndOfTurn();
   }
 
+  get shortcut(): Connection['shortcut'] {
+    return this.#connection.shortcut;
+  }
+
   /** What is queued leaves now, unless the peer is in this thread and so cannot start on it any sooner. */
   flush(): void {
     if (this.open && this.#connection.shortcut === undefined) this.#queue.flush();

@@ -29,6 +29,7 @@ import { refillingBugs } from './bugs/refilling.ts';
 import { rememberingBugs } from './bugs/remembering.ts';
 import { replacingBugs } from './bugs/replacing.ts';
 import { roundBugs } from './bugs/rounds.ts';
+import { shortcutBugs } from './bugs/shortcuts.ts';
 import { soleReplicaBugs } from './bugs/sole-replica.ts';
 import { steeringBugs } from './bugs/steering.ts';
 import { stoppingBugs } from './bugs/stopping.ts';
@@ -43,7 +44,7 @@ export const catalogue: readonly PlantedBug[] = [
   ...roundBugs, ...cachingBugs, ...stoppingBugs, ...tellingBugs, ...upgradingBugs,
   ...placingBugs, ...movingBugs, ...steeringBugs, ...listingBugs, ...localReadBugs, ...keepingBugs, ...joiningBugs, ...holdingBugs,
   ...copyingBugs, ...compactingBugs,
-  ...refillingBugs, ...soleReplicaBugs, ...evacuatingBugs,
+  ...refillingBugs, ...soleReplicaBugs, ...shortcutBugs, ...evacuatingBugs,
   ...auditBugs, ...encryptingBugs,
   ...queueBugs, ...workflowBugs, ...gatewayBugs, ...ledgerBugs, ...backupBugs, ...loadingBugs,
 ];
