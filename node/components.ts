@@ -65,6 +65,7 @@ export function componentsOf(
     scanAnswers: parts.scanAnswers,
     scans: parts.scans,
     freshness: parts.freshness,
+    localAnswers: parts.localAnswers,
     localReads: parts.localReads,
     blockAnswers: parts.blockAnswers,
     backupReads: parts.backupReads,

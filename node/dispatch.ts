@@ -21,6 +21,8 @@ import type { Parts } from './parts.ts';
 import { refusalOf } from './reserved/guard.ts';
 import type { Store } from './store/store.ts';
 import { namesOf } from '../client/wire/messages/fields.ts';
+import { ColdGate } from './commit/replica/cold-gate.ts';
+import type { Ledger } from './commit/replica/ledger.ts';
 
 type PeerHandlers = { readonly [K in Tag]?: (from: string, message: MessageOf<K>) => void };
 /** Only messages in the permission table can have a handler. */
@@ -271,8 +273,9 @@ const ofOperators = (
 
 export interface DispatchOptions {
   readonly parts: Parts;
-  readonly topology: Pick<Topology, 'partitionOf'>;
-  readonly store: Pick<Store, 'flush' | 'admission'>;
+  readonly topology: Topology;
+  readonly store: Store;
+  readonly ledger: Ledger;
   readonly trace: TraceRecorder;
   readonly tickIntervalMs: number;
   /** An operator has asked to restart the process. */
@@ -282,6 +285,7 @@ export interface DispatchOptions {
 export class Dispatch implements PeerListener {
   readonly #options: DispatchOptions;
   readonly #parts: Parts;
+  readonly #coldGate: ColdGate;
   readonly #fromPeers: PeerHandlers;
   readonly #fromClients: ClientHandlers;
   readonly #components: readonly Component[];
@@ -290,6 +294,15 @@ export class Dispatch implements PeerListener {
     const { parts, trace, restart } = options;
     this.#options = options;
     this.#parts = parts;
+    this.#coldGate = new ColdGate({
+      ...options,
+      gate: parts.gate,
+      pass: (from, message, incarnation, told) =>
+        message[0] === Tag.prepare
+          ? parts.core.participant.onPrepare(from, message, told)
+          : parts.core.step(from, message, incarnation),
+      endSession: (peer, why) => parts.peers.sessions.get(peer)?.close(why),
+    });
     this.#components = componentsOf(parts, options.store, options.tickIntervalMs);
     this.#fromPeers = {
       ...ofMembership(parts),
@@ -337,8 +350,8 @@ export class Dispatch implements PeerListener {
   ofPeer(from: string, message: Message, incarnation: number): void {
     const { core } = this.#parts;
     this.#options.trace.heard(from, message);
-    if (core.hears(message)) core.step(from, message, incarnation);
-    else (this.#fromPeers[message[0]] as Handler<string>)(from, message);
+    if (!core.hears(message)) (this.#fromPeers[message[0]] as Handler<string>)(from, message);
+    else if (!this.#coldGate.holds(from, message, incarnation)) core.step(from, message, incarnation);
   }
 
   ofClient(client: Caller, message: Message): void {
@@ -373,6 +386,7 @@ export class Dispatch implements PeerListener {
   }
 
   peerDown(node: string): void {
+    this.#coldGate.peerDown(node);
     for (const component of this.#components) component.peerDown?.(node);
   }
 

@@ -107,7 +107,9 @@ export class Node {
     this.#topology = new Topology(record === null ? this.#firstView() : viewOfRecord(record), this.#id);
     const common = { topology: this.#topology, store: this.#store, nowMs: this.#nowMs, outcomeRetentionMs };
     const views = (this.#views = new ViewAdoption({ ...common, stored }));
-    const isStale: StaleCheck = (range, allowance) => mayHaveChanged(this.#store, this.#topology, this.#store.syncState, range, allowance);
+    const isStale: StaleCheck = (range, allowance) =>
+      // A range whose rows are not in memory counts as changed. The table is cold then, so the next vote waits for them.
+      this.#store.cold.read(() => mayHaveChanged(this.#store, this.#topology, this.#store.syncState, range, allowance), null) !== false;
     const ledger = (this.#ledger = new Ledger({ ...common, clock: this.#clock, isStale }));
     const owner: JournalOwner = {
       replay: (each) => (each[0] === Kind.view ? views.replay(each) : ledger.replay(each)),
@@ -117,6 +119,7 @@ export class Node {
     };
     this.#store.open(owner, (suffix, value) => ledger.restore(suffix, value), (error) => {
       if (error !== undefined) return ready(error);
+      this.#store.cold.resume = (retry) => void (this.#stopping || this.#loopback.during(retry));
       lowerOverflowedLimits({ clock: this.#clock, readWatermarks: ledger.readWatermarks, store: this.#store });
       this.#loopback.during(() => this.#begin(ready));
     });
@@ -298,7 +301,7 @@ export class Node {
     });
     this.#dispatch = new Dispatch({
       parts: this.#parts, topology: this.#topology, store: this.#store, trace: this.#trace, tickIntervalMs: timing.tickIntervalMs,
-      restart: () => this.onRestart(),
+      ledger: this.#ledger, restart: () => this.onRestart(),
     });
     this.#parts.peers.reportTo(this.#dispatch);
     const { peers, exchange, health } = this.#parts;

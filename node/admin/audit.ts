@@ -6,7 +6,7 @@
  * meanwhile may be counted or not; so replicas under load differ where they are busy, and whoever asks looks at the keys
  * there, twice, before he calls it a divergence.
  */
-import { AuditFact, Tag, type Audit, type AuditKeys, type Heal } from '../../client/wire/messages/messages.ts';
+import { AuditFact, Tag, type Audit, type AuditKeys, type Heal, type MessageOf } from '../../client/wire/messages/messages.ts';
 import { isReserved } from '../../client/wire/placement/reserved-keys.ts';
 import type { Key } from '../../client/wire/messages/transaction.ts';
 import type { Session } from '../../client/wire/transport/session.ts';
@@ -15,6 +15,7 @@ import { Digests, fanout } from '../store/digests.ts';
 import { itemOf, slotOf } from '../store/hash.ts';
 import type { Store } from '../store/store.ts';
 import type { Pacer } from '../anti-entropy/pacer.ts';
+import { inOrder, waiting, type PeriodicRead } from '../store/cold-reads.ts';
 
 export interface AuditsOptions {
   readonly topology: Topology;
@@ -73,9 +74,11 @@ interface Reading {
 export class Audits {
   readonly #options: AuditsOptions;
   readonly #jobs: Job[] = [];
+  readonly #read: PeriodicRead;
 
   constructor(options: AuditsOptions) {
     this.#options = options;
+    this.#read = options.store.cold.periodic();
   }
 
   onAudit(client: Client, [, request, partitions]: Audit): void {
@@ -84,11 +87,16 @@ export class Audits {
     if (this.#jobs.length === 1) this.#soon();
   }
 
-  onAuditKeys(client: Client, [, request, partition, ranges, after]: AuditKeys): void {
+  onAuditKeys(client: Client, message: AuditKeys): void {
+    const answer = this.#options.store.cold.read(() => this.#keys(client, message), () => this.onAuditKeys(client, message));
+    if (answer !== waiting) client.send(answer);
+  }
+
+  #keys(client: Client, [, request, partition, ranges, after]: AuditKeys): MessageOf<typeof Tag.auditedKeys> {
     const { topology, store } = this.#options;
     const rows: (Key | number)[] = [];
     let bytes = 0;
-    const answer = (more: boolean): void => client.send([Tag.auditedKeys, request, rows, more]);
+    const answer = (more: boolean): MessageOf<typeof Tag.auditedKeys> => [Tag.auditedKeys, request, rows, more];
     if (!topology.isMine(partition)) return answer(false);
     const { tree } = store;
     const leavesPerRange = tree.leavesPerPartition / rangesOf(tree.depth);
@@ -104,7 +112,7 @@ export class Audits {
         if (bytes >= listedBytesMax) return answer(true);
       }
     }
-    answer(false);
+    return answer(false);
   }
 
   onHeal(client: Client, [, request]: Heal): void {
@@ -121,8 +129,8 @@ export class Audits {
   }
 
   #slice(): void {
-    const budget = { rows: sliceRows };
-    for (let [job] = this.#jobs; job !== undefined && budget.rows > 0; [job] = this.#jobs) {
+    const budget = { rows: sliceRows, isWaiting: false };
+    for (let [job] = this.#jobs; job !== undefined && budget.rows > 0 && !budget.isWaiting; [job] = this.#jobs) {
       if (!job.client.open || this.#isAnswered(job, budget)) this.#jobs.shift();
     }
     this.#options.pacer.spent((sliceRows - budget.rows) * rowBytes);
@@ -130,7 +138,7 @@ export class Audits {
   }
 
   /** Goes on with a job by some rows or to the end of a partition, and says whether it has ended. */
-  #isAnswered(job: Job, budget: { rows: number }): boolean {
+  #isAnswered(job: Job, budget: { rows: number; isWaiting: boolean }): boolean {
     const { topology, nowMs } = this.#options;
     if (job.reading === null) {
       budget.rows -= partitionRows;
@@ -142,7 +150,10 @@ export class Audits {
       }
       job.reading = this.#begin(partition);
     }
-    if (this.#hasEnded(job.reading, budget)) {
+    const { reading } = job;
+    const hasEnded = this.#read(() => this.#hasEnded(reading, budget), inOrder);
+    budget.isWaiting = hasEnded === waiting;
+    if (hasEnded === true) {
       this.#note(job, job.reading);
       job.reading = null;
       job.next++;

@@ -164,13 +164,15 @@ export class BlockCopy {
     const [, , block, finished] = answer;
     source.blockBytes.took(block.length, source.answerMs);
     source.partitionsMax = Math.min(partitionsPerRequest, 2 * finished + 2);
-    store.blocks.whenReady(() =>
-      during(() => {
-        source.request = null;
-        // After a new session the partitions may have gone to another source.
-        if (this.#sources.get(peer) === source) pacer.work(() => this.#take(source, request, answer));
-        this.#goOn();
-      }),
+    store.blocks.whenReady(
+      () =>
+        during(() => {
+          source.request = null;
+          // After a new session the partitions may have gone to another source.
+          if (this.#sources.get(peer) === source) pacer.work(() => this.#take(source, request, answer));
+          this.#goOn();
+        }),
+      block,
     );
   }
 

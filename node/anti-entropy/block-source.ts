@@ -6,12 +6,13 @@ import type { Store } from '../store/store.ts';
 import type { ExchangeSizes } from './exchange-messages.ts';
 import type { HealingTraffic } from './healing-traffic.ts';
 import type { Pacer } from './pacer.ts';
+import { waiting } from '../store/cold-reads.ts';
 
 type Fetch = MessageOf<typeof Tag.fetch>;
 
 export interface BlockSourceOptions {
   readonly topology: Topology;
-  readonly store: Pick<Store, 'blocks' | 'syncState'>;
+  readonly store: Pick<Store, 'blocks' | 'syncState' | 'cold'>;
   readonly traffic: Pick<HealingTraffic, 'send'>;
   readonly pacer: Pick<Pacer, 'whenFree' | 'blockBytes'>;
   readonly during: (work: () => void) => void;
@@ -30,13 +31,20 @@ export class BlockSource {
   }
 
   onFetch(peer: string, fetch: Fetch): void {
-    const { pacer, during } = this.#options;
     this.#waiting.set(peer, fetch);
+    this.#answerWhenFree(peer, fetch);
+  }
+
+  #answerWhenFree(peer: string, fetch: Fetch): void {
+    const { store, traffic, pacer, during } = this.#options;
     pacer.whenFree(() =>
       during(() => {
         if (this.#waiting.get(peer) !== fetch) return;
+        const retry = (): void => this.#answerWhenFree(peer, fetch);
+        const answer = store.cold.read(() => this.#answer(fetch), retry, { aheadBytes: 2 * pacer.blockBytes });
+        if (answer === waiting) return;
         this.#waiting.delete(peer);
-        this.#answer(peer, fetch);
+        traffic.send(peer, answer);
       }),
     );
   }
@@ -46,8 +54,8 @@ export class BlockSource {
     this.#waiting.delete(peer);
   }
 
-  #answer(peer: string, [, request, partitions, firstAfter, atMost]: Fetch): void {
-    const { topology, store, traffic, pacer, sizes } = this.#options;
+  #answer([, request, partitions, firstAfter, atMost]: Fetch): MessageOf<typeof Tag.fetched> {
+    const { topology, store, pacer, sizes } = this.#options;
     const bytesMax = Math.min(atMost, pacer.blockBytes);
     const limits = { bytesMax, rowsMax: sizes?.rowsPerAnswer ?? Number.POSITIVE_INFINITY };
     const block = new BlockWriter(bytesMax + spareBytes);
@@ -61,6 +69,6 @@ export class BlockSource {
       else if (store.blocks.scan(partition, block, { ...limits, after }) !== null) break;
       finished++;
     }
-    traffic.send(peer, [Tag.fetched, request, block.take(), finished, declined]);
+    return [Tag.fetched, request, block.take(), finished, declined];
   }
 }

@@ -6,15 +6,16 @@ import type { Store } from '../store/store.ts';
 import { Fingerprints, isBehind, rowBytes } from './exchange-leaf.ts';
 import {
   askedLeaves, blockDigest, blockOf, blockPartitions, exchangeSizes, marksOf, partitionsPerQuestion, sameBytes, shortChildren, shortLeaf,
-  toldLeaves, type CollectedOf, type ExchangeSizes, type Question, type ToldLeaf,
+  toldLeaves, type Answer, type CollectedOf, type ExchangeSizes, type Question, type ToldLeaf,
 } from './exchange-messages.ts';
 import type { ExchangeSchedule, PeerProgress } from './exchange-schedule.ts';
 import type { HealingTraffic } from './healing-traffic.ts';
 import type { Pacer } from './pacer.ts';
+import { waiting } from '../store/cold-reads.ts';
 
 export interface AnswersOptions {
   readonly topology: Topology;
-  readonly store: Pick<Store, 'tree' | 'blocks' | 'entry' | 'syncState'>;
+  readonly store: Pick<Store, 'tree' | 'blocks' | 'entry' | 'syncState' | 'cold'>;
   readonly schedule: ExchangeSchedule;
   readonly traffic: HealingTraffic;
   readonly pacer: Pacer;
@@ -60,14 +61,17 @@ export class Answers {
   }
 
   /** Values are told when it is healing's turn; a peer that has begun anew meanwhile gets what it asked for last. */
-  #whenFree(progress: PeerProgress, [, request]: List | Pull, answer: () => void): void {
-    const { pacer, during } = this.#options;
+  #whenFree(progress: PeerProgress, [, request]: List | Pull, read: () => Answer): void {
+    const { store, traffic, pacer, during } = this.#options;
     progress.pendingRequest = request;
-    pacer.whenFree(() => during(() => {
+    const respond = (): void => void pacer.whenFree(() => during(() => {
       if (progress.pendingRequest !== request) return;
+      const answer = store.cold.read(read, respond);
+      if (answer === waiting) return;
       progress.pendingRequest = 0;
-      answer();
+      traffic.send(progress.peer, answer);
     }));
+    respond();
   }
 
   #onBlocks(progress: PeerProgress, [, request, blocks, digests]: Blocks): void {
@@ -116,8 +120,8 @@ export class Answers {
   }
 
   /** At least one row, or one leaf, and beyond what is no more work than was asked for, here or for the asker. */
-  #onList(progress: PeerProgress, [, request, asked, after, until, bytesWanted]: List): void {
-    const { topology, store, collectedOf, pacer, traffic, nowMs, sizes: { rowsPerAnswer } = exchangeSizes } = this.#options;
+  #onList(progress: PeerProgress, [, request, asked, after, until, bytesWanted]: List): Answer {
+    const { topology, store, collectedOf, pacer, nowMs, sizes: { rowsPerAnswer } = exchangeSizes } = this.#options;
     const leaves = askedLeaves.read(asked);
     const told: ToldLeaf[] = [];
     const news: (Key | Version | Value)[] = [];
@@ -160,22 +164,23 @@ export class Answers {
       told.push([collectedOf(partition), shortLeaf(store.tree, partition, leaf, request), fingerprints?.met ?? null]);
     }
     if (news.length > 0) progress.servedAtMs = nowMs();
-    traffic.send(progress.peer, [Tag.listed, request, toldLeaves.write(told), news, others, cutAt]);
+    return [Tag.listed, request, toldLeaves.write(told), news, others, cutAt];
   }
 
   /** The first of the keys, as many as fit; none if the first is not here. */
-  #onPull(progress: PeerProgress, [, request, keys, bytesWanted]: Pull): void {
-    const { store, pacer, traffic, nowMs } = this.#options;
+  #onPull(progress: PeerProgress, [, request, keys, bytesWanted]: Pull): Answer {
+    const { store, pacer, nowMs } = this.#options;
     const bytesMax = Math.min(bytesWanted, pacer.pieceBytes);
     const entries: (Key | Version | Value)[] = [];
     let bytes = 0;
     for (const key of keys) {
-      const entry = store.entry(key);
+      const entry = store.cold.orSkip(() => store.entry(key));
+      if (entry === undefined && store.cold.pages.hasSkipped) continue;
       if (entry === undefined || bytes >= bytesMax) break;
       entries.push(key, entry.version, entry.value);
       bytes += rowBytes + key.length + (entry.value?.length ?? 0);
     }
     if (entries.length > 0) progress.servedAtMs = nowMs();
-    traffic.send(progress.peer, [Tag.pulled, request, entries]);
+    return [Tag.pulled, request, entries];
   }
 }

@@ -23,13 +23,14 @@ import {
   askedLeaves, blockDigest, blockOf, exchangeSizes, isNothing, marksOf, partitionsPerQuestion, rootsOf, sameBytes, shortBytes,
   shortChildren, shortLeaf, toldLeaves, type Answer, type AskedLeaf, type CollectedOf, type ExchangeSizes, type Question,
 } from './exchange-messages.ts';
+import type { waiting } from '../store/cold-reads.ts';
 
 export interface WalkOptions {
   readonly peer: string;
   /** Of all walks, in the order in which they began. */
   readonly ordinal: number;
   readonly topology: Topology;
-  readonly store: Pick<Store, 'tree' | 'rows' | 'head' | 'versions' | 'install'>;
+  readonly store: Pick<Store, 'tree' | 'rows' | 'head' | 'versions' | 'install' | 'cold'>;
   /** Partitions that both sides keep, in order. */
   readonly shared: readonly number[];
   /** Those of them that are out of sync here: they are compared even if the peer's block looks equal, and each difference by name. */
@@ -131,9 +132,9 @@ export class Walk {
 
   /**
    * The next question, or null at the end. `isThorough`: whatever differs is to be found now; else only what is easily had, as the peer may
-   * be the one that is behind.
+   * be the one that is behind. If it has to wait for the table, it calls `retry` later.
    */
-  question(request: number, isThorough: boolean, atMost: number): Question | null {
+  question(request: number, isThorough: boolean, atMost: number, retry: () => void): Question | null | typeof waiting {
     const { sizes: { keysPerQuestion } = exchangeSizes } = this.#options;
     this.#request = request;
     if (this.#wanted.length > 0) return [Tag.pull, request, this.#wanted.slice(0, keysPerQuestion), atMost];
@@ -141,10 +142,21 @@ export class Walk {
     const isAllSeen = this.#leaves.length + this.#nodes.length + this.#partitions.length + this.#blocks.length === 0;
     if (isAllSeen && isThorough) this.#leaves = this.#again.splice(0);
     if (!isThorough && this.gained === 0 && this.#listed >= fruitlessMax) return null;
-    if (this.#leaves.length > 0) return this.#list(request, atMost);
+    if (this.#leaves.length > 0) return this.#options.store.cold.read(() => this.#list(request, atMost), retry);
     if (this.#nodes.length > 0) return this.#descend(request);
     if (this.#partitions.length > 0) return this.#compare(request);
     return this.#blocks.length > 0 ? this.#compareBlocks(request) : null;
+  }
+
+  /** The keys whose versions `answered` may look up. */
+  keysIn(answer: Answer): Key[] {
+    const keysOf = (flat: readonly unknown[]): Key[] => flat.filter((_, i) => i % 3 === 0) as Key[];
+    if (answer[0] === Tag.pulled) return keysOf(answer[2]);
+    if (answer[0] !== Tag.listed) return [];
+    const [, , told, news, others] = answer;
+    const mayVanish = toldLeaves.read(told).flatMap(([collected, , met], leaf) => (this.#asked[leaf]?.piece.versions ?? [])
+      .filter(([, version], i) => met !== null && version <= collected && !isMet(met, i)));
+    return [...keysOf(news), ...keysOf(others), ...mayVanish.map(([key]) => key)];
   }
 
   #compareBlocks(request: number): Blocks {
@@ -249,9 +261,8 @@ export class Walk {
     let until: Key | null = null;
     let rowsLeft = Math.min(rowsPerQuestion, Math.ceil(atMost / rowBytes));
     this.#asked = [];
-    while (this.#leaves.length > 0 && this.#asked.length < leavesMax && rowsLeft > 0 && until === null) {
-      const leaf = this.#leaves.shift() as Leaf;
-      this.#listed++;
+    while (this.#asked.length < Math.min(this.#leaves.length, leavesMax) && rowsLeft > 0 && until === null) {
+      const leaf = this.#leaves[this.#asked.length] as Leaf;
       const piece = this.#pieceOf(leaf, request, rowsLeft);
       this.#asked.push({ leaf, piece });
       // Up to there we have all that there is, or it is deleted.
@@ -260,6 +271,8 @@ export class Walk {
       until = piece.until;
       rowsLeft -= piece.versions.length;
     }
+    // Last, because the reads may be interrupted.
+    this.#listed += this.#leaves.splice(0, this.#asked.length).length;
     return [Tag.list, request, askedLeaves.write(leaves), after, until, atMost];
   }
 

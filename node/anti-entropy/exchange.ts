@@ -28,6 +28,7 @@ import { HealingTraffic } from './healing-traffic.ts';
 import { MissedWrites } from './missed-writes.ts';
 import type { Pacer } from './pacer.ts';
 import { ReadRepair } from './read-repair.ts';
+import { waiting } from '../store/cold-reads.ts';
 
 export interface ExchangeOptions {
   readonly topology: Topology;
@@ -219,6 +220,13 @@ export class Exchange {
     if (current === null || current.progress.peer !== from || request !== current.request || tag !== answerTo[current.question]) return;
     current.request = 0;
     if (tag === Tag.listed || tag === Tag.pulled) this.#pace.answered(from, this.#options.nowMs() - current.heardAtMs);
+    this.#take(current, answer);
+  }
+
+  #take(current: Current, answer: Answer): void {
+    if (this.#current !== current) return;
+    current.heardAtMs = this.#options.nowMs();
+    if (this.#options.store.cold.waitsForHeads(current.walk.keysIn(answer), () => this.#take(current, answer))) return;
     const before = current.walk.gained;
     this.#options.pacer.work(() => current.walk.answered(answer));
     this.#counters.keysPulled += current.walk.gained - before;
@@ -295,7 +303,9 @@ export class Exchange {
     const isOutOfSync = current.errand !== null || this.#schedule.outOfSync(progress).length > 0;
     if (walk.isPeerBusy && !isOutOfSync) return this.#end(current);
     const isThorough = isOutOfSync || (progress.isFruitless && nowMs() - progress.servedAtMs >= servedMs);
-    const question = walk.question(++this.#lastRequest, isThorough, this.#pace.pieceBytes(progress.peer, pacer.pieceBytes));
+    const atMost = this.#pace.pieceBytes(progress.peer, pacer.pieceBytes);
+    const question = walk.question(++this.#lastRequest, isThorough, atMost, () => this.#ask(current));
+    if (question === waiting) return;
     if (question === null) return this.#end(current);
     const [tag, request] = question;
     current.question = tag;

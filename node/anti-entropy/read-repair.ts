@@ -14,7 +14,7 @@ import type { Pacer } from './pacer.ts';
 
 export interface ReadRepairOptions {
   readonly topology: Topology;
-  readonly store: Pick<Store, 'full' | 'install' | 'isHidden' | 'tree'>;
+  readonly store: Pick<Store, 'full' | 'install' | 'isHidden' | 'tree' | 'cold'>;
   readonly pacer: Pick<Pacer, 'isFree' | 'pieceBytes'>;
   readonly traffic: HealingTraffic;
   /** Whether the node shares partitions with this one. */
@@ -48,11 +48,21 @@ export class ReadRepair {
 
   /** Applies versions that are newer than those this node just returned for a read. */
   onRepair(message: Repair): void {
-    const { topology, store, traffic, suspect } = this.#options;
-    traffic.received(message);
-    if (store.full) return;
-    const [, entries] = message;
-    for (const [key, version, value] of each<[Key, Version, Value]>(entries, 3)) {
+    this.#options.traffic.received(message);
+    this.#install([...each<[Key, Version, Value]>(message[1], 3)]);
+  }
+
+  #install(entries: readonly [Key, Version, Value][]): void {
+    const { topology, store, suspect } = this.#options;
+    if (store.full || store.cold.isFull) return;
+    if (
+      store.cold.waitsForHeads(
+        entries.map(([key]) => key),
+        () => this.#install(entries),
+      )
+    )
+      return;
+    for (const [key, version, value] of entries) {
       const partition = topology.partitionOf(key);
       if (!topology.isMine(partition)) continue;
       const isNewer = store.install(partition, key, version, value);

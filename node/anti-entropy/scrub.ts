@@ -16,10 +16,11 @@
 import type { Topology } from '../membership/topology.ts';
 import type { Log } from '../runtime/runtime.ts';
 import type { Store } from '../store/store.ts';
+import { waiting, type PeriodicRead } from '../store/cold-reads.ts';
 
 export interface ScrubOptions {
   readonly topology: Topology;
-  readonly store: Pick<Store, 'check' | 'repairMetadata' | 'tree' | 'markOutOfSync' | 'syncState'>;
+  readonly store: Pick<Store, 'check' | 'repairMetadata' | 'tree' | 'markOutOfSync' | 'syncState' | 'cold'>;
   readonly nowMs: () => number;
   readonly log: Pick<Log, 'error'>;
   /** Of a pass over all that is kept here. */
@@ -34,9 +35,13 @@ export interface ScrubOptions {
 /** Read in one tick, whatever is due: some milliseconds. */
 const branchesPerTickMax = 256;
 const rowsPerTickMax = 1_024;
+/** Each row is looked up in the key index, which may take a disk read. */
+const coldRowsMax = 256;
 /** Of those under suspicion: to have missed something is no damage, and a node that catches up is to go on with that. */
 const suspectsPerTick = 2;
 const suspectsMax = 256;
+/** On a table that is not in memory, a pass takes longer instead of more of the disk: a fifteenth of a small cloud volume. */
+export const diskReadsPerSecond = 200;
 
 export class Scrub {
   readonly #options: ScrubOptions;
@@ -49,14 +54,22 @@ export class Scrub {
   #beganAtMs: number;
   /** Places to be read before all others. */
   readonly #suspects = new Set<number>();
-  /** A branch with a large family, of which the rest is to be read before anything else. */
+  /** A branch that is large or not in memory, of which the rest is to be read before anything else. */
   #unfinished: number | null = null;
+  readonly #read: PeriodicRead;
+  /** The disk reads of the present step, for which the scrub rests after it. Before that, its pages might be evicted again. */
+  #diskReads = 0;
+  #restsUntilMs = 0;
   readonly counters = { passes: 0, rows: 0, damagedBranches: 0 };
 
   constructor(options: ScrubOptions) {
     this.#options = options;
     const { store, nowMs } = options;
     this.#branchesPerPartition = store.tree.leavesPerPartition / 16;
+    this.#read = store.cold.periodic((diskReads) => {
+      this.#diskReads += diskReads;
+      if (this.#unfinished !== null) this.#check(this.#unfinished);
+    });
     this.viewChanged();
     this.#first = (options.nonce ?? 0) % Math.max(1, this.#branches);
     this.#beganAtMs = nowMs();
@@ -83,33 +96,47 @@ export class Scrub {
 
   tick(): void {
     const { nowMs, intervalMs, store, log } = this.#options;
+    if (nowMs() < this.#restsUntilMs) return;
     if (this.#unfinished !== null) return this.#check(this.#unfinished);
     for (const place of [...this.#suspects].slice(0, suspectsPerTick)) {
       this.#suspects.delete(place);
       this.#check(place);
-      if (this.#unfinished !== null) return;
+      if (this.#isPaused) return;
     }
     const due = Math.min(this.#branches, Math.floor(((nowMs() - this.#beganAtMs) / intervalMs) * this.#branches));
     const rowsMax = this.counters.rows + rowsPerTickMax;
     for (let count = 0; this.#next < due && count < branchesPerTickMax && this.counters.rows < rowsMax; count++) {
       this.#check((this.#first + this.#next++) % this.#branches);
+      if (this.#isPaused) return;
     }
     if (this.#next < this.#branches) return;
-    const rows = store.repairMetadata();
+    const rows = this.#read(() => store.repairMetadata());
+    if (rows === waiting) return;
     if (rows.length > 0) log.error({ rows }, 'metadata rows of the table are damaged, and are rewritten from memory');
     this.#next = 0;
     this.#beganAtMs = nowMs();
     this.counters.passes++;
   }
 
+  get #isPaused(): boolean {
+    return this.#unfinished !== null || this.#options.nowMs() < this.#restsUntilMs;
+  }
+
   #check(place: number): void {
-    const { store, log } = this.#options;
+    const { store, log, nowMs } = this.#options;
     const partition = this.#partitions[Math.floor(place / this.#branchesPerPartition)] as number;
     const branch = place % this.#branchesPerPartition;
     this.#unfinished = null;
     // All of it is being read anyway, and mended.
     if (store.syncState.damaged.has(partition)) return;
-    const { rows, damaged, isTrue, isPartial } = store.check(partition, branch, rowsPerTickMax);
+    const { pages } = store.cold;
+    const faultsBefore = pages.faults;
+    const finding = this.#read(() => store.check(partition, branch, pages.isCold ? coldRowsMax : rowsPerTickMax));
+    this.#diskReads += pages.faults - faultsBefore;
+    if (finding === waiting) return void (this.#unfinished = place);
+    this.#restsUntilMs = nowMs() + (1_000 * this.#diskReads) / diskReadsPerSecond;
+    this.#diskReads = 0;
+    const { rows, damaged, isTrue, isPartial } = finding;
     if (isPartial) this.#unfinished = place;
     this.counters.rows += rows;
     if (isTrue && damaged.length === 0) return;

@@ -20,6 +20,7 @@ import { goneInWords } from '../ranges/scans.ts';
 import type { TurnBudget } from '../ranges/turn-budget.ts';
 import type { Store } from '../store/store.ts';
 import { readLeaves, readRows, type LeafBlock, type LeafSource } from './leaf-reads.ts';
+import { waiting } from '../store/cold-reads.ts';
 
 export interface BlockAnswersOptions {
   readonly topology: Pick<Topology, 'self' | 'epoch' | 'isMine'>;
@@ -94,7 +95,7 @@ export class BlockAnswers {
 
   #begin(
     requester: string,
-    [, request, epoch, waitMs, at, , leaf]: ScanLeaves | ScanRows,
+    [, request, epoch, waitMs, at, bytesMax, leaf]: ScanLeaves | ScanRows,
     leaves: number,
     read: (endPartition: number) => LeafBlock,
   ): void {
@@ -110,13 +111,21 @@ export class BlockAnswers {
     closedTimestamps.raise(first, end, at);
     closedTimestamps.whenDurable(at, (isDurable) => {
       if (!isDurable) return this.#refuse(question, this.#declined('its disk is rejecting writes'));
-      this.#whenDecided(question, writersIn(ledger, { from: '', to: endOfKeys, first, end }, at), () => {
+      const answer = (): void => {
         if (this.#refuses(question)) return;
-        const { digests, unread, rows, next } = read(end);
+        // Pages are about half full.
+        const block = store.cold.read(
+          () => read(end),
+          () => this.#whenDecided(question, [], answer),
+          { aheadBytes: 2 * bytesMax },
+        );
+        if (block === waiting) return;
+        const { digests, unread, rows, next } = block;
         // Checked again, because this very read may have found damage.
         if (!this.#refuses(question))
           this.#respond(question, [Tag.scannedBlock, request, packDigests(digests), unread, rows, next]);
-      });
+      };
+      this.#whenDecided(question, writersIn(ledger, { from: '', to: endOfKeys, first, end }, at), answer);
     });
   }
 

@@ -12,7 +12,7 @@ import type { Key, Version } from '../../client/wire/messages/transaction.ts';
 import { fanout } from '../store/digests.ts';
 import type { Store } from '../store/store.ts';
 
-export type LeafSource = Pick<Store, 'tree' | 'blocks' | 'past' | 'rows' | 'markOutOfSync'>;
+export type LeafSource = Pick<Store, 'tree' | 'blocks' | 'past' | 'rows' | 'markOutOfSync' | 'cold'>;
 
 export interface LeavesWanted {
   /** The first leaf, and the digests that the requester has from there on. */
@@ -123,7 +123,7 @@ function rewind(
       continue;
     }
     const { partition, key } = row;
-    const then = store.past.history.entryAt(key, at, row);
+    const then = store.cold.orSkip(() => store.past.history.entryAt(key, at, row));
     if (then === undefined) continue;
     if (then.value !== null)
       digest.add({ key, version: then.version, checksum: checksumOf(key, then.version, then.value), tombstone: false });

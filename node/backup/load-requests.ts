@@ -74,14 +74,16 @@ export class LoadRequests {
       throw error;
     }
     this.#waiting++;
-    store.blocks.whenReady(() =>
-      during(() => {
-        this.#waiting--;
-        const refusal = this.#refusalOf(block, markVersion);
-        if (refusal !== null) return refuse(refusal);
-        this.#hasUnindexedBlocks = true;
-        store.blocks.take(block, () => during(() => client.send([Tag.blockLoaded, request])));
-      }),
+    store.blocks.whenReady(
+      () =>
+        during(() => {
+          this.#waiting--;
+          const refusal = this.#refusalOf(block, markVersion);
+          if (refusal !== null) return refuse(refusal);
+          this.#hasUnindexedBlocks = true;
+          store.blocks.take(block, () => during(() => client.send([Tag.blockLoaded, request])));
+        }),
+      bytes,
     );
   }
 

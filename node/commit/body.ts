@@ -7,10 +7,9 @@
  */
 import { decodeBody, encodeBody } from '../../client/wire/messages/codec.ts';
 import type { KeyRange } from '../../client/wire/placement/key-range.ts';
-import { Tag } from '../../client/wire/messages/messages.ts';
+import { Tag, type Message } from '../../client/wire/messages/messages.ts';
 import type { Body, Key, Value, Version } from '../../client/wire/messages/transaction.ts';
 import { fieldsOf } from '../../client/wire/messages/fields.ts';
-import type { SessionMessage } from '../../client/wire/transport/session.ts';
 
 export interface ListedRange extends KeyRange {
   readonly at: Version;
@@ -72,7 +71,7 @@ export function dropParse(bytes: Uint8Array): void {
 }
 
 /** The opaque transaction body of the messages that carry one. */
-export function bodyOf(message: SessionMessage): Uint8Array | null {
+export function bodyOf(message: Message): Uint8Array | null {
   switch (message[0]) {
     case Tag.prepare:
     case Tag.promise:

@@ -113,7 +113,9 @@ export class GuardedDisk implements Disk {
     let closed: Promise<void> | undefined;
     const close = (): Promise<void> => (closed ??= new Promise((resolve) => table.close(resolve)));
     this.#closeTable = close;
+    if (table.pages !== undefined) table.pages.enter = (action) => this.#guard.enter(action);
     return {
+      pages: table.pages,
       get usedBytes() {
         return table.usedBytes;
       },

@@ -3,7 +3,7 @@
  * to its lock file, which crashes on a full disk, and it never closes a file that it may not write to.
  *
  * It takes no lock. LMDB overwrites the pages of a commit only after a later one, so a page is valid if the meta pages
- * are unchanged after it was read. The offsets are those of LMDB's data version 2 on 64-bit little-endian systems.
+ * are unchanged after it was read.
  */
 import * as fs from 'node:fs';
 import { LRUCache } from 'lru-cache';
@@ -11,40 +11,26 @@ import { watchPlace } from '../runtime/in-place.ts';
 import { TableDamaged } from '../runtime/runtime.ts';
 import { checkHeader } from '../runtime/table-file.ts';
 import { firstWhere } from '../store/history/sorted.ts';
+import {
+  countOf,
+  flags,
+  inMeta,
+  inNode,
+  inPage,
+  isInline,
+  isOfKind,
+  isSound,
+  keyEnd,
+  nodeAt,
+  numberAt,
+} from '../runtime/lmdb-layout.ts';
 
 export interface Row {
   readonly key: Buffer;
   readonly value: Buffer;
 }
 
-const inMeta = { version: 28, pageBytes: 48, depth: 102, root: 136, commit: 152, end: 160 } as const;
-const inPage = { flags: 18, pointerBytes: 20, body: 24 } as const;
-/** A node begins with its child's page number in a branch, and with its value's size in a leaf. */
-const inNode = { flags: 4, keyBytes: 6, key: 8 } as const;
-const flags = { branch: 1, leaf: 2, overflows: 1 } as const;
-const pageNumberBytes = 8;
 const cachedPagesMax = 4_096;
-
-const countOf = (page: Buffer): number => page.readUInt16LE(inPage.pointerBytes) >> 1;
-const nodeAt = (page: Buffer, i: number): number => inPage.body + page.readUInt16LE(inPage.body + 2 * i);
-const keyEnd = (page: Buffer, node: number): number => node + inNode.key + page.readUInt16LE(node + inNode.keyBytes);
-const numberAt = (bytes: Buffer, at: number): number => bytes.readUIntLE(at, 6);
-const isInline = (page: Buffer, node: number): boolean =>
-  (page.readUInt16LE(node + inNode.flags) & flags.overflows) === 0;
-const isOfKind = (page: Buffer, kind: number): boolean =>
-  (page.readUInt16LE(inPage.flags) & (flags.branch | flags.leaf)) === kind;
-
-/** Whether all nodes lie within the page. The store checks their content. */
-function isSound(page: Buffer, kind: number): boolean {
-  if (!isOfKind(page, kind) || countOf(page) === 0 || inPage.body + 2 * countOf(page) > page.length) return false;
-  for (let i = 0; i < countOf(page); i++) {
-    const node = nodeAt(page, i);
-    if (node + inNode.key > page.length) return false;
-    const valueBytes = isInline(page, node) ? page.readUInt32LE(node) : pageNumberBytes;
-    if (keyEnd(page, node) + (kind === flags.leaf ? valueBytes : 0) > page.length) return false;
-  }
-  return true;
-}
 
 /** The first node whose key is not below this one. */
 const search = (page: Buffer, key: Buffer): number =>

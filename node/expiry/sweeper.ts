@@ -22,10 +22,11 @@ import type { Topology } from '../membership/topology.ts';
 import { keyAt, type Due } from '../store/history/due-queue.ts';
 import type { Store } from '../store/store.ts';
 import type { Ending, Expiry } from './expiry.ts';
+import { waiting, type PeriodicRead } from '../store/cold-reads.ts';
 
 export interface SweeperOptions {
   readonly topology: Topology;
-  readonly store: Pick<Store, 'past'>;
+  readonly store: Pick<Store, 'cold' | 'past'>;
   readonly ledger: Pick<Ledger, 'locks' | 'rangeLocks' | 'heldKeys'>;
   /** A commit is refused as a whole, so the slowest replica must not add keys that only other clocks have reached. */
   readonly clock: Pick<HybridClock, 'ownWallMs'>;
@@ -82,9 +83,11 @@ export class Sweeper {
   #behindUntilMs = 0;
   #calledAtMs = Number.NEGATIVE_INFINITY;
   #isStopped = false;
+  readonly #read: PeriodicRead;
 
   constructor(options: SweeperOptions) {
     this.#options = options;
+    this.#read = options.store.cold.periodic(() => this.tick());
     options.store.past.due.onAdded = (place, { dueMs }) => {
       this.#credit = options.nowMs() < this.#behindUntilMs ? this.#credit + 1 : Math.min(this.#credit + 1, creditMax);
       // An entry that is already overdue is left to the late pass, or the prompt pass would rescan the same entries
@@ -108,8 +111,8 @@ export class Sweeper {
   #step(pass: Pass): void {
     const { pacer, nowMs } = this.#options;
     if (this.#isStopped || nowMs() < pass.nextAtMs) return;
-    const dues = pass === this.#late ? this.#nextLate() : this.#next(pass);
-    if (dues.length === 0) return;
+    const dues = this.#read(() => (pass === this.#late ? this.#nextLate() : this.#next(pass)));
+    if (dues === waiting || dues.length === 0) return;
     invariant(dues.length <= limits.transactionKeysMax, 'more expired keys than a transaction takes', dues.length);
     const givesWay = this.#givesWay(dues[0] as Due);
     if (givesWay) this.#behindUntilMs = nowMs() + onTimeMs;
@@ -168,15 +171,18 @@ export class Sweeper {
   #delete(dues: readonly Due[], done: (ending: Ending) => void): void {
     this.#options.expiry.delete(dues, deadlineMs, (ending) => {
       if (ending !== 'deleted') this.#isLateInCharge = false;
-      const rest = ending === 'lost' && !this.#isStopped ? this.#stillFree(dues) : [];
-      if (rest.length > 0 && rest.length < dues.length) this.#delete(rest, done);
+      const rest =
+        ending === 'lost' && !this.#isStopped ? this.#options.store.cold.read(() => this.#stillFree(dues), null) : [];
+      if (rest !== waiting && rest.length > 0 && rest.length < dues.length) this.#delete(rest, done);
       else done(ending);
     });
   }
 
+  /** The pass moves on only when all its rows were in memory. */
   #next(pass: Pass): Due[] {
     const {
       store: {
+        cold,
         past: { due: queue },
       },
       clock,
@@ -193,18 +199,25 @@ export class Sweeper {
     const window = this.#window.places;
     const isInWindow = !isLate && window.length > 0;
     const promptFrom = window.length > 0 ? this.#window.from : this.#prompt.from;
+    let [{ from }, taken, isAtEnd] = [pass, 0, true];
     for (const place of isInWindow ? fromEnd(window) : queue.places(pass.from, byMs)) {
-      if (dues.length >= keysMax || ++places > dues.length + passedMax || (isLate && place >= promptFrom)) return dues;
-      if (isInWindow) window.pop();
-      else pass.from = `${place}\0`;
+      if (dues.length >= keysMax || ++places > dues.length + passedMax || (isLate && place >= promptFrom)) {
+        isAtEnd = false;
+        break;
+      }
+      if (isInWindow) taken++;
+      else from = `${place}\0`;
       const isOurs =
         isLate ||
         topology.coordinatorsOf(topology.partitionOf(keyAt(place))).find((id) => outbox.isUp(id)) === topology.self;
-      const due = isOurs ? queue.confirm(place) : null;
+      const due = isOurs ? (cold.orSkip(() => queue.confirm(place)) ?? null) : null;
       if (due !== null && (pass.left === null || place < pass.left)) pass.left = place;
       if (due !== null && this.#isFree(due) && dues.push(due) === 1) keysMax = this.#keysMax(due);
     }
-    if (isLate && dues.length === 0 && pass.left !== null) {
+    cold.pages.endIfSkipped();
+    pass.from = from;
+    window.length -= taken;
+    if (isAtEnd && isLate && dues.length === 0 && pass.left !== null) {
       Object.assign(pass, {
         from: pass.left < pass.from ? pass.left : pass.from,
         left: null,
@@ -228,7 +241,10 @@ export class Sweeper {
   }
 
   #stillFree(dues: readonly Due[]): Due[] {
-    return dues.filter((due) => this.#options.store.past.due.holds(due) && this.#isFree(due));
+    const { past, cold } = this.#options.store;
+    const free = dues.filter((due) => cold.orSkip(() => past.due.holds(due) && this.#isFree(due)));
+    cold.pages.endIfSkipped();
+    return free;
   }
 
   #isFree({ key }: Due): boolean {
@@ -241,7 +257,6 @@ export class Sweeper {
   }
 }
 
-/** The caller pops each item that it takes. */
 function* fromEnd<T>(items: readonly T[]): Generator<T> {
-  while (items.length > 0) yield items.at(-1) as T;
+  for (let i = items.length - 1; i >= 0; i--) yield items[i] as T;
 }

@@ -27,7 +27,8 @@ import { Prefixes, type PrefixesOptions } from './prefixes.ts';
 import { redact } from './redaction.ts';
 import { recordExpiries } from './restored-expiries.ts';
 import { Sealer, type SealerOptions } from './sealer.ts';
-import { Tasks, type Task, type TasksOptions } from './tasks.ts';
+import { Tasks, wait, type Task, type TasksOptions } from './tasks.ts';
+import { waiting } from '../store/cold-reads.ts';
 
 export type LedgerServiceOptions = Omit<
   ClusterRowsOptions & PrefixesOptions & SealerOptions & TasksOptions,
@@ -164,7 +165,7 @@ export class LedgerService {
         return [0, []];
       case Tag.ledgerInspect: {
         const inForce = encodePrefixes(this.#options.recorder.prefixes.map((prefix) => ({ prefix, isComplete: true })));
-        return [0, [inForce, ...fieldsOf(message).keys.map((key) => this.#inspect(key))]];
+        return [0, [inForce, ...(yield* wait<Buffer[]>((done) => this.#inspectAll(fieldsOf(message).keys, done)))]];
       }
     }
   }
@@ -183,6 +184,13 @@ export class LedgerService {
         ? 'The restored ledger is not recording yet. Let dtp restore-cluster finish, or run it again.'
         : 'This cluster has no ledger. Start one with dtp ledger add PREFIX.',
     );
+  }
+
+  #inspectAll(keys: readonly Key[], done: (copies: Buffer[]) => void): void {
+    const { cold } = this.#options.store.versions;
+    const copies: Buffer[] = [];
+    const read = (): void => cold.each(keys, (key) => copies.push(this.#inspect(key)));
+    if (cold.read(read, () => this.#inspectAll(keys, done)) !== waiting) done(copies);
   }
 
   /** The version of this node's copy and, unless that is a deletion, the hash of its value. */

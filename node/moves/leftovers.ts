@@ -5,10 +5,11 @@ import type { Ledger } from '../commit/replica/ledger.ts';
 import type { Topology } from '../membership/topology.ts';
 import { Kind } from '../store/records.ts';
 import type { Store } from '../store/store.ts';
+import { waiting, type PeriodicRead } from '../store/cold-reads.ts';
 
 export interface LeftoversOptions {
   readonly topology: Topology;
-  readonly store: Pick<Store, 'tree' | 'versions' | 'full' | 'syncState'>;
+  readonly store: Pick<Store, 'tree' | 'versions' | 'full' | 'syncState' | 'cold'>;
   readonly ledger: Pick<Ledger, 'histories' | 'enterDurably'>;
   readonly pacer: Pick<Pacer, 'hasForegroundWork' | 'whenFree' | 'spent'>;
   readonly after: (delayMs: number, action: () => void) => unknown;
@@ -26,9 +27,11 @@ export class Leftovers {
   /** The partitions whose rows are being deleted, each with the key after which to continue. */
   #toDelete = new Map<number, Key | null>();
   #isDue = false;
+  readonly #read: PeriodicRead;
 
   constructor(options: LeftoversOptions) {
     this.#options = options;
+    this.#read = options.store.cold.periodic(() => this.tick());
     this.viewChanged();
   }
 
@@ -70,7 +73,8 @@ export class Leftovers {
     for (const [partition, last] of this.#toDelete) {
       if (rows >= rowsMax || store.full) break;
       if (store.syncState.damaged.has(partition)) continue;
-      const keys = store.versions.discard(partition, last, rowsMax - rows);
+      const keys = this.#read(() => store.versions.discard(partition, last, rowsMax - rows));
+      if (keys === waiting) break;
       rows += Math.max(1, keys.length);
       if (keys.length === 0) this.#toDelete.delete(partition);
       else this.#toDelete.set(partition, keys.at(-1) ?? null);

@@ -17,10 +17,11 @@ import type { Topology } from '../membership/topology.ts';
 import type { RecentRows } from '../store/blocks/recent-rows.ts';
 import { bytesOfRow } from '../store/history/pages.ts';
 import type { Entry, Store } from '../store/store.ts';
+import { waiting } from '../store/cold-reads.ts';
 
 export interface HistoryTransferOptions {
   readonly topology: Pick<Topology, 'partitionOf' | 'groupOf' | 'full'>;
-  readonly store: Pick<Store, 'past' | 'tree' | 'blocks' | 'head' | 'versions'>;
+  readonly store: Pick<Store, 'cold' | 'past' | 'tree' | 'blocks' | 'head' | 'versions'>;
   readonly outbox: Outbox;
   readonly pacer: Pick<Pacer, 'whenFree' | 'work' | 'hasForegroundWork'>;
   readonly pageRowsMax: number;
@@ -60,6 +61,8 @@ export class HistoryTransfer {
   onDone: () => void = () => {};
   readonly #options: HistoryTransferOptions;
   readonly #sources = new Map<string, SyncSource>();
+  /** By peer, the request that waits for the table. A new incarnation may reuse its number. */
+  readonly #recalls = new Map<string, Recall>();
   #lastRequest = 0;
 
   constructor(options: HistoryTransferOptions) {
@@ -77,9 +80,12 @@ export class HistoryTransfer {
     this.#goOn(peer, source);
   }
 
-  onRecalled(peer: string, [, request, readableFrom, rows, done]: Recalled): void {
+  onRecalled(peer: string, message: Recalled): void {
+    const [, request, readableFrom, rows, done] = message;
     const source = this.#sources.get(peer);
     if (source?.request !== request) return;
+    const keys = rows.filter((_, i) => i % 3 === 0) as Key[];
+    if (this.#options.store.cold.waitsForHeads(keys, () => this.onRecalled(peer, message))) return;
     source.request = 0;
     source.current.forEach((job, i) => (job.floor = Math.max(job.floor, readableFrom[i] ?? never)));
     const floors = new Map(
@@ -97,6 +103,7 @@ export class HistoryTransfer {
 
   peerDown(peer: string): void {
     this.#sources.delete(peer);
+    this.#recalls.delete(peer);
   }
 
   tick(): void {
@@ -136,7 +143,9 @@ export class HistoryTransfer {
       source.current = this.#startable(source).slice(0, partitionsPerQuestion);
       source.waiting = source.waiting.filter((job) => !source.current.includes(job));
     } else if (source.keys.length === 0) {
-      this.#walk(source);
+      // An interrupted walk keeps its place, and the keys that it has found are asked for next.
+      const retry = (): void => void (this.#sources.get(peer) === source && this.#ask(peer, source));
+      if (this.#options.store.cold.read(() => this.#walk(source), retry) === waiting) return;
     }
     const { request, current, keys } = source;
     const from = Math.min(never, ...current.map(({ floor }) => floor));
@@ -203,12 +212,18 @@ export class HistoryTransfer {
 
   /** The source's side */
 
-  onRecall(requester: string, [, request, partitions, from, keys]: Recall): void {
+  onRecall(requester: string, message: Recall): void {
+    const [, request, partitions, from, keys] = message;
     const {
-      store: { past },
+      store: { past, cold },
       outbox,
     } = this.#options;
-    const { rows, done } = this.#recall(keys, from);
+    this.#recalls.set(requester, message);
+    const retry = (): void => void (this.#recalls.get(requester) === message && this.onRecall(requester, message));
+    const recalled = cold.read(() => this.#recall(keys, from), retry);
+    if (recalled === waiting) return;
+    this.#recalls.delete(requester);
+    const { rows, done } = recalled;
     const readableFrom = partitions.map((partition) => (past.isIndexed ? past.history.readableFrom(partition) : never));
     outbox.send(requester, [Tag.recalled, request, readableFrom, rows, done]);
   }
@@ -219,15 +234,18 @@ export class HistoryTransfer {
     const untilMs = pacer.hasForegroundWork ? nowMs() + answerMsBesideOthers : Number.POSITIVE_INFINITY;
     const rows: Rows = [];
     let bytes = 0;
-    for (let at = 0; at < keys.length; at += 2) {
-      const key = keys[at] as Key;
-      for (const { version, value } of this.#versionsOf(key, keys[at + 1] as Version, from)) {
+    const fits = (key: Key, below: Version): boolean => {
+      for (const { version, value } of this.#versionsOf(key, below, from)) {
         const isLate = rows.length > 0 && nowMs() > untilMs;
-        if (isLate || rows.length >= 3 * pageRowsMax || bytes >= limits.pageBytesTarget) return { rows, done: at / 2 };
+        if (isLate || rows.length >= 3 * pageRowsMax || bytes >= limits.pageBytesTarget) return false;
         rows.push(key, version, value ?? (version > from && history.isExpiry(key, version) ? EXPIRED : null));
         bytes += bytesOfRow(key, value);
       }
-    }
+      return true;
+    };
+    for (let at = 0; at < keys.length; at += 2)
+      if (store.cold.orSkip(() => fits(keys[at] as Key, keys[at + 1] as Version)) === false)
+        return { rows, done: at / 2 };
     return { rows, done: keys.length / 2 };
   }
 

@@ -13,6 +13,7 @@ import type { Note } from '../store/history/note.ts';
 import { firstWhere } from '../store/history/sorted.ts';
 import type { Store } from '../store/store.ts';
 import type { TurnBudget } from './turn-budget.ts';
+import { waiting } from '../store/cold-reads.ts';
 
 export interface ListenersOptions {
   readonly store: Pick<Store, 'past' | 'versions'>;
@@ -53,9 +54,14 @@ export class Listeners {
     const wantsHints = namesOf(message)['wantsHints'] === true;
     const { store, turnBudget, nowMs } = this.#options;
     const listener = { node, request, from, to, first, end, since, untilMs: nowMs() + waitMs, wantsHints };
-    turnBudget.run(() => {
-      if (!this.#notifies(listener, newestIn(store, listener, since))) this.#listeners.push(listener);
-    });
+    const look = (): void => {
+      const newest = store.versions.cold.read(
+        () => newestIn(store, listener, since),
+        () => turnBudget.run(look),
+      );
+      if (newest !== waiting && !this.#notifies(listener, newest)) this.#listeners.push(listener);
+    };
+    turnBudget.run(look);
   }
 
   tick(): void {

@@ -29,6 +29,7 @@ import type { ClosedTimestamps } from './closed-timestamps.ts';
 import { digestsAt, type DigestSource } from './local/digests-at.ts';
 import type { MalformedKeys } from './malformed-keys.ts';
 import type { TurnBudget } from './turn-budget.ts';
+import { waiting } from '../store/cold-reads.ts';
 
 export interface ScanAnswersOptions {
   readonly topology: Pick<Topology, 'self' | 'epoch' | 'isMine' | 'groupOf' | 'partitionOf'>;
@@ -72,6 +73,7 @@ interface Question extends PageWanted {
   waitsFor: TxnId | Hold | null;
 }
 
+const slowTable = 'its table is not in memory, and its disk is too slow';
 const blockedAfterMs = 1_000;
 const indexRows = `${featureRange.from}\x02index\0`;
 
@@ -121,9 +123,19 @@ export class ScanAnswers {
     this.#whenReleased(question, () => this.#readNewest(question));
   }
 
-  /** The holds on this replica that a list of the current state waits for. */
+  /** The holds on this replica that a list of the current state waits for; none if they are not in memory. */
   holdsIn(range: KeyRange): Hold[] {
-    const { ledger, topology } = this.#options;
+    const holds = this.#options.store.versions.cold.read(() => this.#holdsIn(range), null);
+    return holds === waiting ? [] : holds;
+  }
+
+  #holdsIn(range: KeyRange): Hold[] {
+    const { ledger, topology, store } = this.#options;
+    if (!ledger.heldKeys.isLoaded)
+      store.versions.cold.each(
+        this.#ownIn(range, () => true),
+        (each) => ledger.heldKeys.load(each),
+      );
     const isAwaited = (key: string, partition: number): boolean =>
       topology.isMine(partition) && (!isFeatureKey(key) || key.startsWith(indexRows));
     return ledger.heldKeys.writersIn(range, isAwaited).map(([hold]) => hold);
@@ -136,7 +148,12 @@ export class ScanAnswers {
   #whenReleased(question: Question, then: () => void): void {
     if (question.since !== null || question.limit === 0) return then();
     const { ledger, during } = this.#options;
-    const holds = this.holdsIn(question.range);
+    const holds = this.#read(
+      question,
+      () => this.#holdsIn(question.range),
+      () => this.#whenReleased(question, then),
+    );
+    if (holds === waiting) return;
     if (holds[0] === undefined) return then();
     question.waitsFor = holds[0];
     ledger.heldKeys.whenEnded(
@@ -153,7 +170,13 @@ export class ScanAnswers {
     this.#whenDecided(question, writersIn(ledger, range, Number.POSITIVE_INFINITY), () => {
       // If the requester's clock is a whole window behind, the oldest readable timestamp would be gone before the next page.
       const least = at < store.past.history.horizon ? clock.now : at;
-      const newest = newestIn(store, range, this.#readableFrom(this.#goneAt(range, least), least));
+      const since = this.#readableFrom(this.#goneAt(range, least), least);
+      const newest = this.#read(
+        question,
+        () => newestIn(store, range, since),
+        () => this.#readNewest(question),
+      );
+      if (newest === waiting) return;
       question.at = Math.min(newest, this.#options.closedTimestamps.servableUpTo);
       this.#closeTimestamp(question);
     });
@@ -231,6 +254,17 @@ export class ScanAnswers {
     hasWaited = true;
   }
 
+  #read<T>(question: Question, read: () => T, retry: () => void): T | typeof waiting {
+    const { store, nowMs } = this.#options;
+    const { cold } = store.versions;
+    const loaded = (): void =>
+      nowMs() > question.untilMs ? this.#decline(question, slowTable) : this.#inTurn(question, retry);
+    const { isFull } = cold;
+    const result = cold.read(read, isFull ? null : loaded);
+    if (result === waiting && isFull) this.#decline(question, slowTable);
+    return result;
+  }
+
   #answer(question: Question): void {
     const { topology, store, clock, malformedKeys } = this.#options;
     if (this.#declines(question)) return;
@@ -247,9 +281,16 @@ export class ScanAnswers {
       const page = readPage(store, each, isMine);
       return malformedKeys?.omitFrom(page) ?? page;
     };
-    const { rows, upTo, next, omittedUpTo } = store.past.families.page(wanted, isMine, read);
+    const retry = (): void => this.#answer(question);
+    const page = this.#read(question, () => store.past.families.page(wanted, isMine, read), retry);
+    if (page === waiting) return;
+    const { rows, upTo, next, omittedUpTo } = page;
     invariant(upTo <= at, 'a page beyond its closed timestamp', upTo, at);
-    const digests = digestsOf?.length && upTo === at ? digestsAt(store, digestsOf.filter(isMine), at) : undefined;
+    const digests =
+      digestsOf?.length && upTo === at
+        ? this.#read(question, () => digestsAt(store, digestsOf.filter(isMine), at), retry)
+        : undefined;
+    if (digests === waiting) return;
     // Checked last, because this very read may have found damage.
     const lacking = [...this.#outOfSyncIn(range), ...this.#goneAt(range, since ?? at)];
     if (lacking.some((partition) => !leftOut.has(partition))) return this.#decline(question, 'it has found damage');

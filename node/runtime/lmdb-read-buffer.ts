@@ -6,8 +6,8 @@
 import { randomFillSync } from 'node:crypto';
 import * as lmdb from 'lmdb';
 
-const shared = (lmdb as { nativeAddon?: { globalBuffer?: Uint8Array } }).nativeAddon?.globalBuffer;
-const words = shared === undefined ? new Int32Array(2) : new Int32Array(shared.buffer, shared.byteOffset, 2);
+let shared = (lmdb as { nativeAddon?: { globalBuffer?: Uint8Array } }).nativeAddon?.globalBuffer;
+let words = shared === undefined ? new Int32Array(2) : new Int32Array(shared.buffer, shared.byteOffset, 2);
 const marker = randomFillSync(new Int32Array(2));
 const saved = new Int32Array(2);
 
@@ -16,6 +16,12 @@ const isMarked = (): boolean => words[0] === marker[0] && words[1] === marker[1]
 function copyWords(from: Int32Array, to: Int32Array): void {
   to[0] = from[0] as number;
   to[1] = from[1] as number;
+}
+
+/** lmdb-js has got a new buffer. */
+export function watchBuffer(bytes: Uint8Array): void {
+  shared = bytes;
+  words = new Int32Array(bytes.buffer, bytes.byteOffset, 2);
 }
 
 /** Marks the start of the buffer, which a value overwrites. */

@@ -15,7 +15,7 @@
  * tried with meta pages that could not be written), so it takes a new process.
  */
 import { statSync } from 'node:fs';
-import { constants } from 'node:os';
+import { constants, totalmem } from 'node:os';
 import { dirname, join, sep } from 'node:path';
 import { promisify } from 'node:util';
 import { open } from 'lmdb';
@@ -27,6 +27,10 @@ import { beginRead, confirmRead, endRead } from './lmdb-read-buffer.ts';
 import type { Allocate, CopySteps, Put, Table } from './runtime.ts';
 import { copyKeyring, type TableCopies } from './table-copies.ts';
 import { addressSpaceLeft, checkTableFile, growthBytes, lackOfRoom } from './table-file.ts';
+import { currentRead, interceptLargeValues, isDedicated } from './lmdb-large-values.ts';
+import { keysAhead } from './lmdb-look-ahead.ts';
+import { betweenPrefetches } from './lmdb-page-source.ts';
+import { PageCache, type CursorPlace } from './page-cache.ts';
 
 /**
  * Address space mapped at the start, not memory and not disk. A table that outgrows it is mapped again, twice as
@@ -77,11 +81,13 @@ const encoder = {
   encode: (value: Buffer): Buffer => value,
   decode(bytes: Uint8Array): Buffer {
     confirmRead(bytes);
+    if (isDedicated(bytes)) return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
     return isLending ? lentValues.of(bytes, 0, bytes.length) : copyOf(bytes, 0, bytes.length);
   },
 };
 const keyEncoder = {
-  readKey: (bytes: Uint8Array, from: number, to: number): Buffer => (isLending ? lentKeys.of(bytes, from, to) : copyOf(bytes, from, to)),
+  readKey: (bytes: Uint8Array, from: number, to: number): Buffer =>
+    (currentRead.key = isLending ? lentKeys.of(bytes, from, to) : copyOf(bytes, from, to)),
   writeKey(key: Buffer, target: Uint8Array, start: number): number {
     target.set(key, start);
     return start + key.length;
@@ -114,13 +120,37 @@ interface Entry {
 class Cursor implements Iterator<Entry> {
   readonly #rows: Iterator<Entry>;
   readonly #isLent: boolean;
+  readonly #pages: PageCache;
+  readonly #heading: Omit<CursorPlace, 'key'>;
+  #bytes = 0;
 
-  constructor(rows: Iterator<Entry>, isLent: boolean) {
+  constructor(rows: Iterator<Entry>, isLent: boolean, pages: PageCache, heading: Omit<CursorPlace, 'key'>) {
+    this.#pages = pages;
+    this.#heading = heading;
     this.#rows = rows;
     this.#isLent = isLent;
   }
 
   next(): IteratorResult<Entry> {
+    const step = this.#step();
+    const bytes = step.done === true ? 0 : step.value.key.length + step.value.value.length;
+    this.#bytes += bytes;
+    if (this.#pages.afterRead(bytes) && step.done !== true) this.#faulted(step.value.key);
+    return step;
+  }
+
+  #faulted(key: Buffer): void {
+    try {
+      this.#pages.afterCursorFault({ key, ...this.#heading }, this.#bytes);
+    } catch (interruption) {
+      // A loop does not close an iterator that throws, and an open cursor keeps LMDB from reusing pages.
+      this.return();
+      throw interruption;
+    }
+  }
+
+  #step(): IteratorResult<Entry> {
+    currentRead.isLookup = false;
     isLending = this.#isLent;
     beginRead();
     try {
@@ -140,6 +170,7 @@ class Cursor implements Iterator<Entry> {
 }
 
 export class LmdbTable implements Table {
+  readonly pages: PageCache;
   readonly #database: RootDatabase<Buffer, Buffer>;
   #file: string;
   readonly #copies: TableCopies;
@@ -147,6 +178,7 @@ export class LmdbTable implements Table {
   readonly #hasAddressLimit = Number.isFinite(addressSpaceLeft());
   #isCopying = false;
   #hasLeaks = false;
+  #isHalted = false;
   #brokenInRow = 0;
   /** Closes what may not be closed while it is copied. */
   #close: (() => void) | null = null;
@@ -154,12 +186,22 @@ export class LmdbTable implements Table {
   /**
    * Opens the table in this directory. Throws what `checkTableFile` and LMDB throw when it can't. For an encrypted table LMDB must clear
    * its new pages: otherwise their unused parts carry freed memory of this process to the disk, with values and keys in plain text.
+   * `bytes`: the size that a new table is going to have.
    */
-  constructor(directory: string, copies: TableCopies, onClosed: () => void, { isEncrypted = false } = {}) {
+  constructor(directory: string, copies: TableCopies, onClosed: () => void, { isEncrypted = false, pages = new PageCache(), bytes = 0 } = {}) {
+    this.pages = pages;
+    this.#file = join(directory, 'data.mdb');
     const mapSize = [...mapSizes].find(([top]) => directory.startsWith(top + sep))?.[1] ?? mapSizeBytes;
     checkTableFile(directory, mapSize);
-    this.#database = reading(() => open<Buffer, Buffer>({ path: directory, ...options, mapSize, noMemInit: !isEncrypted }));
-    this.#file = join(directory, 'data.mdb');
+    // Read-ahead quickly warms a table that fits in memory. In a larger one it only evicts useful pages.
+    const memoryBytes = Math.min(totalmem(), process.constrainedMemory() || Infinity);
+    const noReadAhead = Math.max(bytes, statSync(this.#file, { throwIfNoEntry: false })?.size ?? 0) > memoryBytes / 2;
+    const settings = { path: directory, ...options, mapSize, noReadAhead, noMemInit: !isEncrypted };
+    this.#database = reading(() => open<Buffer, Buffer>(settings));
+    interceptLargeValues(this.#database, () => this.#file, () => {
+      const [first] = this.range(anyKey, Buffer.of(0xff));
+      return first;
+    });
     this.#copies = copies;
     this.#onClosed = onClosed;
   }
@@ -192,7 +234,26 @@ export class LmdbTable implements Table {
     this.#file = join(directory, 'data.mdb');
   }
 
+  prefetch(keys: readonly Buffer[], done: () => void): void {
+    // lmdb-js does not check that its thread has got a transaction, which a closed or halted table refuses.
+    if (this.#close !== null || this.#isHalted) return runLater(done);
+    void this.#database.prefetch(keys.map((key) => key.subarray(0, tableKeyBytesMax)), () => queueMicrotask(done));
+  }
+
+  keysAhead(place: CursorPlace, bytes: number): Buffer[] {
+    return keysAhead(this.#file, place, bytes);
+  }
+
   get(key: Buffer, allocate?: Allocate): Buffer | undefined {
+    this.pages.beforeSeek(key);
+    const value = this.#lookUp(key, allocate);
+    this.pages.afterRead(value?.length ?? 0);
+    return value;
+  }
+
+  #lookUp(key: Buffer, allocate?: Allocate): Buffer | undefined {
+    currentRead.key = key;
+    currentRead.isLookup = true;
     beginRead();
     try {
       if (allocate === undefined) return reading(() => this.#database.get(key));
@@ -207,7 +268,12 @@ export class LmdbTable implements Table {
     const bounds = isReverse
       ? { start: to, end: from, reverse: true, exclusiveStart: true, inclusiveEnd: true }
       : { start: from, end: to };
-    return { [Symbol.iterator]: () => new Cursor(reading(() => this.#database.getRange(bounds)[Symbol.iterator]()), isLent) };
+    const begin = (): Cursor => {
+      this.pages.beforeSeek(bounds.start);
+      const rows = reading(() => this.#database.getRange(bounds)[Symbol.iterator]());
+      return new Cursor(rows, isLent, this.pages, { bound: bounds.end, isReverse });
+    };
+    return { [Symbol.iterator]: begin };
   }
 
   write(puts: readonly Put[], done: (error?: Error) => void): void {
@@ -258,7 +324,8 @@ export class LmdbTable implements Table {
       this.#database.resetReadTxn();
       this.get(anyKey);
     } catch (refusal) {
-      if (refusal instanceof TableHalted) return new TableHalted(error.message, { cause: error });
+      this.#isHalted = refusal instanceof TableHalted;
+      if (this.#isHalted) return new TableHalted(error.message, { cause: error });
     }
     this.#brokenInRow = codeOf(error.cause) === brokenTransaction ? this.#brokenInRow + 1 : 0;
     return damageCodes.has(codeOf(error.cause)) || this.#brokenInRow > brokenWritesInRowMax ? damage(error.cause as Error) : error;
@@ -300,7 +367,7 @@ export class LmdbTable implements Table {
         queueMicrotask(done);
       };
       // Every acknowledged write is durable already, so a failure to close loses nothing.
-      this.#database.close().then(closed, closed);
+      betweenPrefetches(() => void this.#database.close().then(closed, closed));
     };
     if (!this.#isCopying) this.#close();
   }

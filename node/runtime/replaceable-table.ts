@@ -16,6 +16,8 @@ import { copyRights } from './rights.ts';
 import { TableDamaged, type Allocate, type CompactionSteps, type CopySteps, type Put, type Table } from './runtime.ts';
 import { syncDirectory } from './sync-directory.ts';
 import type { TableCopies } from './table-copies.ts';
+import { lmdbPageSource } from './lmdb-page-source.ts';
+import { Miss, PageCache } from './page-cache.ts';
 
 interface Row {
   readonly key: Buffer;
@@ -50,6 +52,7 @@ const reserveBytes = 32 * 1_024 * 1_024;
 const tableEnd = Buffer.alloc(16, 0xff);
 
 export class ReplaceableTable implements Table {
+  readonly pages: PageCache = new PageCache(lmdbPageSource(() => this.#table));
   readonly #directory: string;
   readonly #copies: TableCopies;
   readonly #onClosed: () => void;
@@ -139,6 +142,7 @@ export class ReplaceableTable implements Table {
 
   close(done: () => void): void {
     this.#closing.abort();
+    this.pages.close();
     this.#onChange?.();
     const close = (): void =>
       this.#table.close(() => {
@@ -187,7 +191,7 @@ export class ReplaceableTable implements Table {
     fs.mkdirSync(how.stage);
     let table: LmdbTable | undefined;
     try {
-      table = this.#open(how.stage);
+      table = this.#open(how.stage, this.#table.treeBytes);
       this.#copyRightsTo(how.stage);
       const copy: Copy = { table, next: Buffer.of(0), error: null, rows: 0, behindBytes: 0, lastWriteMs: 0 };
       await this.#betweenWrites(() => (this.#copy = copy));
@@ -222,7 +226,12 @@ export class ReplaceableTable implements Table {
     const copyUpTo = (bytesMax: number): number => {
       if (this.#copy !== copy) return 0;
       try {
-        const { rows, bytes, next } = readSlice(this.#table, from, bytesMax);
+        const read = this.pages.attempt(() => readSlice(this.#table, from, bytesMax), { aheadBytes: bytesMax });
+        if (read instanceof Miss) {
+          this.pages.load(read, () => end());
+          return 0;
+        }
+        const { rows, bytes, next } = read;
         copy.next = next;
         copy.rows += rows.length;
         copy.behindBytes = Math.max(0, copy.behindBytes - bytes);
@@ -322,8 +331,12 @@ export class ReplaceableTable implements Table {
     signal.throwIfAborted();
   }
 
-  #open(directory: string): LmdbTable {
-    return new LmdbTable(directory, this.#copies, () => {}, { isEncrypted: this.#isEncrypted });
+  #open(directory: string, bytes = 0): LmdbTable {
+    return new LmdbTable(directory, this.#copies, () => {}, {
+      isEncrypted: this.#isEncrypted,
+      pages: this.pages,
+      bytes,
+    });
   }
 }
 

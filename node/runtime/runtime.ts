@@ -12,6 +12,7 @@ import type { HealingAction } from '../../client/wire/messages/healing.ts';
 import type { PortStatus } from '../../client/wire/messages/port-status.ts';
 import type { Channel } from '../../client/wire/transport/channel.ts';
 import type { Verifier } from '../../client/wire/auth/scram.ts';
+import type { PageCache } from './page-cache.ts';
 
 export interface Runtime extends Environment {
   readonly disk: Disk;
@@ -223,6 +224,8 @@ export type Allocate = (bytes: number) => Buffer;
 
 /** An ordered key-value store (bytewise order) whose batches are atomic and durable. */
 export interface Table {
+  /** Absent if the table is always in memory. */
+  readonly pages?: PageCache | undefined;
   /** What its rows take, without free pages; told by disks that know it. */
   readonly usedBytes?: number | undefined;
   /** A value committed before, or undefined. The buffer is the caller's to keep, and may come from `allocate`. */

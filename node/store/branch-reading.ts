@@ -31,6 +31,14 @@ export class BranchReading {
     this.branch = branch;
   }
 
+  /** A reader goes on in a copy, because it may be interrupted. */
+  copy(): BranchReading {
+    const copy = new BranchReading(this.branch);
+    copy.lanes.set(this.lanes);
+    copy.last = this.last;
+    return copy;
+  }
+
   hasPassed(branch: number, slot: number, key: Key): boolean {
     return (
       branch === this.branch &&

@@ -12,6 +12,7 @@ import type { SyncState } from './sync-state.ts';
 import { damagedTable } from './store-error.ts';
 import type { TableWriter } from './checkpoint/table-writer.ts';
 import type { Finding, Versions } from './versions.ts';
+import { inOrder, waiting, type PeriodicRead } from './cold-reads.ts';
 
 export interface DamageParts {
   readonly versions: () => Versions;
@@ -33,6 +34,7 @@ export class Damage {
   /** How far the partition is that is being mended. */
   #partition = -1;
   #nextBranch = 0;
+  #read: PeriodicRead | undefined;
   /** Rows that had gone astray when they were looked at first. */
   readonly #astray = new Set<string>();
   /** In the partition that is being mended. */
@@ -107,8 +109,12 @@ export class Damage {
       this.#begin();
     }
     const partition = this.#partition;
-    const branch = this.#nextBranch++;
-    const { rows, damaged, puts, isTrue, astray } = versions().mend(partition, branch);
+    const branch = this.#nextBranch;
+    this.#read ??= versions().cold.periodic(() => this.tick());
+    const finding = this.#read(() => versions().mend(partition, branch), inOrder);
+    if (finding === waiting) return rowsPerTurnMax;
+    const { rows, damaged, puts, isTrue, astray } = finding;
+    this.#nextBranch++;
     this.#foundDamage ||= damaged.length > 0 || !isTrue;
     if (this.#nextBranch === versions().digests.branchesPerPartition) {
       this.#mended.set(partition, (this.#mended.get(partition) ?? 0) + Number(this.#foundDamage));
@@ -125,7 +131,10 @@ export class Damage {
 
   #checkGone(partition: number, branch: number, damaged: readonly Buffer[]): void {
     if (damaged.length === 0) return;
-    const left = new Set(this.#parts.versions().check(partition, branch).damaged.map((at) => at.toString('hex')));
+    const versions = this.#parts.versions();
+    const finding = versions.cold.read(() => versions.check(partition, branch), () => this.#checkGone(partition, branch, damaged), inOrder);
+    if (finding === waiting) return;
+    const left = new Set(finding.damaged.map((at) => at.toString('hex')));
     if (damaged.some((at) => left.has(at.toString('hex')))) this.#stop('a row that was removed from it is still there', partition);
   }
 

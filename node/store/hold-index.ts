@@ -73,6 +73,10 @@ export class HoldIndex {
     return this.#all.size === 0;
   }
 
+  get isLoaded(): boolean {
+    return this.#loadedCount === this.#isLoaded.length;
+  }
+
   /** A row has a new version, or with version 0 none. */
   changed(partition: number, row: Key, version: Version, value: Value): void {
     const before = this.#byRow.get(row).find(({ vote }) => vote === null);
@@ -98,7 +102,7 @@ export class HoldIndex {
 
   /** The hold that prevents reading the key, or with `isWrite` changing it. */
   holdOn(key: Key, partition: number, isWrite: boolean): Hold | undefined {
-    this.#load(partition);
+    this.load(partition);
     if (this.#all.size === 0) return undefined;
     const [writer] = this.#written.get(key);
     if (writer !== undefined || !isWrite) return writer;
@@ -109,13 +113,13 @@ export class HoldIndex {
   /** The holds that will change one of these keys. */
   writersOf(keys: readonly Key[], partitionOf: (key: Key) => number): readonly Hold[] {
     // Every get passes here, and finding a key's partition takes a hash.
-    if (this.#loadedCount < this.#isLoaded.length) for (const key of keys) this.#load(partitionOf(key));
+    if (!this.isLoaded) for (const key of keys) this.load(partitionOf(key));
     return this.#all.size === 0 ? none : keys.flatMap((key) => this.#written.get(key));
   }
 
   /** The holds that will change a key in the range, each with one such key. */
   writersIn(range: KeyRange, counts: (key: Key, partition: number) => boolean): [Hold, Key][] {
-    for (let partition = range.first; partition < range.end; partition++) this.#load(partition);
+    for (let partition = range.first; partition < range.end; partition++) this.load(partition);
     const found: [Hold, Key][] = [];
     for (const hold of this.#all) {
       const key = hold.written.find((each) => contains(range, each, hold.partition) && counts(each, hold.partition));
@@ -126,7 +130,7 @@ export class HoldIndex {
 
   /** The newest release in the partition. Its transaction read the keys as of that timestamp, so writes must come later. */
   releasedAt(partition: number): Version {
-    this.#load(partition);
+    this.load(partition);
     return this.#releasedAt[partition] as number;
   }
 
@@ -156,13 +160,17 @@ export class HoldIndex {
     }
   }
 
-  #load(partition: number): void {
+  /** All reads come before the first change, because they may be interrupted. */
+  load(partition: number): void {
     if (this.#isLoaded[partition] !== 0) return;
+    const gone = [...this.#all].filter(
+      (hold) => hold.partition === partition && hold.vote === null && !this.#stored.has(hold.row),
+    );
+    const rows = [...this.#stored.rows(partition)];
     this.#isLoaded[partition] = 1;
     this.#loadedCount++;
-    for (const hold of this.#all)
-      if (hold.partition === partition && hold.vote === null && !this.#stored.has(hold.row)) this.#remove(hold);
-    for (const row of this.#stored.rows(partition)) if (isHoldKey(row[0])) this.changed(partition, ...row);
+    for (const hold of gone) this.#remove(hold);
+    for (const row of rows) if (isHoldKey(row[0])) this.changed(partition, ...row);
   }
 
   #link(hold: Hold, how: 'add' | 'delete'): void {

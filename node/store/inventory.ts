@@ -52,6 +52,10 @@ export class InventoriedTable implements Table {
     throw new StoreError('corrupt-table', message, { found, written: rows });
   }
 
+  get pages(): Table['pages'] {
+    return this.#table.pages;
+  }
+
   get usedBytes(): number | undefined {
     return this.#table.usedBytes;
   }

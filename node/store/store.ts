@@ -43,6 +43,7 @@ import type { SyncState } from './sync-state.ts';
 import { sweep, type SweepPosition, type SweepStep } from './tombstone-sweep.ts';
 import type { Entry, Head, JournalOwner, Origin, Rest, StoreOptions, StoreStats } from './types.ts';
 import type { Finding, Versions } from './versions.ts';
+import type { ColdReads } from './cold-reads.ts';
 
 export { CorruptValue, StoreError, type StoreErrorCode } from './store-error.ts';
 export type { Entry, Head, JournalOwner, Rest, StoreOptions, StoreStats } from './types.ts';
@@ -168,6 +169,11 @@ export class Store {
     return this.#opened.plainJournal?.isRemoved === false;
   }
 
+  /** How to read rows that may not be in memory. */
+  get cold(): ColdReads {
+    return this.#versions.cold;
+  }
+
   get past(): Mvcc {
     return this.#opened.past;
   }
@@ -269,7 +275,7 @@ export class Store {
   /** What else there is to ask about versions, and what is done with deleted ones. Once the store is open, or is being replayed. */
   get versions(): Pick<
     Versions, 'newerThan' | 'changedSince' | 'absentAt' | 'isNewer' | 'collect' | 'remove' | 'discard' | 'tombstones' | 'snapshots'
-    | 'entryFound' | 'newest' | 'absence' | 'holds' | 'tombstoneLists'
+    | 'entryFound' | 'newest' | 'absence' | 'holds' | 'tombstoneLists' | 'cold'
   > {
     return this.#versions;
   }

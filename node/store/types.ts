@@ -4,6 +4,7 @@ import type { Key, Value, Version } from '../../client/wire/messages/transaction
 import type { Put, Table } from '../runtime/runtime.ts';
 import type { StoreLabel } from './meta.ts';
 import type { JournalRecord } from './records.ts';
+import type { Miss } from '../runtime/page-cache.ts';
 
 export interface StoreOptions {
   /** Size of a journal file. */
@@ -72,11 +73,8 @@ export interface VersionListener {
   damaged(): void;
 }
 
-/** Rows that are written together. `work`: as much as so many data rows. */
-export interface Step {
-  readonly puts: Put[];
-  readonly work: number;
-}
+/** Rows that are written together, or that must be loaded before the next step. `work`: as much as so many data rows. */
+export type Step = { readonly puts: Put[]; readonly work: number } | Miss;
 
 /** What a checkpoint writes before its data rows, which is `work`, and after them. Each step is made when the last one is durable. */
 export interface SideWork {

@@ -27,6 +27,8 @@ import {
 import { TombstoneLists } from './tombstone-lists.ts';
 import { Tombstones } from './tombstones.ts';
 import type { Entry, Head, Origin, VersionListener } from './types.ts';
+import { ColdReads } from './cold-reads.ts';
+import { PageCache } from '../runtime/page-cache.ts';
 
 const none = { a: 0n, b: 0n };
 
@@ -49,6 +51,7 @@ interface WalkHooks {
 
 export class Versions {
   readonly table: Table;
+  readonly cold: ColdReads;
   readonly overlay = new Overlay();
   readonly heads: HeadCache;
   readonly digests: Digests;
@@ -64,6 +67,8 @@ export class Versions {
   listener: VersionListener | null = null;
   /** A family's rows without most of its tombstones, if the history can tell. */
   sparseRows: (family: Key) => [Key, Version, Value][] | null = () => null;
+  /** Whether the key index proves that the table has no row of a family. */
+  lacksFamily: (family: Key) => boolean = () => false;
   /** The partition whose tombstones are being counted anew. */
   #recount: Recount | null = null;
   #reading: BranchReading | null = null;
@@ -74,6 +79,7 @@ export class Versions {
   /** Loads the digests. Throws StoreError. A data row that is found damaged later is told to `damaged`, and then read as if it were not there. */
   constructor(table: Table, headCacheEntries: number, partitions: number, partitionOf: (key: Key) => number, damaged: (partition: number, error: Error) => void, digestDepth = depthFor(partitions)) {
     this.table = table;
+    this.cold = new ColdReads(table.pages ?? new PageCache(), (key) => this.head(key));
     this.heads = new HeadCache(headCacheEntries);
     this.digests = new Digests(partitions, digestDepth);
     this.tableDigests = new Digests(partitions, digestDepth);
@@ -103,6 +109,8 @@ export class Versions {
 
   * #storedHolds(partition: number, family: Key): Generator<[Key, Version, Value]> {
     if (this.digests.isLeafEmpty(partition, this.digests.leafOf(slotOf(family)))) return;
+    // The index rows of all partitions' holds share a few pages. Holds in the overlay are known already.
+    if (this.lacksFamily(family)) return;
     const sparse = this.sparseRows(family);
     if (sparse !== null) return yield* sparse;
     for (const [key, row] of this.absence.familyRows(family, family, `${family}\xff`, false)) {
@@ -309,14 +317,15 @@ export class Versions {
     let [rows, tombstones] = [0, 0];
     const first = branch * fanout;
     const place = this.#branchOf(partition, first);
-    const reading = rowsMax !== undefined && this.#reading?.branch === place ? this.#reading : new BranchReading(place);
+    const reading = rowsMax !== undefined && this.#reading?.branch === place ? this.#reading.copy() : new BranchReading(place);
     const { lanes, last } = reading;
-    this.#reading = null;
+    const { pages } = this.cold;
     const from = last === null ? dataFrom(partition, this.digests.slotsOf(first)[0]) : dataBehind(partition, last.slot, last.key);
     const to = dataFrom(partition, this.digests.slotsOf(first + fanout - 1)[1]);
     let before: Buffer | null = null;
     const met = (at: Buffer): void => {
-      if (this.table.get(at) === undefined || (before !== null && Buffer.compare(before, at) >= 0)) astray.push(at);
+      if (pages.hasSkipped) return;
+      if (pages.reread(() => this.table.get(at)) === undefined || (before !== null && Buffer.compare(before, at) >= 0)) astray.push(at);
       before = at;
     };
     for (const [key, row] of this.#walk(partition, from, to, this.overlay.keysOf(place), { damaged: (at) => damaged.push(at), met })) {
@@ -326,9 +335,12 @@ export class Versions {
       rows++;
       tombstones += Number(row.tombstone);
       if (rows !== rowsMax) continue;
+      pages.endIfSkipped();
       this.#reading = Object.assign(reading, { last: { slot: slotOf(key), key } });
       return { isPartial: true, rows, tombstones, lanes, damaged, astray, isTrue: true };
     }
+    pages.endIfSkipped();
+    this.#reading = null;
     return { isPartial: false, rows, tombstones, lanes, damaged, astray, isTrue: this.digests.branchIs(partition, branch, lanes) };
   }
 

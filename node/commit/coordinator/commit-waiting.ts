@@ -5,6 +5,7 @@
  *   keys        its turn in the key queue.
  *   lock        a key that another transaction has locked on this replica.
  *   batch       an undecided batch that writes one of its keys.
+ *   table       its rows on this replica, which are being loaded from the disk.
  *   hold        a key that is held for another database's decision.
  *   range       a range that another transaction has locked or reserved.
  *   capacity    capacity again, which it gave back during one of the other waits.
@@ -15,6 +16,7 @@
  * Invariants:
  * - A commit waits for one thing at a time, and only that thing resumes it.
  * - A commit that waits occupies no capacity, so contention cannot stop unrelated work or be taken for overload.
+ *   Only the wait for the table keeps it, because that is a load on the disk.
  * - A commit that has left is never resumed.
  */
 import { estimatedBytes } from '../../../client/wire/messages/codec.ts';
@@ -30,12 +32,13 @@ import { isReleasing, type HeldCommits } from './held-commits.ts';
 import type { KeyQueue } from './key-queue.ts';
 import { isReadOnly, type PendingCommit, type Wait } from './pending-commit.ts';
 import type { RangeReservations } from './range-reservations.ts';
+import { waitsForRows } from '../replica/cold-rows.ts';
 
 type Step = (commit: PendingCommit) => void;
 
 export interface CommitWaitingOptions extends Pick<
   CommitsOptions,
-  'admission' | 'topology' | 'ledger' | 'affinity' | 'blocked' | 'during' | 'nowMs'
+  'admission' | 'topology' | 'store' | 'ledger' | 'affinity' | 'blocked' | 'during' | 'nowMs'
 > {
   readonly queue: KeyQueue;
   readonly batches: Batches;
@@ -97,6 +100,7 @@ export class CommitWaiting {
     if (commit.answered || !commit.client.open) return leave(commit);
     if (this.#isTooLate(commit)) return answers.timedOut(commit);
     if (redirect(commit) || this.#waitForLock(commit) || this.waitForBatch(commit, this.#followsUnder(commit))) return;
+    if (this.#waitForTable(commit)) return;
     if (holds.wait(commit)) return this.#park(commit, 'hold');
     if (ranges.wait(commit, this.#rangeIsFree)) {
       this.#park(commit, 'range');
@@ -170,6 +174,14 @@ export class CommitWaiting {
     if (ticket.state === 'ended') refuse();
     if (ticket.isWaiting) this.#park(commit, wait);
     return ticket.state === 'running';
+  }
+
+  /** A cold commit waits here, so that it does not delay the other members of its batch. */
+  #waitForTable(commit: PendingCommit): boolean {
+    const operands = commit.operations === null && commit.hold === undefined ? undefined : commit.place.keys;
+    if (!waitsForRows(this.#options, commit.body, 'vote', () => this.resume(commit, 'table'), operands)) return false;
+    commit.waitsFor = 'table';
+    return true;
   }
 
   /** Returns false if none of its keys is locked here. */

@@ -20,11 +20,12 @@ import { firstThatFit } from './answer-values.ts';
 import { duesOf, type Expirer } from './expirer.ts';
 import { damageOfOnlyNode } from './lone-damage.ts';
 import type { ReadEntry, ReadFailure, Reads } from './quorum-reads.ts';
+import { byKey, waiting } from '../../store/cold-reads.ts';
 
 export interface ClientReadsOptions {
   readonly topology: Topology;
-  readonly store: Pick<Store, 'entry' | 'syncState' | 'versions'>;
-  readonly reads: Pick<Reads, 'get' | 'getAlone' | 'pendingCount'>;
+  readonly store: Pick<Store, 'entry' | 'syncState' | 'versions' | 'cold' | 'head'>;
+  readonly reads: Pick<Reads, 'get' | 'getAlone' | 'pendingCount' | 'waitsForHolds'>;
   readonly blocked: Pick<BlockedView, 'inTheWayOf' | 'isHeld'>;
   readonly expiry?: Expirer;
   readonly nowMs: () => number;
@@ -61,6 +62,7 @@ export class ClientReads {
 
   #get(client: Client, request: number, keys: readonly Key[], deadlineAtMs: number, deletesDue: boolean, isRepeated = false): void {
     const { reads, blocked } = this.#options;
+    if (reads.waitsForHolds(keys, () => this.#get(client, request, keys, deadlineAtMs, deletesDue, isRepeated))) return;
     const own = reads.getAlone(keys);
     if (own !== null && !own.some(runsOut)) return client.send([Tag.values, request, firstThatFit(own)]);
     const isBlocked = blocked.inTheWayOf(keys) !== null;
@@ -83,9 +85,10 @@ export class ClientReads {
 
   /** A read in a transaction is repeated here after an expiry. With a version that is replaced already, its commit would fail. */
   #notOlderThanOwn(keys: readonly Key[], found: readonly ReadEntry[]): ReadEntry[] {
+    const { store } = this.#options;
     return found.map((entry, i) => {
-      const own = this.#options.store.entry(keys[i] as Key);
-      return own !== undefined && own.version > entry.version ? own : entry;
+      const own = store.cold.read(() => store.entry(keys[i] as Key), null);
+      return own !== waiting && own !== undefined && own.version > entry.version ? own : entry;
     });
   }
 
@@ -104,7 +107,8 @@ export class ClientReads {
     // Clients of the first release look for keys on the ring, and others may have their view from a node that was new.
     if (!isHere) return this.onGet(client, [Tag.get, request, deadlineMs, epoch, keys]);
     if (this.#isFull || !keys.some((key) => isBehind(topology.partitionOf(key)))) return this.#answerLocally(client, message);
-    const before = keys.map((key) => store.entry(key)?.version ?? 0);
+    if (store.cold.waitsForHeads(keys, () => this.onRead(client, message))) return;
+    const before = keys.map((key) => store.head(key)?.version ?? 0);
     const caughtUp = (entries: readonly ReadEntry[]): void => {
       this.#options.askedMajority(entries.some(({ value, version }, i) => value !== null && version > (before[i] as Version)));
       this.#answerLocally(client, message);
@@ -117,9 +121,11 @@ export class ClientReads {
     return topology.isMine(partition) && (syncState.isInSync(partition) || !syncState.isArriving(partition));
   }
 
-  #answerLocally(client: Client, [, request, deadlineMs, , keys]: Read): void {
+  #answerLocally(client: Client, message: Read): void {
+    const [, request, deadlineMs, , keys] = message;
     const { topology, store } = this.#options;
-    const values = firstThatFit(entriesOf(keys, this.#options));
+    const values = store.cold.read(() => firstThatFit(entriesOf(keys, this.#options)), () => this.onRead(client, message), byKey);
+    if (values === waiting) return;
     const isInSync = keys.map(topology.partitionOf).every((partition) => topology.isMine(partition) && store.syncState.isInSync(partition));
     if (isInSync && values.some((field) => typeof field !== 'number' && hasExpiry(field))) {
       const entries = keys.map((_, i) => ({ version: (values[2 * i] ?? 0) as Version, value: (values[2 * i + 1] ?? null) as Value }));
@@ -145,5 +151,7 @@ export class ClientReads {
 const runsOut = ({ value }: ReadEntry): boolean => hasExpiry(value);
 
 function* entriesOf(keys: readonly Key[], { store, topology }: Pick<ClientReadsOptions, 'store' | 'topology'>): Generator<ReadEntry> {
-  for (const key of keys) yield store.entry(key) ?? { version: store.versions.absentAt(topology.partitionOf(key)), value: null };
+  for (const key of keys) {
+    yield store.cold.orSkip(() => store.entry(key)) ?? { version: store.versions.absentAt(topology.partitionOf(key)), value: null };
+  }
 }

@@ -25,6 +25,7 @@ import { countAnswer, isComplete, isContradictory, newKeyState, takeAnswer, type
 import { localEntries } from './local-entries.ts';
 import type { Ledger } from '../replica/ledger.ts';
 import type { ConfirmRound, GetRound, ReadEntry, ReadFailure, ReadRequest, Round } from './read-rounds.ts';
+import { byKey, waiting } from '../../store/cold-reads.ts';
 
 export interface ReadsOptions {
   readonly topology: Topology;
@@ -128,20 +129,21 @@ export class Reads {
   }
 
   /** A replica is asked for versions: it answers when none of the keys is write-locked any more. */
-  onPeek(from: string, [, request, epoch, keys, withValues]: Peek): void {
+  onPeek(from: string, message: Peek, answerTo = this.#answerTo(from)): void {
+    const [, request, epoch, keys, withValues] = message;
     const { topology, store } = this.#options;
-    const answerTo = this.#answerTo(from);
     if (this.#hasMoved(keys, epoch)) return answerTo([Tag.peeked, request, topology.epoch, withValues, [], []]);
     if (!this.#isInSync(keys)) return answerTo([Tag.declined, request]);
     this.#whenFree(keys, () => {
       const answer: (Version | Value)[] = [];
       const absentAt: Version[] = [];
-      for (const key of keys) {
+      const read = (key: Key): void => {
         const entry = withValues ? store.entry(key) : undefined;
         const version = (withValues ? entry : store.head(key))?.version ?? 0;
         answer.push(version, entry?.value ?? null);
         if (version === 0) absentAt.push(store.versions.absentAt(topology.partitionOf(key)));
-      }
+      };
+      if (this.#waitsForTable(from, message, read, answerTo)) return;
       answerTo(this.#isInSync(keys) ? [Tag.peeked, request, 0, withValues, answer, absentAt] : [Tag.declined, request]);
     });
   }
@@ -154,15 +156,30 @@ export class Reads {
     closedTimestamps?.whenDurable(at, () => this.onConfirm(from, [Tag.confirm, request, epoch, keys, versions], answerTo));
   }
 
-  onConfirm(from: string, [, request, epoch, keys, versions]: Confirm, answerTo = this.#answerTo(from)): void {
+  onConfirm(from: string, message: Confirm, answerTo = this.#answerTo(from)): void {
+    const [, request, epoch, keys, versions] = message;
     const { topology, store } = this.#options;
     if (this.#hasMoved(keys, epoch)) return answerTo([Tag.confirmed, request, topology.epoch, null]);
     if (!this.#isInSync(keys)) return answerTo([Tag.declined, request]);
     this.#whenFree(keys, () => {
-      const staleKey =
-        keys.find((key, i) => store.versions.changedSince(topology.partitionOf(key), key, versions[i] as Version) > 0) ?? null;
+      let staleKey: Key | null = null;
+      const read = (key: Key, i: number): void => {
+        if (staleKey === null && store.versions.changedSince(topology.partitionOf(key), key, versions[i] as Version) > 0) staleKey = key;
+      };
+      if (this.#waitsForTable(from, message, read, answerTo)) return;
       answerTo(this.#isInSync(keys) ? [Tag.confirmed, request, 0, staleKey] : [Tag.declined, request]);
     });
+  }
+
+  /** Reads each key. If some are not in memory, the question begins again when they are. Admission bounds this node's own. */
+  #waitsForTable(from: string, question: Peek | Confirm, read: (key: Key, i: number) => void, answerTo: (answer: Message) => void): boolean {
+    const { topology, store: { cold } } = this.#options;
+    const [, request, , keys] = question;
+    const isDeclined = cold.isFull && from !== topology.self;
+    const retry = (): void => (question[0] === Tag.peek ? this.onPeek(from, question, answerTo) : this.onConfirm(from, question, answerTo));
+    if (cold.read(() => cold.each(keys, read), isDeclined ? null : retry, byKey) !== waiting) return false;
+    if (isDeclined) answerTo([Tag.declined, request]);
+    return true;
   }
 
   /** Answers in the session of the question: in a later one a new incarnation of the peer may have given its number to another question. */
@@ -342,11 +359,12 @@ export class Reads {
     if (round.keys.every(isComplete)) {
       this.#rounds.delete(round);
       for (const { partition, key, version, value } of round.keys) {
-        // Where there is no room, healing brings it later.
+        // Without room, or if the row is not in memory, healing brings it later.
         if (
           version > 0 &&
           topology.isMine(partition) &&
           !store.full &&
+          !(store.cold.pages.isCold && store.cold.waitsForHeads([key], null)) &&
           (store.install(partition, key, version, value) || store.isHidden(key, value))
         )
           this.#options.foundNewer?.(partition, key);
@@ -384,9 +402,17 @@ export class Reads {
     round.failed(why);
   }
 
+  /** The first question about a partition's holds reads them from the table. */
+  waitsForHolds(keys: readonly Key[], retry: () => void): boolean {
+    const { ledger: { heldKeys }, topology, store: { cold } } = this.#options;
+    if (heldKeys.isLoaded || (keys.length === 1 && !cold.pages.isCold)) return false;
+    return cold.read(() => cold.each(keys, (key) => heldKeys.load(topology.partitionOf(key))), retry) === waiting;
+  }
+
   /** The database that decides a held key may have committed already. */
   #whenFree(keys: readonly Key[], action: () => void): void {
     const { ledger: { heldKeys }, topology, nowMs, during } = this.#options;
+    if (!heldKeys.isLoaded && this.waitsForHolds(keys, () => this.#whenFree(keys, action))) return;
     const holds = heldKeys.writersOf(keys, topology.partitionOf);
     if (holds.length === 0) return this.#whenUnlocked(keys, action);
     const untilMs = nowMs() + limits.deadlineMsMax;

@@ -23,9 +23,11 @@ export function digestsAt(store: DigestSource, partitions: readonly number[], at
     const sum = sums.get(partition);
     if (sum === undefined || undone.has(key)) continue;
     if (undone.add(key).size > changesMax) break;
-    const head = store.versions.entryFound(partition, key, undefined);
-    add(sum, key, head, -1n);
-    add(sum, key, head && history.entryAt(key, at, head), 1n);
+    store.versions.cold.orSkip(() => {
+      const head = store.versions.entryFound(partition, key, undefined);
+      add(sum, key, head, -1n);
+      add(sum, key, head && history.entryAt(key, at, head), 1n);
+    });
   }
   const hex = (half: bigint): string => BigInt.asUintN(64, half).toString(16).padStart(16, '0');
   return new Map([...sums].map(([partition, { a, b }]) => [partition, hex(a) + hex(b)]));

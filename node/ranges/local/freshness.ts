@@ -16,6 +16,7 @@ import type { Topology } from '../../membership/topology.ts';
 import type { Store } from '../../store/store.ts';
 import type { ReplicaDigests, Scans } from '../scans.ts';
 import { digestsAt } from './digests-at.ts';
+import { waiting } from '../../store/cold-reads.ts';
 
 export interface FreshnessOptions {
   readonly topology: Topology;
@@ -167,6 +168,35 @@ export class Freshness {
         store.syncState.isInSync(partition) &&
         !store.past.unindexed.has(partition),
     );
+    const done: Parameters<Scans['read']>[0]['done'] = (...answer) => {
+      const [{ rows, upTo, next }, at, digests] = answer;
+      if (this.#current() !== known || store.full) return void known.scansRunning--;
+      sample.at = at;
+      const missing = store.cold.read(
+        () => this.#missingIn(rows),
+        () => done(...answer),
+      );
+      if (missing === waiting) return;
+      if (!this.#install(missing)) return this.#scan(known, sample, { ...page, isNewest: false, withValues: true });
+      known.upTo = Math.max(known.upTo, upTo);
+      if (known.upTo < at) {
+        // After a long absence, comparing digests again costs less than following every change.
+        if (machineClock.monotonicMs() - sample.monotonicMs > scanMsMax) return void (this.#known = null);
+        const resume = known.upTo === upTo ? next : null;
+        return this.#scan(known, sample, { ...page, isNewest: false, since: known.upTo, resume });
+      }
+      // Only replicas that answered up to the timestamp have waited for all earlier writes.
+      if (upTo === at && digestsOf.length > 0) {
+        const own = store.cold.read(
+          () => digestsAt(store, digestsOf, at),
+          () => done(...answer),
+        );
+        if (own === waiting) return;
+        this.#compare(known, own, at, digests ?? new Map());
+      }
+      if (known.samples.push(sample) > samplesMax) known.samples.shift();
+      known.scansRunning--;
+    };
     scans.read({
       ...page,
       range: { from: '', to: endOfKeys, first: 0, end: topology.view.partitions },
@@ -179,32 +209,23 @@ export class Freshness {
         known.scansRunning--;
         if (this.#known === known && code === 'history-gone') this.#known = null;
       },
-      done: ({ rows, upTo, next }, at, digests) => {
-        if (this.#current() !== known || store.full) return void known.scansRunning--;
-        sample.at = at;
-        if (!this.#installMissing(rows))
-          return this.#scan(known, sample, { ...page, isNewest: false, withValues: true });
-        known.upTo = Math.max(known.upTo, upTo);
-        if (known.upTo < at) {
-          // After a long absence, comparing digests again costs less than following every change.
-          if (machineClock.monotonicMs() - sample.monotonicMs > scanMsMax) return void (this.#known = null);
-          const resume = known.upTo === upTo ? next : null;
-          return this.#scan(known, sample, { ...page, isNewest: false, since: known.upTo, resume });
-        }
-        // Only replicas that answered up to the timestamp have waited for all earlier writes.
-        if (upTo === at && digestsOf.length > 0) this.#compare(known, digestsOf, at, digests ?? new Map());
-        if (known.samples.push(sample) > samplesMax) known.samples.shift();
-        known.scansRunning--;
-      },
+      done,
     });
   }
 
+  #missingIn(rows: PackedRows): [Key, Version, Cell][] {
+    const { store } = this.#options;
+    const isHere = (key: Key, version: Version): boolean =>
+      store.head(key)?.version === version || store.past.history.entryAt(key, version)?.version === version;
+    return [...each<[Key, Version, Cell]>(unpackRows(rows), 3)].filter(([key, version]) =>
+      store.cold.orSkip(() => !isHere(key, version)),
+    );
+  }
+
   /** False if that needs values, which the page lacks. */
-  #installMissing(rows: PackedRows): boolean {
+  #install(missing: readonly [Key, Version, Cell][]): boolean {
     const { topology, store } = this.#options;
-    for (const [key, version, cell] of each<[Key, Version, Cell]>(unpackRows(rows), 3)) {
-      if (store.head(key)?.version === version || store.past.history.entryAt(key, version)?.version === version)
-        continue;
+    for (const [key, version, cell] of missing) {
       if (typeof cell === 'number') return false;
       // A copy, or the value would keep its whole page in memory.
       const value = cell ? Buffer.from(cell) : null;
@@ -213,9 +234,9 @@ export class Freshness {
     return true;
   }
 
-  #compare(known: Knowledge, partitions: readonly number[], at: Version, digests: ReplicaDigests): void {
+  #compare(known: Knowledge, own: ReadonlyMap<number, string>, at: Version, digests: ReplicaDigests): void {
     const { topology, store, exchange } = this.#options;
-    const own = digestsAt(store, partitions, at);
+    const partitions = [...own.keys()];
     partitions.forEach((partition, i) => {
       const { members, majority } = topology.groupOf(partition);
       const agrees = (member: string): boolean => {

@@ -13,6 +13,7 @@ import type { Store } from '../../store/store.ts';
 import type { MalformedKeys } from '../malformed-keys.ts';
 import type { TurnBudget } from '../turn-budget.ts';
 import type { Freshness } from './freshness.ts';
+import { waiting } from '../../store/cold-reads.ts';
 
 export interface LocalAnswersOptions {
   readonly topology: Pick<Topology, 'epoch'>;
@@ -26,16 +27,34 @@ export interface LocalAnswersOptions {
 
 export class LocalAnswers {
   readonly #options: LocalAnswersOptions;
+  readonly #sessionsEnded = new Map<string, number>();
 
   constructor(options: LocalAnswersOptions) {
     this.#options = options;
   }
 
   onReadLocal(requester: string, message: ReadLocal): void {
-    const { freshness, turnBudget, outbox } = this.#options;
+    const {
+      freshness,
+      turnBudget,
+      outbox,
+      store: { cold },
+    } = this.#options;
     const { request, staleMs, keys } = fieldsOf(message);
     freshness.want(staleMs);
-    turnBudget.run(() => outbox.send(requester, this.#answer(message) ?? [Tag.noLocalRows, request]), keys.length);
+    const session = this.#sessionsEnded.get(requester);
+    const inTurn = (): void => turnBudget.run(respond, keys.length);
+    const respond = (): void => {
+      if (this.#sessionsEnded.get(requester) !== session) return;
+      const answer = cold.isFull ? null : cold.read(() => this.#answer(message), inTurn, { byKey: keys.length > 0 });
+      if (answer !== waiting) outbox.send(requester, answer ?? [Tag.noLocalRows, request]);
+    };
+    inTurn();
+  }
+
+  /** A new incarnation of the peer may reuse the request numbers. */
+  peerDown(peer: string): void {
+    this.#sessionsEnded.set(peer, (this.#sessionsEnded.get(peer) ?? 0) + 1);
   }
 
   #answer(message: ReadLocal): LocalRows | null {
@@ -55,10 +74,11 @@ export class LocalAnswers {
 
   /** Null if the values do not fit in one answer. */
   #readKeys(keys: readonly Key[], at: Version): Page<PackedRows> | null {
+    const { cold, past } = this.#options.store;
     const rows: Rows = [];
     let bytes = 0;
     for (const key of keys) {
-      const entry = this.#options.store.past.history.entryAt(key, at);
+      const entry = cold.orSkip(() => past.history.entryAt(key, at));
       if (entry === undefined) continue;
       if ((bytes += bytesOfRow(key, entry.value)) > limits.answerBytesTarget) return null;
       rows.push(key, entry.version, entry.value);

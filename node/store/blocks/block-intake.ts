@@ -5,7 +5,7 @@
  * counts that it changes, so the table is consistent after a crash. Checkpoints use the same queue of batches, and
  * both change `tableDigests` when they queue one. Every other row is installed as usual, and the newer version wins.
  */
-import { BlockReader, type CheckedBlock } from '../../../client/formats/blocks/block.ts';
+import { BlockReader, DamagedBlock, type CheckedBlock } from '../../../client/formats/blocks/block.ts';
 import type { Key, Value, Version } from '../../../client/wire/messages/transaction.ts';
 import { isReserved } from '../../../client/wire/placement/reserved-keys.ts';
 import type { Put } from '../../runtime/runtime.ts';
@@ -35,6 +35,26 @@ export interface Intake {
   readonly rows: RowPut[];
   readonly bookkeeping: Put[];
   readonly others: Install[];
+}
+
+/** Reads what `takeIn` is going to read, which cannot be interrupted. The block need not have been checked. */
+export function readAhead({ table, cold }: Versions, bytes: Uint8Array): void {
+  let partition = -1;
+  let firstStored: Buffer | undefined;
+  const read = (row: BlockReader): void => {
+    if (row.partition !== partition) {
+      [partition, firstStored] = [row.partition, undefined];
+      const [stored] = table.range(row.tableKey, dataTo(partition));
+      firstStored = stored?.key;
+    }
+    if (firstStored !== undefined && firstStored.compare(row.tableKey) <= 0) table.get(row.tableKey);
+  };
+  try {
+    for (const row = new BlockReader(bytes); row.next();)
+      if (row.partition !== partition || firstStored !== undefined) cold.orSkip(() => read(row));
+  } catch (error) {
+    if (!(error instanceof DamagedBlock)) throw error;
+  }
 }
 
 /** Counts the block's new rows in everything that the store keeps in memory. */

@@ -134,13 +134,15 @@ class Scan {
     if (this.#at === Number.POSITIVE_INFINITY || !(uncheckedVersion(row) > this.#at))
       return this.#into.addRaw(tableKey, row);
     const key = keyOfDataKey(tableKey);
-    const head = this.#source.versions.rowInTable(this.#partition, key);
+    const { versions } = this.#source;
+    const head = versions.cold.pages.reread(() => versions.rowInTable(this.#partition, key));
     if (head === undefined) this.#onSuspect?.();
     else this.#addEntry(key, head);
   }
 
   #addEntry(key: Key, head: Entry): void {
-    const entry = this.#source.history.entryAt(key, this.#at, head);
+    const { versions, history } = this.#source;
+    const entry = versions.cold.orSkip(() => history.entryAt(key, this.#at, head));
     // In the overlay, version 0 marks a row that is to be removed from the table.
     if (entry !== undefined && entry.version > 0) this.#into.add(this.#partition, key, entry.version, entry.value);
   }

@@ -5,12 +5,13 @@ import { invariant } from '../../invariant.ts';
 import type { TableWriter } from '../checkpoint/table-writer.ts';
 import type { DirectoryFormat } from '../identity/directory-format.ts';
 import type { StoreOptions } from '../types.ts';
-import { takeIn, type Install, type IntakeParts } from './block-intake.ts';
+import { readAhead, takeIn, type Install, type IntakeParts } from './block-intake.ts';
 import type { BlockMarks } from './block-marks.ts';
 import { scanPartition, type ScanOptions } from './block-scan.ts';
 import { DeferredIndex, type Pace } from './deferred-index.ts';
 import type { TableWithPendingRows } from './pending-rows.ts';
 import { recentRows, type RecentRows } from './recent-rows.ts';
+import { waiting, type PeriodicRead } from '../cold-reads.ts';
 
 /** The feature level from which a store may take in blocks. Older programs would overlook the marks. */
 export const levelOfBlocks = 3;
@@ -35,13 +36,15 @@ export class Blocks {
   readonly counters = { rowsWritten: 0, rowsInstalled: 0 };
   readonly #options: BlocksOptions;
   readonly #index: DeferredIndex;
-  readonly #whenReady: (() => void)[] = [];
+  readonly #whenReady: { readonly action: () => void; readonly block: Uint8Array | undefined }[] = [];
+  readonly #read: PeriodicRead;
   readonly #whenWritten: (() => void)[] = [];
   readonly #whenIndexed: (() => void)[] = [];
 
   constructor(options: BlocksOptions) {
     this.#options = options;
     this.marks = options.marks;
+    this.#read = options.versions.cold.periodic(() => this.tick());
     this.#index = new DeferredIndex({
       ...options,
       bytesMax: options.options.unindexedBytesMax ?? options.options.overlayBytesMax,
@@ -86,10 +89,16 @@ export class Blocks {
     return checkBlock(bytes, this.#options.partitionOf);
   }
 
-  /** Runs the action, in order of calls, when it may call `take` once. The caller bounds how many wait. */
-  whenReady(action: () => void): void {
-    if (this.#whenReady.length === 0 && this.#isReady) action();
-    else this.#whenReady.push(action);
+  /** Runs the action, in order of calls, when it may `take` the block without a disk read. The caller bounds how many wait. */
+  whenReady(action: () => void, block?: Uint8Array): void {
+    if (this.#whenReady.length === 0 && this.#isReadyFor(block)) action();
+    else this.#whenReady.push({ action, block });
+  }
+
+  #isReadyFor(block: Uint8Array | undefined): boolean {
+    return (
+      this.#isReady && (block === undefined || this.#read(() => readAhead(this.#options.versions, block)) !== waiting)
+    );
   }
 
   /**
@@ -145,7 +154,7 @@ export class Blocks {
     if (!this.#options.isOpen()) return;
     this.#index.goOn();
     if (this.marks.unindexed.size === 0) for (const action of this.#whenIndexed.splice(0)) action();
-    while (this.#whenReady.length > 0 && this.#isReady) this.#whenReady.shift()?.();
+    while (this.#whenReady.length > 0 && this.#isReadyFor(this.#whenReady[0]?.block)) this.#whenReady.shift()?.action();
   }
 
   get #isReady(): boolean {

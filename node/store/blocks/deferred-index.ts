@@ -14,6 +14,8 @@ import type { Versions } from '../versions.ts';
 import type { BlockMarks } from './block-marks.ts';
 import { SortedRuns } from './sorted-runs.ts';
 import { StoredRuns } from './stored-runs.ts';
+import { inOrder, waiting } from '../cold-reads.ts';
+import { Miss } from '../../runtime/page-cache.ts';
 
 /** Decides when background work may run. */
 export interface Pace {
@@ -23,7 +25,7 @@ export interface Pace {
 }
 
 export interface DeferredIndexOptions {
-  readonly versions: Pick<Versions, 'rows' | 'table'>;
+  readonly versions: Pick<Versions, 'rows' | 'table' | 'cold'>;
   readonly past: Pick<Mvcc, 'index' | 'due'>;
   readonly marks: BlockMarks;
   readonly bytesMax: number;
@@ -36,7 +38,7 @@ export interface DeferredIndexOptions {
 
 type Kind = 'keys' | 'dues';
 /** Continues when the last batch is durable. No block is taken in meanwhile. */
-type Batches = Generator<Put[], Put[]>;
+type Batches = Generator<Put[] | Miss, Put[]>;
 
 /** Larger batches cost fewer flushes. */
 const idleStepFactor = 8;
@@ -55,7 +57,7 @@ export class DeferredIndex {
 
   constructor(options: DeferredIndexOptions) {
     this.#options = options;
-    this.#runs = new StoredRuns(options.versions.table);
+    this.#runs = new StoredRuns(options.versions);
     this.#toRead = new Map([...options.marks.unindexed].map((partition) => [partition, null]));
     this.#isWanted = this.#toRead.size > 0;
   }
@@ -98,10 +100,19 @@ export class DeferredIndex {
   }
 
   #step(): void {
-    const { isOpen, write, onWritten } = this.#options;
+    const {
+      isOpen,
+      write,
+      onWritten,
+      versions: { cold },
+    } = this.#options;
+    const goOn = (): void => {
+      this.#isStepping = false;
+      this.goOn();
+    };
     if (!isOpen()) return;
     if (this.#toRead.size > 0 && this.hasRoom) {
-      this.#read();
+      if (cold.read(() => this.#read(), goOn, inOrder) === waiting) return;
       // The next tick continues, so that one turn of the event loop does not read everything.
       this.#isStepping = false;
       return;
@@ -109,9 +120,9 @@ export class DeferredIndex {
     this.#writing ??= this.#isWanted && this.#toRead.size === 0 ? this.#writeIndex() : this.#writeRuns();
     const batch = this.#writing.next();
     if (batch.done === true) this.#writing = null;
+    if (batch.value instanceof Miss) return cold.pages.load(batch.value, goOn);
     write(batch.value, () => {
-      this.#isStepping = false;
-      this.goOn();
+      goOn();
       if (batch.done === true) onWritten();
     });
   }
@@ -121,7 +132,8 @@ export class DeferredIndex {
     for (const [partition, after] of this.#toRead) {
       for (const [key, { version, value }] of this.#options.versions.rows(partition, null, after)) {
         if (!isReserved(key)) this.add(partition, key, version, value);
-        if (--rowsLeft <= 0) return void this.#toRead.set(partition, key);
+        this.#toRead.set(partition, key);
+        if (--rowsLeft <= 0) return;
       }
       this.#toRead.delete(partition);
     }
@@ -139,23 +151,31 @@ export class DeferredIndex {
   }
 
   *#writeIndex(): Batches {
-    const { past, marks, rowsPerStep } = this.#options;
-    for (const keys of this.#merged('keys')) yield past.index.putsOf(keys);
-    for (const places of this.#merged('dues')) {
-      yield past.due.putsOf(places);
-      past.due.stored(places);
+    const {
+      past,
+      marks,
+      rowsPerStep,
+      versions: { cold },
+    } = this.#options;
+    for (const kind of ['keys', 'dues'] as const) {
+      const all = this.#inMemory[kind];
+      this.#inMemory[kind] = new SortedRuns();
+      const stored = this.#stored[kind].splice(0).map(([first, end]) => this.#runs.open(first, end));
+      yield* this.#runs.readAhead(stored, this.#rowsMax);
+      for (const run of stored) all.addRun(this.#runs.read(run));
+      for (;;) {
+        const count = this.#rowsMax;
+        yield* this.#runs.readAhead(stored, count);
+        const texts = all.take(count);
+        if (texts.length === 0) break;
+        yield kind === 'keys' ? yield* cold.inSteps(() => past.index.putsOf(texts)) : past.due.putsOf(texts);
+        if (kind === 'dues') past.due.stored(texts);
+      }
     }
     if (this.#runs.hasDamage) for (const partition of marks.unindexed) this.#toRead.set(partition, null);
     yield* this.#runs.clear(rowsPerStep);
     if (this.#toRead.size === 0) marks.unindexed.clear();
     return [marks.put()];
-  }
-
-  #merged(kind: Kind): Generator<string[]> {
-    const all = this.#inMemory[kind];
-    this.#inMemory[kind] = new SortedRuns();
-    for (const [first, end] of this.#stored[kind].splice(0)) all.addRun(this.#runs.read(first, end));
-    return this.#inOrder(all);
   }
 
   *#inOrder(runs: SortedRuns): Generator<string[]> {

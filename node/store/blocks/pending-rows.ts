@@ -32,6 +32,10 @@ export class TableWithPendingRows implements Table {
     this.#blocks.shift();
   }
 
+  get pages(): Table['pages'] {
+    return this.#table.pages;
+  }
+
   get usedBytes(): number | undefined {
     return this.#table.usedBytes;
   }

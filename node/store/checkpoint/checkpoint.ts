@@ -33,6 +33,7 @@ import { bookkeepingPut, dataKey, digestKey, encodeRow, ownerKey } from '../rows
 import type { Scratch } from '../scratch.ts';
 import type { JournalOwner, Step } from '../types.ts';
 import type { Versions } from '../versions.ts';
+import { Miss } from '../../runtime/page-cache.ts';
 
 export interface CheckpointParts {
   readonly versions: Versions;
@@ -85,6 +86,7 @@ export function takeCheckpoint(parts: CheckpointParts, owner: JournalOwner, done
   });
   const writeSteps = (steps: Iterator<Step, unknown>, then: () => void): void => {
     for (let step = steps.next(); step.done !== true; step = steps.next()) {
+      if (step.value instanceof Miss) return parts.versions.cold.pages.load(step.value, () => writeSteps(steps, then));
       sideWork += step.value.work;
       if (step.value.puts.length > 0) return write(step.value.puts, () => pause(() => writeSteps(steps, then)));
     }

@@ -66,6 +66,10 @@ export class EncryptedTable implements Table {
     this.#cipher = cipher;
   }
 
+  get pages(): Table['pages'] {
+    return this.#table.pages;
+  }
+
   get usedBytes(): number | undefined {
     return this.#table.usedBytes;
   }

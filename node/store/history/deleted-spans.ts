@@ -15,9 +15,10 @@ import type { Entry } from '../types.ts';
 import type { Versions } from '../versions.ts';
 import { behind, type Found, type KeyIndex } from './key-index.ts';
 import { SpanList, type Span } from './span-list.ts';
+import { waiting, type PeriodicRead } from '../cold-reads.ts';
 
 export interface DeletedSpansOptions {
-  readonly versions: Pick<Versions, 'table' | 'entryFound'>;
+  readonly versions: Pick<Versions, 'table' | 'entryFound' | 'cold'>;
   readonly index: Pick<KeyIndex, 'keys'>;
   readonly history: { readonly horizon: Version };
   readonly format: { readonly level: number };
@@ -56,6 +57,7 @@ const rowsPerSeek = 16;
 export class DeletedSpans {
   readonly #options: DeletedSpansOptions;
   readonly #list: SpanList;
+  readonly #read: PeriodicRead;
   /** The spans of the last frozen overlay, without the keys written since. They hold in the table once it is written. */
   #frozen: SpanList;
   /** Those of the overlay before. They hold in the table at every step of the running checkpoint. */
@@ -68,6 +70,7 @@ export class DeletedSpans {
 
   constructor(options: DeletedSpansOptions) {
     this.#options = options;
+    this.#read = options.versions.cold.periodic();
     const row = options.versions.table.get(rowKey);
     if (row !== undefined) this.#written = soundValue(rowKey, row)?.toString('latin1') ?? '';
     const spans = JSON.parse(this.#written || '[]') as Span[];
@@ -88,9 +91,13 @@ export class DeletedSpans {
     const clears = this.#clears;
     let [rest, skippedUpTo] = [range, 0];
     for (;;) {
-      const span = this.#walkToSpan(rest, isReverse, at, visit, trail);
-      // The walk found damage, so it may have missed a row.
-      if (this.#clears !== clears) this.clear();
+      let span: Span | null;
+      try {
+        span = this.#walkToSpan(rest, isReverse, at, visit, trail);
+      } finally {
+        // The walk found damage, so it may have missed a row.
+        if (this.#clears !== clears) this.clear();
+      }
       if (span === null) return skippedUpTo;
       skippedUpTo = Math.max(skippedUpTo, span.newest);
       rest = isReverse ? { ...rest, to: span.from } : { ...rest, from: span.to };
@@ -112,6 +119,7 @@ export class DeletedSpans {
         return entry;
       },
     );
+    versions.cold.pages.endIfSkipped();
     return seesAllKeys() ? [...rows, [family, skippedUpTo, null]] : null;
   }
 
@@ -124,8 +132,12 @@ export class DeletedSpans {
     if (isKept(span) && isKept(frozen)) return;
     // A gap of just this key would leave one empty span behind for each key that is appended here.
     const around = (span ?? frozen) as Span;
-    const from = this.#keyAfterGap(around.from, key, true) ?? around.from;
-    const to = this.#keyAfterGap(keyBehind(key), around.to, false) ?? around.to;
+    const findGap = (): [Key, Key] => [
+      this.#keyAfterGap(around.from, key, true) ?? around.from,
+      this.#keyAfterGap(keyBehind(key), around.to, false) ?? around.to,
+    ];
+    const gap = this.#options.versions.cold.read(findGap, null);
+    const [from, to] = gap === waiting ? [key, keyBehind(key)] : gap;
     this.#list.remove(from, to);
     this.#frozen.remove(from, to);
     this.#limit(this.#list);
@@ -153,7 +165,12 @@ export class DeletedSpans {
     let [rows, rowsLeft] = [0, rowsPerSeek + this.#size('searchRowsPerTick')];
     for (const [name, search] of this.#searches) {
       this.#searches.delete(name);
-      const visited = this.#search(search, Math.max(rowsLeft, this.#size('spanKeysMin')));
+      const rowsMax = Math.max(rowsLeft, this.#size('spanKeysMin'));
+      const visited = this.#read(() => this.#search(search, rowsMax));
+      if (visited === waiting) {
+        this.#searches.set(name, search);
+        break;
+      }
       rows += visited;
       if ((rowsLeft -= rowsPerSeek + visited) <= 0) break;
     }
@@ -201,7 +218,7 @@ export class DeletedSpans {
     for (const found of this.#options.index.keys(range, isReverse)) {
       if (found.key === last) continue;
       last = found.key;
-      const head = visit(found);
+      const head = this.#visit(found, visit);
       if (head === 'stop') {
         // The next page starts here, and its span must touch this one.
         if (!isReverse) trail.end = last;
@@ -217,6 +234,15 @@ export class DeletedSpans {
     }
     this.#record(trail, isReverse);
     return null;
+  }
+
+  #visit(found: Found, visit: Visitor): ReturnType<Visitor> {
+    try {
+      return visit(found);
+    } catch (error) {
+      this.#options.versions.cold.pages.skip(error);
+      return undefined;
+    }
   }
 
   /** Adds a visited key to the trail. Returns the span to skip, if the key is in one. */
@@ -253,7 +279,7 @@ export class DeletedSpans {
     if (start === null || end === null) return;
     const [from, to] = isReverse ? [end, start] : [start, end];
     const isWorthIt = from < to && (keys >= this.#size('spanKeysMin') || this.#list.touches(from, to));
-    if (!isWorthIt || !this.#options.seesAllKeys()) return;
+    if (!isWorthIt || !this.#options.seesAllKeys() || this.#options.versions.cold.pages.hasSkipped) return;
     this.#list.add({ from, to, newest, keys }, this.#options.history.horizon);
     this.#limit(this.#list);
   }
@@ -283,13 +309,14 @@ export class DeletedSpans {
     this.walk(range, isReverse, -1, ({ key, partition, row }) => {
       if (isOver) return 'stop';
       if (rows >= rowsMax) {
-        this.#searches.set(`${isReverse} ${key}`, { bound: isReverse ? last : key, isReverse });
+        if (!this.#options.versions.cold.pages.hasSkipped)
+          this.#searches.set(`${isReverse} ${key}`, { bound: isReverse ? last : key, isReverse });
         return 'stop';
       }
+      rows++;
       const head = this.#options.versions.entryFound(partition, key, row);
       isOver = (head !== undefined && head.value !== null) || this.#list.find(key) !== undefined;
       last = key;
-      rows++;
       return head;
     });
     return rows;

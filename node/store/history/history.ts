@@ -18,7 +18,7 @@ import { Run, RunWriter, type RunFacts } from './run.ts';
 import { merged } from './sorted.ts';
 
 export interface HistoryOptions {
-  readonly versions: Pick<Versions, 'table' | 'tombstones' | 'entry' | 'rowInTable'>;
+  readonly versions: Pick<Versions, 'table' | 'tombstones' | 'entry' | 'rowInTable' | 'cold'>;
   readonly partitions: number;
   /** The memory limit. Writes never wait for history, so beyond this limit it is discarded. */
   readonly pendingBytesMax: number;
@@ -41,6 +41,14 @@ const expiryMark = '\xff';
 const stepBytesMax = 1_024 * 1_024;
 /** The approximate checkpoint cost, relative to a data row. */
 const work = { change: 1 / 16, replaced: 1 / 2 } as const;
+
+const notesLoadedTogether = 128;
+
+function* inGroups(notes: Iterable<Note>): Generator<Note[]> {
+  const group: Note[] = [];
+  for (const note of notes) if (group.push(note) === notesLoadedTogether) yield group.splice(0);
+  yield group;
+}
 
 export class History {
   /** The oldest timestamp that may be read, and the limit on the history's size in the table (ranges/horizon.ts). */
@@ -223,12 +231,25 @@ export class History {
       writer.add(0, note, note.value);
       if ((done += work.change) >= workPerStep) yield step();
     }
-    for (const note of frozen.replaced) {
-      const value = this.#valueOf(note, allocate);
-      if (value === undefined) continue;
-      met(note, value);
-      writer.add(hashOf(note.key), note, value);
-      if ((done += work.replaced) >= workPerStep || writer.bytes - bytes >= stepBytesMax) yield step();
+    const { cold } = this.#options.versions;
+    const isFull = (): boolean => done >= workPerStep || writer.bytes - bytes >= stepBytesMax;
+    for (const notes of inGroups(frozen.replaced)) {
+      let next = 0;
+      const add = (note: Note): void => {
+        if (isFull()) return;
+        const value = this.#valueOf(note, cold.pages.hasSkipped ? undefined : allocate);
+        // A run is sorted, so the notes behind a skipped one are only loaded.
+        if (cold.pages.hasSkipped) return;
+        next++;
+        if (value === undefined) return;
+        met(note, value);
+        writer.add(hashOf(note.key), note, value);
+        done += work.replaced;
+      };
+      while (next < notes.length) {
+        yield* cold.inSteps(() => cold.each(notes.slice(next), add));
+        if (isFull()) yield step();
+      }
     }
     const added = frozen.bytes === 0 ? [] : [this.#open(writer.end(frozen.latest))];
     this.#nextRun += added.length;
@@ -243,14 +264,20 @@ export class History {
   /** Deletes the rows of expired runs, and of unfinished earlier runs that a crash left behind. */
   *clear(rowsPerStep: number): Generator<Step> {
     const end = historyKey(this.#runs[0]?.number ?? this.#nextRun, 0);
-    for (let from = historyKey(0, 0); ;) {
+    let from = historyKey(0, 0);
+    const read = (): Put[] => {
       const puts: Put[] = [];
       let bytes = 0;
       for (const { key, value } of this.#options.versions.table.range(from, end)) {
-        from = Buffer.concat([key, Buffer.alloc(1)]);
         if (puts.push([key, null]) >= rowsPerStep || (bytes += value.length) >= 4 * stepBytesMax) break;
       }
-      if (puts.length === 0) return;
+      return puts;
+    };
+    for (;;) {
+      const puts = yield* this.#options.versions.cold.inSteps(read, { aheadBytes: stepBytesMax });
+      const [last] = puts.at(-1) ?? [];
+      if (last === undefined) return;
+      from = Buffer.concat([last, Buffer.alloc(1)]);
       yield { puts, work: 0 };
     }
   }

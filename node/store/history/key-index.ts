@@ -40,12 +40,12 @@ export class KeyIndex {
   /** Called once for each corrupt index row, which means that some key may be missing from the index. */
   onDamage: () => void = () => {};
   readonly #damaged = new Set<Key>();
-  readonly #versions: Pick<Versions, 'table' | 'overlay' | 'absence'>;
+  readonly #versions: Pick<Versions, 'table' | 'overlay' | 'absence' | 'cold'>;
   readonly partitionOf: (key: Key) => number;
   #active = newPending();
   #frozen = newPending();
 
-  constructor(versions: Pick<Versions, 'table' | 'overlay' | 'absence'>, partitionOf: (key: Key) => number) {
+  constructor(versions: Pick<Versions, 'table' | 'overlay' | 'absence' | 'cold'>, partitionOf: (key: Key) => number) {
     this.#versions = versions;
     this.partitionOf = partitionOf;
   }
@@ -70,9 +70,7 @@ export class KeyIndex {
 
   /** The rows that index these keys, which are in order, without a checkpoint. */
   putsOf(keys: readonly Key[]): Put[] {
-    // Without a limit on the work there is one step.
-    const [step] = this.#rowsFor(keys, Number.POSITIVE_INFINITY);
-    return (step as Step).puts;
+    return [...batches(keys, Number.POSITIVE_INFINITY)].flatMap((batch) => this.#adding(batch));
   }
 
   /** Whether a stored key is missing from the index. No digest covers the index, so the checks of the data ask this. */
@@ -83,6 +81,14 @@ export class KeyIndex {
   /** Does the table have an index row for the key, or for its family? */
   hasRow(key: Key): boolean {
     return this.#versions.table.get(indexKey(familyOf(key) ?? key)) !== undefined;
+  }
+
+  /** Whether the index has no row for the family, between two intact neighbours. */
+  provesAbsent(family: Key): boolean {
+    let isSuspect = false;
+    const range = { from: indexKey(family), to: indexKey(`${family}\0`), onSuspect: () => void (isSuspect = true) };
+    const [row] = guardedRange(this.#versions.table, this.partitionOf, range);
+    return row === undefined && !isSuspect;
   }
 
   /**
@@ -111,28 +117,33 @@ export class KeyIndex {
 
   /** Runs before the checkpoint's data rows. */
   write(workPerStep: number): Generator<Step> {
-    return this.#rowsFor(this.#frozen.added, workPerStep);
-  }
-
-  #rowsFor(added: Iterable<Key>, workPerStep: number): Generator<Step> {
-    const ofKey = (key: Key): Put => bookkeepingPut(indexKey(key), nothing);
-    return steps(added, workPerStep, ofKey, (family, keys) => this.#counted(family, keys));
+    return this.#steps(batches(this.#frozen.added, workPerStep), (batch) => this.#adding(batch));
   }
 
   /** Runs after the checkpoint's data rows are durable. */
   *clear(workPerStep: number): Generator<Step> {
-    yield* steps(
-      [...this.#frozen.removed].sort(),
-      workPerStep,
-      (key) => [indexKey(key), null],
-      (family, keys) => {
-        const [left] = this.#members(family, family, behind(family), false);
-        if (left !== undefined) return this.#counted(family, -keys);
-        this.largeFamilies.delete(family);
-        return [indexKey(family), null];
-      },
-    );
+    yield* this.#steps(batches([...this.#frozen.removed].sort(), workPerStep), (batch) => this.#removing(batch));
     this.#frozen = newPending();
+  }
+
+  *#steps(all: Iterable<Batch>, putsOf: (batch: Batch) => Put[]): Generator<Step> {
+    for (const batch of all) yield { puts: yield* this.#versions.cold.inSteps(() => putsOf(batch)), work: batch.work };
+  }
+
+  #adding({ keys, families }: Batch): Put[] {
+    const puts = keys.map((key) => bookkeepingPut(indexKey(key), nothing));
+    this.#versions.cold.each([...families], ([family, count]) => puts.push(this.#counted(family, count)));
+    return puts;
+  }
+
+  #removing({ keys, families }: Batch): Put[] {
+    const puts = keys.map((key): Put => [indexKey(key), null]);
+    this.#versions.cold.each([...families], ([family, count]) => {
+      const [left] = this.#members(family, family, behind(family), false);
+      if (left === undefined) this.largeFamilies.delete(family);
+      puts.push(left === undefined ? [indexKey(family), null] : this.#counted(family, -count));
+    });
+    return puts;
   }
 
   #counted(family: Key, more: number): Put {
@@ -156,13 +167,23 @@ export class KeyIndex {
       this.#damaged.add(name);
       this.onDamage();
     };
+    // One family may fill a page, so cold families are loaded together only in proportion to those that did not.
+    let skipsLeft = 0;
     const range = { from: indexKey(familyOf(from) ?? from), to: indexKey(to), isReverse, onSuspect };
     for (const { key: at, value } of guardedRange(this.#versions.table, this.partitionOf, range)) {
       const key = at.toString('latin1', 1);
       if (soundValue(at, value) === null) onSuspect(at);
-      if (familyOf(key) === key)
+      if (familyOf(key) !== key) {
+        if (key >= from) yield { key, partition: this.partitionOf(key), row: undefined };
+        continue;
+      }
+      try {
         yield* this.#members(key, key > from ? key : from, to.startsWith(key) ? to : behind(key), isReverse);
-      else if (key >= from) yield { key, partition: this.partitionOf(key), row: undefined };
+        skipsLeft += 2;
+      } catch (error) {
+        if (skipsLeft-- === 0) throw error;
+        this.#versions.cold.pages.skip(error);
+      }
     }
   }
 
@@ -178,30 +199,24 @@ export function behind(family: Key): Key {
   return `${family.slice(0, -1)}\x01`;
 }
 
-function* steps(
-  keys: Iterable<Key>,
-  workPerStep: number,
-  ofKey: (key: Key) => Put,
-  ofFamily: (family: Key, keys: number) => Put,
-): Generator<Step> {
-  const puts: Put[] = [];
-  const families = new Map<Key, number>();
-  let work = 0;
-  const step = (): Step => {
-    const taken = {
-      puts: [...puts.splice(0), ...[...families].map(([family, count]) => ofFamily(family, count))],
-      work,
-    };
-    families.clear();
-    work = 0;
-    return taken;
-  };
-  for (const key of keys) {
+/** The keys of one write: those outside families, and how many each family has. */
+interface Batch {
+  readonly keys: Key[];
+  readonly families: Map<Key, number>;
+  work: number;
+}
+
+function* batches(all: Iterable<Key>, workPerStep: number): Generator<Batch> {
+  let batch: Batch = { keys: [], families: new Map(), work: 0 };
+  for (const key of all) {
+    const { keys, families } = batch;
     const family = familyOf(key);
-    if (family === null) puts.push(ofKey(key));
+    if (family === null) keys.push(key);
     else families.set(family, (families.get(family) ?? 0) + 1);
-    work += workPerKey;
-    if (workPerKey * (puts.length + families.size) >= workPerStep || work >= 16 * workPerStep) yield step();
+    batch.work += workPerKey;
+    if (workPerKey * (keys.length + families.size) < workPerStep && batch.work < 16 * workPerStep) continue;
+    yield batch;
+    batch = { keys: [], families: new Map(), work: 0 };
   }
-  yield step();
+  yield batch;
 }

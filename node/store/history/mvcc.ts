@@ -18,6 +18,7 @@ import { FamilyCache } from './family-cache.ts';
 import { History } from './history.ts';
 import { KeyIndex } from './key-index.ts';
 import type { Note } from './note.ts';
+import { inOrder, type PeriodicRead } from '../cold-reads.ts';
 
 export const levelOfRanges = 2;
 
@@ -64,6 +65,7 @@ export class Mvcc implements VersionListener {
   /** Called for each change. */
   onChange: (change: Note) => void = () => {};
   readonly #options: MvccOptions;
+  readonly #read: PeriodicRead;
   /** Null below the feature level. */
   #progress: Progress | null = null;
   /** How far the index in the table goes. Keys that are indexed again wait in memory until the next checkpoint. */
@@ -103,6 +105,8 @@ export class Mvcc implements VersionListener {
       !isReserved(key) &&
       !this.#isDeferred(key) &&
       !this.index.hasRow(key);
+    versions.lacksFamily = (family) => versions.absence.isUnindexed(family) && this.index.provesAbsent(family);
+    this.#read = versions.cold.periodic();
     const row = versions.table.get(rowKey);
     if (row === undefined) return;
     this.#written = bookkeepingValue(rowKey, row).toString();
@@ -184,7 +188,8 @@ export class Mvcc implements VersionListener {
   }
 
   checked(key: Key): void {
-    if (!this.isIndexed || isReserved(key) || this.#isDeferred(key) || !this.index.lacks(key)) return;
+    if (!this.isIndexed || isReserved(key) || this.#isDeferred(key)) return;
+    if (this.#options.versions.cold.orSkip(() => this.index.lacks(key)) !== true) return;
     this.index.add(key);
     this.deleted.clear();
   }
@@ -218,18 +223,25 @@ export class Mvcc implements VersionListener {
   /** Continues the background work. Call periodically. */
   tick(): void {
     this.rowsVisited += this.deleted.tick();
-    for (let rows = 0; rows < rowsPerTick && this.isKept && !this.isIndexed && this.filled < 1; rows += rowsPerSeek) {
+    if (this.isKept && !this.isIndexed) this.#read(() => this.#indexMore(), inOrder);
+  }
+
+  #indexMore(): void {
+    for (let rows = 0; rows < rowsPerTick && !this.isIndexed && this.filled < 1; rows += rowsPerSeek) {
       const { partition, after } = this.#progress as Progress;
-      this.#progress = { partition: partition + 1, after: null };
+      let next: Progress = { partition: partition + 1, after: null };
+      const keys: Key[] = [];
       for (const [key, { version }] of this.#options.versions.rows(partition, null, after)) {
         if (isReserved(key)) continue;
-        this.index.add(key);
+        keys.push(key);
         this.newest = Math.max(this.newest, version);
         this.history.raiseFloor(version);
         if (++rows < rowsPerTick) continue;
-        this.#progress = { partition, after: key };
+        next = { partition, after: key };
         break;
       }
+      for (const key of keys) this.index.add(key);
+      this.#progress = next;
     }
   }
 

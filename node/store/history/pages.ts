@@ -11,7 +11,7 @@ import type { Note } from './note.ts';
 
 export interface Source {
   readonly past: Pick<Mvcc, 'history' | 'index' | 'deleted' | 'isIndexed' | 'unindexed'> & { rowsVisited: number };
-  readonly versions: Pick<Versions, 'entryFound'>;
+  readonly versions: Pick<Versions, 'entryFound' | 'cold'>;
 }
 
 const changesPassedMax = 5_000;
@@ -49,8 +49,10 @@ function keysAt(
   let bytes = 0;
   for (const [key, partition] of keys) {
     if (rows.length >= 3 * limit || bytes >= limits.pageBytesTarget) return { rows, upTo: at, next: key };
-    const head = isMine(partition) ? versions.entryFound(partition, key, undefined) : undefined;
-    const entry = head && past.history.entryAt(key, at, head);
+    const entry = versions.cold.orSkip(() => {
+      const head = isMine(partition) ? versions.entryFound(partition, key, undefined) : undefined;
+      return head && past.history.entryAt(key, at, head);
+    });
     past.rowsVisited += 1 + (entry?.value?.length ?? 0) / bytesCountedAsRow;
     if (entry === undefined) continue;
     rows.push(key, entry.version, cellOf(entry.value, entry.version, withValues));
@@ -73,8 +75,11 @@ function rowsAt(source: Source, wanted: PageWanted, isMine: (partition: number) 
     last = key;
     past.rowsVisited++;
     if (partition < range.first || partition >= range.end || !isMine(partition)) return 'unread';
+    // A row that has to be loaded first counts as live, so that no more are loaded than the page can take.
+    live++;
     const head = versions.entryFound(partition, key, row);
     const entry = head && past.history.entryAt(key, at, head);
+    live--;
     if (entry === undefined) return head;
     if (entry.value !== null) {
       live++;
@@ -87,6 +92,7 @@ function rowsAt(source: Source, wanted: PageWanted, isMine: (partition: number) 
     bytes += bytesOfRow(key, entry.value);
     return head;
   });
+  versions.cold.pages.endIfSkipped();
   const omittedUpTo = Math.max(omitted, skipped);
   if (omittedUpTo === 0) return { rows, upTo: at, next };
   return { rows: withTombstones(source, rows, wanted, isMine), upTo: at, next, omittedUpTo };
@@ -101,18 +107,19 @@ function withTombstones(
 ): Rows {
   if (tombstonesOf.length === 0) return rows;
   const all = Array.from({ length: rows.length / 3 }, (_, i) => rows.slice(3 * i, 3 * i + 3));
-  for (const key of tombstonesOf) {
+  versions.cold.each(tombstonesOf, (key) => {
     const partition = past.index.partitionOf(key);
     const head = contains(range, key, partition) && isMine(partition) && versions.entryFound(partition, key, undefined);
     const entry = head ? past.history.entryAt(key, at, head) : undefined;
     if (entry?.value === null) all.push([key, entry.version, null]);
-  }
+  });
+  versions.cold.pages.endIfSkipped();
   past.rowsVisited += tombstonesOf.length;
   return all.sort(([a], [b]) => ((a as Key) < (b as Key) === isReverse ? 1 : -1)).flat();
 }
 
 function changesUpTo(
-  { past }: Source,
+  { past, versions }: Source,
   wanted: PageWanted,
   since: Version,
   isMine: (partition: number) => boolean,
@@ -136,7 +143,8 @@ function changesUpTo(
   for (const { key, version, value: noted } of notes.sort(inOrderOfWatches)) {
     if (rows.at(-3) === key && rows.at(-2) === version) continue;
     if (bytes >= limits.pageBytesTarget) return { rows, upTo: version - 1, next: rows.at(-2) === version ? key : null };
-    const entry = noted === undefined ? history.entryAt(key, version) : { version, value: noted };
+    const entry =
+      noted === undefined ? versions.cold.orSkip(() => history.entryAt(key, version)) : { version, value: noted };
     // The version was lost with a damaged row, and the sync sources no longer kept it either.
     if (entry?.version !== version) continue;
     rows.push(key, version, cellOf(entry.value, version, withValues));

@@ -76,6 +76,13 @@ export function drawSites(random: Random, nodes: readonly string[]): Pick<Condit
   };
 }
 
+/** Gives most clusters tables that are larger than memory. */
+export function withColdTables(conditions: Conditions, random: Random): Conditions {
+  if (!random.chance(0.6)) return conditions;
+  const coldTable = { load: random.pick(flushes), residentMs: random.pick([300, 1_000, 5_000]) };
+  return { ...conditions, disk: { ...conditions.disk, coldTable } };
+}
+
 /** How much longer than on a good day a conversation takes, about. */
 export function slownessOf({ network: { latency } }: Conditions): number {
   return latency === undefined ? 1 : Math.min(slownessMax, Math.max(1, latency.baseMs + latency.jitterMs / 2 + latency.tailChance * latency.tailMs));

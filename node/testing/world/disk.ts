@@ -23,6 +23,15 @@ import { TurnWork } from './turn-work.ts';
 export interface DiskOptions {
   readonly flush: Latency;
   readonly bytesPerMs: number;
+  /** Without it the table is always in memory. */
+  readonly coldTable?: ColdTable | undefined;
+}
+
+export interface ColdTable {
+  /** The time that another thread needs to load some rows. */
+  readonly load: Latency;
+  /** A row is evicted this long after it was last read. */
+  readonly residentMs: number;
 }
 
 /** An NVMe drive, or a virtual one on such. */
@@ -58,6 +67,7 @@ export class SimDisk {
   readonly trace: Trace;
   /** This disk is always slower than the others by so much. */
   extraMs = 0;
+  coldTable: ColdTable | undefined;
   readonly faults: DiskFaults = { full: false, readOnly: false, delayMs: 0, logFailureChance: 0, tableFailureChance: 0 };
   /** A limit that the journal and the table share, as on a cloud volume. */
   readonly bytesPerMs = new Setting(Infinity);
@@ -90,6 +100,7 @@ export class SimDisk {
     this.random = random;
     this.trace = trace;
     this.#options = options;
+    this.coldTable = options.coldTable;
   }
 
   /** From now on it belongs to this process, until that ends. One process at a time. */

@@ -6,6 +6,8 @@ import type { SimDisk } from './disk.ts';
 import type { SimProcess } from './process.ts';
 import type { Event } from './scheduler.ts';
 import type { Row } from './table-image.ts';
+import { ColdPages, rowBytes } from './cold-pages.ts';
+import { PageCache, type CursorPlace } from '../../runtime/page-cache.ts';
 
 interface Batch {
   readonly puts: readonly Put[];
@@ -14,6 +16,8 @@ interface Batch {
 }
 
 export class SimTable implements Table {
+  readonly pages: PageCache;
+  readonly #cold: ColdPages;
   readonly #disk: SimDisk;
   readonly #process: SimProcess;
   readonly #onClosed: () => void;
@@ -26,6 +30,8 @@ export class SimTable implements Table {
 
   constructor(disk: SimDisk, process: SimProcess, onClosed: () => void) {
     this.#disk = disk;
+    this.#cold = new ColdPages(disk, process);
+    this.pages = new PageCache(this.#cold);
     this.#process = process;
     this.#onClosed = onClosed;
     process.onEnd(() => this.#cut());
@@ -33,7 +39,10 @@ export class SimTable implements Table {
 
   get(key: Buffer): Buffer | undefined {
     this.#endLoan();
+    this.pages.beforeSeek(key);
     this.#disk.turnWork.rowRead();
+    this.#cold.read(key);
+    this.pages.afterRead(0);
     return this.#disk.table.get(key);
   }
 
@@ -42,6 +51,7 @@ export class SimTable implements Table {
     this.#endLoan();
     const disk = this.#disk;
     const rows = (): Generator<Row> => disk.turnWork.counted(isReverse ? disk.table.reverseRange(from, to) : disk.table.range(from, to));
+    if (disk.coldTable !== undefined) return this.#paged(rows, isReverse ? to : from, { bound: isReverse ? from : to, isReverse });
     // An anonymous function under a computed key would get its name at run time, which costs more than most scans.
     return { [Symbol.iterator]: rows };
   }
@@ -80,7 +90,19 @@ export class SimTable implements Table {
   close(done: () => void): void {
     if (this.#closed !== null) throw new Error('the table is closed');
     this.#closed = done;
+    this.pages.close();
     this.#commit();
+  }
+
+  * #paged(rows: () => Iterable<Row>, start: Buffer, heading: Omit<CursorPlace, 'key'>): Generator<Row> {
+    let bytes = 0;
+    this.pages.beforeSeek(start);
+    for (const row of rows()) {
+      this.#cold.read(row.key);
+      bytes += rowBytes;
+      if (this.pages.afterRead(0)) this.pages.afterCursorFault({ key: row.key, ...heading }, bytes);
+      yield row;
+    }
   }
 
   /** Overwrites each entry as early as a real table may, so that a reader which keeps one fails here too. */

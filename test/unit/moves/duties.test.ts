@@ -24,7 +24,7 @@ const during = (work) => work();
 describe('the replica that has left', () => {
   it('keeps its rows until no view names the move', () => {
     const toDelete = (view): number => {
-      const store = { tree: { isEmpty: (partition) => partition !== moved } };
+      const store = { tree: { isEmpty: (partition) => partition !== moved }, cold: { periodic: () => null } };
       return new Leftovers({ topology: new Topology(view, 'n3'), store }).partitionCount;
     };
     expect([toDelete(replaced), toDelete({ ...replaced, moves: [], change: null })]).toEqual([0, 1]);

@@ -1,0 +1,257 @@
+/**
+ * Keeps the event loop from waiting for the table's pages.
+ *
+ * Reads of the table are synchronous, and nothing tells in advance whether a page is in memory. So a reader runs in an
+ * `attempt`, which the table interrupts with an exception once it has met a page fault. Other threads then load what the
+ * reader was about to read, and the reader starts again. No result depends on this file: it only decides when reads happen.
+ */
+import { PageLoader, type KeyLoader } from './page-loader.ts';
+
+/** Where a cursor stands, and the bound towards which it moves. */
+export interface CursorPlace {
+  readonly key: Buffer;
+  readonly bound: Buffer;
+  readonly isReverse: boolean;
+}
+
+export interface PageSource extends KeyLoader {
+  /** The page faults of the event loop since the last call. */
+  takeFaults(): number;
+  /** The keys whose lookups load about so many bytes ahead of a cursor. */
+  keysAhead(place: CursorPlace, bytes: number): Buffer[];
+  /** Runs the action after the event loop has run its timers. */
+  nextTurn(action: () => void): void;
+}
+
+export interface AttemptOptions {
+  /** The reader looks up keys. On a cold table it then risks no fault, except for rows that were read recently. */
+  readonly byKey?: boolean;
+  /** How much a sequential reader is going to read. */
+  readonly aheadBytes?: number;
+}
+
+export const byKey: AttemptOptions = { byKey: true };
+
+/** The result of an interrupted attempt. Without keys, it has to wait only for the next turn. */
+export class Miss {
+  readonly keys: Buffer[] = [];
+}
+
+interface Attempt {
+  readonly options: AttemptOptions | undefined;
+  readonly readsBefore: number;
+  faults: number;
+  cursorFaults: number;
+  skipped: number;
+  miss: Miss | null;
+}
+
+const pageBytes = 4_096;
+/** The promised 64 leave room for faults that are noticed late, and for the pages of one value. */
+const faultsPerTurn = 12;
+/** Counting the faults after each read would slow a warm table down. */
+const readsPerLook = 6;
+/** A long attempt is expensive to repeat, so it may take one more fault for so many reads. */
+const readsPerFault = 128;
+/** Each disk read adds 1, and each key that was loaded needlessly takes a little away. */
+const coldness = { threshold: 4, max: 64, perNeedlessLoad: 1 / 32, lastsMs: 5_000 } as const;
+const aheadBytesMax = 1_024 * 1_024;
+const recentKeysMax = 65_536;
+/** One instance, because a stack trace costs more than a read. */
+const interruption = new Error('a read of the table was interrupted outside its attempt');
+
+export class PageCache {
+  /** Wraps every callback. */
+  enter: (action: () => void) => void = (action) => action();
+  /** The page faults that the event loop has taken. */
+  faults = 0;
+  readonly loader: PageLoader;
+  readonly #source: PageSource;
+  #attempt: Attempt | null = null;
+  #reads = 0;
+  #readsUntilLook = 0;
+  #turnFaults = 0;
+  #coldness = 0;
+  #coldUntilMs = 0;
+  /** Hashes of the keys that were recently loaded or read while the table was cold, in two generations. */
+  #recent = new Set<number>();
+  #older = new Set<number>();
+  readonly #ready: (() => void)[] = [];
+  #isClosed = false;
+
+  /** Without a source, the table is always in memory. */
+  constructor(source: PageSource = inMemory) {
+    this.#source = source;
+    this.loader = new PageLoader(source, (keys, diskReads) => {
+      for (const key of keys) this.#remember(hashOf(key));
+      this.#cool(diskReads - coldness.perNeedlessLoad * Math.max(0, keys.length - diskReads));
+    });
+  }
+
+  /** Whether reads have recently needed the disk. */
+  get isCold(): boolean {
+    if (this.#coldness > 0 && this.#source.nowMs() >= this.#coldUntilMs) this.#coldness = 0;
+    return this.#coldness >= coldness.threshold;
+  }
+
+  get waitingCount(): number {
+    return this.loader.waitingCount + this.#ready.length;
+  }
+
+  /** `read` may be interrupted at any read of the table, so it must not leave anything half changed. */
+  attempt<T>(read: () => T, options?: AttemptOptions): T | Miss {
+    const outer = this.#attempt;
+    const attempt: Attempt = { options, readsBefore: this.#reads, faults: 0, cursorFaults: 0, skipped: 0, miss: null };
+    this.#attempt = attempt;
+    try {
+      const result = read();
+      return attempt.miss ?? result;
+    } catch (error) {
+      if (error !== interruption || attempt.miss === null) throw error;
+      return attempt.miss;
+    } finally {
+      this.#attempt = outer;
+    }
+  }
+
+  /**
+   * For the `catch` in a loop of independent reads: the loop goes on, so that all its rows are loaded together. The attempt's
+   * result is discarded. Other errors are thrown again.
+   */
+  skip(error: unknown): void {
+    const attempt = this.#attempt;
+    if (error !== interruption || attempt === null) throw error;
+    // A page may end long before its row limit, so the loads grow with the rows that it has really needed.
+    const skippedMax = attempt.options?.byKey === true ? Infinity : 16 + 4 * (this.#reads - attempt.readsBefore);
+    if (++attempt.skipped > skippedMax) throw error;
+  }
+
+  /** For a row that was read a moment ago, which is therefore never interrupted. */
+  reread<T>(read: () => T): T {
+    const attempt = this.#attempt;
+    this.#attempt = null;
+    try {
+      return read();
+    } finally {
+      this.#attempt = attempt;
+    }
+  }
+
+  /** Whether the present attempt has skipped a read. Nothing that it has concluded since may be kept. */
+  get hasSkipped(): boolean {
+    return this.#attempt !== null && this.#attempt.miss !== null;
+  }
+
+  /** Ends the present attempt if it has skipped a read. */
+  endIfSkipped(): void {
+    if (this.hasSkipped) throw interruption;
+  }
+
+  /** Calls back later, when another attempt would get further; never after the table is closed. */
+  load({ keys }: Miss, done: (diskReads: number) => void): void {
+    if (this.#isClosed) return;
+    if (keys.length === 0 && this.#turnFaults > 0) return void this.#ready.push(() => done(0));
+    const resume = (diskReads: number): void => {
+      this.#ready.push(() => done(diskReads));
+      this.#resume();
+    };
+    if (keys.length === 0) this.#source.nextTurn(() => resume(0));
+    else this.loader.load(keys, resume);
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.loader.stop();
+  }
+
+  /** The table calls this before a lookup, and before it opens a cursor. */
+  beforeSeek(key: Buffer): void {
+    const attempt = this.#attempt;
+    if (attempt === null || this.#coldness + this.#turnFaults === 0) return;
+    const isTurnOver = this.#turnFaults >= faultsPerTurn;
+    const isCautious =
+      attempt.faults >= this.#allowanceOf(attempt) ||
+      (attempt.miss !== null && attempt.miss.keys.length > 0) ||
+      (attempt.options?.byKey === true && this.isCold);
+    const needsLoad = (isTurnOver && attempt.faults > 0) || (isCautious && !this.#isRecent(key));
+    if (needsLoad || isTurnOver) this.#interrupt(attempt, needsLoad ? [Buffer.from(key)] : []);
+  }
+
+  /** The table calls this after each lookup and cursor step. Returns whether it has noticed a fault. */
+  afterRead(bytes: number): boolean {
+    this.#reads++;
+    if ((this.#readsUntilLook -= 1 + (bytes >> 12)) > 0) return false;
+    const faults = this.#source.takeFaults();
+    if (faults > 0) this.#count(faults);
+    this.#readsUntilLook = this.isCold || this.#turnFaults > 0 ? 1 : readsPerLook;
+    return faults > 0;
+  }
+
+  /** The table calls this if `afterRead` was true for a cursor, which has read `bytes` so far. */
+  afterCursorFault(place: CursorPlace, bytes: number): void {
+    const attempt = this.#attempt;
+    if (attempt === null) return;
+    if (++attempt.cursorFaults < this.#allowanceOf(attempt) && this.#turnFaults < faultsPerTurn) return;
+    const aheadBytes = Math.max(attempt.options?.aheadBytes ?? 0, pageBytes + 3 * bytes);
+    this.#interrupt(attempt, this.#source.keysAhead(place, Math.min(aheadBytesMax, aheadBytes)));
+  }
+
+  #allowanceOf({ readsBefore }: Attempt): number {
+    return 1 + Math.floor((this.#reads - readsBefore) / readsPerFault);
+  }
+
+  #interrupt(attempt: Attempt, keys: readonly Buffer[]): never {
+    (attempt.miss ??= new Miss()).keys.push(...keys);
+    throw interruption;
+  }
+
+  #count(faults: number): void {
+    if (this.#turnFaults === 0) {
+      this.#source.nextTurn(() => {
+        this.#turnFaults = 0;
+        this.#resume();
+      });
+    }
+    this.faults += faults;
+    this.#turnFaults += faults;
+    if (this.#attempt !== null) this.#attempt.faults += faults;
+    this.#cool(faults);
+  }
+
+  #cool(by: number): void {
+    if (by > 0) this.#coldUntilMs = this.#source.nowMs() + coldness.lastsMs;
+    this.#coldness = Math.max(0, Math.min(coldness.max, this.#coldness + by));
+  }
+
+  #resume(): void {
+    for (let left = this.#ready.length; left > 0 && !this.#isClosed && this.#turnFaults < faultsPerTurn; left--)
+      this.enter(this.#ready.shift() as () => void);
+  }
+
+  #isRecent(key: Buffer): boolean {
+    const hash = hashOf(key);
+    if (this.#older.delete(hash)) this.#remember(hash);
+    return this.#recent.has(hash);
+  }
+
+  #remember(hash: number): void {
+    if (this.#recent.size >= recentKeysMax) [this.#older, this.#recent] = [this.#recent, new Set()];
+    this.#recent.add(hash);
+  }
+}
+
+/** FNV-1a, cut to a small integer. A collision costs one page fault. */
+function hashOf(key: Buffer): number {
+  let hash = 0x811c_9dc5;
+  for (let i = 0; i < key.length; i++) hash = Math.imul(hash ^ (key[i] as number), 0x0100_0193);
+  return hash >>> 2;
+}
+
+const inMemory: PageSource = {
+  jobsMax: 0,
+  takeFaults: () => 0,
+  keysAhead: () => [],
+  nowMs: () => 0,
+  nextTurn: () => {},
+  load: () => {},
+};
