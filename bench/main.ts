@@ -2,6 +2,7 @@
 import { Command } from 'commander';
 import { registerBackup } from './bulk/backup-command.ts';
 import { registerBulk } from './bulk/command.ts';
+import { registerCold } from './cold/command.ts';
 import { registerDashboard } from './dashboard/command.ts';
 import { registerEmbedded } from './embedded/command.ts';
 import { registerEncryption } from './encryption/command.ts';
@@ -28,6 +29,7 @@ import { registerQueues } from './queues/command.ts';
 import { registerOutage } from './queues/outage.ts';
 import { registerLists, registerWatches } from './ranges/command.ts';
 import { registerRelease } from './release/command.ts';
+import { registerReplay } from './replay/command.ts';
 import { registerRestarts } from './restarts/command.ts';
 import { registerSecurity } from './security/command.ts';
 import { registerTimeline } from './timeline/command.ts';
@@ -51,6 +53,8 @@ Without a command: figures. Each has options of its own:
   npm run bench -- lists --figure pages
   npm run bench -- watches --figure expiry --expiring 100000
   npm run bench -- indexes --rows 10000
+  npm run bench -- cold --reader get,list
+  npm run bench -- replay --part takeover
   npm run bench -- ledger
   npm run bench -- gateway
   npm run bench -- encryption
@@ -85,6 +89,8 @@ registerIndexes(program);
 registerLedger(program);
 registerGateway(program);
 registerCompaction(program);
+registerCold(program);
+registerReplay(program);
 registerEncryption(program);
 registerSecurity(program);
 registerParticipants(program);

@@ -18,18 +18,18 @@ const rowKey = (index: number): string => encodeKey(keyOf('row', index));
 /** A place has the partition and slot in its upper bits, and the index, which orders the keys, in the lower. */
 const indexesMax = 2 ** 27;
 
-function* rowsAt(places: Float64Array): Generator<Row[]> {
+function* rowsAt(places: Float64Array, bytes: number): Generator<Row[]> {
   for (let from = 0; from < places.length; from += batchRows) {
     const rows: Row[] = [];
     for (const place of places.subarray(from, from + batchRows)) {
       const index = place - indexesMax * Math.floor(place / indexesMax);
-      rows.push({ key: rowKey(index), version: 1, value: encodeValue(stamped(valueBytes, index, 0, 0)) });
+      rows.push({ key: rowKey(index), version: 1, value: encodeValue(stamped(bytes, index, 0, 0)) });
     }
     yield rows;
   }
 }
 
-export async function fillInBulk(db: Database, keys: number): Promise<void> {
+export async function fillInBulk(db: Database, keys: number, bytes = valueBytes): Promise<void> {
   const router = routerOf(db);
   const places = new Float64Array(keys);
   for (let index = 0; index < keys; index++) {
@@ -39,7 +39,7 @@ export async function fillInBulk(db: Database, keys: number): Promise<void> {
     if (index % 100_000 === 0) await setImmediate();
   }
   places.sort();
-  const content = { id: `${keys} rows`, time: null, prepare: () => Promise.resolve(() => rowsAt(places)) };
+  const content = { id: `${keys} rows`, time: null, prepare: () => Promise.resolve(() => rowsAt(places, bytes)) };
   const loaded = await bulkLoad(new RawCluster(router, { timeoutMs: 60_000 }), content, { what: '', total: keys });
   if (typeof loaded === 'string') throw new Error(`the bulk load did not start: ${loaded}`);
 }
