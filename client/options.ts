@@ -39,6 +39,11 @@ export interface WriteOptions extends OperationOptions {
 export interface TransactionOptions extends WriteOptions {
   /** How often the function may be run, the first time included; at least 1. By default that of `connect`. */
   maxAttempts?: number | undefined;
+  /**
+   * Every attempt reads one consistent state, as `db.snapshot` does. A function that only reads then runs once, without limits on keys
+   * and lists. For `db.transaction`, `db.getMany` and `job.done`; by default false.
+   */
+  snapshot?: boolean | undefined;
 }
 
 export interface ConnectOptions extends LoginOptions {
@@ -103,9 +108,10 @@ export const connectOptionNames: Record<keyof ConnectOptionsInEnvironment, true>
   nodes: true, cluster: true, tls: true, token: true, user: true, password: true, connectTimeoutMs: true, timeoutMs: true,
   maxAttempts: true, protocol: true, cacheBytes: true, environment: true,
 };
-export const operationOptionNames: Record<keyof TransactionOptions, true> = {
+export const operationOptionNames: Record<Exclude<keyof TransactionOptions, 'snapshot'>, true> = {
   timeoutMs: true, signal: true, protocol: true, maxAttempts: true,
 };
+export const transactionOptionNames: Record<keyof TransactionOptions, true> = { ...operationOptionNames, snapshot: true };
 
 /** An option that is mistyped would be one that is silently not heeded. Its value is not told: it may be a secret. */
 export function refuseUnknown(options: unknown, known: object, what: string): void {
@@ -141,8 +147,8 @@ export function refuseOptions([options]: readonly unknown[], method: string): vo
 }
 
 /** @throws DtpError `invalid-argument` for an option that no operation has. */
-export function checkOperationOptions(options: OperationOptions | undefined): void {
-  if (options !== undefined) refuseUnknown(options, operationOptionNames, 'the options of the operation');
+export function checkOperationOptions(options: OperationOptions | undefined, known = operationOptionNames): void {
+  if (options !== undefined) refuseUnknown(options, known, 'the options of the operation');
 }
 
 /** @throws DtpError `invalid-argument` for an option that `connect` has not. */

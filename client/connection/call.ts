@@ -6,7 +6,7 @@
  * certainly nothing was written, or nobody knows.
  */
 import { rejectBy, withoutStack } from '../failure.ts';
-import { checkOperationOptions, invalid, timeoutMsOf, type OperationOptions } from '../options.ts';
+import { checkOperationOptions, invalid, operationOptionNames, timeoutMsOf, type OperationOptions } from '../options.ts';
 import { callChannel, CallTrace, type CallSubject } from './call-trace.ts';
 import { errorOf, isForOverload } from './retry.ts';
 import type { Router } from './routing.ts';
@@ -46,9 +46,9 @@ export abstract class Call<R> implements Abortable {
   readonly #signal: AbortSignal | undefined;
   #settled = false;
 
-  constructor(router: Router, options: OperationOptions | undefined) {
+  constructor(router: Router, options: OperationOptions | undefined, optionNames = operationOptionNames) {
     this.router = router;
-    checkOperationOptions(options);
+    checkOperationOptions(options, optionNames);
     this.timeoutMs = timeoutMsOf(options?.timeoutMs, router.settings.timeoutMs);
     this.deadlineAtMs = router.nowMs() + this.timeoutMs;
     this.#signal = options?.signal ?? undefined;

@@ -1,6 +1,6 @@
 /**
  * The lists of one transaction attempt. Each reads current data merged with the attempt's own writes, and records the
- * range that was read.
+ * range that was read. With a snapshot, the lists and the point reads use its timestamp instead.
  */
 import type { Obstacle } from '../connection/call.ts';
 import type { Footprint } from '../transaction/footprint.ts';
@@ -12,11 +12,12 @@ import type { DtpError } from '../wire/errors.ts';
 import { instantAt } from '../wire/instants.ts';
 import { keyBehind } from '../wire/placement/key-range.ts';
 import type { CommitProtocolName } from '../wire/messages/protocols.ts';
-import type { Version } from '../wire/messages/transaction.ts';
+import type { Value, Version } from '../wire/messages/transaction.ts';
 import { RangeFlag } from '../wire/messages/range-messages.ts';
+import { AttemptSnapshot } from './attempt-snapshot.ts';
 import { warnOfFamilies } from './families-warning.ts';
 import { isInGap } from './gap.ts';
-import { present } from './instant.ts';
+import { present, type Moment } from './instant.ts';
 import { warningOfOtherTypes } from './other-types.ts';
 import { OwnChanges } from './own-changes.ts';
 import { isInstantLost, PageCall, type Ask } from './page-call.ts';
@@ -37,11 +38,14 @@ export class AttemptLists {
    * a new one.
    */
   hasLostInstant = false;
+  /** Set by `openSnapshot`. */
+  snapshot: AttemptSnapshot | null = null;
   /** After a lost snapshot the nodes hold the next ones, because the lists may take longer than the history window. */
   readonly #holdsSnapshots: boolean;
   readonly #lister: Lister;
   readonly #footprint: Footprint;
-  #calls: PageCall[] = [];
+  readonly #calls = new Set<PageCall>();
+  #pointReads = 0;
   #over: (() => DtpError) | null = null;
 
   constructor(lister: Lister, footprint: Footprint, previous: AttemptLists | null) {
@@ -51,17 +55,37 @@ export class AttemptLists {
   }
 
   get obstacle(): Obstacle | null {
-    return this.#calls.find(({ settled, obstacle }) => !settled && obstacle !== null)?.obstacle ?? null;
+    return [...this.#calls].find(({ settled, obstacle }) => !settled && obstacle !== null)?.obstacle ?? null;
   }
 
   /** Whether a page has been requested and has not arrived. */
   get isWaiting(): boolean {
-    return this.#calls.some(({ settled }) => !settled);
+    return this.#calls.size + this.#pointReads > 0;
   }
 
   /** The attempt's writes have no version yet, so their expiry is computed as if they committed now. */
   get presumedVersion(): Version {
     return instantAt(this.#lister.router.environment.clock.wallMs());
+  }
+
+  get moment(): Moment {
+    return this.snapshot?.moment ?? present;
+  }
+
+  /** The snapshot is held until `end`. */
+  async openSnapshot(): Promise<void> {
+    this.snapshot = await AttemptSnapshot.open(this.#lister.router, this.#ask);
+    if (this.#over !== null) this.snapshot.close();
+  }
+
+  /** Flat: version, value. Precondition: the snapshot is open. */
+  async readSnapshot(keys: readonly EncodedKey[]): Promise<(Version | Value)[]> {
+    this.#pointReads++;
+    try {
+      return await (this.snapshot as AttemptSnapshot).read(this.#ask, keys);
+    } finally {
+      this.#pointReads--;
+    }
   }
 
   list(selector: Selector, options: RowOptions = {}): Rows<Row> {
@@ -74,17 +98,18 @@ export class AttemptLists {
     const flags =
       flagsOf(options) |
       (this.#holdsSnapshots ? RangeFlag.hold : 0) |
-      (lookupOf(selector) === undefined ? 0 : RangeFlag.indexRows);
+      (lookupOf(selector) === undefined || this.snapshot !== null ? 0 : RangeFlag.indexRows);
     const listed = this.#footprint.list(range, gap);
-    const pager = new Pager(router, this.#footprint.pages.asking(listed, this.#ask), {
+    const ask = this.snapshot === null ? this.#footprint.pages.asking(listed, this.#ask) : this.#ask;
+    const pager = new Pager(router, ask, {
       range,
       gap,
-      moment: present,
+      moment: this.moment,
       flags,
-      isUrgent: true,
-      isValidated: true,
+      isUrgent: !this.#footprint.defersLimits,
+      isValidated: this.snapshot === null,
     });
-    const entries = [...this.#footprint.entries].filter(({ key }) => !isInGap(key, gap));
+    const entries = [...this.#footprint.entries].filter(({ key, change }) => change !== null && !isInGap(key, gap));
     const own = new OwnChanges(entries, range, options);
     const rowOf = warningOfOtherTypes(router, selection, rowDecoder(space));
     void warnOfFamilies(router, selection);
@@ -103,6 +128,7 @@ export class AttemptLists {
         },
         row: (reader) => {
           this.#footprint.countRow();
+          this.snapshot?.noteExpiry(reader.key, Number(reader.bareCell));
           if (options.reverse === true) seen(reader.key, range.to);
           else seen(range.from, keyBehind(reader.key));
           return rowOf(reader);
@@ -115,6 +141,7 @@ export class AttemptLists {
 
   end(why: () => DtpError): void {
     this.#over = why;
+    this.snapshot?.close();
     for (const call of this.#calls) if (!call.settled) call.abandon(why());
   }
 
@@ -127,13 +154,16 @@ export class AttemptLists {
       { timeoutMs: Math.max(1, Math.round(deadlineAtMs - router.nowMs())) },
       this.#lister,
     );
-    this.#calls = [...this.#calls.filter(({ settled }) => !settled), call];
-    return call.begin().then(
+    const answer = call.begin();
+    this.#calls.add(call);
+    return answer.then(
       (page) => {
+        this.#calls.delete(call);
         if (page.indexRows !== undefined) this.#footprint.offer(page.indexRows);
         return page;
       },
       (error: unknown) => {
+        this.#calls.delete(call);
         this.hasLostInstant ||= isInstantLost(error);
         throw error;
       },

@@ -17,6 +17,9 @@ const trustMs = 1_000;
 
 const trustedUntil = new WeakMap<Router, WeakMap<Index, number>>();
 
+/** The answer for a snapshot cannot change. */
+const builtAt = new WeakMap<Moment, Set<Index>>();
+
 /** @throws (rejects with) DtpError `index-not-built`. */
 export async function requireBuilt(
   router: Router,
@@ -29,8 +32,10 @@ export async function requireBuilt(
   const askedMs = router.nowMs();
   const isPresent = moment.at === NEWEST;
   if (isPresent && askedMs < (trusted.get(index) ?? -Infinity)) return;
+  if (builtAt.get(moment)?.has(index) === true) return;
   if (await isBuilt(router, index, moment, options)) {
     if (isPresent) trusted.set(index, askedMs + trustMs);
+    else builtAt.set(moment, new Set(builtAt.get(moment)).add(index));
     return;
   }
   // The first write to an empty space marks its indexes as built, and may have happened between these reads.

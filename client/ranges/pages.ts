@@ -25,7 +25,7 @@ export interface Scan {
 }
 
 /** A node's current read timestamp may lag its clock by about half of this. */
-const presentLagMs = 100;
+export const presentLagMs = 100;
 
 export class Pager {
   readonly #ask: Ask;

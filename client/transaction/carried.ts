@@ -21,6 +21,11 @@ export interface Carried {
 
 export const nothingCarried: Carried = { rows: new Map(), pages: new Map(), presumed: new Set() };
 
+/** For an attempt on a snapshot, to which neither cached rows nor those of a lost attempt belong. */
+export function withoutReads(carried: Carried | null): Carried {
+  return carried === null ? nothingCarried : { ...nothingCarried, presumed: carried.presumed };
+}
+
 /** Leaves out rows with an expiry, because only a node can tell whether they have expired by now. */
 export function offeredBy(rows: FlatRows, offered = new Map<EncodedKey, Offered>()): Map<EncodedKey, Offered> {
   for (let i = 0; i < rows.length; i += 3) {

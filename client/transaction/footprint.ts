@@ -116,6 +116,10 @@ const riskMax = 0.1;
 
 export class Footprint {
   wantsResults = false;
+  /** The limits protect the commit, so an attempt that reads a snapshot is free of them until its first change. */
+  defersLimits = false;
+  /** The first deferred limit that was exceeded. The attempt cannot commit then, so its further reads are not recorded. */
+  excess: DtpError | null = null;
   readonly #partitionOf: (key: EncodedKey) => number;
   readonly #cache: Cache;
   readonly #entries = new Map<EncodedKey, Entry>();
@@ -145,7 +149,7 @@ export class Footprint {
     const encoded = encodeKey(key);
     const known = this.#entries.get(encoded);
     if (known !== undefined) return known;
-    if (this.#entries.size === limits.transactionKeysMax) throw tooLarge('keys', limits.transactionKeysMax + 1, limits.transactionKeysMax);
+    if (this.#entries.size === limits.transactionKeysMax) this.#exceed('keys', limits.transactionKeysMax + 1, limits.transactionKeysMax);
     this.#grow(encoded.length);
     const entry: Entry = {
       key: encoded, partition: this.#partitionOf(encoded), read: 'unknown', isCached: false, version: 0, value: null,
@@ -159,7 +163,7 @@ export class Footprint {
       entry.version = offered.version;
       entry.value = offered.value;
     }
-    this.#entries.set(encoded, entry);
+    if (this.excess === null) this.#entries.set(encoded, entry);
     return entry;
   }
 
@@ -220,6 +224,7 @@ export class Footprint {
   }
 
   write(entry: Entry, value: Value): void {
+    this.#enforceLimits();
     const before = entry.change?.kind === 'write' ? entry.change.value : null;
     this.#grow((value?.length ?? 0) - (before?.length ?? 0));
     entry.change = { kind: 'write', value };
@@ -227,6 +232,7 @@ export class Footprint {
 
   /** Adds an operation behind those that the key has already. */
   operate(entry: Entry, operation: Operation): void {
+    this.#enforceLimits();
     if (this.#operations === limits.transactionKeysMax)
       throw tooLarge('operations', limits.transactionKeysMax + 1, limits.transactionKeysMax);
     this.#grow(entry.key.length + operation.operand.length + (operation.min?.length ?? 0) + (operation.max?.length ?? 0));
@@ -238,10 +244,10 @@ export class Footprint {
   /** A list begins, of which nothing is seen yet. */
   list(range: KeyRange, gap: Span | null = null): Listed {
     const allowed = limits.transactionRangesMax;
-    if (this.#listed.length === allowed) throw tooLarge('lists', allowed + 1, allowed);
+    if (this.#listed.length === allowed) this.#exceed('lists', allowed + 1, allowed);
     this.#grow(range.from.length + range.to.length);
     const listed = { ...range, to: range.from, at: 0, gap };
-    this.#listed = [...this.#listed, listed];
+    if (this.excess === null) this.#listed = [...this.#listed, listed];
     return listed;
   }
 
@@ -251,7 +257,7 @@ export class Footprint {
   }
 
   countRow(): void {
-    if (++this.#rows > limits.transactionRowsMax) throw tooLarge('rows in its lists', this.#rows, limits.transactionRowsMax);
+    if (++this.#rows > limits.transactionRowsMax) this.#exceed('rows in its lists', this.#rows, limits.transactionRowsMax);
   }
 
   /** The user's form of a key that a node named, if it is one of this transaction's. */
@@ -319,9 +325,19 @@ export class Footprint {
     return this.#listed === noRanges ? order : withRanges(order, this.#listed.filter(isSeen));
   }
 
+  #enforceLimits(): void {
+    if (this.excess !== null) throw this.excess;
+    this.defersLimits = false;
+  }
+
+  #exceed(what: string, actual: number, allowed: number): void {
+    if (!this.defersLimits) throw tooLarge(what, actual, allowed);
+    this.excess ??= tooLarge(what, actual, allowed, ' unless it only reads');
+  }
+
   #grow(bytes: number): void {
     const grown = this.#bytes + bytes;
-    if (grown > limits.transactionBytesMax) throw tooLarge('bytes of keys and values', grown, limits.transactionBytesMax);
+    if (grown > limits.transactionBytesMax) this.#exceed('bytes of keys and values', grown, limits.transactionBytesMax);
     this.#bytes = grown;
   }
 }
@@ -392,8 +408,8 @@ function byPartitionAndKey(a: Entry, b: Entry): number {
   return a.partition - b.partition || (a.key < b.key ? -1 : a.key > b.key ? 1 : 0);
 }
 
-function tooLarge(what: string, actual: number, allowed: number): DtpError {
-  return new DtpError('transaction-too-large', `The transaction has ${actual} ${what}; ${allowed} are allowed.`, {
+function tooLarge(what: string, actual: number, allowed: number, condition = ''): DtpError {
+  return new DtpError('transaction-too-large', `The transaction has ${actual} ${what}; ${allowed} are allowed${condition}.`, {
     actual, allowed, unit: what,
   });
 }

@@ -5,6 +5,7 @@
  * compiles and is always true. A write after the function has returned, as in `forEach(async …)`, fails the
  * transaction.
  */
+import type { Router } from '../connection/routing.ts';
 import { inspect } from '../inspect.ts';
 import type { Key } from '../keys/keys.ts';
 import type { Environment } from '../wire/environment.ts';
@@ -16,6 +17,8 @@ const warned = new Set<unknown>();
 
 /** Enough microtasks for a cached read to pass through a few nested async functions. */
 const idleMicrotasks = 8;
+/** Only a function that leaves a read behind waits for it, so polling is good enough. */
+const drainPollMs = 2;
 const nextMicrotask = Promise.resolve();
 
 /** Warns once per first key part. */
@@ -32,7 +35,7 @@ export function warnOfUnusedRead(environment: Environment, key: Key): void {
  * Calls back when the transaction has been unused for a few microtasks. Waiting for an event-loop tick would delay
  * every commit.
  */
-export function whenIdle(transaction: { readonly activity: number }, action: () => void): void {
+function whenIdle(transaction: { readonly activity: number }, action: () => void): void {
   let seen = transaction.activity;
   let left = idleMicrotasks;
   const step = (): void => {
@@ -41,6 +44,15 @@ export function whenIdle(transaction: { readonly activity: number }, action: () 
     else void nextMicrotask.then(step);
   };
   step();
+}
+
+/** Calls back when the transaction is idle and waits for no answer. */
+export function whenDrained(router: Pick<Router, 'later'>, transaction: { readonly activity: number }, isWaiting: () => boolean, action: () => void): void {
+  const step = (): void => {
+    if (isWaiting()) router.later(drainPollMs, () => whenIdle(transaction, step));
+    else action();
+  };
+  whenIdle(transaction, step);
 }
 
 export function lateWrite(key: Key): DtpError {

@@ -4,6 +4,8 @@ import type { Commit } from './commit.ts';
 
 /** The state of a transaction's run. */
 export type Phase =
+  /** The attempt waits for its snapshot. */
+  | { at: 'opening' }
   /** The function runs. */
   | { at: 'running' }
   /** The function has returned, and calls that it did not await are finishing. */

@@ -16,13 +16,13 @@ import type { CallSubject } from '../connection/call-trace.ts';
 import { Commit, pauseMs, type Committer } from './commit.ts';
 import type { Reservation } from './reservation.ts';
 import { keepStack } from '../failure.ts';
-import { nothingCarried, type Carried } from './carried.ts';
+import { nothingCarried, withoutReads, type Carried } from './carried.ts';
 import { Footprint, type Entry, type Order } from './footprint.ts';
 import { conflictsInHaste, Losses } from './losses.ts';
-import { lateWrite, warnOfUnusedRead, warnOfLateCall, whenIdle } from './missing-await.ts';
+import { lateWrite, warnOfUnusedRead, warnOfLateCall, whenDrained } from './missing-await.ts';
 import type { EncodedKey, Key } from '../keys/keys.ts';
 import { DrawnNumbers, type Numbers } from './numbers.ts';
-import { invalid, maxAttemptsOf, protocolOf, type TransactionOptions } from '../options.ts';
+import { flagOf, invalid, maxAttemptsOf, protocolOf, transactionOptionNames, type TransactionOptions } from '../options.ts';
 import { trackPools } from './pool-use.ts';
 import type { Phase } from './phase.ts';
 import { AttemptLists, type Lister } from '../ranges/attempt-lists.ts';
@@ -41,9 +41,6 @@ import type { Results } from '../wire/messages/results.ts';
 
 /** What is chained to it runs behind all that is due already. */
 const nextMicrotask = Promise.resolve();
-
-/** Only a function that leaves a read behind waits for it, so polling is good enough. */
-const drainPollMs = 2;
 
 /** After this many losses, a rerun keeps nothing of the previous attempt: what it kept may be why it loses. */
 const reusingLossesMax = 2;
@@ -66,6 +63,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
   #caller!: AsyncResource;
   readonly maxAttempts: number;
   readonly #protocol: number | null;
+  readonly #readsSnapshot: boolean;
   readonly #numbers: DrawnNumbers;
   #attempts = 0;
   #attemptAtMs = 0;
@@ -84,15 +82,16 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
   readonly #losses = new Losses();
   /** Whether the function, in its last run, has given a promise, and not its result at once. */
   #hasPromised = false;
-  #readings: Reading<Entry>[] = [];
+  readonly #readings: Reading<Entry>[] = [];
 
   constructor(router: Router, run: (tx: Tx) => R | PromiseLike<R>, options: TransactionOptions | undefined, setup: TransactionSetup<Tx>) {
-    super(router, options);
+    super(router, options, transactionOptionNames);
     this.#numbers = new DrawnNumbers(setup.numbers);
     this.#create = setup.create;
     if (typeof run !== 'function') throw invalid('fn', 'a function', run);
     this.#run = run;
     this.maxAttempts = maxAttemptsOf(options?.maxAttempts, router.settings.maxAttempts);
+    this.#readsSnapshot = flagOf('snapshot', options?.snapshot);
     this.namedProtocol = options?.protocol;
     this.#protocol = protocolOf(options?.protocol, router.settings.protocol);
   }
@@ -142,7 +141,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
 
   get #isOpen(): boolean {
     const { at } = this.#phase;
-    return at === 'running' || at === 'draining' || at === 'completing';
+    return at === 'opening' || at === 'running' || at === 'draining' || at === 'completing';
   }
 
   get #runMs(): number {
@@ -212,12 +211,19 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
     this.#attempts++;
     this.#attemptAtMs = this.router.nowMs();
     this.router.countAttempt(this.#attempts);
-    this.#phase = { at: 'running' };
     this.#losses.streak?.attemptStarts();
-    this.#footprint = new Footprint(this.router.partitionOf, this.router.cache, carried);
+    this.#footprint = new Footprint(this.router.partitionOf, this.router.cache, this.#readsSnapshot ? withoutReads(carried) : carried);
+    this.#footprint.defersLimits = this.#readsSnapshot;
     this.#draw = this.#numbers.forRun();
-    const transaction = this.#open();
-    this.#transaction = transaction;
+    this.#transaction = this.#open();
+    if (!this.#readsSnapshot) return this.#callFunction();
+    this.#phase = { at: 'opening' };
+    this.#lists?.openSnapshot().then(() => this.settled || this.#callFunction(), (error: unknown) => this.fail(error));
+  }
+
+  #callFunction(): void {
+    const transaction = this.#transaction;
+    this.#phase = { at: 'running' };
     const isCurrent = (): boolean => this.#phase.at === 'running' && this.#transaction === transaction;
     // An async function that awaits nothing is done before this is true.
     let hasWaited = false;
@@ -264,24 +270,32 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
     const phase: Phase = { at: 'draining', lateKey: undefined };
     const transaction = this.#transaction;
     this.#phase = phase;
-    const step = (): void => {
+    const isWaiting = (): boolean => this.#readings.length > 0 || this.#lists?.isWaiting === true || transaction.isDrawing;
+    whenDrained(this.router, transaction, () => this.#phase === phase && isWaiting(), () => {
       if (this.#phase !== phase) return;
-      if (this.#readings.length > 0 || this.#lists?.isWaiting === true || transaction.isDrawing) {
-        this.router.later(drainPollMs, () => whenIdle(transaction, step));
-        return;
-      }
       this.#endAttempt(() => {
         warnOfLateCall(this.router.environment);
         return functionHasEnded();
       });
       if (phase.lateKey !== undefined) return this.#reject(lateWrite(phase.lateKey));
+      if (this.#onlyReadsSnapshot) return this.#resolve(undefined);
+      if (this.#footprint.excess !== null) return this.#reject(this.#footprint.excess);
+      this.#footprint.defersLimits = false;
+      if (this.#lists?.snapshot?.hasExpiredKeys === true) this.#lists.snapshot.deleteExpiredKeysBefore(this.currentAttempt());
       if (this.#hooks?.hasBeforeHooks === true) this.#complete(this.#hooks);
       else this.#send();
-    };
-    whenIdle(transaction, step);
+    });
   }
 
-  /** The hooks get an object of their own, so that the application cannot change the attempt behind their backs. */
+  /** Such an attempt needs no validation. A hook before the commit counts as a write, because it may make one. */
+  get #onlyReadsSnapshot(): boolean {
+    return this.#readsSnapshot && !this.#footprint.hasChanges && this.#hooks?.hasBeforeHooks !== true;
+  }
+
+  /**
+   * The hooks get an object of their own, so that the application cannot change the attempt behind their backs. It reads the present:
+   * a snapshot would lack the records that joined branches have written meanwhile.
+   */
   #complete(hooks: Attempt<Tx>): void {
     const phase: Phase = { at: 'completing' };
     this.#phase = phase;
@@ -313,6 +327,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
     if (this.#hooks?.isTransient?.(thrown) === true) return this.retryAttempt(thrown);
     this.#endAttempt();
     keepStack(thrown);
+    if (this.#onlyReadsSnapshot || this.#footprint.excess !== null) return this.#reject(thrown);
     // What may succeed unchanged comes from nodes that could not answer, and not from what was read.
     if (thrown instanceof DtpError && thrown.retryable) return this.#reject(thrown);
     if (this.#lists?.hasLostInstant !== true) return this.#failIfTrue(thrown);
@@ -453,8 +468,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
   }
 
   #abandonReadings(): void {
-    for (const reading of this.#readings) reading.abandon();
-    this.#readings = [];
+    for (const reading of this.#readings.splice(0)) reading.abandon();
   }
 
   #drop(reading: Reading<Entry>): void {

@@ -14,6 +14,7 @@ import { boundedBy, resultOf, valueAfter } from './operation-result.ts';
 import { PromisedRead } from './promised-read.ts';
 import { invalid, refuseOptions, refuseUnknown } from '../options.ts';
 import type { AttemptLists } from '../ranges/attempt-lists.ts';
+import type { Moment } from '../ranges/instant.ts';
 import type { Row, RowOptions, Rows } from '../ranges/rows.ts';
 import type { Selector, TypedSelector } from '../ranges/selector.ts';
 import { decodeOf, encodeFor } from '../keys/stored.ts';
@@ -289,6 +290,11 @@ export class Transaction {
     this.#footprint.wantsResults = true;
   }
 
+  /** For layers: the timestamp at which this object reads. @internal */
+  get moment(): Moment {
+    return this.#lists.moment;
+  }
+
   /** For layers: the keys that count towards the limit so far. @internal */
   get keyCount(): number {
     return this.#footprint.keyCount;
@@ -341,7 +347,7 @@ export class Transaction {
   end(why: () => DtpError): void {
     this.#over = why;
     this.#lists.end(why);
-    this.#wanted = [];
+    if (this.#wanted.length > 0) this.failed(this.#wanted.splice(0), why());
     for (const entry of this.#footprint.entries) {
       if (entry.read === 'asked') for (const waiter of takeWaiters(entry)) waiter.reject(why());
     }
@@ -385,9 +391,17 @@ export class Transaction {
     const wanted = this.#wanted;
     this.#wanted = [];
     if (wanted.length === 0) return;
+    if (this.#lists.snapshot !== null) return this.#readSnapshot(wanted);
     const cached = this.#footprint.riskCached(wanted);
     if (cached === null) this.#fetch(wanted);
     else this.arrived(wanted, cached);
+  }
+
+  #readSnapshot(wanted: readonly Entry[]): void {
+    this.#lists.readSnapshot(wanted.map(({ key }) => key)).then(
+      (found) => (this.#over === null ? this.arrived(wanted, found) : this.failed(wanted, this.#over())),
+      (error: unknown) => this.failed(wanted, error as DtpError),
+    );
   }
 
   #write(key: Key, value: Value): void {

@@ -11,7 +11,6 @@ import { refuseUnknown } from '../../options.ts';
 import { AttemptRows } from '../../ranges/attempt-lists.ts';
 import { requireBuilt } from '../../ranges/index-state.ts';
 import { checkLookup } from '../../ranges/index-warnings.ts';
-import { present } from '../../ranges/instant.ts';
 import { lookupPageRows, missingEntryOf, rowOfEntry, type Target } from '../../ranges/lookup.ts';
 import type { Stored } from '../../ranges/point-read.ts';
 import { flagsOf, rowOptionNames, type Row, type RowOptions, type Rows } from '../../ranges/rows.ts';
@@ -48,7 +47,7 @@ export function lookUp(
   const page = async (count: number): Promise<Found[]> => {
     const isFirst = own === null;
     if (own === null) {
-      await requireBuilt(router, lookup.index, present, { signal: attempt.signal });
+      await requireBuilt(router, lookup.index, tx.moment, { signal: attempt.signal });
       own = await ownEntries;
     }
     const entries: [entry: EncodedKey, row: EncodedKey | null][] = [];

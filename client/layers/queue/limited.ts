@@ -42,7 +42,7 @@ export function limited<Tx>(db: Handle<Tx>, given: TransactionOptions = {}, scop
 /** Separates the options that every call takes from those of the operation itself. */
 export function splitOptions<O extends TransactionOptions>(
   options: O,
-): [TransactionOptions, Omit<O, keyof TransactionOptions>] {
+): [TransactionOptions, Omit<O, Exclude<keyof TransactionOptions, 'snapshot'>>] {
   const { signal, timeoutMs, protocol, maxAttempts, ...own } = options;
   return [{ signal, timeoutMs, protocol, maxAttempts }, own];
 }

@@ -1,5 +1,5 @@
 /** One attempt at a message, from the call of the handler to the record of its outcome. */
-import { checkOperationOptions, invalid, type TransactionOptions } from '../../../options.ts';
+import { checkOperationOptions, invalid, transactionOptionNames, type TransactionOptions } from '../../../options.ts';
 import type { Timer } from '../../../wire/environment.ts';
 import { DtpError } from '../../../wire/errors.ts';
 import type { Transaction } from '../../transaction.ts';
@@ -316,7 +316,7 @@ export class JobRun<Message> {
     const first = runs[0] as JobRun<M>;
     const { completions } = first.#context;
     if (fn !== undefined && typeof fn !== 'function') throw invalid('fn', 'a function', fn);
-    checkOperationOptions(options);
+    checkOperationOptions(options, transactionOptionNames);
     for (const run of runs) {
       // A handler that returns because of its signal has not done the work.
       if (run.#abortedBy !== undefined)

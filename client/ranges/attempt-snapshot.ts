@@ -1,0 +1,75 @@
+/** The snapshot that one attempt of a transaction reads, if the transaction has the option `snapshot`. */
+import type { Router } from '../connection/routing.ts';
+import { decodeParts } from '../keys/key-parts.ts';
+import type { EncodedKey } from '../keys/keys.ts';
+import type { Attempt } from '../transaction/attempt.ts';
+import { GetCall } from '../transaction/single.ts';
+import { limits } from '../wire/limits.ts';
+import type { Value, Version } from '../wire/messages/transaction.ts';
+import { dueMsOf } from '../wire/values/expiry.ts';
+import { HistoryHold, requestHold } from './history-hold.ts';
+import { present, type Moment } from './instant.ts';
+import type { Ask } from './page-call.ts';
+import { presentLagMs } from './pages.ts';
+import { readMany } from './read-many.ts';
+
+/** An attempt that has read more keys cannot commit. */
+const expiredKeysMax = limits.transactionKeysMax + limits.transactionRowsMax;
+
+export class AttemptSnapshot {
+  readonly moment: Moment;
+  readonly #router: Router;
+  readonly #hold: HistoryHold;
+  /** Added to the client's monotonic time, it gives an upper bound on the nodes' time of day. */
+  readonly #clockOffsetMs: number;
+  /** The keys that may have expired before the function read them. */
+  readonly #expired = new Set<EncodedKey>();
+
+  static async open(router: Router, ask: Ask): Promise<AttemptSnapshot> {
+    const askedMs = router.nowMs();
+    return new AttemptSnapshot(router, new HistoryHold(router, await requestHold(router, ask, present)), askedMs);
+  }
+
+  private constructor(router: Router, hold: HistoryHold, askedMs: number) {
+    this.moment = hold.moment;
+    this.#router = router;
+    this.#hold = hold;
+    this.#clockOffsetMs = router.wallMsAt(hold.moment.at) + presentLagMs - askedMs;
+  }
+
+  get hasExpiredKeys(): boolean {
+    return this.#expired.size > 0;
+  }
+
+  /** Flat: version, value. An absent key gets the snapshot's timestamp, so that a commit detects any later write of it. */
+  async read(ask: Ask, keys: readonly EncodedKey[]): Promise<(Version | Value)[]> {
+    const found = await readMany(this.#router, ask, keys, this.moment);
+    const absent = { version: this.moment.at, value: null };
+    return keys.flatMap((key) => {
+      const { version, value } = found.get(key) ?? absent;
+      this.noteExpiry(key, dueMsOf(value, version) ?? 0);
+      return [version, value];
+    });
+  }
+
+  /** Call it for each key that the function sees. `dueMs` is 0 for a key without an expiry. */
+  noteExpiry(key: EncodedKey, dueMs: number): void {
+    if (dueMs === 0 || this.#expired.size >= expiredKeysMax) return;
+    if (dueMs <= this.#router.nowMs() + this.#clockOffsetMs) this.#expired.add(key);
+  }
+
+  /**
+   * A snapshot shows an expired key until it is deleted, but no commit may depend on one. A read of the present has the nodes
+   * delete such a key, so that the validation fails.
+   */
+  deleteExpiredKeysBefore(attempt: Attempt<unknown>): void {
+    const options = { signal: attempt.signal, timeoutMs: limits.deadlineMsMax };
+    const read = async (key: EncodedKey): Promise<void> =>
+      new GetCall(this.#router, decodeParts(key), options, () => {}).begin();
+    attempt.beforeCommit('write', async () => void (await Promise.all([...this.#expired].map(read))));
+  }
+
+  close(): void {
+    this.#hold.release();
+  }
+}
