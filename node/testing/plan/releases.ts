@@ -19,8 +19,8 @@ export const releases = {
 export type ReleaseName = keyof typeof releases;
 export const releaseNames = Object.keys(releases) as ReleaseName[];
 
-/** Either all processes run the current release, or several releases run side by side and change, as in an upgrade. */
-export const mixtures = ['present', 'both'] as const;
+/** Either all processes run the current release, or several releases run side by side and change, as in an upgrade. `previous` mixes only the last two. */
+export const mixtures = ['present', 'both', 'previous'] as const;
 export type Mixture = (typeof mixtures)[number];
 
 export interface ReleasesPlan {
@@ -39,11 +39,12 @@ export interface ReleasesPlan {
 
 /** The current release is tested most. */
 const drawn: readonly Mixture[] = ['present', 'present', 'both'];
+const lastTwo: readonly ReleaseName[] = ['fourth', 'present'];
 const exchanges: readonly (readonly ReleaseName[])[] = [
   ['first', 'present'],
   ['second', 'present'],
   ['third', 'present'],
-  ['fourth', 'present'],
+  lastTwo,
   ['present', 'next'],
   releaseNames,
 ];
@@ -62,8 +63,8 @@ export function drawMixture(random: Random): Mixture {
 }
 
 export function drawReleases(random: Random, nodes: number, mixture: Mixture): ReleasesPlan {
-  if (mixture !== 'both') return allOf(mixture, nodes);
-  const exchanged = random.pick(exchanges);
+  if (mixture === 'present') return allOf(mixture, nodes);
+  const exchanged = mixture === 'previous' ? lastTwo : random.pick(exchanges);
   const mixed = Array.from({ length: nodes }, () => random.pick(exchanged));
   // A large cluster nearly always has a node of the first release and so keeps the ring. Old programs must meet a chain
   // too.

@@ -57,7 +57,7 @@ export const usage = `usage: npm run sim -- [options]
 ${wrapped([...faults.keys()], 84).map((line) => `                      ${line}`).join('\n')}
                       or none
   --protocol <names>  commit protocols, separated by commas: ${commitProtocols.join(', ')} (default: set by the seed)
-  --release <name>    present, or both: mixed with older and newer protocol versions and levels (default: set by the seed)
+  --release <name>    present; previous: mixed with 0.4.0; both: with older and newer releases (default: set by the seed)
   --nodes <count>     number of nodes, up to ${limits.membersMax} (default: set by the seed)
   --endorsed          short runs with three replicas, in which most commits are endorsed
   --heals             the cluster replaces absent members (default: set by the seed)
@@ -86,6 +86,7 @@ export function readArguments(words: readonly string[]): Arguments | null {
   if (Object.hasOwn({ ...rangeWorkloads, ...layerWorkloads }, workload ?? '') && (releases ?? 'present') !== 'present') {
     throw new UsageError(`the first release can't run the workload ${workload}; take --release present`);
   }
+  if (workload === 'order-entry' && releases === 'both') throw new UsageError('order-entry needs --release present or previous');
   const nodes = values.nodes === undefined ? undefined : nodeCountOf(values.nodes);
   const heals = values.heals || undefined;
   if (heals && (releases ?? 'present') !== 'present') throw new UsageError('--heals needs --release present');

@@ -23,6 +23,7 @@ import { drawConditions, drawSites, longLatencyMs, slownessOf, type Conditions }
 import { drawCrowds, type CrowdPlan } from './crowds.ts';
 import { withEncryption } from './encryption.ts';
 import { drawUnequalDistances, endorsedScale, withEndorsements } from './endorsed.ts';
+import { orderEntryChance, previousReleaseChance, withFewCalls } from './order-entry.ts';
 import { drawHistory, drawReaders, type ReaderPlan } from './past.ts';
 import { absenceFaults, durationWithHealingMs, selfHealingChance, withSelfHealing } from './self-healing.ts';
 import { drawMixture, drawReleases, hasFirstRelease, type Mixture } from '../../../node/testing/plan/releases.ts';
@@ -106,6 +107,8 @@ function drawUnaudited(options: PlanOptions): Plan {
   const isOrdinary = [options.workload, options.faults, options.releases].every((option) => option === undefined);
   const isOfLoads = isOrdinary && new Random(String(options.seed)).fork('bulk load').chance(loadsChance);
   if (isOfLoads) return drawPlan({ ...options, workload: 'loads' });
+  const isOfOrders = isOrdinary && options.endorsed !== true && new Random(String(options.seed)).fork('orders').chance(orderEntryChance);
+  if (isOfOrders || options.workload === 'order-entry') return drawForOrders(options);
   const needsRanges = Object.hasOwn({ ...rangeWorkloads, ...layerWorkloads }, options.workload ?? '');
   const plan = drawForKeys(needsRanges ? { ...options, releases: 'present' } : options);
   const { seed, shape, durationMs: lengthMs } = plan;
@@ -119,6 +122,15 @@ function drawUnaudited(options: PlanOptions): Plan {
     return { ...plan, shape: { ...shape, history }, passerByPauseMs: null, crowds: [], injections };
   }
   return { ...plan, workload, shape: { ...shape, history }, readers: drawReaders(random.fork('readers'), lengthMs) };
+}
+
+function drawForOrders(options: PlanOptions): Plan {
+  const random = new Random(String(options.seed)).fork('order entry');
+  const mayMix = options.heals !== true && options.faults?.includes(access.name) !== true;
+  const releases = options.releases ?? (mayMix && random.chance(previousReleaseChance) ? 'previous' : 'present');
+  const plan = drawForKeys({ ...options, workload: 'order-entry', releases });
+  const shape = { ...plan.shape, history: drawHistory(random.fork('history'), plan.conditions, plan.workload) };
+  return { ...plan, shape, clients: withFewCalls(plan.clients), passerByPauseMs: null, crowds: [], readers: [] };
 }
 
 /** All but what is about ranges and the past. */

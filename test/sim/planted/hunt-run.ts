@@ -13,6 +13,7 @@ import { tryLoads } from './blocks/loads.ts';
 import { tryRefills } from './blocks/refills.ts';
 import { trySnapshots } from './blocks/snapshots.ts';
 import { tryCompaction } from './compaction.ts';
+import { tryConsistentReads } from './consistent-reads.ts';
 import { tryDamagedDisks } from './damaged-disks.ts';
 import { tryEncryption } from './encryption.ts';
 import { tryIndependence } from './independence.ts';
@@ -31,6 +32,7 @@ const trials = {
   jointBank: tryJointBank,
   jointRestore: tryJointRestore,
   decidingBank: tryDecidingBank,
+  consistentReads: tryConsistentReads,
   heldKeys: tryHeldKeys,
   jointSteps: tryJointSteps,
   damagedDisks: tryDamagedDisks,

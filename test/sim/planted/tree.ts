@@ -81,7 +81,7 @@ export class Tree {
     }
     // vitest loads modules unchanged only from a folder named dist.
     this.directory = path.join(mkdtempSync(path.join(os.tmpdir(), 'dtp-cluster-planted-')), 'dist');
-    for (const root of ['client', 'node', 'test/sim', 'test/unit/backup']) {
+    for (const root of ['client', 'node', 'bench/order-entry', 'test/sim', 'test/unit/backup']) {
       const filter = (file: string): boolean => !file.endsWith('.map');
       cpSync(path.join(project, 'dist', root), path.join(this.directory, root), { recursive: true, filter });
     }

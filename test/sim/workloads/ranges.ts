@@ -175,7 +175,7 @@ export class RangeReader {
     };
     const { error } = await ended(consume(), this.#expected);
     if (error?.code !== 'history-gone') return true;
-    this.#demandCause(error, wallMsOf(batches.at(-1)?.[0]?.version ?? at));
+    demandCause(this.#chronicle, error, wallMsOf(batches.at(-1)?.[0]?.version ?? at));
     return false;
   }
 
@@ -200,17 +200,17 @@ export class RangeReader {
       `reads ${at === undefined ? 'the present' : `at ${words.version(at)}`} ${error?.message ?? ''}`,
     );
     if (error?.code === 'history-gone')
-      this.#demandCause(error, at === undefined ? begunMs - presentLagMs : wallMsOf(at));
+      demandCause(this.#chronicle, error, at === undefined ? begunMs - presentLagMs : wallMsOf(at));
     else if (error !== undefined && error.code !== 'not-supported' && !this.#client.hasty) throw error;
     return result;
   }
+}
 
-  #demandCause({ message }: DtpError, instantMs: number): void {
-    const { plan, clocksMs, leadMs } = this.#chronicle;
+/** Throws unless the history of that time may be gone. */
+export function demandCause({ plan, clocksMs, leadMs }: Chronicle, { message }: DtpError, instantMs: number): void {
     const ageMs = Math.ceil(clocksMs.most + leadMs - instantMs);
     if (mayLosePast(plan) || ageMs >= (plan.shape.history?.windowMs ?? Infinity)) return;
     throw new Error(`history is gone without cause, ${ageMs} ms back by the fastest clock: ${message}`);
-  }
 }
 
 /** The read timestamp chosen for the present may lag by this much. */

@@ -6,6 +6,7 @@ import { jobEdits, jobLimits } from './job-controls.ts';
 import { loads } from './loads.ts';
 import { ledger } from './ledger.ts';
 import { multi } from './multi.ts';
+import { orderEntry } from './order-entry.ts';
 import { outbox } from './outbox.ts';
 import { phantoms } from './phantoms.ts';
 import { queues } from './queues.ts';
@@ -28,4 +29,5 @@ export const workloads: Readonly<Record<string, MakeWorkload>> = {
   ...keyWorkloads,
   ...rangeWorkloads,
   ...layerWorkloads,
+  'order-entry': orderEntry,
 };
