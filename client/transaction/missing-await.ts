@@ -47,7 +47,12 @@ function whenIdle(transaction: { readonly activity: number }, action: () => void
 }
 
 /** Calls back when the transaction is idle and waits for no answer. */
-export function whenDrained(router: Pick<Router, 'later'>, transaction: { readonly activity: number }, isWaiting: () => boolean, action: () => void): void {
+export function whenDrained(
+  router: Pick<Router, 'later'>,
+  transaction: { readonly activity: number },
+  isWaiting: () => boolean,
+  action: () => void,
+): void {
   const step = (): void => {
     if (isWaiting()) router.later(drainPollMs, () => whenIdle(transaction, step));
     else action();

@@ -19,7 +19,10 @@ export const releases = {
 export type ReleaseName = keyof typeof releases;
 export const releaseNames = Object.keys(releases) as ReleaseName[];
 
-/** Either all processes run the current release, or several releases run side by side and change, as in an upgrade. `previous` mixes only the last two. */
+/**
+ * Either all processes run the current release, or several releases run side by side and change, as in an upgrade.
+ * `previous` mixes only the last two.
+ */
 export const mixtures = ['present', 'both', 'previous'] as const;
 export type Mixture = (typeof mixtures)[number];
 

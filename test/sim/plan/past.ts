@@ -32,7 +32,8 @@ const ampleBytes = 65_536 * KiB;
  * collected. The window must be long enough to read a page, and to run a whole transaction that lists.
  */
 export function drawHistory(random: Random, conditions: Conditions, workload: string): HistorySettings {
-  const leastMs = Math.ceil(2 * longLatencyMs(conditions) + 100) * (workload === 'phantoms' || workload === 'order-entry' ? 8 : 1);
+  const leastMs =
+    Math.ceil(2 * longLatencyMs(conditions) + 100) * (workload === 'phantoms' || workload === 'order-entry' ? 8 : 1);
   const windowMs = Math.max(leastMs, random.pick([100, 100, 300, 1_000, 300_000, 300_000]));
   return { windowMs, bytesMax: random.chance(0.2) ? 2 * KiB : ampleBytes };
 }

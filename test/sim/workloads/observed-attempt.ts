@@ -74,7 +74,8 @@ export class ObservedAttempt {
     for (const [key, value] of this.#values) {
       const stored = commits.writeAt(key, at)?.value;
       const expected = stored ? decodeValue(stored) : undefined;
-      if (!isDeepStrictEqual(value, expected)) return `${words.key(key)} as ${brief(value)} instead of ${brief(expected)}`;
+      if (!isDeepStrictEqual(value, expected))
+        return `${words.key(key)} as ${brief(value)} instead of ${brief(expected)}`;
     }
     for (const { selector, options, rows } of this.#lists) {
       const all = rowsAt(commits, selector, at);
@@ -91,12 +92,14 @@ export class ObservedAttempt {
   }
 }
 
-const brief = (value: unknown): string => inspect(value, { breakLength: Infinity, maxStringLength: 30, maxArrayLength: 8 });
+const brief = (value: unknown): string =>
+  inspect(value, { breakLength: Infinity, maxStringLength: 30, maxArrayLength: 8 });
 
 /** A lookup's result is computed from the rows, so a missing index entry shows as a difference. */
 function rowsAt(commits: Commits, selector: Selector, at: Version): Pair[] {
   const { range, lookup } = select(selector, commits.partitions);
-  if (lookup === undefined) return commits.rowsAt(range, at).map(({ key, value }) => [key, decodeValue(value as Uint8Array)]);
+  if (lookup === undefined)
+    return commits.rowsAt(range, at).map(({ key, value }) => [key, decodeValue(value as Uint8Array)]);
   const { name } = lookup.space;
   return [...rowsAt(commits, [name], at), ...rowsAt(commits, { startsWith: [[name]] }, at)]
     .flatMap((row) => [...lookup.index.entriesOf(...row).keys()].map((entry) => ({ entry, row })))

@@ -5,7 +5,14 @@
 import { OrderEntry } from '../../../bench/order-entry/application.ts';
 import { Inputs, perform, type Audit, type Call, type Sizes } from '../../../bench/order-entry/inputs.ts';
 import { styles, type Library, type Style } from '../../../bench/order-entry/rows.ts';
-import { space, type Database, type Selector, type Snapshot, type Transaction, type TransactionOptions } from '../../../client/index.ts';
+import {
+  space,
+  type Database,
+  type Selector,
+  type Snapshot,
+  type Transaction,
+  type TransactionOptions,
+} from '../../../client/index.ts';
 import { decodeParts } from '../../../client/keys/key-parts.ts';
 import { wallMsOf } from '../../../client/wire/instants.ts';
 import type { Version } from '../../../client/wire/messages/transaction.ts';
@@ -37,7 +44,16 @@ interface Visit {
 }
 
 /** More deliveries and reports than in TPC-C, because a run has only some dozen calls. */
-const kinds = ['newOrder', 'newOrder', 'newOrder', 'payment', 'payment', 'delivery', 'orderStatus', 'stockLevel'] as const;
+const kinds = [
+  'newOrder',
+  'newOrder',
+  'newOrder',
+  'payment',
+  'payment',
+  'delivery',
+  'orderStatus',
+  'stockLevel',
+] as const;
 const reports: ReadonlySet<string> = new Set(['orderStatus', 'stockLevel', 'audit']);
 const auditChance = 0.04;
 const examplesMax = 5;
@@ -60,7 +76,14 @@ class OrderEntryWorkload implements Workload {
     this.#chronicle = chronicle;
     this.#recorder = new Recorder(() => chronicle.nowMs);
     this.#style = random.pick(styles);
-    this.#sizes = { warehouses: random.pick([1, 2]), items: random.pick([3, 6]), districts: 2, customers: 3, names: 2, orders: 1 };
+    this.#sizes = {
+      warehouses: random.pick([1, 2]),
+      items: random.pick([3, 6]),
+      districts: 2,
+      customers: 3,
+      names: 2,
+      orders: 1,
+    };
     this.#snapshotChance = random.pick([0, 0.3, 0.3, 1]);
   }
 
@@ -73,10 +96,12 @@ class OrderEntryWorkload implements Workload {
     const { random } = client;
     if (random.chance(auditChance)) return this.#audit(client);
     const call = this.#inputs(random).draw(random.pick(kinds));
-    await this.#visit(client, call, random.chance(this.#snapshotChance), (db) => perform(this.#application(db, random), call, () => {}));
+    await this.#visit(client, call, random.chance(this.#snapshotChance), (db) =>
+      perform(this.#application(db, random), call, () => {}),
+    );
   }
 
-  /** The last audit is validated, so the checker demands that it sees every acknowledged write. */
+  /** The last audit needs a snapshot too, because it may take longer than the history window. */
   async finish(client: Client): Promise<void> {
     const { order, customer, history, stock } = this.#application(client.db, client.random).rows;
     const selectors: Selector[] = [order.by.customer.range(), customer.by.name.range(), history, stock];
@@ -84,7 +109,7 @@ class OrderEntryWorkload implements Workload {
       const lists = selectors.map((selector) => tx.list(selector).toArray());
       return (await Promise.all([this.#application(tx, client.random).audit(), ...lists]))[0];
     };
-    this.#lastAudit = await this.#visit(client, { kind: 'audit' }, false, (db) => db.transaction(audit));
+    this.#lastAudit = await this.#visit(client, { kind: 'audit' }, true, (db) => db.transaction(audit));
     if (this.#lastAudit === undefined) this.#failures.push('broken-audit: the last audit fails');
   }
 
@@ -107,7 +132,11 @@ class OrderEntryWorkload implements Workload {
   }
 
   #inputs(random: Random): Inputs {
-    return new Inputs(this.#sizes, () => random.float(), () => 0);
+    return new Inputs(
+      this.#sizes,
+      () => random.float(),
+      () => 0,
+    );
   }
 
   /** The spaces are shared, because a handle remembers what it has checked about each. */
@@ -116,7 +145,12 @@ class OrderEntryWorkload implements Workload {
     return new OrderEntry({ space: once } as Library, db as Database, this.#style, this.#inputs(random));
   }
 
-  async #visit<R>(client: Client, call: Visit['call'], snapshot: boolean, run: (db: Database) => Promise<R>): Promise<R | undefined> {
+  async #visit<R>(
+    client: Client,
+    call: Visit['call'],
+    snapshot: boolean,
+    run: (db: Database) => Promise<R>,
+  ): Promise<R | undefined> {
     const { options, done } = client.terms();
     const { nowMs: begunMs, clocksMs } = this.#chronicle;
     const id = this.#recorder.begin(client.process);
@@ -130,7 +164,8 @@ class OrderEntryWorkload implements Workload {
     done();
     if (error !== undefined && !client.hasty) throw error;
     const at = visit.snapshots.at(-1)?.at;
-    if (error?.code === 'history-gone') demandCause(this.#chronicle, error, at === undefined ? clocksMs.least : wallMsOf(at));
+    if (error?.code === 'history-gone')
+      demandCause(this.#chronicle, error, at === undefined ? clocksMs.least : wallMsOf(at));
     visit.outcome = outcome;
     if (outcome === 'ok') this.#recorder.ok(id, visit.attempts.at(-1)?.accesses);
     else if (outcome === 'failed') this.#recorder.fail(id);
@@ -173,7 +208,9 @@ class OrderEntryWorkload implements Workload {
   /** The journals tell which attempts have committed, so the totals are exact even with unknown outcomes. */
   *#checkTotals({ orders, cents, broken }: Audit): Generator<string> {
     const writes = this.#chronicle.commits.all.flatMap((commit) => commit.writes);
-    const receipts = writes.filter(([key]) => key < endOfKeys && ['order', 'history'].includes(decodeParts(key).flat()[0] as string));
+    const receipts = writes.filter(
+      ([key]) => key < endOfKeys && ['order', 'history'].includes(decodeParts(key).flat()[0] as string),
+    );
     const committed = new Set(receipts.map(([, value]) => (decodeValue(value as Uint8Array) as { by?: number }).by));
     const expected = { orders: 0, cents: 0 };
     for (const { id, call, attempts, outcome } of this.#visits) {
@@ -191,9 +228,8 @@ class OrderEntryWorkload implements Workload {
 
   *#checkReads(): Generator<string> {
     const { commits } = this.#chronicle;
-    const last = this.#visits.at(-1);
     for (const visit of this.#visits) {
-      const { id, call, attempts, snapshots, version = visit === last ? Number.MAX_SAFE_INTEGER : undefined } = visit;
+      const { id, call, attempts, snapshots, version } = visit;
       const stale = version === undefined ? undefined : attempts.at(-1)?.differenceAt(commits, version - 1);
       if (stale !== undefined) yield `stale-commit: T${id} (${call.kind}) has committed, and saw ${stale}`;
       if (reports.has(call.kind) && snapshots.length > 1) yield `report-rerun: T${id} ran ${snapshots.length} times`;

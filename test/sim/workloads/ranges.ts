@@ -208,9 +208,9 @@ export class RangeReader {
 
 /** Throws unless the history of that time may be gone. */
 export function demandCause({ plan, clocksMs, leadMs }: Chronicle, { message }: DtpError, instantMs: number): void {
-    const ageMs = Math.ceil(clocksMs.most + leadMs - instantMs);
-    if (mayLosePast(plan) || ageMs >= (plan.shape.history?.windowMs ?? Infinity)) return;
-    throw new Error(`history is gone without cause, ${ageMs} ms back by the fastest clock: ${message}`);
+  const ageMs = Math.ceil(clocksMs.most + leadMs - instantMs);
+  if (mayLosePast(plan) || ageMs >= (plan.shape.history?.windowMs ?? Infinity)) return;
+  throw new Error(`history is gone without cause, ${ageMs} ms back by the fastest clock: ${message}`);
 }
 
 /** The read timestamp chosen for the present may lag by this much. */
