@@ -5,15 +5,18 @@
  * A sole replica needs no round: it has every committed version, and it votes for an absent key only above `collected`.
  */
 import { ticksPerMs } from '../../client/wire/instants.ts';
+import { waiting } from '../store/cold-reads.ts';
 import type { Store } from '../store/store.ts';
-import type { SweepPosition } from '../store/tombstone-sweep.ts';
+import type { SweepPosition, SweepStep } from '../store/tombstone-sweep.ts';
 
 export interface LoneCollectionOptions {
-  readonly store: Pick<Store, 'versions' | 'syncState' | 'sweep' | 'full'>;
+  readonly store: Pick<Store, 'versions' | 'syncState' | 'sweep' | 'full' | 'cold'>;
   readonly ledger: {
     raiseReadWatermark(partition: number, timestamp: number): void;
     undecidedUpTo(timestamp: number): ReadonlySet<number>;
   };
+  /** For what would delay the start too long. */
+  readonly sweepLater: (partition: number) => void;
   /** A partition is collected at most this often. */
   readonly intervalMs: number;
 }
@@ -39,12 +42,18 @@ export function collectAlone(options: LoneCollectionOptions, partitions: readonl
     ledger.raiseReadWatermark(partition, at);
     store.versions.collect(partition, at);
     let after: SweepPosition | null = null;
-    do {
-      const step = store.sweep(partition, after, rowsPerStep);
+    const sweep = (): SweepStep => store.sweep(partition, after, rowsPerStep);
+    for (;;) {
+      const step = rows < rowsMax && !store.full ? store.cold.read(sweep, null) : waiting;
+      if (step === waiting) {
+        options.sweepLater(partition);
+        break;
+      }
       after = step.after;
       removed += step.removed;
       rows += (after === null ? 0 : step.rows - step.removed) + removedRowWeight * step.removed;
-    } while (after !== null && rows < rowsMax && !store.full);
+      if (after === null) break;
+    }
   }
   return removed;
 }

@@ -33,6 +33,7 @@ import type { Key } from '../../client/wire/messages/transaction.ts';
 import type { Outbox } from '../membership/outbox.ts';
 import type { Topology } from '../membership/topology.ts';
 import type { Log } from '../runtime/runtime.ts';
+import { waiting, type PeriodicRead } from '../store/cold-reads.ts';
 import type { Store } from '../store/store.ts';
 import { partitionsWithObsoleteLists, type SweepPosition } from '../store/tombstone-sweep.ts';
 import { collectAlone } from './lone-collection.ts';
@@ -40,7 +41,7 @@ import { collectAlone } from './lone-collection.ts';
 /** What the exchange finds out about a peer's copy of a partition goes here: see `vanished` and `passed`. */
 export interface TombstoneCollectionOptions {
   readonly topology: Topology;
-  readonly store: Pick<Store, 'versions' | 'syncState' | 'head' | 'markOutOfSync' | 'sweep' | 'full' | 'atRest' | 'past'>;
+  readonly store: Pick<Store, 'versions' | 'syncState' | 'head' | 'markOutOfSync' | 'sweep' | 'full' | 'atRest' | 'past' | 'cold'>;
   readonly ledger: {
     /**
      * From now on there is no vote for a write to the partition at or below the timestamp; in force after a crash once a checkpoint is
@@ -84,6 +85,8 @@ const sweepRows = 1_000;
 const idleSweepRows = 8_000;
 /** What it costs to begin a step, in rows. */
 const rowsPerSeek = 32;
+/** Beside clients, sweeps of a cold table read about as many rows per second as a cloud disk lets them delete. */
+const coldRowWeight = 16;
 const digestBytes = 16;
 
 interface Round {
@@ -106,6 +109,9 @@ export class TombstoneCollection {
   #round: Round | null = null;
   #nextAtMs: number;
   #hasTicked = false;
+  readonly #read: PeriodicRead;
+  /** What sweeps may still read in this tick. */
+  #rowsLeft = 0;
   #listsCheckedAtMs = Number.NEGATIVE_INFINITY;
   /** Where the last round ended, for what it had no room for. */
   #from = 0;
@@ -121,6 +127,7 @@ export class TombstoneCollection {
 
   constructor(options: TombstoneCollectionOptions) {
     this.#options = options;
+    this.#read = options.store.cold.periodic(() => this.#continueSweeps());
     const { nowMs, intervalMs } = options;
     this.#nextAtMs = nowMs() + intervalMs;
   }
@@ -145,7 +152,8 @@ export class TombstoneCollection {
     const { topology, store } = this.#options;
     if (topology.view.members.length > 1) return;
     const at = Math.min(store.past.history.horizon, store.past.newest);
-    this.counters.tombstonesCollected += collectAlone(this.#options, topology.partitionsWhere((each) => this.#isSteady(each)), at);
+    const options = { ...this.#options, sweepLater: (partition: number) => this.sweep(partition) };
+    this.counters.tombstonesCollected += collectAlone(options, topology.partitionsWhere((each) => this.#isSteady(each)), at);
   }
 
   viewChanged(): void {
@@ -330,12 +338,21 @@ export class TombstoneCollection {
       this.#listsCheckedAtMs = nowMs();
       for (const partition of partitionsWithObsoleteLists(store.versions)) this.sweep(partition);
     }
-    for (let rowsLeft = pacer?.hasForegroundWork === false ? idleSweepRows : sweepRows; rowsLeft > 0;) {
+    this.#rowsLeft = pacer?.hasForegroundWork === false ? idleSweepRows : sweepRows;
+    this.#continueSweeps();
+  }
+
+  #continueSweeps(): void {
+    const { store } = this.#options;
+    while (this.#rowsLeft > 0) {
       const [next] = this.#sweeps;
       if (next === undefined || store.full) return;
       const [partition, from] = next;
-      const { removed, rows, after } = store.sweep(partition, from, Math.min(rowsLeft, sweepRows));
-      rowsLeft -= rowsPerSeek + rows;
+      const weight = store.cold.pages.isCold ? coldRowWeight : 1;
+      const step = this.#read(() => store.sweep(partition, from, Math.min(this.#rowsLeft, sweepRows) / weight));
+      if (step === waiting) return;
+      const { removed, rows, after } = step;
+      this.#rowsLeft -= rowsPerSeek + weight * rows;
       this.counters.tombstonesCollected += removed;
       if (after === null) this.#sweeps.delete(partition);
       else this.#sweeps.set(partition, after);

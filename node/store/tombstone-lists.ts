@@ -73,7 +73,7 @@ function putOf(partition: number, entries: readonly Listed[]): Put {
   return bookkeepingPut(tableKey, value);
 }
 
-/** A damaged list has no entries. */
+/** In the order of their versions. A damaged list has none. */
 export function entriesOf(tableKey: Buffer, row: Buffer): Listed[] {
   const value = soundValue(tableKey, row);
   const entries: Listed[] = [];

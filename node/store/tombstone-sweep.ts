@@ -46,45 +46,68 @@ export function partitionsWithObsoleteLists({
 }
 
 function sweepLists(versions: Versions, partition: number, position: SweepPosition, rowsMax: number): SweepStep {
-  const { table, overlay, tombstones, tombstoneLists } = versions;
+  const { table, overlay, tombstones } = versions;
+  const [keys, obsolete]: [Key[], Buffer[]] = [[], []];
   let { waiting, oldest } = position;
-  let [rows, removed] = [0, 0];
+  let lists = 0;
+  let from: Buffer | null = null;
   for (const list of table.range(position.from, tombstoneListsFrom(partition + 1))) {
-    const waitingBefore = waiting;
-    for (const { key, version } of tombstones.kept(partition) === 0 ? [] : entriesOf(list.key, list.value)) {
-      if (version > tombstones.collected(partition)) {
-        waiting++;
-        oldest = Math.min(oldest, version);
-        continue;
-      }
-      rows++;
-      if (remove(versions, partition, key)) removed++;
-    }
-    if (waiting === waitingBefore) overlay.removeList(list.key);
-    if (++rows >= rowsMax) return { removed, rows, after: { phase: 'lists', from: behind(list.key), waiting, oldest } };
+    const entries = tombstones.kept(partition) === 0 ? [] : entriesOf(list.key, list.value);
+    const due = entries.filter(({ version }) => version <= tombstones.collected(partition));
+    keys.push(...due.map(({ key }) => key));
+    waiting += entries.length - due.length;
+    oldest = Math.min(oldest, entries[due.length]?.version ?? Infinity);
+    if (due.length === entries.length) obsolete.push(list.key);
+    if (++lists + keys.length < rowsMax) continue;
+    from = behind(list.key);
+    break;
   }
+  const removed = remove(versions, partition, keys);
+  for (const list of obsolete) overlay.removeList(list);
+  const reached = { ...position, waiting, oldest };
+  return {
+    removed,
+    rows: lists + keys.length,
+    after: from === null ? endLists(versions, partition, reached) : { ...reached, from },
+  };
+}
+
+/** Returns the start of a scan, if one is needed. */
+function endLists(versions: Versions, partition: number, position: SweepPosition): SweepPosition | null {
+  const { tombstones, tombstoneLists } = versions;
+  const { waiting, oldest } = position;
   if (waiting === 0 && tombstones.kept(partition) === 0) tombstoneLists.oldest.delete(partition);
   else if (tombstoneLists.oldest.has(partition)) tombstoneLists.oldest.set(partition, oldest);
   const unlisted = tombstones.kept(partition) - waiting;
   const needsScan = unlisted > 0 && unlisted > tombstonesInOverlay(versions, partition);
-  return { removed, rows, after: needsScan ? { phase: 'rows', from: dataFrom(partition), waiting, oldest } : null };
+  return needsScan ? { ...position, phase: 'rows', from: dataFrom(partition) } : null;
 }
 
 function sweepRows(versions: Versions, partition: number, position: SweepPosition, rowsMax: number): SweepStep {
-  let [rows, removed] = [0, 0];
+  const keys: Key[] = [];
+  let rows = 0;
+  let after: SweepPosition | null = null;
   for (const { key: at, value } of versions.table.range(position.from, dataTo(partition))) {
-    rows++;
-    if (looksLikeTombstone(value) && remove(versions, partition, keyOfDataKey(at))) removed++;
-    if (versions.tombstones.kept(partition) === 0) break;
-    if (rows >= rowsMax) return { removed, rows, after: { ...position, from: behind(at) } };
+    if (looksLikeTombstone(value)) keys.push(keyOfDataKey(at));
+    if (++rows < rowsMax) continue;
+    after = { ...position, from: behind(at) };
+    break;
   }
-  return { removed, rows, after: null };
+  const removed = remove(versions, partition, keys);
+  return { removed, rows, after: versions.tombstones.kept(partition) === 0 ? null : after };
 }
 
-/** A tombstone that is only in the overlay must stay: after a crash, the table's older value would be back for good. */
-function remove(versions: Versions, partition: number, key: Key): boolean {
-  const row = versions.table.get(dataKey(partition, slotOf(key), key));
-  return row !== undefined && looksLikeTombstone(row) && versions.removeIfCollected(partition, key, row);
+/** All reads come before the first change, because a cold table interrupts them. Returns how many keys were removed. */
+function remove(versions: Versions, partition: number, keys: readonly Key[]): number {
+  const { table, cold } = versions;
+  const found: [Key, Buffer][] = [];
+  cold.each(keys, (key) => {
+    const row = table.get(dataKey(partition, slotOf(key), key));
+    // A tombstone that is only in the overlay must stay: after a crash, the table's older value would be back for good.
+    if (row !== undefined && looksLikeTombstone(row)) found.push([key, row]);
+  });
+  cold.pages.endIfSkipped();
+  return found.filter(([key, row]) => versions.removeIfCollected(partition, key, row)).length;
 }
 
 function tombstonesInOverlay({ overlay, digests: { branchesPerPartition } }: Versions, partition: number): number {

@@ -104,7 +104,7 @@ export const shortcutBugs: readonly PlantedBug[] = [
     name: 'direct-read-of-damage',
     wrong: 'A direct read takes a damaged row for absent.',
     patches: [
-      { module: 'node/commit/reads/direct-reads.ts', find: '!$syncState.isInSync($partition)', replace: 'false' },
+      { module: 'node/commit/reads/direct-reads.ts', find: '$syncState.isInSync($partition)', replace: 'true' },
     ],
   },
   {
