@@ -14,6 +14,7 @@ import type { Selector, TypedSelector } from './ranges/selector.ts';
 import { openSnapshot, type Snapshot, type SnapshotOptions } from './ranges/snapshot.ts';
 import { Watch, type WatchOptions } from './ranges/watch.ts';
 import { registerRouter } from './router-of.ts';
+import { nameConflicts, type Conflicts } from './transaction/conflicts.ts';
 import { Router, type ClientStats } from './connection/routing.ts';
 import { Access } from './admin/access.ts';
 import { Administration } from './admin/administration.ts';
@@ -419,9 +420,9 @@ export class Database extends Administration {
     return new Participants(this);
   }
 
-  /** Counts of all writes and transactions through this handle so far. */
-  get stats(): ClientStats {
-    return { ...this.#router.stats };
+  /** Counts of all writes and transactions through this handle so far, and the keys that caused most of their reruns. */
+  get stats(): ClientStats & { readonly conflicts: Conflicts } {
+    return { ...this.#router.stats, conflicts: nameConflicts(this.#router.conflicts.all) };
   }
 
   /** Ends everything under way - calls reject with `closed`, commits already sent with TransactionOutcomeUnknown - and all connections. May be called again. */

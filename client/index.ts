@@ -27,6 +27,7 @@ export type { ChangeStatus } from './wire/messages/change-status.ts';
 export type { FullMember, FullView } from './wire/placement/full-view.ts';
 export type { VersionedView } from './wire/placement/full-view-codec.ts';
 export type { CallEvent, CallWait } from './connection/call-trace.ts';
+export type { Conflicts } from './transaction/conflicts.ts';
 export type { ClientStats } from './connection/routing.ts';
 export type { Settled } from './admin/operator-decision.ts';
 export type { RestartAndWaitOptions, Restarted, RestartOrder } from './admin/restart-and-wait.ts';

@@ -210,6 +210,7 @@ const ofClients = ({ clientReads, localReads, clientRanges, commits, resolver }:
 const ofOperators = (
   {
     core: { operatorDecision },
+    commits,
     audits,
     auditRelay,
     auditLog,
@@ -251,7 +252,9 @@ const ofOperators = (
   [Tag.settle]: (client, message) => operatorDecision.onSettle(client, message),
   [Tag.status]: (client, message) => {
     const { activity, backup } = namesOf(message);
-    client.send([Tag.statusIs, message[1], backup === true ? status.ofBackups : status.answer(activity)]);
+    if (backup === true) return client.send([Tag.statusIs, message[1], status.ofBackups]);
+    const conflicts = commits.conflicts.report(authorizer.rightsOf(client).mayRead);
+    client.send([Tag.statusIs, message[1], { ...status.answer(activity), conflicts }]);
   },
   [Tag.progressWanted]: (client, message) => {
     if (namesOf(message)['survey'] !== true) return client.send([Tag.statusIs, message[1], status.ofChange]);

@@ -2,6 +2,9 @@
 import type { OperationOptions } from '../options.ts';
 import type { Router } from '../connection/routing.ts';
 import type { EncryptionStatus } from '../formats/encryption/options.ts';
+import type { Key } from '../keys/keys.ts';
+import { nameConflicts, type Conflicts } from '../transaction/conflicts.ts';
+import { joinConflicts, type EncodedConflicts } from '../wire/conflict-counts.ts';
 import type { AccessStatus } from '../wire/messages/access-messages.ts';
 import type { ChangeStatus } from '../wire/messages/change-status.ts';
 import type { CompactionStatus } from '../wire/messages/compaction-messages.ts';
@@ -106,6 +109,14 @@ export function newestOf(nodes: readonly NodeStatus[]): ChangeStatus | undefined
   return nodes
     .filter(({ membership }) => membership !== undefined)
     .sort((a, b) => Number(b['epoch']) - Number(a['epoch']))[0]?.membership;
+}
+
+/** The recent conflicts on all nodes. Nodes before 0.5.0 report none. */
+export function conflictsIn(nodes: readonly NodeStatus[], formatKey: (key: Key) => string): Conflicts {
+  return nameConflicts(
+    joinConflicts(nodes.flatMap(({ conflicts }) => (conflicts as EncodedConflicts | undefined) ?? [])),
+    formatKey,
+  );
 }
 
 type Connection = { readonly id: string; readonly up: boolean };

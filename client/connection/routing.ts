@@ -6,6 +6,7 @@ import { Opening } from './opening.ts';
 import type { Settings } from '../options.ts';
 import type { Peer } from './peer.ts';
 import { embeddedNodeId } from '../wire/embedded.ts';
+import { ConflictCounts } from '../wire/conflict-counts.ts';
 import type { DirectRead, Environment, Timer } from '../wire/environment.ts';
 import type { DtpError } from '../wire/errors.ts';
 import { fieldsOf } from '../wire/messages/fields.ts';
@@ -39,6 +40,7 @@ export class Router {
   readonly cache: Cache;
   readonly retries: RetryBudget;
   readonly stats = { attempts: 0, retries: 0, lost: 0, resolved: 0 } satisfies ClientStats;
+  readonly conflicts = new ConflictCounts();
   /** Why the cluster refuses the login; null if it does not. */
   lockout: string | null = null;
   /** Set while `close` stores the last changes in a backup. Commits are neither begun nor acknowledged, and end with the handle. */

@@ -58,6 +58,11 @@ export interface Transactions {
     readonly conflicts: number;
     readonly transaction: string;
   }[];
+  readonly conflicts: {
+    readonly reruns: number;
+    readonly keys: readonly { readonly key: string; readonly reruns: number }[];
+    readonly spaces: readonly { readonly space: string; readonly reruns: number }[];
+  };
   readonly slowest: readonly { readonly transaction: string; readonly tookMs: number; readonly answer: string }[];
 }
 

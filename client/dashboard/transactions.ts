@@ -1,4 +1,6 @@
 /** Waiting transactions, and the slowest commits and most contended keys of the last minute, from all nodes. */
+import { conflictsIn } from '../admin/status.ts';
+import { describeKey } from '../cli/output/key-meaning.ts';
 import { activityWindowMs, type ContendedKey, type SlowCommit, type WaitingCommit } from '../wire/messages/activity.ts';
 import type { Transactions } from './model.ts';
 import type { NodeReport } from '../diagnosis/node-report.ts';
@@ -28,6 +30,7 @@ export class TransactionWindow {
       blocked: Math.max(0, ...counts.map(({ blocked }) => blocked.count)),
       waiting: waitingIn(nodes),
       contended: this.#mostContended(),
+      conflicts: conflictsIn(nodes, (key) => clip(describeKey(key))),
       slowest: this.#slow.slice(0, rowsMax).map(({ transaction, tookMs, answer }) => ({ transaction, tookMs, answer })),
     };
   }

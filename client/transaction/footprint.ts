@@ -14,7 +14,7 @@ import type { Aborted } from '../wire/messages/messages.ts';
 import type { KeyRange } from '../wire/placement/key-range.ts';
 import { limits } from '../wire/limits.ts';
 import type { Cache } from './cache.ts';
-import { nothingCarried, offeredBy, type Carried, type FlatRows, type Offered } from './carried.ts';
+import { newerOf, nothingCarried, offeredBy, type Carried, type FlatRows, type Offered } from './carried.ts';
 import {
   type Body, type Operations, type Value, type Version, levelOfExpiryOperations, operationKinds, operationStride, type OperationKind,
 } from '../wire/messages/transaction.ts';
@@ -155,11 +155,11 @@ export class Footprint {
       key: encoded, partition: this.#partitionOf(encoded), read: 'unknown', isCached: false, version: 0, value: null,
       waiters: noWaiters, change: null,
     };
-    const received = this.#indexRows?.get(encoded) ?? this.#carried?.rows.get(encoded);
-    const offered = received ?? this.#trusted(encoded);
+    const received = newerOf(this.#indexRows?.get(encoded), this.#carried?.rows.get(encoded));
+    const offered = newerOf(received, this.#trusted(encoded));
     if (offered !== undefined) {
       entry.read = 'offered';
-      entry.isCached = received === undefined;
+      entry.isCached = offered !== received;
       entry.version = offered.version;
       entry.value = offered.value;
     }
@@ -202,22 +202,24 @@ export class Footprint {
   /** Returns whether the key now counts as absent without a read. */
   presumeAbsent(entry: Entry): boolean {
     const mayExist = this.#carried?.presumed.has(entry.key) ?? this.#cache.find(entry.key) !== undefined;
-    if (entry.read === 'unknown' && !mayExist) entry.read = 'presumed';
-    return entry.read === 'presumed';
+    if (entry.read !== 'unknown' || mayExist) return false;
+    entry.read = 'presumed';
+    return true;
   }
 
   /** What the next attempt need not ask for. `ranges` are those of the commit that was aborted. */
   carriedAfter(answer: Aborted, ranges: readonly Listed[]): Carried {
     const { onlyChanged, unchangedRanges } = namesOf(answer);
+    const fresh = fieldsOf(answer).fresh ?? [];
     const kept: (EncodedKey | Version | Value)[] = [];
     let presumed: Set<EncodedKey> | undefined;
     for (const { key, read, version, value } of this.#entries.values()) {
-      if (onlyChanged !== true && read === 'presumed') (presumed ??= new Set()).add(key);
+      if (read === 'presumed' && (onlyChanged !== true || fresh.includes(key))) (presumed ??= new Set()).add(key);
       if (onlyChanged === true && read === 'seen' && value !== unread) kept.push(key, version, value);
     }
     const changed = Array.isArray(unchangedRanges) ? ranges.filter((_, i) => !unchangedRanges.includes(i)) : null;
     return {
-      rows: offeredBy(fieldsOf(answer).fresh ?? [], offeredBy(kept)),
+      rows: offeredBy(fresh, offeredBy(kept)),
       pages: changed === null ? nothingCarried.pages : this.pages.outside(changed),
       presumed: presumed ?? nothingCarried.presumed,
     };

@@ -169,6 +169,7 @@ export class WriteCall extends Call<Written> implements Committer {
 
   aborted(answer: Aborted): void {
     const { reason, value } = fieldsOf(answer);
+    this.router.conflicts.aborted(answer, []);
     this.#commit = null;
     if (reason === AbortReason.operand)
       return this.commitFails(new DtpError('operand-unsupported', 'The operation cannot be applied.', { isAbsent: value === null }));

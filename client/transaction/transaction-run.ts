@@ -397,6 +397,7 @@ export class TransactionRun<R, Tx extends Transaction> extends Call<R> implement
     const { reason, key, value } = fieldsOf(answer);
     const phase = this.#phase;
     this.#reservation = reservation;
+    this.router.conflicts.aborted(answer, ranges);
     this.#losses.aborted(answer, this.#footprint);
     if (this.#hooks !== null) this.#hooks.metHold = this.#losses.held !== undefined;
     if (this.#losses.streak?.isSelfInflicted === true) return this.#reject(selfConflict(this.#losses.key, this.details()));

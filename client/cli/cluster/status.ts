@@ -1,6 +1,6 @@
 /** `dtp status`: what every node says of itself, side by side. */
 import type { Command } from 'commander';
-import { allNeededAnswer } from '../../admin/status.ts';
+import { allNeededAnswer, conflictsIn } from '../../admin/status.ts';
 import { surveyOf } from '../../admin/survey.ts';
 import { diagnose, failuresTolerated, survivalIn } from '../../diagnosis/diagnose.ts';
 import { healingIn } from '../../diagnosis/healing.ts';
@@ -10,6 +10,7 @@ import { formatKey } from '../data/keys.ts';
 import { untilComplete, withConnectionOptions, withDatabase } from '../connection.ts';
 import type { ConnectionOptions } from '../connection.ts';
 import { exitCodes } from '../exit-codes.ts';
+import { describeKey } from '../output/key-meaning.ts';
 import { columnsHelp, describeStatus } from '../output/status-text.ts';
 import type { Terminal } from '../output/terminal.ts';
 import { describeTuning } from '../output/tuning-text.ts';
@@ -39,7 +40,7 @@ async function status(options: Options, terminal: Terminal): Promise<number> {
   const { nodes, groups, survey } = state;
   const healing = { failuresTolerated: failuresTolerated(nodes, groups), ...survivalIn(nodes, groups), ...healingIn(nodes) };
   const answering = nodes.filter((node) => node.reachable);
-  if (options.json === true) terminal.out(JSON.stringify({ nodes, survey, problems: diagnose(state), ...healing }));
+  if (options.json === true) terminal.out(JSON.stringify({ nodes, survey, problems: diagnose(state), ...healing, conflicts: conflictsIn(nodes, describeKey) }));
   else for (const line of options.tuning === true ? describeTuning(nodes, terminal) : describeStatus(nodes, terminal, state)) terminal.out(line);
   return answering.length === nodes.length ? exitCodes.done : exitCodes.absent;
 }

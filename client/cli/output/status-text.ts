@@ -1,7 +1,7 @@
 /** What `dtp status` shows of what the nodes tell: tables for all of them, and a line for whatever an operator should know of. */
 import { upgradeIn } from '../../index.ts';
 import type { NodeRelease, NodeStatus } from '../../index.ts';
-import { sickMembers, newestOf } from '../../admin/status.ts';
+import { conflictsIn, sickMembers, newestOf } from '../../admin/status.ts';
 import { diagnose, failuresTolerated, survivalIn, type ClusterState } from '../../diagnosis/diagnose.ts';
 import { describeHealing, describeTolerance, describeWaiting } from '../../diagnosis/healing.ts';
 import { describeEncryption } from '../../diagnosis/encryption-text.ts';
@@ -13,6 +13,8 @@ import { hasRegions, membersBy, sharesMachines } from '../../wire/placement/doma
 import type { Member } from '../../wire/placement/view.ts';
 import { formatKey } from '../data/keys.ts';
 import { duration } from '../../text/duration.ts';
+import { describeConflicts } from './conflict-text.ts';
+import { describeKey } from './key-meaning.ts';
 import { table, widthOf, wrap, type Look } from './terminal.ts';
 
 export const columnsHelp = `
@@ -87,6 +89,7 @@ export function describeStatus(nodes: readonly NodeStatus[], look: Look, more: O
   if (answering.length > 0) lines.push('', ...rows(transactionColumns, answering));
   const facts = [describePlacement, describeHistory, describeEncryption, describeBackup].flatMap((describe) => describe(answering));
   lines.push(...facts.flatMap((line) => ['', wrap(line, look.columns)]));
+  lines.push(...describeConflicts(conflictsIn(answering, describeKey), look));
   const tolerance = more.groups === undefined || answering.length === 0 ? [] : [
     ...describeDomains(more.groups.view.members), ...describeWaiting(nodes, more.groups),
     describeTolerance(failuresTolerated(nodes, more.groups)), ...describeSurvival(survivalIn(nodes, more.groups)),

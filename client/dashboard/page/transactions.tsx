@@ -19,6 +19,36 @@ function Tile({ name, value, level }: { name: string; value: number; level?: Lev
   );
 }
 
+const causesMax = 5;
+
+function Reruns({ reruns, keys, spaces }: Figures['conflicts']): VNode {
+  const causes = [
+    ...spaces.slice(0, causesMax).map((each) => ({ ...each, kind: 'space', name: each.space })),
+    ...keys.slice(0, causesMax).map((each) => ({ ...each, kind: 'key', name: each.key })),
+  ];
+  return (
+    <>
+      <h3>
+        Reruns <small>{count(reruns)} in the last 5 minutes</small>
+      </h3>
+      {causes.length === 0 ? (
+        <p class="none">{reruns === 0 ? 'None.' : 'None is known to be due to a key that you may read.'}</p>
+      ) : (
+        <Table name="reruns" head={['Cause', 'Reruns#']}>
+          {causes.map((cause) => (
+            <tr key={`${cause.kind} ${cause.name}`}>
+              <td>
+                {cause.kind} <code>{cause.name}</code>
+              </td>
+              <NumberCell>{count(cause.reruns)}</NumberCell>
+            </tr>
+          ))}
+        </Table>
+      )}
+    </>
+  );
+}
+
 export function Transactions({ figures }: { figures: Figures }): VNode {
   const [traced, setTraced] = useState<string | null>(null);
   const { waiting, contended, slowest } = figures;
@@ -71,6 +101,7 @@ export function Transactions({ figures }: { figures: Figures }): VNode {
           ))}
         </Table>
       )}
+      <Reruns {...figures.conflicts} />
       <h3>
         Slowest commits <small>in the last minute</small>
       </h3>

@@ -8,11 +8,13 @@ import type { CommitTrace } from './commit-trace.ts';
 import type { PendingCommit } from './pending-commit.ts';
 import { withResults } from '../../../client/wire/messages/results.ts';
 import { operationKeys } from './operations.ts';
+import type { RecentConflicts } from './recent-conflicts.ts';
 
 const tooFewReplicas = 'too few replicas are connected and in sync to form a majority: dtp status shows which';
 
 export interface CommitAnswersOptions {
   readonly trace: CommitTrace;
+  readonly conflicts: RecentConflicts;
   readonly blocked: Pick<BlockedView, 'inTheWayOf'>;
   /** Ends the commit for its client and for the commits queued behind it. */
   readonly leave: (commit: PendingCommit) => void;
@@ -30,6 +32,7 @@ export class CommitAnswers {
     if (commit.answered) return;
     commit.answered = true;
     this.#options.trace.answered(commit, message);
+    if (message[0] === Tag.aborted) this.#options.conflicts.aborted(commit, message);
     commit.client.send(message);
   }
 

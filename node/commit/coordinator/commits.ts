@@ -36,6 +36,7 @@ import { Numbers } from './numbers.ts';
 import { bodyBytesMax, isReadOnly, tooLargeToRecord, type CommitSteps, type PendingCommit } from './pending-commit.ts';
 import { RangeReservations } from './range-reservations.ts';
 import { ReadOnlyCommits } from './read-only-commits.ts';
+import { RecentConflicts } from './recent-conflicts.ts';
 import { RecentWrites } from './recent-writes.ts';
 import { changedReads, unchangedRanges, type RerunValues } from './rerun-values.ts';
 import { Reservations } from './reservations.ts';
@@ -48,6 +49,7 @@ const commitsPerClientMin = 16;
 const full = { refusal: ['overloaded', 'too many transactions are in progress on this node'] } as const;
 
 export class Commits {
+  readonly conflicts = new RecentConflicts(() => this.#options.nowMs());
   readonly #options: CommitsOptions;
   readonly #queue = new KeyQueue();
   readonly #numbers = new Numbers<Client>();
@@ -72,7 +74,7 @@ export class Commits {
       isAllowed: () => options.store.format.level >= levelOfOrderedBatches,
       takeNumber: () => this.#numbers.takeNext(),
     });
-    const answers = new CommitAnswers({ trace, blocked: options.blocked, leave: (commit) => this.#leave(commit) });
+    const answers = new CommitAnswers({ trace, conflicts: this.conflicts, blocked: options.blocked, leave: (commit) => this.#leave(commit) });
     const steps: CommitSteps = {
       enterQueue: (commit, onTurn) => this.#waiting.enterQueue(commit, onTurn),
       waitForBatch: (commit, follows) => this.#waiting.waitForBatch(commit, follows),
@@ -91,7 +93,9 @@ export class Commits {
     this.#operations = new ServerSideOperations({ ...options, batches, answers, steps });
     const isBlocked = (commit: PendingCommit): boolean =>
       this.#holds.isInTheWayOf(commit) || options.blocked.inTheWayOf(commit.place.keys) !== null;
-    this.#readOnly = new ReadOnlyCommits({ ...options, trace, answers, steps, isBlocked });
+    const isStaleHere = (commit: PendingCommit): boolean =>
+      typeof options.store.cold.read(() => this.#staleKeyOf(commit) ?? this.#changedKeyIn(commit), null) === 'string';
+    this.#readOnly = new ReadOnlyCommits({ ...options, trace, answers, steps, isBlocked, isStaleHere });
     const isPending = (commit: PendingCommit): boolean => this.#pending.has(commit);
     this.#holds = new HeldCommits({ ...options, answers, steps, isPending, run: (commit) => this.#waiting.resume(commit, 'hold') });
     this.#waiting = new CommitWaiting({

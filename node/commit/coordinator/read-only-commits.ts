@@ -22,6 +22,8 @@ export interface ReadOnlyCommitsOptions {
     ): void;
   };
   readonly isBlocked: (commit: PendingCommit) => boolean;
+  /** Whether this replica has a change of what the commit has read. */
+  readonly isStaleHere: (commit: PendingCommit) => boolean;
   readonly trace: CommitTrace;
   readonly answers: CommitAnswers;
   readonly steps: CommitSteps;
@@ -49,7 +51,9 @@ export class ReadOnlyCommits {
         if (stale === null) return answers.committed(commit, 0);
         const lose = (): void => steps.lost(commit, { reason: AbortReason.stale, key: stale.key });
         if (isQueued || !commit.wantTurn) return lose();
-        steps.enterQueue(commit, lose);
+        // At its turn it then loses like a writer, with this replica's changes instead of a majority read of all its keys.
+        if (commit.wantsChanges && this.#options.isStaleHere(commit)) steps.enterQueue(commit);
+        else steps.enterQueue(commit, lose);
       },
       (why) => answers.readFailed(commit, why),
     );

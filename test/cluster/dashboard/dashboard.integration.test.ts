@@ -119,6 +119,7 @@ it('shows the load, the contended keys, and the trace of a slow transaction', as
     db.transaction(async (tx) => tx.set('counter', ((await tx.get<number | undefined>('counter')) ?? 0) + 1));
   await Promise.all(Array.from({ length: 30 }, increment));
   await waitForText('.contended', 'counter');
+  await waitForText('.reruns', 'key counter');
   await eventually('the charts show commits', async () => {
     await increment();
     return !/commits\s+[0–]\s/.test(await textOf('figure:first-child .legend'));

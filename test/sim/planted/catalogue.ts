@@ -30,6 +30,7 @@ import { rememberingBugs } from './bugs/remembering.ts';
 import { replacingBugs } from './bugs/replacing.ts';
 import { roundBugs } from './bugs/rounds.ts';
 import { shortcutBugs } from './bugs/shortcuts.ts';
+import { savedReadBugs } from './bugs/saved-reads.ts';
 import { soleReplicaBugs } from './bugs/sole-replica.ts';
 import { steeringBugs } from './bugs/steering.ts';
 import { stoppingBugs } from './bugs/stopping.ts';
@@ -39,7 +40,7 @@ import { upgradingBugs } from './bugs/upgrading.ts';
 import { votingBugs } from './bugs/voting.ts';
 
 export const catalogue: readonly PlantedBug[] = [
-  ...admittingBugs, ...replacingBugs,
+  ...admittingBugs, ...replacingBugs, ...savedReadBugs,
   ...decidingBugs, ...votingBugs, ...rememberingBugs, ...storingBugs, ...healingBugs, ...forgettingBugs, ...collectingBugs, ...batchBugs,
   ...roundBugs, ...cachingBugs, ...stoppingBugs, ...tellingBugs, ...upgradingBugs,
   ...placingBugs, ...movingBugs, ...steeringBugs, ...listingBugs, ...localReadBugs, ...keepingBugs, ...joiningBugs, ...holdingBugs,
