@@ -48,7 +48,7 @@ class Endurance {
     const backup = path.join(site.cluster.directory, 'backup');
     await this.#phase('before', () => sleep(totalMs / 20));
     await this.#phase('kill', () => this.#outage('n2', totalMs / 40, false));
-    await this.#phase('backup', () => measureStep('backup', site, 'backup', backup));
+    await this.#phase('backup', () => measureStep('backup', site, 'backup', backup, '--unencrypted'));
     await rm(backup, { recursive: true });
     await this.#phase('refill', () => this.#outage('n3', 0, true));
     await this.#phase('after', () => sleep(Math.max(totalMs / 20, this.#beganAtMs + totalMs - Date.now())));

@@ -105,7 +105,9 @@ const readers = {
     },
   },
   verify: { prepare: (site) => site.inSync(), run: async ({ db }) => assert((await db.verify()).identical) },
-  backup: { run: (site) => measureStep('backup', site, 'backup', path.join(site.cluster.directory, 'backup')) },
+  backup: {
+    run: (site) => measureStep('backup', site, 'backup', path.join(site.cluster.directory, 'backup'), '--unencrypted'),
+  },
   compaction: { run: ({ db }) => db.compact({ node: 'n1' }) },
   refill: {
     prepare: (site) => site.kill('n3', { wipes: true }),
